@@ -6,12 +6,23 @@ namespace {
 
 // ---------------------------------------------------------------- windows
 
+template <int64_t kPiece, typename T>
+PARLEY_INLINE void CopyPiece(const T* from, T* to) {
+  if constexpr (kPiece < kLanes<T>) {
+    __builtin_memcpy(to, from, kPiece * sizeof(T));
+  } else {  // which GCC would copy 16 bytes at a time
+    for (int64_t i = 0; i < kPiece; i += kLanes<T>) {
+      Eigen::internal::pstoreu(to + i, Load(from + i));
+    }
+  }
+}
+
 // A window is `kernel` runs of an image's line. They are copied in pieces of
 // fixed size, of which the last may reach into the next run: that one is
 // written after it.
 template <int64_t kPiece, typename T>
-void CopyPatches(const PatchShape& s, const T* __restrict image,
-                 T* __restrict out) {
+PARLEY_INLINE void CopyPatches(PatchShape s, const T* __restrict image,
+                               T* __restrict out) {
   const int64_t run = s.kernel * s.channels;
   const int64_t line = s.width * s.channels;
   for (int64_t y = 0; y < s.rows; ++y) {
@@ -19,7 +30,7 @@ void CopyPatches(const PatchShape& s, const T* __restrict image,
       const T* window = image + y * line + x * s.channels;
       for (int64_t i = 0; i < s.kernel; ++i, window += line, out += run) {
         for (int64_t e = 0; e < run; e += kPiece) {
-          __builtin_memcpy(out + e, window + e, kPiece * sizeof(T));
+          CopyPiece<kPiece>(window + e, out + e);
         }
       }
     }
@@ -28,7 +39,14 @@ void CopyPatches(const PatchShape& s, const T* __restrict image,
 
 template <typename T>
 void Patches(const PatchShape& s, const T* image, T* out) {
-  if (s.kernel * s.channels <= 4) {
+  // The commonest shapes as constants: loops of so few turns cost more than
+  // what they do.
+  if (s.kernel == 3 && s.channels == 1) {
+    CopyPatches<4>({s.width, 1, 3, s.rows, s.cols}, image, out);
+  } else if (s.kernel == 3) {
+    CopyPatches<kPatchSlack>({s.width, s.channels, 3, s.rows, s.cols}, image,
+                             out);
+  } else if (s.kernel * s.channels <= 4) {
     CopyPatches<4>(s, image, out);
   } else {
     CopyPatches<kPatchSlack>(s, image, out);
@@ -91,8 +109,9 @@ PARLEY_INLINE void ForSquare(const PoolShape& s, int64_t square, F f) {
 
 // A NaN stays one, as in Relu.
 template <typename T>
-void MaxPool(const PoolShape& s, const T* __restrict in,
-             const T* __restrict bias, T* __restrict out, T* __restrict where) {
+PARLEY_INLINE void MaxPool(const PoolShape& s, const T* __restrict in,
+                           const T* __restrict bias, T* __restrict out,
+                           T* __restrict where) {
   ForSquares<T>(
       s, [&](auto lanes, int64_t pooled, int64_t dense, int64_t square,
              int64_t c) __attribute__((always_inline)) {
@@ -118,9 +137,12 @@ void MaxPool(const PoolShape& s, const T* __restrict in,
 }
 
 template <typename T>
-void MaxPoolBackward(const PoolShape& s, const T* __restrict output,
-                     const T* __restrict where, const T* __restrict gradient,
-                     T* __restrict bias_gradient, T* __restrict in_gradient) {
+PARLEY_INLINE void MaxPoolBackward(const PoolShape& s,
+                                   const T* __restrict output,
+                                   const T* __restrict where,
+                                   const T* __restrict gradient,
+                                   T* __restrict bias_gradient,
+                                   T* __restrict in_gradient) {
   ForSquares<T>(
       s, [&](auto lanes, int64_t pooled, int64_t dense, int64_t square,
              int64_t c) __attribute__((always_inline)) {
@@ -140,6 +162,16 @@ void MaxPoolBackward(const PoolShape& s, const T* __restrict output,
               packet::pstoreu(in_gradient + j, packet::pselect(here, g, zero));
             });
       });
+}
+
+// Calls a kernel with the commonest pooling, 2×2, as a constant.
+template <auto kKernel, typename... Arrays>
+void Pooling(const PoolShape& s, Arrays... arrays) {
+  if (s.pool == 2) {
+    kKernel({s.rows, s.cols, s.channels, 2, s.line}, arrays...);
+  } else {
+    kKernel(s, arrays...);
+  }
 }
 
 template <typename T>

@@ -13,6 +13,8 @@ struct KernelTables {
   void (*prepare)();
   Kernels<float> float32;
   Kernels<double> float64;
+  // As float32.gemm, by Eigen alone: for tests.
+  decltype(Kernels<float>::gemm) eigen_gemm;
   StreamCopy stream_copy;
   Bfloat16Kernels bfloat16;
 };

@@ -77,6 +77,14 @@ template const Kernels<double>& KernelsFor<double>();
 const Bfloat16Kernels& Bfloat16KernelsForCpu() { return Chosen().bfloat16; }
 StreamCopy StreamCopyForCpu() { return Chosen().stream_copy; }
 
+StreamCopy CopyToFill(size_t array_bytes) {
+  constexpr size_t kCachedBytes = 2 << 20;
+  if (array_bytes > kCachedBytes) return StreamCopyForCpu();
+  return [](size_t bytes, const char* from, char* to) {
+    if (bytes > 0) std::memcpy(to, from, bytes);
+  };
+}
+
 const char* InstructionSet() { return Chosen().name; }
 
 }  // namespace parley

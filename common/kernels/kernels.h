@@ -39,7 +39,7 @@ template <typename T>
 struct Kernels {
   // c[m×n] = alpha·op(a)·op(b) + beta·c, op(a) m×k, op(b) k×n. With trans_a,
   // a is stored k×m; with trans_b, b is stored n×k. beta 0 ignores what is in
-  // c.
+  // c. A 0 in a may make a term 0 even where its factor in b is not finite.
   void (*gemm)(bool trans_a, bool trans_b, int64_t m, int64_t n, int64_t k,
                T alpha, const T* a, const T* b, T beta, T* c);
   // y[m] = alpha·op(a)·x + beta·y, a stored rows×cols; m is rows, or cols with
@@ -49,6 +49,8 @@ struct Kernels {
   void (*axpy)(int64_t n, T alpha, const T* x, T* y);  // y += alpha·x
   // y += alpha·(a − b): with a and b exchanged exactly the negative.
   void (*add_difference)(int64_t n, T alpha, const T* a, const T* b, T* y);
+  // y −= x. Returns whether all of y was finite before.
+  bool (*subtract)(int64_t n, const T* x, T* y);
   void (*scale)(int64_t n, T alpha, T* x);
   T (*dot)(int64_t n, const T* x, const T* y);
   void (*add_bias)(int64_t rows, int64_t cols, const T* bias,
@@ -92,6 +94,9 @@ struct Kernels {
   // Aggregation, in double whatever T is. sum may be any accumulator.
   void (*fold)(int64_t n, double weight, const T* x,
                double* sum);                                     // sum += w·x
+  // As four folds in a row, in one pass.
+  void (*fold_four)(int64_t n, const double* weights, const T* const* x,
+                    double* sum);
   void (*apply)(int64_t n, double step, const double* d, T* x);  // x += step·d
   double (*sum)(int64_t n, const T* x);
   Comparison (*compare)(int64_t n, double v, const T* a, double w, const T* b);
@@ -125,6 +130,9 @@ extern template const Kernels<float>& KernelsFor<float>();
 extern template const Kernels<double>& KernelsFor<double>();
 const Bfloat16Kernels& Bfloat16KernelsForCpu();
 StreamCopy StreamCopyForCpu();
+// For filling an array of so many bytes: past the caches where it is too large
+// to be found there afterwards.
+StreamCopy CopyToFill(size_t array_bytes);
 
 // "baseline", "avx2" or "avx512".
 const char* InstructionSet();

@@ -130,6 +130,19 @@ void Fold(int64_t n, double weight, const T* __restrict x,
 }
 
 template <typename T>
+void FoldFour(int64_t n, const double* weights, const T* const* x,
+              double* __restrict sum) {
+  const double w[] = {weights[0], weights[1], weights[2], weights[3]};
+  const T* const from[] = {x[0], x[1], x[2], x[3]};
+  for (int64_t i = 0; i < n; ++i) {
+    double s = sum[i];
+    for (int j = 0; j < 4; ++j)
+      s = Fma(w[j], static_cast<double>(from[j][i]), s);
+    sum[i] = s;
+  }
+}
+
+template <typename T>
 void Apply(int64_t n, double step, const double* __restrict d,
            T* __restrict x) {
   for (int64_t i = 0; i < n; ++i) {
@@ -157,6 +170,20 @@ template <typename T>
 bool AllFinite(int64_t n, const T* x) {
   return NoneHasAllBits<typename Format<T>::Bits>(n, x,
                                                   Format<T>::kExponentMask);
+}
+
+template <typename T>
+bool Subtract(int64_t n, const T* __restrict x, T* __restrict y) {
+  using Bits = typename Format<T>::Bits;
+  constexpr Bits kMask = Format<T>::kExponentMask;
+  Bits found = 0;
+  for (int64_t i = 0; i < n; ++i) {
+    const T value = y[i];
+    found |=
+        static_cast<Bits>((__builtin_bit_cast(Bits, value) & kMask) == kMask);
+    y[i] = value - x[i];
+  }
+  return found == 0;
 }
 
 // ---------------------------------------------------------------- copying
@@ -321,6 +348,11 @@ PARLEY_INLINE void LoadWide(const T* x, Wide* wide) {
     *wide = _mm512_cvtps_pd(_mm256_loadu_ps(x));
     return;
   }
+#elif defined(__AVX2__)
+  if constexpr (sizeof(T) == sizeof(float)) {
+    *wide = _mm256_cvtps_pd(_mm_loadu_ps(x));
+    return;
+  }
 #endif
   T __attribute__((vector_size(kWide * sizeof(T)))) packed;
   __builtin_memcpy(&packed, x, sizeof(packed));
@@ -446,101 +478,10 @@ void SoftmaxRows(int64_t rows, int64_t cols, T* x, T* log_normalizer) {
 }  // namespace parley
 
 #include "common/kernels/images.inc"
+#include "common/kernels/products.inc"
 
 namespace parley {
 namespace {
-
-// --------------------------------------------------------- matrix products
-
-template <typename T>
-void Rescale(int64_t n, T beta, T* x) {
-  if (beta == 0) {
-    for (int64_t i = 0; i < n; ++i) x[i] = 0;
-  } else if (beta != 1) {
-    Scale(n, beta, x);
-  }
-}
-
-// Straight to Eigen's inner loop: what lies before it chooses another order of
-// summation by shape and alignment.
-template <int kOrder, typename T>
-void GemvLoop(int64_t rows, int64_t cols, int64_t stride, T alpha, const T* a,
-              const T* x, T* y) {
-  using Eigen::Index;
-  using Lhs = Eigen::internal::const_blas_data_mapper<T, Index, kOrder>;
-  using Rhs =
-      Eigen::internal::const_blas_data_mapper<T, Index, Eigen::ColMajor>;
-  Eigen::internal::general_matrix_vector_product<
-      Index, T, Lhs, kOrder, false, T, Rhs, false>::run(rows, cols,
-                                                        Lhs(a, stride),
-                                                        Rhs(x, 1), y, 1, alpha);
-}
-
-template <typename T>
-void Gemv(bool trans, int64_t rows, int64_t cols, T alpha, const T* a,
-          const T* x, T beta, T* y) {
-  Rescale(trans ? cols : rows, beta, y);
-  if (trans) {  // the transpose is cols×rows in column-major order
-    GemvLoop<Eigen::ColMajor>(cols, rows, cols, alpha, a, x, y);
-  } else {
-    GemvLoop<Eigen::RowMajor>(rows, cols, cols, alpha, a, x, y);
-  }
-}
-
-template <typename T>
-void SmallGemm(bool trans_a, bool trans_b, int64_t m, int64_t n, int64_t k,
-               T alpha, const T* a, const T* b, T* c) {
-  for (int64_t i = 0; i < m; ++i) {
-    for (int64_t j = 0; j < n; ++j) {
-      T sum = 0;
-      for (int64_t p = 0; p < k; ++p) {
-        sum = Fma(a[trans_a ? p * m + i : i * k + p],
-                  b[trans_b ? j * k + p : p * n + j], sum);
-      }
-      c[i * n + j] = Fma(alpha, sum, c[i * n + j]);
-    }
-  }
-}
-
-template <typename T>
-void Gemm(bool trans_a, bool trans_b, int64_t m, int64_t n, int64_t k, T alpha,
-          const T* a, const T* b, T beta, T* c) {
-  // One row or column is gemv's; the smallest sizes go through plain loops,
-  // because Eigen's loops for them depend on alignment.
-  if (n == 1) {
-    Gemv(trans_a, trans_a ? k : m, trans_a ? m : k, alpha, a, b, beta, c);
-    return;
-  }
-  if (m == 1) {
-    Gemv(!trans_b, trans_b ? n : k, trans_b ? k : n, alpha, b, a, beta, c);
-    return;
-  }
-  Rescale(m * n, beta, c);
-  if (m <= 0 || n <= 0 || k <= 0) return;
-  if (m + n + k < 20) {
-    SmallGemm(trans_a, trans_b, m, n, k, alpha, a, b, c);
-    return;
-  }
-  using Matrix =
-      Eigen::Matrix<T, Eigen::Dynamic, Eigen::Dynamic, Eigen::RowMajor>;
-  using In = Eigen::Map<const Matrix>;
-  const In in_a(a, trans_a ? k : m, trans_a ? m : k);
-  const In in_b(b, trans_b ? n : k, trans_b ? k : n);
-  Eigen::Map<Matrix> out(c, m, n);
-  if (trans_a && trans_b) {
-    out.noalias() += alpha * in_a.transpose() * in_b.transpose();
-  } else if (trans_a) {
-    out.noalias() += alpha * in_a.transpose() * in_b;
-  } else if (trans_b) {
-    out.noalias() += alpha * in_a * in_b.transpose();
-  } else {
-    out.noalias() += alpha * in_a * in_b;
-  }
-}
-
-// Eigen cuts products into blocks by the size of the caches, which changes
-// the order of summation: one size for all machines.
-void Prepare() { Eigen::setCpuCacheSizes(32 << 10, 512 << 10, 4 << 20); }
 
 template <typename T>
 constexpr Kernels<T> kTable = {
@@ -548,6 +489,7 @@ constexpr Kernels<T> kTable = {
     .gemv = Gemv<T>,
     .axpy = Axpy<T>,
     .add_difference = AddDifference<T>,
+    .subtract = Subtract<T>,
     .scale = Scale<T>,
     .dot = Dot<T>,
     .add_bias = AddBias<T>,
@@ -562,10 +504,11 @@ constexpr Kernels<T> kTable = {
     .exponential_pull = ExponentialPull<T>,
     .patches = Patches<T>,
     .add_patches = AddPatches<T>,
-    .max_pool = MaxPool<T>,
-    .max_pool_backward = MaxPoolBackward<T>,
+    .max_pool = Pooling<MaxPool<T>>,
+    .max_pool_backward = Pooling<MaxPoolBackward<T>>,
     .max_pool_along = MaxPoolAlong<T>,
     .fold = Fold<T>,
+    .fold_four = FoldFour<T>,
     .apply = Apply<T>,
     .sum = SumInDouble<T>,
     .compare = Compare<T>,
@@ -582,6 +525,7 @@ constinit const KernelTables PARLEY_ISA_TABLES = {
     .prepare = Prepare,
     .float32 = kTable<float>,
     .float64 = kTable<double>,
+    .eigen_gemm = Gemm<float, /*kShortcuts=*/false>,
     .stream_copy = CopyStreaming,
     .bfloat16 =
         {

@@ -252,7 +252,12 @@ void ConvolutionLayers<T>::ReadImage(const Batch<T>& block, int64_t row,
   for (int64_t c = 0; c < layer.in; ++c) {
     for (int64_t y = 0; y < height; ++y) {
       T* to = image + at(c, y, 0);
-      for (int64_t x = 0; x < width; ++x) to[x * layer.in] = *from++;
+      if (layer.in == 1) {
+        std::copy_n(from, width, to);
+      } else {
+        for (int64_t x = 0; x < width; ++x) to[x * layer.in] = from[x];
+      }
+      from += width;
     }
   }
 }

@@ -138,9 +138,11 @@ class Network final : public Model<T> {
   double Say(const Batch<T>& block, const T* z, T* said) const;
   int64_t Class(T target) const;
 
-  // gradient of layer l's parameters += deltaᵀ·(inputs, 1).
+  // gradient of layer l's parameters += deltaᵀ·(inputs, 1). `fresh`, of dense
+  // rows in the first layer: that of the weights counts as 0.
   void AddGradient(size_t l, const Batch<T>& block, const T* delta,
-                   absl::Span<T> gradient, Workspace<T>& workspace) const;
+                   absl::Span<T> gradient, Workspace<T>& workspace,
+                   bool fresh = false) const;
 
   const Kernels<T>& k_ = KernelsFor<T>();
   const ParameterSpec spec_;
@@ -244,10 +246,13 @@ void Network<T>::Weigh(const Batch<T>& block, T* x) const {
 
 template <typename T>
 void Network<T>::AddGradient(size_t l, const Batch<T>& block, const T* delta,
-                             absl::Span<T> gradient,
-                             Workspace<T>& workspace) const {
+                             absl::Span<T> gradient, Workspace<T>& workspace,
+                             bool fresh) const {
   const Layer& layer = layers_[l];
-  if (l == 0) {
+  if (fresh) {
+    k_.gemm(true, false, layer.out, layer.in, block.rows, T{1}, delta,
+            block.dense, T{0}, &gradient[layer.weight]);
+  } else if (l == 0) {
     AddTransposed(block, layer.out, delta, &gradient[layer.weight]);
   } else {
     k_.gemm(true, false, layer.out, layer.in, block.rows, T{1}, delta,
@@ -263,7 +268,14 @@ template <typename T>
 double Network<T>::LossAndGradient(absl::Span<const T> w, const Batch<T>& batch,
                                    absl::Span<T> gradient,
                                    Workspace<T>& workspace) const {
-  std::fill(gradient.begin(), gradient.end(), T{0});
+  // The first layer has most weights. Of dense rows their gradient is written
+  // in one pass, without clearing it before.
+  const Layer& first = layers_.front();
+  bool fresh = !batch.sparse();
+  std::fill_n(gradient.begin(), first.weight, T{0});
+  std::fill(
+      gradient.begin() + first.weight + (fresh ? first.in * first.out : 0),
+      gradient.end(), T{0});
   const double rows = static_cast<double>(batch.rows);
   double sum = 0;
   ForBlocks(w, batch, workspace, [&](const auto& some, const auto& block) {
@@ -272,7 +284,8 @@ double Network<T>::LossAndGradient(absl::Span<const T> w, const Batch<T>& batch,
     Weigh(block, delta);
     k_.scale(block.rows * layers_.back().out, static_cast<T>(1 / rows), delta);
     for (size_t l = layers_.size(); l-- > 0;) {
-      AddGradient(l, block, delta, gradient, workspace);
+      AddGradient(l, block, delta, gradient, workspace,
+                  l == 0 && std::exchange(fresh, false));
       if (l == 0 && !input_layers_) break;
       T* below = Buffer(workspace, kDelta, l, block.rows);
       k_.gemm(false, false, block.rows, layers_[l].in, layers_[l].out, T{1},

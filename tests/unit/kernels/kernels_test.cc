@@ -467,5 +467,57 @@ TEST(InstructionSetTest, IsTheBestUnlessTheEnvironmentSays) {
               testing::ExitedWithCode(2), "baseline, avx2 or avx512");
 }
 
+TEST_P(IsaTest, ShortcutsOfGemmGiveEigensBits) {
+  std::vector<float> dense(301 * 800), sparse(dense.size());
+  for (size_t i = 0; i < dense.size(); ++i) {
+    dense[i] = static_cast<float>(rng_.Normal());
+    sparse[i] = rng_.Below(5) == 0 ? dense[i] : 0;
+  }
+  const auto one_of = [this](std::vector<int64_t> all) {
+    return all[rng_.Below(all.size())];
+  };
+  for (int i = 0; i < 600; ++i) {
+    const int64_t m = one_of({2, 3, 4, 10, 32, 33, 261});
+    const int64_t n = 8 * (1 + rng_.Below(37)) + one_of({0, 0, 0, 1, 4});
+    const int64_t k = one_of({1, 9, 16, 32, 65, 100, 128, 144, 289, 784});
+    const bool trans_a = i % 3 == 1, trans_b = i % 3 == 2;
+    const float* const a = rng_.Below(4) == 0 ? dense.data() : sparse.data();
+    const float alpha = i % 2 == 0 ? 1 : -0.3f;
+    const float beta = 0.5f * static_cast<float>(rng_.Below(3));
+    std::vector<float> got(dense.begin(), dense.begin() + m * n), want = got;
+    K<float>().gemm(trans_a, trans_b, m, n, k, alpha, a, &dense[1], beta,
+                    got.data());
+    GetParam()->eigen_gemm(trans_a, trans_b, m, n, k, alpha, a, &dense[1], beta,
+                           want.data());
+    ASSERT_EQ(std::memcmp(got.data(), want.data(), m * n * sizeof(float)), 0)
+        << m << "x" << n << "x" << k << ", case " << i;
+  }
+}
+
+TEST_P(IsaTest, FoldingFourAtOnceChangesNoBit) {
+  constexpr int64_t n = 77;
+  std::vector<float> x(4 * n);
+  for (float& v : x) v = static_cast<float>(rng_.Normal());
+  const float* const parts[] = {&x[0], &x[n], &x[2 * n], &x[3 * n]};
+  const double weights[] = {0.1, 1e9, 3, 1e-3};
+  std::vector<double> got(n, 0.7), want = got;
+  K<float>().fold_four(n, weights, parts, got.data());
+  for (int j = 0; j < 4; ++j)
+    K<float>().fold(n, weights[j], parts[j], want.data());
+  EXPECT_EQ(got, want);
+}
+
+TEST_P(IsaTest, SubtractTellsWhatWasNotFinite) {
+  const std::vector<float> x(37, 2);
+  std::vector<float> y(37, 5);
+  EXPECT_TRUE(K<float>().subtract(37, x.data(), y.data()));
+  EXPECT_EQ(y, std::vector<float>(37, 3));
+  for (size_t i = 0; i < y.size(); ++i) {
+    y[i] = i % 2 == 0 ? NAN : -INFINITY;
+    EXPECT_FALSE(K<float>().subtract(37, x.data(), y.data())) << i;
+    y[i] = 0;
+  }
+}
+
 }  // namespace
 }  // namespace parley
