@@ -2,6 +2,8 @@
 
 #include <xxhash.h>
 
+#include <algorithm>
+#include <bit>
 #include <cmath>
 
 #include "absl/container/flat_hash_map.h"
@@ -68,6 +70,37 @@ double Rng::Normal() {
   spare_normal_ = y * scale;
   has_spare_ = true;
   return x * scale;
+}
+
+void Rng::FillNormal(absl::Span<double> x) {
+  constexpr size_t kPairs = 64;
+  size_t at = 0;
+  if (has_spare_ && !x.empty()) x[at++] = Normal();
+  while (const size_t pairs = std::min(kPairs, (x.size() - at) / 2)) {
+    // No more points than are needed if all lie in the circle. A branch on that
+    // would be mispredicted one time in five.
+    double u[kPairs], v[kPairs], square[kPairs], log[kPairs];
+    uint64_t inside = 0;
+    for (size_t i = 0; i < pairs; ++i) {
+      u[i] = 2 * Uniform() - 1;
+      v[i] = 2 * Uniform() - 1;
+    }
+    for (size_t i = 0; i < pairs; ++i) {
+      square[i] = u[i] * u[i] + v[i] * v[i];
+      inside |= (uint64_t{square[i] < 1} & uint64_t{square[i] > 0}) << i;
+    }
+    size_t count = 0;
+    for (uint64_t left = inside; left != 0; left &= left - 1) {
+      log[count++] = std::log(square[std::countr_zero(left)]);
+    }
+    for (size_t k = 0; k < count; ++k, inside &= inside - 1) {
+      const int i = std::countr_zero(inside);
+      const double scale = std::sqrt(-2 * log[k] / square[i]);
+      x[at++] = u[i] * scale;
+      x[at++] = v[i] * scale;
+    }
+  }
+  if (at < x.size()) x[at] = Normal();
 }
 
 double Rng::LogGamma(double shape) {

@@ -30,6 +30,8 @@ class Rng {
   uint64_t Below(uint64_t n);
   // Standard normal (Marsaglia's polar method).
   double Normal();
+  // As so many calls of Normal, a third faster.
+  void FillNormal(absl::Span<double> x);
   // Gamma(shape, 1), shape > 0 (Marsaglia and Tsang 2000).
   double Gamma(double shape);
   // The logarithm of a Gamma(shape, 1) draw; stays finite for tiny shapes.

@@ -342,6 +342,11 @@ absl::StatusOr<std::vector<int64_t>> TrainingRowsOf(
   return training;
 }
 
+absl::StatusOr<PlannedData> PlannedDataOf(const v1::RunConfig& config) {
+  PARLEY_ASSIGN_OR_RETURN(Planned planned, PlanTrain(config));
+  return std::move(planned.data);
+}
+
 absl::StatusOr<LabelHistogram> CountLabelsOf(const v1::RunConfig& config) {
   PARLEY_ASSIGN_OR_RETURN(const Planned planned, PlanTrain(config));
   return CountLabels(planned.data.partition, planned.data.targets);

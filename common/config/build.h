@@ -81,6 +81,9 @@ absl::StatusOr<std::vector<int64_t>> TrainingRowsOf(
 
 absl::StatusOr<LabelHistogram> CountLabelsOf(const v1::RunConfig& config);
 
+// How data.train is dealt out. Errors as LoadPart.
+absl::StatusOr<PlannedData> PlannedDataOf(const v1::RunConfig& config);
+
 // Rows of data.train with targets as the model takes them: part `part`, from 0,
 // without the memory of the others; or all parts in one memory.
 // InvalidArgument: the data does not fit the configuration; FailedPrecondition:

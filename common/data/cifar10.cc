@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
+#include "common/base/huge_pages.h"
 #include "common/base/status_macros.h"
 #include "common/data/input_file.h"
 #include "common/data/scaled_bytes.h"
@@ -77,9 +78,8 @@ absl::StatusOr<Examples<T>> LoadCifar10(const Cifar10Options& options,
   for (const int64_t row : records.kept) {
     examples.target.push_back(static_cast<T>(records.labels[row]));
   }
-  const auto scaled = ScaledBytes<T>();
-  examples.dense.reserve(records.pixels.size());
-  for (const uint8_t b : records.pixels) examples.dense.push_back(scaled[b]);
+  ReserveHugePages(records.pixels.size(), examples.dense);
+  AppendScaled(records.pixels, examples.dense);
   return examples;
 }
 

@@ -133,6 +133,31 @@ Dataset<T> Dataset<T>::Select(absl::Span<const int64_t> rows) const {
 }
 
 template <typename T>
+Dataset<T> Reordered(Examples<T> examples, absl::Span<const int64_t> rows) {
+  std::vector<bool> due(examples.rows);
+  for (const int64_t row : rows) due.at(row) = true;
+  if (examples.sparse || rows.size() != due.size() ||
+      std::find(due.begin(), due.end(), false) != due.end()) {
+    return Dataset<T>(std::move(examples)).Select(rows);
+  }
+  const std::vector<T> targets = examples.target;
+  const int64_t n = examples.features;
+  T* const dense = examples.dense.data();
+  std::vector<T> aside(n);
+  for (int64_t first = 0; first < examples.rows; ++first) {  // of a cycle
+    if (due[first]) std::copy_n(dense + first * n, n, aside.data());
+    for (int64_t to = first; due[to]; to = rows[to]) {
+      const int64_t from = rows[to];
+      std::copy_n(from == first ? aside.data() : dense + from * n, n,
+                  dense + to * n);
+      examples.target[to] = targets[from];
+      due[to] = false;
+    }
+  }
+  return Dataset<T>(std::move(examples));
+}
+
+template <typename T>
 int64_t Dataset<T>::memory_bytes() const {
   if (!examples_) return 0;
   const Examples<T>& e = *examples_;
@@ -160,6 +185,8 @@ absl::StatusOr<TargetInfo> NormalizeTargets(TargetKind kind,
 
 template class Dataset<float>;
 template class Dataset<double>;
+template Dataset<float> Reordered(Examples<float>, absl::Span<const int64_t>);
+template Dataset<double> Reordered(Examples<double>, absl::Span<const int64_t>);
 template class DatasetSource<float>;
 template class DatasetSource<double>;
 template absl::StatusOr<TargetInfo> NormalizeTargets(TargetKind,

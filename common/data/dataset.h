@@ -63,6 +63,11 @@ class Dataset {
   int64_t end_ = 0;
 };
 
+// As Select of a set of these examples. Dense ones whose rows are all named,
+// once each, are put in that order where they lie, without a second copy.
+template <typename T>
+Dataset<T> Reordered(Examples<T> examples, absl::Span<const int64_t> rows);
+
 // A client's rows as a solver takes them; keeps one gather buffer.
 template <typename T>
 class DatasetSource final : public BatchSource<T> {

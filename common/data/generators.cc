@@ -8,6 +8,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/types/span.h"
+#include "common/base/huge_pages.h"
 #include "common/base/random.h"
 #include "common/base/status_macros.h"
 
@@ -23,15 +24,11 @@ double Dot(absl::Span<const double> x, absl::Span<const double> y) {
   return sum;
 }
 
-void FillNormal(Rng& rng, absl::Span<double> x) {
-  for (double& v : x) v = rng.Normal();
-}
-
 // A point drawn evenly on the sphere of that radius.
 void FillSphere(Rng& rng, double radius, absl::Span<double> x) {
   double length = 0;
   while (length == 0) {
-    FillNormal(rng, x);
+    rng.FillNormal(x);
     length = std::sqrt(Dot(x, x));
   }
   for (double& v : x) v *= radius / length;
@@ -75,7 +72,7 @@ class SeparableRows {
     const double y = (support ? i == 0 : coin) ? 1 : -1;
     if (x.empty()) return y;
     const double excess = std::abs(rng.Normal());
-    FillNormal(rng, x);
+    rng.FillNormal(x);
     const double along = Dot(x, normal_);
     const double distance = y * (margin_ + (support ? 0 : excess));
     for (size_t k = 0; k < x.size(); ++k) {
@@ -110,8 +107,9 @@ class MixtureRows {
     Rng rng(seed_, split_, i, "mixture row");
     const uint64_t label = rng.Below(options_.classes);
     const double* const centre = &centres_[label * options_.features];
+    rng.FillNormal(x);
     for (size_t k = 0; k < x.size(); ++k) {
-      x[k] = centre[k] + options_.noise * rng.Normal();
+      x[k] = centre[k] + options_.noise * x[k];
     }
     return static_cast<double>(label);
   }
@@ -182,10 +180,8 @@ absl::StatusOr<Examples<T>> Generate(const O& options, uint64_t seed,
   examples.rows = filter.count(options.rows);
   examples.features = options.features;
   PARLEY_RETURN_IF_ERROR(CheckDenseSize(examples.rows, examples.features));
-  std::vector<int64_t> kept;
-  for (int64_t i = 0; i < options.rows && !filter.every(); ++i) {
-    if (filter.Keeps(i)) kept.push_back(i);
-  }
+  const absl::Span<const int64_t> kept = filter.rows();
+  ReserveHugePages(examples.rows * examples.features, examples.dense);
   examples.dense.resize(examples.rows * examples.features);
   examples.target.resize(examples.rows);
   const Rows rows(options, seed, split);
@@ -241,7 +237,7 @@ std::vector<double> MixtureCentres(const MixtureOptions& options,
 std::vector<double> RegressionWeights(int64_t features, uint64_t seed) {
   std::vector<double> weights(features);
   Rng rng(seed, "regression weights");
-  FillNormal(rng, absl::MakeSpan(weights));
+  rng.FillNormal(absl::MakeSpan(weights));
   return weights;
 }
 

@@ -7,6 +7,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
+#include "common/base/huge_pages.h"
 #include "common/base/status_macros.h"
 #include "common/data/input_file.h"
 #include "common/data/scaled_bytes.h"
@@ -141,16 +142,15 @@ absl::StatusOr<Examples<T>> LoadIdx(const IdxOptions& options,
   examples.features = images.row_bytes;
   PARLEY_RETURN_IF_ERROR(CheckDenseSize(examples.rows, examples.features));
   // Reserved, not filled: memory is used up as rows arrive.
-  examples.dense.reserve(examples.rows * examples.features);
+  ReserveHugePages(examples.rows * examples.features, examples.dense);
   examples.target.reserve(examples.rows);
-  const auto scaled = ScaledBytes<T>();
   std::vector<uint8_t> bytes(images.row_bytes);
   int64_t row = 0;
   for (const uint8_t label : labels.of_file) {
     PARLEY_RETURN_IF_ERROR(
         ReadExactly(*images.file, bytes.data(), images.row_bytes));
     if (!labels.is_row[label] || !filter.Keeps(row++)) continue;
-    for (const uint8_t b : bytes) examples.dense.push_back(scaled[b]);
+    AppendScaled(bytes, examples.dense);
     examples.target.push_back(label);
   }
   PARLEY_RETURN_IF_ERROR(ExpectEnd(*images.file));

@@ -12,14 +12,14 @@ namespace {
 
 // The wanted rows with targets as the model takes them.
 template <typename T>
-absl::StatusOr<Dataset<T>> Load(const DataPlan& plan,
-                                const PlannedData& planned, RowFilter filter,
-                                Executor* executor) {
+absl::StatusOr<Examples<T>> Load(const DataPlan& plan,
+                                 const PlannedData& planned, RowFilter filter,
+                                 Executor* executor) {
   PARLEY_ASSIGN_OR_RETURN(Examples<T> examples,
                           LoadRows<T>(plan.source, filter, executor));
   PARLEY_RETURN_IF_ERROR(
       planned.classes.Apply(absl::MakeSpan(examples.target)));
-  return Dataset<T>(std::move(examples));
+  return examples;
 }
 
 // Which rows of data.train are held out together.
@@ -64,18 +64,23 @@ template std::vector<int64_t> CountClassRows(TargetKind, int64_t,
 
 template <typename T>
 Partitioned<T>::Partitioned(const Dataset<T>& all, const Partition& partition,
-                            double held_out, uint64_t seed)
-    : Partitioned(all,
-                  SplitParts(partition, {}, {.share = held_out, .seed = seed}),
-                  {}) {}
+                            double held_out, uint64_t seed) {
+  rows_ = all.Select(
+      LayOut(SplitParts(partition, {}, {.share = held_out, .seed = seed})));
+}
 
 template <typename T>
-Partitioned<T>::Partitioned(const Dataset<T>& all,
+Partitioned<T>::Partitioned(Examples<T> all,
                             const std::vector<RowSplit>& splits,
                             std::vector<int64_t> class_rows)
     : class_rows_(std::move(class_rows)) {
+  rows_ = Reordered(std::move(all), LayOut(splits));
+}
+
+template <typename T>
+std::vector<int64_t> Partitioned<T>::LayOut(
+    const std::vector<RowSplit>& splits) {
   std::vector<int64_t> order;
-  order.reserve(all.rows());
   begin_.push_back(0);
   for (const auto& [train, held] : splits) {
     for (const std::vector<int64_t>& piece : {train, held}) {
@@ -83,7 +88,7 @@ Partitioned<T>::Partitioned(const Dataset<T>& all,
       begin_.push_back(static_cast<int64_t>(order.size()));
     }
   }
-  rows_ = all.Select(order);
+  return order;
 }
 
 template <typename T>
@@ -144,8 +149,9 @@ absl::StatusOr<PartData<T>> LoadPart(const DataPlan& plan,
         "part ", part, " is wanted, but the parts are 0 to ", parts - 1));
   }
   const std::vector<int64_t>& rows = planned.partition[part];
-  PARLEY_ASSIGN_OR_RETURN(Dataset<T> data,
+  PARLEY_ASSIGN_OR_RETURN(Examples<T> examples,
                           Load<T>(plan, planned, RowFilter(rows), nullptr));
+  const Dataset<T> data(std::move(examples));
   auto [train, held] = SplitPart(plan, planned, part);
   if (held.empty()) {
     return PartData<T>{data, data.Slice(0, 0), planned.class_rows};
@@ -163,10 +169,10 @@ template <typename T>
 absl::StatusOr<Partitioned<T>> LoadAllParts(const DataPlan& plan,
                                             const PlannedData& planned,
                                             Executor* executor) {
-  PARLEY_ASSIGN_OR_RETURN(const Dataset<T> all,
+  PARLEY_ASSIGN_OR_RETURN(Examples<T> all,
                           Load<T>(plan, planned, RowFilter(), executor));
   return Partitioned<T>(
-      all,
+      std::move(all),
       SplitParts(planned.partition, planned.targets, RuleOf(plan, planned)),
       planned.class_rows);
 }

@@ -26,7 +26,7 @@ class Partitioned {
   Partitioned(const Dataset<T>& all, const Partition& partition,
               double held_out, uint64_t seed);
   // As `splits` has the rows of each part.
-  Partitioned(const Dataset<T>& all, const std::vector<RowSplit>& splits,
+  Partitioned(Examples<T> all, const std::vector<RowSplit>& splits,
               std::vector<int64_t> class_rows);
 
   int64_t parts() const { return static_cast<int64_t>(begin_.size()) / 2; }
@@ -39,6 +39,8 @@ class Partitioned {
   const std::vector<int64_t>& class_rows() const { return class_rows_; }
 
  private:
+  // Sets where the pieces begin, and returns their rows one after another.
+  std::vector<int64_t> LayOut(const std::vector<RowSplit>& splits);
   Dataset<T> Piece(int64_t i) const {
     return rows_.Slice(begin_[i], begin_[i + 1]);
   }

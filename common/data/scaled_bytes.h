@@ -4,6 +4,8 @@
 
 #include <array>
 #include <cstddef>
+#include <cstdint>
+#include <vector>
 
 namespace parley {
 
@@ -15,6 +17,14 @@ std::array<T, 256> ScaledBytes() {
     scaled[i] = static_cast<T>(static_cast<double>(i) / 255);
   }
   return scaled;
+}
+
+template <typename T>
+void AppendScaled(const std::vector<uint8_t>& bytes, std::vector<T>& to) {
+  static const std::array<T, 256> scaled = ScaledBytes<T>();
+  to.resize(to.size() + bytes.size());
+  T* out = to.data() + to.size() - bytes.size();
+  for (const uint8_t byte : bytes) *out++ = scaled[byte];
 }
 
 }  // namespace parley

@@ -233,7 +233,7 @@ absl::Status AddClient(const SimulatorOptions& options,
            .clock = world,
            .control = world->control(),
            .work = world->work()},
-          [make_trainer, data = member.part.value_or(index), world, speed,
+          [&make_trainer, data = member.part.value_or(index), world, speed,
            interrupted = &federation->interrupted,
            meter = &federation->meters.emplace_back()](const v1::RunConfig&,
                                                        std::optional<int32_t>)

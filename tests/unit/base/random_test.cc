@@ -81,5 +81,15 @@ TEST(Rng, SampleDrawsDistinctNumbers) {
   }
 }
 
+TEST(Rng, FillsWithTheNormalsThatItWouldDraw) {
+  Rng at_once(1, "normals"), singly = at_once;
+  for (const size_t n : {0, 1, 1, 2, 3, 0, 127, 128, 129, 1000}) {
+    std::vector<double> x(n);
+    at_once.FillNormal(absl::MakeSpan(x));
+    for (const double value : x) ASSERT_EQ(value, singly.Normal()) << n;
+    ASSERT_EQ(at_once.Next(), singly.Next()) << n;
+  }
+}
+
 }  // namespace
 }  // namespace parley

@@ -173,5 +173,27 @@ TEST(NormalizeTargetsTest, StandsByItself) {
   EXPECT_EQ(real.classes, 0);
 }
 
+TEST(Dataset, IsReorderedWhereItLiesIfNoRowIsLeftOut) {
+  const std::pair<std::vector<int64_t>, bool> cases[] = {{{0, 1, 2, 3}, true},
+                                                         {{1, 0, 3, 2}, true},
+                                                         {{3, 1, 0, 2}, true},
+                                                         {{3, 3, 0, 1}, false},
+                                                         {{2, 0}, false}};
+  for (const auto& [rows, in_place] : cases) {
+    Examples<float> examples;
+    examples.rows = 4;
+    examples.features = 2;
+    examples.dense = {0, 1, 2, 3, 4, 5, 6, 7};
+    examples.target = {0, 1, 2, 3};
+    const auto place = reinterpret_cast<uintptr_t>(examples.dense.data());
+    const Dataset<float> data = Reordered(std::move(examples), rows);
+    EXPECT_EQ(reinterpret_cast<uintptr_t>(data.All().dense) == place, in_place);
+    ASSERT_THAT(data.targets(), testing::ElementsAreArray(rows));
+    for (size_t i = 0; i < 2 * rows.size(); ++i) {
+      EXPECT_EQ(data.All().dense[i], 2 * rows[i / 2] + i % 2);
+    }
+  }
+}
+
 }  // namespace
 }  // namespace parley

@@ -2,7 +2,7 @@ parley_test(gossip_simulator_test
   SOURCES average_direction_run_test.cc gossip_simulator_test.cc
   LIBS parley_sim parley_test_support)
 parley_test(local_gd_test
-  SOURCES degenerate_data_test.cc local_gd_test.cc modified_local_gd_test.cc
+  SOURCES degenerate_data_test.cc local_gd_test.cc modified_local_gd_test.cc part_trainers_test.cc
   LIBS parley_sim parley_analysis parley_test_support
   TIMEOUT 1200)
 set_tests_properties(local_gd_test PROPERTIES COST 100)
