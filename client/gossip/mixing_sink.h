@@ -42,17 +42,19 @@ class MixingSink final : public PayloadSink {
   const Comparison& compared() const { return compared_; }
 
  private:
-  // What waits in the window, as far as it makes whole blocks. False: it has a
-  // number that is none.
+  // Mixes what waits and the pieces, as far as they make whole blocks; the rest
+  // waits. False, of both: a number that is none.
   template <typename T>
-  bool Mix();
+  bool Mix(absl::Span<const absl::string_view> pieces);
+  template <typename T>
+  bool MixBlock(int64_t n, const T* numbers);
 
   Options options_;
   const DType dtype_;
   const int64_t elements_;
   double by_omega_ = 0, by_sent_omega_ = 0;  // 1/ω of the two, or 0
-  ParameterVector window_;  // decoded, and not mixed yet: `waiting_` elements
-  int64_t waiting_ = 0;
+  ParameterVector window_;  // a block that comes in pieces, or not aligned
+  size_t waiting_ = 0;      // bytes of it
   int64_t mixed_ = 0;  // elements
   Comparison compared_;
 };

@@ -14,6 +14,7 @@ add_library(parley_client_session STATIC
   session_machine_survey.cc
   session_setup.cc
   site.cc
+  spare_vectors.cc
   task_job.cc
 )
 target_link_libraries(parley_client_session PUBLIC

@@ -218,7 +218,8 @@ class SessionDriver::Impl {
   }
 
   void Perform(session_effect::OpenJob& e) {
-    job_ = std::make_shared<TaskJob>(e.job, std::move(e.task));
+    if (spares_ == nullptr) spares_ = SpareVectors::Shared();
+    job_ = std::make_shared<TaskJob>(e.job, std::move(e.task), spares_);
   }
   void Perform(session_effect::DropJob&) {
     if (job_) job_->Cancel();
@@ -461,6 +462,7 @@ class SessionDriver::Impl {
   void FinishIfQuiet() {
     if (!exit_ || working_ || peer_ != Peer::kNone || !done_) return;
     bench_.reset();
+    spares_.reset();
     Done done = std::exchange(done_, nullptr);
     lifetime_.End();
     std::move(done)(*exit_);
@@ -478,6 +480,7 @@ class SessionDriver::Impl {
   std::atomic<bool> ends_ = false;  // the same, for its work
   std::unique_ptr<Connection> connection_;
   ParameterSpec spec_;
+  std::shared_ptr<SpareVectors> spares_;  // from the first task on
   std::shared_ptr<Workbench> bench_;  // shared with the work under way
   std::shared_ptr<TaskJob> job_;      // the same
   std::optional<session_effect::StartDownload> deferred_download_;

@@ -24,9 +24,9 @@ namespace {
 // All parameters: those that travelled, and the client's own in between.
 ParameterVector Assemble(const ParameterSpec& spec,
                          const ParameterVector& travelled,
-                         const ParameterVector& local) {
-  ParameterVector all =
-      ParameterVector::Uninitialized(spec.dtype(), spec.elements());
+                         const ParameterVector& local, SpareVectors& spares) {
+  ParameterVector all = spares.Take(spec.dtype(), spec.elements());
+  const StreamCopy copy = CopyToFill(all.bytes());
   const size_t size = SizeOf(spec.dtype());
   const char* next_travelled = travelled.data();
   const char* next_local = local.data();
@@ -36,7 +36,7 @@ ParameterVector Assemble(const ParameterSpec& spec,
     const size_t bytes = tensor.elements() * size;
     if (bytes == 0) continue;
     const char*& from = is_local ? next_local : next_travelled;
-    std::memcpy(out, from, bytes);
+    copy(bytes, from, out);
     from += bytes;
     out += bytes;
   }
@@ -45,15 +45,18 @@ ParameterVector Assemble(const ParameterSpec& spec,
 
 // Turns trained parameters into the update, in place at the front: changes of
 // MEAN tensors, values of COPY tensors. LOCAL ones go to `local`. Returns the
-// elements of the update.
+// elements of the update; none where a trained number is not finite.
 template <typename T>
-int64_t MakeUpdate(const ParameterSpec& spec, absl::Span<const T> base,
-                   absl::Span<T> trained, absl::Span<T> local) {
+std::optional<int64_t> MakeUpdate(const ParameterSpec& spec,
+                                  absl::Span<const T> base,
+                                  absl::Span<T> trained, absl::Span<T> local) {
   int64_t to = 0, to_local = 0;  // `to` never overtakes what is read
   for (size_t i = 0; i < spec.tensors().size(); ++i) {
     const TensorSpec& tensor = spec.tensors()[i];
     const T* const from = trained.data() + spec.offset(i);
     const int64_t n = tensor.elements();
+    const bool mean = tensor.merge == MergeRule::kMean;
+    if (!mean && !KernelsFor<T>().all_finite(n, from)) return std::nullopt;
     if (tensor.merge == MergeRule::kLocal) {
       std::copy_n(from, n, local.data() + to_local);
       to_local += n;
@@ -61,16 +64,18 @@ int64_t MakeUpdate(const ParameterSpec& spec, absl::Span<const T> base,
     }
     T* const out = trained.data() + to;
     if (out != from) std::memmove(out, from, n * sizeof(T));
-    if (tensor.merge == MergeRule::kMean) {
-      KernelsFor<T>().axpy(n, -1, base.data() + to, out);
+    if (mean && !KernelsFor<T>().subtract(n, base.data() + to, out)) {
+      return std::nullopt;
     }
     to += n;
   }
   return to;
 }
 
-int64_t MakeUpdate(const ParameterSpec& spec, const ParameterVector& base,
-                   ParameterVector& trained, ParameterVector& local) {
+std::optional<int64_t> MakeUpdate(const ParameterSpec& spec,
+                                  const ParameterVector& base,
+                                  ParameterVector& trained,
+                                  ParameterVector& local) {
   return spec.dtype() == DType::kFloat32
              ? MakeUpdate(spec, base.As<float>(), trained.As<float>(),
                           local.As<float>())
@@ -101,9 +106,15 @@ absl::StatusOr<v1::UpdateReady> ToMessage(const TrainResult& result) {
 
 }  // namespace
 
-TaskJob::TaskJob(uint64_t number, v1::Task task)
-    : number_(number), task_(std::move(task)) {
+TaskJob::TaskJob(uint64_t number, v1::Task task,
+                 std::shared_ptr<SpareVectors> spares)
+    : number_(number), spares_(std::move(spares)), task_(std::move(task)) {
   chunks_.Swap(task_.mutable_chunks());
+}
+
+TaskJob::~TaskJob() {
+  spares_->Keep(std::move(base_));
+  spares_->Keep(std::move(update_));
 }
 
 absl::StatusOr<ParameterSink*> TaskJob::Sink(const ParameterSpec& spec) {
@@ -118,8 +129,7 @@ absl::StatusOr<ParameterSink*> TaskJob::Sink(const ParameterSpec& spec) {
         "}; this client knows tasks with one, \"", kModelPayload, "\""));
   }
   PARLEY_RETURN_IF_ERROR(CheckPayload(task_.payloads(0), spec));
-  base_ = ParameterVector::Uninitialized(spec.dtype(),
-                                         TravellingSpec(spec).elements());
+  base_ = spares_->Take(spec.dtype(), TravellingSpec(spec).elements());
   sink_.emplace(std::vector<PayloadTarget>{
       {.encoding = task_.payloads(0).encoding(), .into = &base_}});
   return &*sink_;
@@ -148,7 +158,7 @@ absl::StatusOr<v1::UpdateReady> TaskJob::Work(Workbench& bench) {
   if (cancelled_) return absl::CancelledError("wanted no more");
   absl::StatusOr<v1::UpdateReady> result =
       task_.kind() == v1::TRAIN ? Train(bench) : Evaluate(bench);
-  base_ = ParameterVector();
+  spares_->Keep(std::exchange(base_, {}));
   fraction_ = -1;
   return result;
 }
@@ -174,7 +184,7 @@ absl::StatusOr<v1::UpdateReady> TaskJob::Train(Workbench& bench) {
   PARLEY_RETURN_IF_ERROR(CheckEncoding(task_.update_encoding()));
   const int64_t round = task_.task().round();
   ParameterVector trained =
-      Assemble(bench.spec, base_, bench.local.Before(round));
+      Assemble(bench.spec, base_, bench.local.Before(round), *spares_);
   PARLEY_ASSIGN_OR_RETURN(const TrainResult result,
                           bench.trainer->Train(ForTrainer(), trained));
   if (cancelled_) return absl::CancelledError("wanted no more");
@@ -183,13 +193,15 @@ absl::StatusOr<v1::UpdateReady> TaskJob::Train(Workbench& bench) {
       trained.elements() != bench.spec.elements()) {
     return absl::InternalError("the trainer changed the parameters' shape");
   }
-  if (!trained.AllFinite()) {
+  ParameterVector local(bench.spec.dtype(), bench.local.latest().elements());
+  const std::optional<int64_t> elements =
+      MakeUpdate(bench.spec, base_, trained, local);
+  if (!elements) {
     return absl::InternalError(
         "training diverged: parameters are infinite or not numbers; a smaller "
         "step size may help");
   }
-  ParameterVector local(bench.spec.dtype(), bench.local.latest().elements());
-  update_elements_ = MakeUpdate(bench.spec, base_, trained, local);
+  update_elements_ = *elements;
   if (local.elements() > 0) {
     const auto wait = [this] {
       absl::SleepFor(absl::Seconds(1));
@@ -205,12 +217,12 @@ absl::StatusOr<v1::UpdateReady> TaskJob::Train(Workbench& bench) {
 }
 
 absl::StatusOr<v1::UpdateReady> TaskJob::Evaluate(Workbench& bench) {
-  const bool all_travel = base_.elements() == bench.spec.elements();
-  const ParameterVector parameters =
-      all_travel ? std::move(base_)
-                 : Assemble(bench.spec, base_, bench.local.latest());
+  if (base_.elements() != bench.spec.elements()) {
+    spares_->Keep(std::exchange(
+        base_, Assemble(bench.spec, base_, bench.local.latest(), *spares_)));
+  }
   PARLEY_ASSIGN_OR_RETURN(const TrainResult result,
-                          bench.trainer->Evaluate(ForTrainer(), parameters));
+                          bench.trainer->Evaluate(ForTrainer(), base_));
   if (result.examples == 0) {
     return absl::UnimplementedError("there are no rows to evaluate on");
   }

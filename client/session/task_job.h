@@ -11,6 +11,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "client/sdk/trainer.h"
+#include "client/session/spare_vectors.h"
 #include "client/state/local_tensors.h"
 #include "common/model/parameters.h"
 #include "common/wire/chunk.h"
@@ -35,7 +36,8 @@ struct Workbench {
 // of these at a time, from any thread; but Cancel at any time.
 class TaskJob {
  public:
-  TaskJob(uint64_t number, v1::Task task);
+  TaskJob(uint64_t number, v1::Task task, std::shared_ptr<SpareVectors> spares);
+  ~TaskJob();
 
   uint64_t number() const { return number_; }
   const v1::Task& task() const { return task_; }
@@ -75,13 +77,14 @@ class TaskJob {
   TrainTask ForTrainer();
 
   const uint64_t number_;
+  const std::shared_ptr<SpareVectors> spares_;
   v1::Task task_;  // but for its chunks
   InlineChunks chunks_;
   bool gave_chunks_ = false;
   std::atomic<bool> cancelled_ = false;
   std::atomic<double> fraction_ = -1;  // below 0: not known
 
-  ParameterVector base_;  // the travelling tensors; freed by Work
+  ParameterVector base_;  // the travelling tensors; given up by Work
   std::optional<ParameterSink> sink_;
   ParameterVector update_;  // the update is its first update_elements_
   int64_t update_elements_ = 0;

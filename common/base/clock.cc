@@ -37,7 +37,7 @@ class RealClock final : public Clock {
     const TimerId id = next_id_++;
     timers_.emplace(std::pair(when, id), std::move(f));
     times_.emplace(id, when);
-    changed_.SignalAll();
+    if (timers_.begin()->first.second == id) changed_.SignalAll();
     return id;
   }
 

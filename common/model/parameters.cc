@@ -2,6 +2,9 @@
 
 #include <sys/mman.h>
 #include <xxhash.h>
+#if defined(__x86_64__)
+#include <xxh_x86dispatch.h>  // as in common/wire/checksum.cc
+#endif
 
 #include <cstdlib>
 #include <cstring>
@@ -14,6 +17,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/string_view.h"
+#include "common/base/huge_pages.h"
 #include "common/base/log.h"
 #include "common/kernels/kernels.h"
 
@@ -37,8 +41,7 @@ char* Allocate(size_t bytes, bool zeros) {
     block = mmap(nullptr, size, PROT_READ | PROT_WRITE,
                  MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     if (block == MAP_FAILED) block = nullptr;
-    // A hint: a page fault for each 4 KiB would cost more than the numbers do.
-    if (block != nullptr) madvise(block, size, MADV_HUGEPAGE);
+    if (block != nullptr) WantHugePages(block, size);
   } else {
     block = std::aligned_alloc(kAlignment, size);
     if (block != nullptr && zeros) std::memset(block, 0, size);

@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
+#include "common/kernels/kernels.h"
 #include "common/wire/checksum.h"
 #include "common/wire/protocol.h"
 
@@ -97,10 +98,20 @@ absl::Status ParameterSink::Write(const ChunkHeader& header,
   // What is refused from here on is overwritten by the next transfer.
   const DType dtype = target.into->dtype();
   char* const begin = target.into->data() + offset_ / number * SizeOf(dtype);
-  DecodePieces(target.encoding, pieces, dtype, begin);
-  if (!AllFinite(NativeEncoding(dtype), begin, size / number)) {
-    return RefuseChunk(header, kNotFinite);
+  FiniteCheck finite(NativeEncoding(dtype));
+  if (target.encoding == NativeEncoding(dtype)) {
+    const StreamCopy copy = CopyToFill(target.into->bytes());
+    char* to = begin;
+    for (absl::string_view piece : pieces) {
+      finite.Add(piece);
+      copy(piece.size(), piece.data(), to);
+      to += piece.size();
+    }
+  } else {
+    const char* const end = DecodePieces(target.encoding, pieces, dtype, begin);
+    finite.Add(absl::string_view(begin, end - begin));
   }
+  if (!finite.ok()) return RefuseChunk(header, kNotFinite);
   offset_ += size;
   received_ += size;
   SkipFullPayloads();

@@ -248,14 +248,12 @@ void RoundDriver::Perform(effect::Fold& e) {
   std::shared_ptr<StagedUpdate> update = staging_.Find(e.update);
   PARLEY_CHECK(update != nullptr);
   staging_.Drop(e.update);
-  compute_.Run(
-      [this, borrowed = update.get(), round = e.round] {
-        if (meter_ != nullptr) {
-          meter_->Observe(round, model_->View(*borrowed), *model_->model());
-        }
-        model_->Accumulate(*borrowed);
-      },
-      [] {});
+  compute_.RunLater([this, borrowed = update.get(), round = e.round] {
+    if (meter_ != nullptr) {
+      meter_->Observe(round, model_->View(*borrowed), *model_->model());
+    }
+    model_->Accumulate(*borrowed);
+  });
   pending_.push_back(std::move(update));
   if (model_->settles() && pending_.size() >= kFoldAtOnce) SettleUpdates();
 }

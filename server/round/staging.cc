@@ -13,6 +13,8 @@ namespace parley {
 namespace {
 
 constexpr uint64_t kAlignment = 64;
+// So many bytes stay near the core from their checksum to their copy.
+constexpr size_t kCheckedAtOnce = 64 << 10;
 
 uint64_t Aligned(uint64_t bytes) {
   return (bytes + kAlignment - 1) / kAlignment * kAlignment;
@@ -98,16 +100,19 @@ absl::Status StagedUpdate::Write(uint64_t ticket, const ChunkHeader& chunk,
     return absl::AbortedError("another upload of this update took over");
   }
   PARLEY_RETURN_IF_ERROR(Check(chunk, size));
-  // What is read here is in the cache; what is written is not read again soon.
   const v1::Payload& p = header_.payloads(payload_);
   FiniteCheck finite(p.encoding());
   ChecksumStream checksum;
   char* to = region_.data() + begins_[payload_] + offset_;
+  const StreamCopy copy = CopyToFill(total_);
   for (absl::string_view piece : pieces) {
-    checksum.Add(piece);
-    finite.Add(piece);
-    StreamCopyForCpu()(piece.size(), piece.data(), to);
-    to += piece.size();
+    for (size_t at = 0; at < piece.size(); at += kCheckedAtOnce) {
+      const absl::string_view part = piece.substr(at, kCheckedAtOnce);
+      checksum.Add(part);
+      finite.Add(part);
+      copy(part.size(), part.data(), to);
+      to += part.size();
+    }
   }
   if (checksum.Value() != chunk.checksum) {
     return absl::DataLossError(

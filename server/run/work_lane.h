@@ -27,6 +27,11 @@ class WorkLane {
   // what those had to tell. Jobs do not wait for that: a job may begin before
   // the `done` of one before it has run, and must not depend on it.
   void Run(Closure job, Closure done);
+  // A job that is not worth waking a thread for: it begins, in its turn, at the
+  // latest with the next that is.
+  void RunLater(Closure job) {
+    waiting_.push_back({std::move(job), [] {}});
+  }
 
   // Waits for the jobs under way; the others, and what they would have told,
   // are dropped. Thread-safe. Afterwards the lane does not touch `home`; what

@@ -12,6 +12,26 @@ namespace {
 // first-level cache.
 constexpr int64_t kGrain = 2048;
 
+// Memory gives four arrays side by side faster than one after another. False:
+// the first four updates are not all there, or not all aligned float32.
+bool FoldFourFloats(absl::Span<const UpdateView> updates, int64_t begin,
+                    int64_t end, double* sum) {
+  double factors[4];
+  const float* numbers[4];
+  if (updates.size() < 4) return false;
+  for (size_t i = 0; i < 4; ++i) {
+    const UpdateView& update = updates[i];
+    if (update.encoding != v1::ENCODING_FLOAT32 ||
+        reinterpret_cast<uintptr_t>(update.data) % alignof(float) != 0) {
+      return false;
+    }
+    factors[i] = update.factor();
+    numbers[i] = reinterpret_cast<const float*>(update.data) + begin;
+  }
+  KernelsFor<float>().fold_four(end - begin, factors, numbers, sum);
+  return true;
+}
+
 }  // namespace
 
 Aggregator::Aggregator(const Strategy* strategy, const ParameterSpec& spec,
@@ -58,8 +78,14 @@ void Aggregator::Fold(const Segment& s, int64_t begin, int64_t end,
     if (!settled()) DecodeRange(pending_[0], begin, end, x);
     return;
   }
-  for (const UpdateView& update : pending_) {
-    FoldRange(update, begin, end, update.factor(), x);
+  absl::Span<const UpdateView> left = pending_;
+  while (!left.empty()) {
+    if (FoldFourFloats(left, begin, end, x)) {
+      left.remove_prefix(4);
+    } else {
+      FoldRange(left[0], begin, end, left[0].factor(), x);
+      left.remove_prefix(1);
+    }
   }
 }
 
