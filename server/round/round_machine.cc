@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/printable.h"
 #include "server/registry/welcome.h"
@@ -128,6 +129,10 @@ class RoundMachine::Impl {
   bool resumes_ = false;   // it was stopped to be taken up again
   bool was_over_ = false;  // when this coordinator took it up
   bool hurries_ = false;   // nobody is to be waited for
+
+  // Clients repeat the last notice to people by themselves.
+  std::string notice_;
+  absl::flat_hash_set<SessionId> noticed_;  // have it
 
   absl::Time timer_ = absl::InfiniteFuture();
 };
@@ -397,6 +402,8 @@ void RoundMachine::Impl::On(event::RunWritten& e) {
 void RoundMachine::Impl::TellWaiting() {
   const std::string text = teller_.TellWaiting();
   if (text.empty()) return;
+  auto had = std::exchange(noticed_, {});
+  if (std::exchange(notice_, text) != text) had.clear();
   v1::ServerMessage notice;
   notice.mutable_notice()->set_text(text);
   const Phase* const phase = flow_.phase();
@@ -405,7 +412,8 @@ void RoundMachine::Impl::TellWaiting() {
     if (client == nullptr || (phase != nullptr && phase->IsBusy(*client))) {
       continue;
     }
-    out_.Send(id, notice);
+    if (!had.contains(id)) out_.Send(id, notice);
+    noticed_.insert(id);
   }
 }
 

@@ -499,11 +499,15 @@ TEST(Join, WaitingForClientsIsSaidEveryTenSeconds) {
     world.Advance(absl::Seconds(5));
     for (const std::string name : {"a", "b", "c"}) world.Beat(name);
   }
-  EXPECT_EQ(world.client("a").notices.size(), 2u);
+  EXPECT_EQ(world.client("a").notices.size(), 1u);  // it repeats it by itself
   EXPECT_EQ(world.client("a").notices[0],
             "waiting for 7 more clients (3 of 10 registered)");
   EXPECT_TRUE(world.Said("waiting for 7 more clients (3 of 10 registered)"));
   EXPECT_EQ(world.status->awaited(), 7);
+  world.Join("d");
+  world.Advance(absl::Seconds(11), {"a", "b", "c", "d"});
+  EXPECT_EQ(world.client("a").notices.size(), 2u);
+  EXPECT_EQ(world.client("d").notices.size(), 1u);
 }
 
 TEST(Join, ClientsThatWouldPassOverAFieldAreRefused) {
