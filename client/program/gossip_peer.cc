@@ -382,7 +382,8 @@ absl::Status RunGossipPeer(GossipPart part, const TrainerFactory& factory,
           {.address = part.listen,
            .security = part.dial.security,
            .lookahead_bytes = part.dial.lookahead_bytes,
-           .max_connections = plan->peers() + kFurtherConnections},
+           // A link that it dials may have a direct connection, too.
+           .max_connections = 2 * plan->peers() + kFurtherConnections},
           node.get()));
   LogInfo("peer ", part.index, " of ", plan->peers(), ", ", name,
           ", listens at ", part.listen);

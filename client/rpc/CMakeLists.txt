@@ -1,9 +1,12 @@
 add_library(parley_client_rpc STATIC
   admin_client.cc
   coordinator_client.cc
+  direct_payloads.cc
+  direct_transfers.cc
   failed_dial.cc
   peer_service.cc
   peer_stream.cc
+  peer_stream_direct.cc
   peer_transport.cc
   session_stream.cc
   transfers.cc

@@ -24,30 +24,46 @@ std::unique_ptr<ClientSession> CoordinatorClient::OpenSession(
   if (!channel.ok()) {
     return std::make_unique<FailedSession>(channel.status(), listener);
   }
+  const auto direct = std::make_shared<DirectTransfers>(&direct_connections_);
   {
     MutexLock lock(mu_);
-    latest_ = *channel;
+    latest_ = {*channel, direct};
   }
-  return std::make_unique<SessionStream>(*channel, address, listener,
-                                         options_.security.tls);
+  return std::make_unique<SessionStream>(*channel, address, listener, options_,
+                                         direct);
 }
 
 std::unique_ptr<Transfer> CoordinatorClient::Download(
     const v1::DownloadRequest& request, ChunkSink* sink, Done done) {
-  return std::make_unique<DownloadTransfer>(latest(), request, sink,
-                                            std::move(done));
+  const Paths paths = latest();
+  return paths.direct->Begin(
+      {.request = request.SerializeAsString(),
+       .sink = sink,
+       .done = std::move(done),
+       .by_grpc = [channel = paths.channel, request, sink](Done done) {
+         return std::make_unique<DownloadTransfer>(channel, request, sink,
+                                                   std::move(done));
+       }});
 }
 
 std::unique_ptr<Transfer> CoordinatorClient::Upload(
     const v1::TransferHeader& header, ChunkSource* source, Done done) {
-  return std::make_unique<UploadTransfer>(latest(), header, source,
-                                          std::move(done));
+  const Paths paths = latest();
+  return paths.direct->Begin(
+      {.request = header.SerializeAsString(),
+       .source = source,
+       .done = std::move(done),
+       .by_grpc = [channel = paths.channel, header, source](Done done) {
+         return std::make_unique<UploadTransfer>(channel, header, source,
+                                                 std::move(done));
+       }});
 }
 
 absl::Status CoordinatorClient::ReadModelFile(
     const std::string& run, uint64_t offset,
     absl::FunctionRef<absl::Status(absl::string_view bytes)> take) {
-  const std::unique_ptr<v1::Admin::Stub> stub = v1::Admin::NewStub(latest());
+  const std::unique_ptr<v1::Admin::Stub> stub =
+      v1::Admin::NewStub(latest().channel);
   v1::ReadFileRequest request;
   request.set_run(run);
   request.set_file(v1::RUN_FILE_EXPORTED);
@@ -66,9 +82,9 @@ absl::Status CoordinatorClient::ReadModelFile(
   return FromGrpc(reader->Finish());
 }
 
-std::shared_ptr<grpc::Channel> CoordinatorClient::latest() {
+CoordinatorClient::Paths CoordinatorClient::latest() {
   MutexLock lock(mu_);
-  PARLEY_CHECK(latest_ != nullptr);
+  PARLEY_CHECK(latest_.channel != nullptr);
   return latest_;
 }
 

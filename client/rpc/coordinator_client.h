@@ -8,6 +8,7 @@
 #include <string>
 #include <utility>
 
+#include "client/rpc/direct_transfers.h"
 #include "client/session/coordinator_transport.h"
 #include "common/base/mutex.h"
 #include "common/rpc/channel.h"
@@ -15,9 +16,10 @@
 namespace parley {
 
 // Each session makes a connection of its own; transfers use that of the latest
-// one. What hinders dialling, such as a missing certificate, is told by
-// OnClosed like a refused connection: FailedPrecondition or InvalidArgument,
-// which trying again does not mend. Thread-safe.
+// one, or its direct connection. What hinders dialling, such as a missing
+// certificate, is told by OnClosed like a refused connection:
+// FailedPrecondition or InvalidArgument, which trying again does not mend.
+// Thread-safe.
 class CoordinatorClient final : public CoordinatorTransport {
  public:
   explicit CoordinatorClient(DialOptions options)
@@ -39,11 +41,17 @@ class CoordinatorClient final : public CoordinatorTransport {
       absl::FunctionRef<absl::Status(absl::string_view bytes)> take) override;
 
  private:
-  std::shared_ptr<grpc::Channel> latest();
+  // Of a session.
+  struct Paths {
+    std::shared_ptr<grpc::Channel> channel;
+    std::shared_ptr<DirectTransfers> direct;
+  };
+  Paths latest();
 
   const DialOptions options_;
+  LiveCalls direct_connections_;
   Mutex mu_;
-  std::shared_ptr<grpc::Channel> latest_ GUARDED_BY(mu_);
+  Paths latest_ GUARDED_BY(mu_);
 };
 
 }  // namespace parley

@@ -35,8 +35,12 @@ class AcceptedStream final : public PeerStream, private ExchangeReactor {
         revocations_(tls) {}
 
   // To be returned to gRPC.
-  ExchangeReactor* Start() {
+  ExchangeReactor* Start(IssuedTickets* tickets) {
     self_ = shared_from_this();
+    tickets_ = tickets;
+    ticket_id_ = tickets->Issue(context_, [this](IoThread* thread) {
+      return MakeDirect(thread, live_->calls());
+    });
     ++*strangers_;
     Open();
     return this;
@@ -65,6 +69,7 @@ class AcceptedStream final : public PeerStream, private ExchangeReactor {
   void OnReadDone(bool ok) override { OnRead(ok); }
   void OnWriteDone(bool ok) override { OnWritten(ok); }
   void OnDone() override {
+    tickets_->Revoke(ticket_id_);
     OnEnded(absl::OkStatus());
     LeaveStrangers();
     const std::shared_ptr<PeerStream> self = std::move(self_);
@@ -85,6 +90,8 @@ class AcceptedStream final : public PeerStream, private ExchangeReactor {
   std::shared_ptr<PeerStream> self_;            // until OnDone
   grpc::CallbackServerContext* const context_;  // likewise
   RevocationWatch revocations_;
+  IssuedTickets* tickets_ = nullptr;
+  std::string ticket_id_;
 };
 
 class RefusedStream final : public ExchangeReactor {
@@ -102,16 +109,17 @@ ExchangeReactor* PeerService::Exchange(grpc::CallbackServerContext* context) {
   }
   return std::make_shared<AcceptedStream>(context, acceptor_, hello_timeout_,
                                           &strangers_, &calls_, tls_)
-      ->Start();
+      ->Start(&tickets_);
 }
 
 absl::StatusOr<std::unique_ptr<PeerServer>> PeerServer::Start(
     const GrpcServer::Options& options, PeerAcceptor* acceptor,
     absl::Duration hello_timeout) {
   std::unique_ptr<PeerServer> server(
-      new PeerServer(acceptor, hello_timeout, options.security.tls));
+      new PeerServer(acceptor, hello_timeout, options));
   PARLEY_ASSIGN_OR_RETURN(server->server_,
-                          GrpcServer::Start(options, {&server->service_}));
+                          GrpcServer::Start(options, {&server->service_},
+                                            server->service_.tickets()));
   return server;
 }
 

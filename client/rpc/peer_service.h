@@ -25,12 +25,15 @@ class PeerService final
   // So many streams at once may be without a hello.
   static constexpr int kMaxStrangers = 256;
 
-  // `tls` names the list of revoked certificates, if there is one.
+  // `options` are those of its server.
   PeerService(PeerAcceptor* acceptor, absl::Duration hello_timeout,
-              TlsFiles tls)
+              const GrpcServer::Options& options)
       : acceptor_(acceptor),
         hello_timeout_(hello_timeout),
-        tls_(std::move(tls)) {}
+        tls_(options.security.tls),
+        tickets_(options.direct, !tls_.empty()) {}
+
+  IssuedTickets* tickets() { return &tickets_; }
 
   grpc::ServerBidiReactor<grpc::ByteBuffer, grpc::ByteBuffer>* Exchange(
       grpc::CallbackServerContext* context) override;
@@ -39,6 +42,7 @@ class PeerService final
   PeerAcceptor* const acceptor_;
   const absl::Duration hello_timeout_;
   const TlsFiles tls_;
+  IssuedTickets tickets_;
   std::atomic<int> strangers_{0};
   LiveCalls calls_;
 };
@@ -57,8 +61,9 @@ class PeerServer {
   int port() const { return server_->port(); }  // 0 at a Unix socket
 
  private:
-  PeerServer(PeerAcceptor* acceptor, absl::Duration hello_timeout, TlsFiles tls)
-      : service_(acceptor, hello_timeout, std::move(tls)) {}
+  PeerServer(PeerAcceptor* acceptor, absl::Duration hello_timeout,
+             const GrpcServer::Options& options)
+      : service_(acceptor, hello_timeout, options) {}
 
   PeerService service_;
   std::unique_ptr<GrpcServer> server_;

@@ -19,13 +19,21 @@ std::chrono::system_clock::time_point After(absl::Duration delay) {
 // ----------------------------------------------------------------- the link
 
 void PeerStream::Send(const v1::PeerMessage& message) {
-  Enqueue(message, nullptr);
+  Enqueue({EncodePeerMessage(message), nullptr});
 }
 
 void PeerStream::SendPayload(const v1::PeerMessage& begin,
                              std::shared_ptr<ChunkSource> source) {
   PARLEY_CHECK(begin.has_begin() && source != nullptr);
-  Enqueue(begin, std::move(source));
+  v1::PeerMessage message = begin;
+  {
+    MutexLock lock(mu_);
+    message.mutable_begin()->set_direct(direct_ != nullptr &&
+                                        direct_->was_opened());
+  }
+  Enqueue({EncodePeerMessage(message), std::move(source),
+           message.begin().direct()});
+  DialDirectFor(begin.begin());
 }
 
 void PeerStream::ReceivePayload(std::shared_ptr<PayloadSink> sink) {
@@ -92,6 +100,7 @@ void PeerStream::Close(const absl::Status& why, bool flush) {
                            if (ok && stream != nullptr) stream->Cancel();
                          });
     }
+    if (direct_ != nullptr) direct_->HangUp();
     source = std::move(source_);
     sink = std::move(sink_);
     next_sink = std::move(next_sink_);
@@ -104,6 +113,11 @@ void PeerStream::Close(const absl::Status& why, bool flush) {
     }
   }
   Advance();
+}
+
+bool PeerStream::closing() {
+  MutexLock lock(mu_);
+  return closing_;
 }
 
 void PeerStream::Break(const absl::Status& why) {
@@ -121,10 +135,12 @@ void PeerStream::OnEnded(const absl::Status& status) {
     MutexLock lock(mu_);
     why = why_;
     if (std::exchange(closing_, true)) hang_up_alarm_.Cancel();
+    if (direct_ != nullptr) direct_->HangUp();
   }
   // gRPC knows best why a connection broke.
   if (why.ok() || (absl::IsUnavailable(why) && !status.ok())) why = status;
   if (why.ok()) why = absl::UnavailableError("the peer hung up");
+  MutexLock taking(taking_);
   Tell([&](PeerLinkListener* listener) { listener->OnClosed(why); });
   MutexLock lock(mu_);
   listener_ = nullptr;
@@ -132,9 +148,7 @@ void PeerStream::OnEnded(const absl::Status& status) {
 
 // ------------------------------------------------------------------ writing
 
-void PeerStream::Enqueue(const v1::PeerMessage& message,
-                         std::shared_ptr<ChunkSource> source) {
-  Waiting waiting{EncodePeerMessage(message), std::move(source)};
+void PeerStream::Enqueue(Waiting waiting) {
   const size_t size = waiting.bytes.Length();
   bool too_slow = false;
   {
@@ -175,7 +189,9 @@ void PeerStream::Advance(std::optional<bool> written) {
     if (!queue_.empty() &&
         (queue_.front().source == nullptr || source_ == nullptr)) {
       out_ = std::move(queue_.front().bytes);
-      if (queue_.front().source != nullptr) {
+      if (queue_.front().direct) {
+        direct_->Send(std::move(queue_.front().source));
+      } else if (queue_.front().source != nullptr) {
         source_ = std::move(queue_.front().source);
       }
       queue_.pop_front();
@@ -216,15 +232,13 @@ void PeerStream::OnRead(bool ok) {
                      "the peer hung up, or the connection to it broke"),
                  /*flush=*/false);
   }
-  bool closing;
+  absl::Status status;
   {
-    MutexLock lock(mu_);
-    closing = closing_;
+    MutexLock taking(taking_);
+    // What still comes then is read, for the peer to get on, and passed over.
+    if (!closing()) status = Take();
   }
-  // What still comes then is read, for the peer to get on, and passed over.
-  if (!closing) {
-    if (const absl::Status status = Take(); !status.ok()) Break(status);
-  }
+  if (!status.ok()) Break(status);
   in_.Clear();
   Read(&in_);
 }
@@ -235,8 +249,11 @@ absl::Status PeerStream::Take() {
   std::optional<ReceivedChunk> chunk;
   absl::Status status = DecodePeerMessage(&in_, &message, &chunk);
   if (!status.ok()) return status;
-  if (chunk) return TakeChunk(*chunk);
-  return TakeMessage(std::move(message));
+  if (comes_directly_ && (chunk || message.has_end())) {
+    return absl::InvalidArgumentError("a payload on both connections");
+  }
+  if (chunk) return TakeChunk(chunk->header, chunk->pieces);
+  return TakeInTurn(std::move(message));
 }
 
 absl::Status PeerStream::TakeMessage(v1::PeerMessage message) {
@@ -272,6 +289,11 @@ absl::Status PeerStream::TakeMessage(v1::PeerMessage message) {
       return absl::InvalidArgumentError("the end of no payload");
     }
   }
+  if (message.begin().direct()) {
+    PARLEY_RETURN_IF_ERROR(ReceiveDirectly());
+  } else if (message.has_begin()) {
+    DialDirectFor(message.begin());
+  }
   if (begins != nullptr) begins->Begin(message.begin());
   begins.reset();
   Tell([&](PeerLinkListener* listener) {
@@ -281,7 +303,8 @@ absl::Status PeerStream::TakeMessage(v1::PeerMessage message) {
   return absl::OkStatus();
 }
 
-absl::Status PeerStream::TakeChunk(const ReceivedChunk& chunk) {
+absl::Status PeerStream::TakeChunk(const ChunkHeader& header,
+                                   absl::Span<const absl::string_view> pieces) {
   std::shared_ptr<PayloadSink> sink;
   {
     MutexLock lock(mu_);
@@ -294,7 +317,7 @@ absl::Status PeerStream::TakeChunk(const ReceivedChunk& chunk) {
   }
   const absl::Status status =
       sink == nullptr ? absl::FailedPreconditionError("nobody waits for it")
-                      : sink->Write(chunk.header, chunk.pieces);
+                      : sink->Write(header, pieces);
   if (!status.ok()) EndPayload(sink, Receiving::kPassingOver, status);
   return absl::OkStatus();
 }

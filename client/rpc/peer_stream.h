@@ -15,6 +15,7 @@
 #include "absl/status/status.h"
 #include "absl/time/time.h"
 #include "client/gossip/peer_link.h"
+#include "client/rpc/direct_payloads.h"
 #include "common/base/mutex.h"
 #include "common/rpc/chunk_codec.h"
 
@@ -25,7 +26,8 @@ namespace parley {
 // time, and hands it on. Neither waits for the other. The two ends of a call
 // derive from it and bring gRPC's operations; they live until gRPC has done
 // with them, and the link that stands on them is gone. Thread-safe.
-class PeerStream : public std::enable_shared_from_this<PeerStream> {
+class PeerStream : public std::enable_shared_from_this<PeerStream>,
+                   public DirectPayloads::Link {
  public:
   // More than this may not wait for a peer, chunks apart.
   static constexpr size_t kMaxQueuedBytes = 4 << 20;
@@ -34,7 +36,8 @@ class PeerStream : public std::enable_shared_from_this<PeerStream> {
   // What was to be sent before hanging up is on its way by then, or never.
   static constexpr absl::Duration kHangUpTimeout = absl::Seconds(1);
 
-  virtual ~PeerStream() = default;
+  // A payload of so many bytes is worth a direct connection.
+  static constexpr uint64_t kDirectBytes = 64 << 10;
 
   // As PeerLink's.
   void Send(const v1::PeerMessage& message);
@@ -56,6 +59,13 @@ class PeerStream : public std::enable_shared_from_this<PeerStream> {
   void OnWritten(bool ok) { Advance(ok); }
   void OnEnded(const absl::Status& status);
 
+  // Of the end that dialled: with it, it opens the direct connection when a
+  // long payload begins. That counts among `calls`.
+  void KeepTicket(DirectTicket ticket, LiveCalls* calls);
+  // This end of the direct connection. Null: it has had one, or is closing.
+  std::shared_ptr<DirectPayloads> MakeDirect(IoThread* thread,
+                                             LiveCalls* calls);
+
   // gRPC's operations. Read is called in OnRead and Open only, Write until End.
   virtual void Read(grpc::ByteBuffer* into) = 0;
   virtual void Write(const grpc::ByteBuffer* message) = 0;
@@ -70,17 +80,18 @@ class PeerStream : public std::enable_shared_from_this<PeerStream> {
   struct Waiting {
     grpc::ByteBuffer bytes;
     std::shared_ptr<ChunkSource> source;  // of a Begin
+    bool direct = false;                  // its chunks go that way
   };
   enum class Receiving { kNothing, kPayload, kPassingOver };
 
-  void Enqueue(const v1::PeerMessage& message,
-               std::shared_ptr<ChunkSource> source);
+  void Enqueue(Waiting waiting);
   // Writes the next message, or ends; `written` is what became of the last.
   void Advance(std::optional<bool> written = std::nullopt);
   // What was read. An error: the peer does not keep to the protocol.
-  absl::Status Take();
-  absl::Status TakeMessage(v1::PeerMessage message);
-  absl::Status TakeChunk(const ReceivedChunk& chunk);
+  absl::Status Take() REQUIRES(taking_);
+  absl::Status TakeMessage(v1::PeerMessage message) REQUIRES(taking_);
+  absl::Status TakeChunk(const ChunkHeader& header,
+                         absl::Span<const absl::string_view> pieces);
   void FinishPayload();
   void EndPayload(const std::shared_ptr<PayloadSink>& sink, Receiving next,
                   const absl::StatusOr<uint64_t>& bytes);
@@ -89,6 +100,17 @@ class PeerStream : public std::enable_shared_from_this<PeerStream> {
   void Break(const absl::Status& why);  // tells the peer, too
   template <typename F>
   void Tell(F call);
+  bool closing();
+
+  // peer_stream_direct.cc
+  void DialDirectFor(const v1::PeerBegin& begin);
+  absl::Status TakeInTurn(v1::PeerMessage message) REQUIRES(taking_);
+  absl::Status ReceiveDirectly() REQUIRES(taking_);
+  absl::Status TakeDirect(const std::optional<ChunkView>& chunk)
+      REQUIRES(taking_);
+  void OnDirectChunkSent() override { ++chunks_; }
+  void OnDirectChunk(const std::optional<ChunkView>& chunk) override;
+  void OnDirectClosed(bool was_opened, const absl::Status& why) override;
 
   const absl::Duration hello_timeout_;
 
@@ -97,7 +119,14 @@ class PeerStream : public std::enable_shared_from_this<PeerStream> {
   bool out_is_chunk_ = false;
   // Of the one that reads.
   grpc::ByteBuffer in_;
-  bool greeted_ = false;
+
+  // Held while something that came, either way, is handed on. Before mu_.
+  Mutex taking_;
+  bool greeted_ GUARDED_BY(taking_) = false;
+  bool comes_directly_ GUARDED_BY(taking_) = false;  // the present payload
+  // A Begin that has overtaken that payload's end, and what came after it.
+  std::deque<v1::PeerMessage> held_ GUARDED_BY(taking_);
+  size_t held_bytes_ GUARDED_BY(taking_) = 0;
 
   std::atomic<uint64_t> chunks_{0};
   grpc::Alarm hello_alarm_;
@@ -120,6 +149,9 @@ class PeerStream : public std::enable_shared_from_this<PeerStream> {
   std::shared_ptr<PayloadSink> next_sink_ GUARDED_BY(mu_);
   std::shared_ptr<PayloadSink> sink_ GUARDED_BY(mu_);  // of what comes now
   Receiving receiving_ GUARDED_BY(mu_) = Receiving::kNothing;
+  std::optional<DirectTicket> ticket_ GUARDED_BY(mu_);
+  LiveCalls* calls_ GUARDED_BY(mu_) = nullptr;  // with the ticket
+  std::shared_ptr<DirectPayloads> direct_ GUARDED_BY(mu_);
 };
 
 // The link that a stream is to the node.

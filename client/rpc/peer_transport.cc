@@ -22,14 +22,16 @@ class DialledStream final
  public:
   DialledStream(std::shared_ptr<grpc::Channel> channel, std::string address,
                 PeerLinkListener* listener, LiveCalls* calls,
-                GrpcPeerTransport::ChannelsOver* over, const TlsFiles& tls)
+                GrpcPeerTransport::ChannelsOver* over,
+                const DialOptions& options)
       : PeerStream(listener, kHelloTimeout),
         live_(calls),
         over_(over),
         address_(std::move(address)),
         channel_(std::move(channel)),
         stub_(channel_),
-        revocations_(tls) {}
+        ticket_request_(&context_, address_, options),
+        revocations_(options.security.tls) {}
 
   void Start() {
     self_ = shared_from_this();
@@ -52,6 +54,11 @@ class DialledStream final
   }
   PeerLinkListener* Introduce(const v1::PeerHello&) override { return nullptr; }
 
+  void OnReadInitialMetadataDone(bool ok) override {
+    if (auto ticket = ok ? ticket_request_.Answer() : std::nullopt) {
+      KeepTicket(*std::move(ticket), live_.calls());
+    }
+  }
   void OnReadDone(bool ok) override { OnRead(ok); }
   void OnWriteDone(bool ok) override { OnWritten(ok); }
   void OnDone(const grpc::Status& status) override {
@@ -66,6 +73,7 @@ class DialledStream final
   const std::shared_ptr<grpc::Channel> channel_;
   grpc::GenericStub stub_;
   grpc::ClientContext context_;
+  const TicketRequest ticket_request_;
   RevocationWatch revocations_;
   std::shared_ptr<PeerStream> self_;  // until OnDone
 };
@@ -108,9 +116,8 @@ std::unique_ptr<PeerLink> GrpcPeerTransport::Dial(const std::string& address,
   if (!channel.ok()) {
     return std::make_unique<FailedLink>(channel.status(), listener);
   }
-  const auto stream =
-      std::make_shared<DialledStream>(*std::move(channel), address, listener,
-                                      &calls_, &over_, options_.security.tls);
+  const auto stream = std::make_shared<DialledStream>(
+      *std::move(channel), address, listener, &calls_, &over_, options_);
   stream->Start();
   over_.Clear();  // now that another channel keeps the threads
   return std::make_unique<StreamLink>(stream);

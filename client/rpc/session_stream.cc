@@ -13,14 +13,16 @@ constexpr char kSession[] = "/parley.v1.Coordinator/Session";
 
 SessionStream::SessionStream(std::shared_ptr<grpc::Channel> channel,
                              std::string address, SessionListener* listener,
-                             const TlsFiles& tls)
+                             const DialOptions& options,
+                             std::shared_ptr<DirectTransfers> direct)
     : stub_(std::move(channel)),
       address_(std::move(address)),
       listener_(listener),
-      revocations_(tls) {
+      ticket_request_(&context_, address_, options),
+      direct_(std::move(direct)),
+      revocations_(options.security.tls) {
   stub_.PrepareBidiStreamingCall(&context_, kSession, {}, this);
   AddHold();
-  StartRead(&in_);
   StartCall();
 }
 
@@ -37,6 +39,14 @@ void SessionStream::Enqueue(grpc::ByteBuffer bytes) {
     queue_.push_back(std::move(bytes));
   }
   Advance();
+}
+
+// Messages are read from here on, so that the first task finds the ticket.
+void SessionStream::OnReadInitialMetadataDone(bool ok) {
+  if (auto ticket = ok ? ticket_request_.Answer() : std::nullopt) {
+    direct_->Open(*std::move(ticket));
+  }
+  StartRead(&in_);
 }
 
 void SessionStream::OnReadDone(bool ok) {
@@ -95,6 +105,7 @@ void SessionStream::Advance() {
 
 void SessionStream::OnDone(const grpc::Status& status) {
   listener_->OnClosed(revoked_.ok() ? FromGrpc(status, address_) : revoked_);
+  direct_->Close();
   MutexLock lock(mu_);
   done_ = true;
   ended_.SignalAll();

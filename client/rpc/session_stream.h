@@ -12,9 +12,11 @@
 #include <string>
 #include <utility>
 
+#include "client/rpc/direct_transfers.h"
 #include "client/rpc/failed_dial.h"
 #include "client/session/coordinator_transport.h"
 #include "common/base/mutex.h"
+#include "common/rpc/channel.h"
 #include "common/rpc/chunk_codec.h"
 #include "common/rpc/revocation_watch.h"
 #include "parley/v1/coordinator.pb.h"
@@ -27,9 +29,11 @@ class SessionStream final
     : public ClientSession,
       private grpc::ClientBidiReactor<grpc::ByteBuffer, grpc::ByteBuffer> {
  public:
-  // `address` is that which the channel goes to, for people.
+  // `address` is that which the channel goes to, for people. `direct` is given
+  // the session's ticket.
   SessionStream(std::shared_ptr<grpc::Channel> channel, std::string address,
-                SessionListener* listener, const TlsFiles& tls);
+                SessionListener* listener, const DialOptions& options,
+                std::shared_ptr<DirectTransfers> direct);
   ~SessionStream() override;
 
   void Send(v1::ClientMessage message) override {
@@ -40,6 +44,7 @@ class SessionStream final
   }
 
  private:
+  void OnReadInitialMetadataDone(bool ok) override;
   void OnReadDone(bool ok) override;
   void OnWriteDone(bool ok) override;
   void OnDone(const grpc::Status& status) override;
@@ -51,6 +56,8 @@ class SessionStream final
   const std::string address_;
   SessionListener* const listener_;
   grpc::ClientContext context_;
+  const TicketRequest ticket_request_;
+  const std::shared_ptr<DirectTransfers> direct_;
   RevocationWatch revocations_;
   absl::Status revoked_;  // of whoever reads
   grpc::ByteBuffer in_;   // being read

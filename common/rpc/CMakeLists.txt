@@ -7,20 +7,28 @@ add_library(parley_rpc STATIC
   certificate_watch.cc
   channel.cc
   chunk_codec.cc
+  connection_sorter.cc
   credentials.cc
+  direct_connection.cc
+  direct_frames.cc
+  direct_socket.cc
+  direct_ticket.cc
   grpc_server.cc
+  io_thread.cc
+  issued_tickets.cc
   key_material.cc
   kit.cc
   listener.cc
   process.cc
   proxy.cc
+  psk_tls.cc
   revocation_watch.cc
   revocations.cc
   status.cc
 )
 target_link_libraries(parley_rpc PUBLIC
   parley_wire parley_proto parley_base gRPC::grpc++ absl::status absl::statusor
-  absl::strings absl::time)
+  absl::flat_hash_map absl::strings absl::time)
 target_link_libraries(parley_rpc PRIVATE
   absl::synchronization gRPC::grpc++_reflection OpenSSL::SSL OpenSSL::Crypto)
 target_precompile_headers(parley_rpc REUSE_FROM parley_precompiled_rpc)

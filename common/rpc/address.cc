@@ -10,6 +10,8 @@
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
+#include "absl/strings/strip.h"
 
 namespace parley {
 
@@ -64,6 +66,11 @@ absl::Status CheckInsecure(absl::string_view address, bool allow_insecure) {
       "refusing unencrypted transport at ", address,
       ", which is not a loopback address: give --tls-ca, --tls-cert and "
       "--tls-key, or --insecure to do without"));
+}
+
+std::string AddressOfPeer(absl::string_view peer) {
+  if (!absl::ConsumePrefix(&peer, "ipv4:")) absl::ConsumePrefix(&peer, "ipv6:");
+  return absl::StrReplaceAll(peer, {{"%5B", "["}, {"%5D", "]"}, {"%25", "%"}});
 }
 
 absl::StatusOr<std::string> LocalHostTowards(const std::string& address) {

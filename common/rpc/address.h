@@ -30,6 +30,10 @@ struct HostAndPort {
 // Both are empty where `address` has no port.
 HostAndPort SplitAddress(absl::string_view address);
 
+// What gRPC calls the other end, "ipv6:%5B::1%5D:7070", as people write it:
+// "[::1]:7070".
+std::string AddressOfPeer(absl::string_view peer);
+
 // The address of this machine, with brackets where it is IPv6, by which it
 // reaches the server at `address`: a peer of that server can most likely be
 // dialled there. Loopback for what IsLoopback. Unavailable: it is not reached.

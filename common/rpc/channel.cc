@@ -16,9 +16,8 @@ constexpr int kMinPingIntervalMs = 10000;
 constexpr int kConnectTimeoutMs = 10000;
 // Of one connection: a client has a session and a transfer or two.
 constexpr int kMaxStreams = 100;
-// A server drops who connects and does not speak the protocol, or opens no
-// stream for so long; a client always has its session.
-constexpr int kHandshakeTimeoutMs = 20000;
+// A server drops who opens no stream for so long; a client always has its
+// session.
 constexpr int kMaxIdleMs = 60000;
 template <typename Set>
 void SetCommon(int lookahead_bytes, int64_t most_received, int64_t most_sent,
@@ -31,6 +30,9 @@ void SetCommon(int lookahead_bytes, int64_t most_received, int64_t most_sent,
   // that is read needs: one chunk a round trip.
   set(GRPC_ARG_HTTP2_BDP_PROBE, lookahead_bytes > kDefaultLookaheadBytes);
   set(GRPC_ARG_HTTP2_STREAM_LOOKAHEAD_BYTES, lookahead_bytes);
+  // A chunk in one frame, not in 64.
+  set(GRPC_ARG_HTTP2_MAX_FRAME_SIZE, static_cast<int>(kChunkBytes) + 1024);
+  set(GRPC_ARG_ENABLE_CHANNELZ, 0);  // nobody serves it
   set(GRPC_ARG_MAX_RECEIVE_MESSAGE_LENGTH, static_cast<int>(most_received));
   set(GRPC_ARG_MAX_SEND_MESSAGE_LENGTH, static_cast<int>(most_sent));
 }
@@ -67,6 +69,10 @@ void SetServerArguments(grpc::ServerBuilder* builder, int lookahead_bytes) {
   builder->AddChannelArgument(
       GRPC_ARG_HTTP2_MIN_RECV_PING_INTERVAL_WITHOUT_DATA_MS,
       kMinPingIntervalMs);
+  // A connection keeps what it has not filled of its last receive buffer. See
+  // BoundReceiveBuffers.
+  builder->AddChannelArgument(GRPC_ARG_TCP_READ_CHUNK_SIZE, 512);
+  builder->AddChannelArgument(GRPC_ARG_TCP_MAX_READ_CHUNK_SIZE, 64 << 10);
   builder->AddChannelArgument(GRPC_ARG_ALLOW_REUSEPORT, 0);
   builder->AddChannelArgument(GRPC_ARG_MAX_CONCURRENT_STREAMS, kMaxStreams);
   builder->AddChannelArgument(GRPC_ARG_SERVER_HANDSHAKE_TIMEOUT_MS,

@@ -14,6 +14,7 @@
 
 #include "absl/status/statusor.h"
 #include "common/rpc/credentials.h"
+#include "common/rpc/direct_ticket.h"
 #include "common/wire/protocol.h"
 
 namespace parley {
@@ -28,6 +29,9 @@ inline constexpr int kDefaultLookaheadBytes = 1 << 20;
 // given up.
 inline constexpr int kKeepaliveTimeoutMs = 10000;
 
+// A server drops who connects and does not speak the protocol for so long.
+inline constexpr int kHandshakeTimeoutMs = 20000;
+
 struct DialOptions {
   Security security;
   int lookahead_bytes = kDefaultLookaheadBytes;
@@ -36,6 +40,8 @@ struct DialOptions {
   std::string expected_name = {};
   // What the other end may send at once.
   int64_t max_message_bytes = kMaxServerMessageBytes;
+  // Whether to ask for direct connections (DIRECT.md).
+  bool direct = DirectByDefault();
 };
 
 // A channel with a connection of its own, which is made by the first call, by a

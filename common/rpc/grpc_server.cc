@@ -11,7 +11,8 @@
 namespace parley {
 
 absl::StatusOr<std::unique_ptr<GrpcServer>> GrpcServer::Start(
-    const Options& options, const std::vector<grpc::Service*>& services) {
+    const Options& options, const std::vector<grpc::Service*>& services,
+    IssuedTickets* tickets) {
   PARLEY_ASSIGN_OR_RETURN(
       auto credentials,
       MakeServerCredentials(options.address, options.security));
@@ -41,7 +42,7 @@ absl::StatusOr<std::unique_ptr<GrpcServer>> GrpcServer::Start(
     return absl::UnavailableError(
         "cannot start the gRPC server; the log may say why");
   }
-  server->listener_->Start(std::move(acceptor));
+  server->listener_->Start(std::move(acceptor), tickets);
   return server;
 }
 

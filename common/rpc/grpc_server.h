@@ -30,13 +30,16 @@ class GrpcServer {
     // What gRPC may hold of all connections together: whoever can connect can
     // send messages that never end. Beyond it calls are broken off.
     int64_t memory_bytes = UsableMemory() / 2;
+    // Whether its services offer direct connections (DIRECT.md).
+    bool direct = DirectByDefault();
   };
 
-  // The services must outlive the server. FailedPrecondition: unencrypted
-  // beyond loopback. InvalidArgument: certificate files. Unavailable: cannot
-  // listen there, and why.
+  // The services, and the tickets that they issue, must outlive the server.
+  // FailedPrecondition: unencrypted beyond loopback. InvalidArgument:
+  // certificate files. Unavailable: cannot listen there, and why.
   static absl::StatusOr<std::unique_ptr<GrpcServer>> Start(
-      const Options& options, const std::vector<grpc::Service*>& services);
+      const Options& options, const std::vector<grpc::Service*>& services,
+      IssuedTickets* tickets = nullptr);
   ~GrpcServer();
 
   int port() const { return listener_->port(); }  // 0 at a Unix socket

@@ -1,5 +1,6 @@
 #include "common/rpc/listener.h"
 
+#include <fcntl.h>
 #include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -93,8 +94,12 @@ absl::StatusOr<std::unique_ptr<Listener>> Listener::Open(
                         ? listener->OpenUnix(std::string(path), owner_only)
                         : listener->OpenNetwork(address);
   if (why.empty()) {
+    listener->sorter_ = std::make_unique<ConnectionSorter>(
+        std::chrono::milliseconds(kHandshakeTimeoutMs));
     listener->wake_ = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    if (listener->wake_ < 0) why = std::strerror(errno);
+    if (listener->wake_ < 0 || listener->sorter_->fd() < 0) {
+      why = std::strerror(errno);
+    }
   }
   // The lowest descriptor that was free: connections have those from here on.
   listener->room_ = std::max(listener->first_refused_ - listener->wake_, 0);
@@ -169,7 +174,9 @@ Listener::~Listener() {
   if (wake_ >= 0) close(wake_);
 }
 
-void Listener::Start(std::unique_ptr<Acceptor> acceptor) {
+void Listener::Start(std::unique_ptr<Acceptor> acceptor,
+                     IssuedTickets* tickets) {
+  tickets_ = tickets;
   acceptor_ = std::move(acceptor);
   thread_ = std::thread([this] { Loop(); });
 }
@@ -183,20 +190,25 @@ void Listener::Stop() {
   // First the file: one that takes its place from now on is another's.
   if (!socket_file_.empty()) unlink(std::exchange(socket_file_, "").c_str());
   for (const int fd : std::exchange(listeners_, {})) close(fd);
+  sorter_.reset();
   acceptor_.reset();
 }
 
 void Listener::Loop() {
-  std::vector<pollfd> fds = {{wake_, POLLIN, 0}};
+  std::vector<pollfd> fds = {{wake_, POLLIN, 0}, {sorter_->fd(), POLLIN, 0}};
   for (const int fd : listeners_) fds.push_back({fd, POLLIN, 0});
   absl::Time warned = absl::InfinitePast();
   while (true) {
-    if (poll(fds.data(), fds.size(), -1) < 0 && errno != EINTR) return;
+    if (poll(fds.data(), fds.size(), sorter_->timeout()) < 0 &&
+        errno != EINTR) {
+      return;
+    }
     if (fds[0].revents != 0) return;
     bool room = true;
-    for (size_t i = 1; i < fds.size(); ++i) {
+    for (size_t i = 2; i < fds.size(); ++i) {
       if (fds[i].revents != 0) room &= Accept(fds[i].fd);
     }
+    for (const auto& connection : sorter_->Take()) HandOver(connection);
     if (const absl::Time now = absl::Now();
         full_ && now - warned >= kWarnEvery) {
       full_ = false;
@@ -209,7 +221,8 @@ void Listener::Loop() {
 }
 
 bool Listener::Accept(int listener) {
-  while (true) {
+  constexpr int kAtOnce = 16;  // then those that have spoken are handed over
+  for (int i = 0; i < kAtOnce; ++i) {
     const int fd =
         accept4(listener, nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK);
     if (fd < 0) {
@@ -230,11 +243,31 @@ bool Listener::Accept(int listener) {
     // that vanished in mid-download leaves no room for one.
     setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &kKeepaliveTimeoutMs,
                sizeof(kKeepaliveTimeoutMs));
-    Acceptor::NewConnectionParameters connection;
-    connection.listener_fd = listener;
-    connection.fd = fd;
-    acceptor_->HandleNewConnection(&connection);
+    sorter_->Add({.fd = fd, .listener = listener});
   }
+  return true;
+}
+
+void Listener::HandOver(const ConnectionSorter::Connection& connection) {
+  if (connection.ticket.empty()) {
+    Acceptor::NewConnectionParameters parameters;
+    parameters.listener_fd = connection.listener;
+    parameters.fd = connection.fd;
+    return acceptor_->HandleNewConnection(&parameters);
+  }
+  if (tickets_ != nullptr) {
+    // Beyond the limit, where it takes nobody's place.
+    const int moved =
+        fcntl(connection.fd, F_DUPFD_CLOEXEC, first_refused_ + kOwnDescriptors);
+    if (moved >= 0) {
+      tickets_->Admit(connection.ticket, moved);
+    } else if (!std::exchange(told_of_no_room_, true)) {
+      LogInfo("`ulimit -n` is ", DescriptorLimit(),
+              " and leaves no room for direct connections beside the limit on "
+              "clients: models travel over gRPC, which is slower");
+    }
+  }
+  close(connection.fd);
 }
 
 }  // namespace parley

@@ -10,6 +10,8 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "common/rpc/connection_sorter.h"
+#include "common/rpc/issued_tickets.h"
 
 namespace parley {
 
@@ -39,8 +41,9 @@ class Listener {
   // About so many connections can be open at once.
   int room() const { return room_; }
 
-  // Once the gRPC server that the acceptor is of has started.
-  void Start(std::unique_ptr<Acceptor> acceptor);
+  // Once the gRPC server that the acceptor is of has started. Direct
+  // connections go to `tickets`; null: they are closed.
+  void Start(std::unique_ptr<Acceptor> acceptor, IssuedTickets* tickets);
   // Takes no connections any more, and removes a Unix socket's file;
   // connections that it took stay.
   void Stop();
@@ -51,10 +54,14 @@ class Listener {
   std::string OpenNetwork(const std::string& address);
   std::string OpenUnix(const std::string& path, bool owner_only);
   void Loop();
-  // Takes all that wait; false: no descriptor is left to take them by.
+  // Takes some that wait; false: no descriptor is left to take them by.
   bool Accept(int listener);
+  void HandOver(const ConnectionSorter::Connection& connection);
 
   std::unique_ptr<Acceptor> acceptor_;
+  IssuedTickets* tickets_ = nullptr;
+  std::unique_ptr<ConnectionSorter> sorter_;
+  bool told_of_no_room_ = false;  // for direct connections
   std::vector<int> listeners_;
   int port_ = 0;
   std::string socket_file_;  // made by it; empty: none

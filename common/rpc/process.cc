@@ -2,6 +2,7 @@
 
 #include <google/protobuf/stubs/logging.h>
 #include <grpc/support/log.h>
+#include <grpcpp/version_info.h>
 #include <malloc.h>
 #include <sched.h>
 #include <sys/resource.h>
@@ -93,6 +94,13 @@ void TuneProcess() {
   google::protobuf::SetLogHandler(LogProtobuf);
   gpr_set_log_verbosity(GPR_LOG_SEVERITY_ERROR);
   gpr_set_log_function(LogGrpc);
+}
+
+void BoundReceiveBuffers() {
+  // Other releases complain of an experiment that they do not know.
+  if (GRPC_CPP_VERSION_MAJOR == 1 && GRPC_CPP_VERSION_MINOR == 51) {
+    setenv("GRPC_EXPERIMENTS", "-tcp_read_chunks", /*overwrite=*/0);
+  }
 }
 
 }  // namespace parley

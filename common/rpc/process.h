@@ -13,6 +13,11 @@ namespace parley {
 // of gRPC and protobuf to our log.
 void TuneProcess();
 
+// Likewise, for a coordinator. Has gRPC 1.51 keep to the size of receive
+// buffers that a server sets: else each connection keeps as much as its longest
+// messages had. Programs that this one starts inherit GRPC_EXPERIMENTS for it.
+void BoundReceiveBuffers();
+
 }  // namespace parley
 
 #endif  // PARLEY_COMMON_RPC_PROCESS_H_

@@ -337,6 +337,7 @@ absl::StatusOr<std::unique_ptr<AccessFiles>> OpenAccess(
 
 int ServerMain(int argc, char** argv, std::vector<CustomStrategy> strategies) {
   TuneProcess();
+  BoundReceiveBuffers();
   ServerSettings settings;
   settings.strategies = std::move(strategies);
 

@@ -3,6 +3,7 @@ add_library(parley_server_rpc STATIC
   admin_socket.cc
   bulk_reactors.cc
   caller.cc
+  direct_service.cc
   file_reactor.cc
   server.cc
   session_reactor.cc

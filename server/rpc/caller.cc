@@ -3,32 +3,24 @@
 #include <string>
 #include <utility>
 
-#include "absl/strings/str_replace.h"
-#include "absl/strings/string_view.h"
-#include "absl/strings/strip.h"
+#include "common/rpc/address.h"
 #include "common/rpc/credentials.h"
 
 namespace parley {
-namespace {
-
-// "ipv6:%5B::1%5D:7070" as people write it: "[::1]:7070".
-std::string AddressText(const std::string& peer) {
-  absl::string_view address = peer;
-  if (!absl::ConsumePrefix(&address, "ipv4:")) {
-    absl::ConsumePrefix(&address, "ipv6:");
-  }
-  return absl::StrReplaceAll(address,
-                             {{"%5B", "["}, {"%5D", "]"}, {"%25", "%"}});
-}
-
-}  // namespace
 
 Caller CallerOf(const grpc::ServerContextBase& context) {
   PeerCertificate certificate = CertificateOf(context);
   return {.name = std::move(certificate.name),
           .certificate = std::move(certificate.pem),
-          .address = AddressText(context.peer()),
+          .address = AddressOfPeer(context.peer()),
           .certificate_end = certificate.end};
+}
+
+absl::Status MayTransfer(Access& access, Caller caller) {
+  // Its session is interrupted where the certificate has ended, and proves the
+  // transfer by a token.
+  caller.certificate_end = absl::InfiniteFuture();
+  return access.Check(caller, Action::kTakePart);
 }
 
 }  // namespace parley

@@ -10,6 +10,9 @@ namespace parley {
 
 Caller CallerOf(const grpc::ServerContextBase& context);
 
+// Whether the caller may download or upload, as Access::Check.
+absl::Status MayTransfer(Access& access, Caller caller);
+
 }  // namespace parley
 
 #endif  // PARLEY_SERVER_RPC_CALLER_H_

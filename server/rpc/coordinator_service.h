@@ -21,37 +21,33 @@ class CoordinatorService final
               v1::Coordinator::WithRawCallbackMethod_Upload<
                   v1::Coordinator::Service>>> {
  public:
-  CoordinatorService(Coordinator* coordinator, Access* access)
-      : coordinator_(coordinator), access_(access) {}
+  CoordinatorService(Coordinator* coordinator, Access* access,
+                     IssuedTickets* tickets)
+      : coordinator_(coordinator), access_(access), tickets_(tickets) {}
 
   grpc::ServerBidiReactor<grpc::ByteBuffer, grpc::ByteBuffer>* Session(
       grpc::CallbackServerContext* context) override {
-    return SessionReactor::Open(context, coordinator_, access_, &calls_);
+    return SessionReactor::Open(context, coordinator_, access_, tickets_,
+                                &calls_);
   }
   grpc::ServerWriteReactor<grpc::ByteBuffer>* Download(
       grpc::CallbackServerContext* context,
       const grpc::ByteBuffer* request) override {
-    return DownloadReactor::Open(context, MayTransfer(*context), coordinator_,
-                                 &calls_, *request);
+    return DownloadReactor::Open(context,
+                                 MayTransfer(*access_, CallerOf(*context)),
+                                 coordinator_, &calls_, *request);
   }
   grpc::ServerReadReactor<grpc::ByteBuffer>* Upload(
       grpc::CallbackServerContext* context,
       grpc::ByteBuffer* response) override {
-    return UploadReactor::Open(MayTransfer(*context), coordinator_, &calls_,
-                               response);
+    return UploadReactor::Open(MayTransfer(*access_, CallerOf(*context)),
+                               coordinator_, &calls_, response);
   }
 
  private:
-  absl::Status MayTransfer(const grpc::ServerContextBase& context) {
-    Caller caller = CallerOf(context);
-    // Its session is interrupted where the certificate has ended, and proves
-    // the transfer by a token.
-    caller.certificate_end = absl::InfiniteFuture();
-    return access_->Check(caller, Action::kTakePart);
-  }
-
   Coordinator* const coordinator_;
   Access* const access_;
+  IssuedTickets* const tickets_;
   LiveCalls calls_;
 };
 

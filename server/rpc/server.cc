@@ -9,11 +9,12 @@ namespace parley {
 absl::StatusOr<std::unique_ptr<RpcServer>> RpcServer::Start(
     const Options& options, Coordinator* coordinator, RunAdmin* admin,
     Access* access) {
-  std::unique_ptr<RpcServer> server(new RpcServer(coordinator, admin, access));
+  std::unique_ptr<RpcServer> server(
+      new RpcServer(options, coordinator, admin, access));
   std::vector<grpc::Service*> services = {&server->coordinator_service_};
   if (admin != nullptr) services.push_back(&server->admin_service_);
-  PARLEY_ASSIGN_OR_RETURN(server->server_,
-                          GrpcServer::Start(options, services));
+  PARLEY_ASSIGN_OR_RETURN(
+      server->server_, GrpcServer::Start(options, services, &server->tickets_));
   return server;
 }
 

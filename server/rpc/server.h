@@ -34,10 +34,13 @@ class RpcServer {
   void Shutdown(absl::Duration grace) { server_->Shutdown(grace); }
 
  private:
-  RpcServer(Coordinator* coordinator, RunAdmin* admin, Access* access)
-      : coordinator_service_(coordinator, access),
+  RpcServer(const Options& options, Coordinator* coordinator, RunAdmin* admin,
+            Access* access)
+      : tickets_(options.direct, !options.security.tls.empty()),
+        coordinator_service_(coordinator, access, &tickets_),
         admin_service_(admin, absl::Minutes(1), access) {}
 
+  IssuedTickets tickets_;
   CoordinatorService coordinator_service_;
   AdminService admin_service_;
   std::unique_ptr<GrpcServer> server_;

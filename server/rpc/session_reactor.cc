@@ -8,13 +8,14 @@
 #include "common/rpc/status.h"
 #include "common/wire/protocol.h"
 #include "server/rpc/caller.h"
+#include "server/rpc/direct_service.h"
 
 namespace parley {
 SessionReactor* SessionReactor::Open(grpc::CallbackServerContext* context,
                                      Coordinator* coordinator, Access* access,
-                                     LiveCalls* calls) {
-  auto reactor =
-      std::make_shared<SessionReactor>(context, coordinator, access, calls);
+                                     IssuedTickets* tickets, LiveCalls* calls) {
+  auto reactor = std::make_shared<SessionReactor>(context, coordinator, access,
+                                                  tickets, calls);
   reactor->self_ = reactor;
   const Caller& caller = reactor->caller();
   if (const absl::Status allowed = access->Check(caller, reactor->action());
@@ -26,6 +27,11 @@ SessionReactor* SessionReactor::Open(grpc::CallbackServerContext* context,
     reactor->Advance();
     return reactor.get();
   }
+  reactor->ticket_ = tickets->Issue(context, [session = reactor.get(),
+                                              calls](IoThread* thread) {
+    return std::make_shared<DirectService>(thread, calls, session->coordinator_,
+                                           session->access_, session->caller());
+  });
   reactor->id_ =
       coordinator->OpenSession({.address = context->peer(),
                                 .certificate_name = caller.name,
@@ -38,11 +44,12 @@ SessionReactor* SessionReactor::Open(grpc::CallbackServerContext* context,
 
 SessionReactor::SessionReactor(grpc::CallbackServerContext* context,
                                Coordinator* coordinator, Access* access,
-                               LiveCalls* calls)
+                               IssuedTickets* tickets, LiveCalls* calls)
     : OpenCall(CallerOf(*context), Action::kTakePart),
       call_end_(context),
       coordinator_(coordinator),
       access_(access),
+      tickets_(tickets),
       live_(calls) {}
 
 void SessionReactor::OnJoined(const v1::ServerMessage& welcome) {
@@ -81,6 +88,7 @@ void SessionReactor::Expel(const absl::Status& why) {
     leave.set_term(term_);
     EndWithGoodbye(why);
   }
+  tickets_->Revoke(ticket_);
   access_->Record("ended", caller(), leave.run(), why.message());
   // In its name: the run would wait for a client that has lost its connection.
   if (!leave.run().empty()) {
@@ -205,6 +213,7 @@ void SessionReactor::Advance() {
 
 void SessionReactor::OnDone() {
   const std::shared_ptr<SessionReactor> self = std::move(self_);
+  tickets_->Revoke(ticket_);
   std::string run, why;
   {
     MutexLock lock(mu_);

@@ -15,6 +15,7 @@
 #include "common/base/mutex.h"
 #include "common/rpc/call_end.h"
 #include "common/rpc/chunk_codec.h"
+#include "common/rpc/issued_tickets.h"
 #include "common/rpc/live_calls.h"
 #include "parley/v1/coordinator.pb.h"
 #include "server/access/access.h"
@@ -37,7 +38,7 @@ class SessionReactor final
   // To be returned to gRPC.
   static SessionReactor* Open(grpc::CallbackServerContext* context,
                               Coordinator* coordinator, Access* access,
-                              LiveCalls* calls);
+                              IssuedTickets* tickets, LiveCalls* calls);
 
   void Send(v1::ServerMessage message) override {
     if (message.has_registered()) OnJoined(message);
@@ -65,7 +66,7 @@ class SessionReactor final
   void OnDone() override;
 
   SessionReactor(grpc::CallbackServerContext* context, Coordinator* coordinator,
-                 Access* access, LiveCalls* calls);
+                 Access* access, IssuedTickets* tickets, LiveCalls* calls);
 
  private:
   struct Waiting {
@@ -87,6 +88,8 @@ class SessionReactor final
   CallEnd call_end_;
   Coordinator* const coordinator_;
   Access* const access_;
+  IssuedTickets* const tickets_;
+  std::string ticket_;  // its id, or empty
   SessionId id_ = 0;
   grpc::ByteBuffer in_;   // being read
   grpc::ByteBuffer out_;  // being written

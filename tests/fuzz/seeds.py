@@ -89,6 +89,7 @@ SEEDS: dict[str, Callable[[], Iterable[bytes]]] = {
     "csv": lambda: [*(table[:2000] for table in files(ROOT / "examples" / "data", "*.csv")),
                     "Größe;am;y\r\n1.234,5;23.12.2026;ja\r\n2;1.1.2026;nein\r\n".encode("utf-16"),
                     b'"a ""b""",when,y\n1,2026-12-23 14:05,0\n"2\n",NA,1\n'],
+    "frames": lambda: [b"\1\0\0\0" b"\4\x08\0\0\x18\4\x7a\4four" b"\5\4\0\0\x0awhy"],
     "gossip": lambda: tapes(1),
     "http": lambda: REQUESTS,
     "idx": lambda: [idx()],

@@ -1,7 +1,7 @@
 # The programs as a user runs them.
 parley_process_tests(run recovery queue cohort remote released conversation study usage folder vanished gossip gossip_end gossip_outage
   pairwise data certs access site)
-parley_process_tests(gossip_diagnostics)
+parley_process_tests(gossip_diagnostics direct)
 parley_process_tests(study_paper)
 parley_process_tests(renewal BUT test_a_year_that_takes_two_minutes)
 parley_process_tests(security_page)
@@ -53,7 +53,7 @@ set_tests_properties(gossip_large_test PROPERTIES
   TIMEOUT 600 LABELS slow SKIP_RETURN_CODE 77 RUN_SERIAL TRUE)
 
 # A sanitizer's own memory would count.
-foreach(name memory gossip_memory)
+foreach(name memory connection_memory gossip_memory)
   add_test(NAME ${name}_test
     COMMAND /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/${name}_test.py
             ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})

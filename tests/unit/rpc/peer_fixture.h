@@ -48,6 +48,9 @@ inline v1::PeerMessage Ready(int64_t round) {
 
 // How many sources and sinks live.
 inline std::atomic<int> payload_ends{0};
+// How many chunks sinks got in several pieces: long ones come so by gRPC, and
+// none by a direct connection.
+inline std::atomic<int> cut_chunks{0};
 
 // `bytes` of noise that repeats itself, in chunks. Calls `before` ahead of
 // each.
@@ -98,6 +101,7 @@ class CheckingSink final : public PayloadSink {
 
   absl::Status Write(const ChunkHeader& header,
                      absl::Span<const absl::string_view> pieces) override {
+    if (pieces.size() > 1) ++cut_chunks;
     if (header.offset != at_) return absl::InvalidArgumentError("offset");
     if (header.checksum != Checksum(pieces)) {
       return absl::DataLossError("checksum");

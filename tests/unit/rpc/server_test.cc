@@ -34,10 +34,13 @@ TEST(ServerTest, SaysThatThePortIsInUse) {
                                     ": Address already in use")));
 }
 
-// How much a bare connection reads at first; waits for it.
+// How much a connection that has begun as HTTP/2 does reads at first; waits for
+// it. 0: it is closed.
 ssize_t FirstBytes(int fd) {
   char bytes[64];
-  return recv(fd, bytes, sizeof(bytes), 0);
+  send(fd, "P", 1, MSG_NOSIGNAL);
+  const ssize_t count = recv(fd, bytes, sizeof(bytes), 0);
+  return count < 0 && errno == ECONNRESET ? 0 : count;
 }
 
 int Connect(const std::string& path) {

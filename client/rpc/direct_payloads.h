@@ -1,0 +1,55 @@
+// The payloads of a link between peers over a direct connection
+// (common/rpc/DIRECT.md), at either end.
+#ifndef PARLEY_CLIENT_RPC_DIRECT_PAYLOADS_H_
+#define PARLEY_CLIENT_RPC_DIRECT_PAYLOADS_H_
+
+#include <deque>
+#include <memory>
+#include <optional>
+#include <utility>
+
+#include "common/rpc/direct_connection.h"
+#include "common/wire/chunk.h"
+
+namespace parley {
+
+// The public methods are thread-safe and do not block.
+class DirectPayloads final : public DirectConnection {
+ public:
+  // Called on the connection's thread.
+  class Link {
+   public:
+    virtual ~Link() = default;
+    virtual void OnDirectChunkSent() = 0;
+    // None: the payload's end.
+    virtual void OnDirectChunk(const std::optional<ChunkView>& chunk) = 0;
+    // A moment late: a peer that hangs up has said why by then.
+    virtual void OnDirectClosed(bool was_opened, const absl::Status& why) = 0;
+  };
+
+  DirectPayloads(IoThread* thread, LiveCalls* calls, std::weak_ptr<Link> link)
+      : DirectConnection(thread, calls), link_(std::move(link)) {}
+
+  // All its chunks and an end, after those given before.
+  void Send(std::shared_ptr<ChunkSource> source);
+  // Reads one payload, whose Begin has come.
+  void Receive() {
+    Post([this] { receives_ = true; });
+  }
+
+ private:
+  std::optional<OutgoingFrame> NextFrame() override;
+  Wants wants() const override {
+    return receives_ ? Wants::kChunks : Wants::kNothing;
+  }
+  absl::Status OnFrame(const IncomingFrame& frame) override;
+  void OnClosed(const absl::Status& why) override;
+
+  const std::weak_ptr<Link> link_;
+  std::deque<std::shared_ptr<ChunkSource>> sources_;
+  bool receives_ = false;
+};
+
+}  // namespace parley
+
+#endif  // PARLEY_CLIENT_RPC_DIRECT_PAYLOADS_H_

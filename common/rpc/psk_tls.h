@@ -1,0 +1,50 @@
+// TLS 1.3 between two ends that share a key (RFC 8446, section 2.2), by
+// OpenSSL.
+#ifndef PARLEY_COMMON_RPC_PSK_TLS_H_
+#define PARLEY_COMMON_RPC_PSK_TLS_H_
+
+#include <openssl/ssl.h>
+
+#include <cstddef>
+#include <memory>
+#include <string>
+
+#include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
+#include "absl/types/span.h"
+#include "common/rpc/openssl_ptr.h"
+
+namespace parley {
+
+// Reads from a non-blocking socket. What is to be sent it appends to a string,
+// so that many records go by one system call. Errors are Unavailable.
+// Thread-compatible.
+class PskTls {
+ public:
+  enum class Role { kClient, kServer };
+
+  // Borrows `fd` and `out`.
+  static absl::StatusOr<std::unique_ptr<PskTls>> Create(Role role,
+                                                        absl::string_view key,
+                                                        int fd,
+                                                        std::string* out);
+
+  // True once the other end has proved that it has the key.
+  absl::StatusOr<bool> Handshake();
+  // How many bytes; 0: none now.
+  absl::StatusOr<size_t> Read(absl::Span<char> into);
+  absl::Status Write(absl::string_view bytes);
+
+ private:
+  PskTls() = default;
+  // Of a call that did not succeed; OK where it waits for the socket.
+  absl::Status Outcome(int result);
+
+  OpensslPtr<SSL_SESSION, SSL_SESSION_free> key_;
+  OpensslPtr<SSL, SSL_free> ssl_;
+  size_t written_ = 0;  // with the present traffic key
+};
+
+}  // namespace parley
+
+#endif  // PARLEY_COMMON_RPC_PSK_TLS_H_

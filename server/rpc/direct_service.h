@@ -1,0 +1,68 @@
+// Download and Upload over a direct connection (common/rpc/DIRECT.md), on the
+// coordinator's side.
+#ifndef PARLEY_SERVER_RPC_DIRECT_SERVICE_H_
+#define PARLEY_SERVER_RPC_DIRECT_SERVICE_H_
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <utility>
+
+#include "common/base/mutex.h"
+#include "common/rpc/direct_connection.h"
+#include "server/access/access.h"
+#include "server/run/coordinator.h"
+
+namespace parley {
+
+// Serves the transfers of one session's caller, one after another.
+class DirectService final : public DirectConnection {
+ public:
+  DirectService(IoThread* thread, LiveCalls* calls, Coordinator* coordinator,
+                Access* access, Caller caller)
+      : DirectConnection(thread, calls),
+        coordinator_(coordinator),
+        access_(access),
+        caller_(std::move(caller)) {}
+
+ private:
+  enum class State { kIdle, kDownload, kUpload, kUploadRefused };
+  // Of the coordinator: one of the three.
+  struct Answer {
+    absl::Status refusal = {};
+    std::unique_ptr<ChunkSource> source = {};
+    std::unique_ptr<ChunkSink> sink = {};
+  };
+
+  std::optional<OutgoingFrame> NextFrame() override;
+  Wants wants() const override;
+  absl::Status OnFrame(const IncomingFrame& frame) override;
+  void OnClosed(const absl::Status& why) override;
+
+  absl::Status OnRequest(const IncomingFrame& frame);
+  // Errors refuse the transfer.
+  absl::Status AskCoordinator(absl::string_view request);
+  void OnAnswer(Answer answer);  // on any thread
+  void TakeAnswer();
+  void BreakOff(uint64_t transfer, const absl::Status& why);  // likewise
+  void End(const absl::Status& status);
+
+  Coordinator* const coordinator_;
+  Access* const access_;
+  const Caller caller_;
+
+  State state_ = State::kIdle;
+  uint64_t transfer_ = 0;  // counts them
+  std::unique_ptr<ChunkSource> source_;
+  std::unique_ptr<ChunkSink> sink_;
+  std::optional<absl::Status> end_;  // to be sent
+
+  // An answer waits here and not in a closure, so that no source or sink is
+  // left once the connection is closed.
+  Mutex mu_;
+  Answer answer_ GUARDED_BY(mu_);
+};
+
+}  // namespace parley
+
+#endif  // PARLEY_SERVER_RPC_DIRECT_SERVICE_H_

@@ -1,0 +1,107 @@
+// Direct connections between peers.
+#include "parley/v1/peer.grpc.pb.h"
+#include "tests/unit/rpc/direct_by_hand.h"
+#include "tests/unit/rpc/peer_fixture.h"
+
+namespace parley {
+namespace {
+
+using absl::StatusCode;
+
+TEST_F(PeerTest, LongPayloadsComeToGoDirectlyBothWays) {
+  constexpr uint64_t kBytes = 5'000'003;
+  const auto [a, b] = Connect();
+  v1::PeerMessage begin = Begin(1);
+  begin.mutable_begin()->add_bytes(kBytes);
+  size_t round = 0;
+  do {
+    ASSERT_LT(round, 1000);
+    cut_chunks = 0;
+    for (const Peer* peer : {&a, &b}) {
+      peer->link->ReceivePayload(std::make_shared<CheckingSink>(kBytes));
+    }
+    for (const Peer* peer : {&a, &b}) {
+      peer->link->SendPayload(begin, std::make_shared<NoiseSource>(kBytes));
+    }
+    ASSERT_OK(a.hears->AwaitPayload(round));
+    ASSERT_OK(b.hears->AwaitPayload(round++));
+  } while (cut_chunks > 0);
+  EXPECT_EQ(a.link->chunks(), round * 10);
+  // Hanging up frees one that is under way.
+  a.link->SendPayload(begin, std::make_shared<NoiseSource>(uint64_t{1} << 50));
+}
+
+// The peer that dials is played by hand.
+class DirectPeerTest : public PeerTest {
+ protected:
+  void SetUp() override {
+    PeerTest::SetUp();
+    const TicketRequest request(&context_, address_, DialOptions());
+    stream_ = v1::Peer::NewStub(*parley::Dial(address_, DialOptions()))
+                  ->Exchange(&context_);
+    stream_->Write(Hello("by hand"));
+    peer_ = acceptor_.Take();
+    peer_.link->Send(Hello("accepted"));
+    stream_->WaitForInitialMetadata();
+    ticket_ = *request.Answer();
+    peer_.link->ReceivePayload(std::make_shared<CheckingSink>(4));
+  }
+  void TearDown() override {
+    context_.TryCancel();
+    peer_.link.reset();
+    PeerTest::TearDown();
+  }
+  void BeginDirectly(int64_t round) {
+    v1::PeerMessage message = Begin(round);
+    message.mutable_begin()->set_direct(true);
+    stream_->Write(message);
+  }
+
+  grpc::ClientContext context_;
+  std::unique_ptr<grpc::ClientReaderWriter<v1::PeerMessage, v1::PeerMessage>>
+      stream_;
+  Peer peer_;
+  DirectTicket ticket_;
+};
+
+TEST_F(DirectPeerTest, ABeginWaitsForTheEndThatItHasOvertaken) {
+  DirectByHand direct(ticket_);
+  ASSERT_TRUE(direct.Opens());
+  BeginDirectly(1);
+  stream_->Write(Ready(1));
+  BeginDirectly(2);
+  stream_->Write(Ready(2));
+  EXPECT_TRUE(peer_.hears->AwaitMessages(3).back().has_ready());
+  direct.Write(ChunkFrame(ChunkOf("four")));
+  direct.Write(EndFrame(absl::OkStatus()));
+  EXPECT_OK(peer_.hears->AwaitPayload(0));
+  const auto messages = peer_.hears->AwaitMessages(6);
+  EXPECT_TRUE(messages.at(3).has_end());
+  EXPECT_EQ(messages.at(4).begin().step().round(), 2);
+  EXPECT_EQ(messages.at(5).ready().step().round(), 2);
+}
+
+TEST_F(DirectPeerTest, WhatIsHeldBackIsBounded) {
+  DirectByHand direct(ticket_);
+  ASSERT_TRUE(direct.Opens());
+  BeginDirectly(1);
+  BeginDirectly(2);
+  for (int i = 0; i < 9; ++i) stream_->Write(Hello(std::string(500'000, 'x')));
+  EXPECT_THAT(peer_.hears->AwaitClosed(),
+              StatusIs(StatusCode::kResourceExhausted, "too much waits"));
+}
+
+TEST_F(DirectPeerTest, TheLinkEndsWithItsDirectConnection) {
+  ASSERT_TRUE(DirectByHand(ticket_).Opens());
+  EXPECT_THAT(peer_.hears->AwaitClosed(),
+              StatusIs(StatusCode::kUnavailable, "direct connection broke"));
+}
+
+TEST_F(DirectPeerTest, APayloadNeedsTheConnectionThatItNames) {
+  BeginDirectly(1);
+  EXPECT_THAT(peer_.hears->AwaitClosed(),
+              StatusIs(StatusCode::kInvalidArgument, "no direct connection"));
+}
+
+}  // namespace
+}  // namespace parley
