@@ -4,8 +4,8 @@
     tests/bench/gossip_rounds.py [--mib 8] [--peers 4,8,16]
     tests/bench/gossip_rounds.py --rate 1e9 --delay 0.02      (as root)
 
-Each peer is a process that trains nothing: what a round takes is its exchange
-over gRPC, its mixing and its bookkeeping. p50 and p90 are over all peers and
+Each peer is a process that trains nothing: what a round takes is its exchange,
+its mixing and its bookkeeping. p50 and p90 are over all peers and
 rounds but the first few. "model" is d·M/B + α, or 2(n−1)/n·M/B + 2(n−1)·α for the
 ring all-reduce, as `parley topology` computes it, with α and B of the same run:
 plain TCP sockets of as many processes, each of which sends as many bytes to the

@@ -1,10 +1,9 @@
 // How fast the updates of a round get from client processes into the model,
-// over gRPC with all that Parley does on the way (chunks, checksums, checks,
+// with all that Parley does on the way (chunks, checksums, checks,
 // staging, the mean in double), against plain sockets that send the same bytes
 // and do y += a·x.
 // Everything over loopback, the two ways by turns. Run by hand:
 //   bulk_bench [MiB of an update] [repetitions]
-#include <arpa/inet.h>
 #include <poll.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
@@ -39,6 +38,7 @@
 #include "server/rpc/server.h"
 #include "server/strategies/aggregator.h"
 #include "server/strategies/strategy.h"
+#include "tests/bench/loopback.h"
 
 namespace parley {
 namespace {
@@ -56,35 +56,12 @@ constexpr double kWeight = 0.5;
 
 // What the parent asks of a client process.
 struct Command {
-  char way;  // 'g': gRPC, 't': TCP
+  char way;  // 'g': Parley's, 't': TCP
   int port;
   int updates;  // to send one after another
 };
 
-void WriteAll(int fd, const char* data, size_t size) {
-  while (size > 0) {
-    const ssize_t n = write(fd, data, std::min<size_t>(size, 1 << 20));
-    PARLEY_CHECK(n > 0);
-    data += n;
-    size -= n;
-  }
-}
-
-sockaddr_in Loopback(int port) {
-  sockaddr_in address = {};
-  address.sin_family = AF_INET;
-  address.sin_port = htons(port);
-  address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-  return address;
-}
-
 // ------------------------------------------------------------ client process
-
-class IgnoringListener final : public SessionListener {
- public:
-  void OnMessage(v1::ServerMessage) override {}
-  void OnClosed(const absl::Status&) override {}
-};
 
 class Waiter {
  public:
@@ -105,20 +82,21 @@ class Waiter {
   bool told_ GUARDED_BY(mu_) = false;
 };
 
+class Greeted final : public SessionListener, public Waiter {
+ public:
+  void OnMessage(v1::ServerMessage) override { Tell(absl::OkStatus()); }
+  void OnClosed(const absl::Status&) override {}
+};
+
 [[noreturn]] void ClientProcess(int control, const ParameterVector& update) {
   CoordinatorClient client{DialOptions()};
-  IgnoringListener listener;
+  Greeted listener;
   std::unique_ptr<ClientSession> session;
   int tcp = -1;
   Command command;
   while (read(control, &command, sizeof(command)) == sizeof(command)) {
     if (command.way == 't') {
-      if (tcp < 0) {
-        tcp = socket(AF_INET, SOCK_STREAM, 0);
-        const sockaddr_in to = Loopback(command.port);
-        PARLEY_CHECK(connect(tcp, reinterpret_cast<const sockaddr*>(&to),
-                             sizeof(to)) == 0);
-      }
+      if (tcp < 0) tcp = DialLoopback(command.port);
       for (int i = 0; i < command.updates; ++i) {
         WriteAll(tcp, update.data(), update.bytes());
       }
@@ -127,6 +105,7 @@ class Waiter {
     if (session == nullptr) {
       session = client.OpenSession(absl::StrCat("127.0.0.1:", command.port),
                                    &listener);
+      listener.Await();
     }
     for (int i = 0; i < command.updates; ++i) {
       auto source = *PayloadSource::Create(
@@ -167,7 +146,9 @@ class FoldingCoordinator final : public Coordinator {
         PayloadFor(kModelPayload, spec, NativeEncoding(spec.dtype()));
   }
 
-  SessionId OpenSession(PeerIdentity, std::shared_ptr<SessionSink>) override {
+  SessionId OpenSession(PeerIdentity,
+                        std::shared_ptr<SessionSink> sink) override {
+    sink->Send({});
     return 1;
   }
   void Receive(SessionId, v1::ClientMessage) override {}
@@ -269,14 +250,7 @@ class SocketServer {
  public:
   explicit SocketServer(int64_t elements)
       : sum_(elements), buffer_((1 << 20) / sizeof(float)) {
-    listener_ = socket(AF_INET, SOCK_STREAM, 0);
-    sockaddr_in address = Loopback(0);
-    socklen_t size = sizeof(address);
-    PARLEY_CHECK(bind(listener_, reinterpret_cast<sockaddr*>(&address), size) ==
-                 0);
-    PARLEY_CHECK(listen(listener_, kMostClients) == 0);
-    getsockname(listener_, reinterpret_cast<sockaddr*>(&address), &size);
-    port_ = ntohs(address.sin_port);
+    listener_ = ListenOnLoopback(&port_);
   }
   int port() const { return port_; }
 

@@ -6,7 +6,6 @@
 // sum += w·x, without any check.
 // Over loopback, the two ways by turns. Run by hand:
 //   exchange_bench [MiB of a model] [repetitions]
-#include <arpa/inet.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
@@ -34,6 +33,7 @@
 #include "common/kernels/kernels.h"
 #include "common/rpc/process.h"
 #include "common/wire/protocol.h"
+#include "tests/bench/loopback.h"
 
 namespace parley {
 namespace {
@@ -43,30 +43,9 @@ constexpr int64_t kBlock = 4096;  // that stays in the cache
 
 // What the parent tells the other process: how to exchange, and where.
 struct Command {
-  char way;  // 'g': gRPC, 't': TCP, 's': TCP with the peer's fold
+  char way;  // 'g': Parley's, 't': TCP, 's': TCP with the peer's fold
   int port;
 };
-
-void WriteAll(int fd, const char* data, size_t size) {
-  while (size > 0) {
-    const ssize_t n = write(fd, data, std::min<size_t>(size, 1 << 20));
-    PARLEY_CHECK(n > 0);
-    data += n;
-    size -= n;
-  }
-}
-
-void ReadAll(int fd, void* data, size_t size) {
-  PARLEY_CHECK(recv(fd, data, size, MSG_WAITALL) == static_cast<ssize_t>(size));
-}
-
-sockaddr_in Loopback(int port) {
-  sockaddr_in address = {};
-  address.sin_family = AF_INET;
-  address.sin_port = htons(port);
-  address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-  return address;
-}
 
 // One of the two peers, its links to the other one both ways.
 class BenchPeer final : public PeerAcceptor, public PeerLinkListener {
@@ -105,7 +84,7 @@ class BenchPeer final : public PeerAcceptor, public PeerLinkListener {
     message.mutable_ready();
     link_->Send(message);
     Await(&ready_);
-    message.mutable_begin();
+    message.mutable_begin()->add_bytes(bytes());
     link_->SendPayload(
         message, std::make_shared<NumberSource>(model_, 0, model_->elements()));
     Await(&received_);
@@ -186,12 +165,7 @@ class BenchPeer final : public PeerAcceptor, public PeerLinkListener {
   bool dialled = false;
   while (read(control, &command, sizeof(command)) == sizeof(command)) {
     if (command.way != 'g') {
-      if (tcp < 0) {
-        tcp = socket(AF_INET, SOCK_STREAM, 0);
-        const sockaddr_in to = Loopback(command.port);
-        PARLEY_CHECK(connect(tcp, reinterpret_cast<const sockaddr*>(&to),
-                             sizeof(to)) == 0);
-      }
+      if (tcp < 0) tcp = DialLoopback(command.port);
       peer.ExchangeOverSocket(tcp, command.way == 's');
     } else {
       if (!std::exchange(dialled, true)) peer.Dial(command.port);
@@ -256,19 +230,13 @@ void Measure(int64_t mib, int repetitions) {
   FirstLink acceptor(&peer);
   auto server = PeerServer::Start({}, &acceptor);
   PARLEY_CHECK(server.ok());
-  const int listener = socket(AF_INET, SOCK_STREAM, 0);
-  sockaddr_in address = Loopback(0);
-  socklen_t size = sizeof(address);
-  PARLEY_CHECK(bind(listener, reinterpret_cast<sockaddr*>(&address), size) ==
-                   0 &&
-               listen(listener, 1) == 0);
-  getsockname(listener, reinterpret_cast<sockaddr*>(&address), &size);
+  int port;
+  const int listener = ListenOnLoopback(&port);
   int tcp = -1;
 
   // GB/s of one direction while both are under way.
   const auto run = [&](char way) {
-    const Command command = {
-        way, way == 'g' ? (*server)->port() : ntohs(address.sin_port)};
+    const Command command = {way, way == 'g' ? (*server)->port() : port};
     const auto begin = std::chrono::steady_clock::now();
     WriteAll(control, reinterpret_cast<const char*>(&command), sizeof(command));
     if (way == 'g') {
