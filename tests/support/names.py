@@ -12,7 +12,9 @@ import threading
 def environment(folder: pathlib.Path, *names: str, **variables: str) -> dict[str, str]:
     """In which these names stand for this machine. By Debian's libnss-wrapper."""
     hosts = folder / "hosts"
-    hosts.write_text("".join(f"127.0.0.1 {name}\n" for name in names))
+    # One line: else 127.0.0.1 itself resolves to as many equal addresses as there are lines, and
+    # gRPC 1.51 may then take a second to tell that a connection failed.
+    hosts.write_text(f"127.0.0.1 {' '.join(names)}\n")
     return {**os.environ, **variables, "LD_PRELOAD": "libnss_wrapper.so",
             "NSS_WRAPPER_HOSTS": str(hosts), "ASAN_OPTIONS": "verify_asan_link_order=0"}
 
