@@ -87,15 +87,15 @@ bool MixingSink::MixBlock(int64_t n, const T* numbers) {
     StreamCopyForCpu()(n * sizeof(T), reinterpret_cast<const char*>(block),
                        reinterpret_cast<char*>(staged + mixed_));
   }
-    // A sum of floats is finite if they are; one of doubles may overflow.
+  // A sum of floats is finite if they are; one of doubles may overflow.
   if (!std::isfinite(compared.sum_a) && !kernels.all_finite(n, numbers)) {
     return false;
   }
-    compared_.squared_distance += compared.squared_distance;
-    compared_.sum_a += compared.sum_a;
-    compared_.sum_b += compared.sum_b;
-    mixed_ += n;
-    return true;
+  compared_.squared_distance += compared.squared_distance;
+  compared_.sum_a += compared.sum_a;
+  compared_.sum_b += compared.sum_b;
+  mixed_ += n;
+  return true;
 }
 
 absl::StatusOr<uint64_t> MixingSink::Finish() {

@@ -16,6 +16,9 @@ namespace parley {
 // The public methods are thread-safe and do not block.
 class DirectPayloads final : public DirectConnection {
  public:
+  // More may not wait for a peer, on either path: each may hold a model.
+  static constexpr size_t kMostWaiting = 4;
+
   // Called on the connection's thread.
   class Link {
    public:

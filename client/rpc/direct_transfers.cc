@@ -61,7 +61,8 @@ class DirectTransfers::Connection final : public DirectConnection {
       const absl::Status cancelled = absl::CancelledError("wanted no more");
       if (stage_ == Stage::kNew) return EndJob(cancelled);
       // The verdict on an upload often overtakes its END.
-      if (stage_ == Stage::kSent && !std::exchange(stale_end_, true)) {
+      if (stage_ == Stage::kSent && !stale_end_) {
+        AwaitStaleEnd();
         return EndJob(cancelled);
       }
       Close(Fail(cancelled));
@@ -70,6 +71,17 @@ class DirectTransfers::Connection final : public DirectConnection {
 
  private:
   enum class Stage { kNew, kReceiving, kSending, kSent };
+
+  // Not for long: else the upload had stalled, and so would the next.
+  void AwaitStaleEnd() {
+    stale_end_ = true;
+    thread().PostAfter(absl::Seconds(5), [this, weak = weak_from_this(),
+                                          number = ++stale_ends_] {
+      const auto alive = weak.lock();
+      if (alive == nullptr || !stale_end_ || number != stale_ends_) return;
+      Close(absl::UnavailableError("an upload was not answered"));
+    });
+  }
 
   std::optional<OutgoingFrame> NextFrame() override {
     if (job_ == nullptr) return std::nullopt;
@@ -138,6 +150,7 @@ class DirectTransfers::Connection final : public DirectConnection {
   Job* job_ = nullptr;
   Stage stage_ = Stage::kNew;  // of the job
   bool stale_end_ = false;     // the next END is of a job that has ended
+  uint64_t stale_ends_ = 0;    // so far
   absl::Status failure_;
 };
 

@@ -1,5 +1,6 @@
 #include "client/rpc/peer_stream.h"
 
+#include <algorithm>
 #include <string>
 
 #include "absl/strings/str_cat.h"
@@ -154,7 +155,14 @@ void PeerStream::Enqueue(Waiting waiting) {
   {
     MutexLock lock(mu_);
     if (closing_ || broken_) return;
-    too_slow = queued_bytes_ + size > kMaxQueuedBytes;
+    const size_t payloads =
+        waiting.source == nullptr
+            ? 0
+            : std::count_if(queue_.begin(), queue_.end(), [](const Waiting& w) {
+                return w.source != nullptr;
+              });
+    too_slow = queued_bytes_ + size > kMaxQueuedBytes ||
+               payloads >= DirectPayloads::kMostWaiting;
     if (!too_slow) {
       queued_bytes_ += size;
       queue_.push_back(std::move(waiting));

@@ -59,9 +59,11 @@ class PeerStream : public std::enable_shared_from_this<PeerStream>,
   void OnWritten(bool ok) { Advance(ok); }
   void OnEnded(const absl::Status& status);
 
-  // Of the end that dialled: with it, it opens the direct connection when a
-  // long payload begins. That counts among `calls`.
-  void KeepTicket(DirectTicket ticket, LiveCalls* calls);
+  // Of the end that dialled: with it, it opens the direct connection once long
+  // payloads follow one another, but not before that time. That counts among
+  // `calls`.
+  void KeepTicket(DirectTicket ticket, absl::Time not_before, LiveCalls* calls);
+  bool had_direct();
   // This end of the direct connection. Null: it has had one, or is closing.
   std::shared_ptr<DirectPayloads> MakeDirect(IoThread* thread,
                                              LiveCalls* calls);
@@ -151,6 +153,8 @@ class PeerStream : public std::enable_shared_from_this<PeerStream>,
   Receiving receiving_ GUARDED_BY(mu_) = Receiving::kNothing;
   std::optional<DirectTicket> ticket_ GUARDED_BY(mu_);
   LiveCalls* calls_ GUARDED_BY(mu_) = nullptr;  // with the ticket
+  absl::Time not_before_ GUARDED_BY(mu_);       // likewise
+  int64_t long_payloads_ GUARDED_BY(mu_) = 0;
   std::shared_ptr<DirectPayloads> direct_ GUARDED_BY(mu_);
 };
 

@@ -2,15 +2,23 @@
 #include <numeric>
 
 #include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
 #include "client/rpc/peer_stream.h"
 #include "common/base/status_macros.h"
 
 namespace parley {
 
-void PeerStream::KeepTicket(DirectTicket ticket, LiveCalls* calls) {
+void PeerStream::KeepTicket(DirectTicket ticket, absl::Time not_before,
+                            LiveCalls* calls) {
   MutexLock lock(mu_);
   ticket_ = std::move(ticket);
+  not_before_ = not_before;
   calls_ = calls;
+}
+
+bool PeerStream::had_direct() {
+  MutexLock lock(mu_);
+  return direct_ != nullptr;
 }
 
 std::shared_ptr<DirectPayloads> PeerStream::MakeDirect(IoThread* thread,
@@ -27,6 +35,13 @@ void PeerStream::DialDirectFor(const v1::PeerBegin& begin) {
   if (bytes < kDirectBytes) return;
   MutexLock lock(mu_);
   if (closing_ || direct_ != nullptr || !ticket_) return;
+  if (++long_payloads_ == 1) return;  // it may be the link's only one
+  if (absl::Now() < not_before_) {
+    if (long_payloads_ > 2) return;
+    return LogNoDirect(
+        ticket_->address,
+        absl::UnavailableError("for some minutes, as the last link has ended"));
+  }
   IoThread* const thread = IoThread::Next();
   if (thread == nullptr) return;
   direct_ = std::make_shared<DirectPayloads>(thread, calls_, weak_from_this());
@@ -45,7 +60,7 @@ absl::Status PeerStream::TakeInTurn(v1::PeerMessage message) {
 
 absl::Status PeerStream::ReceiveDirectly() {
   MutexLock lock(mu_);
-  if (direct_ == nullptr) {
+  if (direct_ == nullptr || (direct_->closed() && !direct_->was_opened())) {
     return absl::InvalidArgumentError("there is no direct connection");
   }
   comes_directly_ = true;
@@ -80,7 +95,7 @@ void PeerStream::OnDirectClosed(bool was_opened, const absl::Status& why) {
     if (closing_) return;
     if (!was_opened && ticket_) LogNoDirect(ticket_->address, why);
   }
-  if (!was_opened) return;
+  if (MutexLock taking(taking_); !was_opened && !comes_directly_) return;
   Close(absl::UnavailableError(
             absl::StrCat("the direct connection broke: ", why.message())),
         /*flush=*/true);

@@ -4,6 +4,7 @@
 #include <grpcpp/generic/generic_stub.h>
 #include <grpcpp/support/client_callback.h>
 
+#include "absl/time/clock.h"
 #include "client/rpc/failed_dial.h"
 #include "client/rpc/peer_stream.h"
 #include "common/base/mutex.h"
@@ -23,10 +24,12 @@ class DialledStream final
   DialledStream(std::shared_ptr<grpc::Channel> channel, std::string address,
                 PeerLinkListener* listener, LiveCalls* calls,
                 GrpcPeerTransport::ChannelsOver* over,
+                GrpcPeerTransport::DirectPauses* pauses,
                 const DialOptions& options)
       : PeerStream(listener, kHelloTimeout),
         live_(calls),
         over_(over),
+        pauses_(pauses),
         address_(std::move(address)),
         channel_(std::move(channel)),
         stub_(channel_),
@@ -45,6 +48,7 @@ class DialledStream final
   void Read(grpc::ByteBuffer* into) override { StartRead(into); }
   void Write(const grpc::ByteBuffer* message) override { StartWrite(message); }
   void End(const absl::Status&) override {
+    if (had_direct()) pauses_->Begin(address_);
     StartWritesDone();
     RemoveHold();
   }
@@ -56,7 +60,7 @@ class DialledStream final
 
   void OnReadInitialMetadataDone(bool ok) override {
     if (auto ticket = ok ? ticket_request_.Answer() : std::nullopt) {
-      KeepTicket(*std::move(ticket), live_.calls());
+      KeepTicket(*std::move(ticket), pauses_->EndFor(address_), live_.calls());
     }
   }
   void OnReadDone(bool ok) override { OnRead(ok); }
@@ -69,6 +73,7 @@ class DialledStream final
 
   const LiveCalls::Ref live_;  // first: goes last
   GrpcPeerTransport::ChannelsOver* const over_;
+  GrpcPeerTransport::DirectPauses* const pauses_;
   const std::string address_;  // for people
   const std::shared_ptr<grpc::Channel> channel_;
   grpc::GenericStub stub_;
@@ -109,6 +114,19 @@ void GrpcPeerTransport::ChannelsOver::Clear() {
   channels.swap(channels_);
 }
 
+void GrpcPeerTransport::DirectPauses::Begin(const std::string& address) {
+  const absl::Time now = absl::Now();
+  MutexLock lock(mu_);
+  std::erase_if(ends_, [now](const auto& end) { return end.second < now; });
+  ends_[address] = now + absl::Minutes(5);
+}
+
+absl::Time GrpcPeerTransport::DirectPauses::EndFor(const std::string& address) {
+  MutexLock lock(mu_);
+  const auto it = ends_.find(address);
+  return it == ends_.end() ? absl::InfinitePast() : it->second;
+}
+
 std::unique_ptr<PeerLink> GrpcPeerTransport::Dial(const std::string& address,
                                                   PeerLinkListener* listener) {
   absl::StatusOr<std::shared_ptr<grpc::Channel>> channel =
@@ -116,8 +134,9 @@ std::unique_ptr<PeerLink> GrpcPeerTransport::Dial(const std::string& address,
   if (!channel.ok()) {
     return std::make_unique<FailedLink>(channel.status(), listener);
   }
-  const auto stream = std::make_shared<DialledStream>(
-      *std::move(channel), address, listener, &calls_, &over_, options_);
+  const auto stream =
+      std::make_shared<DialledStream>(*std::move(channel), address, listener,
+                                      &calls_, &over_, &pauses_, options_);
   stream->Start();
   over_.Clear();  // now that another channel keeps the threads
   return std::make_unique<StreamLink>(stream);

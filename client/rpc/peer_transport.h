@@ -4,6 +4,7 @@
 
 #include <grpcpp/channel.h>
 
+#include <map>
 #include <memory>
 #include <string>
 #include <utility>
@@ -35,6 +36,19 @@ class GrpcPeerTransport final : public PeerTransport {
     std::vector<std::shared_ptr<grpc::Channel>> channels_ GUARDED_BY(mu_);
   };
 
+  // A link may have ended because of its direct connection. The next ones to
+  // that peer go without for a while, so that a run advances whatever happens
+  // to these.
+  class DirectPauses {
+   public:
+    void Begin(const std::string& address);
+    absl::Time EndFor(const std::string& address);
+
+   private:
+    Mutex mu_;
+    std::map<std::string, absl::Time> ends_ GUARDED_BY(mu_);
+  };
+
   explicit GrpcPeerTransport(DialOptions options)
       : options_(std::move(options)) {
     options_.max_message_bytes = kMaxMessageBytes;
@@ -46,6 +60,7 @@ class GrpcPeerTransport final : public PeerTransport {
  private:
   DialOptions options_;  // constant after construction
   ChannelsOver over_;    // goes after the streams
+  DirectPauses pauses_;
   LiveCalls calls_;
 };
 

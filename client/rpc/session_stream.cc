@@ -18,11 +18,12 @@ SessionStream::SessionStream(std::shared_ptr<grpc::Channel> channel,
     : stub_(std::move(channel)),
       address_(std::move(address)),
       listener_(listener),
-      ticket_request_(&context_, address_, options),
+      ticket_request_(std::in_place, &context_, address_, options),
       direct_(std::move(direct)),
       revocations_(options.security.tls) {
   stub_.PrepareBidiStreamingCall(&context_, kSession, {}, this);
   AddHold();
+  StartRead(&in_);
   StartCall();
 }
 
@@ -41,14 +42,6 @@ void SessionStream::Enqueue(grpc::ByteBuffer bytes) {
   Advance();
 }
 
-// Messages are read from here on, so that the first task finds the ticket.
-void SessionStream::OnReadInitialMetadataDone(bool ok) {
-  if (auto ticket = ok ? ticket_request_.Answer() : std::nullopt) {
-    direct_->Open(*std::move(ticket));
-  }
-  StartRead(&in_);
-}
-
 void SessionStream::OnReadDone(bool ok) {
   if (ok) {
     v1::ServerMessage message;
@@ -56,6 +49,10 @@ void SessionStream::OnReadDone(bool ok) {
     in_.Clear();
     revoked_ = revocations_.Check(context_.auth_context());
     if (read.ok() && revoked_.ok()) {
+      if (ticket_request_) {
+        if (auto ticket = ticket_request_->Answer()) direct_->Open(*ticket);
+        ticket_request_.reset();
+      }
       listener_->OnMessage(std::move(message));
       StartRead(&in_);
       return;

@@ -9,6 +9,7 @@
 
 #include <deque>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 
@@ -44,7 +45,6 @@ class SessionStream final
   }
 
  private:
-  void OnReadInitialMetadataDone(bool ok) override;
   void OnReadDone(bool ok) override;
   void OnWriteDone(bool ok) override;
   void OnDone(const grpc::Status& status) override;
@@ -56,7 +56,7 @@ class SessionStream final
   const std::string address_;
   SessionListener* const listener_;
   grpc::ClientContext context_;
-  const TicketRequest ticket_request_;
+  std::optional<TicketRequest> ticket_request_;  // until the first message
   const std::shared_ptr<DirectTransfers> direct_;
   RevocationWatch revocations_;
   absl::Status revoked_;  // of whoever reads

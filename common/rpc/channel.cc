@@ -32,7 +32,6 @@ void SetCommon(int lookahead_bytes, int64_t most_received, int64_t most_sent,
   set(GRPC_ARG_HTTP2_STREAM_LOOKAHEAD_BYTES, lookahead_bytes);
   // A chunk in one frame, not in 64.
   set(GRPC_ARG_HTTP2_MAX_FRAME_SIZE, static_cast<int>(kChunkBytes) + 1024);
-  set(GRPC_ARG_ENABLE_CHANNELZ, 0);  // nobody serves it
   set(GRPC_ARG_MAX_RECEIVE_MESSAGE_LENGTH, static_cast<int>(most_received));
   set(GRPC_ARG_MAX_SEND_MESSAGE_LENGTH, static_cast<int>(most_sent));
 }
@@ -73,6 +72,7 @@ void SetServerArguments(grpc::ServerBuilder* builder, int lookahead_bytes) {
   // BoundReceiveBuffers.
   builder->AddChannelArgument(GRPC_ARG_TCP_READ_CHUNK_SIZE, 512);
   builder->AddChannelArgument(GRPC_ARG_TCP_MAX_READ_CHUNK_SIZE, 64 << 10);
+  builder->AddChannelArgument(GRPC_ARG_ENABLE_CHANNELZ, 0);  // is not served
   builder->AddChannelArgument(GRPC_ARG_ALLOW_REUSEPORT, 0);
   builder->AddChannelArgument(GRPC_ARG_MAX_CONCURRENT_STREAMS, kMaxStreams);
   builder->AddChannelArgument(GRPC_ARG_SERVER_HANDSHAKE_TIMEOUT_MS,

@@ -8,14 +8,14 @@ namespace {
 
 using absl::StatusCode;
 
-TEST_F(PeerTest, LongPayloadsComeToGoDirectlyBothWays) {
+// Exchanges payloads of five chunks, until both go directly but at most so
+// often. Returns how often.
+size_t ExchangeUntilDirect(const Peer& a, const Peer& b, size_t most) {
   constexpr uint64_t kBytes = 5'000'003;
-  const auto [a, b] = Connect();
   v1::PeerMessage begin = Begin(1);
   begin.mutable_begin()->add_bytes(kBytes);
   size_t round = 0;
   do {
-    ASSERT_LT(round, 1000);
     cut_chunks = 0;
     for (const Peer* peer : {&a, &b}) {
       peer->link->ReceivePayload(std::make_shared<CheckingSink>(kBytes));
@@ -23,12 +23,35 @@ TEST_F(PeerTest, LongPayloadsComeToGoDirectlyBothWays) {
     for (const Peer* peer : {&a, &b}) {
       peer->link->SendPayload(begin, std::make_shared<NoiseSource>(kBytes));
     }
-    ASSERT_OK(a.hears->AwaitPayload(round));
-    ASSERT_OK(b.hears->AwaitPayload(round++));
-  } while (cut_chunks > 0);
-  EXPECT_EQ(a.link->chunks(), round * 10);
-  // Hanging up frees one that is under way.
-  a.link->SendPayload(begin, std::make_shared<NoiseSource>(uint64_t{1} << 50));
+    EXPECT_OK(a.hears->AwaitPayload(round));
+    EXPECT_OK(b.hears->AwaitPayload(round));
+  } while (++round < most && cut_chunks > 0);
+  return round;
+}
+
+TEST_F(PeerTest, LongPayloadsGoDirectlyButNotRightAfterALinkHasEnded) {
+  auto [a, b] = Connect();
+  const size_t rounds = ExchangeUntilDirect(a, b, 1000);
+  EXPECT_LT(rounds, 1000);
+  EXPECT_EQ(a.link->chunks(), rounds * 10);
+  a.link->SendPayload(Begin(2),
+                      std::make_shared<NoiseSource>(int64_t{1} << 50));
+  b.link.reset();
+  EXPECT_FALSE(a.hears->AwaitClosed().ok());
+  const auto [c, d] = Connect();
+  EXPECT_EQ(ExchangeUntilDirect(c, d, 10), 10);
+}
+
+TEST_F(PeerTest, FewPayloadsMayWaitOnEitherPath) {
+  for (const bool direct : {false, true}) {
+    const auto [a, b] = Connect();
+    if (direct) ExchangeUntilDirect(a, b, 1000);
+    for (int i = 0; i < 6; ++i) {
+      b.link->SendPayload(Begin(i),
+                          std::make_shared<NoiseSource>(int64_t{1} << 50));
+    }
+    EXPECT_FALSE(b.hears->AwaitClosed().ok());
+  }
 }
 
 // The peer that dials is played by hand.

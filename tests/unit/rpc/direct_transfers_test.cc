@@ -36,6 +36,7 @@ class DirectTest : public testing::TestWithParam<bool> {
       options_.security.tls.ca = certificates.authority();
       dial_.security = options_.security;
     }
+    options_.max_connections = 100;  // leaves room with `ulimit -n 1024`
     coordinator_.echo = true;
     // The offset stands for how many bytes are wanted.
     coordinator_.make_source = [](const v1::DownloadRequest& request)
@@ -102,6 +103,18 @@ class DirectTest : public testing::TestWithParam<bool> {
     cut_chunks = 0;
     EXPECT_OK(Upload(NoiseSource(kSomeBytes)));
     return cut_chunks == 0;
+  }
+  // The coordinator holds its answer back.
+  void CancelAnUploadThatIsSent() {
+    std::atomic<bool> sent = false;
+    NoiseSource empty(0);
+    HookedSource source(&empty, [&sent] { sent = true; });
+    expected_ = 0;
+    coordinator_.hold_answers = true;
+    const auto transfer = client_->Upload({}, &source, [](absl::Status) {});
+    coordinator_.AwaitHeld();
+    coordinator_.hold_answers = false;
+    while (!sent) std::this_thread::yield();
   }
   static void AwaitPayloadEnds(int count) {
     while (payload_ends != count) std::this_thread::yield();
@@ -214,23 +227,14 @@ TEST_P(DirectTest, ACancelledTransferLeavesNothingBehind) {
 
 TEST_P(DirectTest, AVerdictThatOvertakesTheEndCostsNoConnection) {
   Serve();
-  class Empty final : public ChunkSource {
-   public:
-    std::optional<ChunkView> Next() override {
-      asked = true;
-      return std::nullopt;
-    }
-    std::atomic<bool> asked = false;
-  } source;
-  expected_ = 0;
-  coordinator_.hold_answers = true;
-  auto transfer = client_->Upload({}, &source, [](absl::Status) {});
-  coordinator_.AwaitHeld();
-  while (!source.asked) std::this_thread::yield();
-  transfer.reset();
-  coordinator_.hold_answers = false;
+  CancelAnUploadThatIsSent();
   coordinator_.ReleaseAnswers();
   EXPECT_TRUE(GoesDirectly());
+  if (GetParam()) return;  // the rest takes seconds
+  // But an end that never comes does.
+  CancelAnUploadThatIsSent();
+  EXPECT_THAT(Download(1), StatusIs(StatusCode::kUnavailable, "not answered"));
+  EXPECT_OK(Download(1));
 }
 
 TEST_P(DirectTest, ATransferEndsWithItsServer) {

@@ -276,7 +276,8 @@ class RecordingAcceptor final : public PeerAcceptor {
 
 class PeerTest : public testing::Test {
  protected:
-  void SetUp() override { StartServer({}); }
+  // Few enough to leave room for direct ones with `ulimit -n 1024`.
+  void SetUp() override { StartServer({.max_connections = 600}); }
   // No source and no sink is left behind.
   void TearDown() override {
     server_.reset();
