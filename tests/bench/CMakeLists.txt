@@ -7,6 +7,5 @@ add_subdirectory(bare EXCLUDE_FROM_ALL)
 add_subdirectory(bulk EXCLUDE_FROM_ALL)
 add_subdirectory(exchange EXCLUDE_FROM_ALL)
 add_subdirectory(margin EXCLUDE_FROM_ALL)
-add_subdirectory(metrics EXCLUDE_FROM_ALL)
-add_custom_target(benches DEPENDS bare_rounds step_bench bulk_bench exchange_bench margin_bench metrics_bench
+add_custom_target(benches DEPENDS bare_rounds step_bench bulk_bench exchange_bench margin_bench
   parley parley-server idle-clients idle-peer packet-relay)

@@ -1,2 +1,0 @@
-add_executable(metrics_bench metrics_bench.cc)
-target_link_libraries(metrics_bench PRIVATE parley_metrics parley_base)
