@@ -1,6 +1,7 @@
 // Products, sums, aggregation and bfloat16 against plain loops.
 #include "common/kernels/kernels.h"
 
+#include <algorithm>
 #include <cmath>
 #include <cstdlib>
 #include <cstring>
@@ -25,7 +26,7 @@ class Shifted {
       : memory_(x.size() + shift + 64 / sizeof(T)), size_(x.size()) {
     const auto address = reinterpret_cast<uintptr_t>(memory_.data());
     data_ = memory_.data() + (64 - address % 64) % 64 / sizeof(T) + shift;
-    std::memcpy(data_, x.data(), size_ * sizeof(T));
+    std::copy(x.begin(), x.end(), data_);
   }
   T* data() { return data_; }
   std::vector<T> values() const { return {data_, data_ + size_}; }
