@@ -12,6 +12,7 @@
 #include <set>
 #include <string>
 
+#include "absl/strings/match.h"
 #include "absl/synchronization/mutex.h"
 #include "absl/time/clock.h"
 #include "common/base/log.h"
@@ -51,6 +52,11 @@ class LibraryLog {
 
 void LogGrpc(gpr_log_func_args* args) {
   static auto* const log = new LibraryLog("gRPC");
+  // No news: we have closed a channel during its TLS handshake.
+  if (absl::StrContains(args->message, "cancel_check_peer") &&
+      absl::StrContains(args->message, "Subchannel disconnected")) {
+    return;
+  }
   log->Say(args->message);
 }
 

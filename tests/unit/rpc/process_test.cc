@@ -2,12 +2,19 @@
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <netinet/in.h>
+#include <sys/socket.h>
+#include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
+#include <chrono>
 #include <string>
 
 #include "absl/strings/str_cat.h"
+#include "common/rpc/channel.h"
 #include "parley/v1/admin.pb.h"
+#include "tests/unit/rpc/test_certificates.h"
 
 namespace parley {
 namespace {
@@ -26,6 +33,40 @@ TEST(ProcessTest, WhatProtobufSaysIsInTheLogAndDoesNotFillIt) {
   EXPECT_THAT(log, testing::HasSubstr("parley.v1.RunStatus.detail"));
   EXPECT_THAT(log, testing::HasSubstr("number 3\n"));
   EXPECT_EQ(std::count(log.begin(), log.end(), '\n'), 5);
+}
+
+TEST(ProcessTest, HangingUpDuringAHandshakeIsNotLogged) {
+  TuneProcess();
+  const int listener = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+  sockaddr_in address = {};
+  address.sin_family = AF_INET;
+  address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+  auto* const name = reinterpret_cast<sockaddr*>(&address);
+  socklen_t size = sizeof(address);
+  ASSERT_EQ(bind(listener, name, size), 0);
+  ASSERT_EQ(getsockname(listener, name, &size), 0);
+  ASSERT_EQ(listen(listener, 1), 0);
+  const TestCertificates certificates;
+  DialOptions options;
+  options.security.tls.ca = certificates.authority();
+  auto channel =
+      Dial(absl::StrCat("127.0.0.1:", ntohs(address.sin_port)), options);
+  ASSERT_TRUE(channel.ok());
+
+  (*channel)->GetState(/*try_to_connect=*/true);
+  const int connection = accept(listener, nullptr, nullptr);
+  char byte;
+  while (recv(connection, &byte, 1, MSG_DONTWAIT) < 0 && errno == EAGAIN) {
+    // A channel without calls advances only while somebody waits for it.
+    (*channel)->WaitForConnected(std::chrono::system_clock::now() +
+                                 std::chrono::milliseconds(10));
+  }
+  testing::internal::CaptureStderr();
+  channel->reset();
+  while (read(connection, &byte, 1) > 0) continue;
+  EXPECT_EQ(testing::internal::GetCapturedStderr(), "");
+  close(connection);
+  close(listener);
 }
 
 }  // namespace
