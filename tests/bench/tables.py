@@ -17,6 +17,7 @@ class Setup:
     builds: dict[str, str]  # folders of programs: "after", and perhaps "before"
     turns: int
     pfl: str | None  # a Python that has it
+    flower: str | None  # likewise
 
     @property
     def bin(self) -> str:
