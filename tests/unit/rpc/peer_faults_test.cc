@@ -207,14 +207,16 @@ TEST_F(PeerTest, StrangersAreCounted) {
     late.Write(Hello("late"));
     return late.Read().has_value();
   };
-  // Until the server knows all the silent ones.
+  // Until the server is full. A late one may overtake a silent one, which is
+  // then refused and has to be replaced.
+  while (answered()) {
+    ASSERT_LT(silent.size(), 2 * PeerService::kMaxStrangers);
+    silent.push_back(std::make_unique<Stranger>(address_));
+  }
+  // Those who go make room.
+  silent.clear();
   constexpr int kTries = 1000;
   int tries = 0;
-  while (answered() && tries < kTries) ++tries;
-  EXPECT_LT(tries, kTries);
-  // Another place.
-  silent.pop_back();
-  tries = 0;
   while (!answered() && tries < kTries) ++tries;
   EXPECT_LT(tries, kTries);
 }
