@@ -34,6 +34,7 @@ class PeerService final
         tickets_(options.direct, !tls_.empty()) {}
 
   IssuedTickets* tickets() { return &tickets_; }
+  int strangers() const { return strangers_; }
 
   grpc::ServerBidiReactor<grpc::ByteBuffer, grpc::ByteBuffer>* Exchange(
       grpc::CallbackServerContext* context) override;
@@ -59,6 +60,8 @@ class PeerServer {
   ~PeerServer();
 
   int port() const { return server_->port(); }  // 0 at a Unix socket
+  // How many streams wait for a hello.
+  int strangers() const { return service_.strangers(); }
 
  private:
   PeerServer(PeerAcceptor* acceptor, absl::Duration hello_timeout,

@@ -197,6 +197,7 @@ TEST_F(PeerTest, StrangersNeverReachTheAcceptor) {
 }
 
 TEST_F(PeerTest, StrangersAreCounted) {
+  StartServer({.max_connections = 600}, /*hello_timeout=*/absl::Hours(1));
   std::vector<std::unique_ptr<Stranger>> silent;
   for (int i = 0; i < PeerService::kMaxStrangers; ++i) {
     silent.push_back(std::make_unique<Stranger>(address_));
@@ -207,14 +208,17 @@ TEST_F(PeerTest, StrangersAreCounted) {
     late.Write(Hello("late"));
     return late.Read().has_value();
   };
-  // Until the server is full. A late one may overtake a silent one, which is
-  // then refused and has to be replaced.
-  while (answered()) {
-    ASSERT_LT(silent.size(), 2 * PeerService::kMaxStrangers);
-    silent.push_back(std::make_unique<Stranger>(address_));
+  // A late one that overtook a silent one would take its place.
+  const auto deadline =
+      std::chrono::steady_clock::now() + std::chrono::seconds(30);
+  while (server_->strangers() < PeerService::kMaxStrangers) {
+    ASSERT_TRUE(std::chrono::steady_clock::now() < deadline)
+        << server_->strangers() << " are counted";
+    std::this_thread::yield();
   }
-  // Those who go make room.
-  silent.clear();
+  EXPECT_FALSE(answered());
+  // Another place.
+  silent.pop_back();
   constexpr int kTries = 1000;
   int tries = 0;
   while (!answered() && tries < kTries) ++tries;
