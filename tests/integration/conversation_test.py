@@ -31,7 +31,7 @@ from processes import Server  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 RELEASED = HERE.parent / "released"
-RECORDED = [path for release in ("0.1.0",)
+RECORDED = [path for release in ("0.1.0", "0.2.0")
             for path in sorted((RELEASED / release / "conversations").glob("*.txt"))]
 # Others each time, for people, or unknown to the release that hears it, which
 # passes it over.
@@ -46,7 +46,7 @@ VARIES = {
     "goodbye": ("reason",),
 }
 # Of a client; a coordinator looks for those that it knows.
-LATER_FEATURES = ("names", "survey", "measures", "peer_models")
+FEATURES_OF_01 = ("inline", "gossip")
 
 
 def bare(message: Any) -> Any:
@@ -59,7 +59,7 @@ def bare(message: Any) -> Any:
         for field in VARIES.get("member" if kind == "membership" else kind or "", ()):
             holder.ClearField(field)
     if kind == "register":
-        known = [name for name in copy.register.features if name not in LATER_FEATURES]
+        known = [name for name in copy.register.features if name in FEATURES_OF_01]
         copy.register.ClearField("features")
         copy.register.features.extend(known)
     return copy
@@ -68,6 +68,8 @@ def bare(message: Any) -> Any:
 def check(line: Line, message: Any) -> None:
     now, then = (line._replace(message=bare(said)) for said in (message, line.message))
     assert now.message == then.message, f"was\n{then}\nis\n{now}"
+    if line.call == "Session" and line.message.WhichOneof("kind") == "register":
+        assert set(message.register.features) >= set(line.message.register.features)
 
 
 class ReleasedClient:
@@ -123,9 +125,10 @@ class ConversationTest(unittest.TestCase):
             said = read_conversation(path)
             clients = said.by_client()
             with self.subTest(path=path), contextlib.ExitStack() as stack:
+                run = self.folder / f"{path.parents[1].name}-{path.stem}"
                 server = stack.enter_context(
-                    Server(BIN, str(path.with_suffix(".textproto")), str(self.folder / path.stem),
-                           "--log", str(self.folder / f"{path.stem}.log")))
+                    Server(BIN, str(path.with_suffix(".textproto")), str(run),
+                           "--log", f"{run}.log"))
                 model, peers = server.folder / "model.safetensors", []
                 if exchanges(clients):
                     # The second peer is one of today, and takes the first one's call.

@@ -21,8 +21,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from folders import TestFolder  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
-LEFT = pathlib.Path(__file__).resolve().parents[1] / "released" / "0.1.0"
-EXPECTED = json.loads((LEFT / "expected.json").read_text())["models"]
+RELEASED = pathlib.Path(__file__).resolve().parents[1] / "released"
 PATIENCE = 300  # seconds, for what takes a few
 FIRST_RECORD = 40  # a byte in a journal's
 
@@ -34,13 +33,16 @@ def flip_bit(path: pathlib.Path, at: int) -> None:
 
 
 class ReleasedTest(unittest.TestCase):
+    release = "0.1.0"
+
     def setUp(self) -> None:
         if "avx2" not in pathlib.Path("/proc/cpuinfo").read_text():
             self.skipTest("the models are those of AVX2")
         temp = TestFolder()
         self.addCleanup(temp.cleanup)
         self.folder = pathlib.Path(temp.name, "left")
-        shutil.copytree(LEFT, self.folder)
+        shutil.copytree(RELEASED / self.release, self.folder)
+        self.expected = json.loads((self.folder / "expected.json").read_text())["models"]
         self.socket = f"unix:{temp.name}/socket"
         self.stack = contextlib.ExitStack()
         self.addCleanup(self.stack.close)
@@ -62,7 +64,7 @@ class ReleasedTest(unittest.TestCase):
                             "--run", self.folder / f"{run}.textproto",
                             "--dir", self.folder / run, "--listen", self.socket, "--resume")
         self.assertEqual([p.wait(PATIENCE) for p in (server, *clients)], [0] * 3)
-        self.assertEqual(self.model(run), EXPECTED[run])
+        self.assertEqual(self.model(run), self.expected[run])
         return (self.folder / "server.log").read_text()
 
     def model(self, run: str) -> str:
@@ -99,7 +101,7 @@ class ReleasedTest(unittest.TestCase):
             self.assertLess(time.monotonic(), end)
             time.sleep(0.01)
         for run in ("queue/q-1", "queue/q-2", "queue/q-3"):
-            self.assertEqual(self.model(run), EXPECTED[run])
+            self.assertEqual(self.model(run), self.expected[run])
 
     def test_a_finished_run_is_read(self) -> None:
         def parley(*words: str | pathlib.Path) -> str:
@@ -111,6 +113,10 @@ class ReleasedTest(unittest.TestCase):
         self.assertEqual((runs["finished"]["state"], runs["finished"]["rounds"]), ("finished", 30))
         self.assertEqual(runs["normalised"]["state"], "interrupted")
         self.assertIn("30", parley("replay", self.folder / "finished"))  # to the same models
+
+
+class Released02Test(ReleasedTest):
+    release = "0.2.0"
 
 
 if __name__ == "__main__":

@@ -50,6 +50,9 @@ RUNS = {
     "inline": TRAINING,
     "transfers": TRAINING + "wire { inline_bytes: 0 }\n",
     "gossip": GOSSIP,
+    # Options that require features. Releases after 0.1 have this run.
+    "options": TRAINING.replace("local { ", "local { adam_w {} clip_norm: 0.5 class_weight: "
+                                "BALANCED ").replace("0.2\n", "0.2 held_out_by_class: true\n"),
 }
 
 
