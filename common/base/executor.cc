@@ -41,7 +41,9 @@ void ThreadPool::Loop() {
   }
 }
 
-Sequence::~Sequence() {
+Sequence::~Sequence() { AwaitIdle(); }
+
+void Sequence::AwaitIdle() {
   MutexLock lock(mu_);
   while (running_) idle_.Wait(mu_);
 }

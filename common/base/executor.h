@@ -50,6 +50,9 @@ class Sequence {
   explicit Sequence(Executor* executor) : executor_(executor) {}
   ~Sequence();
   void Post(Closure f);
+  // Waits like the destructor. An owner whose closures still use the sequence
+  // calls this before it destroys anything, including its pointer to it.
+  void AwaitIdle();
 
  private:
   void Drain();

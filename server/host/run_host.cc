@@ -83,7 +83,7 @@ RunHost::~RunHost() {
     MutexLock lock(mu_);
     closed_ = gone_ = true;
   }
-  setup_.reset();
+  setup_->AwaitIdle();
   timer_.Close();
   room_timer_.Close();
   std::vector<std::unique_ptr<RunDriver>> drivers;
@@ -99,7 +99,7 @@ RunHost::~RunHost() {
   }
   addresses.clear();  // before another coordinator can have the folders
   drivers.clear();    // they may call until here
-  sequence_.reset();
+  sequence_->AwaitIdle();
 }
 
 absl::StatusOr<std::unique_ptr<RunDriver>> RunHost::DriverFor(
