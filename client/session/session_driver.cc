@@ -19,6 +19,7 @@
 #include "common/base/random.h"
 #include "common/base/status_macros.h"
 #include "common/base/wake_timer.h"
+#include "common/config/client_features.h"
 
 namespace parley {
 // All but Start, Stop, Leave and the destructor runs on the sequence, or on
@@ -172,8 +173,9 @@ class SessionDriver::Impl {
     absl::StatusOr<ParameterSpec> spec =
         ReadSpec(e.registered, options_.max_model_bytes);
     const v1::RunConfig& config = e.registered.config();
-    const absl::Status joins =
-        spec.ok() ? AllowsRun(options_.site, config, *spec) : spec.status();
+    absl::Status joins = CheckKnownFields(config);
+    joins.Update(spec.ok() ? AllowsRun(options_.site, config, *spec)
+                           : spec.status());
     if (!joins.ok()) return Post(session_event::TrainerMade{trainer, joins});
     spec_ = *std::move(spec);
     RunWork(Kind::kTrainer,
@@ -209,7 +211,8 @@ class SessionDriver::Impl {
     RunWork(
         Kind::kSurvey,
         [this, survey = e.survey, config = std::move(e.config)]() -> Closure {
-          const absl::Status joins = AllowsModel(options_.site, config.model());
+          absl::Status joins = CheckKnownFields(config);
+          joins.Update(AllowsModel(options_.site, config.model()));
           auto summary = joins.ok() ? options_.survey(config) : joins;
           return [this, survey, summary = std::move(summary)]() mutable {
             Handle(session_event::Surveyed{survey, std::move(summary)});

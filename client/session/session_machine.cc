@@ -138,6 +138,8 @@ void SessionMachine::On(const session_event::TrainerMade& event) {
     peer_ = PeerStage::kOpening;
     effects_.push_back(
         session_effect::ListenForPeers{options_.servers[server_]});
+  } else if (peer_ == PeerStage::kWaiting) {
+    AnnouncePeer();  // It is ready again, with another part.
   }
   StartPeerIfReady();
   WorkIfReady();
@@ -161,7 +163,12 @@ void SessionMachine::On(const session_event::StopRequested& event) {
 
 void SessionMachine::OnRegistered(v1::ServerMessage& message) {
   v1::Registered& registered = *message.mutable_registered();
-  if (link_ != Link::kDialing && link_ != Link::kWaiting) return;
+  const bool part_changes = link_ == Link::kUp && message.term() == term_ &&
+                            peer_ < PeerStage::kRunning &&
+                            registered.part() != registered_.part();
+  if (link_ != Link::kDialing && link_ != Link::kWaiting && !part_changes) {
+    return;
+  }
   const std::string& server = options_.servers[server_];
   if (registered.protocol_version() != kProtocolVersion) {
     const std::string reason = absl::StrCat(

@@ -124,6 +124,7 @@ class SessionMachine {
 
   // A gossip run's: session_machine_peer.cc.
   bool IsPeer() const { return peer_ != PeerStage::kNone; }
+  void AnnouncePeer();  // Registers again, now with the peer's address.
   void OnMembership(v1::Membership& membership);
   void StartPeerIfReady();
   void EndPeer();

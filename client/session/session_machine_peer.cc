@@ -17,6 +17,10 @@ void SessionMachine::On(session_event::PeerListens& event) {
   peer_ = PeerStage::kWaiting;
   hello_.set_peer_address(*event.address);
   Say(LogLevel::kInfo, absl::StrCat("other peers find it at ", *event.address));
+  AnnouncePeer();
+}
+
+void SessionMachine::AnnouncePeer() {
   if (link_ != Link::kUp) return;  // says so when it registers anew
   v1::ClientMessage message;
   *message.mutable_register_() = hello_;

@@ -9,6 +9,7 @@
 #include "client/state/local_tensors.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
+#include "common/config/client_features.h"
 #include "common/wire/protocol.h"
 #include "common/wire/spec.h"
 
@@ -48,6 +49,8 @@ SessionMachineOptions MachineOptions(const SessionDriverOptions& options,
   if (options.survey) hello.add_features(kSurveyFeature);
   hello.add_features(kMeasuresFeature);
   if (gossips) hello.add_features(kPeerModelsFeature);
+  hello.add_features(kPartChangeFeature);
+  for (const std::string& name : ClientFeatureNames()) hello.add_features(name);
   hello.set_software(options.software);
   hello.set_wants_part(options.wants_part);
   if (options.part) hello.set_part(*options.part);

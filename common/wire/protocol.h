@@ -34,13 +34,14 @@ inline constexpr char kInlineFeature[] = "inline";  // reads Task.chunks
 inline constexpr char kQuietFeature[] = "quiet";    // may say nothing for long
 inline constexpr char kNamesFeature[] = "names";    // knows data.by_name
 inline constexpr char kSurveyFeature[] = "survey";  // answers Survey
-// Knows class weights, held-out rows by column and class, and the measures of
-// Stop and Membership.last_round.
+// Parley 0.2's bundle of run-file options; see common/config/client_features.h.
 inline constexpr char kMeasuresFeature[] = "measures";
 
-// A peer that knows diagnostics.average_direction and gossip.keep_ensemble. A
-// run with one of them takes no other.
+// The same for diagnostics.average_direction and gossip.keep_ensemble.
 inline constexpr char kPeerModelsFeature[] = "peer_models";
+
+// The client accepts a second Registered with another part before round 1.
+inline constexpr char kPartChangeFeature[] = "part_change";
 
 }  // namespace parley
 

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
+#include "common/config/client_features.h"
 #include "common/config/load.h"
 #include "common/config/wanted_clients.h"
 #include "common/wire/protocol.h"
@@ -29,7 +30,8 @@ v1::Goodbye FarewellFor(const absl::Status& why) {
 }
 
 // Why this client cannot be asked.
-absl::Status CheckAsked(const v1::Register& client) {
+absl::Status CheckAsked(const v1::Register& client,
+                        const v1::RunConfig& config) {
   if (client.wants_part()) {
     return absl::FailedPreconditionError(
         "the run has no data.train to take a part of: give the client data of "
@@ -42,7 +44,7 @@ absl::Status CheckAsked(const v1::Register& client) {
         "this run asks its clients about their data before it begins, which "
         "this one cannot answer: use a parley-client of release 0.2 or later");
   }
-  return absl::OkStatus();
+  return CheckFeatures(RequiredFeatures(config), client);
 }
 
 }  // namespace
@@ -93,7 +95,7 @@ SurveyedRun::~SurveyedRun() {
   setup_.Close();
   timer_.Close();
   room_timer_.Close();
-  sequence_.reset();
+  sequence_->AwaitIdle();
 }
 
 void SurveyedRun::OnSequence(Closure f) {
@@ -260,7 +262,7 @@ void SurveyedRun::Ask(SessionId session, Answers* out) {
   absl::Status why =
       CheckWanted(options_.config.cohort(), client.name(), client.labels());
   const bool asked = why.ok();
-  if (asked) why = CheckAsked(client);
+  if (asked) why = CheckAsked(client, options_.config);
   if (!why.ok()) {
     misfits_.Add(client.name(), why.message(), asked);
     return lobby_.SendAway(session, FarewellFor(why), why, out);

@@ -43,13 +43,7 @@ absl::Status CheckAbilities(const v1::Register& request,
         "this run needs clients that can do TRAIN, which the client does not "
         "list among its kinds");
   }
-  if (!options.needs_measures.empty() && !Has(request, kMeasuresFeature)) {
-    return absl::FailedPreconditionError(
-        absl::StrCat("the run has ", options.needs_measures,
-                     ", which this client does not know: use the parley-client "
-                     "of this release"));
-  }
-  return absl::OkStatus();
+  return CheckFeatures(options.required_features, request);
 }
 
 }  // namespace
@@ -168,6 +162,8 @@ absl::StatusOr<Admission> Registry::Admit(uint64_t session,
   known->incarnation = request.incarnation();
   known->session = session;
   known->part = part;
+  known->part_may_change =
+      part && !request.has_part() && Has(request, kPartChangeFeature);
   known->evaluates = std::find(request.kinds().begin(), request.kinds().end(),
                                v1::EVALUATE) != request.kinds().end();
   known->reads_inline = Has(request, kInlineFeature);
@@ -232,6 +228,26 @@ void Registry::GivePart(int32_t part, const std::string& name) {
   if (yielded_.erase(part) > 0) part_of_.erase(owner_of_[part]);
   part_of_[name] = part;
   owner_of_[part] = name;
+}
+
+std::vector<Client*> Registry::SortParts() {
+  std::vector<Client*> by_name;
+  std::vector<int32_t> parts;
+  for (const auto& [name, part] : part_of_) {
+    Client* const client = Find(name);
+    if (client == nullptr || !client->part_may_change) continue;
+    by_name.push_back(client);
+    parts.push_back(part);
+  }
+  std::sort(parts.begin(), parts.end());
+  std::vector<Client*> changed;
+  for (size_t i = 0; i < parts.size(); ++i) {
+    if (by_name[i]->part == parts[i]) continue;
+    by_name[i]->part = parts[i];
+    GivePart(parts[i], by_name[i]->name);
+    changed.push_back(by_name[i]);
+  }
+  return changed;
 }
 
 absl::Status Registry::PartsTaken(std::optional<int32_t> part, absl::Time now) {

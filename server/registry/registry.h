@@ -16,6 +16,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
+#include "common/config/client_features.h"
 #include "parley/v1/admin.pb.h"
 #include "parley/v1/coordinator.pb.h"
 #include "parley/v1/run.pb.h"
@@ -35,6 +36,8 @@ struct Client {
   // Takes columns by their place: a parley-client without kNamesFeature.
   bool by_place = false;
   std::optional<int32_t> part;
+  // Asked for any part, and has kPartChangeFeature.
+  bool part_may_change = false;
   std::string token;
 
   // Refusals and failures in a row, and the back-off that they bring.
@@ -69,9 +72,7 @@ struct RegistryOptions {
   int32_t max_clients = 10000;
   int32_t parts = 0;  // of the named data set; 0: there is none
   std::vector<v1::Encoding> encodings;  // that every client must know
-  // What in the run file clients without kMeasuresFeature would pass over;
-  // empty: nothing.
-  std::string needs_measures;
+  std::vector<ClientFeature> required_features;
   v1::Cohort cohort;  // whom the run asks for
   // Parts that belong to a name from the start.
   std::map<std::string, int32_t> reserved_parts;
@@ -128,6 +129,11 @@ class Registry {
   // Its part, if it has one, may go to another client from then on, until it is
   // back.
   void Yield(const std::string& name, absl::Time from = absl::InfinitePast());
+
+  // Reassigns the parts of the clients with `part_may_change` among them, so
+  // that parts rise in the order of names, whatever the order of arrival was.
+  // Returns the clients whose part has changed, in that order.
+  std::vector<Client*> SortParts();
 
   // A client whose lease is over, to be removed, or null. Call until it returns
   // null.

@@ -2,49 +2,11 @@
 
 #include <algorithm>
 
-#include "absl/strings/str_cat.h"
-#include "common/config/goals.h"
+#include "common/config/client_features.h"
 #include "common/wire/protocol.h"
 #include "common/wire/spec.h"
 
 namespace parley {
-namespace {
-
-// Whether it is known from what clients count of their held-out rows alone.
-bool FollowsFromCounts(const MeasureKind& kind, const v1::RunConfig& config) {
-  return !kind.always && !config.evaluation().central() &&
-         !config.model().has_custom();
-}
-
-// The first field that clients of Parley 0.1 would pass over, and do something
-// else than the run file says.
-std::string NewToClients(const v1::RunConfig& config) {
-  if (!config.data().held_out_by_column().empty()) {
-    return "data.held_out_by_column";
-  }
-  if (config.data().held_out_by_class()) return "data.held_out_by_class";
-  if (config.model().has_exported()) return "model.exported";
-  if (config.gossip().d_sgd().has_adaptive_consensus()) {
-    return "gossip.d_sgd.adaptive_consensus";
-  }
-  if (config.local().has_clip_norm()) return "local.clip_norm";
-  if (config.local().has_adam_w()) return "local.adam_w";
-  if (config.local().class_weight() != 0) return "local.class_weight";
-  if (config.local().class_weights_size() > 0) return "local.class_weights";
-  for (const MeasureKind* const goal : GoalsOf(config.stop())) {
-    // Peers end by themselves.
-    if (config.has_gossip() || FollowsFromCounts(*goal, config)) {
-      return absl::StrCat("stop.", goal->name);
-    }
-  }
-  if (const MeasureKind* const by = BestBy(config);
-      by != nullptr && FollowsFromCounts(*by, config)) {
-    return "checkpoints.best_by";
-  }
-  return "";
-}
-
-}  // namespace
 
 RegistryOptions RegistryOptionsOf(const v1::RunConfig& config,
                                   const std::string& run, uint64_t term,
@@ -63,7 +25,7 @@ RegistryOptions RegistryOptionsOf(const v1::RunConfig& config,
   if (config.data().has_train()) {
     registry.parts = config.data().partition().parts();
   }
-  registry.needs_measures = NewToClients(config);
+  registry.required_features = RequiredFeatures(config);
   registry.cohort = config.cohort();
   return registry;
 }

@@ -187,15 +187,6 @@ absl::Status CheckPeer(const v1::Register& request, const v1::RunConfig& config,
         kGossipFeature,
         "\" among its features): use the parley-client of this release"));
   }
-  const bool measures = config.diagnostics().has_average_direction();
-  if ((measures || config.gossip().keep_ensemble()) &&
-      !lists(kPeerModelsFeature)) {
-    return absl::FailedPreconditionError(absl::StrCat(
-        "run ", config.name(), " has ",
-        measures ? "diagnostics.average_direction" : "gossip.keep_ensemble",
-        ", which this client does not know: use the parley-client of this "
-        "release"));
-  }
   if (config.data().has_train() && !request.wants_part()) {
     return absl::FailedPreconditionError(absl::StrCat(
         "run ", config.name(),

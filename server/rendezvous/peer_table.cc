@@ -96,6 +96,12 @@ PeerTable::Change PeerTable::Register(const v1::Register& request,
   return Change::kWaits;
 }
 
+void PeerTable::ChangePart(const std::string& name, int32_t part) {
+  PeerEntry& entry = gathering_.at(name);
+  entry.part = part;
+  entry.address.clear();
+}
+
 void PeerTable::Lose(const std::string& name, const std::string& reason) {
   gathering_.erase(name);
   const auto waits =

@@ -66,6 +66,9 @@ class PeerTable {
   };
   // A client registered.
   Change Register(const v1::Register& request, std::optional<int32_t> part);
+  // Before the run begins, a peer gets another part. It is not ready until it
+  // has loaded that part and registers again.
+  void ChangePart(const std::string& name, int32_t part);
   // Before the beginning it is forgotten, later noted. It may come back.
   void Lose(const std::string& name, const std::string& reason);
 

@@ -171,6 +171,11 @@ RoundLedger RendezvousMachine::Impl::MakeLedger(int64_t told_rounds) const {
 }
 
 void RendezvousMachine::Impl::BeginIfReady() {
+  if (!peers_.begun() && peers_.ready() == peers_.peers()) {
+    for (const Client* client : reception_.SortParts()) {
+      peers_.ChangePart(client->name, *client->part);
+    }
+  }
   if (!peers_.Begin()) return;
   ledger_ = MakeLedger(0);
   begun_at_ = out_.now;

@@ -163,11 +163,21 @@ std::optional<Admission> Reception::Admit(SessionId id, Session& session,
     End(admission->displaced,
         absl::AbortedError("a later session took its place"));
   }
+  SendWelcome(client);
+  return *admission;
+}
+
+std::vector<Client*> Reception::SortParts() {
+  std::vector<Client*> changed = registry_->SortParts();
+  for (const Client* client : changed) SendWelcome(*client);
+  return changed;
+}
+
+void Reception::SendWelcome(const Client& client) {
   v1::ServerMessage welcome = welcome_;
   welcome.mutable_registered()->set_token(client.token);
   if (client.part) welcome.mutable_registered()->set_part(*client.part);
   out_->Send(client, std::move(welcome));
-  return *admission;
 }
 
 void Reception::Expire(

@@ -7,6 +7,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <vector>
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
@@ -56,6 +57,9 @@ class Reception {
   std::optional<Admission> Admit(SessionId id, Session& session,
                                  const v1::Register& request,
                                  const absl::Status& fits = absl::OkStatus());
+  // Calls Registry::SortParts, tells the clients whose part has changed, and
+  // returns them. Must be called before the first round begins.
+  std::vector<Client*> SortParts();
   // A message that makes no sense is passed over; too many end the session.
   void Strike(SessionId id, Session& session, absl::string_view what);
   // The machine has no more to say to it.
@@ -89,6 +93,7 @@ class Reception {
   // `name`: under which it wanted to register; empty: it did not say.
   void Refuse(SessionId id, const Session& session, const absl::Status& why,
               const std::string& name = "");
+  void SendWelcome(const Client& client);
   void DismissAll();
 
   const v1::ServerMessage welcome_;

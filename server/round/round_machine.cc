@@ -104,6 +104,8 @@ class RoundMachine::Impl {
   }
 
   void OnRegister(SessionId id, Session& session, const v1::Register& request);
+  void RecordPart(const Client& client);
+  void MaybeSortParts();
   void OnLeave(SessionId id, const std::string& name, const v1::Leave& leave);
   bool IsOwnTask(const Client& client, const v1::TaskId& task) const;
   // Of a client that is not there. A replay's clients keep theirs.
@@ -126,6 +128,7 @@ class RoundMachine::Impl {
 
   bool begun_ = false;
   bool ended_ = false;
+  bool parts_sorted_ = false;
   bool resumes_ = false;   // it was stopped to be taken up again
   bool was_over_ = false;  // when this coordinator took it up
   bool hurries_ = false;   // nobody is to be waited for
@@ -162,6 +165,7 @@ std::vector<RoundEffect> RoundMachine::Impl::Step(RoundEvent event,
   if (out_.now >= misfits.gives_up_at()) {
     flow_.Stop(v1::FAILED, misfits.Text());
   }
+  MaybeSortParts();
   flow_.Advance();
   teller_.TellStatus();
   if (flow_.ended()) {
@@ -260,12 +264,7 @@ void RoundMachine::Impl::OnRegister(SessionId id, Session& session,
   const auto admission = reception_.Admit(id, session, request);
   if (!admission) return;
   Client& client = *admission->client;
-  if (admission->part_is_new) {
-    v1::JournalRecord record;
-    record.mutable_part_given()->set_client(client.name);
-    record.mutable_part_given()->set_part(*client.part);
-    out_.Add(effect::Record{std::move(record)});
-  }
+  if (admission->part_is_new) RecordPart(client);
   switch (admission->kind) {
     case Admission::Kind::kNew:
       context_.pool.Add(client.name);
@@ -302,6 +301,26 @@ void RoundMachine::Impl::OnRegister(SessionId id, Session& session,
   if (flow_.phase() != nullptr) {
     flow_.phase()->OnRegistered(client, admission->kind);
   }
+}
+
+void RoundMachine::Impl::RecordPart(const Client& client) {
+  v1::JournalRecord record;
+  record.mutable_part_given()->set_client(client.name);
+  record.mutable_part_given()->set_part(*client.part);
+  out_.Add(effect::Record{std::move(record)});
+}
+
+// Parts are sorted once, when enough clients are there for the first round. A
+// run that has opened a round before, and a replay, keep their parts.
+void RoundMachine::Impl::MaybeSortParts() {
+  const RoundMachineOptions& options = context_.options;
+  if (parts_sorted_ || options.committed_rounds > 0 ||
+      !options.opened.empty() || !options.script.empty() ||
+      context_.pool.size() < std::max(1, options.config.cohort().min())) {
+    return;
+  }
+  parts_sorted_ = true;
+  for (const Client* client : reception_.SortParts()) RecordPart(*client);
 }
 
 void RoundMachine::Impl::OnLeave(SessionId id, const std::string& name,

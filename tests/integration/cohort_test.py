@@ -10,6 +10,7 @@ import json
 import pathlib
 import subprocess
 import sys
+import time
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
@@ -76,6 +77,28 @@ class CohortTest(unittest.TestCase):
             self.assertEqual([done["counted"] for done in rounds], [[name]] * 2)
         for name in ("lab-1", "clinic-1"):
             self.assertNotIn("german", self.log(name))
+
+    def test_the_order_of_joining_does_not_change_the_model(self) -> None:
+        for kind, section in (("federated", ""), ("gossip", "gossip { topology { ring {} } }")):
+            run = self.folder / f"{kind}.textproto"
+            run.write_text(RUN.replace("parts: 1", "parts: 3") + section)
+            models = []
+            for order in ("abc", "cab"):
+                folder = self.folder / f"{kind}-{order}"
+                log, saved = folder.with_suffix(".log"), folder.with_suffix(".safetensors")
+                with Server(BIN, run, folder, "--log", log) as server:
+                    clients = []
+                    for name in order:
+                        flags = ["--save-model", str(saved)] if section and name == "a" else []
+                        clients.append(self.client(server, name, *flags))
+                        deadline = time.monotonic() + PATIENCE
+                        while f" {name} joined" not in log.read_text():
+                            self.assertLess(time.monotonic(), deadline)
+                            time.sleep(0.01)
+                    self.assertEqual([p.wait(PATIENCE) for p in clients], [0] * 3)
+                    self.assertEqual(server.wait(), 0)
+                models.append((saved if section else folder / "model.safetensors").read_bytes())
+            self.assertEqual(models[0], models[1], kind)
 
     def test_a_lone_run_sends_others_away_and_none_waits_for_nobody(self) -> None:
         run = self.write("run", 'clients: "clinic-*"')

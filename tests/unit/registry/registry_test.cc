@@ -224,6 +224,26 @@ TEST(Registry, WhoIsGoneHasTheFirstClaimOnItsPartForAWhile) {
               StatusIs(absl::StatusCode::kFailedPrecondition, "all 3 parts"));
 }
 
+TEST(Registry, SortsOnlyThePartsThatMayChange) {
+  RegistryOptions options = Options();
+  options.parts = 5;
+  Registry registry(options);
+  for (v1::Register hello : {WithPart("e"), WithPart("d"), WithPart("c", 2),
+                             WithPart("b"), WithPart("a")}) {
+    if (hello.name() != "d") hello.add_features(kPartChangeFeature);
+    ASSERT_OK(registry.Admit(1, hello, "", kStart));
+  }
+  EXPECT_THAT(registry.SortParts(),
+              ::testing::ElementsAre(registry.Find("a"), registry.Find("e")));
+  EXPECT_THAT(registry.SortParts(), ::testing::IsEmpty());
+  for (const auto& [name, part] : std::map<std::string, int>{
+           {"a", 0}, {"d", 1}, {"c", 2}, {"b", 3}, {"e", 4}}) {
+    ASSERT_OK_AND_ASSIGN(const Admission back,
+                         registry.Admit(1, WithPart(name), "", kStart));
+    EXPECT_EQ(back.client->part, part) << name;
+  }
+}
+
 TEST(Registry, WithoutADataSetThereAreNoParts) {
   RegistryOptions options = Options();
   options.parts = 0;
@@ -235,8 +255,8 @@ TEST(Registry, WithoutADataSetThereAreNoParts) {
 TEST(Registry, RefusesClientsThatWouldPassOverPartsOfTheRunFile) {
   const auto status = [](const v1::RunConfig& config, bool knows) {
     RegistryOptions options = Options();
-    options.needs_measures =
-        RegistryOptionsOf(config, "r", 1, "k").needs_measures;
+    options.required_features =
+        RegistryOptionsOf(config, "r", 1, "k").required_features;
     v1::Register hello = Hello("a");
     if (knows) hello.add_features(kMeasuresFeature);
     return Registry(options).Admit(1, hello, "", kStart).status();

@@ -63,6 +63,28 @@ TEST(RendezvousMachineTest, PeersWithDataOfTheirOwnAreNumberedByName) {
   EXPECT_EQ(Text(world.peer("b").memberships[0]), "epoch 0: 0=a@h:1 1=b@h:2");
 }
 
+TEST(RendezvousMachineTest, WaitsForPeersToLoadTheirSortedParts) {
+  RendezvousWorld world(GossipRun(2, 5));
+  const auto hello = [&world](const std::string& name) {
+    v1::Register result = world.Hello(name);
+    result.add_features(kPartChangeFeature);
+    result.set_peer_address(name + ":1");
+    return result;
+  };
+  world.Join("b", hello("b"));
+  world.Join("a", hello("a"));
+  EXPECT_EQ(world.peer("a").welcome->part(), 0);
+  EXPECT_EQ(world.peer("b").welcome->part(), 1);
+  for (const std::string name : {"b", "a"}) {
+    EXPECT_TRUE(world.peer("a").memberships.empty());
+    v1::ClientMessage ready;
+    *ready.mutable_register_() = hello(name);
+    world.Say(name, ready);
+  }
+  ASSERT_FALSE(world.peer("a").memberships.empty());
+  EXPECT_EQ(Text(world.peer("a").memberships[0]), "epoch 0: 0=a@a:1 1=b@b:1");
+}
+
 TEST(RendezvousMachineTest, APeerThatWouldNotBringOrKeepItsModelIsRefused) {
   v1::RunConfig measures = GossipRun(2, 5), keeps = measures;
   measures.mutable_diagnostics()->mutable_average_direction();

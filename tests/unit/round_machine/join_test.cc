@@ -526,6 +526,35 @@ TEST(Join, ClientsThatWouldPassOverAFieldAreRefused) {
   EXPECT_TRUE(world.client("new").welcome);
 }
 
+TEST(Join, PartsAreSortedByNameUnlessARoundWasOpened) {
+  for (const bool resumed : {false, true}) {
+    v1::RunConfig config = SmallRun(2);
+    config.mutable_data()->mutable_train();
+    config.mutable_data()->mutable_partition()->set_parts(2);
+    std::map<int64_t, v1::RoundOpened> opened;
+    if (resumed) opened[1].set_round(1);
+    RoundWorld world(config, {}, 0, {}, {}, {}, opened);
+    for (const std::string name : {"b", "a"}) {
+      v1::Register hello = world.Hello(name);
+      hello.set_wants_part(true);
+      hello.add_features(kPartChangeFeature);
+      world.Join(name, hello);
+    }
+    const std::map<std::string, int> expected = {{"a", resumed ? 1 : 0},
+                                                 {"b", resumed ? 0 : 1}};
+    std::map<std::string, int> recorded;
+    for (const v1::JournalRecord& record : world.records) {
+      if (!record.has_part_given()) continue;
+      recorded[record.part_given().client()] = record.part_given().part();
+    }
+    EXPECT_EQ(recorded, expected);
+    for (const auto& [name, part] : expected) {
+      EXPECT_EQ(world.client(name).welcome->part(), part);
+      EXPECT_TRUE(world.client(name).task);
+    }
+  }
+}
+
 // Of a run whose clients bring all data.
 TEST(Join, ClientsThatTakeColumnsByPlaceAreNamed) {
   for (const bool by_name : {false, true}) {

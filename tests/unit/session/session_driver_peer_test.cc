@@ -70,9 +70,9 @@ class SessionOfAPeerTest : public SessionDriverTest {
 
 TEST_F(SessionOfAPeerTest, BringsItsPeerWhatItNeedsAndTellsWhatItDid) {
   Gather();
-  EXPECT_THAT(
-      transport_.sent[0].register_().features(),
-      ElementsAre("inline", "gossip", "names", "measures", "peer_models"));
+  EXPECT_THAT(transport_.sent[0].register_().features(),
+              ::testing::IsSupersetOf({"inline", "gossip", "names", "measures",
+                                       "peer_models", "local.clip_norm"}));
   EXPECT_EQ(last_sent().register_().peer_address(), "me:1");
   Work();
   EXPECT_THAT(host_.calls, ElementsAre("listen, a:1", "begin"));
@@ -196,11 +196,26 @@ TEST_F(SessionOfAPeerTest, APeerThatCannotBeginEndsTheSession) {
   EXPECT_THAT(*done_, StatusIs(absl::StatusCode::kInvalidArgument, "graph"));
 }
 
+TEST_F(SessionDriverTest, RefusesARunWithAnUnknownTrainingField) {
+  Start();
+  v1::ServerMessage message = Registered();
+  v1::LocalAlgorithm* const local =
+      message.mutable_registered()->mutable_config()->mutable_local();
+  local->GetReflection()->MutableUnknownFields(local)->AddVarint(99, 1);
+  Receive(message);
+  EXPECT_TRUE(last_sent().leave().unfit());
+  Advance(absl::Seconds(1));
+  ASSERT_TRUE(done_);
+  EXPECT_THAT(*done_, StatusIs(absl::StatusCode::kFailedPrecondition,
+                               "field number 99 in local"));
+  EXPECT_EQ(trainers_made_, 0);
+}
+
 TEST_F(SessionOfAPeerTest, WithoutAPeersHostItSaysThatItCannot) {
   peer_host_ = nullptr;
   Start();
   EXPECT_THAT(transport_.sent[0].register_().features(),
-              ElementsAre("inline", "names", "measures"));
+              ::testing::Not(::testing::Contains("gossip")));
   Receive(Gossip());  // of a coordinator that does not look at them
   Work();
   Advance(absl::Seconds(1));

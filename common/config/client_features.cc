@@ -1,0 +1,196 @@
+#include "common/config/client_features.h"
+
+#include <google/protobuf/descriptor.h>
+#include <google/protobuf/message.h>
+#include <google/protobuf/unknown_field_set.h>
+
+#include <functional>
+#include <utility>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/str_cat.h"
+#include "common/config/goals.h"
+#include "common/wire/protocol.h"
+
+namespace parley {
+namespace {
+
+struct FeatureUse {
+  ClientFeature feature;
+  std::function<bool(const v1::RunConfig&)> used;
+};
+
+// Whether the measure can only be computed from what clients count in their
+// held-out rows.
+bool NeedsClientCounts(const MeasureKind& kind, const v1::RunConfig& config) {
+  return !kind.always && !config.evaluation().central() &&
+         !config.model().has_custom();
+}
+
+// Adds an option of a data source. Clients read data.train if they take a part
+// of it, and data.test if they are gossip peers.
+void AddSourceOption(const char* path, bool (*used)(const v1::Source&),
+                     std::vector<FeatureUse>* table) {
+  table->push_back(
+      {{absl::StrCat("data.train.", path), {kMeasuresFeature}, true},
+       [used](const v1::RunConfig& c) { return used(c.data().train()); }});
+  table->push_back({{absl::StrCat("data.test.", path), {kMeasuresFeature}},
+                    [used](const v1::RunConfig& c) {
+                      return c.has_gossip() && used(c.data().test());
+                    }});
+}
+
+void AddSourceOptions(std::vector<FeatureUse>* table) {
+  using S = const v1::Source&;
+  AddSourceOption(
+      "arrays", [](S s) { return s.has_arrays(); }, table);
+  AddSourceOption(
+      "libsvm.zero_based", [](S s) { return s.libsvm().zero_based(); }, table);
+  AddSourceOption(
+      "csv.separator", [](S s) { return s.csv().separator() > v1::Csv::COMMA; },
+      table);
+  AddSourceOption(
+      "csv.decimal_comma", [](S s) { return s.csv().decimal_comma(); }, table);
+  AddSourceOption(
+      "csv.header",
+      [](S s) { return s.csv().has_header() && !s.csv().header(); }, table);
+  AddSourceOption(
+      "csv.skip_missing", [](S s) { return s.csv().skip_missing(); }, table);
+  AddSourceOption(
+      "csv.dates", [](S s) { return s.csv().dates() != 0; }, table);
+}
+
+std::vector<FeatureUse> MakeFeatureTable() {
+  using C = const v1::RunConfig&;
+  std::vector<FeatureUse> table = {
+      {{"model.exported", {kMeasuresFeature}},
+       [](C c) { return c.model().has_exported(); }},
+      {{"data.prepare", {kMeasuresFeature, kSurveyFeature}},
+       [](C c) { return c.data().has_prepare(); }},
+      {{"data.held_out_by_column", {kMeasuresFeature}},
+       [](C c) { return !c.data().held_out_by_column().empty(); }},
+      {{"data.held_out_by_class", {kMeasuresFeature}},
+       [](C c) { return c.data().held_out_by_class(); }},
+      {{"local.clip_norm", {kMeasuresFeature}},
+       [](C c) { return c.local().has_clip_norm(); }},
+      {{"local.adam_w", {kMeasuresFeature}},
+       [](C c) { return c.local().has_adam_w(); }},
+      {{"local.class_weight", {kMeasuresFeature}},
+       [](C c) { return c.local().class_weight() != 0; }},
+      {{"local.class_weights", {kMeasuresFeature}},
+       [](C c) { return c.local().class_weights_size() > 0; }},
+      {{"gossip.d_sgd.adaptive_consensus", {kMeasuresFeature}},
+       [](C c) { return c.gossip().d_sgd().has_adaptive_consensus(); }},
+      {{"gossip.keep_ensemble", {kPeerModelsFeature}},
+       [](C c) { return c.gossip().keep_ensemble(); }},
+      {{"diagnostics.average_direction", {kPeerModelsFeature}},
+       [](C c) { return c.diagnostics().has_average_direction(); }}};
+  AddSourceOptions(&table);
+  for (const MeasureKind& kind : MeasureKinds()) {
+    // Gossip peers have to stop by themselves, whatever the measure is.
+    table.push_back(
+        {{absl::StrCat("stop.", kind.name), {kMeasuresFeature}}, [&kind](C c) {
+           return absl::c_linear_search(GoalsOf(c.stop()), &kind) &&
+                  (c.has_gossip() || NeedsClientCounts(kind, c));
+         }});
+  }
+  table.push_back({{"checkpoints.best_by", {kMeasuresFeature}}, [](C c) {
+                     const MeasureKind* const by = BestBy(c);
+                     return by != nullptr && NeedsClientCounts(*by, c);
+                   }});
+  return table;
+}
+
+const std::vector<FeatureUse>& FeatureTable() {
+  static const auto& table = *new auto(MakeFeatureTable());
+  return table;
+}
+
+// Describes the first unknown field or enum value in the message at `path`.
+// Returns an empty string if there is none.
+std::string FindUnknown(const google::protobuf::Message& message,
+                        const std::string& path) {
+  const auto& reflection = *message.GetReflection();
+  if (const auto& unknown = reflection.GetUnknownFields(message);
+      !unknown.empty()) {
+    return absl::StrCat("field number ", unknown.field(0).number(),
+                        path.empty() ? "" : " in ", path);
+  }
+  std::vector<const google::protobuf::FieldDescriptor*> fields;
+  reflection.ListFields(message, &fields);
+  for (const auto* field : fields) {
+    if (field->enum_type() == nullptr && field->message_type() == nullptr) {
+      continue;
+    }
+    const std::string inner =
+        absl::StrCat(path, path.empty() ? "" : ".", field->name());
+    const bool list = field->is_repeated();
+    const int size = list ? reflection.FieldSize(message, field) : 1;
+    for (int i = 0; i < size; ++i) {
+      if (field->enum_type() != nullptr) {
+        const int value =
+            list ? reflection.GetRepeatedEnumValue(message, field, i)
+                 : reflection.GetEnumValue(message, field);
+        if (field->enum_type()->FindValueByNumber(value) != nullptr) continue;
+        return absl::StrCat("value number ", value, " of ", inner);
+      }
+      std::string found =
+          FindUnknown(list ? reflection.GetRepeatedMessage(message, field, i)
+                           : reflection.GetMessage(message, field),
+                      inner);
+      if (!found.empty()) return found;
+    }
+  }
+  return "";
+}
+
+}  // namespace
+
+std::vector<std::string> ClientFeatureNames() {
+  std::vector<std::string> names;
+  for (const FeatureUse& row : FeatureTable()) {
+    names.push_back(row.feature.name);
+  }
+  return names;
+}
+
+std::vector<ClientFeature> RequiredFeatures(const v1::RunConfig& config) {
+  std::vector<ClientFeature> required;
+  for (const FeatureUse& row : FeatureTable()) {
+    if (row.used(config)) required.push_back(row.feature);
+  }
+  return required;
+}
+
+absl::Status CheckFeatures(const std::vector<ClientFeature>& required,
+                           const v1::Register& client) {
+  const auto listed = [&client](const std::string& name) {
+    return absl::c_linear_search(client.features(), name);
+  };
+  for (const ClientFeature& feature : required) {
+    if (feature.only_with_part && !client.wants_part()) continue;
+    if (listed(feature.name) || absl::c_any_of(feature.bundles, listed)) {
+      continue;
+    }
+    return absl::FailedPreconditionError(
+        absl::StrCat("the run has ", feature.name,
+                     ", which this client does not know: use the parley-client "
+                     "of this release"));
+  }
+  return absl::OkStatus();
+}
+
+absl::Status CheckKnownFields(const v1::RunConfig& config) {
+  v1::RunConfig for_clients = config;
+  for_clients.clear_aggregation();
+  for_clients.clear_cohort();
+  for_clients.clear_checkpoints();
+  for_clients.clear_limits();
+  const std::string unknown = FindUnknown(for_clients, "");
+  if (unknown.empty()) return absl::OkStatus();
+  return absl::FailedPreconditionError(absl::StrCat(
+      "the run has a setting that this client does not know (", unknown,
+      "): update the client to the coordinator's release"));
+}
+
+}  // namespace parley

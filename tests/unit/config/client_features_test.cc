@@ -1,0 +1,149 @@
+#include "common/config/client_features.h"
+
+#include <google/protobuf/text_format.h>
+#include <google/protobuf/unknown_field_set.h>
+
+#include <fstream>
+#include <map>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "absl/algorithm/container.h"
+#include "common/config/field_path.h"
+#include "tests/support/status_matchers.h"
+#include "tests/unit/config/run_fields.h"
+
+namespace parley {
+namespace {
+
+using ::absl::StatusCode;
+
+v1::RunConfig Parse(const std::string& text) {
+  v1::RunConfig config;
+  EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(text, &config));
+  return config;
+}
+
+absl::Status Check(const std::string& run,
+                   const std::vector<std::string>& features,
+                   bool wants_part = true) {
+  v1::Register client;
+  client.mutable_features()->Assign(features.begin(), features.end());
+  client.set_wants_part(wants_part);
+  return CheckFeatures(RequiredFeatures(Parse(run)), client);
+}
+
+// The paths of the fields that a release had, from its defaults.txt.
+std::set<std::string> FieldsOfRelease(const char* path) {
+  std::set<std::string> fields;
+  std::ifstream file(path);
+  for (std::string line; std::getline(file, line);) {
+    fields.insert(line.substr(0, line.find(": ")));
+  }
+  EXPECT_GT(fields.size(), 60u);
+  return fields;
+}
+
+TEST(ClientFeaturesTest, EachOptionRequiresItsOwnFeature) {
+  const std::map<std::string, std::string> runs = {
+      {"model.exported", "model { exported {} }"},
+      {"data.prepare", "data { prepare {} }"},
+      {"data.held_out_by_column", "data { held_out_by_column: 'id' }"},
+      {"data.held_out_by_class", "data { held_out_by_class: true }"},
+      {"data.train.libsvm.zero_based",
+       "data { train { libsvm { zero_based: true } } }"},
+      {"data.test.csv.decimal_comma",
+       "data { test { csv { decimal_comma: true } } } gossip {}"},
+      {"local.clip_norm", "local { clip_norm: 1 }"},
+      {"local.adam_w", "local { adam_w {} }"},
+      {"local.class_weight", "local { class_weight: BALANCED }"},
+      {"local.class_weights", "local { class_weights: 2 }"},
+      {"stop.auc", "stop { auc: 0.9 }"},
+      {"checkpoints.best_by", "checkpoints { best_by: F1 }"},
+      {"gossip.d_sgd.adaptive_consensus",
+       "gossip { d_sgd { adaptive_consensus {} } }"},
+      {"gossip.keep_ensemble", "gossip { keep_ensemble: true }"},
+      {"diagnostics.average_direction",
+       "diagnostics { average_direction {} }"}};
+  for (const auto& [feature, run] : runs) {
+    SCOPED_TRACE(feature);
+    std::vector<std::string> others = ClientFeatureNames();
+    ASSERT_EQ(std::erase(others, feature), 1u);
+    EXPECT_THAT(Check(run, others),
+                StatusIs(StatusCode::kFailedPrecondition,
+                         absl::StrCat("the run has ", feature, ",")));
+    EXPECT_OK(Check(run, {feature}));
+    // As parley-client 0.2 announces itself.
+    EXPECT_OK(Check(run, {"survey", "measures", "peer_models"}));
+  }
+}
+
+TEST(ClientFeaturesTest, SourceOptionsConcernOnlyClientsThatReadTheSource) {
+  const std::string train = "data { train { csv { header: false } } }";
+  EXPECT_FALSE(Check(train, {}).ok());
+  EXPECT_OK(Check(train, {}, /*wants_part=*/false));
+  EXPECT_OK(Check("data { test { csv { header: false } } }", {}));
+}
+
+// Fails for a new field until it has a feature or is listed here.
+TEST(ClientFeaturesTest, EveryFieldAddedSince01HasAFeatureOrNeedsNone) {
+  std::vector<std::string> covered = {
+      // Only the coordinator acts on these.
+      "aggregation", "cohort", "checkpoints", "limits",
+      // The coordinator passes these on under their names of 0.1.
+      "evaluation.test_set", "evaluation.held_out",
+      // Measures are left out if a client does not send its counts.
+      "evaluation.measures",
+      // Clients of 0.1 keep taking columns by position; the log names them.
+      "model.class_names", "data.columns", "data.by_name"};
+  const std::vector<std::string> features = ClientFeatureNames();
+  const std::set<std::string> in_01 = FieldsOfRelease(PARLEY_DEFAULTS_01);
+  const std::set<std::string> in_02 = FieldsOfRelease(PARLEY_DEFAULTS_02);
+  for (const FieldPath& path : AllFields()) {
+    const std::string name = NameOf(path);
+    if (in_01.contains(name)) continue;
+    const auto encloses = [&name](const std::string& outer) {
+      return IsWithin(name, outer);
+    };
+    // A later field inside an option of 0.2 needs a feature of its own.
+    const auto gates = [&](const std::string& feature) {
+      return encloses(feature) &&
+             (in_02.contains(name) ||
+              !(in_02.contains(feature) || in_02.contains(feature + "[0]")));
+    };
+    EXPECT_TRUE(absl::c_any_of(covered, encloses) ||
+                absl::c_any_of(features, gates))
+        << name << " needs a feature in client_features.cc";
+  }
+}
+
+TEST(ClientFeaturesTest, UnknownFieldIsRefusedWhereverClientsAct) {
+  int refused = 0;
+  for (const FieldPath& path : AllFields()) {
+    v1::RunConfig config;
+    Message* const holder = HolderOf(path, &config);
+    ASSERT_OK(CheckKnownFields(config));
+    holder->GetReflection()->MutableUnknownFields(holder)->AddVarint(999, 1);
+    const std::string& section = path.front()->name();
+    if (path.size() > 1 && (section == "aggregation" || section == "cohort" ||
+                            section == "checkpoints" || section == "limits")) {
+      EXPECT_OK(CheckKnownFields(config));
+    } else {
+      EXPECT_THAT(CheckKnownFields(config),
+                  StatusIs(StatusCode::kFailedPrecondition, "number 999"))
+          << NameOf(path);
+      ++refused;
+    }
+  }
+  EXPECT_GT(refused, 200);
+}
+
+TEST(ClientFeaturesTest, UnknownEnumValueIsRefused) {
+  EXPECT_THAT(CheckKnownFields(Parse("model { mlp { activation: 77 } }")),
+              StatusIs(StatusCode::kFailedPrecondition,
+                       "value number 77 of model.mlp.activation"));
+}
+
+}  // namespace
+}  // namespace parley
