@@ -31,6 +31,7 @@
 #include "common/base/stop_signals.h"
 #include "common/config/facts.h"
 #include "common/config/goals.h"
+#include "common/config/ineffective_settings.h"
 #include "common/config/load.h"
 #include "common/config/run_text.h"
 #include "common/files/file_io.h"
@@ -296,6 +297,9 @@ absl::StatusOr<GossipPart> ReadGossipPart(const GossipFlags& flags,
         flags.run_file, ": stop.", goals.front()->name,
         " needs a coordinator, which tells the peers to end: leave it out, or "
         "start parley-server with the run file"));
+  }
+  for (const std::string& warning : IneffectiveSettings(run.config)) {
+    LogWarning(warning);
   }
   part.config = run.config;
   part.written = PrintWritten(run);

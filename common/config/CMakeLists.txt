@@ -32,6 +32,7 @@ add_library(parley_config STATIC
   validate.cc
   wanted_clients.cc
   client_features.cc
+  ineffective_settings.cc
 )
 target_link_libraries(parley_config
   PUBLIC parley_base parley_data parley_prepare parley_analysis parley_files parley_measures parley_model parley_onnx parley_topology parley_wire parley_proto

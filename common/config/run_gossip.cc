@@ -151,6 +151,14 @@ void CheckGossipRules(const v1::RunConfig& config, Complaints& complaints) {
          complaints);
   Refuse(config.stop().wall_seconds() > 0, "stop.wall_seconds",
          ": no coordinator times its rounds", complaints);
+  if (const int32_t peers = config.data().partition().parts();
+      peers > config.limits().clients() &&
+      complaints.InRange("limits.clients") &&
+      complaints.InRange("data.partition.parts")) {
+    complaints.Conflict("limits.clients",
+                        absl::StrCat("is ", config.limits().clients(),
+                                     ": must be >= the ", peers, " peers"));
+  }
   const AlgorithmOptions algorithm = AlgorithmOptionsOf(config);
   for (const MeasureKind* const goal : GoalsOf(config.stop())) {
     if (!TraitsOf(algorithm).pairs) break;

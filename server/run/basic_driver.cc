@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/data_root.h"
 #include "common/base/status_macros.h"
+#include "common/config/ineffective_settings.h"
 #include "common/config/load.h"
 #include "common/files/file_io.h"
 #include "common/report/html_report.h"
@@ -82,7 +83,7 @@ void BasicDriver::EndClose() {
   machine_timer_.Close();
   watch_timer_.Close();
   room_timer_.Close();
-  sequence_.reset();
+  sequence_->AwaitIdle();
 }
 
 void BasicDriver::OnSequence(Closure f) {
@@ -92,7 +93,13 @@ void BasicDriver::OnSequence(Closure f) {
 }
 
 void BasicDriver::Start() {
-  OnSequence([this] { Bring(event::TimerFired{}); });
+  OnSequence([this] {
+    for (std::string& warning : IneffectiveSettings(config())) {
+      effect::Say say{LogLevel::kWarning, std::move(warning)};
+      Perform(say);
+    }
+    Bring(event::TimerFired{});
+  });
 }
 
 void BasicDriver::Stop(const std::string& reason) {

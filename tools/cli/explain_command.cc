@@ -5,7 +5,9 @@
 
 #include "absl/strings/str_format.h"
 #include "common/base/flags.h"
+#include "common/base/log.h"
 #include "common/config/explain.h"
+#include "common/config/ineffective_settings.h"
 #include "common/config/load.h"
 #include "common/config/renamed.h"
 #include "common/config/survey.h"
@@ -28,6 +30,9 @@ int ExplainCommand(int argc, const char* const* argv) {
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   auto config = LoadRunFile(flags.arguments()[0], sets);
   if (!config.ok()) return Complain(config.status(), kExitUsage);
+  for (const std::string& warning : IneffectiveSettings(*config)) {
+    LogWarning(warning);
+  }
   if (NeedsSurvey(*config)) {
     if (json) {
       return Complain(absl::FailedPreconditionError(

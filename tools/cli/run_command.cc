@@ -15,6 +15,7 @@
 #include "common/base/status_macros.h"
 #include "common/base/visible_text.h"
 #include "common/config/facts.h"
+#include "common/config/ineffective_settings.h"
 #include "common/config/load.h"
 #include "common/report/direction_facts.h"
 #include "common/report/html_report.h"
@@ -129,6 +130,9 @@ absl::StatusOr<v1::RunConfig> Configure(const std::string& file,
   PARLEY_RETURN_IF_ERROR(AskedHere(config, count).status());
   PARLEY_RETURN_IF_ERROR(CheckProbe(config));
   options->clients = static_cast<int>(count);
+  for (const std::string& warning : IneffectiveSettings(config)) {
+    absl::FPrintF(stderr, "%s\n", warning);
+  }
   return config;
 }
 

@@ -11,6 +11,7 @@
 #include "common/base/flags.h"
 #include "common/base/json.h"
 #include "common/base/machine.h"
+#include "common/config/ineffective_settings.h"
 #include "common/config/load.h"
 #include "common/config/run_text.h"
 #include "common/report/gossip_facts.h"
@@ -110,6 +111,12 @@ int SimulateCommand(int argc, const char* const* argv) {
   if (!folder.empty()) {
     if (const absl::Status s = MakeEmptyFolder(folder); !s.ok()) {
       return Complain(s);
+    }
+  }
+
+  if (run->config.has_gossip()) {  // Otherwise the run's driver warns.
+    for (const std::string& warning : IneffectiveSettings(run->config)) {
+      absl::FPrintF(stderr, "%s\n", warning);
     }
   }
 

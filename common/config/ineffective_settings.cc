@@ -1,0 +1,54 @@
+#include "common/config/ineffective_settings.h"
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/string_view.h"
+#include "common/config/defaults.h"
+
+namespace parley {
+
+std::vector<std::string> IneffectiveSettings(const v1::RunConfig& config) {
+  std::vector<std::string> warnings;
+  const auto warn_if = [&warnings](bool condition, absl::string_view setting,
+                                   absl::string_view why) {
+    if (!condition) return;
+    warnings.push_back(absl::StrCat(setting, " has no effect ", why));
+  };
+
+  const v1::StepSize& step_size = config.local().step_size();
+  const bool scheduled =
+      !step_size.has_constant() || step_size.warmup_rounds() > 0;
+  for (const v1::RoundValue& value : config.round_values()) {
+    if (config.model().has_custom()) break;
+    const bool used =
+        value.name() == "step_size" && !config.local().has_exact_prox();
+    warn_if(!used, absl::StrCat("round_values \"", value.name(), "\""),
+            "on the built-in trainer; only your own trainer can read it");
+    warn_if(used && scheduled, "the schedule of local.step_size",
+            "because round_values \"step_size\" replaces it");
+  }
+
+  if (!config.evaluation().central() && !config.evaluation().federated()) {
+    constexpr char kWhy[] = "without data.test or data.held_out";
+    warn_if(config.evaluation().every() > 1, "evaluation.every", kWhy);
+    warn_if(config.checkpoints().best(), "checkpoints.best", kWhy);
+  }
+
+  if (config.has_gossip()) {
+    v1::RunConfig empty;
+    FillDefaults(&empty);
+    const v1::Limits& defaults = empty.limits();
+    const v1::Limits& limits = config.limits();
+    constexpr char kWhy[] = "with gossip, where no coordinator takes updates";
+    warn_if(limits.staging_bytes() != defaults.staging_bytes(),
+            "limits.staging_bytes", kWhy);
+    warn_if(limits.staging_disk_bytes() != defaults.staging_disk_bytes(),
+            "limits.staging_disk_bytes", kWhy);
+    warn_if(limits.transfers() != defaults.transfers(), "limits.transfers",
+            kWhy);
+    warn_if(limits.max_weight() != defaults.max_weight(), "limits.max_weight",
+            kWhy);
+  }
+  return warnings;
+}
+
+}  // namespace parley
