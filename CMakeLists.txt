@@ -20,6 +20,10 @@ endif()
 set(CMAKE_CXX_FLAGS_RELEASE "-O2")
 # What tests themselves compute is little: for them compiling counts.
 set(PARLEY_TEST_OPTIONS $<$<CONFIG:Release>:-O1>)
+if(PARLEY_SANITIZE)  # Optimizing instrumented code takes longer than it saves.
+  set(CMAKE_CXX_FLAGS_RELEASE "-O1")
+  set(PARLEY_TEST_OPTIONS $<$<CONFIG:Release>:-O0>)
+endif()
 
 find_program(CCACHE ccache)
 if(CCACHE AND NOT CMAKE_CXX_COMPILER_LAUNCHER)

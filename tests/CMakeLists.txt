@@ -2,14 +2,17 @@ find_package(GTest REQUIRED)
 
 # What runs under the thread sanitizer: gRPC itself is not instrumented.
 add_custom_target(tsan_tests)
+# The state machines' tests and the fault schedules, which have the label
+# `machines`. CI runs them under the address and undefined-behaviour sanitizers.
+add_custom_target(machine_tests)
 
-# parley_test(NAME SOURCES ... [APART ...] LIBS ... [TIMEOUT SECONDS] [TSAN]): a
-# GoogleTest program and its tests; TSAN makes it one of those above. APART are
+# parley_test(NAME SOURCES ... [APART ...] LIBS ... [TIMEOUT SECONDS] [TSAN] [MACHINES]): a
+# GoogleTest program and its tests; TSAN and MACHINES make it one of those above. APART are
 # sources whose names clash with others' and that are compiled by themselves.
 # A test that takes a minute or more has a COST, its seconds: it begins first, so
 # that nobody waits for it alone. Timeouts are for machines that do more besides.
 function(parley_test name)
-  cmake_parse_arguments(arg "TSAN" "TIMEOUT" "SOURCES;APART;LIBS" ${ARGN})
+  cmake_parse_arguments(arg "TSAN;MACHINES" "TIMEOUT" "SOURCES;APART;LIBS" ${ARGN})
   set_source_files_properties(${arg_APART} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
   list(APPEND arg_SOURCES ${arg_APART})
   if(NOT arg_TIMEOUT)
@@ -22,8 +25,12 @@ function(parley_test name)
   add_test(NAME ${name} COMMAND ${name})
   set_tests_properties(${name} PROPERTIES TIMEOUT ${arg_TIMEOUT})
   if(arg_TSAN)
-    set_tests_properties(${name} PROPERTIES LABELS tsan)
+    set_property(TEST ${name} APPEND PROPERTY LABELS tsan)
     add_dependencies(tsan_tests ${name})
+  endif()
+  if(arg_MACHINES)
+    set_property(TEST ${name} APPEND PROPERTY LABELS machines)
+    add_dependencies(machine_tests ${name})
   endif()
 endfunction()
 
@@ -67,6 +74,19 @@ function(parley_needs_onnxruntime)
   set_property(TEST ${ARGN} APPEND PROPERTY FIXTURES_REQUIRED onnxruntime)
   set_property(TEST ${ARGN} APPEND PROPERTY
     ENVIRONMENT PARLEY_ONNXRUNTIME=${PARLEY_TEST_ONNXRUNTIME})
+endfunction()
+
+# Tests that need PyTorch or other packages from PyPI have the label `pypi`. They
+# share a virtual environment of several gigabytes, so ./check leaves them out.
+set(PARLEY_TEST_VENV ${PROJECT_SOURCE_DIR}/build/venv)
+add_test(NAME install_pypi
+  COMMAND sh ${CMAKE_CURRENT_SOURCE_DIR}/python/install_pypi.sh ${PARLEY_TEST_VENV})
+set_tests_properties(install_pypi PROPERTIES FIXTURES_SETUP pypi LABELS pypi TIMEOUT 1800)
+function(parley_needs_pypi)
+  set_property(TEST ${ARGN} APPEND PROPERTY FIXTURES_REQUIRED pypi)
+  set_property(TEST ${ARGN} APPEND PROPERTY LABELS pypi)
+  set_property(TEST ${ARGN} APPEND PROPERTY
+    ENVIRONMENT_MODIFICATION PATH=path_list_prepend:${PARLEY_TEST_VENV}/bin)
 endfunction()
 
 foreach(folder style support unit conformance python integration docs browser faults fuzz package bench)

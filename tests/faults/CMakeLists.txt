@@ -1,6 +1,6 @@
 # Whole federations in virtual time, with everything that can go wrong on a
 # link going wrong.
-parley_test(federation_test TSAN
+parley_test(federation_test TSAN MACHINES
   SOURCES federation_test.cc
   LIBS parley_sim parley_test_support
   TIMEOUT 300)
@@ -10,4 +10,5 @@ add_executable(play-schedules
   virtual_network.cc virtual_process.cc)
 target_link_libraries(play-schedules PRIVATE parley_sim parley_server_host)
 add_test(NAME faults.schedules COMMAND play-schedules)
-set_tests_properties(faults.schedules PROPERTIES TIMEOUT 600 PROCESSORS 2)
+set_tests_properties(faults.schedules PROPERTIES TIMEOUT 1200 PROCESSORS 2 LABELS machines)
+add_dependencies(machine_tests play-schedules)

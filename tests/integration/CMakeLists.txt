@@ -6,7 +6,7 @@ parley_process_tests(study_paper)
 parley_process_tests(renewal BUT test_a_year_that_takes_two_minutes)
 parley_process_tests(security_page)
 parley_process_tests(exported ONNXRUNTIME)
-parley_process_tests(released_02 ONNXRUNTIME)
+parley_process_tests(released_02 settings ONNXRUNTIME)
 parley_process_tests(gossip_run BUT test_64_peers_on_an_exponential_graph)
 parley_process_tests(direction WITH ${PROJECT_SOURCE_DIR}/examples)
 parley_process_tests(service slurm decentralization)
@@ -72,14 +72,13 @@ add_test(NAME docker_build_test
 set_tests_properties(docker_build_test PROPERTIES
   TIMEOUT 3000 LABELS slow SKIP_RETURN_CODE 77)
 
-# What TensorBoard gets: read by us, and by it where it is installed.
-foreach(reader "" tensorboard)
-  string(JOIN _ name event_file ${reader} test)
-  add_test(NAME ${name}
-    COMMAND /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/event_file_test.py
-            ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${reader})
-  set_tests_properties(${name} PROPERTIES TIMEOUT 600 SKIP_RETURN_CODE 77)
-endforeach()
+# What TensorBoard gets: read by us, and by it.
+set(event_file_test ${CMAKE_CURRENT_SOURCE_DIR}/event_file_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+add_test(NAME event_file_test COMMAND /usr/bin/python3 ${event_file_test})
+add_test(NAME event_file_tensorboard_test
+  COMMAND ${PARLEY_TEST_VENV}/bin/python ${event_file_test} tensorboard)
+set_tests_properties(event_file_test event_file_tensorboard_test PROPERTIES TIMEOUT 600)
+parley_needs_pypi(event_file_tensorboard_test)
 
 # Needs root, for network namespaces. It measures times, so it runs alone.
 add_test(NAME relay_test

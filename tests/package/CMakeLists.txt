@@ -15,4 +15,5 @@ add_test(NAME source_test COMMAND /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/s
 set_tests_properties(source_test PROPERTIES TIMEOUT 120 LABELS package)
 add_test(NAME kubernetes_test COMMAND sh
   ${CMAKE_CURRENT_SOURCE_DIR}/kubernetes_test.sh ${PROJECT_SOURCE_DIR}/docker/kubernetes.yaml)
-set_tests_properties(kubernetes_test PROPERTIES LABELS package SKIP_RETURN_CODE 77)
+set_tests_properties(kubernetes_test PROPERTIES LABELS package)
+parley_needs_pypi(kubernetes_test)

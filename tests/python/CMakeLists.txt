@@ -4,9 +4,23 @@ set(site ${CMAKE_CURRENT_BINARY_DIR}/site)
 
 add_test(NAME python_install
   COMMAND sh ${CMAKE_CURRENT_SOURCE_DIR}/install.sh ${PROJECT_SOURCE_DIR} ${CMAKE_CURRENT_BINARY_DIR})
-add_test(NAME python_test
-  COMMAND /usr/bin/python3 -B -m pytest -q -p no:cacheprovider -rs
-          ${PROJECT_SOURCE_DIR}/python/tests)
+# Files that begin by asking for PyTorch are a test of their own.
+file(GLOB files CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/python/tests/test_*.py)
+foreach(file IN LISTS files)
+  file(STRINGS ${file} needs_torch REGEX "^[^ ].*importorskip\\(\"torch\"")
+  if(needs_torch)
+    list(APPEND torch_files ${file})
+  else()
+    list(APPEND plain_files ${file})
+  endif()
+endforeach()
+set(pytest -B -m pytest -q -p no:cacheprovider -rs)
+add_test(NAME python_test COMMAND /usr/bin/python3 ${pytest} ${plain_files})
+foreach(file IN LISTS torch_files)
+  get_filename_component(name ${file} NAME_WE)
+  add_test(NAME pytorch.${name} COMMAND ${PARLEY_TEST_VENV}/bin/python ${pytest} ${file})
+  list(APPEND torch_tests pytorch.${name})
+endforeach()
 add_test(NAME python_types
   COMMAND /usr/bin/mypy --config-file pyproject.toml --cache-dir ${CMAKE_CURRENT_BINARY_DIR}/mypy
   WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}/python)
@@ -17,10 +31,12 @@ add_test(NAME python_typed_use
           ${PROJECT_SOURCE_DIR}/python/tests/typed_use.py)
 
 set_tests_properties(python_install PROPERTIES FIXTURES_SETUP python_package TIMEOUT 120)
-set_tests_properties(python_test PROPERTIES
-  FIXTURES_REQUIRED python_package TIMEOUT 600
+set_tests_properties(python_test ${torch_tests} PROPERTIES
+  FIXTURES_REQUIRED python_package TIMEOUT 1200
   ENVIRONMENT "PYTHONPATH=${site};PARLEY_BIN=${CMAKE_RUNTIME_OUTPUT_DIRECTORY}")
 set_tests_properties(python_typed_use PROPERTIES
   FIXTURES_REQUIRED python_package ENVIRONMENT "MYPYPATH=${site}")
 set_tests_properties(python_install python_test python_typed_use PROPERTIES LABELS python)
 set_tests_properties(python_types PROPERTIES LABELS "python;style")
+parley_needs_pypi(${torch_tests})
+set_property(TEST ${torch_tests} APPEND PROPERTY ENVIRONMENT OMP_NUM_THREADS=1)

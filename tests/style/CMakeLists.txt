@@ -4,11 +4,13 @@ set_tests_properties(includes PROPERTIES LABELS style)
 add_test(NAME thread_safety COMMAND /usr/bin/python3
   ${CMAKE_CURRENT_SOURCE_DIR}/thread_safety_test.py ${PROJECT_BINARY_DIR})
 set_tests_properties(thread_safety PROPERTIES LABELS style TIMEOUT 1200 COST 80)
-foreach(tool clang-format clang-tidy flake8)
+foreach(tool clang-format clang-tidy clang-analyzer flake8)
   string(REPLACE - _ name ${tool})
   add_test(NAME ${name} COMMAND /usr/bin/python3
     ${CMAKE_CURRENT_SOURCE_DIR}/new_files_test.py ${tool} ${PROJECT_BINARY_DIR})
   set_tests_properties(${name} PROPERTIES LABELS style TIMEOUT 1200 SKIP_RETURN_CODE 77)
 endforeach()
-# It reads all headers again for each folder that has a new source: minutes.
-set_tests_properties(clang_tidy PROPERTIES LABELS "style;slow" TIMEOUT 5400)
+# These read all headers again for each folder that has a new source: minutes.
+# CI runs the first after ./check.
+set_tests_properties(clang_tidy clang_analyzer PROPERTIES
+  LABELS "style;slow" TIMEOUT 5400 PROCESSORS 2)

@@ -2,7 +2,10 @@
 """The usual linters, on files that are newer than these rules: older ones are
 left as they are.
 
-    new_files_test.py clang-format|clang-tidy|flake8 BUILD_FOLDER
+    new_files_test.py clang-format|clang-tidy|clang-analyzer|flake8 BUILD_FOLDER
+
+clang-analyzer runs the slow clang-analyzer-* checks of .clang-tidy, and
+clang-tidy all the others.
 
 Exit code 77, skipped, where the repository's history does not tell which files
 are new: in a source archive, or a shallow clone.
@@ -10,6 +13,8 @@ are new: in a source archive, or a shallow clone.
 
 from __future__ import annotations
 
+import dataclasses
+import os
 import pathlib
 import re
 import shutil
@@ -17,7 +22,7 @@ import subprocess
 import sys
 import tempfile
 
-from clang_sources import ROOT, Unit, at_once, sources_of, units_of
+from clang_sources import ROOT, Source, Unit, at_once, sources_of, units_of
 
 SINCE = "6d9ac993a7b401bdb2dd13b879d16cdb0ae18388"
 
@@ -48,12 +53,35 @@ def complaints(*command: str | pathlib.Path) -> str:
     return done.stdout + done.stderr if done.returncode else ""
 
 
-def clang_tidy(build: str, files: list[pathlib.Path]) -> str:
-    """By the checks of .clang-tidy. Headers are checked where a new source
-    includes them."""
+def header_units(known: list[Source], checked: list[Source],
+                 headers: list[pathlib.Path]) -> list[Source]:
+    """Returns the headers that none of `checked` includes, each with its folder's flags."""
+    included: set[pathlib.Path] = set()
+    pending = [source.path for source in checked]
+    while pending:
+        for name in re.findall(r'^#include "(.*)"', pending.pop().read_text(), re.MULTILINE):
+            if (path := ROOT / name).is_file() and path not in included:
+                included.add(path)
+                pending.append(path)
+
+    def nearest(header: pathlib.Path) -> Source:
+        return max(known, key=lambda s: len(os.path.commonpath([s.path, header])))
+
+    return [dataclasses.replace(nearest(header), path=header)
+            for header in headers if header not in included]
+
+
+def clang_tidy(build: str, files: list[pathlib.Path], analyzer: bool) -> str:
+    """Checks each source in its unit of the build, and each header where it is included."""
     names = "|".join(re.escape(str(f)) for f in files)
+    checks = "-bugprone-*,-performance-*" if analyzer else "-clang-analyzer-*"
+    known = sources_of(build)
+    sources = [s for s in known if s.path in files]
+    if missing := {f for f in files if f.suffix == ".cc"} - {s.path for s in sources}:
+        return f"{build} does not compile {sorted(map(str, missing))}"
+    sources += header_units(known, sources, [f for f in files if f.suffix == ".h"])
     with tempfile.TemporaryDirectory() as folder:
-        units = units_of([s for s in sources_of(build) if s.path in files], folder)
+        units = units_of(sources, folder)
 
         def check(item: tuple[int, Unit]) -> str:
             number, unit = item
@@ -61,14 +89,15 @@ def clang_tidy(build: str, files: list[pathlib.Path]) -> str:
             main = pathlib.Path(folder, f"UnifiedSource{number}.cc")
             main.write_text(unit.text)
             return complaints("clang-tidy", "--quiet", "--warnings-as-errors=*",
-                              f"--config-file={ROOT}/.clang-tidy",
+                              f"--config-file={ROOT}/.clang-tidy", f"--checks={checks}",
                               f"--header-filter=^({names})$", main, "--", *unit.flags)
 
         return "".join(at_once(check, enumerate(units)))
 
 
 def main() -> None:
-    tool, build = sys.argv[1:]
+    mode, build = sys.argv[1:]
+    tool = "clang-tidy" if mode == "clang-analyzer" else mode
     if shutil.which(tool) is None:
         sys.exit(f"{tool} is not there: apt install {tool}")
     files = [f for f in new_files()
@@ -76,14 +105,14 @@ def main() -> None:
     if not files:
         said = ""
     elif tool == "clang-tidy":
-        said = clang_tidy(build, files)
+        said = clang_tidy(build, files, analyzer=mode == "clang-analyzer")
     elif tool == "clang-format":
         said = complaints(tool, "--dry-run", "--Werror", *files)
     else:  # faults, and the layout that the older files have
         said = complaints(tool, "--isolated", "--max-line-length=100", *files)
     if said:
         sys.exit(said)
-    print(f"{len(files)} new files: {tool} finds nothing")
+    print(f"{len(files)} new files: {mode} finds nothing")
 
 
 if __name__ == "__main__":

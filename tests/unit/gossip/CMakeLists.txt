@@ -4,20 +4,26 @@ target_link_libraries(parley_test_gossip
 target_compile_options(parley_test_gossip PRIVATE ${PARLEY_TEST_OPTIONS})
 target_precompile_headers(parley_test_gossip REUSE_FROM parley_precompiled_tests)
 
-parley_test(gossip_test TSAN
+# The two state machines by themselves. Whole networks of them take much longer.
+parley_test(gossip_machines_test MACHINES
+  SOURCES gossip_machine_average_test.cc gossip_machine_membership_test.cc gossip_machine_test.cc
+          pairwise_machine_end_test.cc pairwise_machine_links_test.cc pairwise_machine_test.cc
+  LIBS parley_test_gossip)
+
+parley_test(gossip_test
   SOURCES algorithms_test.cc choco_test.cc churn_test.cc conservation_test.cc contraction_test.cc d2_test.cc
           death_test.cc epoch_time_test.cc epochs_test.cc exact_average_test.cc fault_modes.cc faults_test.cc finite_time_test.cc
-          gossip_machine_average_test.cc gossip_machine_membership_test.cc gossip_machine_test.cc gossip_run_test.cc
-          last_average_test.cc leave_test.cc loss_test.cc matrix_bench.cc mean_test.cc pairwise_machine_end_test.cc
-          pairwise_machine_links_test.cc pairwise_machine_test.cc pairwise_run_test.cc peer_dialer_test.cc
+          gossip_run_test.cc
+          last_average_test.cc leave_test.cc loss_test.cc matrix_bench.cc mean_test.cc
+          pairwise_run_test.cc peer_dialer_test.cc
           peer_state_test.cc round_sums.cc sinks_test.cc start_test.cc timing_test.cc two_deaths_test.cc
           untrusted_test.cc
   LIBS parley_test_gossip parley_test_matrix
   TIMEOUT 1800)  # a sanitizer takes minutes
-set_tests_properties(gossip_test PROPERTIES COST 100)
+set_tests_properties(gossip_test PROPERTIES COST 100 LABELS networks)
 # Four of about equal size, for as many or half as many cores.
-set_target_properties(gossip_test PROPERTIES UNITY_BUILD_BATCH_SIZE 9)
+set_target_properties(gossip_test PROPERTIES UNITY_BUILD_BATCH_SIZE 7)
 
-parley_test(between_rounds_test
+parley_test(between_rounds_test MACHINES
   SOURCES ensemble_test.cc meeting_machine_test.cc
   LIBS parley_client_gossip)

@@ -277,7 +277,7 @@ TEST_P(DerivativesTest, WorkspaceLeavesNoTrace) {
 
 // With weights that are whole numbers a row counts as so many copies of it.
 TEST_P(DerivativesTest, ClassWeightsCountRowsSeveralTimes) {
-  if (model_->target_kind() == TargetKind::kReal) GTEST_SKIP();
+  if (model_->target_kind() == TargetKind::kReal) return;  // no classes
   const std::vector<double> weights = {3, 1, 2};
   TestData<double> copies = data_;
   copies.dense.clear();

@@ -1,4 +1,4 @@
-parley_test(round_machine_test
+parley_test(round_machine_test MACHINES
   SOURCES direction_test.cc end_test.cc faults_test.cc happy_path_test.cc inline_test.cc join_test.cc lost_test.cc
     next_values_test.cc permits_test.cc
     policies_test.cc random_test.cc reception_test.cc round_world.cc update_check_test.cc

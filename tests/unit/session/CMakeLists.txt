@@ -1,4 +1,4 @@
-parley_test(session_test TSAN
+parley_test(session_test TSAN MACHINES
   SOURCES client_runs_test.cc discretion_test.cc session_driver_end_test.cc
           session_driver_fixture.cc session_driver_peer_test.cc session_driver_test.cc
           message_check_test.cc model_file_test.cc identity_test.cc local_tensors_test.cc session_faults_test.cc
