@@ -10,6 +10,7 @@ add_library(parley_client_rpc STATIC
   peer_transport.cc
   session_stream.cc
   transfers.cc
+  watched_call.cc
 )
 target_link_libraries(parley_client_rpc PUBLIC
   parley_rpc parley_wire parley_proto_grpc parley_proto parley_base

@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
+#include "client/rpc/watched_call.h"
 #include "common/base/status_macros.h"
 #include "common/rpc/status.h"
 #include "common/wire/valid_text.h"
@@ -14,8 +15,8 @@ absl::StatusOr<std::unique_ptr<AdminClient>> AdminClient::Create(
     const std::string& address, const DialOptions& options,
     absl::Duration timeout) {
   PARLEY_ASSIGN_OR_RETURN(auto channel, Dial(address, options));
-  return std::unique_ptr<AdminClient>(
-      new AdminClient(address, v1::Admin::NewStub(channel), timeout));
+  return std::unique_ptr<AdminClient>(new AdminClient(
+      address, v1::Admin::NewStub(channel), options.security.tls, timeout));
 }
 
 absl::Status AdminClient::Ended(const grpc::Status& status) const {
@@ -43,19 +44,19 @@ absl::StatusOr<v1::RunStatus> AdminClient::GetStatus(const std::string& run) {
 absl::Status AdminClient::Watch(
     const std::string& run,
     absl::FunctionRef<bool(const v1::RunStatus& status)> on_change) {
-  grpc::ClientContext context;
+  WatchedCall call(tls_);
   v1::StatusRequest request;
   request.set_run(run);
   MakeTextValid(&request);
-  const auto reader = stub_->Watch(&context, request);
+  const auto reader = stub_->Watch(call.context(), request);
   v1::RunStatus status;
-  while (reader->Read(&status)) {
+  while (reader->Read(&status) && call.OnMessage()) {
     if (on_change(status)) continue;
-    context.TryCancel();
+    call.context()->TryCancel();
     reader->Finish();
     return absl::OkStatus();
   }
-  return Ended(reader->Finish());
+  return call.Finish(Ended(reader->Finish()));
 }
 
 absl::StatusOr<std::string> AdminClient::Stop(const std::string& run,
@@ -94,22 +95,22 @@ absl::StatusOr<std::vector<v1::RunStatus>> AdminClient::ListRuns() {
 absl::Status AdminClient::ReadFile(
     const std::string& run, v1::RunFile file, uint64_t offset,
     absl::FunctionRef<absl::Status(absl::string_view bytes)> take) {
-  grpc::ClientContext context;
+  WatchedCall call(tls_);
   v1::ReadFileRequest request;
   request.set_run(run);
   request.set_file(file);
   request.set_offset(offset);
   MakeTextValid(&request);
-  const auto reader = stub_->ReadFile(&context, request);
+  const auto reader = stub_->ReadFile(call.context(), request);
   v1::FileBytes piece;
-  while (reader->Read(&piece)) {
+  while (reader->Read(&piece) && call.OnMessage()) {
     const absl::Status taken = take(piece.data());
     if (taken.ok()) continue;
-    context.TryCancel();
+    call.context()->TryCancel();
     reader->Finish();
     return taken;
   }
-  const absl::Status ended = Ended(reader->Finish());
+  const absl::Status ended = call.Finish(Ended(reader->Finish()));
   if (!absl::IsUnimplemented(ended)) return ended;
   return absl::UnimplementedError(
       absl::StrCat("the coordinator at ", address_,

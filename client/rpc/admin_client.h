@@ -57,15 +57,17 @@ class AdminClient {
 
  private:
   AdminClient(std::string address, std::unique_ptr<v1::Admin::Stub> stub,
-              absl::Duration timeout)
+              TlsFiles tls, absl::Duration timeout)
       : address_(std::move(address)),
         stub_(std::move(stub)),
+        tls_(std::move(tls)),
         timeout_(timeout) {}
   absl::Status Ended(const grpc::Status& status) const;
   void SetDeadline(grpc::ClientContext* context) const;
 
   const std::string address_;  // for people
   const std::unique_ptr<v1::Admin::Stub> stub_;
+  const TlsFiles tls_;
   const absl::Duration timeout_;
 };
 

@@ -9,7 +9,6 @@
 #include "common/base/status_macros.h"
 #include "common/rpc/call_end.h"
 #include "common/rpc/credentials.h"
-#include "common/rpc/revocation_watch.h"
 #include "common/rpc/status.h"
 
 namespace parley {
@@ -25,14 +24,13 @@ class AcceptedStream final : public PeerStream, private ExchangeReactor {
   AcceptedStream(grpc::CallbackServerContext* context, PeerAcceptor* acceptor,
                  absl::Duration hello_timeout, std::atomic<int>* strangers,
                  LiveCalls* calls, const TlsFiles& tls)
-      : PeerStream(nullptr, hello_timeout),
+      : PeerStream(nullptr, hello_timeout, tls, TlsRole::kClient),
         call_end_(context),
         origin_{context->peer(), CertificateOf(*context).name},
         acceptor_(acceptor),
         strangers_(strangers),
         live_(calls),
-        context_(context),
-        revocations_(tls) {}
+        context_(context) {}
 
   // To be returned to gRPC.
   ExchangeReactor* Start(IssuedTickets* tickets) {
@@ -56,8 +54,8 @@ class AcceptedStream final : public PeerStream, private ExchangeReactor {
     call_end_.Finish([this, status = ToGrpc(status)] { Finish(status); });
   }
   void Cancel() override { call_end_.Cancel(); }
-  absl::Status CheckPeer() override {
-    return revocations_.Check(context_->auth_context());
+  std::shared_ptr<const grpc::AuthContext> PeerAuthContext() override {
+    return context_->auth_context();
   }
   PeerLinkListener* Introduce(const v1::PeerHello& hello) override {
     origin_.brings_model = hello.brings_model();
@@ -89,7 +87,6 @@ class AcceptedStream final : public PeerStream, private ExchangeReactor {
   std::optional<LiveCalls::Ref> live_;          // until OnDone
   std::shared_ptr<PeerStream> self_;            // until OnDone
   grpc::CallbackServerContext* const context_;  // likewise
-  RevocationWatch revocations_;
   IssuedTickets* tickets_ = nullptr;
   std::string ticket_id_;
 };

@@ -94,7 +94,7 @@ void PeerStream::Close(const absl::Status& why, bool flush) {
     MutexLock lock(mu_);
     if (!closing_) {
       closing_ = true;
-      why_ = why;
+      why_.Update(why);
       hang_up_alarm_.Set(After(kHangUpTimeout),
                          [weak = weak_from_this()](bool ok) {
                            const auto stream = weak.lock();
@@ -122,6 +122,11 @@ bool PeerStream::closing() {
 }
 
 void PeerStream::Break(const absl::Status& why) {
+  {
+    // The peer may answer the goodbye by hanging up before Close is reached.
+    MutexLock lock(mu_);
+    if (!closing_) why_.Update(why);
+  }
   v1::PeerMessage message;
   message.mutable_goodbye()->set_reason(std::string(why.message()));
   message.mutable_goodbye()->set_retry(true);
@@ -142,6 +147,7 @@ void PeerStream::OnEnded(const absl::Status& status) {
   if (why.ok() || (absl::IsUnavailable(why) && !status.ok())) why = status;
   if (why.ok()) why = absl::UnavailableError("the peer hung up");
   MutexLock taking(taking_);
+  trust_watch_.reset();
   Tell([&](PeerLinkListener* listener) { listener->OnClosed(why); });
   MutexLock lock(mu_);
   listener_ = nullptr;
@@ -251,8 +257,23 @@ void PeerStream::OnRead(bool ok) {
   Read(&in_);
 }
 
+absl::Status PeerStream::WatchPeer() {
+  const auto explain = [](const absl::Status& why) {
+    return absl::Status(
+        why.code(), absl::StrCat("the peer is not trusted: ", why.message()));
+  };
+  auto watch = TrustWatch::Start(
+      tls_, PeerAuthContext().get(), peer_role_,
+      [weak = weak_from_this(), explain](const absl::Status& why) {
+        if (const auto stream = weak.lock()) stream->Break(explain(why));
+      });
+  if (!watch.ok()) return explain(watch.status());
+  trust_watch_ = *std::move(watch);
+  return absl::OkStatus();
+}
+
 absl::Status PeerStream::Take() {
-  PARLEY_RETURN_IF_ERROR(CheckPeer());
+  if (!greeted_) PARLEY_RETURN_IF_ERROR(WatchPeer());
   v1::PeerMessage message;
   std::optional<ReceivedChunk> chunk;
   absl::Status status = DecodePeerMessage(&in_, &message, &chunk);

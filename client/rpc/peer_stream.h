@@ -18,6 +18,7 @@
 #include "client/rpc/direct_payloads.h"
 #include "common/base/mutex.h"
 #include "common/rpc/chunk_codec.h"
+#include "common/rpc/trust_watch.h"
 
 namespace parley {
 
@@ -49,8 +50,13 @@ class PeerStream : public std::enable_shared_from_this<PeerStream>,
 
  protected:
   // A null listener is asked for once the first message is here.
-  PeerStream(PeerLinkListener* listener, absl::Duration hello_timeout)
-      : hello_timeout_(hello_timeout), listener_(listener) {}
+  // The peer's certificates are verified against `tls`, for `peer_role`.
+  PeerStream(PeerLinkListener* listener, absl::Duration hello_timeout,
+             TlsFiles tls, TlsRole peer_role)
+      : hello_timeout_(hello_timeout),
+        tls_(std::move(tls)),
+        peer_role_(peer_role),
+        listener_(listener) {}
 
   // Begins to read, and to wait for the first message.
   void Open();
@@ -73,8 +79,8 @@ class PeerStream : public std::enable_shared_from_this<PeerStream>,
   virtual void Write(const grpc::ByteBuffer* message) = 0;
   virtual void End(const absl::Status& status) = 0;
   virtual void Cancel() = 0;  // at any time until OnEnded, and later
-  // Whether the peer is still to be trusted.
-  virtual absl::Status CheckPeer() = 0;
+  // Called when the first message has arrived.
+  virtual std::shared_ptr<const grpc::AuthContext> PeerAuthContext() = 0;
   // The listener of a stream that was accepted, once a hello is here; or null.
   virtual PeerLinkListener* Introduce(const v1::PeerHello& hello) = 0;
 
@@ -91,6 +97,8 @@ class PeerStream : public std::enable_shared_from_this<PeerStream>,
   void Advance(std::optional<bool> written = std::nullopt);
   // What was read. An error: the peer does not keep to the protocol.
   absl::Status Take() REQUIRES(taking_);
+  // Verifies the peer, and breaks the link if it later loses our trust.
+  absl::Status WatchPeer() REQUIRES(taking_);
   absl::Status TakeMessage(v1::PeerMessage message) REQUIRES(taking_);
   absl::Status TakeChunk(const ChunkHeader& header,
                          absl::Span<const absl::string_view> pieces);
@@ -115,6 +123,8 @@ class PeerStream : public std::enable_shared_from_this<PeerStream>,
   void OnDirectClosed(bool was_opened, const absl::Status& why) override;
 
   const absl::Duration hello_timeout_;
+  const TlsFiles tls_;
+  const TlsRole peer_role_;
 
   // Of whoever writes.
   grpc::ByteBuffer out_;
@@ -124,6 +134,7 @@ class PeerStream : public std::enable_shared_from_this<PeerStream>,
 
   // Held while something that came, either way, is handed on. Before mu_.
   Mutex taking_;
+  std::unique_ptr<TrustWatch> trust_watch_ GUARDED_BY(taking_);
   bool greeted_ GUARDED_BY(taking_) = false;
   bool comes_directly_ GUARDED_BY(taking_) = false;  // the present payload
   // A Begin that has overtaken that payload's end, and what came after it.

@@ -78,7 +78,6 @@ void PeerStream::OnDirectChunk(const std::optional<ChunkView>& chunk) {
 }
 
 absl::Status PeerStream::TakeDirect(const std::optional<ChunkView>& chunk) {
-  PARLEY_RETURN_IF_ERROR(CheckPeer());
   if (chunk) return TakeChunk(chunk->header, {chunk->data});
   comes_directly_ = false;
   held_.emplace_front().mutable_end();

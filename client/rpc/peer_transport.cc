@@ -8,7 +8,6 @@
 #include "client/rpc/failed_dial.h"
 #include "client/rpc/peer_stream.h"
 #include "common/base/mutex.h"
-#include "common/rpc/revocation_watch.h"
 #include "common/rpc/status.h"
 
 namespace parley {
@@ -26,15 +25,15 @@ class DialledStream final
                 GrpcPeerTransport::ChannelsOver* over,
                 GrpcPeerTransport::DirectPauses* pauses,
                 const DialOptions& options)
-      : PeerStream(listener, kHelloTimeout),
+      : PeerStream(listener, kHelloTimeout, options.security.tls,
+                   TlsRole::kServer),
         live_(calls),
         over_(over),
         pauses_(pauses),
         address_(std::move(address)),
         channel_(std::move(channel)),
         stub_(channel_),
-        ticket_request_(&context_, address_, options),
-        revocations_(options.security.tls) {}
+        ticket_request_(&context_, address_, options) {}
 
   void Start() {
     self_ = shared_from_this();
@@ -53,8 +52,8 @@ class DialledStream final
     RemoveHold();
   }
   void Cancel() override { context_.TryCancel(); }
-  absl::Status CheckPeer() override {
-    return revocations_.Check(context_.auth_context());
+  std::shared_ptr<const grpc::AuthContext> PeerAuthContext() override {
+    return context_.auth_context();
   }
   PeerLinkListener* Introduce(const v1::PeerHello&) override { return nullptr; }
 
@@ -79,7 +78,6 @@ class DialledStream final
   grpc::GenericStub stub_;
   grpc::ClientContext context_;
   const TicketRequest ticket_request_;
-  RevocationWatch revocations_;
   std::shared_ptr<PeerStream> self_;  // until OnDone
 };
 

@@ -18,17 +18,17 @@ SessionStream::SessionStream(std::shared_ptr<grpc::Channel> channel,
     : stub_(std::move(channel)),
       address_(std::move(address)),
       listener_(listener),
-      ticket_request_(std::in_place, &context_, address_, options),
-      direct_(std::move(direct)),
-      revocations_(options.security.tls) {
-  stub_.PrepareBidiStreamingCall(&context_, kSession, {}, this);
+      call_(options.security.tls),
+      ticket_request_(std::in_place, call_.context(), address_, options),
+      direct_(std::move(direct)) {
+  stub_.PrepareBidiStreamingCall(call_.context(), kSession, {}, this);
   AddHold();
   StartRead(&in_);
   StartCall();
 }
 
 SessionStream::~SessionStream() {
-  context_.TryCancel();
+  call_.context()->TryCancel();
   MutexLock lock(mu_);
   while (!done_) ended_.Wait(mu_);
 }
@@ -47,8 +47,7 @@ void SessionStream::OnReadDone(bool ok) {
     v1::ServerMessage message;
     const absl::Status read = DecodeSessionMessage(&in_, &message);
     in_.Clear();
-    revoked_ = revocations_.Check(context_.auth_context());
-    if (read.ok() && revoked_.ok()) {
+    if (call_.OnMessage() && read.ok()) {
       if (ticket_request_) {
         if (auto ticket = ticket_request_->Answer()) direct_->Open(*ticket);
         ticket_request_.reset();
@@ -57,7 +56,7 @@ void SessionStream::OnReadDone(bool ok) {
       StartRead(&in_);
       return;
     }
-    context_.TryCancel();
+    call_.context()->TryCancel();
   }
   {
     MutexLock lock(mu_);
@@ -101,7 +100,7 @@ void SessionStream::Advance() {
 }
 
 void SessionStream::OnDone(const grpc::Status& status) {
-  listener_->OnClosed(revoked_.ok() ? FromGrpc(status, address_) : revoked_);
+  listener_->OnClosed(call_.Finish(FromGrpc(status, address_)));
   direct_->Close();
   MutexLock lock(mu_);
   done_ = true;

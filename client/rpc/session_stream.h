@@ -15,11 +15,11 @@
 
 #include "client/rpc/direct_transfers.h"
 #include "client/rpc/failed_dial.h"
+#include "client/rpc/watched_call.h"
 #include "client/session/coordinator_transport.h"
 #include "common/base/mutex.h"
 #include "common/rpc/channel.h"
 #include "common/rpc/chunk_codec.h"
-#include "common/rpc/revocation_watch.h"
 #include "parley/v1/coordinator.pb.h"
 
 namespace parley {
@@ -55,11 +55,9 @@ class SessionStream final
   grpc::GenericStub stub_;
   const std::string address_;
   SessionListener* const listener_;
-  grpc::ClientContext context_;
+  WatchedCall call_;
   std::optional<TicketRequest> ticket_request_;  // until the first message
   const std::shared_ptr<DirectTransfers> direct_;
-  RevocationWatch revocations_;
-  absl::Status revoked_;  // of whoever reads
   grpc::ByteBuffer in_;   // being read
   grpc::ByteBuffer out_;  // being written
 

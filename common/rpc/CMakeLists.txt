@@ -2,7 +2,6 @@ find_package(OpenSSL REQUIRED)
 
 add_library(parley_rpc STATIC
   address.cc
-  certificate_check.cc
   certificate_name.cc
   certificate_watch.cc
   channel.cc
@@ -22,9 +21,10 @@ add_library(parley_rpc STATIC
   process.cc
   proxy.cc
   psk_tls.cc
-  revocation_watch.cc
-  revocations.cc
+  revocation_lists.cc
   status.cc
+  trust_store.cc
+  trust_watch.cc
 )
 target_link_libraries(parley_rpc PUBLIC
   parley_wire parley_proto parley_base gRPC::grpc++ absl::status absl::statusor

@@ -73,6 +73,18 @@ std::string AddressOfPeer(absl::string_view peer) {
   return absl::StrReplaceAll(peer, {{"%5B", "["}, {"%5D", "]"}, {"%25", "%"}});
 }
 
+std::string PeerHostOf(int socket) {
+  sockaddr_storage peer;
+  socklen_t size = sizeof(peer);
+  char host[NI_MAXHOST];
+  if (getpeername(socket, reinterpret_cast<sockaddr*>(&peer), &size) != 0 ||
+      getnameinfo(reinterpret_cast<sockaddr*>(&peer), size, host, sizeof(host),
+                  nullptr, 0, NI_NUMERICHOST) != 0) {
+    return "";
+  }
+  return host;
+}
+
 absl::StatusOr<std::string> LocalHostTowards(const std::string& address) {
   if (IsLoopback(address)) return "127.0.0.1";
   const HostAndPort server = SplitAddress(address);

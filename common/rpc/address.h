@@ -34,6 +34,9 @@ HostAndPort SplitAddress(absl::string_view address);
 // "[::1]:7070".
 std::string AddressOfPeer(absl::string_view peer);
 
+// Returns the IP address of a connected socket's peer, or "" if it has none.
+std::string PeerHostOf(int socket);
+
 // The address of this machine, with brackets where it is IPv6, by which it
 // reaches the server at `address`: a peer of that server can most likely be
 // dialled there. Loopback for what IsLoopback. Unavailable: it is not reached.

@@ -13,14 +13,15 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
 #include "common/base/log.h"
 #include "common/base/mutex.h"
 #include "common/base/status_macros.h"
 #include "common/rpc/address.h"
-#include "common/rpc/certificate_check.h"
 #include "common/rpc/certificate_name.h"
 #include "common/rpc/key_material.h"
 #include "common/rpc/openssl_ptr.h"
+#include "common/rpc/trust_watch.h"
 
 namespace parley {
 namespace {
@@ -99,8 +100,8 @@ class RenewedServerCredentials final : public CoreServerCredentials {
 class ServerVerifier final
     : public grpc::experimental::ExternalCertificateVerifier {
  public:
-  ServerVerifier(Keys keys, std::string host)
-      : keys_(std::move(keys)), host_(std::move(host)) {}
+  ServerVerifier(TlsFiles files, std::string host)
+      : files_(std::move(files)), host_(std::move(host)) {}
 
   bool Verify(grpc::experimental::TlsCustomVerificationCheckRequest* request,
               std::function<void(grpc::Status)>,
@@ -112,7 +113,11 @@ class ServerVerifier final
     const std::string chain =
         absl::StrCat(text(request->peer_cert()), "\n",
                      text(request->peer_cert_full_chain()));
-    const absl::Status status = CheckServerCertificate(chain, *keys_, host_);
+    const absl::StatusOr<Keys> keys = LatestKeys(files_);
+    const absl::Status status =
+        keys.ok() ? (*keys)->trust->Verify(chain, TlsRole::kServer, absl::Now(),
+                                           host_)
+                  : keys.status();
     *sync_status = status.ok() ? grpc::Status::OK
                                : grpc::Status(grpc::StatusCode::UNAUTHENTICATED,
                                               std::string(status.message()));
@@ -122,7 +127,7 @@ class ServerVerifier final
   }
 
  private:
-  const Keys keys_;
+  const TlsFiles files_;
   const std::string host_;
 };
 
@@ -147,7 +152,7 @@ absl::StatusOr<std::shared_ptr<grpc::ChannelCredentials>>
 MakeChannelCredentials(absl::string_view address, const Security& security,
                        const std::string& expected_name) {
   const TlsFiles& files = security.tls;
-  if (files.empty()) {
+  if (files.empty() && files.crl.empty()) {
     PARLEY_RETURN_IF_ERROR(CheckInsecure(address, security.allow_insecure));
     return grpc::InsecureChannelCredentials();
   }
@@ -176,28 +181,25 @@ MakeChannelCredentials(absl::string_view address, const Security& security,
                            : absl::StartsWith(address, "unix:")
                                ? "localhost"
                                : std::string(SplitAddress(address).host);
+  if (host.empty()) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        address, " has no host name to check the certificate against"));
+  }
   options.set_certificate_verifier(
-      ExternalCertificateVerifier::Create<ServerVerifier>(std::move(keys),
-                                                          host));
+      ExternalCertificateVerifier::Create<ServerVerifier>(files, host));
   return grpc::experimental::TlsCredentials(options);
 }
 
 PeerCertificate CertificateOf(const grpc::ServerContextBase& context) {
-  const std::shared_ptr<const grpc::AuthContext> auth = context.auth_context();
-  if (auth == nullptr || !auth->IsPeerAuthenticated()) return {};
-  const auto first = [](const std::vector<grpc::string_ref>& values) {
-    return values.empty() ? std::string()
-                          : std::string(values[0].data(), values[0].size());
-  };
-  const std::string own =
-      first(auth->FindPropertyValues(GRPC_X509_PEM_CERT_PROPERTY_NAME));
-  const std::vector<CertificatePtr> parsed = ParseCertificates(own);
-  if (parsed.empty()) return {};
-  return {.name = NameInCertificate(parsed[0].get()),
-          .pem = absl::StrCat(own, "\n",
-                              first(auth->FindPropertyValues(
-                                  GRPC_X509_PEM_CERT_CHAIN_PROPERTY_NAME))),
-          .end = TimeOf(X509_get0_notAfter(parsed[0].get()))};
+  // Not IsPeerAuthenticated, which is false for a certificate without a name.
+  std::string chain = ChainOf(context.auth_context().get());
+  if (chain.empty()) return {};
+  const CertificatePtr own(
+      PEM_read_bio_X509(ReadingBio(chain).get(), nullptr, nullptr, nullptr));
+  if (own == nullptr) return {};
+  return {.name = NameInCertificate(own.get()),
+          .pem = std::move(chain),
+          .end = TimeOf(X509_get0_notAfter(own.get()))};
 }
 
 }  // namespace parley

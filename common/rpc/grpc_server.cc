@@ -42,7 +42,7 @@ absl::StatusOr<std::unique_ptr<GrpcServer>> GrpcServer::Start(
     return absl::UnavailableError(
         "cannot start the gRPC server; the log may say why");
   }
-  server->listener_->Start(std::move(acceptor), tickets);
+  server->listener_->Start(std::move(acceptor), tickets, options.on_refusal);
   return server;
 }
 

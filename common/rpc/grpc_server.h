@@ -32,6 +32,7 @@ class GrpcServer {
     int64_t memory_bytes = UsableMemory() / 2;
     // Whether its services offer direct connections (DIRECT.md).
     bool direct = DirectByDefault();
+    Listener::OnRefusal on_refusal = nullptr;
   };
 
   // The services, and the tickets that they issue, must outlive the server.

@@ -29,7 +29,7 @@ void IssuedTickets::Revoke(const std::string& id) {
   issued_.erase(it);
 }
 
-void IssuedTickets::Admit(const std::string& id, int fd) {
+bool IssuedTickets::Admit(const std::string& id, int fd) {
   MutexLock lock(mu_);
   const auto it = issued_.find(id);
   IoThread* const thread = it == issued_.end() ? nullptr : IoThread::Next();
@@ -37,7 +37,7 @@ void IssuedTickets::Admit(const std::string& id, int fd) {
       thread == nullptr ? nullptr : it->second->make(thread);
   if (connection == nullptr) {
     close(fd);
-    return;
+    return false;
   }
   Issued& issued = *it->second;
   if (issued.latest != nullptr && issued.latest->was_opened()) {
@@ -46,6 +46,7 @@ void IssuedTickets::Admit(const std::string& id, int fd) {
   if (issued.latest != nullptr) issued.latest->HangUp();
   issued.latest = connection;
   connection->Accept(fd, issued.ticket);
+  return true;
 }
 
 }  // namespace parley

@@ -32,8 +32,9 @@ class IssuedTickets {
   // At the call's end. Closes the ticket's connections.
   void Revoke(const std::string& id);
 
-  // Takes over a socket that began with this id.
-  void Admit(const std::string& id, int fd);
+  // Takes over a socket that began with this id. Returns false, and closes it,
+  // if there is no such ticket or the ticket allows no further connection.
+  bool Admit(const std::string& id, int fd);
 
  private:
   struct Issued {

@@ -137,9 +137,8 @@ struct Loaded {
   std::vector<Period> periods;
 };
 
-// A list of revoked certificates that cannot be read is that of `before`, which
-// may be null: renewed keys are not to wait for it.
-absl::StatusOr<Loaded> Read(const TlsFiles& files, const KeyMaterial* before) {
+// Reads all but the revocation lists, and leaves `trust` null.
+absl::StatusOr<Loaded> Read(const TlsFiles& files) {
   PARLEY_ASSIGN_OR_RETURN(Sources sources, ReadSources(files));
   Loaded loaded;
   KeyMaterial& material = loaded.material;
@@ -166,19 +165,51 @@ absl::StatusOr<Loaded> Read(const TlsFiles& files, const KeyMaterial* before) {
     loaded.periods.push_back(
         {sources.cert.name, TimeOf(X509_get0_notBefore(own)), material.end});
   }
-  if (!files.crl.empty()) {
-    absl::StatusOr<Revocations> revoked = Revocations::Read(files.crl);
-    if (!revoked.ok() && before == nullptr) return revoked.status();
-    if (!revoked.ok()) {
-      LogWarning(revoked.status().message(),
-                 "; the certificates revoked so far stay so");
-    }
-    material.revoked = revoked.ok() ? *std::move(revoked) : before->revoked;
-  }
   material.ca = std::move(sources.ca.text);
   material.cert = std::move(sources.cert.text);
   material.key = std::move(sources.key.text);
   return loaded;
+}
+
+// Returns the text of the file if it holds revocation lists.
+absl::StatusOr<std::string> ReadLists(const std::string& path) {
+  PARLEY_ASSIGN_OR_RETURN(Source source, ReadSource("--tls-crl", path));
+  const absl::StatusOr<RevocationLists> lists =
+      RevocationLists::Parse(source.text);
+  if (!lists.ok()) {
+    return absl::InvalidArgumentError(
+        absl::StrCat(source.name, ": ", lists.status().message()));
+  }
+  LogInfo("certificates revoked by ", path, ": ", lists->CountEntries());
+  return std::move(source.text);
+}
+
+// Returns the validity of the lists, except those that last as long as their
+// authority and so need no renewal of their own.
+std::vector<Period> ListPeriods(const KeyMaterial& keys) {
+  std::vector<Period> periods;
+  const std::vector<CertificatePtr> authorities = ParseCertificates(keys.ca);
+  for (const CrlPtr& list : keys.trust->lists().all()) {
+    const ASN1_TIME* const next_update = X509_CRL_get0_nextUpdate(list.get());
+    if (next_update == nullptr) continue;
+    const absl::Time end = TimeOf(next_update);
+    const auto ends_first = [&](const CertificatePtr& authority) {
+      return X509_NAME_cmp(X509_get_subject_name(authority.get()),
+                           X509_CRL_get_issuer(list.get())) == 0 &&
+             TimeOf(X509_get0_notAfter(authority.get())) <= end;
+    };
+    if (std::any_of(authorities.begin(), authorities.end(), ends_first)) {
+      continue;
+    }
+    periods.push_back({"", TimeOf(X509_CRL_get0_lastUpdate(list.get())), end});
+  }
+  return periods;
+}
+
+bool EndsSoon(const Period& period, absl::Time now) {
+  // One that was made for less is renewed by a program.
+  return period.end - now <=
+         std::min(kWarnBeforeEnd, (period.end - period.begin) / 3);
 }
 
 // Unavailable: it may be renewed, and a clock may be set.
@@ -200,10 +231,9 @@ absl::Status CheckPeriod(const Period& period, absl::Time now) {
 // What tells that a file is another one, or has changed.
 using Mark = std::vector<int64_t>;
 
-Mark MarkOf(const TlsFiles& files) {
+Mark MarkOf(std::initializer_list<const std::string*> paths) {
   Mark mark;
-  for (const std::string* path :
-       {&files.ca, &files.cert, &files.key, &files.crl, &files.kit}) {
+  for (const std::string* path : paths) {
     struct stat info = {};
     if (!path->empty()) stat(path->c_str(), &info);
     mark.insert(mark.end(), {static_cast<int64_t>(info.st_ino), info.st_size,
@@ -221,24 +251,10 @@ class WatchedFiles {
   // `valid`: only where they are that now.
   absl::StatusOr<std::shared_ptr<const KeyMaterial>> Load(bool valid) {
     MutexLock lock(mu_);
-    // Before they are read: what changes meanwhile is read again.
-    if (Mark mark = MarkOf(files_); mark != mark_) {
-      absl::StatusOr<Loaded> read = Read(files_, good_.get());
-      if (read.ok()) {
-        if (good_ != nullptr) LogInfo("took up renewed certificate files");
-        good_ = std::make_shared<const KeyMaterial>(std::move(read->material));
-        periods_ = std::move(read->periods);
-        warned_ = absl::InfinitePast();
-        mark_ = std::move(mark);
-      } else if (good_ == nullptr) {
-        return read.status();
-      } else if (mark != failed_) {
-        // Tried again: it may have been the disk.
-        failed_ = std::move(mark);
-        LogWarning(read.status().message(),
-                   "; goes on with the certificate files as they were before");
-      }
-    }
+    // A half-renewed key must not delay a revocation, nor the other way round.
+    PARLEY_RETURN_IF_ERROR(RefreshKeys());
+    PARLEY_RETURN_IF_ERROR(RefreshLists());
+    if (std::exchange(changed_, false)) Publish();
     const absl::Time now = absl::Now();
     if (now - warned_ >= kRemindEvery) Warn(now);
     if (!valid) return good_;
@@ -249,12 +265,68 @@ class WatchedFiles {
   }
 
  private:
+  // These two fail only if their files have never been usable. They take the
+  // mark before reading, so that a change meanwhile is read again.
+  absl::Status RefreshKeys() REQUIRES(mu_) {
+    Mark mark = MarkOf({&files_.ca, &files_.cert, &files_.key, &files_.kit});
+    if (mark == mark_) return absl::OkStatus();
+    absl::StatusOr<Loaded> read = Read(files_);
+    if (read.ok()) {
+      if (good_ != nullptr) LogInfo("took up renewed certificate files");
+      keys_ = std::move(read->material);
+      periods_ = std::move(read->periods);
+      mark_ = std::move(mark);
+      changed_ = true;
+    } else if (good_ == nullptr) {
+      return read.status();
+    } else if (mark != failed_) {
+      // Tried again: it may have been the disk.
+      failed_ = std::move(mark);
+      LogWarning(read.status().message(),
+                 "; goes on with the certificate files as they were before");
+    }
+    return absl::OkStatus();
+  }
+
+  absl::Status RefreshLists() REQUIRES(mu_) {
+    if (files_.crl.empty()) return absl::OkStatus();
+    Mark mark = MarkOf({&files_.crl});
+    if (mark == lists_mark_) return absl::OkStatus();
+    absl::StatusOr<std::string> read = ReadLists(files_.crl);
+    if (read.ok()) {
+      lists_ = *std::move(read);
+      lists_mark_ = std::move(mark);
+      changed_ = true;
+    } else if (good_ == nullptr) {
+      return read.status();
+    } else if (mark != lists_failed_) {
+      lists_failed_ = std::move(mark);
+      LogWarning(read.status().message(),
+                 "; the certificates revoked so far stay so");
+    }
+    return absl::OkStatus();
+  }
+
+  void Publish() REQUIRES(mu_) {
+    keys_.trust = std::make_shared<const TrustStore>(
+        keys_.ca, lists_.empty() ? RevocationLists()
+                                 : RevocationLists::Parse(lists_).value());
+    good_ = std::make_shared<const KeyMaterial>(keys_);
+    list_periods_ = ListPeriods(keys_);
+    warned_ = absl::InfinitePast();
+  }
+
   void Warn(absl::Time now) REQUIRES(mu_) {
+    for (const Period& period : list_periods_) {
+      if (!EndsSoon(period, now)) continue;
+      warned_ = now;
+      LogWarning("--tls-crl ", files_.crl, ": a list is valid only until ",
+                 UtcText(period.end),
+                 ", and its authority's certificates are refused after that: "
+                 "renew the file");
+    }
     for (const Period& period : periods_) {
-      // One that was made for less is renewed by a program.
-      const absl::Duration before =
-          std::min(kWarnBeforeEnd, (period.end - period.begin) / 3);
-      if (period.end - now > before) continue;
+      if (!EndsSoon(period, now)) continue;
       warned_ = now;
       LogWarning(period.name, ": the certificate ends on ", UtcText(period.end),
                  ": renew the file; it is read again without a restart");
@@ -267,6 +339,12 @@ class WatchedFiles {
   Mark failed_ GUARDED_BY(mu_);  // of what could not be read last
   std::shared_ptr<const KeyMaterial> good_ GUARDED_BY(mu_);
   std::vector<Period> periods_ GUARDED_BY(mu_);  // of good_
+  KeyMaterial keys_ GUARDED_BY(mu_);
+  std::string lists_ GUARDED_BY(mu_);  // PEM text that is known to parse
+  Mark lists_mark_ GUARDED_BY(mu_);
+  Mark lists_failed_ GUARDED_BY(mu_);
+  std::vector<Period> list_periods_ GUARDED_BY(mu_);
+  bool changed_ GUARDED_BY(mu_) = false;  // good_ lags keys_ or lists_
   absl::Time warned_ GUARDED_BY(mu_) = absl::InfinitePast();
 };
 

@@ -9,13 +9,13 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "common/rpc/credentials.h"
-#include "common/rpc/revocations.h"
+#include "common/rpc/trust_store.h"
 
 namespace parley {
 
 struct KeyMaterial {
   std::string ca, cert, key;  // PEM texts, empty where no file was named
-  Revocations revoked;
+  std::shared_ptr<const TrustStore> trust;  // of `ca` and the revocation lists
   absl::Time end = absl::InfiniteFuture();  // of the certificate
 };
 

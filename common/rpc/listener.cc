@@ -174,8 +174,9 @@ Listener::~Listener() {
   if (wake_ >= 0) close(wake_);
 }
 
-void Listener::Start(std::unique_ptr<Acceptor> acceptor,
-                     IssuedTickets* tickets) {
+void Listener::Start(std::unique_ptr<Acceptor> acceptor, IssuedTickets* tickets,
+                     OnRefusal on_refusal) {
+  on_refusal_ = std::move(on_refusal);
   tickets_ = tickets;
   acceptor_ = std::move(acceptor);
   thread_ = std::thread([this] { Loop(); });
@@ -233,6 +234,7 @@ bool Listener::Accept(int listener) {
     }
     if (fd >= first_refused_) {
       full_ = true;
+      ReportRefusal(fd, "too many connections are open");
       close(fd);
       continue;
     }
@@ -248,6 +250,10 @@ bool Listener::Accept(int listener) {
   return true;
 }
 
+void Listener::ReportRefusal(int fd, const std::string& reason) const {
+  if (on_refusal_) on_refusal_(PeerHostOf(fd), reason);
+}
+
 void Listener::HandOver(const ConnectionSorter::Connection& connection) {
   if (connection.ticket.empty()) {
     Acceptor::NewConnectionParameters parameters;
@@ -260,7 +266,10 @@ void Listener::HandOver(const ConnectionSorter::Connection& connection) {
     const int moved =
         fcntl(connection.fd, F_DUPFD_CLOEXEC, first_refused_ + kOwnDescriptors);
     if (moved >= 0) {
-      tickets_->Admit(connection.ticket, moved);
+      if (!tickets_->Admit(connection.ticket, moved)) {
+        ReportRefusal(connection.fd,
+                      "a direct connection without a valid ticket");
+      }
     } else if (!std::exchange(told_of_no_room_, true)) {
       LogInfo("`ulimit -n` is ", DescriptorLimit(),
               " and leaves no room for direct connections beside the limit on "

@@ -4,6 +4,7 @@
 
 #include <grpcpp/server_builder.h>
 
+#include <functional>
 #include <memory>
 #include <string>
 #include <thread>
@@ -25,6 +26,9 @@ namespace parley {
 class Listener {
  public:
   using Acceptor = grpc::experimental::ExternalConnectionAcceptor;
+  // Called on the listener's thread for each connection that it refuses.
+  using OnRefusal =
+      std::function<void(const std::string& host, const std::string& reason)>;
 
   // Listens at `address`: HOST:PORT or [IPV6]:PORT, where port 0 is any free
   // one; or unix:PATH, which takes the place of a dead server's socket. About
@@ -43,7 +47,8 @@ class Listener {
 
   // Once the gRPC server that the acceptor is of has started. Direct
   // connections go to `tickets`; null: they are closed.
-  void Start(std::unique_ptr<Acceptor> acceptor, IssuedTickets* tickets);
+  void Start(std::unique_ptr<Acceptor> acceptor, IssuedTickets* tickets,
+             OnRefusal on_refusal = nullptr);
   // Takes no connections any more, and removes a Unix socket's file;
   // connections that it took stay.
   void Stop();
@@ -57,9 +62,11 @@ class Listener {
   // Takes some that wait; false: no descriptor is left to take them by.
   bool Accept(int listener);
   void HandOver(const ConnectionSorter::Connection& connection);
+  void ReportRefusal(int fd, const std::string& reason) const;
 
   std::unique_ptr<Acceptor> acceptor_;
   IssuedTickets* tickets_ = nullptr;
+  OnRefusal on_refusal_;
   std::unique_ptr<ConnectionSorter> sorter_;
   bool told_of_no_room_ = false;  // for direct connections
   std::vector<int> listeners_;

@@ -11,8 +11,10 @@
 #include <cstdlib>
 #include <set>
 #include <string>
+#include <utility>
 
 #include "absl/strings/match.h"
+#include "absl/strings/strip.h"
 #include "absl/synchronization/mutex.h"
 #include "absl/time/clock.h"
 #include "common/base/log.h"
@@ -50,7 +52,28 @@ class LibraryLog {
   std::set<std::string> said_ GUARDED_BY(mu_);
 };
 
+struct HandshakeHandler {
+  Mutex mu;
+  std::function<void(const std::string&)> call GUARDED_BY(mu);
+};
+
+HandshakeHandler& TheHandshakeHandler() {
+  static HandshakeHandler& handler = *new HandshakeHandler;
+  return handler;
+}
+
+// `line` is, for example, "Handshake failed with fatal error SSL_ERROR_SSL:
+// error:0A000086:SSL routines::certificate verify failed."
+void ReportFailedHandshake(absl::string_view line) {
+  if (!absl::StartsWith(line, "Handshake failed with fatal error")) return;
+  absl::ConsumeSuffix(&line, ".");
+  HandshakeHandler& handler = TheHandshakeHandler();
+  MutexLock lock(handler.mu);
+  if (handler.call) handler.call(std::string(line.substr(line.rfind(':') + 1)));
+}
+
 void LogGrpc(gpr_log_func_args* args) {
+  ReportFailedHandshake(args->message);
   static auto* const log = new LibraryLog("gRPC");
   // No news: we have closed a channel during its TLS handshake.
   if (absl::StrContains(args->message, "cancel_check_peer") &&
@@ -100,6 +123,13 @@ void TuneProcess() {
   google::protobuf::SetLogHandler(LogProtobuf);
   gpr_set_log_verbosity(GPR_LOG_SEVERITY_ERROR);
   gpr_set_log_function(LogGrpc);
+}
+
+void SetFailedHandshakeHandler(
+    std::function<void(const std::string& reason)> handler) {
+  HandshakeHandler& current = TheHandshakeHandler();
+  MutexLock lock(current.mu);
+  current.call = std::move(handler);
 }
 
 void BoundReceiveBuffers() {

@@ -2,6 +2,9 @@
 #ifndef PARLEY_COMMON_RPC_PROCESS_H_
 #define PARLEY_COMMON_RPC_PROCESS_H_
 
+#include <functional>
+#include <string>
+
 namespace parley {
 
 // Call first in main, before there are threads. Tunes the allocator for the
@@ -17,6 +20,12 @@ void TuneProcess();
 // buffers that a server sets: else each connection keeps as much as its longest
 // messages had. Programs that this one starts inherit GRPC_EXPERIMENTS for it.
 void BoundReceiveBuffers();
+
+// Has `handler` called with OpenSSL's reason for each TLS handshake that fails
+// inside gRPC. gRPC reports these only in its log and without the peer, so this
+// needs TuneProcess. Null removes the handler and waits for calls under way.
+void SetFailedHandshakeHandler(
+    std::function<void(const std::string& reason)> handler);
 
 }  // namespace parley
 

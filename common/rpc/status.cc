@@ -50,7 +50,7 @@ std::string InPlainWords(const std::string& text) {
     return "what is there speaks no TLS: leave the --tls flags out, or give a "
            "coordinator its own";
   }
-  // What CheckServerCertificate says.
+  // What TrustStore::Verify says.
   constexpr absl::string_view kVerifier =
       "Custom verification check failed with error: UNAUTHENTICATED: ";
   if (const size_t at = error.find(kVerifier); at != error.npos) {

@@ -3,20 +3,19 @@
 #include <algorithm>
 
 #include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "common/base/log.h"
+#include "common/base/utf8.h"
+#include "common/rpc/address.h"
+#include "common/rpc/key_material.h"
 
 namespace parley {
 namespace {
 
 constexpr size_t kLongestRun = 200;  // that is told of, whatever was asked for
-
-absl::Status CertificateEnded(const Caller& caller) {
-  return absl::PermissionDeniedError(absl::StrCat(
-      "the certificate of '", absl::Utf8SafeCHexEscape(caller.name),
-      "' has expired: renew it, and connect anew"));
-}
+constexpr size_t kLongestReason = 2000;
 
 }  // namespace
 
@@ -27,10 +26,13 @@ Access* Access::Unrestricted() {
 
 absl::Status Access::Rules::Check(const Caller& caller, Action action) const {
   if (caller.is_owner) return absl::OkStatus();
-  if (!caller.certificate.empty()) {
-    const absl::Status valid = revocations.Check(caller.certificate);
+  if (!trust.ok()) return trust.status();
+  if (*trust != nullptr) {
+    const absl::Status valid =
+        (*trust)->Verify(caller.certificate, TlsRole::kClient, absl::Now());
     if (!valid.ok()) {
-      return absl::PermissionDeniedError(
+      return absl::Status(
+          valid.code(),
           absl::StrCat("'", absl::Utf8SafeCHexEscape(caller.name),
                        "' is not let in any more: ", valid.message()));
     }
@@ -38,51 +40,47 @@ absl::Status Access::Rules::Check(const Caller& caller, Action action) const {
   return policy ? policy->Check(caller.name, action) : absl::OkStatus();
 }
 
-std::shared_ptr<const Access::Rules> Access::rules() {
+Access::Rules Access::rules() {
+  Rules rules = {.policy = nullptr, .trust = nullptr};
+  if (!tls_.ca.empty()) {
+    if (const auto keys = LatestKeys(tls_); keys.ok()) {
+      rules.trust = (*keys)->trust;
+    } else {
+      rules.trust = keys.status();
+    }
+  }
   MutexLock lock(mu_);
-  return rules_;
+  rules.policy = policy_;
+  return rules;
 }
 
 void Access::SetPolicy(Policy policy) {
-  Change([&](Rules& rules) { rules.policy = std::move(policy); });
+  {
+    MutexLock lock(mu_);
+    policy_ = std::make_shared<const Policy>(std::move(policy));
+  }
+  ReviewOpenCalls();
 }
 
-void Access::SetRevocations(Revocations revocations) {
-  Change([&](Rules& rules) { rules.revocations = std::move(revocations); });
-}
-
-void Access::Change(absl::FunctionRef<void(Rules& rules)> change) {
-  std::shared_ptr<const Rules> changed;
+void Access::ReviewOpenCalls() {
+  const Rules current = rules();
   std::vector<std::shared_ptr<OpenCall>> calls;
   {
     MutexLock lock(mu_);
-    auto rules = std::make_shared<Rules>(*rules_);
-    change(*rules);
-    changed = rules_ = std::move(rules);
     for (const auto& open : open_) {
       if (auto call = open.lock()) calls.push_back(std::move(call));
     }
   }
   for (const auto& call : calls) {
-    const absl::Status allowed = changed->Check(call->caller(), call->action());
-    if (!allowed.ok()) call->Expel(allowed);
+    const absl::Status allowed = current.Check(call->caller(), call->action());
+    if (!allowed.ok()) End(*call, allowed);
   }
 }
 
-void Access::InterruptEnded(absl::Time now) {
-  std::vector<std::shared_ptr<OpenCall>> ended;
-  {
-    MutexLock lock(mu_);
-    for (const auto& open : open_) {
-      auto call = open.lock();
-      if (call != nullptr && now > call->caller().certificate_end) {
-        ended.push_back(std::move(call));
-      }
-    }
-  }
-  for (const auto& call : ended) {
-    call->Interrupt(CertificateEnded(call->caller()));
-  }
+void Access::End(OpenCall& call, const absl::Status& why) {
+  if (call.ended_.exchange(true)) return;
+  Record("ended", call.caller(), call.run(), why.message());
+  absl::IsPermissionDenied(why) ? call.Expel(why) : call.Interrupt(why);
 }
 
 void Access::Follow(const std::shared_ptr<OpenCall>& call) {
@@ -97,33 +95,27 @@ void Access::Follow(const std::shared_ptr<OpenCall>& call) {
     open_.push_back(call);
   }
   // The rules may have changed since it was let in.
-  const absl::Status allowed = rules()->Check(call->caller(), call->action());
-  if (!allowed.ok()) call->Expel(allowed);
+  const absl::Status allowed = Decide(call->caller(), call->action());
+  if (!allowed.ok()) End(*call, allowed);
+}
+
+absl::Status Access::Decide(const Caller& caller, Action action) {
+  return rules().Check(caller, action);
 }
 
 absl::Status Access::Check(const Caller& caller, Action action,
                            absl::string_view run) {
-  absl::Status allowed = rules()->Check(caller, action);
-  // A connection outlives the certificate, and its proof may serve a new one
-  // (TLS session resumption).
-  if (allowed.ok() && absl::Now() > caller.certificate_end) {
-    allowed = CertificateEnded(caller);
-  }
-  if (allowed.ok()) return allowed;
+  const absl::Status allowed = Decide(caller, action);
   run = run.substr(0, kLongestRun);
-  const RefusalCount::Verdict told = refusals_.Add(caller.name, absl::Now());
-  if (told.left_out > 0) {
-    Record("refused", caller, "",
-           absl::StrCat(told.left_out, " more times, which were left out"));
+  if (allowed.ok() || !RecordRefusal(caller, run, allowed.message())) {
+    return allowed;
   }
-  if (!told.tell) return allowed;
-  Record("refused", caller, run, allowed.message());
   const std::string text =
       run.empty() ? std::string(allowed.message())
                   : absl::StrCat("run ", absl::Utf8SafeCHexEscape(run), ": ",
                                  allowed.message());
   LogWarning(caller.address, " was refused: ", text);
-  return absl::PermissionDeniedError(text);
+  return absl::Status(allowed.code(), text);
 }
 
 absl::Status Access::CheckStop(const Caller& caller, const v1::RunStatus& run) {
@@ -133,7 +125,30 @@ absl::Status Access::CheckStop(const Caller& caller, const v1::RunStatus& run) {
 }
 
 bool Access::MayView(absl::string_view name) {
-  return rules()->Check({.name = std::string(name)}, Action::kView).ok();
+  MutexLock lock(mu_);
+  return policy_ == nullptr || policy_->Check(name, Action::kView).ok();
+}
+
+bool Access::RecordRefusal(const Caller& caller, absl::string_view run,
+                           absl::string_view reason) {
+  RefusalCount::Source source = {.name = caller.name};
+  if (caller.name.empty()) {
+    // Each connection has another port. A bare IPv6 address has none.
+    const bool has_port =
+        absl::StartsWith(caller.address, "[") ||
+        std::count(caller.address.begin(), caller.address.end(), ':') == 1;
+    source.host = has_port ? SplitAddress(caller.address).host : caller.address;
+  }
+  if (!refusals_.Add(source, reason, absl::Now())) return false;
+  Record("refused", caller, run, reason);
+  return true;
+}
+
+void Access::RecordOmittedRefusals(absl::Time now) {
+  for (const auto& [source, count] : refusals_.TakeOmitted(now)) {
+    Record("refused", {.name = source.name, .address = source.host}, "",
+           absl::StrCat(count, " more times, which were left out"));
+  }
 }
 
 void Access::Record(absl::string_view what, const Caller& caller,
@@ -142,8 +157,8 @@ void Access::Record(absl::string_view what, const Caller& caller,
   audit_->Write({.what = std::string(what),
                  .name = caller.name,
                  .address = caller.address,
-                 .run = std::string(run),
-                 .reason = std::string(reason)});
+                 .run = ToUtf8(run.substr(0, kLongestRun)),
+                 .reason = ToUtf8(reason.substr(0, kLongestReason))});
 }
 
 }  // namespace parley

@@ -11,6 +11,7 @@
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/files/file_io.h"
+#include "common/rpc/key_material.h"
 
 namespace parley {
 namespace {
@@ -55,8 +56,8 @@ absl::StatusOr<std::unique_ptr<AccessFiles>> AccessFiles::Open(
   }
   auto files = absl::WrapUnique(new AccessFiles(paths, std::move(audit)));
   if (!paths.policy.empty()) PARLEY_RETURN_IF_ERROR(files->TakePolicy());
-  if (!paths.revocations.empty()) {
-    PARLEY_RETURN_IF_ERROR(files->TakeRevocations());
+  if (!paths.tls.crl.empty()) {
+    PARLEY_RETURN_IF_ERROR(LatestKeys(paths.tls).status());
   }
   return files;
 }
@@ -69,29 +70,15 @@ absl::Status AccessFiles::TakePolicy() {
   return absl::OkStatus();
 }
 
-absl::Status AccessFiles::TakeRevocations() {
-  PARLEY_ASSIGN_OR_RETURN(Revocations revocations,
-                          Revocations::Read(revocations_.path()));
-  LogInfo("certificates revoked by ", revocations_.path(), ": ",
-          revocations.size());
-  access_->SetRevocations(std::move(revocations));
-  return absl::OkStatus();
-}
-
 void AccessFiles::Look() {
   if (audit_ != nullptr) audit_->Follow();
-  access_->InterruptEnded(absl::Now());
+  access_->RecordOmittedRefusals(absl::Now());
+  access_->ReviewOpenCalls();
   if (policy_.HasChanged()) {
     if (const absl::Status taken = TakePolicy(); taken.ok()) {
       LogInfo("the policy is that of the changed ", policy_.path());
     } else if (policy_.Retry(taken)) {
       LogWarning("the policy stays as it was: ", taken.message());
-    }
-  }
-  if (revocations_.HasChanged()) {
-    if (const absl::Status taken = TakeRevocations();
-        !taken.ok() && revocations_.Retry(taken)) {
-      LogWarning("the certificates revoked so far stay so: ", taken.message());
     }
   }
 }

@@ -40,7 +40,8 @@ class AccessFiles {
  public:
   struct Paths {
     // Empty: there is none.
-    std::string policy = {}, revocations = {}, audit = {};
+    std::string policy = {}, audit = {};
+    TlsFiles tls = {};
   };
   // InvalidArgument: all that is wrong with one of them. Any code of the file
   // system.
@@ -48,22 +49,19 @@ class AccessFiles {
 
   Access* access() { return access_.get(); }
 
-  // Takes up what has changed, and interrupts the calls of those whose
-  // certificate has ended. What cannot be read, or is wrong, is warned of, and
+  // Takes up what has changed, and ends the open calls that are no
+  // longer allowed. What cannot be read, or is wrong, is warned of, and
   // the earlier rules stay.
   void Look();
 
  private:
   AccessFiles(const Paths& paths, std::unique_ptr<AuditLog> audit)
       : policy_(paths.policy),
-        revocations_(paths.revocations),
         audit_(audit.get()),
-        access_(std::make_unique<Access>(std::move(audit))) {}
+        access_(std::make_unique<Access>(std::move(audit), paths.tls)) {}
   absl::Status TakePolicy();
-  absl::Status TakeRevocations();
 
   ChangingFile policy_;
-  ChangingFile revocations_;
   AuditLog* const audit_;  // the access's; null: there is none
   const std::unique_ptr<Access> access_;
 };

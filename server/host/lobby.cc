@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "server/registry/registry.h"
+#include "server/run/dismissal.h"
 
 namespace parley {
 namespace {
@@ -131,8 +132,7 @@ void Lobby::Erase(SessionId id) {
 
 void Lobby::CloseAll(const v1::Goodbye& goodbye, Answers* out) {
   for (auto& [id, guest] : sessions_) {
-    out->SendAway(std::move(guest.sink), goodbye,
-                  absl::UnavailableError(goodbye.reason()));
+    out->SendAway(std::move(guest.sink), goodbye, Dismissal(goodbye.reason()));
   }
   sessions_.clear();
   places_.clear();

@@ -47,6 +47,8 @@ struct RunHostOptions {
   // Called on `setup` when a run is over and all is written; may be null.
   // Without a queue its clients were told, too.
   absl::AnyInvocable<void(const v1::RunStatus&)> on_end = {};
+  // Called on `setup` if a queued run cannot start; may be null.
+  absl::AnyInvocable<void(const v1::RunStatus&)> on_unstartable = {};
 };
 
 // Create, Host or not, Start, let transports bring clients, Shutdown.

@@ -12,6 +12,7 @@
 #include "common/files/file_io.h"
 #include "common/report/run_status.h"
 #include "server/host/run_host.h"
+#include "server/run/dismissal.h"
 #include "server/store/run_store.h"
 
 namespace parley {
@@ -107,8 +108,7 @@ void RunHost::Shutdown(const std::string& reason, Closure idle) {
     lobby_.CloseAll(goodbye, &out);
     for (auto& [id, routed] : sessions_) {
       routed.run->driver->CloseSession(routed.id, absl::CancelledError());
-      out.SendAway(std::move(routed.sink), goodbye,
-                   absl::UnavailableError(reason));
+      out.SendAway(std::move(routed.sink), goodbye, Dismissal(reason));
     }
     sessions_.clear();
   }
@@ -235,6 +235,7 @@ void RunHost::BeginNext() {
       status = EndOf(next->status, v1::FAILED, std::string(begun.message()));
     }
     LogError("run ", next->name, " cannot begin: ", begun.message());
+    if (options_.on_unstartable) options_.on_unstartable(status);
     // The folder may be another coordinator's meanwhile.
     if (absl::IsFailedPrecondition(begun)) {
       End(next, std::move(status));

@@ -170,7 +170,16 @@ bool BoundedServer::process_and_close_socket(socket_t socket) {
 bool BoundedServer::Answer(int socket) {
   const auto deadline = SteadyClock::now() + kReadTime;
   Connection connection(socket);
+  const std::string host = connection.PeerHost();
   if (tls_ != nullptr && !connection.Secure(tls_->Context().get(), deadline)) {
+    if (connection.tls() != nullptr && on_failed_handshake_) {
+      const auto result = SSL_get_verify_result(connection.tls());
+      const char* const reason =
+          result != X509_V_OK ? X509_verify_cert_error_string(result)
+                              : ERR_reason_error_string(ERR_peek_error());
+      // Without a reason, the peer only went away or was too slow.
+      if (reason != nullptr) on_failed_handshake_(host, reason);
+    }
     return false;
   }
   BoundedStream stream(&connection, deadline);

@@ -6,7 +6,10 @@
 #include <httplib.h>
 
 #include <chrono>
+#include <functional>
 #include <set>
+#include <string>
+#include <utility>
 
 #include "common/base/mutex.h"
 #include "server/http/server_tls.h"
@@ -30,6 +33,13 @@ class BoundedServer final : public httplib::Server {
   BoundedServer(int max_connections, ServerTls* tls);
   ~BoundedServer() override;
 
+  // Has `handler` called for each TLS handshake that fails. Call before Serve.
+  using FailedHandshakeHandler =
+      std::function<void(const std::string& host, const std::string& reason)>;
+  void SetFailedHandshakeHandler(FailedHandshakeHandler handler) {
+    on_failed_handshake_ = std::move(handler);
+  }
+
   // Answers until Stop, and returns when no connection is left.
   void Serve();
   // Ends all connections, whatever they do, and takes none any more.
@@ -41,6 +51,7 @@ class BoundedServer final : public httplib::Server {
 
   const int max_connections_;
   ServerTls* const tls_;
+  FailedHandshakeHandler on_failed_handshake_;
   const int wake_;  // an eventfd: stop
   Mutex mu_;
   bool stopped_ GUARDED_BY(mu_) = false;

@@ -1,12 +1,13 @@
 #include "server/http/connection.h"
 
-#include <netdb.h>
 #include <openssl/err.h>
 #include <poll.h>
 #include <sys/socket.h>
 
 #include <algorithm>
 #include <cerrno>
+
+#include "common/rpc/address.h"
 
 namespace parley {
 namespace {
@@ -129,16 +130,6 @@ void Connection::Linger() {
   }
 }
 
-std::string Connection::PeerHost() const {
-  sockaddr_storage peer;
-  socklen_t size = sizeof(peer);
-  char host[NI_MAXHOST];
-  if (getpeername(socket_, reinterpret_cast<sockaddr*>(&peer), &size) != 0 ||
-      getnameinfo(reinterpret_cast<sockaddr*>(&peer), size, host, sizeof(host),
-                  nullptr, 0, NI_NUMERICHOST) != 0) {
-    return "";
-  }
-  return host;
-}
+std::string Connection::PeerHost() const { return PeerHostOf(socket_); }
 
 }  // namespace parley

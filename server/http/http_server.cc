@@ -121,6 +121,7 @@ class HttpServer::Impl {
   Impl(const Options& options, std::unique_ptr<ServerTls> tls,
        std::unique_ptr<Login> login, LiveSource* source)
       : max_viewers_(options.max_viewers),
+        on_refusal_(options.on_refusal),
         tls_(std::move(tls)),
         login_(std::move(login)),
         source_(*source),
@@ -149,6 +150,19 @@ class HttpServer::Impl {
         Say(response, response.status, "this is no request that can be read");
       }
     });
+    // Every response passes here.
+    server_.set_post_routing_handler(
+        [this](const Request& request, const Response& response) {
+          const int code = response.status;
+          if (code < 400 || code == 404 || code == 500) return;
+          ReportRefusal(
+              request.ssl == nullptr ? "" : CertificateOf(request.ssl).name,
+              request.remote_addr, absl::StripSuffix(response.body, "\n"));
+        });
+    server_.SetFailedHandshakeHandler(
+        [this](const std::string& host, const std::string& reason) {
+          ReportRefusal("", host, absl::StrCat("TLS handshake: ", reason));
+        });
   }
 
   absl::Status Listen(const std::string& address) {
@@ -205,6 +219,13 @@ class HttpServer::Impl {
     return runs;
   }
 
+  void ReportRefusal(const std::string& name, const std::string& host,
+                     absl::string_view reason) const {
+    if (on_refusal_) {
+      on_refusal_(name, host, absl::StrCat("live view: ", reason));
+    }
+  }
+
   bool stopping() {
     MutexLock lock(mu_);
     return stopping_;
@@ -237,6 +258,8 @@ class HttpServer::Impl {
   // change, and with them the answer.
   using Gate = std::function<absl::Status()>;
   Gate GateFor(const Request& request);
+  // The same for an open page, whose refusal has no response to be seen in.
+  Gate ReportingGateFor(const Request& request);
   void Answer(const Request& request, Response& response);
   void AnswerAboutRun(const Request& request, absl::string_view name,
                       absl::string_view what, Response& response);
@@ -246,6 +269,7 @@ class HttpServer::Impl {
   void SendMetrics(Response& response);
 
   const int max_viewers_;
+  const decltype(Options::on_refusal) on_refusal_;
   const std::unique_ptr<ServerTls> tls_;
   const std::unique_ptr<Login> login_;
   LiveSource& source_;
@@ -362,13 +386,21 @@ HttpServer::Impl::Gate HttpServer::Impl::GateFor(const Request& request) {
               .certificate_name = certificate.name,
               .address = request.remote_addr}] {
     if (visitor.has_certificate) {
-      PARLEY_RETURN_IF_ERROR(tls_->CheckRevoked(certificate));
-      if (absl::Now() > certificate.end) {  // since the page was opened
-        return absl::PermissionDeniedError("the certificate has expired");
-      }
+      PARLEY_RETURN_IF_ERROR(tls_->Verify(certificate));
     }
     return login_->Check(visitor);
   };
+}
+
+HttpServer::Impl::Gate HttpServer::Impl::ReportingGateFor(
+    const Request& request) {
+  return
+      [this, gate = GateFor(request), host = request.remote_addr,
+       name = request.ssl == nullptr ? "" : CertificateOf(request.ssl).name] {
+        absl::Status status = gate();
+        if (!status.ok()) ReportRefusal(name, host, status.message());
+        return status;
+      };
 }
 
 void HttpServer::Impl::Answer(const Request& request, Response& response) {
@@ -394,7 +426,8 @@ void HttpServer::Impl::Answer(const Request& request, Response& response) {
     return response.set_content(path == "/live.js" ? script_ : kChartJs,
                                 "text/javascript; charset=utf-8");
   }
-  if (path == "/events") return SendEvents("", GateFor(request), response);
+  if (path == "/events")
+    return SendEvents("", ReportingGateFor(request), response);
   if (path == "/metrics") return SendMetrics(response);
   if (path == "/healthz") return Say(response, 200, "ok");
   if (path == "/api/runs") {
@@ -423,7 +456,7 @@ void HttpServer::Impl::AnswerAboutRun(const Request& request,
   if (what == "/run/") {
     response.set_content(page_, "text/html; charset=utf-8");
   } else if (what == "/run//events") {
-    SendEvents(run->run(), GateFor(request), response);
+    SendEvents(run->run(), ReportingGateFor(request), response);
   } else if (what == "/api/runs/") {
     response.set_content(StatusLine(*run), "application/json");
   } else if (what == "/api/runs//rounds") {

@@ -46,6 +46,11 @@ class HttpServer {
     // signed, may see the runs. Thread-safe, and asked again while a
     // page is open. Null: any.
     std::function<bool(const std::string& name)> may_view = nullptr;
+    // Called for each refused request or handshake, with the name in the
+    // visitor's certificate, if any. Thread-safe. May be null.
+    std::function<void(const std::string& name, const std::string& host,
+                       const std::string& reason)>
+        on_refusal = nullptr;
     int max_viewers =
         16;  // of live pages; each takes a thread while it is open
   };

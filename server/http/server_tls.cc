@@ -9,6 +9,7 @@
 
 #include "absl/memory/memory.h"
 #include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/rpc/certificate_name.h"
@@ -93,10 +94,11 @@ std::shared_ptr<SSL_CTX> ServerTls::Context() {
   return context_;
 }
 
-absl::Status ServerTls::CheckRevoked(const PeerCertificate& certificate) {
-  MutexLock lock(mu_);
-  (void)Refresh();
-  return keys_->revoked.Check(certificate.pem);
+absl::Status ServerTls::Verify(const PeerCertificate& certificate) {
+  PARLEY_ASSIGN_OR_RETURN(const auto keys, LatestKeys(files_));
+  const absl::Status status =
+      keys->trust->Verify(certificate.pem, TlsRole::kClient, absl::Now());
+  return status.ok() ? status : absl::PermissionDeniedError(status.message());
 }
 
 PeerCertificate CertificateOf(const SSL* tls) {
@@ -104,7 +106,8 @@ PeerCertificate CertificateOf(const SSL* tls) {
   if (shown == nullptr) return {};
   // With those between it and the authority, which may be revoked as well.
   const BioPtr bio(BIO_new(BIO_s_mem()));
-  const STACK_OF(X509)* const chain = SSL_get0_verified_chain(tls);
+  PEM_write_bio_X509(bio.get(), shown.get());
+  const STACK_OF(X509)* const chain = SSL_get_peer_cert_chain(tls);
   for (int i = 0; i < sk_X509_num(chain); ++i) {
     PEM_write_bio_X509(bio.get(), sk_X509_value(chain, i));
   }

@@ -23,8 +23,8 @@ class ServerTls {
   // of `files.ca` that is valid.
   std::shared_ptr<SSL_CTX> Context();
 
-  // PermissionDenied: its authority has taken the certificate back.
-  absl::Status CheckRevoked(const PeerCertificate& certificate);
+  // Returns PermissionDenied unless the client's chain verifies now.
+  absl::Status Verify(const PeerCertificate& certificate);
 
  private:
   explicit ServerTls(const TlsFiles& files) : files_(files) {}

@@ -126,6 +126,11 @@ absl::StatusOr<LiveView> StartLiveView(const ServerSettings& settings,
   options.may_view = [access](const std::string& name) {
     return access->MayView(name);
   };
+  options.on_refusal = [access](const std::string& name,
+                                const std::string& host,
+                                const std::string& reason) {
+    access->RecordRefusal({.name = name, .address = host}, "", reason);
+  };
   PARLEY_ASSIGN_OR_RETURN(view.server, HttpServer::Start(options, runs));
   const std::string address = AddressOf(settings.http, view.server->port());
   view.address_file =
@@ -207,6 +212,11 @@ absl::StatusOr<int> Run(ServerSettings settings, std::optional<WrittenRun> run,
   options.control = &control;
   options.work = &work;
   options.setup = &setup;
+  options.on_unstartable = [&access](const v1::RunStatus& run) {
+    access.access()->RecordRefusal(
+        {.name = run.submitted_by()}, run.run(),
+        absl::StrCat("the run cannot start: ", run.detail()));
+  };
   if (config) {
     options.on_end = [&](const v1::RunStatus& status) {
       end = status.state();
@@ -241,6 +251,8 @@ absl::StatusOr<int> Run(ServerSettings settings, std::optional<WrittenRun> run,
   PARLEY_ASSIGN_OR_RETURN(
       const std::unique_ptr<RpcServer> server,
       RpcServer::Start(settings.rpc, host.get(), host.get(), access.access()));
+  const std::string address = AddressOf(settings.rpc.address, server->port());
+  PARLEY_RETURN_IF_ERROR(settings.TellEndpoint(address));
   const AccessWatch access_watch(&access);
   const CertificateWatch certificates(settings.rpc.security.tls);
   if (const int min = config ? config->cohort().min() : 0;
@@ -250,8 +262,6 @@ absl::StatusOr<int> Run(ServerSettings settings, std::optional<WrittenRun> run,
         server->room(), " connections, but the run begins with ", min,
         " clients (cohort.min): raise it"));
   }
-  const std::string address = AddressOf(settings.rpc.address, server->port());
-  PARLEY_RETURN_IF_ERROR(settings.TellEndpoint(address));
   const absl::StatusOr<std::unique_ptr<AdminSocket>> admin =
       AdminSocket::Open(settings.folder, host.get(),
                         settings.rpc.max_connections, access.access());
@@ -320,17 +330,8 @@ absl::StatusOr<std::unique_ptr<AccessFiles>> OpenAccess(
         "there is no --data-root: who may submit runs may have the "
         "coordinator read any of its files as data");
   }
-  if (settings.resume && settings.policy.empty()) {
-    // With --listen the flags of the coordinator before do not count.
-    const absl::StatusOr<Endpoint> before = ReadEndpoint(settings.folder);
-    if (before.ok() && !before->policy.empty()) {
-      LogWarning("everybody may do everything now: the coordinator before had ",
-                 "--policy ", before->policy);
-    }
-  }
-  return AccessFiles::Open({.policy = settings.policy,
-                            .revocations = tls.crl,
-                            .audit = settings.audit});
+  return AccessFiles::Open(
+      {.policy = settings.policy, .audit = settings.audit, .tls = tls});
 }
 
 }  // namespace
@@ -386,6 +387,11 @@ int ServerMain(int argc, char** argv, std::vector<CustomStrategy> strategies) {
       OpenAccess(settings);
   if (!access.ok()) return flags.UsageError(access.status());
 
+  SetFailedHandshakeHandler([&access](const std::string& reason) {
+    (*access)->access()->RecordRefusal({}, "",
+                                       absl::StrCat("TLS handshake: ", reason));
+  });
+
   // For logrotate, as with --log: it ends nothing.
   if (!settings.audit.empty()) std::signal(SIGHUP, SIG_IGN);
   StopSignals signals;     // before there are threads
@@ -398,6 +404,7 @@ int ServerMain(int argc, char** argv, std::vector<CustomStrategy> strategies) {
   } else {
     code = Run(std::move(settings), std::move(run), **access, signals, manager);
   }
+  SetFailedHandshakeHandler(nullptr);
   if (code.ok()) return *code;
   LogError(code.status().message());
   return EXIT_FAILURE;

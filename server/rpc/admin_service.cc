@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/str_cat.h"
 #include "common/base/mutex.h"
 #include "common/report/run_status.h"
 #include "common/rpc/status.h"
@@ -78,6 +79,12 @@ class SubmitReactor final : public grpc::ServerUnaryReactor {
                     MakeTextValid(response);
                     if (!response->run().empty()) {
                       access->Record("submitted", caller, response->run(), "");
+                    } else {
+                      access->RecordRefusal(
+                          caller, "",
+                          absl::StrCat("submission: ",
+                                       reply.ok() ? response->errors()
+                                                  : reply.status().message()));
                     }
                     Finish(ToGrpc(reply.status()));
                   });
@@ -249,6 +256,9 @@ grpc::ServerUnaryReactor* AdminService::Stop(
       access_->Record("stopped", caller, *run, request->reason());
     }
     response->set_run(*std::move(run));
+  } else {
+    access_->RecordRefusal(caller, meant.run(),
+                           absl::StrCat("stop: ", run.status().message()));
   }
   return Answer(context, run.status());
 }

@@ -11,13 +11,13 @@ namespace parley {
 // ---------------------------------------------------------------- download
 
 DownloadReactor* DownloadReactor::Open(grpc::CallbackServerContext* context,
-                                       const absl::Status& allowed,
+                                       const TransferGate& gate,
                                        Coordinator* coordinator,
                                        LiveCalls* calls,
                                        const grpc::ByteBuffer& request) {
-  auto reactor = std::make_shared<DownloadReactor>(context, calls);
+  auto reactor = std::make_shared<DownloadReactor>(context, gate, calls);
   reactor->self_ = reactor;
-  if (!allowed.ok()) {
+  if (const absl::Status allowed = gate.Check(); !allowed.ok()) {
     reactor->Ready(allowed);
     return reactor.get();
   }
@@ -72,11 +72,12 @@ void DownloadReactor::BreakOff(const absl::Status& why) {
 }
 
 void DownloadReactor::End(const absl::Status& status) {
-  grpc::Status result;
+  absl::Status outcome;
   {
     MutexLock lock(mu_);
-    result = ToGrpc(broken_off_.ok() ? status : broken_off_);
+    outcome = broken_off_.ok() ? status : broken_off_;
   }
+  const grpc::Status result = ToGrpc(gate_.Conclude(outcome));
   end_.Finish([this, result] { Finish(result); });
 }
 
@@ -94,12 +95,13 @@ void DownloadReactor::OnDone() {
 
 // ------------------------------------------------------------------ upload
 
-UploadReactor* UploadReactor::Open(const absl::Status& allowed,
+UploadReactor* UploadReactor::Open(const TransferGate& gate,
                                    Coordinator* coordinator, LiveCalls* calls,
                                    grpc::ByteBuffer* response) {
-  auto reactor = std::make_shared<UploadReactor>(coordinator, calls, response);
+  auto reactor =
+      std::make_shared<UploadReactor>(gate, coordinator, calls, response);
   reactor->self_ = reactor;
-  if (allowed.ok()) {
+  if (const absl::Status allowed = gate.Check(); allowed.ok()) {
     reactor->ReadNext();
   } else {
     reactor->Refuse(allowed);
@@ -114,7 +116,7 @@ bool UploadReactor::EndWaiting() {
 
 void UploadReactor::Refuse(const absl::Status& why) {
   sink_.reset();
-  Finish(ToGrpc(why));
+  Finish(ToGrpc(gate_.Conclude(why)));
 }
 
 void UploadReactor::BreakOff(const absl::Status& why) {

@@ -9,12 +9,14 @@
 
 #include <memory>
 #include <optional>
+#include <utility>
 
 #include "absl/status/status.h"
 #include "common/base/mutex.h"
 #include "common/rpc/call_end.h"
 #include "common/rpc/chunk_codec.h"
 #include "common/rpc/live_calls.h"
+#include "server/rpc/caller.h"
 #include "server/run/coordinator.h"
 
 namespace parley {
@@ -24,9 +26,9 @@ namespace parley {
 class DownloadReactor final
     : public grpc::ServerWriteReactor<grpc::ByteBuffer> {
  public:
-  // To be returned to gRPC. Ends at once where it is not `allowed`.
+  // To be returned to gRPC. Ends at once if `gate` refuses.
   static DownloadReactor* Open(grpc::CallbackServerContext* context,
-                               const absl::Status& allowed,
+                               const TransferGate& gate,
                                Coordinator* coordinator, LiveCalls* calls,
                                const grpc::ByteBuffer& request);
 
@@ -34,8 +36,9 @@ class DownloadReactor final
   void OnCancel() override;
   void OnDone() override;
 
-  DownloadReactor(grpc::CallbackServerContext* context, LiveCalls* calls)
-      : end_(context), live_(calls) {}
+  DownloadReactor(grpc::CallbackServerContext* context, TransferGate gate,
+                  LiveCalls* calls)
+      : gate_(std::move(gate)), end_(context), live_(calls) {}
 
  private:
   // A source that gRPC may view even after the call.
@@ -51,6 +54,7 @@ class DownloadReactor final
   // True for the first of Ready and OnCancel: it decides how to go on.
   bool EndWaiting();
 
+  const TransferGate gate_;
   CallEnd end_;
   std::shared_ptr<HeldSource> held_;
   grpc::ByteBuffer buffer_;  // being written
@@ -68,19 +72,21 @@ class DownloadReactor final
 class UploadReactor final : public grpc::ServerReadReactor<grpc::ByteBuffer> {
  public:
   // To be returned to gRPC. `response` is filled before the call finishes.
-  // Ends at once where it is not `allowed`.
-  static UploadReactor* Open(const absl::Status& allowed,
-                             Coordinator* coordinator, LiveCalls* calls,
-                             grpc::ByteBuffer* response);
+  // Ends at once if `gate` refuses.
+  static UploadReactor* Open(const TransferGate& gate, Coordinator* coordinator,
+                             LiveCalls* calls, grpc::ByteBuffer* response);
 
   void OnReadDone(bool ok) override;
   void OnSendInitialMetadataDone(bool ok) override;
   void OnCancel() override;
   void OnDone() override;
 
-  UploadReactor(Coordinator* coordinator, LiveCalls* calls,
+  UploadReactor(TransferGate gate, Coordinator* coordinator, LiveCalls* calls,
                 grpc::ByteBuffer* response)
-      : coordinator_(coordinator), response_(response), live_(calls) {}
+      : gate_(std::move(gate)),
+        coordinator_(coordinator),
+        response_(response),
+        live_(calls) {}
 
  private:
   void Ready(absl::StatusOr<std::unique_ptr<ChunkSink>> sink);
@@ -92,6 +98,7 @@ class UploadReactor final : public grpc::ServerReadReactor<grpc::ByteBuffer> {
   void ReadNext();
   bool EndWaiting();
 
+  const TransferGate gate_;
   Coordinator* const coordinator_;
   grpc::ByteBuffer* const response_;
   grpc::ByteBuffer buffer_;  // being read, then viewed by chunk_

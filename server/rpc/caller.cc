@@ -3,6 +3,7 @@
 #include <string>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "common/rpc/address.h"
 #include "common/rpc/credentials.h"
 
@@ -12,15 +13,26 @@ Caller CallerOf(const grpc::ServerContextBase& context) {
   PeerCertificate certificate = CertificateOf(context);
   return {.name = std::move(certificate.name),
           .certificate = std::move(certificate.pem),
-          .address = AddressOfPeer(context.peer()),
-          .certificate_end = certificate.end};
+          .address = AddressOfPeer(context.peer())};
 }
 
-absl::Status MayTransfer(Access& access, Caller caller) {
-  // Its session is interrupted where the certificate has ended, and proves the
-  // transfer by a token.
-  caller.certificate_end = absl::InfiniteFuture();
-  return access.Check(caller, Action::kTakePart);
+absl::Status TransferGate::Conclude(const absl::Status& outcome) const {
+  switch (outcome.code()) {
+    case absl::StatusCode::kOk:
+    case absl::StatusCode::kCancelled:  // The connection broke or stalled.
+    case absl::StatusCode::kUnavailable:
+    case absl::StatusCode::kDeadlineExceeded:
+    case absl::StatusCode::kNotFound:  // The task is over.
+    case absl::StatusCode::kAborted:
+      return outcome;
+    default:
+      access_->RecordRefusal(caller_, "",
+                             absl::StrCat("transfer: ", outcome.message()));
+  }
+  // As after a broken connection, the client resumes with its next certificate.
+  return absl::IsUnauthenticated(outcome)
+             ? absl::UnavailableError(outcome.message())
+             : outcome;
 }
 
 }  // namespace parley

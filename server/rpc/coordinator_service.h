@@ -34,13 +34,13 @@ class CoordinatorService final
       grpc::CallbackServerContext* context,
       const grpc::ByteBuffer* request) override {
     return DownloadReactor::Open(context,
-                                 MayTransfer(*access_, CallerOf(*context)),
+                                 TransferGate(access_, CallerOf(*context)),
                                  coordinator_, &calls_, *request);
   }
   grpc::ServerReadReactor<grpc::ByteBuffer>* Upload(
       grpc::CallbackServerContext* context,
       grpc::ByteBuffer* response) override {
-    return UploadReactor::Open(MayTransfer(*access_, CallerOf(*context)),
+    return UploadReactor::Open(TransferGate(access_, CallerOf(*context)),
                                coordinator_, &calls_, response);
   }
 

@@ -1,7 +1,7 @@
 #include "server/rpc/direct_service.h"
 
+#include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
-#include "server/rpc/caller.h"
 
 namespace parley {
 
@@ -35,7 +35,7 @@ absl::Status DirectService::OnRequest(const IncomingFrame& frame) {
 }
 
 absl::Status DirectService::AskCoordinator(absl::string_view request) {
-  PARLEY_RETURN_IF_ERROR(MayTransfer(*access_, caller_));
+  PARLEY_RETURN_IF_ERROR(gate_.Check());
   const auto self = std::static_pointer_cast<DirectService>(shared_from_this());
   const auto break_off = [self, transfer = transfer_](const absl::Status& why) {
     self->BreakOff(transfer, why);
@@ -106,7 +106,7 @@ void DirectService::End(const absl::Status& status) {
   ++transfer_;
   source_.reset();
   sink_.reset();
-  end_ = status;
+  end_ = gate_.Conclude(status);
 }
 
 std::optional<OutgoingFrame> DirectService::NextFrame() {
@@ -120,7 +120,11 @@ std::optional<OutgoingFrame> DirectService::NextFrame() {
 
 void DirectService::OnClosed(const absl::Status& why) {
   TakeAnswer();
-  End(why);
+  if (was_opened() || absl::IsCancelled(why)) return End(why);
+  End(absl::PermissionDeniedError(
+      absl::StrCat("a direct connection with this client's ticket failed its "
+                   "handshake: ",
+                   why.message())));
 }
 
 }  // namespace parley

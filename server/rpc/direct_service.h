@@ -10,7 +10,7 @@
 
 #include "common/base/mutex.h"
 #include "common/rpc/direct_connection.h"
-#include "server/access/access.h"
+#include "server/rpc/caller.h"
 #include "server/run/coordinator.h"
 
 namespace parley {
@@ -22,8 +22,7 @@ class DirectService final : public DirectConnection {
                 Access* access, Caller caller)
       : DirectConnection(thread, calls),
         coordinator_(coordinator),
-        access_(access),
-        caller_(std::move(caller)) {}
+        gate_(access, std::move(caller)) {}
 
  private:
   enum class State { kIdle, kDownload, kUpload, kUploadRefused };
@@ -48,8 +47,7 @@ class DirectService final : public DirectConnection {
   void End(const absl::Status& status);
 
   Coordinator* const coordinator_;
-  Access* const access_;
-  const Caller caller_;
+  const TransferGate gate_;
 
   State state_ = State::kIdle;
   uint64_t transfer_ = 0;  // counts them

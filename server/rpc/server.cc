@@ -1,5 +1,6 @@
 #include "server/rpc/server.h"
 
+#include <string>
 #include <vector>
 
 #include "common/base/status_macros.h"
@@ -13,8 +14,13 @@ absl::StatusOr<std::unique_ptr<RpcServer>> RpcServer::Start(
       new RpcServer(options, coordinator, admin, access));
   std::vector<grpc::Service*> services = {&server->coordinator_service_};
   if (admin != nullptr) services.push_back(&server->admin_service_);
+  Options audited = options;
+  audited.on_refusal = [access](const std::string& host,
+                                const std::string& reason) {
+    access->RecordRefusal({.address = host}, "", reason);
+  };
   PARLEY_ASSIGN_OR_RETURN(
-      server->server_, GrpcServer::Start(options, services, &server->tickets_));
+      server->server_, GrpcServer::Start(audited, services, &server->tickets_));
   return server;
 }
 

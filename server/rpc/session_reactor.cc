@@ -9,6 +9,7 @@
 #include "common/wire/protocol.h"
 #include "server/rpc/caller.h"
 #include "server/rpc/direct_service.h"
+#include "server/run/dismissal.h"
 
 namespace parley {
 SessionReactor* SessionReactor::Open(grpc::CallbackServerContext* context,
@@ -52,6 +53,35 @@ SessionReactor::SessionReactor(grpc::CallbackServerContext* context,
       tickets_(tickets),
       live_(calls) {}
 
+std::string SessionReactor::run() {
+  MutexLock lock(mu_);
+  return run_;
+}
+
+void SessionReactor::Audit(const v1::ServerMessage& message) {
+  if (message.has_registered()) {
+    OnJoined(message);
+  } else if (message.has_verdict() && !message.verdict().accepted()) {
+    RecordRefusal(absl::StrCat("update: ", message.verdict().reason()));
+  } else if (message.has_goodbye()) {
+    MutexLock lock(mu_);
+    goodbye_ = message.goodbye().reason();
+    if (!message.run().empty()) asked_run_ = message.run();
+  }
+}
+
+void SessionReactor::RecordRefusal(absl::string_view reason) {
+  std::string run, text(reason);
+  {
+    MutexLock lock(mu_);
+    run = run_.empty() ? asked_run_ : run_;
+    if (!client_.empty() && client_ != caller().name) {
+      absl::StrAppend(&text, " (calls itself ", client_, ")");
+    }
+  }
+  access_->RecordRefusal(caller(), run, text);
+}
+
 void SessionReactor::OnJoined(const v1::ServerMessage& welcome) {
   std::string who;
   {
@@ -68,6 +98,7 @@ void SessionReactor::OnJoined(const v1::ServerMessage& welcome) {
 void SessionReactor::EndWithGoodbye(const absl::Status& why) {
   v1::ServerMessage goodbye;
   goodbye.mutable_goodbye()->set_reason(std::string(why.message()));
+  goodbye.mutable_goodbye()->set_retry(absl::IsUnauthenticated(why));
   Waiting last = {EncodeSessionMessage(std::move(goodbye), nullptr),
                   /*ahead=*/false};
   for (const Waiting& dropped : queue_) queued_bytes_ -= dropped.bytes.Length();
@@ -89,7 +120,6 @@ void SessionReactor::Expel(const absl::Status& why) {
     EndWithGoodbye(why);
   }
   tickets_->Revoke(ticket_);
-  access_->Record("ended", caller(), leave.run(), why.message());
   // In its name: the run would wait for a client that has lost its connection.
   if (!leave.run().empty()) {
     leave.mutable_leave()->set_reason(std::string(why.message()));
@@ -122,14 +152,20 @@ void SessionReactor::Enqueue(Waiting message) {
 }
 
 void SessionReactor::Close(const absl::Status& status) {
+  std::string reason;
+  bool lease_ended;
   {
     MutexLock lock(mu_);
     if (end_) return;
     end_ = status;
+    reason = goodbye_.empty() ? std::string(status.message()) : goodbye_;
+    lease_ended = !run_.empty() && absl::IsDeadlineExceeded(status);
   }
-  // As of a client that goes by another name than its certificate's.
-  if (absl::IsPermissionDenied(status)) {
-    access_->Record("refused", caller(), "", status.message());
+  // Any other error is a refusal, whichever part of the coordinator chose it.
+  // Aborted means that the same client has opened a newer session.
+  if (!status.ok() && !lease_ended && !absl::IsAborted(status) &&
+      !IsDismissal(status)) {
+    RecordRefusal(reason);
   }
   Advance();
 }
@@ -140,6 +176,7 @@ void SessionReactor::Break(const absl::Status& why) {
     if (end_) return;
     end_ = why;
   }
+  if (!absl::IsCancelled(why)) RecordRefusal(why.message());
   coordinator_->CloseSession(id_, why);
   Advance();
 }
@@ -162,7 +199,14 @@ void SessionReactor::OnReadDone(bool ok) {
   {
     MutexLock lock(mu_);
     if (end_) return;
-    if (message.has_register_()) client_ = message.register_().name();
+    if (message.has_register_()) {
+      client_ = message.register_().name();
+      asked_run_ = message.run();
+    }
+  }
+  if (message.leave().unfit()) {
+    RecordRefusal(
+        absl::StrCat("the client declines: ", message.leave().reason()));
   }
   coordinator_->Receive(id_, std::move(message));
   StartRead(&in_);

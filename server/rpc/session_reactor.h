@@ -41,12 +41,12 @@ class SessionReactor final
                               IssuedTickets* tickets, LiveCalls* calls);
 
   void Send(v1::ServerMessage message) override {
-    if (message.has_registered()) OnJoined(message);
+    Audit(message);
     Enqueue(
         {EncodeSessionMessage(std::move(message), nullptr), /*ahead=*/false});
   }
   void SendAhead(v1::ServerMessage message) override {
-    if (message.has_registered()) OnJoined(message);
+    Audit(message);
     Enqueue(
         {EncodeSessionMessage(std::move(message), nullptr), /*ahead=*/true});
   }
@@ -56,6 +56,7 @@ class SessionReactor final
   }
   void Close(const absl::Status& status) override;
 
+  std::string run() override;
   // Takes the client out of its run at once.
   void Expel(const absl::Status& why) override;
   // As a connection that breaks: nothing is lost, and the client dials again.
@@ -75,9 +76,14 @@ class SessionReactor final
   };
 
   void Enqueue(Waiting message);
+  // Records what an outgoing message means for the audit log.
+  void Audit(const v1::ServerMessage& message);
+  // Records `reason` as a refusal of this client.
+  void RecordRefusal(absl::string_view reason);
   // Records that the client was let into a run; a peer is welcomed twice.
   void OnJoined(const v1::ServerMessage& welcome);
-  // In the place of all that waits, a goodbye for good.
+  // In the place of all that waits, a goodbye. It is for good unless `why` is
+  // Unauthenticated.
   void EndWithGoodbye(const absl::Status& why) REQUIRES(mu_);
   // Ends the session from this side and tells the coordinator, unless it is
   // the one that ended it.
@@ -104,6 +110,8 @@ class SessionReactor final
   std::optional<absl::Status> end_ GUARDED_BY(mu_);  // to finish with
   std::string client_ GUARDED_BY(mu_);               // as it registered
   std::string run_ GUARDED_BY(mu_);                  // that it is in, or empty
+  std::string asked_run_ GUARDED_BY(mu_);  // that it wants, or that refused it
+  std::string goodbye_ GUARDED_BY(mu_);    // the reason that it was given
   uint64_t term_ GUARDED_BY(mu_) = 0;
 
   std::optional<LiveCalls::Ref> live_;    // until OnDone

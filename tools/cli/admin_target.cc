@@ -149,6 +149,8 @@ void AddSecurityFlags(Flags& flags, Security* security) {
   flags.Add("tls-cert", &security->tls.cert, "FILE",
             "One's own certificate, where the coordinator wants one.");
   flags.Add("tls-key", &security->tls.key, "FILE", "The key of --tls-cert.");
+  flags.Add("tls-crl", &security->tls.crl, "FILE",
+            "Revocation lists to check the coordinator against (PEM).");
   flags.Add("insecure", &security->allow_insecure, "",
             "Allow unencrypted connections beyond this machine.");
 }
@@ -157,7 +159,8 @@ absl::StatusOr<std::unique_ptr<AdminClient>> ConnectTo(
     const std::string& target, const Security& security, std::string* run) {
   PARLEY_ASSIGN_OR_RETURN(const AdminTarget found, TargetOf(target));
   if (run->empty()) *run = found.run;
-  if (!found.socket.empty() && security.tls.empty()) {
+  if (!found.socket.empty() && security.tls.empty() &&
+      security.tls.crl.empty()) {
     return AdminClient::Create(found.socket, {});
   }
   return AdminClient::Create(found.address, {.security = security});

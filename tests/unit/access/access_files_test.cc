@@ -20,7 +20,7 @@ TEST(AccessFilesTest, WhatIsWrongAtTheStartIsRefused) {
               StatusIs(StatusCode::kInvalidArgument, "/wrong:1: "));
   EXPECT_THAT(AccessFiles::Open({.policy = folder + "/none"}),
               StatusIs(StatusCode::kNotFound, "/none"));
-  EXPECT_THAT(AccessFiles::Open({.revocations = folder + "/wrong"}),
+  EXPECT_THAT(AccessFiles::Open({.tls = {"", "", "", folder + "/wrong"}}),
               StatusIs(StatusCode::kInvalidArgument, "/wrong"));
   EXPECT_THAT(AccessFiles::Open({.audit = folder + "/none/audit"}),
               StatusIs(StatusCode::kNotFound, "/none/audit"));

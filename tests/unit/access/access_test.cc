@@ -8,6 +8,7 @@
 #include "absl/time/clock.h"
 #include "server/access/access_files.h"
 #include "tests/support/status_matchers.h"
+#include "tests/unit/rpc/signed_files.h"
 
 namespace parley {
 namespace {
@@ -21,13 +22,28 @@ class CountedCall final : public OpenCall {
 };
 
 TEST(AccessTest, ACertificateThatHasEndedLetsNobodyInAnyMore) {
-  Access access;
+  const TestAuthority authority;
+  const SignedFiles files("server");
+  files.WriteCa(authority.ca());
+  Access access(nullptr, {files.tls().ca, "", ""});
   const absl::Time now = absl::Now();
-  const Caller ended{.name = "site-1", .certificate_end = now - absl::Hours(1)};
-  const Caller valid{.name = "site-2", .certificate_end = now + absl::Hours(1)};
-  EXPECT_THAT(
-      access.Check(ended, Action::kTakePart),
-      StatusIs(absl::StatusCode::kPermissionDenied, "'site-1' has expired"));
+  const Caller ended{
+      .name = "site-1",
+      .certificate =
+          authority
+              .Make("site-1", {now - absl::Hours(2), now - absl::Hours(1)},
+                    "client")
+              .cert};
+  const Caller valid{
+      .name = "site-2",
+      .certificate =
+          authority
+              .Make("site-2", TestAuthority::Around(absl::Hours(1)), "client")
+              .cert};
+  EXPECT_THAT(access.Check(ended, Action::kTakePart),
+              StatusIs(absl::StatusCode::kUnauthenticated, "has expired"));
+  EXPECT_THAT(access.Check({}, Action::kTakePart),
+              StatusIs(absl::StatusCode::kUnauthenticated, "no certificate"));
   EXPECT_OK(access.Check(valid, Action::kTakePart));
 
   // Who is in already dials again, with the next one.
@@ -35,7 +51,7 @@ TEST(AccessTest, ACertificateThatHasEndedLetsNobodyInAnyMore) {
   const auto stays = std::make_shared<CountedCall>(valid, Action::kTakePart);
   access.Follow(was);
   access.Follow(stays);
-  access.InterruptEnded(now);
+  access.ReviewOpenCalls();
   EXPECT_EQ(was->interrupted, 1);
   EXPECT_EQ(was->expelled + stays->expelled + stays->interrupted, 0);
 }
@@ -44,12 +60,19 @@ TEST(RefusalCountTest, TellsOfSomeAMinuteAndCountsTheOthers) {
   RefusalCount refusals;
   const absl::Time now = absl::Now();
   int told = 0;
-  for (int i = 0; i < 100; ++i) told += refusals.Add("a", now).tell ? 1 : 0;
+  for (int i = 0; i < 100; ++i) told += refusals.Add({"a"}, "same", now);
   EXPECT_EQ(told, RefusalCount::kPerMinute);
-  EXPECT_TRUE(refusals.Add("b", now).tell);
-  const auto later = refusals.Add("a", now + absl::Minutes(1));
-  EXPECT_TRUE(later.tell);
-  EXPECT_EQ(later.left_out, 100 - RefusalCount::kPerMinute);
+  EXPECT_TRUE(refusals.Add({"b"}, "same", now));
+  for (int i = 0; i < 900; ++i) {
+    told += refusals.Add({"a"}, std::to_string(i), now);
+  }
+  EXPECT_EQ(told, RefusalCount::kDistinctPerMinute);
+  EXPECT_TRUE(refusals.TakeOmitted(now + absl::Seconds(59)).empty());
+  const auto omitted = refusals.TakeOmitted(now + absl::Minutes(1));
+  ASSERT_EQ(omitted.size(), 1u);
+  EXPECT_EQ(omitted[0].first.name, "a");
+  EXPECT_EQ(omitted[0].second, 1000 - told);
+  EXPECT_TRUE(refusals.Add({"a"}, "same", now + absl::Minutes(1)));
 }
 
 TEST(ChangingFileTest, AFaultIsToldOnceForEachChange) {

@@ -74,13 +74,27 @@ class EmptySource final : public ChunkSource {
 
 class CallsTest : public testing::Test {
  protected:
-  CallsTest() : folder_(TestFolder()), access_(*AuditLog::Open(Audit())) {
+  CallsTest()
+      : folder_(TestFolder()),
+        access_(*AuditLog::Open(Audit()), {certificates_.authority(), "", "",
+                                           certificates_.Path("crl.pem")}) {
+    WriteAll(certificates_.Path("list"), "");
+    WriteAll(certificates_.Path("ca.cnf"),
+             "[ca]\ndefault_ca=d\n[d]\ndatabase=list\ndefault_md=sha256\n"
+             "default_crl_days=2\ncertificate=ca.pem\nprivate_key=ca.key\n");
+    RunCa("-gencrl -out crl.pem");
     coordinator_.echo = true;
     queue_.Add("old-1", v1::FINISHED, "alice");
     RpcServer::Options options;
     options.security.tls = certificates_.Make("server", true);
     options.security.tls.ca = certificates_.authority();
     server_ = *RpcServer::Start(options, &coordinator_, &queue_, &access_);
+  }
+  void RunCa(const std::string& arguments) {
+    const std::string command = absl::StrCat("cd ", certificates_.Path(""),
+                                             " && openssl ca -config ca.cnf ",
+                                             arguments, " 2>> openssl.log");
+    ASSERT_EQ(std::system(command.c_str()), 0);
   }
   std::string Audit() const { return folder_ + "/audit"; }
   void SetPolicy(const char* text) {
@@ -152,6 +166,9 @@ TEST_F(CallsTest, EachCallTakesARole) {
     EXPECT_THAT(done.Await(),
                 StatusIs(StatusCode::kPermissionDenied, "CLIENT"));
   }
+  const std::string audit = ReadAll(Audit());
+  const std::string refusal = "transfer: 'eye' may not";
+  EXPECT_NE(audit.find(refusal), audit.rfind(refusal)) << audit;  // twice
 }
 
 TEST_F(CallsTest, WhatGoesOnEndsWithTheRightToIt) {
@@ -218,6 +235,27 @@ TEST_F(CallsTest, AResearcherStopsTheRunsThatAreTheirOwn) {
   EXPECT_TRUE(absl::StrContains(audit, R"("address":"admin.socket")")) << audit;
 }
 
+TEST_F(CallsTest, AuditsRejectedUpdateAndAnySessionError) {
+  CoordinatorClient client(As("site"));
+  RecordingListener listener;
+  const auto session = client.OpenSession(address(), &listener);
+  session->Send({});
+  const auto sink =
+      coordinator_
+          .Await(1, [](const Session& s) { return !s.messages.empty(); })
+          .sink;
+  v1::ServerMessage rejection;
+  rejection.mutable_verdict()->set_reason("not finite");
+  sink->Send(rejection);
+  sink->Close(absl::UnimplementedError("a new rule"));
+  EXPECT_FALSE(listener.AwaitClosed().ok());
+  const std::string audit = ReadAll(Audit());
+  for (const char* text : {R"("event":"refused","name":"site")",
+                           "update: not finite", "a new rule"}) {
+    EXPECT_TRUE(absl::StrContains(audit, text)) << audit;
+  }
+}
+
 TEST_F(CallsTest, WhoseCertificateIsRevokedIsTakenOutOfItsRunAtOnce) {
   CoordinatorClient client(As("site")), other(As("other"));
   RecordingListener listener, others;
@@ -233,15 +271,9 @@ TEST_F(CallsTest, WhoseCertificateIsRevokedIsTakenOutOfItsRunAtOnce) {
   stays->Send({});
   coordinator_.Await(2, joined);
 
-  const std::string revoke = absl::StrCat(
-      "cd ", certificates_.Path(""),
-      " && printf '[ca]\\ndefault_ca=d\\n[d]\\ndatabase=list\\n"
-      "default_md=sha256\\ndefault_crl_days=2\\ncertificate=ca.pem\\n"
-      "private_key=ca.key\\n' > ca.cnf && : > list && "
-      "openssl ca -config ca.cnf -revoke site.pem 2>> openssl.log && "
-      "openssl ca -config ca.cnf -gencrl -out crl.pem 2>> openssl.log");
-  ASSERT_EQ(std::system(revoke.c_str()), 0);
-  access_.SetRevocations(*Revocations::Read(certificates_.Path("crl.pem")));
+  RunCa("-revoke site.pem");
+  RunCa("-gencrl -out crl.pem");
+  access_.ReviewOpenCalls();
 
   EXPECT_THAT(listener.AwaitClosed(),
               StatusIs(StatusCode::kPermissionDenied, "revoked on 2"));

@@ -16,7 +16,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
-#include "common/rpc/revocations.h"
+#include "common/rpc/trust_store.h"
 #include "tests/support/status_matchers.h"
 
 namespace parley {
@@ -245,16 +245,16 @@ TEST_F(AuthorityFolderTest, RevokesAllCertificatesOfAName) {
   }
 
   const std::string authorities = Read("ca.pem");
-  ASSERT_OK_AND_ASSIGN(const Revocations revoked,
-                       Revocations::Read(path_ + "/crl.pem"));
+  const TrustStore trust(authorities,
+                         RevocationLists::Parse(Read("crl.pem")).value());
   for (const std::string& chain : chains) {
     EXPECT_EQ(Verify(chain, authorities, "ssl_client"), "certificate revoked");
-    EXPECT_THAT(revoked.Check(chain),
+    EXPECT_THAT(trust.Verify(chain, TlsRole::kClient, now_),
                 StatusIs(StatusCode::kPermissionDenied, "revoked"));
   }
-  EXPECT_EQ(revoked.size(), 4u);
+  EXPECT_EQ(trust.lists().CountEntries(), 4);
   EXPECT_EQ(Verify(Read("b.pem"), authorities, "ssl_client"), "ok");
-  EXPECT_OK(revoked.Check(Read("b.pem")));
+  EXPECT_OK(trust.Verify(Read("b.pem"), TlsRole::kClient, now_));
 
   EXPECT_TRUE(Open()->Certificates()[0].revoked.has_value());
   EXPECT_THAT(Open()->Revoke("a"), StatusIs(StatusCode::kNotFound, "a"));

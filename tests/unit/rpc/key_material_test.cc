@@ -3,7 +3,6 @@
 #include <gtest/gtest.h>
 #include <openssl/x509v3.h>
 
-#include "common/rpc/certificate_check.h"
 #include "common/rpc/certificate_name.h"
 #include "common/rpc/kit.h"
 #include "tests/support/status_matchers.h"
@@ -13,6 +12,11 @@ namespace parley {
 namespace {
 
 using absl::StatusCode;
+
+absl::Status VerifyServer(const std::string& chain, const KeyMaterial& keys,
+                          const std::string& host) {
+  return keys.trust->Verify(chain, TlsRole::kServer, absl::Now(), host);
+}
 
 TEST(KeyMaterialTest, TakesUpRenewedFilesOnceTheyFitTogether) {
   const TestAuthority authority;
@@ -46,7 +50,22 @@ TEST(KeyMaterialTest, ADamagedListKeepsNoRenewedKeysOut) {
   files.WriteCrl("-----BEGIN X509 CRL-----\n");
   ASSERT_OK_AND_ASSIGN(const auto keys, LoadKeys(files.tls()));
   EXPECT_EQ(keys->cert, after.cert);
-  EXPECT_FALSE(keys->revoked.Check(gone.cert).ok());
+  EXPECT_THAT(VerifyServer(gone.cert, *keys, "site-1"),
+              StatusIs(StatusCode::kPermissionDenied, "revoked"));
+}
+
+TEST(KeyMaterialTest, HalfRenewedKeyDoesNotDelayRevocation) {
+  const TestAuthority authority;
+  SignedFiles files("a");
+  files.WriteCa(authority.ca());
+  files.WritePair(authority.Make("localhost"));
+  files.WriteCrl(authority.Revoke(authority.Make("other")));
+  const SignedPair site = authority.Make("site-1");
+  EXPECT_OK(VerifyServer(site.cert, *LoadKeys(files.tls()).value(), "site-1"));
+  files.WriteKey("");
+  files.WriteCrl(authority.Revoke(site));
+  EXPECT_THAT(VerifyServer(site.cert, *LoadKeys(files.tls()).value(), "site-1"),
+              StatusIs(StatusCode::kPermissionDenied, "revoked"));
 }
 
 TEST(KeyMaterialTest, OneThatIsNotValidNowMayBeLater) {
@@ -109,21 +128,25 @@ TEST(CertificateNameTest, NobodyPassesForAnother) {
             "(a certificate without a name)");
 }
 
-TEST(RevocationsTest, CountsAuthoritiesAndRefusesWhatIsDamaged) {
-  const TestAuthority root, other("other");
-  const SignedPair between = root.Make("issuing");
-  SignedFiles files("a");
-  const std::string list = root.Revoke(between);
-  files.WriteCrl(list);
-  ASSERT_OK_AND_ASSIGN(const Revocations revocations,
-                       Revocations::Read(files.tls().crl));
-  const std::string leaf = other.Make("site-9").cert;
-  EXPECT_OK(revocations.Check(leaf));
-  EXPECT_THAT(revocations.Check(leaf + between.cert),
-              StatusIs(StatusCode::kPermissionDenied, "its authority's"));
-  files.WriteCrl(list + list.substr(0, list.size() - 60));
-  EXPECT_THAT(Revocations::Read(files.tls().crl).status(),
-              StatusIs(StatusCode::kInvalidArgument, "list 2 is damaged"));
+TEST(RevocationListsTest, RefusesDamagedList) {
+  const TestAuthority root;
+  const std::string list = root.Revoke(root.Make("site-1"));
+  EXPECT_EQ(RevocationLists::Parse(list + list).value().CountEntries(), 2);
+  EXPECT_THAT(
+      RevocationLists::Parse(list + list.substr(0, list.size() - 60)).status(),
+      StatusIs(StatusCode::kInvalidArgument, "list 2 is damaged"));
+}
+
+TEST(TrustStoreTest, CachedVerdictEndsWithAuthority) {
+  const TestAuthority authority;  // valid for an hour
+  const std::string chain =
+      authority.Make("a", TestAuthority::Around(absl::Hours(3))).cert;
+  const TrustStore trust(authority.ca());
+  const absl::Time now = absl::Now();
+  EXPECT_OK(trust.Verify(chain, TlsRole::kServer, now));
+  EXPECT_THAT(trust.Verify(chain, TlsRole::kServer, now + absl::Hours(2)),
+              StatusIs(StatusCode::kUnauthenticated,
+                       "its authority's certificate has expired"));
 }
 
 // Signed by itself, for an address that stands there as a host's name.
@@ -146,9 +169,9 @@ std::string CertificateForTextOf(const char* address) {
 TEST(CertificateCheckTest, TakesAnAddressThatIsWrittenAsAName) {
   const std::string pem = CertificateForTextOf("192.0.2.1");
   KeyMaterial keys;
-  keys.ca = pem;
-  EXPECT_OK(CheckServerCertificate(pem, keys, "192.0.2.1"));
-  EXPECT_FALSE(CheckServerCertificate(pem, keys, "192.0.2.2").ok());
+  keys.trust = std::make_shared<TrustStore>(pem);
+  EXPECT_OK(VerifyServer(pem, keys, "192.0.2.1"));
+  EXPECT_FALSE(VerifyServer(pem, keys, "192.0.2.2").ok());
 }
 
 TEST(CertificateCheckTest, SaysWhatIsWrong) {
@@ -162,12 +185,12 @@ TEST(CertificateCheckTest, SaysWhatIsWrong) {
   ASSERT_OK_AND_ASSIGN(const auto keys, LoadKeys({.ca = files.tls().ca,
                                                   .crl = files.tls().crl}));
 
-  EXPECT_OK(CheckServerCertificate(good.cert, *keys, "a.example"));
-  EXPECT_OK(
-      CheckServerCertificate(ours.Make("192.0.2.1").cert, *keys, "192.0.2.1"));
+  EXPECT_OK(VerifyServer(good.cert, *keys, "a.example"));
+  EXPECT_OK(VerifyServer(ours.Make("192.0.2.1").cert, *keys, "192.0.2.1"));
   const auto why = [&](const SignedPair& pair, const std::string& host) {
-    const absl::Status status = CheckServerCertificate(pair.cert, *keys, host);
-    EXPECT_EQ(status.code(), StatusCode::kUnauthenticated);
+    const absl::Status status = VerifyServer(pair.cert, *keys, host);
+    EXPECT_EQ(status.code(), &pair == &revoked ? StatusCode::kPermissionDenied
+                                               : StatusCode::kUnauthenticated);
     return std::string(status.message());
   };
   using testing::HasSubstr;
@@ -190,8 +213,9 @@ TEST(CertificateCheckTest, SaysWhatIsWrong) {
               HasSubstr("not a server's"));
   EXPECT_THAT(why(revoked, "a.example"), HasSubstr("was revoked on "));
   // OpenSSL would take no name for any.
-  EXPECT_FALSE(CheckServerCertificate(good.cert, *keys, "").ok());
-  EXPECT_FALSE(CheckServerCertificate("", *keys, "a.example").ok());
+  EXPECT_THAT(MakeChannelCredentials(":1", {{files.tls().ca, "", ""}}).status(),
+              StatusIs(StatusCode::kInvalidArgument, "no host name"));
+  EXPECT_FALSE(VerifyServer("", *keys, "a.example").ok());
 }
 
 }  // namespace
