@@ -7,6 +7,7 @@
 #include "common/base/status_macros.h"
 #include "common/rpc/address.h"
 #include "server/host/endpoint.h"
+#include "server/program/remembered_flags.h"
 
 namespace parley {
 namespace {
@@ -38,7 +39,7 @@ void ServerSettings::AddTo(Flags* flags) {
       "Where clients reach it; port 0: any free one. 0.0.0.0:PORT is all\n"
       "of IPv4, [::]:PORT that and IPv6; unix:PATH is a socket file.\n"
       "Default: 127.0.0.1:7070; for --resume where the run's coordinator\n"
-      "listened before, with its TLS files, policy, audit log and live view.");
+      "listened before, with its live view.");
   flags->Add("dir", &folder, "DIR",
              "The run's folder. Default: runs/NAME, the run's name; for\n"
              "--queue: runs, where each run has a folder NAME-N.");
@@ -48,6 +49,10 @@ void ServerSettings::AddTo(Flags* flags) {
   flags->Add("resume", &resume, "",
              "Goes on with the run in the folder from its last checkpoint;\n"
              "begins where there is none.");
+  flags->Add("forget", &forget, "GUARD",
+             "--resume and --queue keep the previous coordinator's guards.\n"
+             "This removes one: tls-ca, tls-crl, policy, audit, data-root,\n"
+             "http-token, tls (all TLS files) or all. Repeated.");
   flags->Add("ready-fd", &ready_fd, "FD",
              "Writes \"HOST:PORT\" and a newline there once it listens.");
   flags->Add(
@@ -100,6 +105,9 @@ absl::Status ServerSettings::Check() const {
     return absl::InvalidArgumentError(
         "--http-token goes with --http, which says where the live view is");
   }
+  if (!forget.empty() && !resume && !queue) {
+    return absl::InvalidArgumentError("--forget needs --resume or --queue");
+  }
   if (queue) {
     if (!run_file.empty() || !sets.empty() || resume) {
       return absl::InvalidArgumentError(
@@ -130,29 +138,8 @@ absl::Status ServerSettings::Check() const {
 }
 
 absl::Status ServerSettings::TakeUpEndpoint() {
-  if (!rpc.address.empty()) return absl::OkStatus();
-  rpc.address = kDefaultListen;
-  if (!resume) return absl::OkStatus();
-  absl::StatusOr<Endpoint> before = ReadEndpoint(folder);
-  if (absl::IsNotFound(before.status())) return absl::OkStatus();
-  PARLEY_RETURN_IF_ERROR(before.status());
-  rpc.address = std::move(before->listen);
-  const auto take_up = [](std::string* flag, std::string& value) {
-    if (flag->empty()) *flag = std::move(value);
-  };
-  take_up(&http, before->http);
-  take_up(&http_token, before->http_token);
-  take_up(&data_root, before->data_root);
-  take_up(&policy, before->policy);
-  take_up(&audit, before->audit);
-  Security& security = rpc.security;
-  if (security.tls.empty() && !security.allow_insecure) {
-    security.tls.ca = std::move(before->tls_ca);
-    security.tls.cert = std::move(before->tls_cert);
-    security.tls.key = std::move(before->tls_key);
-    take_up(&security.tls.crl, before->tls_crl);
-    security.allow_insecure = before->insecure;
-  }
+  PARLEY_RETURN_IF_ERROR(InheritFlags(this));
+  if (rpc.address.empty()) rpc.address = kDefaultListen;
   return absl::OkStatus();
 }
 

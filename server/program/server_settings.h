@@ -22,8 +22,7 @@ struct ServerSettings {
   // Errors are wrong usage.
   absl::Status Check() const;
 
-  // Where a run is taken up and nothing is said of where to listen, it is where
-  // the coordinator before did, with its files: its clients look for it there.
+  // Inherits flags (remembered_flags.h), and fills in the default address.
   absl::Status TakeUpEndpoint();
   // For those who look for it in its folder.
   absl::Status TellEndpoint(const std::string& address) const;
@@ -32,6 +31,7 @@ struct ServerSettings {
   std::vector<std::string> sets;
   std::string folder;
   bool resume = false;
+  std::vector<std::string> forget;  // remembered guards to remove
   bool queue = false;
   std::optional<int64_t> at_once;
   std::optional<int64_t> max_clients;

@@ -4,7 +4,7 @@ parley_process_tests(run recovery queue cohort remote released conversation stud
 parley_process_tests(gossip_diagnostics direct)
 parley_process_tests(study_paper)
 parley_process_tests(renewal BUT test_a_year_that_takes_two_minutes)
-parley_process_tests(security_page)
+parley_process_tests(security_page chain audit remembered_guards)
 parley_process_tests(exported ONNXRUNTIME)
 parley_process_tests(gossip_run BUT test_64_peers_on_an_exponential_graph)
 parley_process_tests(direction WITH ${PROJECT_SOURCE_DIR}/examples)
