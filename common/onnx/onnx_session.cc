@@ -32,6 +32,16 @@ constexpr int kAllOptimizations = 99;  // ORT_ENABLE_ALL
 constexpr int kArena = 1;              // OrtArenaAllocator
 constexpr int kAsRequested = 1;        // kSameAsRequested: takes no more
 
+// Unless this variable is 1 when ONNX Runtime starts, it stores a device id and
+// sends usage data to its vendor (see Privacy.md in its package). The first
+// call is made before main, because setenv is not safe once other threads run.
+[[gnu::constructor]] void DisableTelemetry() {
+  constexpr char kVariable[] = "ORT_DISABLE_TELEMETRY";
+  if (absl::NullSafeStringView(std::getenv(kVariable)) != "1") {
+    setenv(kVariable, "1", /*overwrite=*/1);
+  }
+}
+
 std::vector<std::string> Matching(const std::string& pattern) {
   glob_t found = {};
   std::vector<std::string> paths;
@@ -120,6 +130,7 @@ absl::StatusOr<const Runtime*> Runtime::Get() {
 
 absl::Status Runtime::Open(const OnnxRuntimeOptions& options) {
   threads_ = static_cast<int>(options.threads);
+  DisableTelemetry();  // In case the program has changed its environment.
   std::string said = options.library;
   const char* const variable = std::getenv("PARLEY_ONNXRUNTIME");
   if (said.empty() && variable != nullptr) said = variable;
@@ -157,6 +168,7 @@ absl::Status Runtime::Begin() {
     return StatusOf(status, absl::StatusCode::kInternal);
   };
   PARLEY_RETURN_IF_ERROR(check(api_->CreateEnv(kErrors, "parley", &env_)));
+  PARLEY_RETURN_IF_ERROR(check(api_->DisableTelemetryEvents(env_)));
   PARLEY_RETURN_IF_ERROR(check(api_->CreateCpuMemoryInfo(kArena, 0, &memory_)));
   OrtArenaCfg* arena = nullptr;
   const size_t most = std::max<int64_t>(UsableMemory() / 2, 1 << 20);

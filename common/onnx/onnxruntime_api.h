@@ -32,7 +32,9 @@ struct OrtApi {
   Unused CreateStatus, GetErrorCode;
   const char* (*GetErrorMessage)(const OrtStatus*);
   OrtStatus* (*CreateEnv)(int severity, const char* log_id, OrtEnv** out);
-  Unused CreateEnvWithCustomLogger, EnableTelemetryEvents, DisableTelemetryEvents, CreateSession;
+  Unused CreateEnvWithCustomLogger, EnableTelemetryEvents;
+  OrtStatus* (*DisableTelemetryEvents)(const OrtEnv*);
+  Unused CreateSession;
   OrtStatus* (*CreateSessionFromArray)(const OrtEnv*, const void* model, size_t bytes, const OrtSessionOptions*, OrtSession** out);
   OrtStatus* (*Run)(OrtSession*, const OrtRunOptions*, const char* const* input_names, const OrtValue* const* inputs, size_t input_count, const char* const* output_names, size_t output_count, OrtValue** outputs);
   OrtStatus* (*CreateSessionOptions)(OrtSessionOptions** out);

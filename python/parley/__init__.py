@@ -13,6 +13,7 @@ Log lines go to logging.getLogger("parley"): warnings, such as whom it waits
 for, are seen by default; logging.basicConfig(level=logging.INFO) shows all.
 """
 
+import os as _os
 from typing import TYPE_CHECKING, Any
 
 from . import config
@@ -38,6 +39,10 @@ __all__ = ["Cancelled", "Client", "ClientStatus", "Coordinator", "Evaluation", "
            "Parameters", "Refused", "Run", "RunState", "RunStatus", "Task", "Tls", "Unreachable",
            "Update", "__version__", "config", "connect", "load", "load_run",
            "run"]
+
+# ONNX Runtime reads this when it is imported. Without it, it stores a device id and
+# sends usage data to its vendor. None of the modules above imports it.
+_os.environ["ORT_DISABLE_TELEMETRY"] = "1"
 
 warn_of_namesake()
 
