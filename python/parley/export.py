@@ -21,10 +21,9 @@ import onnx
 import onnxruntime
 import torch
 from torch import Tensor
-from torch.nn import functional
 from torch.utils._python_dispatch import TorchDispatchMode
 
-from . import _onnx_file, _recurrent, _training_step
+from . import _loss_facts, _onnx_file, _recurrent, _training_step
 from ._dial import Path
 from ._training_step import Batch, Draws, Loss, Parts
 from ._version import VERSION
@@ -32,8 +31,7 @@ from ._version import VERSION
 FORMAT = "1"
 _TYPES = (torch.float32, torch.int64, torch.bool)
 _NORMS = (torch.nn.modules.batchnorm._BatchNorm,)
-_LOGIT = (torch.nn.BCEWithLogitsLoss, functional.binary_cross_entropy_with_logits)
-_PROBABILITY = (torch.nn.BCELoss, functional.binary_cross_entropy)
+_LARGEST_INTEGER = 2 ** 24  # Clients keep buffers in float32.
 
 
 def export_model(model: torch.nn.Module, loss: Loss, example_batch: tuple[Any, Tensor],
@@ -49,6 +47,8 @@ def export_model(model: torch.nn.Module, loss: Loss, example_batch: tuple[Any, T
     path: of the file.
 
     Parameters without requires_grad are constants: no client trains or sends them.
+    The loss is called on random outputs and targets to establish its class axis, its
+    alignment and the targets that it ignores; runs report only measures that follow.
     The file's gradients are held against PyTorch's own on the example before it is
     written. NotImplementedError: an operator has no gradient in ONNX, with the
     module that uses it. ValueError: a model or batch that cannot be exported.
@@ -74,12 +74,12 @@ def export_model(model: torch.nn.Module, loss: Loss, example_batch: tuple[Any, T
                                  len(state)), step_inputs, step_outputs)
 
     model.eval()
-    kind = _kind_of(loss, batch)
+    facts = _facts_of(model, loss, batch)
     args = [*state, *batch.tensors()]
 
     def say(output: Any) -> tuple[Tensor, Tensor]:
         raw = _tensor_of(output)
-        return _said(raw, batch.targets, kind), raw
+        return facts.predictions(raw), raw
     evaluate = _training_step.evaluation(parts, loss, batch, say)
     with _training_step.portable():
         graph = _onnx_file.graph_of(
@@ -97,8 +97,7 @@ def export_model(model: torch.nn.Module, loss: Loss, example_batch: tuple[Any, T
     exported = _onnx_file.put_together(
         predict, [step, evaluation], {k: t.numpy() for k, t in zip(names, state)},
         parts.constant,
-        {"parley.format": FORMAT, "parley.targets": "reals" if kind == "reals" else "classes",
-         "parley.fewest_rows": str(few),
+        {"parley.format": FORMAT, "parley.fewest_rows": str(few), **facts.notes(),
          "parley.software": f"torch {torch.__version__}, onnx {onnx.__version__}"}, VERSION)
     _compare(exported, parts, loss, batch, draws)
     onnx.save(exported, path)
@@ -132,6 +131,10 @@ def _check(parts: Parts, batch: Batch) -> None:
     for name, tensor in parts.learned.items():
         if tensor.dtype != torch.float32:
             raise ValueError(f"{name} is {tensor.dtype}; clients train float32: model.float()")
+    for name, tensor in parts.buffers.items():
+        if tensor.dtype == torch.int64 and (tensor.abs() > _LARGEST_INTEGER).any():
+            raise ValueError(f"the buffer {name} has integers above {_LARGEST_INTEGER:,}, which a "
+                             "run would round; register it with persistent=False if it is constant")
     if not parts.learned:
         raise ValueError("no parameter of the model has requires_grad: there is nothing to train")
     taken = set(parts.names()) & {*batch.inputs, "targets", "loss"}
@@ -179,32 +182,10 @@ def _tensor_of(output: Any) -> Tensor:
     return _tensor_of(first)
 
 
-def _kind_of(loss: Any, batch: Batch) -> str:
-    """What the model says of a target: a number, one of classes, or yes and no."""
-    if any(loss is known or isinstance(known, type) and isinstance(loss, known)
-           for known in _LOGIT):
-        return "logit"
-    if any(loss is known or isinstance(known, type) and isinstance(loss, known)
-           for known in _PROBABILITY):
-        return "probability"
-    return "reals" if batch.targets.is_floating_point() else "classes"
-
-
-def _said(output: Tensor, targets: Tensor, kind: str) -> Tensor:
-    """Row by row: the probabilities of the classes at each place, or numbers."""
-    if kind == "reals":
-        return output.reshape(output.shape[0], -1)
-    if kind != "classes":
-        p = torch.sigmoid(output) if kind == "logit" else output
-        p = p.reshape(p.shape[0], -1)
-        return torch.stack([1 - p, p], -1)
-    if output.dim() != targets.dim() + 1:
-        raise ValueError(f"the model says {list(output.shape)} of targets {list(targets.shape)}, "
-                         "which are classes: it must have one dimension more, for them")
-    # PyTorch's cross-entropy has the classes second, models of language last.
-    if output.shape[2:] == targets.shape[1:] and output.shape[1:-1] != targets.shape[1:]:
-        output = output.movedim(1, -1)
-    return torch.softmax(output, -1).reshape(output.shape[0], -1, output.shape[-1])
+def _facts_of(model: torch.nn.Module, loss: Loss, batch: Batch) -> _loss_facts.LossFacts:
+    with torch.no_grad():
+        output = batch.call(model, {}, [x.clone() for x in batch.inputs.values()])
+    return _loss_facts.establish(lambda y: loss(output, y), _tensor_of(output), batch.targets)
 
 
 @contextlib.contextmanager
@@ -282,6 +263,7 @@ def in_pytorch(parts: Parts, loss: Loss, batch: Batch,
 def _compare(exported: onnx.ModelProto, parts: Parts, loss: Loss, batch: Batch,
              draws: Mapping[str, Tensor]) -> None:
     """RuntimeError unless ONNX Runtime finds what PyTorch does on the example."""
+    onnxruntime.disable_telemetry_events()  # In case the caller imported it before parley.
     options = onnxruntime.SessionOptions()
     options.log_severity_level = 3
     session = onnxruntime.InferenceSession(
