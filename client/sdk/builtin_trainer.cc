@@ -58,13 +58,16 @@ class BuiltinTrainer final : public Trainer {
                                 workspace, measures_ ? &sink : nullptr));
       PARLEY_RETURN_IF_ERROR(workspace.TakeFailure());
     }
-    TrainResult result;
-    result.examples = sums.examples;
-    result.metrics["loss"] = sums.loss / sums.examples;
-    if (model_->target_kind() != TargetKind::kReal) {
-      result.metrics["accuracy"] = sums.correct / sums.examples;
+    if (sums.LossWeight() == 0 || sums.Counted() == 0) {
+      return absl::UnimplementedError(
+          "the loss ignores every target that this client holds out");
     }
-    if (measures_) result.blobs[kMeasuresBlob] = sink.measures.ToBytes();
+    TrainResult result;
+    result.examples = sums.Counted();
+    result.metrics = LossAndAccuracy(sums, model_->target_kind());
+    if (measures_ && sums.measurable) {
+      result.blobs[kMeasuresBlob] = sink.measures.ToBytes();
+    }
     return result;
   }
 
@@ -96,6 +99,10 @@ absl::StatusOr<std::unique_ptr<Trainer>> MakeBuiltinTrainer(
       return absl::InvalidArgumentError(
           absl::StrCat("this client's data does not fit: ", fits.message()));
     }
+  }
+  if (!options.model->HasLoss(options.train.All())) {
+    return absl::InvalidArgumentError(
+        "the loss ignores every target that this client trains on");
   }
   PARLEY_ASSIGN_OR_RETURN(std::unique_ptr<LocalMethod<T>> method,
                           MakeLocalMethod(options));

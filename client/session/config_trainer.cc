@@ -7,6 +7,7 @@
 #include "common/config/build.h"
 #include "common/config/central_evaluator.h"
 #include "common/config/facts.h"
+#include "common/config/layout_check.h"
 #include "common/config/own_data.h"
 #include "common/config/validate.h"
 
@@ -21,7 +22,7 @@ absl::StatusOr<std::unique_ptr<Trainer>> MakeFor(const v1::RunConfig& config,
                           BuiltinOptionsOf<T>(config));
   options.train = std::move(data.train);
   options.held_out = std::move(data.held_out);
-  if (own) {
+  if (own && HasClassWeights(config.local())) {
     data.class_rows =
         CountClassRows(options.model->target_kind(), config.model().classes(),
                        options.train.targets());
@@ -55,6 +56,10 @@ absl::StatusOr<std::unique_ptr<Trainer>> Make(const v1::RunConfig& config,
   absl::StatusOr<PartData<T>> data = own_data.empty()
                                          ? LoadPart<T>(config, *part)
                                          : LoadOwn<T>(own_data, config);
+  if (data.ok() && !own_data.empty()) {
+    const absl::Status order = CheckOwnColumnOrder(config, own_data);
+    if (!order.ok()) data = order;
+  }
   if (!data.ok() && !own_data.empty()) {
     return absl::Status(
         data.status().code(),

@@ -8,6 +8,8 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
+#include "common/config/exported_rules.h"
+#include "common/config/layout_check.h"
 #include "common/config/own_data.h"
 #include "common/onnx/exported_model.h"
 
@@ -54,8 +56,9 @@ struct Planned {
 absl::StatusOr<Planned> PlanTrain(const v1::RunConfig& config) {
   PARLEY_ASSIGN_OR_RETURN(DataPlan plan, DataPlanOf(config));
   PARLEY_RETURN_IF_ERROR(CheckImages(config, plan.source));
-  PARLEY_ASSIGN_OR_RETURN(PlannedData data,
-                          PlanData(plan, TargetKindOf(config.model())));
+  PARLEY_ASSIGN_OR_RETURN(
+      PlannedData data,
+      PlanData(plan, LabelKindOf(config.model(), plan.source)));
   PARLEY_RETURN_IF_ERROR(
       CheckFacts(config, data.features, data.classes.classes()));
   const int64_t parts = static_cast<int64_t>(data.partition.size());
@@ -330,8 +333,9 @@ absl::StatusOr<DataPlan> DataPlanOf(const v1::RunConfig& config) {
 absl::StatusOr<std::vector<int64_t>> TrainingRowsOf(
     const v1::RunConfig& config) {
   PARLEY_ASSIGN_OR_RETURN(const DataPlan plan, DataPlanOf(config));
-  PARLEY_ASSIGN_OR_RETURN(const PlannedData planned,
-                          PlanData(plan, TargetKindOf(config.model())));
+  PARLEY_ASSIGN_OR_RETURN(
+      const PlannedData planned,
+      PlanData(plan, LabelKindOf(config.model(), plan.source)));
   std::vector<int64_t> training;
   for (size_t part = 0; part < planned.partition.size(); ++part) {
     const std::vector<int64_t> rows =
@@ -379,12 +383,12 @@ absl::StatusOr<Dataset<T>> LoadTest(const v1::RunConfig& config) {
   DataSource test = SourceOf(config, config.data().test(), "test");
   PARLEY_RETURN_IF_ERROR(CheckImages(config, test));
   if (config.data().has_train()) {
-    PARLEY_ASSIGN_OR_RETURN(
-        const SourceTargets train,
-        LoadTargets(SourceOf(config, config.data().train(), "train")));
+    const DataSource source = SourceOf(config, config.data().train(), "train");
+    PARLEY_RETURN_IF_ERROR(CheckSameLayout(source, test));
+    PARLEY_ASSIGN_OR_RETURN(const SourceTargets train, LoadTargets(source));
     PARLEY_ASSIGN_OR_RETURN(
         const TargetMap map,
-        TargetMap::CreateFor(TargetKindOf(config.model()), train,
+        TargetMap::CreateFor(LabelKindOf(config.model(), source), train,
                              ClassNamesOf(config.model())));
     return LoadTestSet<T>(std::move(test), train, map);
   }

@@ -58,11 +58,10 @@ class Evaluator final : public CentralEvaluator {
     EvalSums sums;  // added up in the order of the rows, whoever did them
     for (const EvalSums& piece : pieces_) sums.Add(piece);
     MutexLock lock(mu_);
-    std::map<std::string, double> metrics = measures_.Numbers();
-    metrics["loss"] = sums.loss / sums.examples;
-    if (model_->target_kind() != TargetKind::kReal) {
-      metrics["accuracy"] = sums.correct / sums.examples;
-    }
+    if (!sums.measurable) measures_ = ModelMeasures();
+    std::map<std::string, double> metrics =
+        LossAndAccuracy(sums, model_->target_kind());
+    metrics.merge(measures_.Numbers());
     return metrics;
   }
 
@@ -122,6 +121,10 @@ absl::StatusOr<std::unique_ptr<CentralEvaluator>> Make(
   if (!fits.ok()) {
     return absl::InvalidArgumentError(
         absl::StrCat("data.test does not fit: ", fits.message()));
+  }
+  if (!model->HasLoss(test.All())) {
+    return absl::InvalidArgumentError(
+        "the loss ignores every target of data.test");
   }
   return MakeCentralEvaluator<T>(std::move(model), std::move(test), executor,
                                  Measures(config));

@@ -70,9 +70,12 @@ void DropFacts(const v1::RunConfig& written, v1::RunConfig* filled) {
   // Where there is no data.train clients were asked, once and for all.
   if (filled->has_model() && written.data().has_train()) {
     v1::Model* model = filled->mutable_model();
-    model->clear_features();
+    // A cnn keeps the shape that it has read from arrays, which CheckLayout
+    // might otherwise ask the resumed run to confirm.
+    const bool keeps = model->has_cnn() && written.data().train().has_arrays();
+    if (!keeps) model->clear_features();
     model->clear_classes();
-    if (model->has_cnn()) {
+    if (model->has_cnn() && !keeps) {
       model->mutable_cnn()->clear_channels();
       model->mutable_cnn()->clear_height();
       model->mutable_cnn()->clear_width();
@@ -95,6 +98,11 @@ void KeepDefaults(const v1::RunConfig& written, const v1::RunConfig& filled,
   for (v1::RunConfig& run : then) UseOldNames(run.mutable_evaluation());
   DropFacts(written, &then[1]);
   Keep(then[0], &then[1], then[2], config);
+  // Parley 0.2 named an exported model's classes after numeric labels.
+  if (config->model().has_exported() && config->model().class_names().empty()) {
+    *config->mutable_model()->mutable_class_names() =
+        filled.model().class_names();
+  }
 }
 
 void KeepDefaultsOf01(const v1::RunConfig& now, v1::RunConfig* config) {

@@ -7,6 +7,8 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
+#include "common/config/exported_rules.h"
+#include "common/config/layout_check.h"
 #include "common/config/survey.h"
 #include "common/prepare/preparer.h"
 
@@ -199,6 +201,7 @@ void TakeNamesOfTest(const v1::RunConfig& config, DataFacts* facts) {
     std::erase(facts->columns, data.held_out_by_column());
   }
   if (!config.model().class_names().empty()) return;
+  if (config.model().has_exported() && test->labels.empty()) return;
   std::vector<std::string> names =
       ClassNamesOf(TargetKindOf(config.model()), *test, facts->classes);
   // With fewer it lacks some that clients may have.
@@ -239,7 +242,9 @@ absl::StatusOr<DataFacts> ProbeData(const v1::RunConfig& given) {
   }
   PARLEY_ASSIGN_OR_RETURN(const SourceTargets targets, LoadTargets(train));
   LogNotes("data.train", targets);
-  const TargetKind kind = TargetKindOf(model);
+  // An exported model gets numbers unchanged, but text labels need names.
+  const TargetKind kind =
+      targets.labels.empty() ? LabelKindOf(model, train) : TargetKindOf(model);
   std::vector<std::string> names = ClassNamesOf(model);
   // Symbols have the same numbers as features and as labels.
   if (names.empty() && GoesByName(config.data()) &&
@@ -258,6 +263,9 @@ absl::StatusOr<DataFacts> ProbeData(const v1::RunConfig& given) {
   PARLEY_ASSIGN_OR_RETURN(const TargetMap map,
                           TargetMap::CreateFor(kind, targets, names));
   PARLEY_RETURN_IF_ERROR(CheckFacts(config, targets.features, map.classes()));
+  if (model.has_exported()) {
+    PARLEY_RETURN_IF_ERROR(CheckExportedTargets(model, names, targets.values));
+  }
   facts.features = targets.features;
   // The data may lack a class; the model still has an output for it.
   facts.classes = std::max(facts.classes, map.classes());
@@ -320,10 +328,10 @@ absl::Status CheckFacts(const v1::RunConfig& config, int64_t features,
 absl::Status CheckImages(const v1::RunConfig& config,
                          const DataSource& source) {
   const ImageShape stated = StatedFacts(config.model()).image;
-  if (stated.height == 0) return absl::OkStatus();
+  if (stated.height == 0) return CheckLayout(config, source);
   PARLEY_ASSIGN_OR_RETURN(const std::optional<ImageShape> image,
                           ImageShapeOf(source));
-  if (!image || *image == stated) return absl::OkStatus();
+  if (!image || *image == stated) return CheckLayout(config, source);
   const auto print = [](const ImageShape& s) {
     return absl::StrCat(s.channels, " × ", s.height, " × ", s.width,
                         " (channels, height, width)");

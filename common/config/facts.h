@@ -74,8 +74,8 @@ absl::Status CheckFacts(const v1::RunConfig& config, int64_t features,
                         int64_t classes);
 
 // InvalidArgument unless the images of `source`, as far as it tells, are of the
-// shape that a cnn in `config` states, as far as it does. Others as
-// ImageShapeOf.
+// shape that a cnn in `config` states, as far as it does, and the source
+// passes CheckLayout. Others as ImageShapeOf.
 absl::Status CheckImages(const v1::RunConfig& config, const DataSource& source);
 
 }  // namespace parley

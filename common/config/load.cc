@@ -19,6 +19,7 @@
 #include "common/config/config_errors.h"
 #include "common/config/config_text.h"
 #include "common/config/defaults.h"
+#include "common/config/exported_rules.h"
 #include "common/config/facts.h"
 #include "common/config/run_gossip.h"
 #include "common/config/validate.h"
@@ -202,7 +203,7 @@ absl::Status TakeExported(v1::RunConfig* config) {
         file->classes(), " classes, but the run file says ", model->features(),
         " and ", model->classes()));
   }
-  return absl::OkStatus();
+  return CheckExportedSettings(*config, *file);
 }
 
 // Sets the number of parts where it is the data that tells it.

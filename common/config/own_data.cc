@@ -11,6 +11,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
+#include "common/config/exported_rules.h"
 #include "common/config/facts.h"
 #include "common/config/own_data_form.h"
 #include "common/config/ranges.h"
@@ -121,7 +122,9 @@ absl::StatusOr<TargetMap> MapOfOwn(const v1::RunConfig& config,
       CheckFacts(config, told.features, named ? 0 : told.classes));
   if (named) return TargetMap::CreateFor(kind, told, names);
   const std::vector<double>& targets = told.values;
-  if (kind == TargetKind::kReal) return TargetMap::CreateFor(kind, told);
+  if (LabelKindOf(config.model(), source) == TargetKind::kReal) {
+    return TargetMap::CreateFor(TargetKind::kReal, told);
+  }
   const auto refuse = [&](size_t row, const std::string& allowed) {
     return absl::InvalidArgumentError(absl::StrCat(
         "row ", row + 1, ": the label is ", FormatNumber(targets[row]),

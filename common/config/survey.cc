@@ -191,6 +191,8 @@ absl::Status StateClasses(const std::vector<ClientSummary>& clients,
   const TargetKind kind = TargetKindOf(*model);
   if (kind == TargetKind::kReal) return absl::OkStatus();
   const SourceTargets all = Together(clients);
+  // An exported model gets numbers unchanged, and each client checks its own.
+  if (model->has_exported() && all.labels.empty()) return absl::OkStatus();
   std::vector<std::string> names = ClassNamesOf(*model);
   if (names.empty()) names = ClassNamesOf(kind, all, model->classes());
   const absl::StatusOr<TargetMap> map = TargetMap::CreateFor(kind, all, names);

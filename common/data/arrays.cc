@@ -224,6 +224,16 @@ absl::StatusOr<SourceTargets> LoadArraysTargets(const ArraysOptions& options) {
   return targets;
 }
 
+absl::StatusOr<RowShapes> ArraysRowShapes(const ArraysOptions& options) {
+  PARLEY_ASSIGN_OR_RETURN(const Arrays set, Open(options));
+  RowShapes shapes;
+  for (const Array& input : set.inputs) {
+    shapes.inputs.push_back({input.name, input.shape});
+  }
+  shapes.targets = {set.target.name, set.target.shape};
+  return shapes;
+}
+
 absl::StatusOr<std::optional<ImageShape>> ArraysImageShape(
     const ArraysOptions& options) {
   PARLEY_ASSIGN_OR_RETURN(const Arrays set, Open(options));

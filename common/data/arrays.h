@@ -12,6 +12,7 @@
 #include "common/data/dataset.h"
 #include "common/data/image_shape.h"
 #include "common/data/row_filter.h"
+#include "common/data/row_shapes.h"
 #include "common/data/targets.h"
 
 namespace parley {
@@ -33,6 +34,9 @@ template <typename T>
 absl::StatusOr<Examples<T>> LoadArrays(const ArraysOptions& options,
                                        RowFilter filter = RowFilter());
 absl::StatusOr<SourceTargets> LoadArraysTargets(const ArraysOptions& options);
+
+// Reads only the arrays' headers.
+absl::StatusOr<RowShapes> ArraysRowShapes(const ArraysOptions& options);
 
 // Of a single array of images: rows × height × width, or with channels before.
 absl::StatusOr<std::optional<ImageShape>> ArraysImageShape(

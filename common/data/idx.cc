@@ -167,6 +167,14 @@ absl::StatusOr<SourceTargets> LoadIdxTargets(const IdxOptions& options) {
   return targets;
 }
 
+absl::StatusOr<RowShapes> IdxRowShapes(const IdxOptions& options) {
+  PARLEY_ASSIGN_OR_RETURN(const IdxFile images,
+                          OpenIdx(options.images, 2, false));
+  const std::vector<int64_t> extents(images.extents.begin() + 1,
+                                     images.extents.end());
+  return RowShapes{{{options.images, extents}}, {options.labels, {}}};
+}
+
 absl::StatusOr<std::optional<ImageShape>> IdxImageShape(
     const IdxOptions& options) {
   PARLEY_ASSIGN_OR_RETURN(const IdxFile images,

@@ -11,6 +11,7 @@
 #include "common/data/dataset.h"
 #include "common/data/image_shape.h"
 #include "common/data/row_filter.h"
+#include "common/data/row_shapes.h"
 #include "common/data/targets.h"
 
 namespace parley {
@@ -33,6 +34,9 @@ absl::StatusOr<Examples<T>> LoadIdx(const IdxOptions& options,
 
 // Reads the labels, and of the images the header only.
 absl::StatusOr<SourceTargets> LoadIdxTargets(const IdxOptions& options);
+
+// Reads only the images' header.
+absl::StatusOr<RowShapes> IdxRowShapes(const IdxOptions& options);
 
 // 1×rows×columns where the images have 3 dimensions; with others it is not told
 // what they mean. Reads the header only.

@@ -1,5 +1,7 @@
 #include "common/measures/model_measures.h"
 
+#include <cmath>
+
 #include "absl/status/status.h"
 #include "absl/types/span.h"
 #include "common/base/log.h"
@@ -10,23 +12,22 @@ namespace parley {
 template <typename T>
 void ModelMeasures::Add(const Predictions<T>& predictions) {
   const int64_t width = predictions.width;
-  if (width == 1) {
-    if (empty()) measures_.emplace<RealMeasures>();
-    auto& reals = std::get<RealMeasures>(measures_);
-    for (int64_t row = 0; row < predictions.rows; ++row) {
-      reals.Add(static_cast<double>(predictions.values[row]),
-                static_cast<double>(predictions.target[row]));
-    }
-    return;
-  }
-  if (empty()) measures_.emplace<ClassMeasures>(width);
-  auto& classes = std::get<ClassMeasures>(measures_);
-  PARLEY_CHECK(classes.classes() == width);
   // Two may be −1 and +1.
   const auto class_of = [width](T target) -> int64_t {
     return width == 2 ? target > 0 : static_cast<int64_t>(target);
   };
   for (int64_t row = 0; row < predictions.rows; ++row) {
+    if (std::isnan(predictions.target[row])) continue;
+    if (width == 1) {
+      if (empty()) measures_.emplace<RealMeasures>();
+      std::get<RealMeasures>(measures_).Add(
+          static_cast<double>(predictions.values[row]),
+          static_cast<double>(predictions.target[row]));
+      continue;
+    }
+    if (empty()) measures_.emplace<ClassMeasures>(width);
+    auto& classes = std::get<ClassMeasures>(measures_);
+    PARLEY_CHECK(classes.classes() == width);
     classes.Add(absl::MakeConstSpan(predictions.values + row * width, width),
                 class_of(predictions.target[row]),
                 class_of(predictions.said[row]));
@@ -94,6 +95,16 @@ absl::StatusOr<ModelMeasures> ModelMeasures::FromBytes(absl::string_view bytes,
         "measures: of a model of another kind than the run's");
   }
   return measures;
+}
+
+std::map<std::string, double> LossAndAccuracy(const EvalSums& sums,
+                                              TargetKind kind) {
+  std::map<std::string, double> numbers = {
+      {"loss", sums.loss / sums.LossWeight()}};
+  if (kind != TargetKind::kReal && sums.measurable && sums.Counted() > 0) {
+    numbers["accuracy"] = sums.correct / sums.Counted();
+  }
+  return numbers;
 }
 
 }  // namespace parley

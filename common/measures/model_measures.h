@@ -46,6 +46,10 @@ class ModelMeasures {
   std::variant<std::monostate, ClassMeasures, RealMeasures> measures_;
 };
 
+// Returns "loss" and, if it is known to be right, "accuracy".
+std::map<std::string, double> LossAndAccuracy(const EvalSums& sums,
+                                              TargetKind kind);
+
 // What Model::Evaluate hands its predictions to.
 template <typename T>
 class MeasureSink final : public PredictionSink<T> {

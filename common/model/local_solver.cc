@@ -165,6 +165,7 @@ absl::StatusOr<LocalResult> Solve(const Model<T>& model,
 
   LocalResult result;
   double losses = 0;
+  int64_t with_loss = 0;  // steps
   const int64_t steps = PlannedSteps(options, rows);
   for (; result.steps < steps; ++result.steps) {
     if (!keep_going()) return absl::CancelledError("training was stopped");
@@ -174,12 +175,20 @@ absl::StatusOr<LocalResult> Solve(const Model<T>& model,
     batch.draw = draws + static_cast<uint64_t>(result.steps);
     const double loss = model.LossAndGradient(w, batch, gradient, workspace);
     PARLEY_RETURN_IF_ERROR(workspace.TakeFailure());
-    if (result.steps == 0) result.first_loss = loss;
-    losses += loss;
+    if (model.HasLoss(batch)) {
+      if (with_loss++ == 0) result.first_loss = loss;
+      losses += loss;
+    }
     mover.Step(gradient.data());
     std::copy(gradient.begin() + learned, gradient.end(), w.begin() + learned);
   }
-  if (steps > 0) result.mean_loss = losses / static_cast<double>(steps);
+  if (with_loss > 0) {
+    result.mean_loss = losses / static_cast<double>(with_loss);
+  } else if (steps > 0) {  // No batch had a loss, so report that of all rows.
+    const EvalSums sums = model.Evaluate(w, source.All(), workspace);
+    PARLEY_RETURN_IF_ERROR(workspace.TakeFailure());
+    result.first_loss = result.mean_loss = sums.loss / sums.LossWeight();
+  }
   return result;
 }
 

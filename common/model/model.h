@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -26,7 +27,20 @@ struct EvalSums {
   double loss = 0;     // sum of the losses
   double correct = 0;  // examples classified correctly; 0 for regression
 
+  // If the loss ignores or weights some targets: the denominators of the mean
+  // loss and of the accuracy. If unset, each is `examples`.
+  std::optional<double> loss_weight = {};
+  std::optional<double> counted = {};
+  // False if no measure but the loss is known to be right for these examples.
+  bool measurable = true;
+
+  double LossWeight() const { return loss_weight.value_or(examples); }
+  double Counted() const { return counted.value_or(examples); }
+
   void Add(const EvalSums& other) {
+    loss_weight = LossWeight() + other.LossWeight();
+    counted = Counted() + other.Counted();
+    measurable = measurable && other.measurable;
     examples += other.examples;
     loss += other.loss;
     correct += other.correct;
@@ -43,7 +57,8 @@ struct Predictions {
   const T* values = nullptr;
   // One a row, in the form of targets.
   const T* said = nullptr;
-  const T* target = nullptr;  // as the batch has it
+  // As the batch has it, or NaN for a row that must not be measured.
+  const T* target = nullptr;
 };
 
 template <typename T>
@@ -130,6 +145,10 @@ class Model {
   virtual absl::Status CheckInputs(const Batch<T>&) const {
     return absl::OkStatus();
   }
+
+  // Returns false if the loss ignores every target of the batch. Its mean is
+  // then undefined, although LossAndGradient still writes a gradient.
+  virtual bool HasLoss(const Batch<T>&) const { return true; }
 };
 
 // A convolution with stride 1 and its max-pooling.

@@ -18,6 +18,8 @@
 #include "absl/strings/strip.h"
 #include "common/base/data_root.h"
 #include "common/base/status_macros.h"
+#include "common/onnx/allow_list.h"
+#include "common/onnx/graph_index.h"
 #include "onnx/onnx.pb.h"
 
 namespace parley {
@@ -44,43 +46,17 @@ absl::StatusOr<std::ifstream> Open(const std::string& path) {
   return file;
 }
 
-absl::Status CheckTensor(const onnx::Tensor& tensor) {
-  if (tensor.data_location() == 0 && tensor.external_data().empty()) {
-    return absl::OkStatus();
+// A run keeps buffers in float32, which would round larger integers.
+bool FitsInFloat(const onnx::Tensor& tensor) {
+  if (tensor.data_type() != static_cast<int>(OnnxType::kInt64)) return true;
+  const std::string& bytes = tensor.raw_data();
+  for (size_t at = 0; at + sizeof(int64_t) <= bytes.size();
+       at += sizeof(int64_t)) {
+    int64_t number = 0;
+    std::memcpy(&number, bytes.data() + at, sizeof(number));
+    if (number > kExactInFloat || number < -kExactInFloat) return false;
   }
-  return Wrong(
-      absl::StrCat("has numbers that lie in another file: ", tensor.name()));
-}
-
-// An exported model is code that somebody else wrote.
-absl::Status CheckGraph(const onnx::Graph& graph) {
-  if (!graph.sparse_initializer().empty()) {
-    return Wrong("has sparse initializers");
-  }
-  absl::flat_hash_set<absl::string_view> names;
-  for (const onnx::Tensor& tensor : graph.initializer()) {
-    if (!names.insert(tensor.name()).second) {
-      return Wrong(absl::StrCat("has two tensors named ", tensor.name()));
-    }
-    PARLEY_RETURN_IF_ERROR(CheckTensor(tensor));
-  }
-  for (const onnx::Node& node : graph.node()) {
-    if (!node.domain().empty() && node.domain() != "ai.onnx") {
-      return Wrong(absl::StrCat("has an operator that is not ONNX's own: ",
-                                node.domain(), ".", node.op_type()));
-    }
-    for (const onnx::Attribute& attribute : node.attribute()) {
-      if (!attribute.g().empty() || !attribute.graphs().empty()) {
-        return Wrong(
-            absl::StrCat("has a graph within a graph, in ", node.op_type()));
-      }
-      PARLEY_RETURN_IF_ERROR(CheckTensor(attribute.t()));
-      for (const onnx::Tensor& tensor : attribute.tensors()) {
-        PARLEY_RETURN_IF_ERROR(CheckTensor(tensor));
-      }
-    }
-  }
-  return absl::OkStatus();
+  return true;
 }
 
 // `rows`: its first dimension is that of the batch.
@@ -153,20 +129,14 @@ absl::Status ExportedFile::Check() {
     return Wrong(
         "has no training step: write it with parley.export_model (Python)");
   }
-  if (!model_->functions().empty()) return Wrong("has functions of its own");
-  for (const onnx::OperatorSet& set : model_->opset_import()) {
-    if (!set.domain().empty() && set.domain() != "ai.onnx") {
-      return Wrong(absl::StrCat("uses operators of ", set.domain(),
-                                ", which are not ONNX's own"));
-    }
-  }
-  PARLEY_RETURN_IF_ERROR(CheckGraph(model_->graph()));
-  for (const onnx::TrainingInfo& step : model_->training_info()) {
-    PARLEY_RETURN_IF_ERROR(CheckGraph(step.algorithm()));
-  }
+  PARLEY_RETURN_IF_ERROR(ApplyAllowList(model_.get()));
   PARLEY_RETURN_IF_ERROR(ReadNotes());
   PARLEY_RETURN_IF_ERROR(ReadState());
-  return ReadInputs();
+  PARLEY_RETURN_IF_ERROR(ReadInputs());
+  MarkIndices();
+  PARLEY_ASSIGN_OR_RETURN(loss_,
+                          ReadLossFacts(*model_, classes(), targets_.elements));
+  return absl::OkStatus();
 }
 
 absl::Status ExportedFile::ReadNotes() {
@@ -228,6 +198,10 @@ absl::Status ExportedFile::ReadState() {
         (learned && value.type != OnnxType::kFloat)) {
       return Wrong(absl::StrCat("has a parameter that does not fit: ", name));
     }
+    if (!FitsInFloat(from)) {
+      return Wrong(absl::StrCat("has integers above 16,777,216 in the buffer ",
+                                name, ", which a run would round"));
+    }
     tensors.push_back({.name = value.name,
                        .shape = value.shape,
                        .merge = value.type == OnnxType::kFloat
@@ -287,6 +261,21 @@ absl::Status ExportedFile::ReadInputs() {
     return Wrong("has predictions that do not fit its targets");
   }
   return absl::OkStatus();
+}
+
+// PyTorch's embeddings are exported as Gather, which counts a negative index
+// from the end where PyTorch raises an error.
+void ExportedFile::MarkIndices() {
+  const onnx::Graph& evaluation = model_->training_info(1).algorithm();
+  const GraphIndex graph(evaluation);
+  absl::flat_hash_set<absl::string_view> indices;
+  for (const onnx::Node& node : evaluation.node()) {
+    if (node.op_type() == "Gather" && node.input_size() == 2) {
+      indices.insert(graph.Origin(node.input(1)));
+    }
+  }
+  for (OnnxValue& input : inputs_)
+    input.is_index = indices.contains(input.name);
 }
 
 int64_t ExportedFile::classes() const {

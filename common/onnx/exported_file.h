@@ -12,6 +12,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "common/model/parameters.h"
+#include "common/onnx/loss_facts.h"
 
 namespace parley {
 
@@ -23,19 +24,22 @@ class Model;
 enum class OnnxType { kFloat = 1, kInt64 = 7, kBool = 9 };
 size_t SizeOf(OnnxType type);
 
+// Float32 holds every integer up to this magnitude exactly.
+inline constexpr int64_t kExactInFloat = int64_t{1} << 24;
+
 // An input or output of a step. The first dimension of what has rows is 0.
 struct OnnxValue {
   std::string name;
   OnnxType type = OnnxType::kFloat;
   std::vector<int64_t> shape = {};
-  int64_t elements = 0;  // of a row; of what has no rows in all
+  int64_t elements = 0;   // of a row; of what has no rows in all
+  bool is_index = false;  // it selects rows of a table, such as an embedding
 };
 
 class ExportedFile {
  public:
   // Any code of the file system. InvalidArgument: it is no such file, or holds
-  // what is not allowed: operators that are not ONNX's own, graphs within
-  // graphs, numbers that lie elsewhere.
+  // what is not allowed (allow_list.h).
   static absl::StatusOr<std::unique_ptr<ExportedFile>> Read(
       const std::string& path);
   ~ExportedFile();
@@ -56,6 +60,7 @@ class ExportedFile {
   // probabilities of the classes.
   const OnnxValue& said() const { return said_; }
   int64_t classes() const;  // 0: targets are real numbers
+  const LossFacts& loss() const { return loss_; }
   // Random numbers that a training step takes: "uniform:0", "normal:1", ...
   const std::vector<OnnxValue>& draws() const { return draws_; }
   int64_t fewest_rows() const { return fewest_rows_; }
@@ -80,6 +85,7 @@ class ExportedFile {
   absl::Status ReadNotes();
   absl::Status ReadState();
   absl::Status ReadInputs();
+  void MarkIndices();
   std::string Runnable(int step) const;
 
   std::unique_ptr<onnx::Model> model_;
@@ -87,6 +93,7 @@ class ExportedFile {
   int64_t learned_ = 0;
   std::vector<OnnxValue> state_, inputs_, draws_;
   OnnxValue targets_, said_;
+  LossFacts loss_;
   int64_t features_ = 0;
   bool has_classes_ = false;
   int64_t fewest_rows_ = 1;

@@ -13,6 +13,8 @@
 #include "common/model/batch_ops.h"
 #include "common/onnx/exported_file.h"
 #include "common/onnx/onnx_session.h"
+#include "common/onnx/row_check.h"
+#include "common/onnx/target_scores.h"
 
 namespace parley {
 namespace {
@@ -100,36 +102,25 @@ class Exported final : public Model<float> {
 
   absl::Status CheckInputs(const Batch<float>& batch) const override {
     PARLEY_RETURN_IF_ERROR(evaluation_.Open().status());
-    bool whole = false;
-    for (const OnnxValue& input : file_->inputs()) {
-      whole |= input.type != OnnxType::kFloat;
-    }
-    if (!whole && file_->targets().elements == 1) return absl::OkStatus();
     Workspace<float> workspace;
     for (int64_t r = 0; r < batch.rows; ++r) {
       const float* const row = Dense(RowRange(batch, r, r + 1), workspace);
-      int64_t column = 0;
-      const auto check = [&](const OnnxValue& value, int64_t n) {
-        for (int64_t i = 0; i < n; ++i, ++column) {
-          // Beyond that float has no odd numbers any more.
-          if (value.type != OnnxType::kFloat &&
-              !(std::abs(row[column]) <= 1 << 24 &&
-                row[column] == std::rint(row[column]))) {
-            return absl::InvalidArgumentError(
-                absl::StrCat("row ", r + 1, " (from 1), feature ", column + 1,
-                             " is ", row[column], ": ", value.name,
-                             " takes whole numbers of at most 16,777,216"));
-          }
-        }
-        return absl::OkStatus();
-      };
-      for (const OnnxValue& input : file_->inputs()) {
-        PARLEY_RETURN_IF_ERROR(check(input, input.elements));
-      }
-      PARLEY_RETURN_IF_ERROR(
-          check(file_->targets(), file_->targets().elements - 1));
+      const absl::Status status = CheckRow(*file_, row, batch.target[r]);
+      if (status.ok()) continue;
+      return absl::InvalidArgumentError(
+          absl::StrCat("row ", r + 1, " (from 1), ", status.message()));
     }
     return absl::OkStatus();
+  }
+
+  bool HasLoss(const Batch<float>& batch) const override {
+    if (!file_->loss().mean_over_targets) return true;
+    Workspace<float> workspace;
+    for (int64_t r = 0; r < batch.rows; ++r) {
+      const Batch<float> row = RowRange(batch, r, r + 1);
+      if (LossWeight(*file_, Targets(row, workspace)) != 0) return true;
+    }
+    return false;
   }
 
   double LossAndGradient(absl::Span<const float> w, const Batch<float>& batch,
@@ -188,7 +179,7 @@ class Exported final : public Model<float> {
   }
 
  private:
-  enum Slot { kDense, kOther };
+  enum Slot { kDense, kTargets };
 
   // A step's session, made when it is first used.
   class Lazy {
@@ -245,7 +236,7 @@ class Exported final : public Model<float> {
       const int64_t n = value.elements;
       if (value.type == OnnxType::kFloat && n == batch.features) {
         in->Add(value, batch.rows, rows);
-        return AddTargets(batch, rows, n, in);
+        return AddTargets(batch, workspace, in);
       }
       char* const room =
           static_cast<char*>(in->Room(value.type, batch.rows * n));
@@ -256,23 +247,31 @@ class Exported final : public Model<float> {
       in->Add(value.name, value, batch.rows, room);
       column += n;
     }
-    AddTargets(batch, rows, column, in);
+    AddTargets(batch, workspace, in);
   }
 
-  // The first of each row is the batch's target, the others are its last
-  // features, from `column` on.
-  void AddTargets(const Batch<float>& batch, const float* rows, int64_t column,
+  // Returns all targets, row by row. The first of each row is the batch's
+  // target, and the others are its last features.
+  absl::Span<const float> Targets(const Batch<float>& batch,
+                                  Workspace<float>& workspace) const {
+    const int64_t n = file_->targets().elements;
+    if (n == 1) return absl::MakeConstSpan(batch.target, batch.rows);
+    const float* const rows = Dense(batch, workspace);
+    float* const all = workspace.Get(kTargets, batch.rows * n);
+    for (int64_t r = 0; r < batch.rows; ++r) {
+      all[r * n] = batch.target[r];
+      std::copy_n(rows + (r + 1) * batch.features - (n - 1), n - 1,
+                  all + r * n + 1);
+    }
+    return absl::MakeConstSpan(all, batch.rows * n);
+  }
+
+  void AddTargets(const Batch<float>& batch, Workspace<float>& workspace,
                   Arrays* in) const {
     const OnnxValue& value = file_->targets();
-    const size_t size = SizeOf(value.type);
-    char* const room =
-        static_cast<char*>(in->Room(value.type, batch.rows * value.elements));
-    for (int64_t r = 0; r < batch.rows; ++r) {
-      char* const row = room + r * value.elements * size;
-      Convert(batch.target + r, 1, value.type, row);
-      Convert(rows + r * batch.features + column, value.elements - 1,
-              value.type, row + size);
-    }
+    const absl::Span<const float> targets = Targets(batch, workspace);
+    void* const room = in->Room(value.type, std::ssize(targets));
+    Convert(targets.data(), std::ssize(targets), value.type, room);
     in->Add(value.name, value, batch.rows, room);
   }
 
@@ -330,6 +329,11 @@ class Exported final : public Model<float> {
       Convert(counter.from, counter.value->elements, counter.value->type,
               counter.to);
     }
+    if (!HasLoss(batch)) {  // The mean is 0/0, to which PyTorch gives no slope.
+      for (float& g : gradient.first(file_->learned())) {
+        if (!std::isfinite(g)) g = 0;
+      }
+    }
     return loss;
   }
 
@@ -349,38 +353,7 @@ class Exported final : public Model<float> {
         static_cast<float*>(out.Room(value.type, batch.rows * value.elements));
     out.Add(value.name, value, batch.rows, said);
     PARLEY_RETURN_IF_ERROR(session->Run(in.all(), out.all()));
-
-    EvalSums sums;
-    sums.examples = static_cast<double>(batch.rows);
-    sums.loss = double{loss} * sums.examples;
-    const int64_t classes = file_->classes(),
-                  places = file_->targets().elements;
-    std::vector<float> chosen(batch.rows);
-    const float* const rows = Dense(batch, workspace);
-    for (int64_t r = 0; r < batch.rows && classes > 0; ++r) {
-      double right = 0;
-      for (int64_t p = 0; p < places; ++p) {
-        const float* const of = said + (r * places + p) * classes;
-        const auto best =
-            static_cast<float>(std::max_element(of, of + classes) - of);
-        const float target = p == 0
-                                 ? batch.target[r]
-                                 : rows[(r + 1) * batch.features - places + p];
-        right += best == target ? 1 : 0;
-        if (p == 0) chosen[r] = best;
-      }
-      sums.correct += right / static_cast<double>(places);
-    }
-    // Of several targets a row nobody asks for more than loss and accuracy.
-    if (sink != nullptr && places == 1 &&
-        (classes > 0 || value.elements == 1)) {
-      sink->Take({.rows = batch.rows,
-                  .width = classes > 0 ? classes : 1,
-                  .values = said,
-                  .said = classes > 0 ? chosen.data() : said,
-                  .target = batch.target});
-    }
-    return sums;
+    return ScoreTargets(*file_, Targets(batch, workspace), loss, said, sink);
   }
 
   const std::string path_;

@@ -5,10 +5,12 @@
 Beyond that it takes minutes, so ./check, which has no PyTorch, passes it over.
 """
 
+import json
 import subprocess
 import sys
 
 import numpy as np
+import parley  # before onnxruntime, whose telemetry it turns off
 import pytest
 
 torch = pytest.importorskip("torch", reason="PyTorch is not installed")
@@ -19,7 +21,6 @@ pytest.importorskip("onnxscript", reason="onnxscript is not installed")
 from torch import nn  # noqa: E402
 from torch.nn import functional  # noqa: E402
 
-import parley  # noqa: E402
 from conftest import BIN  # noqa: E402
 from parley import _onnx_file, _training_step, export  # noqa: E402
 
@@ -131,6 +132,10 @@ def test_gradients_are_pytorchs(name, tmp_path):
     parley.export_model(model, loss, (x, y), tmp_path / "a.onnx")
     # Other batches may have other numbers of rows.
     assert difference(tmp_path / "a.onnx", model, x[:4], y[:4], loss) < 1e-4
+    # The programs allow every field and operator in the file.
+    (tmp_path / "run.textproto").write_text("""model { exported { path: "a.onnx" } }
+        local { sgd {} step_size { initial: 0.1 } } cohort { min: 1 } stop { rounds: 1 }""")
+    subprocess.run([f"{BIN}/parley", "explain", "run.textproto"], cwd=tmp_path, check=True)
 
 
 def test_what_has_no_gradient_is_named_with_its_module(tmp_path):
@@ -184,6 +189,47 @@ def test_a_run_ends_with_what_pytorch_loads_and_onnx_predicts(tmp_path):
                                            providers=["CPUExecutionProvider"])
     alone, = session.run(None, {session.get_inputs()[0].name: x.numpy()})
     np.testing.assert_allclose(alone, said, rtol=1e-4, atol=1e-4)
+
+
+def evaluated(folder, model, loss, x, y):
+    """Exports the model, and returns what a run that hardly moves it measures on the same rows."""
+    parley.export_model(model, loss, (x[:4], y[:4]), folder / "net.onnx")
+    np.savez(folder / "rows.npz", x=x.numpy(), y=y.numpy())
+    (folder / "run.textproto").write_text("""
+        model { exported { path: "net.onnx" } }
+        data { train { arrays { path: "rows.npz" } } test { arrays { path: "rows.npz" } }
+               partition { parts: 2 } }
+        local { sgd { batch_size: 2 } step_size { initial: 1e-12 } } stop { rounds: 1 }""")
+    subprocess.run([f"{BIN}/parley", "simulate", "run.textproto", "--dir", "run"], cwd=folder,
+                   check=True)
+    return json.loads((folder / "run/metrics.jsonl").read_text().splitlines()[-1])["test_set"]
+
+
+def test_void_pixels_count_as_in_pytorch(tmp_path):
+    torch.manual_seed(3)
+    model, x, y = nn.Conv2d(3, 4, 1), torch.randn(300, 3, 4, 4), torch.randint(0, 4, (300, 4, 4))
+    y[torch.rand(y.shape) < 0.3], y[60:200] = 255, 255
+    loss = nn.CrossEntropyLoss(torch.tensor([1.0, 5, 2, 0.3]), ignore_index=255,
+                               label_smoothing=0.1)
+    found = evaluated(tmp_path, model, loss, x, y)
+    assert found["loss"] == pytest.approx(loss(model(x), y).item(), rel=1e-5)
+    assert found["accuracy"] == pytest.approx((model(x).argmax(1) == y)[y != 255].float().mean())
+
+
+def test_a_loss_that_is_not_understood_gets_no_measure(tmp_path):
+    def loss(distances, y):
+        return functional.cross_entropy(-distances, y)
+    model, x, y = nn.Linear(3, 4), torch.randn(50, 3), torch.randint(0, 4, (50,))
+    assert evaluated(tmp_path, model, loss, x, y) == {
+        "loss": pytest.approx(loss(model(x), y).item(), rel=1e-5), "accuracy": None}
+
+
+def test_a_buffer_that_float32_would_round_is_refused(tmp_path):
+    model = nn.Linear(4, 2)
+    model.register_buffer("hashes", torch.tensor([2 ** 24 + 1]))
+    with pytest.raises(ValueError, match="hashes has integers above 16,777,216"):
+        parley.export_model(model, nn.CrossEntropyLoss(),
+                            (torch.randn(3, 4), torch.tensor([0, 1, 1])), tmp_path / "a.onnx")
 
 
 def table():

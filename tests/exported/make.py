@@ -1,12 +1,14 @@
 #!/usr/bin/env python3
 """Makes the exported models that the tests train, and what PyTorch finds of them.
 
-    make.py        with the package parley-fl[export], into this folder
+    make.py NAME ...       with the package parley-fl[export], into this folder
 
-They lie in the repository, so that the tests need no PyTorch.
+They lie in the repository, so that the tests need no PyTorch. picture, sentence, numbers
+and forgetful are as Parley 0.2 wrote them, without a record of their loss: keep them so.
 """
 
 import pathlib
+import sys
 
 import parley
 import torch
@@ -58,8 +60,22 @@ def forgetful():
     return model, nn.CrossEntropyLoss(), (torch.randn(ROWS, 2), torch.randint(0, 2, (ROWS,)))
 
 
+def next_token():
+    """Position t predicts target t + 1, with class weights and padding. All sizes are 4."""
+    weights = torch.tensor([1.0, 2.0, 0.5, 8.0])
+    x, y = torch.randint(0, 4, (2, ROWS, 4))
+    y[0], y[1, 2:], y[2, :2] = -100, -100, -100
+    return nn.Embedding(4, 4), lambda said, y: functional.cross_entropy(
+        said[:, :-1].transpose(1, 2), y[:, 1:], weights), (x, y)
+
+
+def binary():
+    return nn.Linear(3, 1), lambda said, y: functional.binary_cross_entropy_with_logits(
+        said[:, 0], y), (torch.randn(ROWS, 3), torch.randint(0, 2, (ROWS,)).float())
+
+
 def main():
-    for make in (picture, sentence, numbers, forgetful):
+    for make in (globals()[name] for name in sys.argv[1:]):
         torch.manual_seed(5)
         model, loss, (x, y) = make()
         name = make.__name__

@@ -1,5 +1,6 @@
 // An exported model as far as we read it ourselves: nothing is run.
 #include "common/onnx/exported_file.h"
+#include "common/onnx/row_check.h"
 #include "tests/fuzz/memory_file.h"
 #include "tests/fuzz/target.h"
 
@@ -9,7 +10,7 @@ PARLEY_FUZZ(onnx) {
   const MemoryFile file(input);
   const auto model = ExportedFile::Read(file.path());
   if (!model.ok()) return;
-  (*model)->classes();
+  CheckTarget(**model, -100).IgnoreError();
   (*model)->Predictor((*model)->Start());
   (*model)->TrainingStep();
   (*model)->Evaluation();

@@ -124,16 +124,15 @@ int EvaluateCommand(int argc, const char* const* argv) {
   if (!model.ok()) return Complain(model.status());
   const auto evaluated = Evaluate(*model, data);
   if (!evaluated.ok()) return Complain(evaluated.status());
-  std::map<std::string, double> numbers = evaluated->measures.Numbers();
-  numbers["loss"] = evaluated->sums.loss / evaluated->sums.examples;
+  const std::map<std::string, double>& numbers = evaluated->numbers;
   if (json) {
     Json object = Json::Object();
-    object.Set("rows", evaluated->sums.examples);
+    object.Set("rows", evaluated->rows);
     for (const auto& [name, number] : numbers) object.Set(name, number);
     absl::PrintF("%s\n", object.ToString());
     return kExitOk;
   }
-  absl::PrintF("%-20s %.0f\n", "rows", evaluated->sums.examples);
+  absl::PrintF("%-20s %d\n", "rows", evaluated->rows);
   for (const auto& [name, number] : numbers) {
     absl::PrintF("%-20s %.6g\n", name, number);
   }

@@ -175,13 +175,17 @@ absl::StatusOr<Evaluated> EvaluateAs(const SourcedModel& source,
   PARLEY_ASSIGN_OR_RETURN(const auto model, Prepare<T>(source, run));
   PARLEY_ASSIGN_OR_RETURN(const PartData<T> rows, LoadOwn<T>(word, run));
   PARLEY_RETURN_IF_ERROR(model->CheckInputs(rows.train.All()));
+  if (!model->HasLoss(rows.train.All())) {
+    return absl::InvalidArgumentError("the model's loss ignores every target");
+  }
   Workspace<T> workspace;
   MeasureSink<T> sink;
-  Evaluated result;
-  result.sums = model->Evaluate(source.parameters.values.As<T>(),
-                                rows.train.All(), workspace, &sink);
+  const EvalSums sums = model->Evaluate(source.parameters.values.As<T>(),
+                                        rows.train.All(), workspace, &sink);
   PARLEY_RETURN_IF_ERROR(workspace.TakeFailure());
-  result.measures = std::move(sink.measures);
+  Evaluated result = {rows.train.rows(),
+                      LossAndAccuracy(sums, model->target_kind())};
+  if (sums.measurable) result.numbers.merge(sink.measures.Numbers());
   return result;
 }
 
@@ -208,6 +212,7 @@ class EnsembleMeter {
     for (size_t i = 0; i < members_.size(); ++i) {
       PARLEY_ASSIGN_OR_RETURN(const auto one,
                               Ask(members_[i].parameters.values, batch));
+      if (!unfamiliar) PARLEY_RETURN_IF_ERROR(CheckMeasurable(one));
       add(one, of_members_[i]);
       pooled.Pool(one);
     }
@@ -236,6 +241,17 @@ class EnsembleMeter {
   }
 
  private:
+  static absl::Status CheckMeasurable(const PooledPredictions& said) {
+    const Predictions<double> mean = said.mean();
+    if (std::none_of(mean.target, mean.target + mean.rows,
+                     [](double y) { return std::isnan(y); })) {
+      return absl::OkStatus();
+    }
+    return absl::InvalidArgumentError(
+        "an ensemble cannot be measured on ignored targets or soft labels, or "
+        "with a loss whose predictions are not known to be probabilities or "
+        "estimates of the target");
+  }
   static absl::Status CheckFinite(const PooledPredictions& said) {
     const Predictions<double> mean = said.mean();
     if (std::all_of(mean.values, mean.values + mean.rows * mean.width,

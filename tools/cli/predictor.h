@@ -34,8 +34,8 @@ absl::Status Predict(const SourcedEnsemble& ensemble, const DataToPredict& data,
                      absl::FunctionRef<absl::Status(absl::string_view)> write);
 
 struct Evaluated {
-  EvalSums sums;
-  ModelMeasures measures;
+  int64_t rows = 0;
+  std::map<std::string, double> numbers;  // the loss and the other measures
 };
 // Of rows that have a target. Errors as Predict.
 absl::StatusOr<Evaluated> Evaluate(const SourcedModel& model,

@@ -2,8 +2,12 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <fstream>
+
 #include "absl/strings/str_cat.h"
 #include "common/config/build.h"
+#include "common/config/earlier_defaults.h"
+#include "common/config/layout_check.h"
 #include "common/config/load.h"
 #include "common/config/start.h"
 #include "tests/support/status_matchers.h"
@@ -71,6 +75,35 @@ TEST(ExportedRunTest, WhatDoesNotGoWithItIsSaid) {
               HasSubstr("whose loss is its own"));
   EXPECT_THAT(errors("picture.onnx", {"local.adam_w={}", "local.momentum=0.9"}),
               HasSubstr("must not be set with adam_w"));
+}
+
+TEST(ExportedRunTest, ASitesColumnsAreNotSortedSilently) {
+  ASSERT_OK_AND_ASSIGN(v1::RunConfig config,
+                       LoadRunText(RunOf("numbers.onnx"), "x.textproto"));
+  config.mutable_data()->set_by_name(true);
+  const auto check = [&config](const char* header) {
+    const std::string path = testing::TempDir() + "exported_columns.csv";
+    std::ofstream(path) << header << "\n1,2,3,4\n";
+    return CheckOwnColumnOrder(config, absl::StrCat("csv:", path, ",target=y"));
+  };
+  EXPECT_OK(check("x1,y,x2,x3"));
+  EXPECT_THAT(check("x1,x2,x10,y"),
+              StatusIs(absl::StatusCode::kInvalidArgument, "data { columns:"));
+  for (const char* name : {"x1", "x2", "x10"}) {
+    config.mutable_data()->add_columns(name);
+  }
+  EXPECT_OK(check("x1,x2,x10,y"));
+}
+
+TEST(ExportedRunTest, AResumedRunKeepsItsClassNames) {
+  ASSERT_OK_AND_ASSIGN(v1::RunConfig config,
+                       LoadRunText(RunOf("forgetful.onnx"), "x.textproto"));
+  const v1::RunConfig written = config;
+  v1::RunConfig filled = config;
+  filled.mutable_model()->add_class_names("1");
+  filled.mutable_model()->add_class_names("2");
+  KeepDefaults(written, filled, written, &config);
+  EXPECT_THAT(config.model().class_names(), ElementsAre("1", "2"));
 }
 
 }  // namespace

@@ -2,6 +2,8 @@
 // found (tests/exported), and files that are refused.
 #include "common/onnx/exported_model.h"
 
+#include <google/protobuf/unknown_field_set.h>
+
 #include <cmath>
 #include <cstdlib>
 #include <fstream>
@@ -10,6 +12,7 @@
 #include <numeric>
 
 #include "common/files/parameter_file.h"
+#include "common/model/batch_ops.h"
 #include "common/onnx/exported_file.h"
 #include "common/onnx/onnx_session.h"
 #include "onnx/onnx.pb.h"
@@ -111,7 +114,7 @@ class ExportedTest : public testing::Test {
     }
     const EvalSums sums = model_->Evaluate(w_, batch, workspace_);
     EXPECT_EQ(sums.examples, 6);
-    EXPECT_NEAR(sums.loss / 6, found["evaluated"][0], 1e-5);
+    EXPECT_NEAR(sums.loss / sums.LossWeight(), found["evaluated"][0], 1e-5);
   }
 
   std::unique_ptr<Model<float>> model_;
@@ -236,6 +239,88 @@ TEST_F(ExportedTest, BuffersAreAssignedNotStepped) {
   }
 }
 
+TEST_F(ExportedTest, IgnoredAndShiftedTargetsWithClassWeights) {
+  Load("next_token.onnx", 4 + 3);
+  Found found("next_token");
+  found.SetRows({"x"});
+  ExpectAsPyTorch(found);
+
+  double right = 0, counted = 0;
+  for (int i = 0; i < 6 * 4; ++i) {
+    if (i % 4 == 0 || found["y"][i] == -100) continue;
+    const auto said = found["output"].subspan((i - 1) * 4, 4);
+    right += std::max_element(said.begin(), said.end()) - said.begin() ==
+             std::lround(found["y"][i]);
+    ++counted;
+  }
+  // Row by row, the sums add up to PyTorch's mean over the whole batch.
+  EvalSums sums;
+  for (int r = 0; r < 6; ++r) {
+    sums.Add(
+        model_->Evaluate(w_, RowRange(found.batch(), r, r + 1), workspace_));
+  }
+  EXPECT_NEAR(sums.loss / sums.LossWeight(), found["evaluated"][0], 1e-5);
+  EXPECT_TRUE(sums.measurable);
+  EXPECT_GT(right, 0);
+  EXPECT_DOUBLE_EQ(sums.correct / sums.Counted(), right / counted);
+
+  const Batch<float> ignored = RowRange(found.batch(), 0, 1);
+  EXPECT_FALSE(model_->HasLoss(ignored));
+  std::vector<float> g(w_.size(), 1);
+  model_->LossAndGradient(w_, ignored, absl::MakeSpan(g), workspace_);
+  EXPECT_THAT(g, testing::Each(0));
+}
+
+TEST_F(ExportedTest, RefusesValuesThatWouldChange) {
+  Load("sentence.onnx", 18);
+  const auto check = [this](int feature, float value) {
+    std::vector<float> row(19);  // The first target is the last number here.
+    row[feature] = value;
+    Batch<float> batch;
+    batch.rows = 1;
+    batch.features = 18;
+    batch.dense = row.data();
+    batch.target = &row[18];
+    return model_->CheckInputs(batch);
+  };
+  const auto refused = [](const char* why) {
+    return StatusIs(absl::StatusCode::kInvalidArgument, why);
+  };
+  EXPECT_THAT(check(0, static_cast<float>(16'777'217)),
+              refused("whole numbers below 16,777,216"));
+  EXPECT_THAT(check(0, -1), refused("symbols takes indices"));
+  EXPECT_THAT(check(5, 2), refused("seen takes 0 or 1"));
+  for (const int target : {14, 17, 18}) {
+    EXPECT_OK(check(target, -100));
+    EXPECT_OK(check(target, 6));
+    EXPECT_THAT(check(target, 7), refused("takes 0 to 6 and ignores -100"));
+    EXPECT_THAT(check(target, -1), refused("a target is -1"));
+    EXPECT_THAT(check(target, 0.5F), refused("whole numbers"));
+  }
+}
+
+// A file of Parley 0.2 does not say how its predictions align with its targets.
+TEST_F(ExportedTest, AccuracyWithoutARecordNeedsTheLossToAgree) {
+  Load("sentence.onnx", 18);
+  Found found("sentence");
+  found.SetRows({"symbols", "seen", "pace"});
+  EXPECT_TRUE(model_->Evaluate(w_, found.batch(), workspace_).measurable);
+
+  onnx::Model model;
+  std::ifstream file(PathOf("sentence.onnx"), std::ios::binary);
+  ASSERT_TRUE(model.ParseFromIstream(&file));
+  for (onnx::Node& node :
+       *model.mutable_training_info(1)->mutable_algorithm()->mutable_node()) {
+    if (node.op_type() == "Softmax") node.mutable_attribute(0)->set_i(1);
+  }
+  ASSERT_OK_AND_ASSIGN(
+      model_, MakeExportedModel(
+                  WriteBytes(NewPath("axis.onnx"), model.SerializeAsString())));
+  const EvalSums sums = model_->Evaluate(w_, found.batch(), workspace_);
+  EXPECT_NEAR(sums.loss / 6, found["evaluated"][0], 1e-5);
+  EXPECT_FALSE(sums.measurable);
+}
+
 // A file says how large its results are, which may be anything.
 TEST_F(ExportedTest, AStepTakesNoMoreMemoryThanThereIs) {
   onnx::Model model;
@@ -296,6 +381,11 @@ class RefusedTest : public testing::Test {
   static onnx::Graph& Step(onnx::Model& model) {
     return *model.mutable_training_info(0)->mutable_algorithm();
   }
+  // Adds a field by its number in ONNX's own onnx.proto.
+  static void AddField(google::protobuf::Message* message, int number) {
+    message->GetReflection()->MutableUnknownFields(message)->AddLengthDelimited(
+        number, "unparsed bytes");
+  }
   void ExpectRefused(const std::function<void(onnx::Model&)>& change,
                      const std::string& why) {
     EXPECT_THAT(Read(change),
@@ -318,18 +408,90 @@ TEST_F(RefusedTest, WhatCouldReachBeyondTheNumbers) {
       "numbers that lie in another file");
   ExpectRefused(
       [](onnx::Model& m) {
-        onnx::Tensor& t =
-            *Step(m).mutable_node(0)->add_attribute()->mutable_t();
-        t.add_external_data("location=/etc/passwd");
+        AddField(Step(m).mutable_node(0)->add_attribute()->mutable_t(), 13);
       },
       "numbers that lie in another file");
   ExpectRefused(
       [](onnx::Model& m) {
-        Step(m).mutable_node(0)->add_attribute()->set_g("a graph");
+        AddField(Step(m).mutable_node(0)->add_attribute(), 6);
       },
       "a graph within a graph");
-  ExpectRefused([](onnx::Model& m) { m.add_functions("f"); },
+  ExpectRefused([](onnx::Model& m) { AddField(&m, 25); },
                 "functions of its own");
+}
+
+TEST_F(RefusedTest, SparseTensorsAndTensorLists) {
+  for (const int number : {22, 23}) {
+    ExpectRefused(
+        [number](onnx::Model& m) {
+          AddField(Step(m).mutable_node(0)->add_attribute(), number);
+        },
+        "has a sparse tensor");
+  }
+  ExpectRefused([](onnx::Model& m) { AddField(&Step(m), 15); },
+                "has sparse initializers");
+  ExpectRefused(
+      [](onnx::Model& m) {
+        AddField(Step(m).mutable_node(0)->add_attribute(), 10);
+      },
+      "not allowed: number 10 of Attribute");
+}
+
+TEST_F(RefusedTest, OperatorsThatAreNotListed) {
+  for (const char* op : {"StringNormalizer", "Loop", "MemcpyToHost", ""}) {
+    ExpectRefused(
+        [op](onnx::Model& m) { Step(m).mutable_node(0)->set_op_type(op); },
+        std::string("an operator that is not allowed: ") + op);
+  }
+}
+
+// Each field number of each kind of message, in the three graphs.
+TEST_F(RefusedTest, NoUnparsedBytesReachTheRuntime) {
+  onnx::Model model;
+  std::ifstream file(PathOf("numbers.onnx"), std::ios::binary);
+  ASSERT_TRUE(model.ParseFromIstream(&file));
+  std::vector<google::protobuf::Message*> places = {
+      &model, model.mutable_opset_import(0), model.mutable_training_info(0)};
+  for (onnx::Graph* graph :
+       {model.mutable_graph(), &Step(model),
+        model.mutable_training_info(1)->mutable_algorithm()}) {
+    onnx::Attribute* const attribute = graph->mutable_node(0)->add_attribute();
+    onnx::Type* const type = graph->mutable_input(0)->mutable_type();
+    onnx::Shape* const shape = type->mutable_tensor_type()->mutable_shape();
+    places.insert(
+        places.end(),
+        {graph, graph->mutable_node(0), attribute, attribute->mutable_t(),
+         graph->mutable_initializer(0), graph->mutable_input(0), type,
+         type->mutable_tensor_type(), shape, shape->mutable_dim(0)});
+  }
+  const std::string path = NewPath("a.onnx");
+  int accepted = 0;
+  for (google::protobuf::Message* place : places) {
+    for (int number = 1; number < 30; ++number) {
+      if (place->GetDescriptor()->FindFieldByNumber(number) != nullptr)
+        continue;
+      AddField(place, number);
+      const auto read =
+          ExportedFile::Read(WriteBytes(path, model.SerializeAsString()));
+      place->GetReflection()->MutableUnknownFields(place)->Clear();
+      if (!read.ok()) continue;
+      ++accepted;
+      EXPECT_THAT((*read)->TrainingStep() + (*read)->Evaluation() +
+                      (*read)->Predictor((*read)->Start()),
+                  testing::Not(testing::HasSubstr("unparsed bytes")));
+    }
+  }
+  EXPECT_EQ(accepted, 3 + 3 * 15);  // The descriptive fields.
+}
+
+TEST_F(RefusedTest, AMalformedRecordOfTheLoss) {
+  ExpectRefused(
+      [](onnx::Model& m) {
+        onnx::Property& note = *m.add_metadata_props();
+        note.set_key("parley.measures");
+        note.set_value("all");
+      },
+      "a malformed record of its loss");
 }
 
 TEST_F(RefusedTest, SizesThatNoNumberHolds) {
