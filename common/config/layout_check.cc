@@ -27,11 +27,11 @@ absl::StatusOr<RowShapes> RowShapesOf(const DataSource& source) {
   if (const auto* idx = std::get_if<IdxOptions>(&source.kind)) {
     return IdxRowShapes(*idx);
   }
-  if (std::holds_alternative<Cifar10Options>(source.kind)) {
-    const auto [channels, height, width] = kCifar10Shape;
-    return RowShapes{{{"CIFAR-10", {channels, height, width}}}};
-  }
-  return RowShapes();
+  PARLEY_ASSIGN_OR_RETURN(const std::optional<ImageShape> image,
+                          ImageShapeOf(source));
+  if (!image) return RowShapes();
+  return RowShapes{
+      {{"the data", {image->channels, image->height, image->width}}}};
 }
 
 std::string ShapeText(const Extents& extents) {
