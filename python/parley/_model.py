@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import csv
 import io
+import math
 import os
 import subprocess
 from collections.abc import Mapping, Sequence
@@ -13,7 +14,11 @@ import numpy as np
 import numpy.typing as npt
 
 from ._dial import Path
+from ._own_data import CSV_FORM
 from ._programs import find
+
+# The column of row numbers. It stands in for the target, so it is not taken for a feature.
+_ROW = "(row number)"
 
 
 def load(source: Path, best: bool = False) -> Model:
@@ -36,13 +41,15 @@ class Model:
         self._best = ["--best"] if best else []
 
     def predict(self, frame: Any) -> npt.NDArray[Any]:
-        """A class by its name, or a number, for each row."""
-        _, rows = self._ask(frame)
+        """A number or a class for each row. Classes are floats if the names of all the
+        model's classes are plain numbers, and otherwise texts, such as "01" and "02"."""
+        header, rows = self._ask(frame)
+        classes = {name[2:-1] for name in header[1:]}
         said = [row[0] for row in rows]
-        try:
+        if all(map(_is_plain_number, classes)):
             return np.array(said, float)
-        except ValueError:
-            return np.array(said)
+        # The program writes an apostrophe before a name that looks like a formula.
+        return np.array([name if name in classes else name[1:] for name in said], str)
 
     def probabilities(self, frame: Any) -> dict[str, npt.NDArray[np.float64]]:
         """Of each class, by its name, a number for each row."""
@@ -51,8 +58,9 @@ class Model:
         return {name[2:-1]: table[:, i] for i, name in enumerate(names[1:])}
 
     def _ask(self, frame: Any) -> tuple[list[str], list[list[str]]]:
+        data = f"csv:/dev/stdin,{CSV_FORM},target={_ROW}"
         done = subprocess.run(
-            [find("parley"), "predict", self._source, "/dev/stdin", "--alone", *self._best],
+            [find("parley"), "predict", self._source, data, "--alone", *self._best],
             input=_as_csv(frame), capture_output=True, check=False, encoding="utf-8")
         if done.returncode != 0:
             raise ValueError(done.stderr.strip())
@@ -60,10 +68,19 @@ class Model:
         return names, rows
 
 
+def _is_plain_number(name: str) -> bool:
+    """Whether a float stands for the name without loss."""
+    try:
+        number = float(name)
+    except ValueError:
+        return False
+    return math.isfinite(number) and name in (repr(number), f"{number:.0f}", f"{number:g}")
+
+
 def _as_csv(frame: Any) -> str:
     # By its number a row is one, whatever else is missing in it.
     if hasattr(frame, "to_csv"):
-        return str(frame.reset_index(drop=True).to_csv())
+        return str(frame.reset_index(drop=True).to_csv(index_label=_ROW))
     if not isinstance(frame, Mapping):
         raise TypeError(f"rows are a pandas DataFrame or a dict of columns, not "
                         f"{type(frame).__name__}")
@@ -72,6 +89,6 @@ def _as_csv(frame: Any) -> str:
     writer = csv.writer(text)
     if len({len(column) for column in columns}) > 1:
         raise ValueError("the columns have different lengths")
-    writer.writerow(["", *frame])
+    writer.writerow([_ROW, *frame])
     writer.writerows(zip(range(len(columns[0]) if columns else 0), *columns))
     return text.getvalue()

@@ -16,6 +16,9 @@ from google.protobuf import text_format
 from . import _proto
 from ._programs import find
 
+# How this package writes CSV files, so that the programs do not have to guess.
+CSV_FORM = "separator=comma,decimal_comma=no,header=yes"
+
 Numbers = npt.NDArray[np.float64]
 
 
@@ -46,7 +49,7 @@ class OwnData:
                             "target=COLUMN")
         self._file = tempfile.NamedTemporaryFile(suffix=".csv")  # as long as the client
         data.to_csv(self._file.name, index=False)
-        self.word = f"csv:{self._file.name},target={target}"
+        self.word = f"csv:{self._file.name},{CSV_FORM},target={target}"
 
     def summary(self, config: Any) -> Any:
         """What the run wants to know of it. ValueError: it does not go with the run."""

@@ -95,3 +95,18 @@ def test_says_why_ones_data_does_not_do(serve, clients, tmp_path):
     assert "none.csv" in str(clients.errors["b"])
     with pytest.raises(TypeError, match="target=COLUMN"):
         parley.Client(descend, data=np.zeros(3))
+
+
+@pytest.mark.parametrize("names, expected", [
+    (["1_0", "2_0"], ["1_0", "2_0"]), (["+ve", "-ve"], ["+ve", "-ve"]),
+    (["3", "10115"], [3.0, 10115.0])])
+def test_classes_keep_their_names(tmp_path, names, expected):
+    rows = "".join(f"{x},{names[x > 0]}\n" for x in (-2, -1, 1, 2))
+    (tmp_path / "rows.csv").write_text(f"x,y\n{rows}")
+    run = parley.run(run=f"""
+        model {{ softmax {{}} class_names: {names} }} stop {{ rounds: 1 }}
+        data {{ train {{ csv {{ path: "{tmp_path}/rows.csv" target: "y" }} }} }}
+        local {{ gd {{}} step_size {{ initial: 1 }} }}""", clients=1, simulate=True,
+                     folder=tmp_path / "run")
+    model = parley.load(run.folder)
+    assert [model.predict({"x": [x]}).item() for x in (-1.125, 1.125)] == expected
