@@ -37,20 +37,20 @@ def test_a_state_dict_with_batch_normalization(serve, data):
                     data / "start.npz"], check=True)
     server = serve((EXAMPLES / "pytorch.textproto").read_text())  # beside start.npz
     processes = [start_client(data, server.address, name, "bn") for name in ROWS]
+    assert [process.wait(180) for process in processes] == [0, 0]
     assert server.wait() == 0
-    assert [process.wait(90) for process in processes] == [0, 0]
 
     run = parley.load_run(server.folder)
     assert run.metrics[-1]["federated.accuracy"] > 0.9
     assert run.metrics[-1]["train_loss"] < run.metrics[0]["train_loss"] / 2
     merge = {t.name: t.merge for t in run.config.model.custom.spec.tensors}
-    assert merge["bn.num_batches_tracked"] == 3 and merge["bn.running_var"] == 1
+    assert merge["bn.num_batches_tracked"] == 3 and merge["bn.running_var"] == 4
     # COPY: the counter is that of the first client in each round, which did
     # rows / 32 steps. MEAN would give a number in between.
     steps = {name: rows // 32 for name, rows in ROWS.items()}
     assert run.parameters["bn.num_batches_tracked"] == sum(
         steps[record["counted"][0]] for record in run.metrics)
-    # MEAN: the statistics have moved from where they began, 0 and 1.
+    # BUFFER: the statistics have moved from where they began, 0 and 1.
     assert np.abs(run.parameters["bn.running_mean"]).max() > 0.1
     assert (run.parameters["bn.running_var"] > 0).all()
 
@@ -63,8 +63,8 @@ def test_beside_a_native_client_in_a_run_of_a_built_in_model(serve, native, data
         cohort { min: 2 } stop { rounds: 20 }""")
     torch_client = start_client(data, server.address, "p1", "mlp")
     native_client = native(server.address, "p2", "--data", f"libsvm:{data}/p2.svm")
+    assert torch_client.wait(180) == 0 and native_client.wait(90) == 0
     assert server.wait() == 0
-    assert torch_client.wait(90) == 0 and native_client.wait(90) == 0
     run = parley.load_run(server.folder)
     assert all(sorted(r["counted"]) == ["p1", "p2"] for r in run.metrics)
     assert run.metrics[-1]["federated.accuracy"] > 0.9
