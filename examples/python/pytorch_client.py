@@ -48,7 +48,7 @@ def make_client(name, model, x, t):
         load(model, parameters)
         model.train()
         optimizer = torch.optim.SGD(model.parameters(), lr=task.values.get("step_size", 0.1))
-        torch.manual_seed(task.round)
+        torch.manual_seed(task.seed)
         losses = []
         for rows in torch.randperm(len(x)).split(32):
             if len(rows) < 2 or task.cancelled:  # BatchNorm needs two

@@ -7,7 +7,7 @@ import re
 import secrets
 import socket
 import threading
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, SupportsFloat, SupportsInt, Union
 
 from . import _proto
@@ -15,7 +15,7 @@ from ._dial import Tls, check_address
 from ._job import Evaluate, Train, Workbench
 from ._memory import usable_memory
 from ._own_data import OwnData
-from ._session import Session, register
+from ._session import DATA_FEATURES, Session, register
 from ._version import VERSION
 from ._wire import encodings
 
@@ -23,6 +23,15 @@ from ._wire import encodings
 def _new_name() -> str:
     host = re.sub(r"[^A-Za-z0-9._-]", "", socket.gethostname())[:64]
     return f"{host or 'client'}-{secrets.token_hex(4)}"
+
+
+def _check_feature(path: str) -> None:
+    message = _proto.RunConfig.DESCRIPTOR
+    for name in path.split("."):
+        if message is None or name not in message.fields_by_name or "." not in path:
+            raise ValueError(f"features has {path!r}, which is not a field of the run file, such "
+                             "as 'local.clip_norm'")
+        message = message.fields_by_name[name].message_type
 
 
 class Client:
@@ -50,7 +59,8 @@ class Client:
                  name: str | None = None, labels: Mapping[str, str] | None = None,
                  parameters: Mapping[str, Any] | None = None,
                  part: tuple[int, int] = (0, 1), data: Any = None,
-                 target: str | None = None) -> None:
+                 target: str | None = None, features: Sequence[str] = (),
+                 check: Callable[[Any], None] | None = None) -> None:
         """
         train, evaluate: a client is asked only for what it can do.
         name: stays the same from start to start; letters, digits, dots, dashes
@@ -63,7 +73,12 @@ class Client:
         data: rows of this client's own, as task.rows: a text as --data of
             parley-client takes it, such as "csv:mine.csv,target=outcome", or a
             DataFrame with `target`. Parley's programs read them.
-        ValueError: no function, or a name that is none.
+        features: the run-file options that the functions implement, such as
+            "local.clip_norm". A coordinator admits a client to a run with such an
+            option only if the client lists it.
+        check: is called with each run's task.config before its first task, on
+            another thread. It raises ValueError to refuse the run.
+        ValueError: there is no function, or an argument is invalid.
         """
         if train is None and evaluate is None:
             raise ValueError("a client needs train, evaluate or both")
@@ -71,11 +86,19 @@ class Client:
         if not re.fullmatch(r"[A-Za-z0-9._-]{1,128}", self.name):
             raise ValueError(f"{self.name[:128]!r} is no client name: 1 to 128 letters, digits, "
                              "dots, dashes and underscores")
+        if not 0 <= part[0] < part[1]:
+            raise ValueError(f"part is {part}; it must be (i, n) with 0 <= i < n")
+        if data is None and target is not None:
+            raise ValueError("target is given without data")
+        for feature in features:
+            _check_feature(feature)
+        self._given_name, self._features = name, tuple(features)
         kinds = [_proto.TRAIN] * (train is not None) + [_proto.EVALUATE] * (evaluate is not None)
-        own = None if data is None else OwnData(data, target)
+        own = data if data is None or isinstance(data, OwnData) else OwnData(data, target)
         self._hello = register(self.name, labels or {}, kinds, encodings(),
-                               f"parley for Python {VERSION}", surveys=own is not None)
-        self._bench = Workbench(train, evaluate, parameters, part=part, data=own)
+                               f"parley for Python {VERSION}",
+                               [*features, *(DATA_FEATURES if own else ())])
+        self._bench = Workbench(train, evaluate, parameters, part=part, data=own, check=check)
         self._lock = threading.Lock()
         self._session: Session | None = None
 

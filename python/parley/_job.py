@@ -16,7 +16,8 @@ import numpy as np
 from . import _proto
 from ._dial import Refused
 from ._own_data import OwnData, Rows
-from ._types import cast, types_of
+from ._seeds import derive
+from ._types import cast, check_exact, types_of
 from ._wire import (MAX_SPEC_BYTES, Array, Parameters, Sink, Spec, Tensor, chunks, encode,
                     number_size)
 
@@ -57,6 +58,12 @@ class Task:
     part: int = 0
     parts: int = 1
     _rows: Optional[Callable[[], Rows]] = field(default=None, repr=False, compare=False)
+
+    @property
+    def seed(self) -> int:
+        """32 bits that depend on the run's seed, the client's name and the round. The
+        coordinator can compute them, so they are not for privacy noise."""
+        return derive(self.config.seed, self.client, self.round)
 
     @property
     def rows(self) -> Rows:
@@ -133,11 +140,16 @@ class Workbench:
     part: tuple[int, int] = (0, 1)  # which of how many
     data: Optional[OwnData] = None
     rows: Optional[Callable[[], Rows]] = None  # of data, for this run
+    check: Optional[Callable[[Any], None]] = None  # raises ValueError to refuse a run file
 
     def adopt(self, spec: Spec, config: Any) -> Workbench:
-        """For a run. Refused: its model is not this client's."""
+        """For a run. Refused: its model is not this client's. ValueError: its settings
+        do not suit this client."""
         if self.initial is not None and (wrong := spec.difference(self.initial)):
             raise Refused(f"this client's model is not the run's: {wrong}")
+        check_exact(self.initial or {}, spec.dtype)
+        if self.check is not None:
+            self.check(config)
         local = {}
         for tensor in spec.tensors:
             if tensor.merge == "local":
@@ -227,6 +239,7 @@ class Job:
         spec = self._bench.spec
         if wrong := spec.difference(trained):
             raise ValueError(f"train gave other parameters than it got: {wrong}")
+        check_exact(trained, spec.dtype)
         new = {name: np.asarray(values, spec.dtype) for name, values in trained.items()}
         for name, values in new.items():
             if not np.isfinite(values).all():

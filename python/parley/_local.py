@@ -10,6 +10,8 @@ import tempfile
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from . import _proto
+from ._adapter import Adapter
 from ._dial import Path
 from ._job import Evaluate
 from ._members import Learner, Member, members_of, run_members
@@ -19,6 +21,7 @@ from ._run_file import Asked, RunFile
 from ._run_state import RunState
 from ._runs import Run, load_run
 from ._tensors import write_start
+from ._types import check_exact
 from .config import as_sets
 
 TICK = 0.05  # seconds between looks at the program
@@ -39,7 +42,8 @@ def run(train: Learner | Sequence[Learner] | None = None, evaluate: Evaluate | N
         client. None: the run file has model and data, for Parley's own clients.
     evaluate: as parley.Client takes it, of all clients.
     start: the model, as a dict of arrays. Clients get these types again, and the
-        run computes in float64 where an array has it. Default: the Client's.
+        run computes in float64 where an array has it. Default: as the run file's
+        `start` says, else the Client's.
     clients: how many. All see the same data, of which each takes its part:
         rows[task.part::task.parts]. Default: what the run file says, else 4.
     run: the run file, for all that has no argument here: its path, its text, a
@@ -52,6 +56,9 @@ def run(train: Learner | Sequence[Learner] | None = None, evaluate: Evaluate | N
     retries: how often in a row a client's function may fail.
     progress: shows how it goes, in a terminal or a notebook.
 
+    The run's seed, the client's name and the round seed the generators of random,
+    NumPy and PyTorch for each call of a function.
+
     Ctrl-C, or a notebook's stop button, ends all of it; load_run(folder) has what
     there is by then. What a function raises is raised here. ValueError: all that
     is wrong with the run file. RuntimeError: the run failed. FileNotFoundError:
@@ -59,14 +66,20 @@ def run(train: Learner | Sequence[Learner] | None = None, evaluate: Evaluate | N
     """
     asked = Asked(run)
     planned = rounds or int(asked.config.stop.rounds)
+    if clients is not None and clients < 1:
+        raise ValueError(f"clients is {clients}; it must be at least 1")
+    if isinstance(train, Sequence) and clients not in (None, len(train)):
+        raise ValueError(f"clients is {clients}, but train lists {len(train)}")
     members = members_of(train, evaluate, clients or asked.config.cohort.min or 4)
     if members:
-        start = members[0].parameters if start is None else start
+        start = asked.start(members[0].given.parameters) if start is None else start
         if run is None and (start is None or rounds is None):
             raise TypeError(f"{'start' if start is None else 'rounds'} is missing, and there is no "
                             "run file that has it")
     elif run is None or start is not None or evaluate is not None:
         raise TypeError("train is missing")
+    elif retries:
+        raise TypeError("retries is only for clients with functions, but train is missing")
     path = _make_folder(folder, asked.name)
     try:
         with Progress(asked.name, path / "metrics.jsonl", planned, progress) as shown:
@@ -133,6 +146,21 @@ def _run_own(asked: Asked, folder: pathlib.Path, members: Sequence[Member],
     if start_file is not None and start is not None:
         write_start(start_file, start)
     evaluates = any("evaluate" in member.functions for member in members)
+    adapters = [member.given for member in members if isinstance(member.given, Adapter)]
+
+    def check(config: Any) -> None:
+        check_exact(start or {}, _proto.DType[config.precision].lower())
+        if config.evaluation.federated and not evaluates:
+            raise ValueError("the run file asks for held-out rows (evaluation.held_out or "
+                             "data.held_out), but no client can evaluate")
+        if len(adapters) == len(members):
+            if config.data.HasField("train"):
+                raise ValueError("the run file sets data.train, but the clients bring their rows")
+            if config.data.HasField("test") and config.model.HasField("custom"):
+                raise ValueError("the run file sets data.test, but the coordinator cannot evaluate "
+                                 "a custom model")
+
     words = [find("parley-server"), "--run", str(asked.save(folder)), "--dir", str(folder),
-             *_words(asked.sets(start_file, len(members), rounds, evaluates), sets)]
-    run_members(members, words, folder / "server.log", simulate, retries, shown.update)
+             *_words(asked.sets(start_file, len(members), rounds, evaluates),
+                     asked.sgd_sets(adapters[0].sgd if adapters else {}, sets), sets)]
+    run_members(members, words, folder / "server.log", simulate, retries, check, shown.update)

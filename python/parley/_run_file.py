@@ -8,10 +8,12 @@ import re
 from collections.abc import Mapping
 from typing import Any, Union
 
+import numpy as np
 from google.protobuf import text_format
 
 from . import _proto, config
 from ._dial import Path
+from ._runs import load_run
 from .config import Message, text_of
 
 RunFile = Union[Path, Message, Mapping[str, Any], Any]
@@ -59,6 +61,38 @@ class Asked:
         path = folder / "asked.textproto"
         path.write_text(self._text, encoding="utf-8")
         return path
+
+    def start(self, parameters: Mapping[str, Any] | None) -> Mapping[str, Any] | None:
+        """Returns the model to start from, given a client's own; None if the run file's
+        `start` needs no help. Only a start file tells a custom model's tensors."""
+        kind, model = self.config.start.WhichOneof("kind"), self.config.model
+        if kind is None or parameters is None:
+            return parameters
+        if model.WhichOneof("kind") not in (None, "custom") or model.custom.spec.tensors:
+            return None
+        if kind == "zeros":
+            return {name: np.zeros_like(values) for name, values in parameters.items()}
+        if kind == "run":
+            folder = pathlib.Path() if self._path is None else self._path.parent
+            earlier = load_run(folder / self.config.start.run)
+            local = {tensor.name for tensor in earlier.config.model.custom.spec.tensors
+                     if tensor.merge == _proto.LOCAL}
+            last = earlier.parameters
+            if missing := sorted(set(parameters) - local - set(last)):
+                raise ValueError(f"start.run: the model of {earlier.folder} lacks {missing}")
+            return {**parameters, **last}
+        return None
+
+    def sgd_sets(self, sgd: Mapping[str, int],
+                 sets: Mapping[str, object] | None) -> dict[str, object]:
+        """Returns the fields of `sgd` that local.sgd leaves out, if the run has local.sgd."""
+        local = self.config.local
+        if not local.HasField("sgd") and not any(
+                path.startswith("local.sgd.") for path in sets or ()):
+            return {}
+        written = {"epochs" if field.name == "steps" else field.name
+                   for field, _ in local.sgd.ListFields()}
+        return {f"local.sgd.{name}": value for name, value in sgd.items() if name not in written}
 
     def sets(self, start: pathlib.Path | None, clients: int, rounds: int | None,
              evaluates: bool) -> dict[str, object]:

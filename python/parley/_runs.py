@@ -68,7 +68,8 @@ class Run:
         evaluated it is `parameters`. FileNotFoundError: it was not kept, which
         `checkpoints { best: true }` in the run file changes."""
         evaluated = (self.metrics.latest("loss"), self.metrics.latest("accuracy"))
-        return self._model(_files.MODEL if evaluated == (None, None) else _files.BEST)
+        chosen = evaluated != (None, None) or self.config.checkpoints.best_by
+        return self._model(_files.BEST if chosen else _files.MODEL)
 
     @property
     def log(self) -> str:

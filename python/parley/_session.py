@@ -26,6 +26,8 @@ from ._job import Job, NoRows, Workbench
 from ._machine import Machine
 from ._patience import Patience
 from ._proxy import proxy_hint
+from ._queues import take
+from ._unknown_fields import config_refusal, refusal
 from ._wire import Spec, WireError
 
 _log = logging.getLogger("parley")
@@ -125,7 +127,7 @@ class Session:
     def _next_work(self) -> Callable[[], None] | None:
         while True:  # on Windows Ctrl-C is not heard before a wait is over
             try:
-                return self._work.get(timeout=0.5 if os.name == "nt" else None)
+                return take(self._work, 0.5 if os.name == "nt" else None)
             except queue.Empty:
                 pass
 
@@ -142,7 +144,7 @@ class Session:
             while not self._over:
                 pause = self._machine.wake_at - time.monotonic()
                 try:
-                    event = self._events.get(timeout=None if pause == math.inf else max(0, pause))
+                    event = take(self._events, None if pause == math.inf else max(0, pause))
                 except queue.Empty:
                     self._machine.on_timer(time.monotonic())
                 else:
@@ -183,6 +185,8 @@ class Session:
             self._connection.outbox.put(message)
 
     def adopt(self, registered: Any) -> str:
+        if why := config_refusal(registered.config) or refusal("the model", registered.spec):
+            return why
         try:
             spec = Spec.from_proto(registered.spec)
             if spec.hash != registered.spec_hash:
@@ -194,8 +198,8 @@ class Session:
                         f"{self._max_model_bytes}: raise max_model_bytes where there is memory "
                         "for several copies")
             self._bench = self._bench.adopt(spec, registered.config)
-        except (WireError, Refused) as error:
-            return str(error)
+        except (WireError, Refused, ValueError) as error:
+            return str(error) or type(error).__name__
         return ""
 
     def survey(self, run: str, config: Any) -> None:
@@ -203,6 +207,8 @@ class Session:
             answer = _proto.Surveyed()
             try:
                 assert self._bench.data is not None  # or it would not be asked
+                if why := config_refusal(config):
+                    raise Refused(why)
                 answer.summary.CopyFrom(self._bench.data.summary(config))
             except Exception as error:
                 answer.failure = str(error) or type(error).__name__
@@ -306,11 +312,13 @@ class Session:
 # Whoever holds the interpreter's lock holds up the heartbeats, too: the connection
 # is to speak for this client.
 FEATURES = ("quiet",)
+# Of a client with data: Parley's programs survey its rows and hold some out.
+DATA_FEATURES = ("survey", "data.held_out_by_column", "data.held_out_by_class")
 
 
 def register(name: str, labels: Mapping[str, str], kinds: Sequence[int],
-             encodings: Sequence[int], software: str, surveys: bool) -> Any:
+             encodings: Sequence[int], software: str, features: Sequence[str]) -> Any:
     return _proto.Register(protocol_version=1, name=name, incarnation=secrets.randbits(63) + 1,
                            labels=dict(labels), kinds=list(kinds), encodings=list(encodings),
                            software=software,
-                           features=[*FEATURES, *["survey"] * surveys])
+                           features=[*FEATURES, *features])

@@ -3,6 +3,7 @@ get, and readers find, what the run's start had."""
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any
 
 import numpy as np
@@ -25,3 +26,20 @@ def cast(values: npt.NDArray[Any], dtype: np.dtype[Any]) -> npt.NDArray[Any]:
     """Whole numbers are rounded: they have been through an average."""
     rounded: npt.NDArray[Any] = np.asarray(np.rint(values)) if dtype.kind in "iu" else values
     return rounded.astype(dtype)
+
+
+def check_exact(parameters: Mapping[str, Any], dtype: str) -> None:
+    """Raises ValueError if an integer would change in the run's floating-point type."""
+    for name, given in parameters.items():
+        if not str(getattr(given, "dtype", "int")).removeprefix("torch.").startswith(
+                ("int", "uint")):
+            continue  # without converting it, which a tensor on a GPU would refuse
+        values = np.asarray(given)
+        if values.dtype.kind not in "iu":
+            continue
+        with np.errstate(invalid="ignore"):
+            changed = values[values.astype(dtype).astype(values.dtype) != values]
+        if changed.size:
+            advice = "; set precision: FLOAT64" if dtype == "float32" else ""
+            raise ValueError(f"{name} has the integer {changed[0]}, which the run's {dtype} "
+                             f"cannot hold exactly{advice}")

@@ -7,6 +7,7 @@ process that they come from, as gRPC does not go through a fork.
 
 from __future__ import annotations
 
+import functools
 import gc
 import multiprocessing
 import os
@@ -24,6 +25,7 @@ import numpy as np
 
 from . import _proto
 from ._job import Task, Update
+from ._own_data import OwnData
 from ._wire import Parameters
 
 Functions = Mapping[str, Callable[[Parameters, Task], Any]]
@@ -37,11 +39,11 @@ class ClientTraceback(Exception):
 
 
 class Worker:
-    def __init__(self, name: str, functions: Functions) -> None:
+    def __init__(self, name: str, functions: Functions, data: OwnData | None) -> None:
         self._name = name
         self._pipe, theirs = multiprocessing.Pipe()
         self._process = multiprocessing.get_context("fork").Process(
-            target=_serve, args=(theirs, functions, os.getpid()), name=name)
+            target=_serve, args=(theirs, functions, data, os.getpid()), name=name)
         collects = gc.isenabled()
         gc.disable()  # until the process has gone over to _serve()
         try:
@@ -91,7 +93,8 @@ class Worker:
             pass  # it has ended, as call() finds out
 
 
-def _serve(pipe: connection.Connection, functions: Functions, parent: int) -> None:
+def _serve(pipe: connection.Connection, functions: Functions, data: OwnData | None,
+           parent: int) -> None:
     # Garbage of the parent may be connections, which cannot be closed from here.
     gc.freeze()
     gc.enable()
@@ -124,10 +127,14 @@ def _serve(pipe: connection.Connection, functions: Functions, parent: int) -> No
                 cancelled.set()
 
     threading.Thread(target=listen, daemon=True).start()
+    rows = None
     while True:
         (function, parameters, config, (round_, client, values), part), cancelled = tasks.get()
-        task = Task(round_, client, values, _proto.RunConfig.FromString(config), cancelled,
-                    lambda done: send(pickle.dumps(("progress", done))), *part)
+        config = _proto.RunConfig.FromString(config)
+        if data is not None and rows is None:
+            rows = functools.cache(functools.partial(data.rows, config))
+        task = Task(round_, client, values, config, cancelled,
+                    lambda done: send(pickle.dumps(("progress", done))), part[0], part[1], rows)
         try:
             answer = pickle.dumps(("returned", _plain(functions[function](parameters, task))), 5)
         except Exception as error:

@@ -1,70 +1,98 @@
-"""A PyTorch model as a client. Copy this page and change what you need."""
+"""A PyTorch model as a client."""
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable, Iterator
-from functools import partial
 from typing import Any
 
-import numpy as np
 import torch
-from torch.utils.data import DataLoader, RandomSampler, Subset
+from torch.utils.data import DataLoader
 
+from ._adapter import Adapter, check_epochs, refuse_unsupported, require_measures
 from ._client import Client
 from ._job import Evaluation, Task, Update
+from ._seeds import derive, seeded, streams_in
+from ._torch_batches import Batches, batch_size_of, divide
+from ._torch_measures import Meter
+from ._torch_steps import MakeOptimizer, Plan, Stepper, check_batches
 from ._wire import Parameters
+
+_UNSUPPORTED = ("local.exact_prox", "local.step_size.loss_normalised", "local.class_weight",
+                "local.class_weights")
 
 
 def client(model: torch.nn.Module, loss: Callable[..., torch.Tensor], loader: DataLoader[Any], *,
-           test: DataLoader[Any] | None = None, epochs: int = 1,
-           optimizer: Callable[..., torch.optim.Optimizer] = partial(torch.optim.SGD, lr=0.1),
-           **options: Any) -> Client:
+           test: DataLoader[Any] | None = None, epochs: int | None = None,
+           optimizer: MakeOptimizer | None = None, **options: Any) -> Client:
     """Trains on the loader's pairs of inputs and targets.
 
         parley.torch.client(model, nn.CrossEntropyLoss(), loader).run("localhost:7070")
 
-    loader: of this client's rows. With parley.run(client, clients=4) its dataset is
-        dealt out.
+    loader: of this client's rows. With parley.run(client, clients=4) the rows that its
+        sampler selects are divided among the clients.
     test: of rows that evaluate the model. Default: it is not evaluated here.
-    epochs: over the rows, a round.
-    optimizer: makes one from model.parameters(), anew in each round.
+    epochs: over the rows, a round. Default: as the run file's `local` says, else 1.
+    optimizer: makes one from model.parameters(), anew in each round. Default: as `local`
+        says, else SGD with a step size of 0.1.
     options: for parley.Client, such as name.
+
+    The run's seed decides shuffling and dropout. A run is refused if it contradicts an
+    argument, or has a setting that this client cannot apply.
     """
+    if epochs is not None:
+        check_epochs(epochs)
+    streams = list(streams_in(loader, test, model, loss).values())
+
+    def check(config: Any) -> None:
+        refuse_unsupported(config, "parley.torch.client", _UNSUPPORTED, ["step_size"])
+        if config.HasField("local"):
+            check_batches(config.local, batch_size_of(loader), epochs)
+        if config.data.held_out:
+            _check_held_out(config, test is not None)
+        if test is not None:
+            require_measures(config, ["loss", "accuracy"])
+
     def train(parameters: Parameters, task: Task) -> Update:
         write(model, parameters)
         model.train()
-        steps = optimizer(model.parameters())
-        losses, examples = [], 0
-        for _ in range(epochs):
-            for x, y in part_of(loader, task):
+        meter = Meter(loss)
+        with seeded(derive(task.seed, "train"), streams):
+            plan = Plan(Batches(loader, task, streams), task.config, epochs or 1)
+            stepper = Stepper(model, optimizer, task, plan.steps)
+            for x, y in plan:
                 task.check()
-                steps.zero_grad()
-                error = loss(model(to(model, x)), to(model, y))
-                error.backward()
-                steps.step()
-                losses.append(error.item())
-                examples += len(y)
-        return Update(read(model), examples=examples / epochs, local_steps=len(losses),
-                      metrics={"loss": np.mean(losses)})
+                stepper.step(meter(model(to(model, x)), to(model, y)))
+        metrics = {name: value for name, value in meter.metrics().items() if name == "loss"}
+        return Update(read(model), examples=plan.rows or meter.rows / (epochs or 1),
+                      local_steps=meter.batches, metrics=metrics)
 
     def evaluate(parameters: Parameters, task: Task) -> Evaluation:
-        assert test is not None
         write(model, parameters)
         model.eval()
-        examples, total, right = 0, 0.0, 0
-        with torch.no_grad():
-            for x, y in part_of(test, task):
-                scores, y = model(to(model, x)), to(model, y)
-                examples += len(y)
-                total += len(y) * loss(scores, y).item()
-                if is_label := not y.is_floating_point():
-                    right += int((scores.argmax(1) == y).sum())
-        metrics = {"loss": total / max(examples, 1)}
-        if examples and is_label:
-            metrics["accuracy"] = right / examples
-        return Evaluation(examples, metrics)
+        meter = Meter(loss)
+        with seeded(derive(task.seed, "evaluate"), streams), torch.no_grad():
+            for x, y in Batches(test, task, streams).epoch(0, 1):
+                meter(model(to(model, x)), to(model, y))
+        if meter.examples:
+            require_measures(task.config, meter.metrics())
+        return Evaluation(meter.examples, meter.metrics())
 
-    return Client(train, evaluate if test else None, parameters=read(model), **options)
+    sgd = {"batch_size": batch_size_of(loader), "epochs": epochs}
+    return Adapter(train, None if test is None else evaluate, options, parameters=read(model),
+                   features=["local.clip_norm", "local.adam_w"], check=check,
+                   sgd={name: value for name, value in sgd.items() if value is not None})
+
+
+def _check_held_out(config: Any, has_test: bool) -> None:
+    if not has_test or config.model.HasField("custom"):
+        raise ValueError("the run file sets data.held_out, but parley.torch.client does not split "
+                         "its loader; pass the held-out rows as test, and for a custom model set "
+                         "evaluation.held_out instead")
+    # With a built-in model, data.held_out is the only way to have clients evaluate.
+    logging.getLogger("parley").warning(
+        "data.held_out is %g; this client's held-out rows are those of its test loader",
+        config.data.held_out)
 
 
 def read(model: torch.nn.Module) -> Parameters:
@@ -84,10 +112,4 @@ def to(model: torch.nn.Module, batch: torch.Tensor) -> torch.Tensor:
 
 def part_of(loader: DataLoader[Any], task: Task) -> Iterator[Any]:
     """The batches of this client's rows."""
-    rows: Any = loader.dataset
-    if task.parts > 1:
-        part = Subset(rows, range(task.part, len(rows), task.parts))
-        loader = DataLoader(part, loader.batch_size,
-                            shuffle=isinstance(loader.sampler, RandomSampler),
-                            collate_fn=loader.collate_fn, drop_last=loader.drop_last)
-    yield from loader
+    yield from divide(loader, task)

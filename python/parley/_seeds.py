@@ -1,0 +1,135 @@
+"""Makes the random numbers of a task depend only on the run's seed, the client and the round."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import os
+import pickle
+import random
+import sys
+import threading
+import types
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any, NamedTuple
+
+import numpy as np
+import xxhash
+
+# The global generators belong to the whole process, so clients in threads take turns.
+_lock = threading.RLock()
+
+
+def _replace_lock() -> None:
+    global _lock
+    _lock = threading.RLock()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_replace_lock)
+
+
+def derive(*keys: int | str) -> int:
+    """Returns a seed of 32 bits, which every library accepts."""
+    return int(xxhash.xxh3_64_intdigest(repr(keys).encode())) >> 32
+
+
+class Stream(NamedTuple):
+    """One generator, whichever library it is from."""
+
+    get_state: Callable[[], Any]
+    set_state: Callable[[Any], Any]
+    seed: Callable[[int], Any]
+    salt: int  # stands for the seed that the user gave it
+
+
+@contextlib.contextmanager
+def seeded(seed: int, streams: Iterable[Stream] = ()) -> Iterator[None]:
+    """Seeds `streams` and the global generators of random, NumPy and PyTorch, and restores
+    their states afterwards."""
+    with _lock, contextlib.ExitStack() as stack:
+        for i, stream in [*((-1, one) for one in _global_streams()), *enumerate(streams)]:
+            stack.callback(stream.set_state, stream.get_state())
+            stream.seed(derive(seed, i, stream.salt))
+        yield
+
+
+def _global_streams() -> Iterator[Stream]:
+    yield Stream(random.getstate, random.setstate, random.seed, 0)
+    yield Stream(np.random.get_state, np.random.set_state, np.random.seed, 1)
+    if (torch := sys.modules.get("torch")) is not None:
+        if torch.cuda.is_initialized():  # manual_seed below seeds all devices
+            yield Stream(torch.cuda.get_rng_state_all, torch.cuda.set_rng_state_all, int, 2)
+        yield Stream(torch.get_rng_state, torch.set_rng_state, torch.manual_seed, 2)
+
+
+def streams_in(*roots: Any) -> dict[int, Stream]:
+    """Returns, by id, the generator objects that `roots` refer to through attributes,
+    closures and global names. Lists and dicts are not searched: they may be large, and
+    generators in them are usually one for each client."""
+    found: dict[int, Stream] = {}
+    global_ones = (getattr(random.seed, "__self__", None),
+                   getattr(np.random.rand, "__self__", None),
+                   getattr(sys.modules.get("torch"), "default_generator", None))
+    seen = {id(value): value for value in global_ones}
+    level = list(roots)
+    for _ in range(6):  # such as function, loader, Subset, data set, transform, generator
+        below: list[Any] = []
+        for value in level:
+            if id(value) in seen:
+                continue
+            seen[id(value)] = value
+            if (stream := _stream_of(value)) is not None:
+                found[id(value)] = stream
+            else:
+                below += _referents(value)
+        level = below
+    return found
+
+
+def _stream_of(value: Any) -> Stream | None:
+    def salt(state: Any) -> int:
+        return int(xxhash.xxh3_64_intdigest(pickle.dumps(state, 4)))
+
+    kind = type(value)
+    if kind is random.Random:  # not SystemRandom, which is for secrets
+        return Stream(value.getstate, value.setstate, value.seed, salt(value.getstate()))
+    if kind is np.random.RandomState:
+        get_state = functools.partial(value.get_state, legacy=False)
+        return Stream(get_state, value.set_state, value.seed, salt(get_state()))
+    if kind is np.random.Generator:
+        bits = value.bit_generator
+        set_state = functools.partial(setattr, bits, "state")
+        return Stream(lambda: bits.state, set_state,
+                      lambda seed: set_state(type(bits)(seed).state), salt(bits.state))
+    if kind is getattr(sys.modules.get("torch"), "Generator", None):
+        return Stream(value.get_state, value.set_state, value.manual_seed, value.initial_seed())
+    return None
+
+
+def _referents(value: Any) -> Iterator[Any]:
+    if isinstance(value, functools.partial):
+        yield from (value.func, *value.args, *value.keywords.values())
+    elif isinstance(value, types.MethodType):
+        yield from (value.__self__, value.__func__)
+    elif isinstance(value, types.FunctionType):
+        yield from value.__defaults__ or ()
+        for cell in value.__closure__ or ():
+            with contextlib.suppress(ValueError):  # the variable has no value yet
+                yield cell.cell_contents
+        for name in _names(value.__code__):
+            other = value.__globals__.get(name)
+            # The generators of libraries are not the user's.
+            if not isinstance(other, types.FunctionType) or other.__module__ == value.__module__:
+                yield other
+    elif not isinstance(value, (type, types.ModuleType)):
+        yield from list(getattr(value, "__dict__", {}).values())
+        for method in ("__call__", "__getitem__", "__iter__"):
+            yield vars(type(value)).get(method)
+
+
+def _names(code: types.CodeType) -> Iterator[str]:
+    yield from code.co_names
+    for constant in code.co_consts:
+        if isinstance(constant, types.CodeType):
+            yield from _names(constant)

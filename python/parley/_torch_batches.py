@@ -1,0 +1,144 @@
+"""A client's batches of a DataLoader, whose rows several clients may divide."""
+
+from __future__ import annotations
+
+import copy
+import operator
+from collections.abc import Callable, Iterable, Iterator, Sequence, Sized
+from typing import Any
+
+import numpy as np
+import torch
+from torch.utils import data
+
+from ._job import Task
+from ._seeds import Stream, derive, seeded
+
+Draw = Callable[[Iterable[Any]], list[Any]]  # runs a sampler for one epoch
+
+_USE_A_LIST = "give parley.run a list of clients, each with its own loader"
+
+
+class Batches:
+    """The batches of one task, epoch by epoch."""
+
+    def __init__(self, loader: Any, task: Task, streams: Sequence[Stream]) -> None:
+        """`streams` are the loader's generators. Raises ValueError as divide() does."""
+        self._whole, self._task, self._streams = loader, task, streams
+        self._loader = divide(loader, task, self._draw)
+        self._set_epoch(0, 1)
+
+    def epoch(self, index: int, epochs: int) -> Iterator[Any]:
+        """Yields the batches of one of the round's `epochs`."""
+        self._set_epoch(index, epochs)
+        for batch in self._loader:
+            self._task.check()
+            yield batch
+
+    def size(self) -> tuple[int, int] | None:
+        """Returns the batches and the rows of an epoch, if the sampler states them."""
+        batcher: Any = getattr(self._loader, "batch_sampler", None)
+        if type(batcher) is not data.BatchSampler or not isinstance(batcher.sampler, Sized):
+            return None
+        return len(batcher), min(len(batcher.sampler), len(batcher) * batcher.batch_size)
+
+    def count(self) -> tuple[int, int]:
+        """Returns what size() does, if necessary by reading all batches."""
+        if size := self.size():
+            return size
+        rows = [len(y) for _, y in self.epoch(0, 1)]
+        return len(rows), sum(rows)
+
+    def joined(self) -> list[torch.Tensor]:
+        """Returns the inputs and targets of an epoch as one batch; [] if there are none."""
+        batches = list(self.epoch(0, 1))
+        size = self.size()
+        columns = list(zip(*batches))
+        if any(len({part.shape[1:] for part in column}) > 1
+               or (size and sum(map(len, column)) != size[1]) for column in columns):
+            raise ValueError("local.gd needs all rows in one batch, but the loader's batches "
+                             "cannot be joined along their first axis; use local.sgd")
+        return [torch.cat(column) for column in columns]
+
+    def _set_epoch(self, index: int, epochs: int) -> None:
+        self._epoch = index
+        for name in ("sampler", "batch_sampler"):
+            sampler = getattr(self._whole, name, None)
+            for one in (sampler, getattr(sampler, "sampler", None)):
+                if one is not None and hasattr(one, "set_epoch"):  # as DistributedSampler has
+                    one.set_epoch((self._task.round - 1) * epochs + index)
+
+    def _draw(self, sampler: Iterable[Any]) -> list[Any]:
+        # All clients make the same draw, so together they see what the loader alone would.
+        with seeded(derive(self._task.config.seed, self._task.round, self._epoch), self._streams):
+            return list(sampler)
+
+
+def batch_size_of(loader: Any) -> int | None:
+    """Returns None if the loader does not state it."""
+    size: int | None = getattr(loader, "batch_size", None) or getattr(
+        getattr(loader, "batch_sampler", None), "batch_size", None)
+    return size
+
+
+def divide(loader: Any, task: Task, draw: Draw = list) -> Any:
+    """Returns a loader with the same settings that yields only this client's rows. A row
+    always belongs to the same client. Raises ValueError if the loader cannot be divided."""
+    if task.parts == 1:
+        return loader
+    if not isinstance(loader, data.DataLoader):
+        raise ValueError(f"only a DataLoader can be divided among clients; {_USE_A_LIST}")
+    if isinstance(loader.dataset, data.IterableDataset):
+        raise ValueError(f"an IterableDataset cannot be divided among clients; {_USE_A_LIST}")
+    batcher: Any = loader.batch_sampler
+    changes: dict[str, Any] = {"_iterator": None}  # persistent workers are the original's
+    if batcher is None:
+        changes["sampler"] = _Part(loader.sampler, task, draw)
+    elif type(batcher) is data.BatchSampler:
+        changes["sampler"] = part = _Part(batcher.sampler, task, draw)
+        changes["batch_sampler"] = data.BatchSampler(part, batcher.batch_size, batcher.drop_last)
+    elif isinstance(batcher, (list, tuple)):
+        changes["batch_sampler"] = batcher[task.part::task.parts]
+    else:
+        raise ValueError(f"the loader's batch_sampler, a {type(batcher).__name__}, cannot be "
+                         f"divided among clients without changing its batches; {_USE_A_LIST}")
+    # A copy keeps a subclass and every setting. DataLoader forbids assigning to its samplers.
+    divided = copy.copy(loader)
+    vars(divided).update(changes)
+    return divided
+
+
+class _Part:
+    """A sampler that keeps one client's rows of what another sampler yields."""
+
+    def __init__(self, sampler: Any, task: Task, draw: Draw) -> None:
+        self._sampler, self._task, self._draw = sampler, task, draw
+        # If the sampler uses only some rows, those are divided, so that each client has a share.
+        used = sampler
+        if isinstance(sampler, data.SubsetRandomSampler):
+            used = sampler.indices
+        elif isinstance(sampler, data.WeightedRandomSampler):
+            used = sampler.weights.nonzero().flatten().tolist()
+        self._own: set[int] | None = None
+        if isinstance(used, (Sequence, np.ndarray, torch.Tensor)):
+            self._own = set(sorted(set(_indices(used)))[task.part::task.parts])
+
+    def __iter__(self) -> Iterator[int]:
+        return iter(self._rows())
+
+    def __len__(self) -> int:
+        return len(self._rows())
+
+    def _rows(self) -> list[int]:
+        rows = _indices(self._draw(self._sampler))
+        if self._own is not None:
+            return [row for row in rows if row in self._own]
+        return [row for row in rows if row % self._task.parts == self._task.part]
+
+
+def _indices(keys: Iterable[Any]) -> list[int]:
+    try:
+        return [operator.index(key) for key in keys]
+    except TypeError:
+        raise ValueError("the loader's sampler does not yield row numbers, so it cannot be "
+                         f"divided among clients; {_USE_A_LIST}") from None

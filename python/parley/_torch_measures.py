@@ -1,0 +1,104 @@
+"""Loss and accuracy over batches, by what a PyTorch loss really computes."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable
+from typing import Any
+
+import torch
+from torch.nn import functional
+from torch.overrides import TorchFunctionMode
+
+_OF_CLASSES = (functional.cross_entropy, functional.nll_loss)
+_OF_ELEMENTS = (functional.mse_loss, functional.l1_loss, functional.smooth_l1_loss,
+                functional.huber_loss, functional.binary_cross_entropy,
+                functional.binary_cross_entropy_with_logits, functional.poisson_nll_loss,
+                functional.soft_margin_loss)
+
+
+class Meter:
+    """Calls a loss on batch after batch and sums up its results.
+
+    A loss is known if it returns the result of a function of torch.nn.functional unchanged.
+    The arguments of that call give the class axis, the alignment of the targets, the ignore
+    index and the reduction. Any other loss is averaged by rows and has no accuracy.
+    """
+
+    def __init__(self, loss: Callable[..., torch.Tensor]) -> None:
+        self._loss = loss
+        self.batches = 0
+        self.rows = 0
+        self.examples = 0  # the rows, or for a loss over classes the targets that count
+        self._total = self._weight = 0.0
+        self._right: int | None = 0  # None once a batch had no accuracy
+
+    def __call__(self, output: Any, target: torch.Tensor) -> torch.Tensor:
+        with _Recorder() as recorder:
+            value = self._loss(output, target)
+        with torch.no_grad():
+            self._add(value.item(), len(target), *recorder.call_of(value))
+        return value
+
+    def metrics(self) -> dict[str, float]:
+        metrics = {"loss": self._total / self._weight} if self._weight else {}
+        if self._right is not None and self.examples:
+            metrics["accuracy"] = self._right / self.examples
+        return metrics
+
+    def _add(self, value: float, rows: int, function: Any, given: dict[str, Any]) -> None:
+        examples, right = rows, None
+        weight: float = rows  # what the loss has divided by, if it is a mean
+        if function in _OF_ELEMENTS and given.get("weight") is None:
+            weight = torch.broadcast_tensors(given["input"], given["target"])[0].numel()
+        elif function in _OF_CLASSES:
+            scores, labels = given["input"], given["target"]
+            axis = 1 if scores.dim() > 1 else 0
+            if labels.is_floating_point():  # probabilities
+                weight = examples = scores.numel() // scores.shape[axis]
+            else:
+                counts = labels != given["ignore_index"]
+                weight = examples = int(counts.sum())
+                right = int(((scores.argmax(axis) == labels) & counts).sum())
+                if given["weight"] is not None:
+                    weight = float(given["weight"][labels[counts].long()].sum())
+        if given.get("reduction") == "sum":
+            self._total += value
+            self._weight += examples
+        elif weight:  # the mean of no targets is NaN
+            self._total += value * weight
+            self._weight += weight
+        self.batches += 1
+        self.rows += rows
+        self.examples += examples
+        self._right = None if right is None or self._right is None else self._right + right
+
+
+class _Recorder(TorchFunctionMode):  # type: ignore[misc]
+    """Remembers the last call of a loss function of torch.nn.functional."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._last: tuple[Any, ...] = ()
+
+    def __torch_function__(self, function: Any, types: Any, args: Any = (),
+                           kwargs: Any = None) -> Any:
+        kwargs = kwargs or {}
+        result = function(*args, **kwargs)
+        if "reduction" in kwargs and getattr(function, "__module__", "") == functional.__name__:
+            self._last = (result, function, args, kwargs)
+        elif self._last and result is self._last[0] and function.__name__.endswith("_"):
+            self._last = ()  # changed in place, as by +=
+        return result
+
+    def call_of(self, value: torch.Tensor) -> tuple[Any, dict[str, Any]]:
+        """Returns the function that computed `value` and its arguments, or (None, {})."""
+        if not self._last or self._last[0] is not value:
+            return None, {}
+        _, function, args, kwargs = self._last
+        call = inspect.signature(function).bind(*args, **kwargs)
+        call.apply_defaults()
+        given = dict(call.arguments)
+        if given.get("size_average") is False:  # the deprecated spelling
+            given["reduction"] = "sum"
+        return function, given

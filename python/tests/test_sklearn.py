@@ -1,0 +1,83 @@
+"""The settings and measures of parley.sklearn.client."""
+
+import numpy as np
+import pandas
+import pytest
+
+import parley
+from tasks import call
+
+linear = pytest.importorskip("sklearn.linear_model", reason="scikit-learn is not installed")
+bayes = pytest.importorskip("sklearn.naive_bayes")
+
+X = np.random.default_rng(0).normal(size=(40, 2))
+Y = (X[:, 0] > 0).astype(int)
+
+
+@pytest.mark.parametrize("estimator, y, loss", [
+    # The model's score is 0.25 for each row.
+    (linear.SGDClassifier("hinge"), 1, 0.75),
+    (linear.SGDClassifier("squared_hinge"), 1, 0.75 ** 2),
+    (linear.SGDClassifier("modified_huber"), 0, 1.25 ** 2),
+    (linear.SGDClassifier("log_loss"), 1, np.log1p(np.exp(-0.25))),
+    (linear.Perceptron(), 0, 0.25),
+    (linear.SGDRegressor(), 2, 1.75 ** 2),
+    (linear.SGDRegressor("huber", epsilon=0.5), 2, 0.5 * 1.75 - 0.125),
+    (linear.SGDRegressor("epsilon_insensitive", epsilon=0.5), 2, 1.25),
+])
+def test_the_loss_is_the_estimators_if_a_site_has_one_class(estimator, y, loss):
+    classes = None if y == 2 else [1, 0]
+    client = parley.sklearn.client(estimator, X, np.full(40, y), classes=classes)
+    parameters = {**client.parameters, "intercept_": np.array([0.25])}
+    accuracy = {} if classes is None else {"accuracy": y}
+    assert call(client, "evaluate", parameters=parameters).metrics == {
+        "loss": pytest.approx(loss), **accuracy}
+
+
+def test_rounds_continue_the_schedule_of_the_step_size():
+    estimator = linear.SGDRegressor(shuffle=False)
+    client = parley.sklearn.client(estimator, X, X[:, 0], held_out=0)
+    order = np.random.default_rng(1).permutation(40)
+    estimator.partial_fit(X[:1], X[:1, 0])
+    parameters = client.parameters
+    parley.sklearn.write(estimator, {name: x.copy() for name, x in parameters.items()})
+    for round in (1, 2, 3):
+        parameters = call(client, "train", "seed: 1", parameters, round=round).parameters
+        estimator.partial_fit(X[order], X[order, 0])
+    np.testing.assert_allclose(parameters["coef_"], estimator.coef_)
+
+
+def test_held_out_comes_from_the_argument_or_the_run_file():
+    def client(**options):
+        return parley.sklearn.client(linear.SGDClassifier(), X, Y, **options)
+
+    assert call(client(), "evaluate").examples == 8
+    assert call(client(), "evaluate", "data { held_out: 0.5 }").examples == 20
+    assert call(client(held_out=0.1), "train").examples == 36
+    with pytest.raises(ValueError, match="data.held_out is 0.5, but"):
+        call(client(held_out=0.1), "train", "data { held_out: 0.5 }")
+
+
+@pytest.mark.parametrize("estimator, options, why", [
+    (linear.SGDClassifier(average=True), {}, "average"),
+    (bayes.GaussianNB(), {}, "GaussianNB is not supported"),
+    (linear.SGDRegressor(), {"classes": [0, 1]}, "not a classifier"),
+    (linear.SGDClassifier(), {"classes": [1, 2]}, r"labels \[0\]"),
+    (linear.SGDClassifier(), {"epochs": 0}, "epochs is 0"),
+    (linear.SGDClassifier(), {"held_out": -0.1}, "held_out is -0.1")])
+def test_what_cannot_apply_is_refused(estimator, options, why):
+    with pytest.raises(ValueError, match=why):
+        parley.sklearn.client(estimator, X, Y, **options)
+
+
+def test_sites_whose_classes_or_columns_differ_are_refused():
+    def site(columns, y):
+        frame = pandas.DataFrame(X, columns=columns)
+        return parley.sklearn.client(linear.SGDClassifier(), frame, y)
+
+    with pytest.raises(ValueError, match=r"classes differ: \[0, 1\] and \[1, 2\]"):
+        parley.run([site(["a", "b"], Y), site(["a", "b"], Y + 1)], rounds=1)
+    with pytest.raises(ValueError, match="columns differ"):
+        parley.run([site(["a", "b"], Y), site(["b", "a"], Y)], rounds=1)
+    with pytest.raises(ValueError, match="data.columns is"):
+        call(site(["b", "a"], Y), "train", 'data { columns: ["a", "b"] }')
