@@ -17,7 +17,6 @@ from ._driver import Ended
 from ._machine_job import JobMachine
 from ._machine_state import FIRST_DELAY, MAX_DELAY
 from ._states import ANSWERING, Link, Stage, Waiting, waits_for_job
-from ._unknown_fields import refusal
 from ._wire import PROTOCOL_VERSION
 
 DIAL_TIMEOUT = 20.0
@@ -149,9 +148,6 @@ class Machine(JobMachine):
         elif self._link is not Link.UP:
             pass
         elif kind == "task":
-            # A task of an unknown kind fails by itself; others may follow.
-            if reason := refusal("the task", message.task, skip=["kind"]):
-                return self._leave(reason, Refused(reason), declines=self._registered.more_runs)
             self._on_task(message.task)
         elif kind == "grant_upload":
             self._on_grant(message.grant_upload)

@@ -87,8 +87,6 @@ def test_a_run_at_the_real_coordinator(serve, clients):
             run = coordinator.run()
             assert run.state is parley.RunState.RUNNING and run.rounds >= 1
             assert (run.parameters["w"] >= 1).all()
-        except RuntimeError as error:
-            pytest.skip(str(error))
         finally:
             coordinator.stop()
             assert server.wait() == 3

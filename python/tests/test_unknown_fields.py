@@ -7,7 +7,6 @@ from parley import _proto as p
 from parley._job import Workbench
 from parley._session import Session
 from parley._wire import Spec
-from test_machine import World
 
 FIELD_999 = b"\xb8\x3e\x01"
 
@@ -55,19 +54,6 @@ def test_a_survey_with_an_unknown_field_is_not_answered():
     session.survey("r", config)
     session._events.get(timeout=90)()
     assert "999 in data.prepare" in answers[0].failure
-
-
-def test_a_task_with_an_unknown_field_is_refused():
-    world = World()
-    world.join()
-    task = p.Task(task=p.TaskId(run="r", term=1, round=1, client="me"), kind=p.TRAIN)
-    task.MergeFromString(FIELD_999)
-    world.hear(task=task)
-    assert not any(done[0] == "open_job" for done in world.driver.done)
-    assert world.driver.take("send")[-1][1].leave.unfit
-    world.pass_time(10)
-    (error,) = world.driver.errors
-    assert isinstance(error, parley.Refused) and "the task has field number 999" in str(error)
 
 
 def test_a_client_announces_only_what_it_implements():
