@@ -4,22 +4,17 @@ set(site ${CMAKE_CURRENT_BINARY_DIR}/site)
 
 add_test(NAME python_install
   COMMAND sh ${CMAKE_CURRENT_SOURCE_DIR}/install.sh ${PROJECT_SOURCE_DIR} ${CMAKE_CURRENT_BINARY_DIR})
-# Files that begin by asking for PyTorch are a test of their own.
+set(pytest -B -m pytest -q -p no:cacheprovider -rs)
+add_test(NAME python_test COMMAND /usr/bin/python3 ${pytest} ${PROJECT_SOURCE_DIR}/python/tests)
+# That skips what needs PyTorch. Each file with such tests runs again with it.
 file(GLOB files CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/python/tests/test_*.py)
 foreach(file IN LISTS files)
-  file(STRINGS ${file} needs_torch REGEX "^[^ ].*importorskip\\(\"torch\"")
+  file(STRINGS ${file} needs_torch REGEX "PyTorch is not installed")
   if(needs_torch)
-    list(APPEND torch_files ${file})
-  else()
-    list(APPEND plain_files ${file})
+    get_filename_component(name ${file} NAME_WE)
+    add_test(NAME pytorch.${name} COMMAND ${PARLEY_TEST_VENV}/bin/python ${pytest} ${file})
+    list(APPEND torch_tests pytorch.${name})
   endif()
-endforeach()
-set(pytest -B -m pytest -q -p no:cacheprovider -rs)
-add_test(NAME python_test COMMAND /usr/bin/python3 ${pytest} ${plain_files})
-foreach(file IN LISTS torch_files)
-  get_filename_component(name ${file} NAME_WE)
-  add_test(NAME pytorch.${name} COMMAND ${PARLEY_TEST_VENV}/bin/python ${pytest} ${file})
-  list(APPEND torch_tests pytorch.${name})
 endforeach()
 add_test(NAME python_types
   COMMAND /usr/bin/mypy --config-file pyproject.toml --cache-dir ${CMAKE_CURRENT_BINARY_DIR}/mypy
