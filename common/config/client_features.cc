@@ -9,11 +9,16 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "common/base/status_macros.h"
 #include "common/config/goals.h"
+#include "common/onnx/exported_file.h"
 #include "common/wire/protocol.h"
 
 namespace parley {
 namespace {
+
+// The client evaluates an exported model as its LossFacts say.
+constexpr char kLossFactsFeature[] = "model.exported.loss_facts";
 
 struct FeatureUse {
   ClientFeature feature;
@@ -147,7 +152,7 @@ std::string FindUnknown(const google::protobuf::Message& message,
 }  // namespace
 
 std::vector<std::string> ClientFeatureNames() {
-  std::vector<std::string> names;
+  std::vector<std::string> names = {kLossFactsFeature};
   for (const FeatureUse& row : FeatureTable()) {
     names.push_back(row.feature.name);
   }
@@ -158,6 +163,27 @@ std::vector<ClientFeature> RequiredFeatures(const v1::RunConfig& config) {
   std::vector<ClientFeature> required;
   for (const FeatureUse& row : FeatureTable()) {
     if (row.used(config)) required.push_back(row.feature);
+  }
+  return required;
+}
+
+absl::StatusOr<std::vector<ClientFeature>> ModelFileFeatures(
+    const v1::RunConfig& config) {
+  std::vector<ClientFeature> required;
+  const bool clients_evaluate =
+      config.evaluation().federated() ||
+      (config.has_gossip() && config.evaluation().central());
+  if (!config.model().has_exported() || !clients_evaluate) return required;
+  PARLEY_ASSIGN_OR_RETURN(const auto file,
+                          ExportedFile::Read(config.model().exported().path()));
+  // Clients of Parley 0.2 report all measures and count every target.
+  const LossFacts& loss = file->loss();
+  const bool ignores_a_class = absl::c_any_of(loss.ignored, [&](double target) {
+    return target >= 0 && target < static_cast<double>(file->classes());
+  });
+  if (file->targets().elements > 1 || ignores_a_class ||
+      loss.measures != LossFacts::Measures::kAll) {
+    required.push_back({kLossFactsFeature});
   }
   return required;
 }

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "parley/v1/coordinator.pb.h"
 #include "parley/v1/run.pb.h"
 
@@ -29,6 +30,11 @@ std::vector<std::string> ClientFeatureNames();
 
 // Returns the features that a run with this configuration uses.
 std::vector<ClientFeature> RequiredFeatures(const v1::RunConfig& config);
+
+// Returns the further features that the file of an exported model requires, or
+// none for any other model. Passes on the errors of ExportedFile::Read.
+absl::StatusOr<std::vector<ClientFeature>> ModelFileFeatures(
+    const v1::RunConfig& config);
 
 // Returns FailedPrecondition, naming the option, if the client lacks one of the
 // required features.

@@ -60,6 +60,8 @@ absl::StatusOr<std::unique_ptr<RendezvousDriver>> RendezvousDriver::Create(
                                           .config = options.config,
                                           .resume = options.resume}));
   PARLEY_ASSIGN_OR_RETURN(machine.token_key, NewTokenKey());
+  PARLEY_ASSIGN_OR_RETURN(machine.model_features,
+                          ModelFileFeatures(options.config));
   machine.config = options.config;
   machine.run = options.config.name();
   machine.term = store->term();

@@ -1,8 +1,10 @@
 #include "server/rendezvous/rendezvous_machine.h"
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/printable.h"
 #include "common/config/run_gossip.h"
@@ -19,6 +21,8 @@ namespace {
 RegistryOptions ToRegistryOptions(const RendezvousMachineOptions& options) {
   RegistryOptions registry = RegistryOptionsOf(options.config, options.run,
                                                options.term, options.token_key);
+  absl::c_copy(options.model_features,
+               std::back_inserter(registry.required_features));
   if (registry.parts == 0 || !options.membership ||
       options.membership->epoch() > 0) {
     return registry;

@@ -19,6 +19,7 @@
 #include <vector>
 
 #include "absl/time/time.h"
+#include "common/config/client_features.h"
 #include "common/model/parameters.h"
 #include "parley/v1/admin.pb.h"
 #include "parley/v1/coordinator.pb.h"
@@ -34,6 +35,7 @@ struct RendezvousMachineOptions {
   uint64_t run_id = 0;
   ParameterSpec spec;  // of the model
   std::string token_key;
+  std::vector<ClientFeature> model_features;  // from ModelFileFeatures
   // Of a run that is taken up again: its latest membership, and the rounds that
   // were told.
   std::optional<v1::Membership> membership;

@@ -71,6 +71,8 @@ absl::StatusOr<std::unique_ptr<RoundDriver>> RoundDriver::Create(
   }
   RoundMachineOptions machine;
   PARLEY_ASSIGN_OR_RETURN(machine.token_key, NewTokenKey());
+  PARLEY_ASSIGN_OR_RETURN(machine.model_features,
+                          ModelFileFeatures(options.config));
   machine.config = options.config;
   machine.run = options.config.name();
   machine.spec = model.spec;

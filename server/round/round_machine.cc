@@ -1,7 +1,9 @@
 #include "server/round/round_machine.h"
 
 #include <algorithm>
+#include <iterator>
 
+#include "absl/algorithm/container.h"
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/printable.h"
@@ -28,6 +30,8 @@ RegistryOptions ToRegistryOptions(const RoundMachineOptions& options) {
     registry.encodings.push_back(encoding);
   }
   registry.reserved_parts = options.parts;
+  absl::c_copy(options.model_features,
+               std::back_inserter(registry.required_features));
   // A replay is of those who took part, whoever they are here.
   if (!options.script.empty()) registry.cohort.Clear();
   for (const v1::RoundOpened& round : options.script) {

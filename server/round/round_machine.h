@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "absl/time/time.h"
+#include "common/config/client_features.h"
 #include "common/model/parameters.h"
 #include "parley/v1/journal.pb.h"
 #include "parley/v1/run.pb.h"
@@ -37,6 +38,7 @@ struct RoundMachineOptions {
   uint64_t model_hash = 0;  // of the model as it is; 0: not known
   // Secret; session tokens derive from it by keyed hash.
   std::string token_key;
+  std::vector<ClientFeature> model_features;  // from ModelFileFeatures
   // Replay: the cohort of each round, all of which must answer, in place of
   // selection. Empty: no replay.
   std::vector<v1::RoundOpened> script;

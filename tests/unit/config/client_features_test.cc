@@ -86,6 +86,25 @@ TEST(ClientFeaturesTest, SourceOptionsConcernOnlyClientsThatReadTheSource) {
   EXPECT_OK(Check("data { test { csv { header: false } } }", {}));
 }
 
+TEST(ClientFeaturesTest, ClientsOf02MayNotEvaluateASequenceModel) {
+  const auto check = [](const std::string& model, bool evaluates,
+                        const std::vector<std::string>& features) {
+    v1::RunConfig config;
+    config.mutable_model()->mutable_exported()->set_path(
+        absl::StrCat(PARLEY_EXPORTED, "/", model, ".onnx"));
+    config.mutable_evaluation()->set_federated(evaluates);
+    v1::Register client;
+    client.mutable_features()->Assign(features.begin(), features.end());
+    return CheckFeatures(ModelFileFeatures(config).value(), client);
+  };
+  const std::vector<std::string> of_02 = {"survey", "measures", "peer_models"};
+  EXPECT_THAT(check("next_token", true, of_02),
+              StatusIs(StatusCode::kFailedPrecondition, "loss_facts"));
+  EXPECT_OK(check("next_token", true, ClientFeatureNames()));
+  EXPECT_OK(check("next_token", false, of_02));
+  EXPECT_OK(check("picture", true, of_02));
+}
+
 // Fails for a new field until it has a feature or is listed here.
 TEST(ClientFeaturesTest, EveryFieldAddedSince01HasAFeatureOrNeedsNone) {
   std::vector<std::string> covered = {
