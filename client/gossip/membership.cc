@@ -8,7 +8,6 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/strip.h"
 #include "common/data/encoding.h"
 #include "common/topology/topology.h"
 #include "parley/v1/peer.pb.h"
@@ -39,8 +38,7 @@ absl::StatusOr<Membership> MembershipFromText(absl::string_view text,
   google::protobuf::TextFormat::Parser parser;
   parser.RecordErrorsTo(&error);
   v1::PeerList list;
-  if (!parser.ParseFromString(
-          std::string(absl::StripPrefix(text, kByteOrderMark)), &list)) {
+  if (!parser.ParseFromString(DecodeMarkedText(std::string(text)), &list)) {
     return absl::InvalidArgumentError(error.text());
   }
   const auto wrong = [&path](auto... why) {

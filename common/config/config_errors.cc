@@ -10,6 +10,7 @@
 #include "common/config/field_path.h"
 #include "common/config/overrides.h"
 #include "common/config/renamed.h"
+#include "common/data/encoding.h"
 
 namespace parley {
 namespace {
@@ -40,7 +41,8 @@ absl::StatusOr<std::string> ReadConfigFile(const std::string& path) {
         absl::StrCat(path, ": cannot be read as a file"));
   }
   text.resize(static_cast<size_t>(in.gcount()));
-  return text;
+  if (text.size() > kMaxBytes) return text;
+  return DecodeMarkedText(std::move(text));
 }
 
 absl::Status CheckConfigText(absl::string_view text, const std::string& path) {

@@ -11,6 +11,7 @@
 #include "absl/strings/str_split.h"
 #include "common/config/field_path.h"
 #include "common/config/suggest.h"
+#include "common/data/encoding.h"
 
 namespace parley {
 namespace {
@@ -132,6 +133,8 @@ int TooDeep(absl::string_view text) {
 ConfigText ConfigText::Parse(absl::string_view text,
                              const google::protobuf::Message& kind) {
   ConfigText result(kind);
+  const std::string decoded = DecodeMarkedText(std::string(text));
+  text = decoded;
   if (const int line = TooDeep(text); line >= 0) {
     result.AddError(line, "too many brackets are open");
     return result;

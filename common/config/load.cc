@@ -13,7 +13,6 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/strip.h"
 #include "common/base/data_root.h"
 #include "common/base/status_macros.h"
 #include "common/config/config_errors.h"
@@ -106,6 +105,7 @@ absl::StatusOr<int32_t> CountIndexed(const std::string& path) {
   for (;;) {
     PARLEY_ASSIGN_OR_RETURN(const bool more, lines.Next());
     if (!more) return parts;
+    if (absl::StripAsciiWhitespace(lines.line()).empty()) continue;
     int32_t part = 0;
     if (!absl::SimpleAtoi(lines.line(), &part) || part < 0 || part >= 1000000) {
       return lines.Error("is no part, 0..999999");
@@ -236,8 +236,9 @@ absl::StatusOr<WrittenRun> ReadRun(absl::string_view text,
                                    const std::string& path,
                                    absl::Span<const std::string> overrides,
                                    const std::string& folder, bool complete) {
+  const std::string decoded = DecodeMarkedText(std::string(text));
+  text = decoded;
   PARLEY_RETURN_IF_ERROR(CheckConfigText(text, path));
-  text = absl::StripPrefix(text, kByteOrderMark);  // of Windows' editors
   const ConfigText parsed =
       ConfigText::Parse(text, v1::RunConfig::default_instance());
   ConfigErrors errors(path, parsed);

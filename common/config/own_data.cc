@@ -15,6 +15,7 @@
 #include "common/config/own_data_form.h"
 #include "common/config/ranges.h"
 #include "common/data/csv_number.h"
+#include "common/data/index_base.h"
 
 namespace parley {
 namespace {
@@ -72,6 +73,16 @@ absl::Status Complete(const v1::RunConfig& config, Kind& kind) {
           },
           [](const GeneratorOptions auto&) { return absl::OkStatus(); }},
       kind);
+}
+
+// Whether a LIBSVM file that does not state its index base was read as
+// one-based in a run whose own data is zero-based.
+bool MayBeShifted(const v1::Data& data, const DataSource& source,
+                  const SourceTargets& read) {
+  const auto* const own = std::get_if<LibsvmOptions>(&source.kind);
+  const v1::Source& run = data.has_train() ? data.train() : data.test();
+  return own != nullptr && run.libsvm().zero_based() && !read.zero_based &&
+         !own->zero_based && !FileSaysZeroBased(own->path);
 }
 
 }  // namespace
@@ -182,6 +193,11 @@ absl::StatusOr<PartData<T>> LoadOwn(const std::string& spec,
   PARLEY_RETURN_IF_ERROR(CheckImages(config, source));
   PARLEY_ASSIGN_OR_RETURN(auto loaded, LoadWhole<T>(source));
   auto& [examples, targets] = loaded;
+  if (MayBeShifted(config.data(), source, targets)) {
+    targets.doubts.push_back(
+        "its indices are taken to start at 1, but those of the run's data "
+        "start at 0: add zero_based=yes or zero_based=no");
+  }
   LogNotes(absl::StrCat("--data ", spec), targets);
   return TakeOwn<T>(config, source, std::move(examples), targets);
 }

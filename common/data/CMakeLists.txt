@@ -26,6 +26,7 @@ add_library(parley_data STATIC
   targets.cc
   text.cc
   unpacker.cc
+  index_base.cc
 )
 target_link_libraries(parley_data
   PUBLIC parley_base parley_files parley_model absl::span absl::status absl::statusor

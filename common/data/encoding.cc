@@ -2,6 +2,8 @@
 
 #include <cstdint>
 
+#include "absl/strings/match.h"
+#include "absl/strings/strip.h"
 #include "common/base/utf8.h"
 
 namespace parley {
@@ -33,6 +35,22 @@ void Append(uint32_t character, std::string* text) {
     tail(6);
     tail(0);
   }
+}
+
+void Utf32ToUtf8(absl::string_view bytes, bool big_endian, std::string* text) {
+  for (; bytes.size() >= 4; bytes.remove_prefix(4)) {
+    uint32_t character = 0;
+    for (size_t i = 0; i < 4; ++i) {
+      character =
+          character << 8 | static_cast<uint8_t>(bytes[big_endian ? i : 3 - i]);
+    }
+    if (character > 0x10FFFF || (character >= 0xD800 && character <= 0xDFFF)) {
+      *text += kReplacementCharacter;
+    } else {
+      Append(character, text);
+    }
+  }
+  if (!bytes.empty()) *text += kReplacementCharacter;
 }
 
 }  // namespace
@@ -68,6 +86,28 @@ size_t Utf16ToUtf8(absl::string_view bytes, bool big_endian, bool whole,
     at = bytes.size();
   }
   return at;
+}
+
+bool IsUtf32(absl::string_view bytes) {
+  const absl::string_view mark = bytes.substr(0, 4);
+  return mark == absl::string_view("\xFF\xFE\0\0", 4) ||
+         mark == absl::string_view("\0\0\xFE\xFF", 4);
+}
+
+std::string DecodeMarkedText(std::string bytes) {
+  const absl::string_view all = bytes;
+  std::string text;
+  if (IsUtf32(all)) {
+    Utf32ToUtf8(all.substr(4), /*big_endian=*/all[0] == '\0', &text);
+  } else if (absl::StartsWith(all, "\xFF\xFE") ||
+             absl::StartsWith(all, "\xFE\xFF")) {
+    Utf16ToUtf8(all.substr(2), /*big_endian=*/all[0] == '\xFE', /*whole=*/true,
+                &text);
+  } else {
+    bytes.erase(0, all.size() - absl::StripPrefix(all, kByteOrderMark).size());
+    return bytes;
+  }
+  return text;
 }
 
 std::string AsUtf8(absl::string_view text) {

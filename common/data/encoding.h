@@ -18,6 +18,13 @@ inline constexpr char kByteOrderMark[] = "\xEF\xBB\xBF";
 size_t Utf16ToUtf8(absl::string_view bytes, bool big_endian, bool whole,
                    std::string* text);
 
+// Returns the contents of a text file without its byte order mark. UTF-16 and
+// UTF-32 become UTF-8; a file without a mark is returned unchanged.
+std::string DecodeMarkedText(std::string bytes);
+
+// Returns whether `bytes` begin with a byte order mark of UTF-32.
+bool IsUtf32(absl::string_view bytes);
+
 // `text` itself where it is UTF-8, else read as Windows-1252, which has Latin-1
 // in it.
 std::string AsUtf8(absl::string_view text);

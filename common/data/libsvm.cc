@@ -12,6 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
 #include "common/base/status_macros.h"
+#include "common/data/index_base.h"
 #include "common/data/line_reader.h"
 #include "common/data/parse_number.h"
 
@@ -40,12 +41,14 @@ class Base {
       : known_(options.zero_based.has_value()),
         zero_(options.zero_based.value_or(false)) {}
 
-  void SeeComment(absl::string_view comment) {
-    constexpr absl::string_view kIndices = "Column indices are ";
-    const size_t at = comment.find(kIndices);
-    if (known_ || at == comment.npos) return;
-    zero_ = absl::StartsWith(comment.substr(at + kIndices.size()), "zero");
+  // Returns false if the comment contradicts what is known.
+  bool SeeComment(absl::string_view comment) {
+    const std::optional<bool> zero = CommentSaysZeroBased(comment);
+    if (!zero) return true;
+    if ((known_ || zero_) && *zero != zero_) return false;
+    zero_ = *zero;
     known_ = true;
+    return true;
   }
   // The least index that there may be.
   int64_t least() const { return known_ && !zero_ ? 1 : 0; }
@@ -85,7 +88,11 @@ absl::StatusOr<Examples<T>> Parse(const LibsvmOptions& options,
     absl::string_view line = reader.line();
     const size_t comment = line.find('#');
     if (comment != line.npos) {
-      if (rows == 0) base.SeeComment(line.substr(comment));
+      if (!base.SeeComment(line.substr(comment))) {
+        return reader.Error(absl::StrCat(
+            "this comment says that indices start at ", base.zero() ? 1 : 0,
+            ", which contradicts the zero_based setting or an earlier line"));
+      }
       line = line.substr(0, comment);
     }
     absl::string_view word = TakeWord(line);

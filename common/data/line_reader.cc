@@ -36,6 +36,10 @@ LineReader::LineReader(std::unique_ptr<InputFile> file)
 absl::Status LineReader::Begin() {
   PARLEY_RETURN_IF_ERROR(Fill());
   absl::string_view text(buffer_.data(), filled_);
+  if (IsUtf32(text)) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        file_->path(), ": is encoded in UTF-32; save it as UTF-8 or UTF-16"));
+  }
   const bool little = absl::StartsWith(text, "\xFF\xFE");
   if (little || absl::StartsWith(text, "\xFE\xFF")) {
     utf16_ = little ? kLittleEndian : kBigEndian;

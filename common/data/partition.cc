@@ -8,6 +8,7 @@
 #include <queue>
 #include <system_error>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/log.h"
 #include "common/base/random.h"
@@ -222,7 +223,8 @@ absl::StatusOr<Partition> Make(const IndexFilePartition& options, int64_t,
   while (true) {
     PARLEY_ASSIGN_OR_RETURN(const bool more, reader.Next());
     if (!more) break;
-    const absl::string_view line = reader.line();
+    const absl::string_view line = absl::StripAsciiWhitespace(reader.line());
+    if (line.empty() && row == rows) continue;
     int64_t part = -1;
     const char* const end = line.data() + line.size();
     const auto parsed = std::from_chars(line.data(), end, part);

@@ -5,6 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
+#include "common/data/index_base.h"
 
 namespace parley {
 
@@ -84,7 +85,8 @@ DataSource ReadLike(DataSource source, const SourceTargets& train) {
       KindVisitor{
           [&](LibsvmOptions& o) {
             if (o.features == 0) o.features = train.features;
-            if (!o.zero_based) o.zero_based = train.zero_based;
+            if (o.zero_based) return;
+            o.zero_based = FileSaysZeroBased(o.path).value_or(train.zero_based);
           },
           [&](CsvOptions& o) {
             o.columns = train.columns;

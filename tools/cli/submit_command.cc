@@ -10,6 +10,7 @@
 #include "common/base/flags.h"
 #include "common/base/json.h"
 #include "common/base/status_macros.h"
+#include "common/data/encoding.h"
 #include "common/files/file_io.h"
 #include "tools/cli/admin_target.h"
 #include "tools/cli/command.h"
@@ -22,7 +23,8 @@ absl::StatusOr<v1::SubmitRequest> MakeRequest(
     const std::string& name, const std::vector<std::string>& tags) {
   PARLEY_ASSIGN_OR_RETURN(const auto file, FileReader::Open(path));
   v1::SubmitRequest request;
-  PARLEY_ASSIGN_OR_RETURN(*request.mutable_text(), file->Read(0, file->size()));
+  PARLEY_ASSIGN_OR_RETURN(const std::string bytes, file->Read(0, file->size()));
+  request.set_text(DecodeMarkedText(bytes));
   std::error_code error;
   const std::filesystem::path here = std::filesystem::current_path(error);
   if (error) {
