@@ -63,7 +63,7 @@ class Run:
 
     @property
     def best(self) -> Parameters:
-        """The model of the round with the highest accuracy, else the lowest loss,
+        """The model of the round with the lowest loss,
         or as `checkpoints.best_by` in the run file says. Where no round was
         evaluated it is `parameters`. FileNotFoundError: it was not kept, which
         `checkpoints { best: true }` in the run file changes."""

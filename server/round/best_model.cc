@@ -5,6 +5,7 @@
 #include <cerrno>
 #include <cmath>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
@@ -26,16 +27,35 @@ const double* Find(const BestRound& round, const char* name) {
   return it == round.found.end() ? nullptr : &it->second;
 }
 
+// The measures that rank rounds; each breaks the ties of those before it. The
+// loss leads by default because accuracy hardly moves if a class is rare.
+std::vector<const MeasureKind*> RankingMeasures(const MeasureKind* by) {
+  std::vector<const MeasureKind*> kinds;
+  if (by != nullptr) kinds.push_back(by);
+  for (const absl::string_view name :
+       {"loss", "brier", "auc", "average_precision", "balanced_accuracy", "f1",
+        "accuracy", "rmse", "r2", "mae"}) {
+    for (const MeasureKind& kind : MeasureKinds()) {
+      if (name == kind.name) kinds.push_back(&kind);
+    }
+  }
+  return kinds;
+}
+
 bool IsBetter(const BestRound& a, const BestRound& than) {
-  const auto compare = [&](const char* name, bool lower) {
-    const double* const x = Find(a, name);
-    const double* const y = Find(than, name);
-    return x != nullptr && (y == nullptr || (lower ? *x < *y : *x > *y));
-  };
-  if (a.by != nullptr) return compare(a.by->name, a.by->lower);
-  return Find(a, "accuracy") || Find(than, "accuracy")
-             ? compare("accuracy", /*lower=*/false)
-             : compare("loss", /*lower=*/true);
+  bool measured = false;
+  for (const MeasureKind* const kind : RankingMeasures(a.by)) {
+    const double* const x = Find(a, kind->name);
+    const double* const y = Find(than, kind->name);
+    if (x == nullptr && y == nullptr) continue;
+    if (x == nullptr || y == nullptr) return x != nullptr;
+    if (*x != *y) return kind->lower ? *x < *y : *x > *y;
+    measured = true;
+  }
+  // An equal loss means that training has converged. Without a loss, a tie says
+  // nothing, and the round with more training wins.
+  const double* const loss = Find(a, "loss");
+  return measured && (loss == nullptr || *loss == 0);
 }
 
 // Nothing where it is no such file, or only the beginning of one.
@@ -62,12 +82,13 @@ std::optional<BestRound> ReadBest(const std::string& path) {
 }  // namespace
 
 std::string ToText(const BestRound& best) {
-  const char* const name = best.by != nullptr       ? best.by->name
-                           : Find(best, "accuracy") ? "accuracy"
-                                                    : "loss";
-  const double* const value = Find(best, name);
-  return absl::StrFormat("round %d (%s %.4g)", best.round, name,
-                         value == nullptr ? 0 : *value);
+  for (const MeasureKind* const kind : RankingMeasures(best.by)) {
+    if (const double* const value = Find(best, kind->name)) {
+      return absl::StrFormat("round %d (%s %.4g)", best.round, kind->name,
+                             *value);
+    }
+  }
+  return absl::StrCat("round ", best.round);
 }
 
 bool KeepsBest(const v1::RunConfig& config, const ParameterSpec& spec) {

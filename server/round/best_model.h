@@ -28,7 +28,7 @@ inline constexpr char kMeasureNotes[] = "parley_";
 struct BestRound {
   int64_t round = 0;                         // none
   std::map<std::string, double> found = {};  // finite
-  // The measure that tells; null: accuracy, or where there is none the loss.
+  // The measure that ranks rounds first; null means the loss.
   const MeasureKind* by = nullptr;
 };
 

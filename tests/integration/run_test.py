@@ -177,7 +177,7 @@ class RunTest(unittest.TestCase):
         self.assertEqual(sum(e["examples"] for e in rounds[-1]["evaluations"]), held)
         # Whole patients: both visits.
         self.assertTrue(all(e["examples"] % 2 == 0 for e in rounds[-1]["evaluations"]))
-        best = max(rounds, key=lambda r: (r["held_out"]["f1"], -r["round"]))
+        best = max(rounds, key=lambda r: (r["held_out"]["f1"], -r["held_out"]["loss"]))
         notes = pathlib.Path(self.cwd, "run/best.safetensors").read_bytes()
         self.assertIn(f'"parley_round":"{best["round"]}"'.encode(), notes)
         self.assertIn(b"parley_f1", notes)

@@ -82,7 +82,7 @@ std::map<std::string, const char*> MeansSomething() {
           {"stop.r2", kNoStop},
           {"evaluation.measures", "more is measured than loss and accuracy"},
           {"checkpoints.best", "it is kept of models up to 64 MiB"},
-          {"checkpoints.best_by", "accuracy, or loss where there is none"},
+          {"checkpoints.best_by", "the loss"},
           {"limits.unfit_seconds", "a day"},
           {"gossip.topology.grid.rows", kSquare},
           {"gossip.topology.torus.rows", kSquare}};

@@ -27,24 +27,42 @@ RoundReport Report(int64_t round, std::optional<double> loss,
   return report;
 }
 
-TEST(BestModelTest, TakesTheHighestAccuracyElseTheLowestLoss) {
-  BestModel loss(TestFolder(), 0);
-  EXPECT_FALSE(loss.Take(Report(1, std::nullopt, std::nullopt)));
-  EXPECT_FALSE(loss.Take(Report(2, NAN, std::nullopt)));
-  EXPECT_TRUE(loss.Take(Report(3, 2, std::nullopt)));
-  EXPECT_FALSE(loss.Take(Report(4, 2, std::nullopt)));
-  EXPECT_TRUE(loss.Take(Report(5, 1, std::nullopt)));
-  EXPECT_EQ(ToText(loss.best()), "round 5 (loss 1)");
-  EXPECT_TRUE(loss.Take(Report(6, 3, 0.5)));
-  EXPECT_FALSE(loss.Take(Report(7, 0.1, 0.5)));
-  EXPECT_FALSE(loss.Take(Report(8, 0.1, std::nullopt)));
+TEST(BestModelTest, TakesTheLowestLoss) {
+  BestModel best(TestFolder(), 0);
+  EXPECT_FALSE(best.Take(Report(1, std::nullopt, std::nullopt)));
+  EXPECT_FALSE(best.Take(Report(2, NAN, std::nullopt)));
+  EXPECT_TRUE(best.Take(Report(3, 2, 0.96)));
+  EXPECT_FALSE(best.Take(Report(4, 2, 0.96)));
+  EXPECT_TRUE(best.Take(Report(5, 1, 0.95)));
+  EXPECT_EQ(ToText(best.best()), "round 5 (loss 1)");
+  EXPECT_FALSE(best.Take(Report(6, 3, 0.99)));
+  EXPECT_TRUE(best.Take(Report(7, 1, 0.97)));
+  EXPECT_FALSE(best.Take(Report(8, std::nullopt, 1)));
   // Of the test set, where there is one.
   RoundReport report = Report(9, 0.1, 0.9);
-  report.test_set.accuracy = 0.4;
-  EXPECT_FALSE(loss.Take(report));
-  report.test_set.accuracy = 0.6;
-  EXPECT_TRUE(loss.Take(report));
-  EXPECT_EQ(ToText(loss.best()), "round 9 (accuracy 0.6)");
+  report.test_set.loss = 1.5;
+  EXPECT_FALSE(best.Take(report));
+  report.test_set.loss = 0.5;
+  EXPECT_TRUE(best.Take(report));
+  EXPECT_EQ(ToText(best.best()), "round 9 (loss 0.5)");
+}
+
+TEST(BestModelTest, UsesOtherMeasuresWithoutLoss) {
+  BestModel best(TestFolder(), 0);
+  EXPECT_TRUE(best.Take(Report(1, std::nullopt, 0.9)));
+  EXPECT_TRUE(best.Take(Report(2, std::nullopt, 0.9)));
+  EXPECT_FALSE(best.Take(Report(3, std::nullopt, 0.8)));
+  EXPECT_EQ(ToText(best.best()), "round 2 (accuracy 0.9)");
+}
+
+TEST(BestModelTest, BreaksTiesOfTheNamedMeasureByLoss) {
+  v1::RunConfig config;
+  config.mutable_checkpoints()->set_best_by(v1::Checkpoints::ACCURACY);
+  BestModel best(TestFolder(), 0, {}, BestBy(config));
+  EXPECT_TRUE(best.Take(Report(1, 2, 0.96)));
+  EXPECT_TRUE(best.Take(Report(2, 1, 0.96)));
+  EXPECT_FALSE(best.Take(Report(3, 0.5, 0.95)));
+  EXPECT_EQ(ToText(best.best()), "round 2 (accuracy 0.96)");
 }
 
 TEST(BestModelTest, GoesByTheMeasureOfTheRunFile) {
@@ -58,7 +76,8 @@ TEST(BestModelTest, GoesByTheMeasureOfTheRunFile) {
   config.mutable_checkpoints()->set_best_by(v1::Checkpoints::ECE);
   const std::string folder = TestFolder();
   BestModel best(folder, 0, {}, BestBy(config));
-  EXPECT_FALSE(best.Take(Report(1, 0.1, 0.9)));
+  EXPECT_TRUE(best.Take(Report(1, 0.1, 0.9)));  // until the measure arrives
+  EXPECT_EQ(ToText(best.best()), "round 1 (loss 0.1)");
   EXPECT_TRUE(best.Take(report(2, 0.5, 0.2)));
   EXPECT_FALSE(best.Take(report(3, 0.9, 0.3)));
   EXPECT_TRUE(best.Take(report(4, 0.4, 0.1)));
