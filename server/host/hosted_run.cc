@@ -38,6 +38,8 @@ void HostedSink::Send(v1::ServerMessage message) {
   }
   if (message.has_goodbye()) {
     comes_back_ = !registered_ && !run_->takes_clients;
+    // A refused client must know which run to stay away from.
+    if (message.run().empty()) message.set_run(run_->name);
     goodbye_ = std::move(message);
     return;
   }
