@@ -267,6 +267,7 @@ int GossipMain(const Program& program, const Settings& settings,
   part->dial = settings.dial;
   part->max_model_bytes = settings.session.max_model_bytes;
   part->site = settings.session.site;
+  part->own_data = settings.own_data;
   StopSignals signals;     // before there are threads
   ServiceManager manager;  // likewise
   absl::Status status =

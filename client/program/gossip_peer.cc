@@ -14,6 +14,7 @@
 #include "absl/time/clock.h"
 #include "client/gossip/gossip_driver.h"
 #include "client/gossip/gossip_run.h"
+#include "client/gossip/hello_check.h"
 #include "client/gossip/peer_report.h"
 #include "client/program/last_said.h"
 #include "client/program/outcome.h"
@@ -29,10 +30,13 @@
 #include "common/base/shell_word.h"
 #include "common/base/status_macros.h"
 #include "common/base/stop_signals.h"
+#include "common/config/earlier_model.h"
 #include "common/config/facts.h"
 #include "common/config/goals.h"
 #include "common/config/load.h"
+#include "common/config/own_data_form.h"
 #include "common/config/run_text.h"
+#include "common/config/survey.h"
 #include "common/files/file_io.h"
 #include "common/files/output.h"
 #include "common/files/safetensors.h"
@@ -40,7 +44,9 @@
 #include "common/report/conservation.h"
 #include "common/report/evaluations.h"
 #include "common/report/metrics_log.h"
+#include "common/report/run_warnings.h"
 #include "common/rpc/address.h"
+#include "common/wire/checksum.h"
 
 namespace parley {
 namespace {
@@ -113,12 +119,13 @@ class Reporter {
  public:
   // `classes` of the model, or 0.
   Reporter(std::unique_ptr<MetricsLog> log, std::string name, int64_t rounds,
-           int64_t classes, PeerEvaluator* evaluator)
+           int64_t classes, PeerEvaluator* evaluator, RunWarnings* warnings)
       : log_(std::move(log)),
         name_(std::move(name)),
         rounds_(rounds),
         classes_(classes),
-        evaluator_(evaluator) {}
+        evaluator_(evaluator),
+        warnings_(warnings) {}
 
   // Called on the node's sequence. `averaged`: the state has the average that
   // the run ends with.
@@ -190,6 +197,7 @@ class Reporter {
       }
       Say(report.round, "data.test", of);
     }
+    warnings_->Add(report);
     unwritten_.push_back(std::move(report));
     WriteRounds();
   }
@@ -232,6 +240,7 @@ class Reporter {
   const int64_t rounds_;
   const int64_t classes_;
   PeerEvaluator* const evaluator_;
+  RunWarnings* const warnings_;
   std::deque<RoundReport> unwritten_;  // touched where evaluator_ tells
   absl::Duration elapsed_;
   absl::Time say_at_;
@@ -298,6 +307,8 @@ absl::StatusOr<GossipPart> ReadGossipPart(const GossipFlags& flags,
         "start parley-server with the run file"));
   }
   part.config = run.config;
+  PARLEY_RETURN_IF_ERROR(
+      MatchEarlierModel(ReadEarlierModel(run.config.start()), &part.config));
   part.written = PrintWritten(run);
   if (own_data) {
     StateFacts(StatedFacts(part.config.model()), &part.config);
@@ -344,6 +355,14 @@ absl::Status RunGossipPeer(GossipPart part, const TrainerFactory& factory,
   run.node.machine.hello.set_index(part.index);
   run.node.machine.hello.set_name(name);
   run.node.machine.hello.set_incarnation(NewIncarnation());
+  if (ComparesColumns(part.config) && CheckOwnData(part.own_data).ok()) {
+    PARLEY_ASSIGN_OR_RETURN(const v1::DataSummary named,
+                            SummarizeOwn(part.own_data, part.config));
+    if (!named.column().empty()) {
+      StateColumnsHash(Checksum(named.SerializeAsString()),
+                       &run.node.machine.hello);
+    }
+  }
   SharedTrainer shared(trainer.get());
   const auto plan = std::make_shared<EdgePlan>(run.schedule);
   GrpcPeerTransport transport(part.dial);
@@ -360,11 +379,13 @@ absl::Status RunGossipPeer(GossipPart part, const TrainerFactory& factory,
   seams.watcher = watcher.get();
   PARLEY_ASSIGN_OR_RETURN(std::unique_ptr<MetricsLog> metrics,
                           PrepareFolder(part));
+  RunWarnings warnings(part.config);
   // Reset once the node is done, before what it tells is gone.
   std::optional<PeerEvaluator> evaluator(std::in_place, part.config, name,
                                          &shared, &work);
   Reporter reporter(std::move(metrics), name, rounds,
-                    StatedFacts(part.config.model()).classes, &*evaluator);
+                    StatedFacts(part.config.model()).classes, &*evaluator,
+                    &warnings);
   // There are no epochs, but a link that breaks in the average at the end comes
   // back, as a peer may: it is tried again.
   run.node.machine.epoch_wait = 2 * run.node.machine.edge_timeout;
@@ -420,6 +441,7 @@ absl::Status RunGossipPeer(GossipPart part, const TrainerFactory& factory,
       },
       [signals] { return signals->Wait(absl::Seconds(1)) == 0; }));
   reporter.WriteRounds();
+  for (const std::string& warning : warnings.Get()) LogWarning(warning);
   if (!averaged) {
     return absl::UnavailableError(absl::StrCat(
         "all rounds are done, but the exact average of all peers failed: the "

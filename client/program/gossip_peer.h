@@ -40,6 +40,7 @@ struct GossipPart {
   Membership membership;
   int index = 0;
   std::optional<int32_t> data_part;  // of data.train; none: data of its own
+  std::string own_data;              // as --data names it
   std::string listen;
   std::string folder;
   DialOptions dial;

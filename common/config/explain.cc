@@ -250,7 +250,7 @@ std::string ExplainSurvey(const v1::RunConfig& config) {
       "with ",
       rows,
       " rows\n"
-      "#   of a column of text: the texts that stand in ",
+      "#   of any column but number {}: the values that stand in ",
       rows,
       " rows or more, and in how many\n"
       "# All else stays there (data.prepare.min_rows).\n");

@@ -124,8 +124,7 @@ DataSource SourceOf(const v1::RunConfig& config, const v1::Source& source,
                             ? DateOrder::kDay
                             : DateOrder::kMonth;
       }
-      options.columns = {config.data().columns().begin(),
-                         config.data().columns().end()};
+      options.columns = ColumnsToRead(config.data());
       options.maker = MakerOf(config.data());
       if (&source == &config.data().train()) {
         options.group = config.data().partition().by_column().column();

@@ -10,6 +10,7 @@
 #include <variant>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
@@ -19,6 +20,7 @@
 #include "common/config/ranges.h"
 #include "common/config/validate.h"
 #include "common/data/csv_number.h"
+#include "common/data/csv_rows.h"
 #include "common/prepare/column_summarizer.h"
 #include "common/prepare/fit.h"
 #include "common/prepare/preparer.h"
@@ -29,6 +31,8 @@ namespace {
 
 // What else stands in the message.
 constexpr size_t kEnvelope = 4096;
+// More names may not fit into a client's answer.
+constexpr int64_t kMostComparedColumns = 100'000;
 
 // How a column is to be prepared; none: it is no feature.
 std::optional<v1::PrepareColumn> WayOf(const v1::Prepare& prepare,
@@ -42,13 +46,27 @@ std::optional<v1::PrepareColumn> WayOf(const v1::Prepare& prepare,
   return way;
 }
 
+// Returns the one of `names` that a file's column matches, or else `column`.
+std::string SpelledAs(const std::vector<std::string>& names,
+                      const std::string& column) {
+  if (std::find(names.begin(), names.end(), column) != names.end()) {
+    return column;
+  }
+  for (const std::string& name : names) {
+    if (absl::EqualsIgnoreCase(name, column)) return name;
+  }
+  return column;
+}
+
 class Summarizer final : public CsvListener {
  public:
-  explicit Summarizer(const v1::Prepare& prepare) : prepare_(prepare) {}
+  // `asked` is CsvOptions::columns, which a file may spell in another case.
+  Summarizer(const v1::Prepare& prepare, std::vector<std::string> asked)
+      : prepare_(prepare), asked_(std::move(asked)) {}
 
   void Begin(const std::vector<std::string>& columns, FieldForm form) override {
     form_ = form;
-    for (const std::string& column : columns) {
+    for (const std::string& column : asked_.empty() ? columns : asked_) {
       std::optional<v1::PrepareColumn> way = WayOf(prepare_, column);
       columns_.push_back(way ? std::make_unique<ColumnSummarizer>(
                                    *std::move(way), prepare_.min_rows())
@@ -81,6 +99,7 @@ class Summarizer final : public CsvListener {
 
  private:
   const v1::Prepare& prepare_;
+  const std::vector<std::string> asked_;
   FieldForm form_;
   std::vector<std::unique_ptr<ColumnSummarizer>> columns_;  // null: not asked
   int64_t rows_ = 0;
@@ -98,9 +117,9 @@ void TellLabels(const SourceTargets& targets, v1::DataSummary* summary) {
 }
 
 // The columns of a CSV file, where they are not prepared.
-v1::DataSummary Named(const SourceTargets& targets) {
+v1::DataSummary Named(const std::vector<std::string>& columns) {
   v1::DataSummary summary;
-  for (const std::string& column : targets.columns) {
+  for (const std::string& column : columns) {
     summary.add_column()->set_name(column);
   }
   return summary;
@@ -109,7 +128,7 @@ v1::DataSummary Named(const SourceTargets& targets) {
 absl::StatusOr<v1::DataSummary> SummarizeCsv(CsvOptions csv,
                                              const v1::RunConfig& config) {
   const v1::Data& data = config.data();
-  csv.columns = {data.columns().begin(), data.columns().end()};
+  csv.columns = ColumnsToRead(data);
   csv.by_name = true;
   csv.group = data.held_out_by_column();
   csv.maker = NoFeatures();
@@ -123,19 +142,34 @@ absl::StatusOr<v1::DataSummary> SummarizeCsv(CsvOptions csv,
   }
   v1::DataSummary summary;
   if (data.has_prepare()) {
-    Summarizer summarizer(data.prepare());
+    Summarizer summarizer(data.prepare(), csv.columns);
     PARLEY_ASSIGN_OR_RETURN(
         targets, ListenToCsv(csv, rows.empty() ? RowFilter() : RowFilter(rows),
                              summarizer));
     PARLEY_ASSIGN_OR_RETURN(summary, std::move(summarizer).Finish());
   } else {
-    summary = Named(targets);
+    summary = Named(csv.columns.empty() ? targets.columns : csv.columns);
     summary.set_rows(static_cast<int64_t>(rows.size()));
   }
   if (TargetKindOf(config.model()) != TargetKind::kReal) {
     TellLabels(targets, &summary);
   }
   return summary;
+}
+
+// The answer to a run that ComparesColumns: empty unless the data is CSV.
+absl::StatusOr<v1::DataSummary> NameColumns(const DataSource& source,
+                                            const v1::RunConfig& config) {
+  if (!std::holds_alternative<CsvOptions>(source.kind)) {
+    return v1::DataSummary();
+  }
+  CsvOptions csv = std::get<CsvOptions>(source.kind);
+  csv.by_name = true;
+  csv.group = config.data().held_out_by_column();
+  PARLEY_ASSIGN_OR_RETURN(const CsvRows rows, CsvRows::Open(csv));
+  const std::vector<std::string> columns = rows.FeatureColumns();
+  PARLEY_RETURN_IF_ERROR(CheckFacts(config, std::ssize(columns), 0));
+  return Named(columns);
 }
 
 // Labels of all clients, as if one had them: numbers where all are, of which
@@ -261,11 +295,22 @@ absl::StatusOr<std::vector<std::string>> StateColumns(
     data->mutable_columns()->Assign(order.begin(), order.end());
     return notes;
   }
+  for (const v1::PrepareColumn& way : data->prepare().column()) {
+    if (columns.contains(way.name())) continue;
+    return absl::InvalidArgumentError(absl::StrCat(
+        "data.prepare.column names ", way.name(),
+        ", which is not a feature: it is misspelled, ignored, the target, or "
+        "not in data.columns"));
+  }
   data->clear_columns();
   data->mutable_prepare()->clear_prepared();
   for (const std::string& name : order) {
     const auto told = columns.find(name);
-    if (told == columns.end()) continue;  // is not asked for
+    if (!WayOf(data->prepare(), name)) continue;
+    if (told == columns.end()) {
+      return absl::InvalidArgumentError(
+          absl::StrCat("no client reports the column ", name));
+    }
     PARLEY_ASSIGN_OR_RETURN(
         FittedColumn fitted,
         FitColumn(*WayOf(data->prepare(), name), told->second));
@@ -282,6 +327,26 @@ absl::StatusOr<std::vector<std::string>> StateColumns(
                      notes.empty() ? "" : ": ", absl::StrJoin(notes, "; ")));
   }
   return notes;
+}
+
+// For a run that ComparesColumns. Clients without names are not compared.
+absl::Status StateSharedNames(std::vector<ClientSummary> clients,
+                              v1::RunConfig* config) {
+  std::erase_if(clients, [](const ClientSummary& client) {
+    return client.summary.column().empty();
+  });
+  if (clients.empty()) return absl::OkStatus();
+  PARLEY_ASSIGN_OR_RETURN(const auto columns, ColumnsOf(clients));
+  const v1::DataSummary& first = clients[0].summary;
+  if (std::ssize(columns) != first.column_size() || columns.contains("")) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        clients[0].client, " reports an empty or repeated column name"));
+  }
+  PARLEY_RETURN_IF_ERROR(CheckFacts(*config, first.column_size(), 0));
+  for (const v1::ColumnSummary& column : first.column()) {
+    config->mutable_data()->add_columns(column.name());
+  }
+  return absl::OkStatus();
 }
 
 absl::Status StateFeatures(int64_t features, v1::RunConfig* config) {
@@ -302,6 +367,32 @@ bool NeedsSurvey(const v1::RunConfig& config) {
          (!model.has_classes() && TargetKindOf(model) == TargetKind::kClass);
 }
 
+bool ComparesColumns(const v1::RunConfig& config) {
+  const v1::Data& data = config.data();
+  return data.by_name() && data.columns().empty() && !data.has_train() &&
+         !data.has_prepare() && !data.test().has_text() &&
+         !config.model().has_custom() && !NeedsSurvey(config) &&
+         config.model().features() <= kMostComparedColumns;
+}
+
+std::vector<std::string> ColumnsToRead(const v1::Data& data) {
+  std::vector<std::string> columns(data.columns().begin(),
+                                   data.columns().end());
+  if (!data.has_prepare() || data.prepare().has_auto_() ||
+      !data.prepare().prepared().empty()) {
+    return columns;
+  }
+  // skip_missing must not look at columns that are no features.
+  std::vector<std::string> listed;
+  for (const v1::PrepareColumn& way : data.prepare().column()) {
+    if (columns.empty() || std::find(columns.begin(), columns.end(),
+                                     way.name()) != columns.end()) {
+      listed.push_back(way.name());
+    }
+  }
+  return listed;
+}
+
 int SurveyedClients(const v1::RunConfig& config) {
   return config.has_gossip() ? config.data().partition().parts()
                              : config.cohort().min();
@@ -314,7 +405,9 @@ absl::StatusOr<v1::DataSummary> SummarizeOwn(const std::string& spec,
   source.seed = config.seed();
   PARLEY_ASSIGN_OR_RETURN(source.kind, ReadOwnDataForm(spec));
   v1::DataSummary summary;
-  if (const auto* csv = std::get_if<CsvOptions>(&source.kind)) {
+  if (ComparesColumns(config)) {
+    PARLEY_ASSIGN_OR_RETURN(summary, NameColumns(source, config));
+  } else if (const auto* csv = std::get_if<CsvOptions>(&source.kind)) {
     PARLEY_ASSIGN_OR_RETURN(summary, SummarizeCsv(*csv, config));
   } else if (config.data().has_prepare()) {
     return absl::InvalidArgumentError(
@@ -347,6 +440,10 @@ absl::StatusOr<std::vector<std::string>> ApplySurvey(
             [](const ClientSummary& a, const ClientSummary& b) {
               return a.client < b.client;
             });
+  if (ComparesColumns(*config)) {
+    PARLEY_RETURN_IF_ERROR(StateSharedNames(std::move(clients), config));
+    return std::vector<std::string>();
+  }
   const auto named = [](const ClientSummary& client) {
     return client.summary.column_size() > 0;
   };
@@ -382,15 +479,18 @@ absl::StatusOr<std::vector<std::string>> PrepareTrain(v1::RunConfig* config) {
   if (config->data().held_out() > 0) {
     PARLEY_ASSIGN_OR_RETURN(rows, TrainingRowsOf(*config));
   }
-  Summarizer summarizer(config->data().prepare());
-  PARLEY_ASSIGN_OR_RETURN(
-      const SourceTargets targets,
-      ListenToCsv(std::get<CsvOptions>(source.kind),
-                  rows.empty() ? RowFilter() : RowFilter(rows), summarizer));
+  CsvOptions csv = std::get<CsvOptions>(source.kind);
+  Summarizer summarizer(config->data().prepare(), csv.columns);
+  PARLEY_RETURN_IF_ERROR(
+      ListenToCsv(csv, rows.empty() ? RowFilter() : RowFilter(rows), summarizer)
+          .status());
   // In the order of the file.
   if (config->data().columns().empty()) {
-    config->mutable_data()->mutable_columns()->Assign(targets.columns.begin(),
-                                                      targets.columns.end());
+    const std::vector<std::string> listed = std::exchange(csv.columns, {});
+    PARLEY_ASSIGN_OR_RETURN(const CsvRows file, CsvRows::Open(csv));
+    for (const std::string& column : file.FeatureColumns()) {
+      config->mutable_data()->add_columns(SpelledAs(listed, column));
+    }
   }
   PARLEY_ASSIGN_OR_RETURN(v1::DataSummary summary,
                           std::move(summarizer).Finish());

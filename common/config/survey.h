@@ -16,7 +16,13 @@ namespace parley {
 // Whether clients have to be asked: they bring their own data, and `config`,
 // filled and checked, says too little of it.
 bool NeedsSurvey(const v1::RunConfig& config);
-// Of such a run: how many clients it begins with.
+// Whether clients bring their own data to a run that knows the size of its
+// model but not the names of its columns. The coordinator then surveys the
+// names alone. `config` has its facts stated.
+bool ComparesColumns(const v1::RunConfig& config);
+// The columns that a run has to read of a CSV file; empty means all of them.
+std::vector<std::string> ColumnsToRead(const v1::Data& data);
+// How many clients a run with a survey begins with.
 int SurveyedClients(const v1::RunConfig& config);
 
 // A client's answer about its own data, `spec` as in own_data_form.h: about its

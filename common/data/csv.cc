@@ -206,6 +206,11 @@ class Parser {
   }
 
   absl::Status TakeRow(const std::vector<absl::string_view>& fields) {
+    // A maker would fill in what is missing.
+    if (options_.skip_missing && options_.maker != nullptr &&
+        rows_.LacksFeature()) {
+      return Skip();
+    }
     for (size_t i = 0; i < layout_.features.size(); ++i) {
       const absl::string_view field = fields[layout_.features[i]];
       const char* const wrong = ReadFeature(i, field);

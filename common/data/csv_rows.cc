@@ -72,6 +72,12 @@ absl::StatusOr<bool> CsvRows::Next() {
   }
 }
 
+bool CsvRows::LacksFeature() const {
+  return std::any_of(
+      layout_.features.begin(), layout_.features.end(),
+      [this](size_t column) { return IsMissing(fields()[column]); });
+}
+
 void CsvRows::Replace() {
   replaced_ = records_.fields();
   for (size_t i = 0; i < std::min(replaced_.size(), replacements_.size());

@@ -34,6 +34,8 @@ class CsvRows {
   const std::vector<absl::string_view>& fields() const {
     return replacements_.empty() ? records_.fields() : replaced_;
   }
+  // Whether the row has a missing value in a feature's column.
+  bool LacksFeature() const;
   // As they stand in the file.
   const std::vector<absl::string_view>& written() const {
     return records_.fields();

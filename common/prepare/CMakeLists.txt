@@ -3,6 +3,7 @@ add_library(parley_prepare STATIC
   fit.cc
   preparer.cc
   quantiles.cc
+  mixed_column.cc
 )
 target_link_libraries(parley_prepare
   PUBLIC parley_base parley_data parley_measures parley_proto

@@ -79,7 +79,7 @@ void ColumnSummarizer::Add(absl::string_view field, FieldForm form) {
   if (wrong == nullptr) {
     AddNumber(x);
   } else {
-    ++others_;
+    if (++others_ == 1) first_text_ = AsUtf8(field);
     if ((as_.has_number() || wrong == kUnclearDate) && wrong_.empty()) {
       wrong_ = absl::StrCat("'", AsUtf8(field.substr(0, 40)), "' ", wrong);
     }

@@ -40,6 +40,9 @@ class ColumnSummarizer {
 
   void Add(absl::string_view field, FieldForm form);
 
+  // The first value that is not a number, for the site's own eyes; or empty.
+  const std::string& first_text() const { return first_text_; }
+
   // InvalidArgument: a value that cannot be prepared as `as` says.
   absl::StatusOr<v1::ColumnSummary> Finish() &&;
 
@@ -62,6 +65,7 @@ class ColumnSummarizer {
   absl::flat_hash_map<std::string, int64_t> texts_;
   int64_t texts_left_out_ = 0;  // rows
   std::string wrong_;
+  std::string first_text_;
 };
 
 }  // namespace parley

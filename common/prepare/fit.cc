@@ -10,6 +10,7 @@
 #include "common/base/status_macros.h"
 #include "common/measures/exact_sum.h"
 #include "common/measures/wide.h"
+#include "common/prepare/mixed_column.h"
 #include "common/prepare/quantiles.h"
 
 namespace parley {
@@ -213,6 +214,11 @@ absl::StatusOr<FittedColumn> FitColumn(const v1::PrepareColumn& as,
   FittedColumn fitted;
   if (found.has_text()) {
     fitted = FitText(found, told);
+    if (!as.has_text()) {
+      PARLEY_ASSIGN_OR_RETURN(const std::string doubt,
+                              CheckMixedColumn(as.name(), told));
+      if (fitted.note.empty()) fitted.note = doubt;
+    }
   } else {
     PARLEY_ASSIGN_OR_RETURN(fitted, FitNumber(found, told));
   }

@@ -34,6 +34,7 @@ add_library(parley_report STATIC
   report_run.cc
   run_history.cc
   run_status.cc
+  run_warnings.cc
   ${page_source}
 )
 target_link_libraries(parley_report PUBLIC

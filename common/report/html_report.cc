@@ -52,6 +52,7 @@ std::string ReportJson(absl::Span<const ReportRun> runs) {
         ",\"classes\":", ClassesOf(run).ToString(),
         ",\"labels\":", LabelsOf(run).ToString(),
         ",\"direction\":", Sentences(run.direction).ToString(),
+        ",\"warnings\":", Sentences(run.warnings).ToString(),
         ",\"gossip\":", run.gossip ? ToJsonText(*run.gossip) : "null", ",",
         run.history.ToJsonMembers(), "}");
     separator = ",";

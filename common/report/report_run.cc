@@ -11,6 +11,7 @@
 #include "common/measures/class_measures.h"
 #include "common/report/direction_facts.h"
 #include "common/report/metrics_log.h"
+#include "common/report/run_warnings.h"
 
 namespace parley {
 namespace {
@@ -70,10 +71,14 @@ ReportRun DescribeRun(const v1::RunConfig& config) {
 absl::StatusOr<ReportRun> ReadReportRun(const std::string& folder,
                                         const v1::RunConfig& config) {
   ReportRun run = DescribeRun(config);
-  const absl::Status read =
-      ForEachRound(absl::StrCat(folder, "/", kMetricsFile),
-                   [&](RoundReport round) { run.history.Add(round); });
+  RunWarnings warnings(config);
+  const absl::Status read = ForEachRound(
+      absl::StrCat(folder, "/", kMetricsFile), [&](RoundReport round) {
+        run.history.Add(round);
+        warnings.Add(round);
+      });
   if (!read.ok() && !absl::IsNotFound(read)) return read;
+  run.warnings = warnings.Get();
   if (!config.diagnostics().has_direction_gap()) return run;
   PARLEY_ASSIGN_OR_RETURN(run.direction, ReadDirectionWords(folder));
   return run;

@@ -14,6 +14,8 @@
 #include "server/rendezvous/rendezvous_driver.h"
 #include "server/round/farewell.h"
 #include "server/round/round_driver.h"
+#include "server/round/run_model.h"
+#include "server/store/resumed_run.h"
 
 namespace parley {
 namespace {
@@ -103,7 +105,7 @@ RunHost::~RunHost() {
 }
 
 absl::StatusOr<std::unique_ptr<RunDriver>> RunHost::DriverFor(
-    const RunPtr& run, v1::RunConfig config) {
+    const RunPtr& run, v1::RunConfig config, bool surveyed) {
   // The run outlives its driver.
   const auto on_over = [this, run = run.get()] { OnOver(run); };
   const auto on_end = [this, run = run.get()](const v1::RunStatus& status) {
@@ -129,7 +131,16 @@ absl::StatusOr<std::unique_ptr<RunDriver>> RunHost::DriverFor(
   const auto say = [name = run->name](LogLevel level, const std::string& text) {
     Log(level, absl::StrCat(name, ": ", text));
   };
-  if (NeedsSurvey(config)) {
+  const bool fresh = !surveyed && !HasBegun(run->folder);
+  // In a queue, the earlier model may not have existed at submission.
+  if (fresh) PARLEY_RETURN_IF_ERROR(MatchStartModel(&config));
+  const bool compares = fresh && ComparesColumns(config);
+  // Reports a bad start or test set before clients come.
+  if (compares && !config.has_gossip()) {
+    const bool reads = config.start().has_file() || config.start().has_run();
+    PARLEY_RETURN_IF_ERROR(MakeRunModel(config, reads, nullptr).status());
+  }
+  if (compares || NeedsSurvey(config)) {
     SurveyedRunOptions options;
     options.config = std::move(config);
     options.folder = run->folder;
@@ -139,7 +150,8 @@ absl::StatusOr<std::unique_ptr<RunDriver>> RunHost::DriverFor(
     options.control = options_.control;
     options.setup = options_.setup;
     options.make = [this, run = run.get()](v1::RunConfig complete) {
-      return DriverFor(run->shared_from_this(), std::move(complete));
+      return DriverFor(run->shared_from_this(), std::move(complete),
+                       /*surveyed=*/true);
     };
     options.on_over = on_over;
     options.on_end = on_end;

@@ -150,9 +150,10 @@ class RunHost final : public Coordinator, public RunAdmin, public LiveSource {
   // Tries until there is room.
   void WriteEnd(const v1::RunStatus& status);
   void SaveShorterQueue();
-  // Of the run's kind.
+  // Of the run's kind. `surveyed`: the clients have been asked already.
   absl::StatusOr<std::unique_ptr<RunDriver>> DriverFor(const RunPtr& run,
-                                                       v1::RunConfig config);
+                                                       v1::RunConfig config,
+                                                       bool surveyed = false);
   absl::Status MakeDriver(const RunPtr& run);
   absl::Status Launch(const RunPtr& run);
   void OnOver(HostedRun* run);

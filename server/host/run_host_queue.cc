@@ -12,6 +12,7 @@
 #include "common/files/file_io.h"
 #include "common/report/run_status.h"
 #include "server/host/run_host.h"
+#include "server/round/run_model.h"
 #include "server/store/run_store.h"
 
 namespace parley {
@@ -32,6 +33,7 @@ absl::StatusOr<WrittenRun> ReadRun(const v1::SubmitRequest& request) {
     config->mutable_tags()->MergeFrom(request.tags());
   }
   PARLEY_RETURN_IF_ERROR(CheckRun(run.config));
+  PARLEY_RETURN_IF_ERROR(MatchStartModel(&run.config));
   PARLEY_ASSIGN_OR_RETURN(const DataFacts facts, ProbeData(run.config));
   StateFacts(facts, &run.config);
   return run;

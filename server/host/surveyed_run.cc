@@ -28,16 +28,21 @@ v1::Goodbye FarewellFor(const absl::Status& why) {
   return goodbye;
 }
 
-// Why this client cannot be asked.
-absl::Status CheckAsked(const v1::Register& client) {
+bool AnswersSurveys(const v1::Register& client) {
+  const auto& features = client.features();
+  return std::find(features.begin(), features.end(), kSurveyFeature) !=
+         features.end();
+}
+
+// Why this client cannot take part.
+absl::Status CheckAsked(const v1::Register& client,
+                        const v1::RunConfig& config) {
   if (client.wants_part()) {
     return absl::FailedPreconditionError(
         "the run has no data.train to take a part of: give the client data of "
         "its own with --data");
   }
-  const auto& features = client.features();
-  if (std::find(features.begin(), features.end(), kSurveyFeature) ==
-      features.end()) {
+  if (!AnswersSurveys(client) && !ComparesColumns(config)) {
     return absl::FailedPreconditionError(
         "this run asks its clients about their data before it begins, which "
         "this one cannot answer: use a parley-client of release 0.2 or later");
@@ -260,13 +265,17 @@ void SurveyedRun::Ask(SessionId session, Answers* out) {
   absl::Status why =
       CheckWanted(options_.config.cohort(), client.name(), client.labels());
   const bool asked = why.ok();
-  if (asked) why = CheckAsked(client);
+  if (asked) why = CheckAsked(client, options_.config);
   if (!why.ok()) {
     misfits_.Add(client.name(), why.message(), asked);
     return lobby_.SendAway(session, FarewellFor(why), why, out);
   }
   const auto told = told_.find(client.name());
   if (told != told_.end() && told->second.incarnation == client.incarnation()) {
+    return;
+  }
+  if (!AnswersSurveys(client)) {  // it has no names to compare
+    told_[client.name()] = {client.incarnation(), {}};
     return;
   }
   v1::ServerMessage message;
@@ -326,7 +335,13 @@ void SurveyedRun::Look(Answers out) {
   std::vector<ClientSummary> summaries = Summaries();
   const int missing = clients_ - static_cast<int>(summaries.size());
   at_odds_.clear();
-  if (missing <= 0) {
+  // Clients without column names do not wait for a comparison of names.
+  const bool unnamed = ComparesColumns(options_.config) &&
+                       std::any_of(summaries.begin(), summaries.end(),
+                                   [](const ClientSummary& client) {
+                                     return client.summary.column().empty();
+                                   });
+  if (missing <= 0 || unnamed) {
     Apply(std::move(summaries));
     if (making_) return std::move(out).Deliver();
   }
@@ -371,9 +386,13 @@ void SurveyedRun::Apply(std::vector<ClientSummary> summaries) {
   }
   making_ = true;
   timer_.Cancel();
-  Tell(absl::StrCat("the clients' data has ", complete_.model().features(),
-                    " features for the model: the run begins"),
-       false);
+  Tell(
+      ComparesColumns(complete_)
+          ? "a client has no column names, so none are compared (set "
+            "data.columns to require them): the run begins"
+          : absl::StrCat("the clients' data has ", complete_.model().features(),
+                         " features for the model: the run begins"),
+      false);
   Make();
 }
 

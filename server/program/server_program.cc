@@ -42,6 +42,7 @@
 #include "server/http/http_server.h"
 #include "server/program/server_settings.h"
 #include "server/program/service_status.h"
+#include "server/round/run_model.h"
 #include "server/rpc/admin_socket.h"
 #include "server/rpc/server.h"
 #include "server/store/resumed_run.h"
@@ -187,8 +188,12 @@ absl::StatusOr<int> Run(ServerSettings settings, std::optional<WrittenRun> run,
     written = std::move(resumed.text);
     absl::StatusOr<DataFacts> facts;
     manager.TellStatus("reads the data");
-    PrepareUnlessStopped(signals, "reads the data", kExitStopped,
-                         [&] { facts = ProbeData(*config); });
+    PrepareUnlessStopped(signals, "reads the data", kExitStopped, [&] {
+      const absl::Status matched = HasBegun(settings.folder)
+                                       ? absl::OkStatus()
+                                       : MatchStartModel(&*config);
+      facts = matched.ok() ? ProbeData(*config) : matched;
+    });
     PARLEY_RETURN_IF_ERROR(facts.status());
     StateFacts(*facts, &*config);
   }

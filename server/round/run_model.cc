@@ -1,11 +1,14 @@
 #include "server/round/run_model.h"
 
 #include <filesystem>
+#include <optional>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/config/build.h"
+#include "common/config/earlier_model.h"
+#include "common/config/model_notes.h"
 #include "common/config/start.h"
 #include "common/files/parameter_file.h"
 #include "common/wire/encoding.h"
@@ -82,6 +85,21 @@ absl::StatusOr<ParameterVector> LoadRunModel(const std::string& folder,
   if (std::filesystem::exists(model)) return LoadParameters(model, spec);
   return absl::NotFoundError(
       absl::StrCat(folder, " has no model: no checkpoint and no ", kModelFile));
+}
+
+absl::Status MatchStartModel(v1::RunConfig* config) {
+  const v1::Start& start = config->start();
+  std::optional<EarlierModel> earlier = ReadEarlierModel(start);
+  if (!earlier && start.has_file() && !IsParameterFile(start.file())) {
+    auto file = FileReader::OpenData(start.file());
+    // MakeRunModel reports a checkpoint that cannot be read.
+    if (!file.ok()) return absl::OkStatus();
+    const auto reader = CheckpointReader::Open(*std::move(file));
+    if (reader.ok() && (*reader)->head().has_opened()) {
+      earlier = EarlierModel{ModelPart((*reader)->head().opened().config())};
+    }
+  }
+  return MatchEarlierModel(earlier, config);
 }
 
 }  // namespace parley

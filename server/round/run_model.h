@@ -32,6 +32,10 @@ absl::StatusOr<RunModel> MakeRunModel(const v1::RunConfig& config, bool start,
 absl::StatusOr<ParameterVector> LoadRunModel(const std::string& folder,
                                              const ParameterSpec& spec);
 
+// MatchEarlierModel for any kind of start, checkpoints included. Call it for a
+// run that has not begun, before ProbeData.
+absl::Status MatchStartModel(v1::RunConfig* config);
+
 }  // namespace parley
 
 #endif  // PARLEY_SERVER_ROUND_RUN_MODEL_H_

@@ -189,6 +189,7 @@ void BasicDriver::Append(const v1::JournalRecord& record) {
 }
 
 void BasicDriver::Append(const RoundReport& report) {
+  warnings_.Add(report);
   AppendTo(metrics_.get(), report);
 }
 
@@ -368,6 +369,10 @@ void BasicDriver::BeginEnd(const effect::EndRun& e) {
 }
 
 void BasicDriver::FinishEnd() {
+  for (std::string& warning : warnings_.Get()) {
+    effect::Say say{LogLevel::kWarning, std::move(warning)};
+    Perform(say);
+  }
   status_ = Status();
   RecordEnd();
   WriteFile([this] { return WriteEnd(status_); },

@@ -18,6 +18,7 @@
 #include "common/base/log.h"
 #include "common/base/mutex.h"
 #include "common/report/metrics_log.h"
+#include "common/report/run_warnings.h"
 #include "parley/v1/run.pb.h"
 #include "server/run/run_driver.h"
 #include "server/run/run_events.h"
@@ -149,6 +150,7 @@ class BasicDriver : public RunDriver {
   const absl::Duration elapsed_before_;    // that those took
   const absl::Time started_;               // this time
   StatusBoard board_;
+  RunWarnings warnings_{options_.config};  // on the sequence only
   std::atomic<SessionId> last_session_ = 0;
   std::atomic<bool> closing_ = false;
 

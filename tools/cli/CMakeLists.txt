@@ -52,6 +52,7 @@ add_library(parley_cli STATIC
   version_command.cc
   watch_command.cc
   ${demo_source}
+  starter_run.cc
 )
 set_source_files_properties(topology_command.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 target_link_libraries(parley_cli PUBLIC

@@ -38,9 +38,10 @@ void AddCell(const CsvStyle& style, absl::string_view text, std::string* line) {
   }
 }
 
-void AddCell(const CsvStyle& style, double number, std::string* line) {
+void AddCell(const CsvStyle& style, double number, std::string* line,
+             int significant_digits) {
   if (!line->empty()) line->push_back(style.separator);
-  std::string text = absl::StrFormat("%.6g", number);
+  std::string text = absl::StrFormat("%.*g", significant_digits, number);
   if (style.decimal_comma) std::replace(text.begin(), text.end(), '.', ',');
   line->append(text);
 }

@@ -17,7 +17,8 @@ struct CsvStyle {
 // Text that a spreadsheet would take for a formula gets an apostrophe before
 // it, by which it stays text there.
 void AddCell(const CsvStyle& style, absl::string_view text, std::string* line);
-void AddCell(const CsvStyle& style, double number, std::string* line);
+void AddCell(const CsvStyle& style, double number, std::string* line,
+             int significant_digits = 6);
 
 }  // namespace parley
 

@@ -10,6 +10,7 @@
 #include "absl/strings/str_format.h"
 #include "common/base/flags.h"
 #include "common/base/status_macros.h"
+#include "common/config/facts.h"
 #include "common/config/load.h"
 #include "common/config/own_data.h"
 #include "common/config/own_data_form.h"
@@ -17,6 +18,7 @@
 #include "common/files/parameter_file.h"
 #include "tools/cli/command.h"
 #include "tools/cli/data_profile.h"
+#include "tools/cli/starter_run.h"
 
 namespace parley {
 namespace {
@@ -27,6 +29,10 @@ absl::StatusOr<CsvOptions> SourceOf(const std::string& file,
   const auto form = ReadOwnDataForm(file);
   if (!form.ok()) return CsvOptions{.path = file, .target = target};
   const auto* const csv = std::get_if<CsvOptions>(&*form);
+  if (csv != nullptr && !target.empty() && target != csv->target) {
+    return absl::InvalidArgumentError(
+        absl::StrCat(file, " names another target than --target ", target));
+  }
   if (csv != nullptr) return *csv;
   return absl::InvalidArgumentError(
       absl::StrCat(file, ": only CSV files have columns to look at"));
@@ -34,9 +40,12 @@ absl::StatusOr<CsvOptions> SourceOf(const std::string& file,
 
 // What a client with this data would tell before the run begins.
 int PrintTold(const std::string& data, const std::string& run) {
-  const auto config = LoadRunFile(run);
+  auto config = LoadRunFile(run);
   if (!config.ok()) return Complain(config.status(), kExitUsage);
-  if (!NeedsSurvey(*config)) {
+  if (!config->data().has_train()) {  // as its coordinator does
+    StateFacts(StatedFacts(config->model()), &*config);
+  }
+  if (!NeedsSurvey(*config) && !ComparesColumns(*config)) {
     return Complain(absl::FailedPreconditionError(
         absl::StrCat(run, ": this run asks nothing before it begins")));
   }
@@ -140,6 +149,7 @@ int DataCommand(int argc, const char* const* argv) {
     if (!source.ok()) return Complain(source.status(), kExitUsage);
     absl::StatusOr<DataProfile> profile = ProfileCsv(*std::move(source));
     if (!profile.ok()) return Complain(profile.status());
+    if (CheckOwnData(file).ok()) profile->word = file;  // with its options
     absl::PrintF("%s%s", profiles.empty() ? "" : "\n", TableOf(*profile));
     profiles.push_back(*std::move(profile));
   }

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <array>
 #include <cmath>
-#include <filesystem>
 #include <map>
 #include <memory>
 #include <utility>
@@ -40,11 +39,20 @@ class Profiler final : public CsvListener {
       columns_[i]->Add(fields[i], form_);
     }
   }
-  absl::StatusOr<std::vector<v1::ColumnSummary>> Finish() && {
+  // Adds to `notes` which columns of numbers have text in them.
+  absl::StatusOr<std::vector<v1::ColumnSummary>> Finish(
+      std::vector<std::string>* notes) && {
     std::vector<v1::ColumnSummary> columns;
     for (const auto& column : columns_) {
+      const std::string example = column->first_text().substr(0, kLongestText);
       PARLEY_ASSIGN_OR_RETURN(columns.emplace_back(),
                               std::move(*column).Finish());
+      const v1::ColumnSummary& made = columns.back();
+      if (made.texts() == 0 || made.numbers() < made.texts()) continue;
+      notes->push_back(absl::StrCat(
+          "warning: column ", made.name(), " has ", made.numbers(),
+          " numbers and ", made.texts(), " other values, such as ", example,
+          "; correct them, or declare the column as text"));
     }
     return columns;
   }
@@ -62,6 +70,13 @@ void CountLabels(const SourceTargets& targets, DataProfile* profile) {
     return row.first == std::floor(row.first);
   });
   profile->real = !named && (!whole || rows.size() > kMostClasses);
+  const auto all = static_cast<double>(targets.values.size());
+  double variance = 0;
+  for (const double y : targets.values) profile->mean += y / all;
+  for (const double y : targets.values) {
+    variance += (y - profile->mean) * (y - profile->mean) / all;
+  }
+  profile->deviation = std::sqrt(variance);
   if (profile->real) return;
   for (const auto& [label, count] : rows) {
     v1::TextCount& told = profile->labels.emplace_back();
@@ -83,10 +98,6 @@ std::string Shown(const std::string& text) {
                                                               kLongestText)),
                          "...")
           : text);
-}
-
-std::string Quoted(const std::string& text) {
-  return absl::StrCat("\"", absl::Utf8SafeCEscape(text), "\"");
 }
 
 template <typename Counts>
@@ -126,42 +137,26 @@ ProfileRow ProfileRowOf(const v1::ColumnSummary& column, int64_t rows) {
                           mean)};
 }
 
-std::string ModelFor(absl::Span<const DataProfile> profiles) {
-  std::map<std::string, int64_t> labels;
-  for (const DataProfile& profile : profiles) {
-    if (profile.real) return "linear_regression {}";
-    for (const v1::TextCount& label : profile.labels) {
-      labels[label.text()] += label.rows();
-    }
-  }
-  return labels.size() <= 2 ? "logistic {}" : "softmax {}";
-}
-
-// Of features with mean 0 and variance 1.
-std::string StepFor(absl::Span<const DataProfile> profiles) {
-  if (!profiles[0].real) return "0.1";
-  const size_t columns = profiles[0].columns.size();
-  return columns < 50 ? "0.01" : "0.001";
-}
-
 }  // namespace
 
 absl::StatusOr<DataProfile> ProfileCsv(CsvOptions source) {
   DataProfile profile;
   const bool has_target = !source.target.empty();
   source.without_target = !has_target;
+  profile.source = source;
   source.skip_missing = true;  // rows without a target are no reason to stop
+  if (profile.source.skip_missing) source.maker = NoFeatures();  // as a run
   Profiler profiler;
   PARLEY_ASSIGN_OR_RETURN(SourceTargets targets,
                           ListenToCsv(source, RowFilter(), profiler));
-  PARLEY_ASSIGN_OR_RETURN(profile.columns, std::move(profiler).Finish());
+  PARLEY_ASSIGN_OR_RETURN(profile.columns,
+                          std::move(profiler).Finish(&targets.doubts));
   profile.rows = static_cast<int64_t>(targets.values.size());
   if (has_target) CountLabels(targets, &profile);
   profile.notes = std::move(targets.notes);
   profile.notes.insert(profile.notes.end(), targets.doubts.begin(),
                        targets.doubts.end());
   profile.word = absl::StrCat("csv:", source.path, ",target=", source.target);
-  profile.source = std::move(source);
   return profile;
 }
 
@@ -195,38 +190,6 @@ std::string TableOf(const DataProfile& profile) {
     }
     absl::StrAppend(&text, line, " ", row.back(), "\n");
   }
-  return text;
-}
-
-std::string RunFileFor(absl::Span<const DataProfile> profiles) {
-  std::string text = "\n";
-  if (profiles.size() > 1) {
-    absl::StrAppend(&text, "# A client for each, where its file is:\n");
-    for (const DataProfile& profile : profiles) {
-      absl::StrAppend(&text, "#   parley-client --server HOST:PORT --data ",
-                      Shown(profile.word), "\n");
-    }
-    absl::StrAppend(&text, "\n");
-  }
-  absl::StrAppend(&text, "model { ", ModelFor(profiles), " }\ndata {\n");
-  if (profiles.size() == 1) {
-    const CsvOptions& source = profiles[0].source;
-    std::error_code error;
-    const std::string path = std::filesystem::absolute(source.path, error);
-    absl::StrAppend(
-        &text, "  train { csv { path: ", Quoted(error ? source.path : path),
-        " target: ", Quoted(source.target), " } }\n",
-        "  partition { parts: 4 }\n");
-  }
-  absl::StrAppend(&text,
-                  "  prepare { auto {} }  # scales numbers, a feature for each "
-                  "text\n  held_out: 0.2\n}\n",
-                  "local { sgd { epochs: 1 } step_size { initial: ",
-                  StepFor(profiles), " } }\n");
-  if (profiles.size() > 1) {
-    absl::StrAppend(&text, "cohort { min: ", profiles.size(), " }\n");
-  }
-  absl::StrAppend(&text, "stop { rounds: 20 }\n");
   return text;
 }
 

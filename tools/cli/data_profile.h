@@ -1,5 +1,4 @@
-// What a CSV file holds, for people: a table of its columns, and a run file to
-// start from.
+// What a CSV file holds, for people: a table of its columns.
 #ifndef PARLEY_TOOLS_CLI_DATA_PROFILE_H_
 #define PARLEY_TOOLS_CLI_DATA_PROFILE_H_
 
@@ -8,7 +7,6 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "absl/types/span.h"
 #include "common/data/csv.h"
 #include "parley/v1/summary.pb.h"
 
@@ -24,6 +22,7 @@ struct DataProfile {
   // frequent ones first, unless it is a real number.
   bool real = false;
   std::vector<v1::TextCount> labels;
+  double mean = 0, deviation = 0;  // of a real target
 };
 
 // Reads the whole file; `source.target` may be empty. Errors as LoadCsv.
@@ -31,10 +30,6 @@ absl::StatusOr<DataProfile> ProfileCsv(CsvOptions source);
 
 // Lines that begin with "# ": what is in the file.
 std::string TableOf(const DataProfile& profile);
-
-// A run file that trains on the files, which have a target: on parts of a
-// single one, or else with a client for each.
-std::string RunFileFor(absl::Span<const DataProfile> profiles);
 
 }  // namespace parley
 

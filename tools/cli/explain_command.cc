@@ -9,6 +9,7 @@
 #include "common/config/load.h"
 #include "common/config/renamed.h"
 #include "common/config/survey.h"
+#include "server/round/run_model.h"
 #include "tools/cli/command.h"
 
 namespace parley {
@@ -28,6 +29,9 @@ int ExplainCommand(int argc, const char* const* argv) {
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   auto config = LoadRunFile(flags.arguments()[0], sets);
   if (!config.ok()) return Complain(config.status(), kExitUsage);
+  if (const absl::Status matched = MatchStartModel(&*config); !matched.ok()) {
+    return Complain(matched);
+  }
   if (NeedsSurvey(*config)) {
     if (json) {
       return Complain(absl::FailedPreconditionError(

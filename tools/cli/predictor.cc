@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <limits>
 #include <memory>
 #include <utility>
 #include <vector>
@@ -52,8 +53,11 @@ absl::StatusOr<std::string> WordOf(const DataToPredict& data,
 // What the model says, as text for people.
 class Sayings {
  public:
-  explicit Sayings(const v1::Model& model)
-      : kind_(TargetKindOf(model)), names_(ClassNamesOf(model)) {}
+  // `digits` is the precision of the model's numbers.
+  Sayings(const v1::Model& model, int digits)
+      : kind_(TargetKindOf(model)),
+        names_(ClassNamesOf(model)),
+        digits_(digits) {}
 
   void AddHeader(const CsvStyle& style, int64_t width,
                  std::string* line) const {
@@ -66,7 +70,9 @@ class Sayings {
   void Add(const CsvStyle& style, const Predictions<double>& said, int64_t row,
            std::string* line) const {
     const double answer = said.said[row];
-    if (kind_ == TargetKind::kReal) return AddCell(style, answer, line);
+    if (kind_ == TargetKind::kReal) {
+      return AddCell(style, answer, line, digits_);
+    }
     AddCell(style, Name(static_cast<int64_t>(answer)), line);
     for (int64_t i = 0; i < said.width; ++i) {
       AddCell(style, said.values[row * said.width + i], line);
@@ -80,6 +86,7 @@ class Sayings {
 
   const TargetKind kind_;
   const std::vector<std::string> names_;
+  const int digits_;
 };
 
 template <typename T>
@@ -121,7 +128,7 @@ absl::Status PredictAs(absl::Span<const SourcedModel> members,
                        const v1::RunConfig& run, const DataToPredict& data,
                        Write write) {
   PARLEY_ASSIGN_OR_RETURN(const auto model, Prepare<T>(members[0], run));
-  const Sayings sayings(run.model());
+  const Sayings sayings(run.model(), std::numeric_limits<T>::digits10);
   const bool several = members.size() > 1;
   Workspace<T> workspace;
   bool headed = false;

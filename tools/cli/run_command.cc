@@ -57,6 +57,9 @@ void PrintResult(const RunSummary& run) {
       absl::PrintF("  %-8s %s\n", what, path);
     }
   }
+  for (const std::string& warning : run.warnings) {
+    absl::PrintF("  warning  %s\n", warning);
+  }
 }
 
 // How the run in `folder` ended, once nothing runs any more.

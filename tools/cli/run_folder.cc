@@ -18,6 +18,7 @@
 #include "common/files/file_io.h"
 #include "common/files/output.h"
 #include "common/report/metrics_log.h"
+#include "common/report/run_warnings.h"
 #include "server/run/run_files.h"
 #include "server/store/recorded_run.h"
 #include "server/store/run_store.h"
@@ -95,7 +96,9 @@ absl::StatusOr<RunSummary> ReadRunSummary(const std::string& folder) {
     if (round.committed.has_value()) run.rounds = number;
   }
   if (reports.ok()) {
+    RunWarnings warnings(config);
     for (const RoundReport& report : *reports) {
+      warnings.Add(report);
       // A loss that is not finite is not in the file; the accuracy may be.
       if (const EvaluationReport& quality = report.quality();
           !quality.empty()) {
@@ -108,6 +111,7 @@ absl::StatusOr<RunSummary> ReadRunSummary(const std::string& folder) {
       run.bytes_up += report.bytes_up;
       run.bytes_down += report.bytes_down;
     }
+    run.warnings = warnings.Get();
   }
   std::error_code error;
   const fs::directory_iterator end;
@@ -168,6 +172,11 @@ Json ToJson(const RunSummary& run) {
       .Set("started", absl::FormatTime(absl::RFC3339_sec, run.started,
                                        absl::UTCTimeZone()))
       .Set("size", run.size);
+  if (!run.warnings.empty()) {
+    Json warnings = Json::Array();
+    for (const std::string& warning : run.warnings) warnings.Add(warning);
+    json.Set("warnings", std::move(warnings));
+  }
   return json;
 }
 

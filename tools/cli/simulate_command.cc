@@ -127,6 +127,7 @@ int SimulateCommand(int argc, const char* const* argv) {
   options.say = [](LogLevel level, const std::string& text) {
     // What it measures against may take minutes to find.
     if (level != LogLevel::kInfo || absl::StartsWith(text, "direction_gap: ")) {
+      std::fflush(stdout);  // keeps the order if both go to one file
       absl::FPrintF(stderr, "%s\n", text);
     }
   };

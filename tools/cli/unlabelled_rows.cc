@@ -59,6 +59,7 @@ absl::Status ReadUnlabelledCsv(const v1::RunConfig& run, CsvOptions csv,
   while (true) {
     PARLEY_ASSIGN_OR_RETURN(const bool more, rows.Next());
     if (!more) return hand_over();
+    if (csv.skip_missing && rows.LacksFeature()) continue;
     for (size_t i = 0; i < layout.features.size(); ++i) {
       const absl::string_view field = rows.fields()[layout.features[i]];
       const char* const wrong =

@@ -27,6 +27,7 @@
 #include "common/report/evaluations.h"
 #include "common/report/metrics_log.h"
 #include "common/report/run_status.h"
+#include "common/report/run_warnings.h"
 #include "common/topology/spectrum.h"
 #include "server/rendezvous/peer_evaluations.h"
 #include "server/round/held_out_measures.h"
@@ -147,6 +148,10 @@ class Recorder {
   absl::Status Finish(const ParameterVector& model, const std::string& note) {
     if (last_report_) Tell(*last_report_, model);
     PARLEY_RETURN_IF_ERROR(error_);
+    for (const std::string& warning : warnings_.Get()) {
+      options_.say ? options_.say(LogLevel::kWarning, warning)
+                   : Log(LogLevel::kWarning, warning);
+    }
     status_.set_run(options_.config.name());
     status_.set_state(v1::FINISHED);
     status_.set_detail(absl::StrCat(
@@ -255,6 +260,7 @@ class Recorder {
                                      model_.evaluator->confusion());
     }
     EndIfReached(report);
+    warnings_.Add(report);
     status_.set_round(std::max(status_.round(), report.round));
     SetEvaluation(report.quality(), &status_);
     status_.set_seconds(report.elapsed_seconds);
@@ -279,6 +285,7 @@ class Recorder {
   std::optional<AverageDirectionMeter> meter_;
   std::optional<Ensemble> ensemble_;
   ParameterVector mean_;
+  RunWarnings warnings_{options_.config};
   v1::RunStatus status_;
   absl::Status error_;
 };

@@ -20,6 +20,8 @@
 #include "common/config/run_text.h"
 #include "common/files/file_io.h"
 #include "server/round/round_driver.h"
+#include "server/round/run_model.h"
+#include "server/store/resumed_run.h"
 #include "tools/sim/client_name.h"
 #include "tools/sim/gossip_simulator.h"
 #include "tools/sim/part_trainers.h"
@@ -259,6 +261,9 @@ absl::Status KeepWritten(const SimulatorOptions& options) {
 }
 
 absl::StatusOr<SimulatorResult> Simulate(SimulatorOptions options) {
+  if (options.script.empty() && !(options.resume && HasBegun(options.folder))) {
+    PARLEY_RETURN_IF_ERROR(MatchStartModel(&options.config));
+  }
   if (options.config.has_gossip()) return SimulateGossip(std::move(options));
   MakeTrainer make_trainer = options.make_trainer;
   Federation federation(options.threads);

@@ -22,6 +22,7 @@
 //   cells: for each round [[client index], [state], [quality]], where a state is
 //     0 evaluated only, 1 counted, 2 asked only, 3 + i refused for refusals[i];
 //   refusals: [{reason, times, first, last (rounds), clients, more_clients}];
+//   warnings: sentences on what is wrong with the result (RunWarnings);
 //   direction: sentences on what diagnostics.direction_gap measures against;
 //   measured: {round, elapsed, bytes_up, bytes_down, numbers: columns by name (of
 //     RoundReport::direction)}, of the rounds at which it measured; of
@@ -62,7 +63,7 @@ function append(run, update) {
       const names = new Set([...Object.keys(run[name]), ...Object.keys(value)]);
       run[name] = Object.fromEntries(
           [...names].map((key) => [key, joined(own(run[name], key), own(value, key))]));
-    } else if (Array.isArray(value) && !["clients", "refusals", "direction", "traffic"].includes(name)) {
+    } else if (Array.isArray(value) && !["clients", "refusals", "direction", "traffic", "warnings"].includes(name)) {
       run[name] = joined(run[name], value);
     } else {
       run[name] = value;

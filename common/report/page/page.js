@@ -332,6 +332,8 @@ function refresh(data) {
 
 function showTexts(data, run) {
   showSummary(data.runs);
+  byId("warnings").replaceChildren(...data.runs.flatMap((one) => (one.warnings ?? []).map(
+      (text) => element("p", {textContent: `${data.runs.length > 1 ? one.name : "Warning"}: ${text}`}))));
   byId("notes").textContent = notesOf(data.runs);
   showDirection(data.runs);
   showDisagreement(data.runs);

@@ -1,0 +1,258 @@
+#include "common/config/earlier_model.h"
+
+#include <google/protobuf/util/message_differencer.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <set>
+#include <string>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "common/base/data_root.h"
+#include "common/base/log.h"
+#include "common/base/status_macros.h"
+#include "common/config/facts.h"
+#include "common/config/load.h"
+#include "common/config/model_notes.h"
+#include "common/config/validate.h"
+#include "common/data/csv_number.h"
+
+namespace parley {
+namespace {
+
+using google::protobuf::util::MessageDifferencer;
+
+bool FileExists(const std::filesystem::path& path) {
+  std::error_code error;
+  return std::filesystem::exists(path, error);
+}
+
+std::optional<EarlierModel> ReadFromNotes(const std::string& path) {
+  const absl::StatusOr<DataPath> file = DataPath::Find(path);
+  if (!file.ok()) return std::nullopt;
+  const absl::StatusOr<FileNotes> notes = ReadFileNotes(file->place());
+  if (!notes.ok()) return std::nullopt;
+  absl::StatusOr<v1::RunConfig> part = ModelOfNotes(*notes);
+  if (!part.ok()) return std::nullopt;
+  return EarlierModel{*std::move(part)};
+}
+
+std::optional<EarlierModel> ReadFromFolder(
+    const std::filesystem::path& folder) {
+  // Without metrics it is not a run's folder, and the run file is a user's.
+  if (!FileExists(folder / "metrics.jsonl")) return std::nullopt;
+  const absl::StatusOr<DataPath> file =
+      DataPath::Find(folder / "run.textproto");
+  if (!file.ok()) return std::nullopt;
+  const absl::StatusOr<WrittenRun> run = ReadWrittenRun(file->place());
+  if (!run.ok()) return std::nullopt;
+  return EarlierModel{ModelPart(run->written),
+                      FileExists(folder / "written.textproto")};
+}
+
+std::string FirstNames(const std::vector<std::string>& names) {
+  constexpr size_t kFew = 10;
+  return absl::StrCat(
+      absl::StrJoin(absl::MakeConstSpan(names).subspan(0, kFew), ", "),
+      names.size() > kFew ? ", ..." : "");
+}
+
+template <typename Messages>
+bool SameMessages(const Messages& a, const Messages& b) {
+  return std::equal(a.begin(), a.end(), b.begin(), b.end(),
+                    [](const auto& x, const auto& y) {
+                      return MessageDifferencer::Equals(x, y);
+                    });
+}
+
+absl::Status MatchPreparation(const v1::Data& earlier, v1::Data* data) {
+  if (!earlier.has_prepare()) {
+    if (!data->has_prepare()) return absl::OkStatus();
+    return absl::InvalidArgumentError(
+        "was trained without data.prepare, which would rescale its inputs: "
+        "remove data.prepare");
+  }
+  const v1::Prepare& then = earlier.prepare();
+  const v1::Prepare& now = data->prepare();
+  if (!now.column().empty() && (now.has_auto_() != then.has_auto_() ||
+                                !SameMessages(now.column(), then.column()))) {
+    return absl::InvalidArgumentError(
+        "was trained with other rules in data.prepare.column: remove them to "
+        "keep its preparation");
+  }
+  if (!now.prepared().empty() &&
+      !SameMessages(now.prepared(), then.prepared())) {
+    return absl::InvalidArgumentError(
+        "was trained with another data.prepare.prepared: remove that field, or "
+        "submit this run after the earlier one has ended");
+  }
+  *data->mutable_prepare() = then;
+  return absl::OkStatus();
+}
+
+// For an earlier model that does not record the names of its columns.
+absl::Status MatchUnnamedColumns(const v1::Data& earlier, v1::Data* data) {
+  if (!data->columns().empty()) return absl::OkStatus();
+  const bool alphabetical = earlier.by_name() && !earlier.test().has_csv();
+  const v1::Source& source = data->has_train() ? data->train() : data->test();
+  if (alphabetical && source.has_csv()) {
+    return absl::InvalidArgumentError(
+        "does not record its columns: list them in data.columns in the model's "
+        "order, which is alphabetical if clients brought their own CSV files");
+  }
+  // It took columns by position, so clients must not sort them by name.
+  if (!alphabetical && !data->has_train()) data->set_by_name(false);
+  return absl::OkStatus();
+}
+
+absl::Status MatchColumns(const v1::Data& earlier, v1::Data* data) {
+  if (earlier.columns().empty()) return MatchUnnamedColumns(earlier, data);
+  const std::set<std::string> then(earlier.columns().begin(),
+                                   earlier.columns().end());
+  const std::set<std::string> now(data->columns().begin(),
+                                  data->columns().end());
+  // Preparation may have left out some of the columns that a run file lists.
+  const bool same =
+      earlier.has_prepare()
+          ? std::includes(now.begin(), now.end(), then.begin(), then.end())
+          : now == then;
+  if (!now.empty() && !same) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        "has the columns ",
+        FirstNames({earlier.columns().begin(), earlier.columns().end()}),
+        ", but data.columns lists others"));
+  }
+  *data->mutable_columns() = earlier.columns();
+  return absl::OkStatus();
+}
+
+absl::Status MatchAlphabet(const v1::Data& earlier, v1::Data* data) {
+  const std::string& then = earlier.test().text().alphabet();
+  const v1::Source& source = data->has_train() ? data->train() : data->test();
+  if (then.empty() || !source.has_text()) return absl::OkStatus();
+  const std::string& now = source.text().alphabet();
+  if (now.empty()) {  // only data.train may leave it out
+    data->mutable_train()->mutable_text()->set_alphabet(then);
+  } else if (std::set<char>(now.begin(), now.end()) !=
+             std::set<char>(then.begin(), then.end())) {
+    return absl::InvalidArgumentError("was trained with another alphabet");
+  }
+  return absl::OkStatus();
+}
+
+// The earlier model's classes are 0, 1, ...; data.train must not rename them.
+absl::Status CheckNumberedLabels(const v1::RunConfig& config) {
+  const v1::Model& model = config.model();
+  const v1::Source& train = config.data().train();
+  if (!config.data().has_train() || train.has_text() ||
+      model.has_embedding_mlp() || !model.class_names().empty()) {
+    return absl::OkStatus();
+  }
+  const absl::StatusOr<SourceTargets> targets =
+      LoadTargets(SourceOf(config, train, "train"));
+  if (!targets.ok()) return absl::OkStatus();  // ProbeData reports it
+  const std::vector<std::string> names =
+      ClassNamesOf(TargetKindOf(model), *targets, model.classes());
+  const bool no_and_yes = names.size() == 2 &&
+                          !TruthOf(names[0]).value_or(true) &&
+                          TruthOf(names[1]).value_or(false);
+  if (names.empty() || no_and_yes) return absl::OkStatus();
+  return absl::InvalidArgumentError(absl::StrCat(
+      "has numbered classes, but the labels of data.train are ",
+      FirstNames(names),
+      ": list them in model.class_names in the order of the model's classes"));
+}
+
+absl::Status MatchClasses(const EarlierModel& earlier, v1::RunConfig* config) {
+  const v1::Model& then = earlier.part.model();
+  v1::Model* const model = config->mutable_model();
+  if (TargetKindOf(*model) == TargetKind::kReal) return absl::OkStatus();
+  if (!model->has_classes() && then.has_classes()) {
+    model->set_classes(then.classes());
+  }
+  if (then.class_names().empty()) {
+    return earlier.records_labels ? CheckNumberedLabels(*config)
+                                  : absl::OkStatus();
+  }
+  if (!model->class_names().empty() &&
+      ClassNamesOf(*model) != ClassNamesOf(then)) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        "has the classes ", FirstNames(ClassNamesOf(then)),
+        ", but model.class_names is ", FirstNames(ClassNamesOf(*model))));
+  }
+  *model->mutable_class_names() = then.class_names();
+  return absl::OkStatus();
+}
+
+absl::Status MatchAll(const EarlierModel& earlier, v1::RunConfig* config) {
+  const v1::RunConfig& then = earlier.part;
+  PARLEY_RETURN_IF_ERROR(MatchPreparation(then.data(), config->mutable_data()));
+  PARLEY_RETURN_IF_ERROR(MatchColumns(then.data(), config->mutable_data()));
+  PARLEY_RETURN_IF_ERROR(MatchAlphabet(then.data(), config->mutable_data()));
+  if (!config->model().has_features() && then.model().has_features()) {
+    config->mutable_model()->set_features(then.model().features());
+  }
+  if (const absl::Status valid = CheckRun(*config); !valid.ok()) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        "has settings that do not fit this run: ", valid.message()));
+  }
+  return MatchClasses(earlier, config);
+}
+
+}  // namespace
+
+std::optional<EarlierModel> ReadEarlierModel(const v1::Start& start) {
+  if (!start.has_run() && !start.has_file()) return std::nullopt;
+  const std::filesystem::path file =
+      start.has_run() ? start.run() + "/model.safetensors" : start.file();
+  std::optional<EarlierModel> earlier = ReadFromNotes(file);
+  const std::string name = file.filename();
+  if (!earlier &&
+      (name == "model.safetensors" || absl::StartsWith(name, "checkpoint-"))) {
+    earlier = ReadFromFolder(file.parent_path());
+  }
+  // A custom model's own trainers decide what its inputs are.
+  if (earlier && earlier->part.model().has_custom()) return std::nullopt;
+  return earlier;
+}
+
+absl::Status MatchEarlierModel(const std::optional<EarlierModel>& earlier,
+                               v1::RunConfig* config) {
+  const v1::Start& start = config->start();
+  if (config->model().has_custom() || !(start.has_run() || start.has_file())) {
+    return absl::OkStatus();
+  }
+  const std::string model = start.has_run()
+                                ? absl::StrCat("start.run ", start.run())
+                                : absl::StrCat("start.file ", start.file());
+  const v1::Data& data = config->data();
+  const bool unprepared =
+      data.has_prepare() && data.prepare().prepared().empty();
+  if (!earlier) {
+    if (unprepared) {
+      LogWarning(model,
+                 " does not record how its columns were prepared: data.prepare "
+                 "scales them anew");
+    }
+    return absl::OkStatus();
+  }
+  const bool unnamed = data.columns().empty();
+  if (const absl::Status matched = MatchAll(*earlier, config); !matched.ok()) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("the model of ", model, " ", matched.message()));
+  }
+  const auto& columns = config->data().columns();
+  if ((unprepared || unnamed) && !columns.empty()) {
+    LogInfo("the run reads its data as the model of ", model,
+            " does, with the columns ",
+            FirstNames({columns.begin(), columns.end()}));
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace parley

@@ -1,0 +1,145 @@
+#include "common/report/run_warnings.h"
+
+#include <algorithm>
+#include <cmath>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "common/config/build.h"
+#include "common/config/facts.h"
+#include "common/config/goals.h"
+#include "common/report/evaluations.h"
+
+namespace parley {
+namespace {
+
+// Differences below this are rounding errors.
+constexpr double kRoundingError = 1e-6;
+
+std::optional<double> MeasureNamed(const EvaluationReport& report,
+                                   const char* name) {
+  const auto found = report.measures.find(name);
+  if (found == report.measures.end()) return std::nullopt;
+  return found->second;
+}
+
+// Returns each class's share of the rows of a confusion matrix.
+std::vector<double> ClassShares(const std::vector<int64_t>& confusion) {
+  const auto classes = static_cast<size_t>(std::sqrt(confusion.size()));
+  std::vector<double> shares(classes);
+  double rows = 0;
+  for (size_t i = 0; i < classes * classes; ++i) {
+    shares[i / classes] += static_cast<double>(confusion[i]);
+    rows += static_cast<double>(confusion[i]);
+  }
+  if (rows <= 0) return {};
+  for (double& share : shares) share /= rows;
+  return shares;
+}
+
+// The constant predictor gives each class its share p as its probability. Its
+// accuracy is max p, and its Brier score is Σ p(1 − p), or half of that for two
+// classes, where only the second one counts.
+std::string CompareWithShares(const EvaluationReport& found, double accuracy,
+                              const std::vector<double>& shares) {
+  const double majority = *std::max_element(shares.begin(), shares.end());
+  // Rows of a single class cannot show that a model is useless.
+  if (majority == 1 || accuracy > majority + kRoundingError) return "";
+  std::string text = absl::StrFormat(
+      "its accuracy is %.1f %%, and the most frequent class alone gives %.1f "
+      "%%",
+      100 * accuracy, 100 * majority);
+  const std::optional<double> brier = MeasureNamed(found, "brier");
+  if (!brier) return accuracy < majority - kRoundingError ? text : "";
+  double constant = 0;
+  for (const double p : shares) constant += p * (1 - p);
+  if (shares.size() == 2) constant /= 2;
+  if (*brier <= constant + kRoundingError) return "";
+  absl::StrAppendFormat(&text, "; its Brier score is %.4g against %.4g", *brier,
+                        constant);
+  return text;
+}
+
+}  // namespace
+
+RunWarnings::RunWarnings(const v1::RunConfig& config)
+    : classes_(StatedFacts(config.model()).classes),
+      weighs_classes_(HasClassWeights(config.local())),
+      has_cross_entropy_(TargetKindOf(config.model()) != TargetKind::kReal &&
+                         !config.model().has_exported() &&
+                         config.model().logistic().loss() !=
+                             v1::Logistic::EXPONENTIAL) {
+  for (const MeasureKind* const goal : GoalsOf(config.stop())) {
+    awaited_[absl::StrCat("stop.", goal->name)] = goal->name;
+  }
+  if (const MeasureKind* const by = BestBy(config)) {
+    awaited_["checkpoints.best_by"] = by->name;
+  }
+}
+
+void RunWarnings::Add(const RoundReport& report) {
+  round_ = report.round;
+  if (report.train_loss) train_loss_ = report.train_loss;
+  if (report.quality().empty()) return;
+  last_ = report.quality();
+  if (awaited_.empty()) return;
+  const std::map<std::string, double> found = NumbersOf(last_);
+  std::erase_if(awaited_, [&found](const auto& setting) {
+    return found.contains(setting.second);
+  });
+}
+
+std::string RunWarnings::CompareWithConstant() const {
+  if (const std::optional<double> r2 = MeasureNamed(last_, "r2")) {
+    if (*r2 >= -kRoundingError) return "";
+    return absl::StrFormat("its R² is %.3g, and predicting the mean gives 0",
+                           *r2);
+  }
+  const std::vector<double> shares = ClassShares(last_.confusion);
+  const auto classes = static_cast<double>(classes_);
+  if (weighs_classes_) {  // such a run gives up accuracy on purpose
+    const std::optional<double> balanced =
+        MeasureNamed(last_, "balanced_accuracy");
+    if (!balanced || classes_ < 2 || *balanced >= 1 / classes) return "";
+    return absl::StrFormat(
+        "its balanced accuracy is %.1f %%, and any one class gives %.1f %%",
+        100 * *balanced, 100 / classes);
+  }
+  if (last_.accuracy && !shares.empty()) {
+    return CompareWithShares(last_, *last_.accuracy, shares);
+  }
+  if (classes_ < 2) return "";
+  // The shares are unknown, but the largest is 1 / classes at least.
+  if (last_.accuracy) {
+    if (*last_.accuracy >= 1 / classes) return "";
+    return absl::StrFormat(
+        "its accuracy is %.1f %%, and the most frequent class alone gives "
+        "%.1f %% or more",
+        100 * *last_.accuracy, 100 / classes);
+  }
+  // The first round's training loss is mostly that of the initial model.
+  if (!has_cross_entropy_ || round_ < 2 || !train_loss_ ||
+      *train_loss_ <= std::log(classes) + kRoundingError) {
+    return "";
+  }
+  return absl::StrFormat(
+      "its training loss is %.4g, and equal probabilities give %.4g",
+      *train_loss_, std::log(classes));
+}
+
+std::vector<std::string> RunWarnings::Get() const {
+  std::vector<std::string> warnings;
+  if (round_ == 0) return warnings;
+  for (const auto& [setting, measure] : awaited_) {
+    warnings.push_back(absl::StrCat(
+        setting, " had no effect, because no evaluation reported ", measure));
+  }
+  if (const std::string how = CompareWithConstant(); !how.empty()) {
+    warnings.push_back(absl::StrCat(
+        "the model is worse than a constant predictor: ", how,
+        ". Check the step size, the number of rounds and the features"));
+  }
+  return warnings;
+}
+
+}  // namespace parley

@@ -1,0 +1,44 @@
+// What a user must know about the result of a run that ended without an error.
+#ifndef PARLEY_COMMON_REPORT_RUN_WARNINGS_H_
+#define PARLEY_COMMON_REPORT_RUN_WARNINGS_H_
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "common/report/round_report.h"
+#include "parley/v1/run.pb.h"
+
+namespace parley {
+
+// Takes a run's rounds in order, and warns if the last model is worse than a
+// constant predictor, or if `stop` or `checkpoints.best_by` names a measure
+// that no evaluation reported. Thread-compatible.
+class RunWarnings {
+ public:
+  explicit RunWarnings(const v1::RunConfig& config);
+
+  void Add(const RoundReport& report);
+
+  // Returns one sentence for each warning.
+  std::vector<std::string> Get() const;
+
+ private:
+  // Returns how the last model is worse than a constant, or an empty string.
+  std::string CompareWithConstant() const;
+
+  int64_t classes_;      // 0 if there are none or they are unknown
+  bool weighs_classes_;  // the training loss does
+  bool has_cross_entropy_;
+  // The measures that have not arrived yet, by the settings that name them.
+  std::map<std::string, std::string> awaited_;
+  int64_t round_ = 0;
+  EvaluationReport last_;
+  std::optional<double> train_loss_;
+};
+
+}  // namespace parley
+
+#endif  // PARLEY_COMMON_REPORT_RUN_WARNINGS_H_

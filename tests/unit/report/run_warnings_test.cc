@@ -1,0 +1,78 @@
+#include "common/report/run_warnings.h"
+
+#include <gmock/gmock.h>
+#include <google/protobuf/text_format.h>
+#include <gtest/gtest.h>
+
+#include "absl/strings/str_join.h"
+
+namespace parley {
+namespace {
+
+// The warnings of a run whose two rounds are both evaluated as `last`.
+std::string WarningsAfter(const std::string& run, const EvaluationReport& last,
+                          double train_loss = 0.1) {
+  v1::RunConfig config;
+  EXPECT_TRUE(google::protobuf::TextFormat::ParseFromString(run, &config));
+  RunWarnings warnings(config);
+  RoundReport report;
+  report.train_loss = train_loss;
+  report.held_out = last;
+  for (report.round = 1; report.round <= 2; ++report.round) {
+    warnings.Add(report);
+  }
+  return absl::StrJoin(warnings.Get(), "\n");
+}
+
+// 90 rows of class 0 and 10 of class 1, all predicted as class 0.
+EvaluationReport AllNegative(double brier) {
+  return {.loss = 1,
+          .accuracy = 0.9,
+          .measures = {{"brier", brier}, {"balanced_accuracy", 0.5}},
+          .confusion = {90, 0, 10, 0}};
+}
+
+TEST(RunWarningsTest, ComparesRegressionWithTheMean) {
+  const std::string run = "model { linear_regression {} }";
+  EXPECT_EQ(WarningsAfter(run, {.loss = 1, .measures = {{"r2", 0.01}}}), "");
+  EXPECT_THAT(WarningsAfter(run, {.loss = 1, .measures = {{"r2", -2}}}),
+              testing::HasSubstr("constant predictor: its R² is -2"));
+}
+
+TEST(RunWarningsTest, ComparesClassifierWithClassFrequencies) {
+  // Always predicting 0.1 gives (90 · 0.1² + 10 · 0.9²) / 100 = 0.09.
+  const std::string run = "model { logistic {} }";
+  EXPECT_EQ(WarningsAfter(run, AllNegative(0.08)), "");
+  EXPECT_THAT(WarningsAfter(run, AllNegative(0.1)),
+              testing::HasSubstr("Brier score is 0.1 against 0.09"));
+}
+
+TEST(RunWarningsTest, UsesBalancedAccuracyWithClassWeights) {
+  const std::string run =
+      "model { logistic {} } local { class_weight: BALANCED }";
+  EvaluationReport found = AllNegative(0.2);
+  found.measures["balanced_accuracy"] = 0.7;
+  EXPECT_EQ(WarningsAfter(run, found), "");
+  found.measures["balanced_accuracy"] = 0.4;
+  EXPECT_THAT(WarningsAfter(run, found), testing::HasSubstr("is 40.0 %"));
+}
+
+TEST(RunWarningsTest, UsesBoundsWithoutConfusionMatrix) {
+  const std::string run = "model { softmax {} classes: 4 }";
+  EXPECT_EQ(WarningsAfter(run, {.loss = 1, .accuracy = 0.3}), "");
+  EXPECT_THAT(WarningsAfter(run, {.loss = 1, .accuracy = 0.2}),
+              testing::HasSubstr("25.0 % or more"));
+  EXPECT_EQ(WarningsAfter(run, {}, 1.3), "");
+  EXPECT_THAT(WarningsAfter(run, {}, 1.4), testing::HasSubstr("give 1.386"));
+}
+
+TEST(RunWarningsTest, NamesMeasuresThatNeverArrived) {
+  EXPECT_EQ(WarningsAfter("model { custom {} } stop { auc: 0.9 loss: 0 } "
+                          "checkpoints { best_by: F1 }",
+                          {.loss = 1, .accuracy = 0.5}),
+            "checkpoints.best_by had no effect, because no evaluation reported "
+            "f1\nstop.auc had no effect, because no evaluation reported auc");
+}
+
+}  // namespace
+}  // namespace parley
