@@ -29,7 +29,13 @@ v1::Goodbye FarewellFor(const absl::Status& why) {
   return goodbye;
 }
 
-// Why this client cannot be asked.
+bool AnswersSurveys(const v1::Register& client) {
+  const auto& features = client.features();
+  return std::find(features.begin(), features.end(), kSurveyFeature) !=
+         features.end();
+}
+
+// Why this client cannot take part.
 absl::Status CheckAsked(const v1::Register& client,
                         const v1::RunConfig& config) {
   if (client.wants_part()) {
@@ -37,9 +43,7 @@ absl::Status CheckAsked(const v1::Register& client,
         "the run has no data.train to take a part of: give the client data of "
         "its own with --data");
   }
-  const auto& features = client.features();
-  if (std::find(features.begin(), features.end(), kSurveyFeature) ==
-      features.end()) {
+  if (!AnswersSurveys(client) && !ComparesColumns(config)) {
     return absl::FailedPreconditionError(
         "this run asks its clients about their data before it begins, which "
         "this one cannot answer: use a parley-client of release 0.2 or later");
@@ -271,6 +275,10 @@ void SurveyedRun::Ask(SessionId session, Answers* out) {
   if (told != told_.end() && told->second.incarnation == client.incarnation()) {
     return;
   }
+  if (!AnswersSurveys(client)) {  // it has no names to compare
+    told_[client.name()] = {client.incarnation(), {}};
+    return;
+  }
   v1::ServerMessage message;
   message.set_run(options_.config.name());
   v1::RunConfig& config = *message.mutable_survey()->mutable_config();
@@ -328,7 +336,13 @@ void SurveyedRun::Look(Answers out) {
   std::vector<ClientSummary> summaries = Summaries();
   const int missing = clients_ - static_cast<int>(summaries.size());
   at_odds_.clear();
-  if (missing <= 0) {
+  // Clients without column names do not wait for a comparison of names.
+  const bool unnamed = ComparesColumns(options_.config) &&
+                       std::any_of(summaries.begin(), summaries.end(),
+                                   [](const ClientSummary& client) {
+                                     return client.summary.column().empty();
+                                   });
+  if (missing <= 0 || unnamed) {
     Apply(std::move(summaries));
     if (making_) return std::move(out).Deliver();
   }
@@ -373,9 +387,13 @@ void SurveyedRun::Apply(std::vector<ClientSummary> summaries) {
   }
   making_ = true;
   timer_.Cancel();
-  Tell(absl::StrCat("the clients' data has ", complete_.model().features(),
-                    " features for the model: the run begins"),
-       false);
+  Tell(
+      ComparesColumns(complete_)
+          ? "a client has no column names, so none are compared (set "
+            "data.columns to require them): the run begins"
+          : absl::StrCat("the clients' data has ", complete_.model().features(),
+                         " features for the model: the run begins"),
+      false);
   Make();
 }
 

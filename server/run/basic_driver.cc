@@ -196,6 +196,7 @@ void BasicDriver::Append(const v1::JournalRecord& record) {
 }
 
 void BasicDriver::Append(const RoundReport& report) {
+  warnings_.Add(report);
   AppendTo(metrics_.get(), report);
 }
 
@@ -375,6 +376,10 @@ void BasicDriver::BeginEnd(const effect::EndRun& e) {
 }
 
 void BasicDriver::FinishEnd() {
+  for (std::string& warning : warnings_.Get()) {
+    effect::Say say{LogLevel::kWarning, std::move(warning)};
+    Perform(say);
+  }
   status_ = Status();
   RecordEnd();
   WriteFile([this] { return WriteEnd(status_); },

@@ -11,6 +11,7 @@
 #include "common/config/load.h"
 #include "common/config/renamed.h"
 #include "common/config/survey.h"
+#include "server/round/run_model.h"
 #include "tools/cli/command.h"
 
 namespace parley {
@@ -32,6 +33,9 @@ int ExplainCommand(int argc, const char* const* argv) {
   if (!config.ok()) return Complain(config.status(), kExitUsage);
   for (const std::string& warning : IneffectiveSettings(*config)) {
     LogWarning(warning);
+  }
+  if (const absl::Status matched = MatchStartModel(&*config); !matched.ok()) {
+    return Complain(matched);
   }
   if (NeedsSurvey(*config)) {
     if (json) {
