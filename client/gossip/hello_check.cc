@@ -1,28 +1,10 @@
 #include "client/gossip/hello_check.h"
 
-#include <algorithm>
-
 #include "absl/strings/str_cat.h"
 #include "common/base/printable.h"
 #include "common/wire/protocol.h"
 
 namespace parley {
-namespace {
-
-constexpr absl::string_view kColumnsHash = "; columns ";
-
-// Empty if the peer does not state one.
-absl::string_view ColumnsHashOf(const v1::PeerHello& hello) {
-  const absl::string_view software = hello.software();
-  return software.substr(
-      std::min(software.find(kColumnsHash), software.size()));
-}
-
-}  // namespace
-
-void StateColumnsHash(uint64_t hash, v1::PeerHello* hello) {
-  absl::StrAppend(hello->mutable_software(), kColumnsHash, absl::Hex(hash));
-}
 
 std::string WhyHelloDoesNotFit(const v1::PeerHello& ours,
                                const v1::PeerHello& theirs,
@@ -37,10 +19,10 @@ std::string WhyHelloDoesNotFit(const v1::PeerHello& ours,
                         Printable(theirs.run()), "; this one is ", ours.run());
   }
   if (theirs.spec_hash() != ours.spec_hash()) return "it has another model";
-  if (!ColumnsHashOf(theirs).empty() && !ColumnsHashOf(ours).empty() &&
-      ColumnsHashOf(theirs) != ColumnsHashOf(ours)) {
-    return "its data has other column names; set data.columns in the run "
-           "file, and use --data ...,rename=THEIRS=OURS";
+  if (theirs.columns_hash() != 0 && ours.columns_hash() != 0 &&
+      theirs.columns_hash() != ours.columns_hash()) {
+    return "its data has other column names or another order; set data.columns "
+           "in the run file, and use --data ...,rename=THEIRS=OURS";
   }
   if (theirs.epoch() != ours.epoch()) {
     return absl::StrCat("it is in membership epoch ", theirs.epoch(),

@@ -2,7 +2,6 @@
 #ifndef PARLEY_CLIENT_GOSSIP_HELLO_CHECK_H_
 #define PARLEY_CLIENT_GOSSIP_HELLO_CHECK_H_
 
-#include <cstdint>
 #include <string>
 #include <vector>
 
@@ -15,10 +14,6 @@ namespace parley {
 std::string WhyHelloDoesNotFit(const v1::PeerHello& ours,
                                const v1::PeerHello& theirs,
                                const std::vector<std::string>& names);
-
-// Adds a hash of the peer's column names to hello->software, which older peers
-// do not check. Two peers that both state one must state the same.
-void StateColumnsHash(uint64_t hash, v1::PeerHello* hello);
 
 }  // namespace parley
 

@@ -14,7 +14,6 @@
 #include "absl/time/clock.h"
 #include "client/gossip/gossip_driver.h"
 #include "client/gossip/gossip_run.h"
-#include "client/gossip/hello_check.h"
 #include "client/gossip/peer_report.h"
 #include "client/program/last_said.h"
 #include "client/program/outcome.h"
@@ -267,6 +266,23 @@ absl::StatusOr<std::unique_ptr<MetricsLog>> PrepareFolder(
   return MetricsLog::Open(absl::StrCat(part.folder, "/", kMetricsFile));
 }
 
+// Without a coordinator there is no survey. If the run does not list its
+// columns, each peer takes those of its file, and its neighbours compare their
+// hash.
+absl::Status NameOwnColumns(GossipPart* part, v1::PeerHello* hello) {
+  if (!ComparesColumns(part->config) || !CheckOwnData(part->own_data).ok()) {
+    return absl::OkStatus();
+  }
+  PARLEY_ASSIGN_OR_RETURN(const v1::DataSummary named,
+                          SummarizeOwn(part->own_data, part->config));
+  if (named.column().empty()) return absl::OkStatus();
+  hello->set_columns_hash(Checksum(named.SerializeAsString()));
+  for (const v1::ColumnSummary& column : named.column()) {
+    part->config.mutable_data()->add_columns(column.name());
+  }
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 absl::StatusOr<GossipPart> ReadGossipPart(const GossipFlags& flags,
@@ -344,8 +360,10 @@ absl::Status RunGossipPeer(GossipPart part, const TrainerFactory& factory,
   }
   PARLEY_RETURN_IF_ERROR(AllowsRun(part.site, part.config, run.spec));
   absl::StatusOr<std::unique_ptr<Trainer>> made;
-  PrepareUnlessStopped(*signals, "loads its data", EXIT_SUCCESS,
-                       [&] { made = factory(part.config, part.data_part); });
+  PrepareUnlessStopped(*signals, "loads its data", EXIT_SUCCESS, [&] {
+    const absl::Status named = NameOwnColumns(&part, &run.node.machine.hello);
+    made = named.ok() ? factory(part.config, part.data_part) : named;
+  });
   PARLEY_RETURN_IF_ERROR(made.status());
   const std::unique_ptr<Clock> clock = MakeRealClock();
   const std::unique_ptr<Trainer> trainer =
@@ -359,14 +377,6 @@ absl::Status RunGossipPeer(GossipPart part, const TrainerFactory& factory,
   run.node.machine.hello.set_index(part.index);
   run.node.machine.hello.set_name(name);
   run.node.machine.hello.set_incarnation(NewIncarnation());
-  if (ComparesColumns(part.config) && CheckOwnData(part.own_data).ok()) {
-    PARLEY_ASSIGN_OR_RETURN(const v1::DataSummary named,
-                            SummarizeOwn(part.own_data, part.config));
-    if (!named.column().empty()) {
-      StateColumnsHash(Checksum(named.SerializeAsString()),
-                       &run.node.machine.hello);
-    }
-  }
   SharedTrainer shared(trainer.get());
   const auto plan = std::make_shared<EdgePlan>(run.schedule);
   GrpcPeerTransport transport(part.dial);

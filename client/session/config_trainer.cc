@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/config/build.h"
 #include "common/config/central_evaluator.h"
@@ -58,7 +59,8 @@ absl::StatusOr<std::unique_ptr<Trainer>> Make(const v1::RunConfig& config,
                                          : LoadOwn<T>(own_data, config);
   if (data.ok() && !own_data.empty()) {
     const absl::Status order = CheckOwnColumnOrder(config, own_data);
-    if (!order.ok()) data = order;
+    // Only a warning: a run that Parley 0.2 began must continue in this order.
+    if (!order.ok()) LogWarning("--data ", own_data, ": ", order.message());
   }
   if (!data.ok() && !own_data.empty()) {
     return absl::Status(

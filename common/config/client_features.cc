@@ -72,6 +72,11 @@ std::vector<FeatureUse> MakeFeatureTable() {
        [](C c) { return c.model().has_exported(); }},
       {{"data.prepare", {kMeasuresFeature, kSurveyFeature}},
        [](C c) { return c.data().has_prepare(); }},
+      // Clients of 0.2 keep the incomplete rows, and so divide other rows.
+      {{"data.prepare.skip_missing", {}, true},
+       [](C c) {
+         return c.data().has_prepare() && c.data().train().csv().skip_missing();
+       }},
       {{"data.held_out_by_column", {kMeasuresFeature}},
        [](C c) { return !c.data().held_out_by_column().empty(); }},
       {{"data.held_out_by_class", {kMeasuresFeature}},

@@ -174,9 +174,10 @@ absl::Status CheckOwnColumnOrder(const v1::RunConfig& config,
     return absl::OkStatus();
   }
   return absl::InvalidArgumentError(
-      "the columns are not in the order of their names, and the run does not "
-      "say in which order the exported model takes them: list them in the run "
-      "file, as data { columns: [...] }");
+      "the columns are sorted by name, which is not the file's order and may "
+      "not "
+      "be the exported model's: list them in the run file, as data { columns: "
+      "[...] }");
 }
 
 }  // namespace parley

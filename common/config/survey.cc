@@ -164,7 +164,8 @@ absl::StatusOr<v1::DataSummary> NameColumns(const DataSource& source,
     return v1::DataSummary();
   }
   CsvOptions csv = std::get<CsvOptions>(source.kind);
-  csv.by_name = true;
+  // An exported model takes its inputs by position, so they are not sorted.
+  csv.by_name = !config.model().has_exported();
   csv.group = config.data().held_out_by_column();
   PARLEY_ASSIGN_OR_RETURN(const CsvRows rows, CsvRows::Open(csv));
   const std::vector<std::string> columns = rows.FeatureColumns();
@@ -345,6 +346,16 @@ absl::Status StateSharedNames(std::vector<ClientSummary> clients,
         clients[0].client, " reports an empty or repeated column name"));
   }
   PARLEY_RETURN_IF_ERROR(CheckFacts(*config, first.column_size(), 0));
+  for (const ClientSummary& other : clients) {
+    const bool same_order =
+        std::ranges::equal(first.column(), other.summary.column(), {},
+                           &v1::ColumnSummary::name, &v1::ColumnSummary::name);
+    if (same_order || !config->model().has_exported()) continue;
+    return absl::InvalidArgumentError(absl::StrCat(
+        clients[0].client, " and ", other.client,
+        " have their columns in different orders: list them in data.columns, "
+        "in the order that the exported model takes them"));
+  }
   for (const v1::ColumnSummary& column : first.column()) {
     config->mutable_data()->add_columns(column.name());
   }

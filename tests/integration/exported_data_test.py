@@ -120,6 +120,16 @@ class ExportedDataTest(unittest.TestCase):
             self.assertEqual(server.wait(), 0)
         self.assertIn("accuracy", rounds_of(self.folder / "run")[-1]["federated"])
 
+    def test_a_sites_columns_keep_their_order(self):
+        (self.folder / "rows.csv").write_text("b,a,y\n1,2,0\n3,4,1\n")
+        self.write(exported("forgetful"), "held_out: 0", "cohort { min: 1 }")
+        with Server(BIN, self.folder / "run.textproto", self.folder / "run") as server:
+            subprocess.run([BIN / "parley-client", "--server", server.address, "--data",
+                            "csv:rows.csv,target=y"], cwd=self.folder, check=True, timeout=200)
+            self.assertEqual(server.wait(), 0)
+        self.assertRegex((self.folder / "run/run.textproto").read_text(),
+                         r'columns: "b"\s+columns: "a"')
+
     def test_soft_labels_have_a_loss_but_no_accuracy(self):
         x, y = self.rng.normal(size=(300, 3)), self.rng.integers(0, 2, 300).astype("f4")
         hard = self.simulate(exported("binary"), x=x, y=y)["test_set"]

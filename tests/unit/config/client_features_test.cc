@@ -86,6 +86,15 @@ TEST(ClientFeaturesTest, SourceOptionsConcernOnlyClientsThatReadTheSource) {
   EXPECT_OK(Check("data { test { csv { header: false } } }", {}));
 }
 
+TEST(ClientFeaturesTest, BundlesOf02DoNotCoverLaterFeatures) {
+  const std::string run =
+      "data { prepare {} train { csv { skip_missing: true } } }";
+  EXPECT_THAT(
+      Check(run, {"survey", "measures", "peer_models"}),
+      StatusIs(StatusCode::kFailedPrecondition, "data.prepare.skip_missing"));
+  EXPECT_OK(Check(run, ClientFeatureNames()));
+}
+
 TEST(ClientFeaturesTest, ClientsOf02MayNotEvaluateASequenceModel) {
   const auto check = [](const std::string& model, bool evaluates,
                         const std::vector<std::string>& features) {
