@@ -106,9 +106,9 @@ TEST_F(PredictTest, EvaluatesRowsWhoseAnswersAreKnown) {
   const std::string path = temp_.Write("t.csv", "x,y\n1,well\n3,ill\n4,well\n");
   const auto told = Evaluate(Model(), {.data = path, .target = "y"});
   ASSERT_OK(told);
-  EXPECT_EQ(told->sums.examples, 3);
-  EXPECT_EQ(told->sums.correct, 2);
-  EXPECT_EQ(told->measures.Numbers().at("balanced_accuracy"), 0.75);
+  EXPECT_EQ(told->rows, 3);
+  EXPECT_DOUBLE_EQ(told->numbers.at("accuracy"), 2.0 / 3);
+  EXPECT_EQ(told->numbers.at("balanced_accuracy"), 0.75);
 }
 
 }  // namespace
