@@ -138,7 +138,7 @@ void SessionMachine::On(const session_event::TrainerMade& event) {
     peer_ = PeerStage::kOpening;
     effects_.push_back(
         session_effect::ListenForPeers{options_.servers[server_]});
-  } else if (peer_ == PeerStage::kWaiting) {
+  } else if (peer_ == PeerStage::kWaiting && membership_.member().empty()) {
     AnnouncePeer();  // It is ready again, with another part.
   }
   StartPeerIfReady();

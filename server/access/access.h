@@ -29,7 +29,7 @@ struct Caller {
   std::string name = {};         // in its certificate; empty: it has none
   std::string certificate = {};  // PEM
   std::string address = {};      // for people
-  bool is_owner = false;  // of the coordinator's folder: may do all
+  bool is_owner = false;         // of the coordinator's folder: may do all
 };
 
 // A call that goes on for long. Its caller may lose the right to it meanwhile.

@@ -88,8 +88,8 @@ class RemoteTest(unittest.TestCase):
             metrics = self.parley("logs", *run, "--metrics")
             self.assertEqual([json.loads(line) for line in metrics.splitlines()], rounds)
             self.assertEqual(self.model(*run)["hash"], rounds[-1]["model_hash"])
-            best = max((r for r in rounds if "test_set" in r),  # the last one was stopped
-                       key=lambda r: r["test_set"]["accuracy"])  # the first of equals
+            best = min((r for r in rounds if "test_set" in r),  # the last one was stopped
+                       key=lambda r: r["test_set"]["loss"])
             found = self.model(*run, "--best")
             self.assertEqual((found["round"], found["hash"]), (best["round"], best["model_hash"]))
             self.parley("model", "export", *run, "--best", "best.npz")
