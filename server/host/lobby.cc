@@ -131,12 +131,15 @@ void Lobby::Erase(SessionId id) {
 }
 
 void Lobby::CloseAll(const v1::Goodbye& goodbye, Answers* out) {
-  for (auto& [id, guest] : sessions_) {
+  for (auto& [id, guest] : TakeAll()) {
     out->SendAway(std::move(guest.sink), goodbye, Dismissal(goodbye.reason()));
   }
-  sessions_.clear();
+}
+
+std::map<SessionId, Guest> Lobby::TakeAll() {
   places_.clear();
   table_.Clear();
+  return std::exchange(sessions_, {});
 }
 
 std::vector<SessionId> Lobby::guests() const {

@@ -76,6 +76,8 @@ class Lobby {
   std::vector<SessionId> guests() const;
   const Guest* Find(SessionId id) const;  // null where it is no guest
   Guest Take(SessionId id);
+  // Empties the lobby. Sessions that have not registered have an empty `hello`.
+  std::map<SessionId, Guest> TakeAll();
   void SendAway(SessionId id, v1::Goodbye goodbye, absl::Status why,
                 Answers* out);
 

@@ -423,11 +423,10 @@ void SurveyedRun::OnMade(absl::StatusOr<std::unique_ptr<RunDriver>> run) {
   for (StatusCallback& watcher : watchers_) run_->Watch(std::move(watcher));
   watchers_.clear();
   run_->Start();
-  for (const SessionId session : lobby_.guests()) {
-    Guest guest = lobby_.Take(session);
+  for (auto& [session, guest] : lobby_.TakeAll()) {
     const SessionId id = run_->OpenSession(guest.peer, guest.sink);
     sessions_[session] = id;
-    run_->Receive(id, std::move(guest.hello));
+    if (guest.hello.has_register_()) run_->Receive(id, std::move(guest.hello));
   }
   told_.clear();
   for (ForRun& f : std::exchange(waiting_, {})) f(run_.get());

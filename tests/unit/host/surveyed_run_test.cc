@@ -204,6 +204,18 @@ TEST_F(SurveyedRunTest, AsksThenHandsItsClientsOver) {
   EXPECT_EQ(seen_.AwaitSaid(), "closed 2");
 }
 
+TEST_F(SurveyedRunTest, HandsOverSessionsThatHaveNotRegisteredYet) {
+  Begin();
+  Client late;
+  late.id = run_->OpenSession({}, late.sink);
+  Client a = Join("a"), b = Join("b");
+  Answer(a, "illness");
+  Answer(b, "illness");
+  seen_.AwaitRegistered(2);
+  run_->Receive(late.id, Hello("late"));
+  EXPECT_EQ(seen_.AwaitRegistered(3).back(), "late");
+}
+
 TEST_F(SurveyedRunTest, WaitsForClientsWhoseDataGoesTogether) {
   Begin();
   Client a = Join("a"), b = Join("b");
