@@ -75,8 +75,8 @@ TEST(LockstepPeersTest, MakeTheModelOfTheProtocolBitForBit) {
         "topology { random_matching {} }",
         "topology { star {} } d_sgd { order: ADAPT_THEN_COMBINE }",
         "topology { ring {} } d_sgd { adaptive_consensus {} }",
-        "topology { static_exponential {} } d_sgd { adaptive_consensus { "
-        "power: 1.3 } }"}) {
+        ("topology { static_exponential {} } d_sgd { adaptive_consensus { "
+         "power: 1.3 } }")}) {
     for (const char* precision : {"FLOAT32", "FLOAT64"}) {
       SCOPED_TRACE(absl::StrCat(gossip, precision));
       SimulatorOptions options;
