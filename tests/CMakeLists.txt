@@ -23,7 +23,9 @@ function(parley_test name)
   target_link_libraries(${name} PRIVATE ${arg_LIBS} GTest::gmock_main)
   target_precompile_headers(${name} REUSE_FROM parley_precompiled_tests)
   add_test(NAME ${name} COMMAND ${name})
-  set_tests_properties(${name} PROPERTIES TIMEOUT ${arg_TIMEOUT})
+  set_tests_properties(${name} PROPERTIES TIMEOUT ${arg_TIMEOUT}
+    ENVIRONMENT_MODIFICATION
+    TSAN_OPTIONS=path_list_append:suppressions=${PROJECT_SOURCE_DIR}/tests/tsan_suppressions.txt)
   if(arg_TSAN)
     set_property(TEST ${name} APPEND PROPERTY LABELS tsan)
     add_dependencies(tsan_tests ${name})
