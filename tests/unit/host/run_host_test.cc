@@ -6,6 +6,7 @@
 #include <cerrno>
 #include <filesystem>
 #include <fstream>
+#include <list>
 #include <optional>
 #include <thread>
 
@@ -29,6 +30,39 @@ std::string RunText(int clients, int rounds, const std::string& cohort = "") {
       clients, " ", cohort, " } stop { rounds: ", rounds, " } tags: 'own'");
 }
 
+// Runs the fake clients' calls. Like a real transport, it is shut down before
+// the host, so that no call reaches a destroyed host.
+class Transport final : public Executor {
+ public:
+  void Post(Closure f) override {
+    {
+      MutexLock lock(mu_);
+      if (!open_) return;
+      ++pending_;
+    }
+    pool_.Post([this, f = std::move(f)]() mutable {
+      std::exchange(f, nullptr)();  // What it holds is released here.
+      MutexLock lock(mu_);
+      --pending_;
+      idle_.SignalAll();
+    });
+  }
+  int threads() const override { return pool_.threads(); }
+  // Waits for the calls that were posted, and drops later ones.
+  void Shutdown() {
+    MutexLock lock(mu_);
+    open_ = false;
+    while (pending_ > 0) idle_.Wait(mu_);
+  }
+
+ private:
+  Mutex mu_;
+  CondVar idle_;
+  bool open_ GUARDED_BY(mu_) = true;
+  int pending_ GUARDED_BY(mu_) = 0;
+  ThreadPool pool_{2};
+};
+
 class RunHostTest : public ::testing::Test {
  protected:
   RunHostTest() {
@@ -38,10 +72,15 @@ class RunHostTest : public ::testing::Test {
     std::filesystem::remove_all(folder_);
   }
   ~RunHostTest() override {
-    host_.reset();
+    EndHost();
     std::filesystem::remove_all(folder_);
   }
 
+  void EndHost() {
+    transports_.back().Shutdown();
+    host_.reset();
+    transports_.emplace_back();
+  }
   RunHostOptions Options() {
     RunHostOptions options;
     options.clock = clock_.get();
@@ -126,7 +165,7 @@ class RunHostTest : public ::testing::Test {
     return FakeClient::Join(
         {.name = name,
          .train = [](int64_t, const std::vector<float>& w) { return w; },
-         .executor = &transport_,
+         .executor = &transports_.back(),
          .keep_downloads_open = keep_downloads_open,
          .except_runs = std::move(except)},
         host_.get());
@@ -150,7 +189,9 @@ class RunHostTest : public ::testing::Test {
   std::filesystem::path folder_;
   std::optional<FaultyDisk> disk_;
   const std::unique_ptr<Clock> clock_ = MakeRealClock();
-  ThreadPool control_{2}, work_{2}, setup_{1}, transport_{2};
+  ThreadPool control_{2}, work_{2}, setup_{1};
+  std::list<Transport> transports_ =
+      std::list<Transport>(1);  // The last is the current host's.
   std::unique_ptr<RunHost> host_;
 };
 
@@ -272,7 +313,7 @@ TEST_F(RunHostTest, ARunsFilesStayWhereTheyWereWhenItIsForgotten) {
   EXPECT_EQ(*host_->FolderOf("one-1"), folder);
   const auto client = Train("a");
   Await("one-1", v1::FINISHED);
-  host_.reset();
+  EndHost();
   Serve();
   EXPECT_THAT(States(), ::testing::IsEmpty());
   EXPECT_EQ(*host_->FolderOf("one-1"), folder);
@@ -384,7 +425,7 @@ TEST_F(RunHostTest, TellsWhoSubmittedARun) {
   ASSERT_OK(Submit(request));
   SubmitOk("other", 1);
   EXPECT_EQ(Await("mine-1", v1::WAITING).submitted_by(), "anna");
-  host_.reset();
+  EndHost();
   Serve();
   EXPECT_EQ(host_->Runs()[0].submitted_by(), "anna");
   EXPECT_EQ(host_->Runs()[1].submitted_by(), "");
@@ -418,7 +459,7 @@ TEST_F(RunHostTest, TakesTheQueueUpAgain) {
     host_->Shutdown("for now", [] {});
     while (!client->closed()) std::this_thread::yield();
   }
-  host_.reset();
+  EndHost();
   EXPECT_FALSE(Exists("one-1/status.json"));
   EXPECT_FALSE(Exists("one-1/address"));
   EXPECT_EQ(Queue(), "one-1\ntwo-1\n");
@@ -473,7 +514,7 @@ TEST_F(RunHostTest, ARunWaitsInTheQueueForRoomToBegin) {
   SubmitOk("one", 1);
   SubmitOk("two", 1);
   Await("one-1", v1::WAITING);
-  host_.reset();
+  EndHost();
   disk.SetRoom(0);
   Serve();
   const std::string waits =
