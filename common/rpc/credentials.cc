@@ -163,6 +163,15 @@ MakeChannelCredentials(absl::string_view address, const Security& security,
         " is missing: it names the authority that the server's certificate "
         "comes from"));
   }
+  const std::string host = !expected_name.empty() ? expected_name
+                           : absl::StartsWith(address, "unix:")
+                               ? "localhost"
+                               : std::string(SplitAddress(address).host);
+  if (host.empty()) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        address, " has no host name to check the certificate against"));
+  }
+  // The options leak unless they reach TlsCredentials, so do not return early.
   using grpc::experimental::ExternalCertificateVerifier;
   using grpc::experimental::IdentityKeyCertPair;
   grpc::experimental::TlsChannelCredentialsOptions options;
@@ -177,14 +186,6 @@ MakeChannelCredentials(absl::string_view address, const Security& security,
   // The verifier checks all, and says what is wrong.
   options.set_verify_server_certs(false);
   options.set_check_call_host(false);
-  const std::string host = !expected_name.empty() ? expected_name
-                           : absl::StartsWith(address, "unix:")
-                               ? "localhost"
-                               : std::string(SplitAddress(address).host);
-  if (host.empty()) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        address, " has no host name to check the certificate against"));
-  }
   options.set_certificate_verifier(
       ExternalCertificateVerifier::Create<ServerVerifier>(files, host));
   return grpc::experimental::TlsCredentials(options);

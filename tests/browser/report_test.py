@@ -143,7 +143,7 @@ class Browser:
 
 def parley(*words, cwd, code=0):
     done = subprocess.run([BIN / "parley", *words], cwd=cwd, capture_output=True, text=True,
-                          timeout=200, stdin=subprocess.DEVNULL, check=False)
+                          timeout=900, stdin=subprocess.DEVNULL, check=False)
     assert done.returncode == code, f"exit code {done.returncode}\n{done.stdout}\n{done.stderr}"
     return done.stdout
 

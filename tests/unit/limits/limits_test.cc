@@ -328,13 +328,18 @@ std::vector<std::pair<std::string, std::string>> Rows() {
 }
 
 TEST(LimitsTest, HoldAndAreSaidAtOnce) {
+#ifdef __SANITIZE_ADDRESS__
+  constexpr absl::Duration kAtOnce = absl::Seconds(20);
+#else
+  constexpr absl::Duration kAtOnce = absl::Seconds(2);
+#endif
   for (const Limit& limit : Limits()) {
     if (limit.attempt == nullptr) continue;
     SCOPED_TRACE(limit.what);
     EXPECT_OK(limit.attempt(limit.most));
     const absl::Time begin = absl::Now();
     const absl::Status refused = limit.attempt(10 * limit.most);
-    EXPECT_LT(absl::Now() - begin, absl::Seconds(2));
+    EXPECT_LT(absl::Now() - begin, kAtOnce);
     ASSERT_FALSE(refused.ok());
     EXPECT_THAT(refused.message(), testing::HasSubstr(limit.said));
   }
