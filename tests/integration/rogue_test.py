@@ -450,6 +450,11 @@ def do_all_deeds(server, honest):
         idle = threading.Thread(target=never_register, args=[address])
         idle.start()
         turned_away(address)
+        # No round begins if a client is stopped before it has joined.
+        log, end = server.folder / "log", time.monotonic() + PATIENCE
+        while not (log.exists() and "2 registered" in log.read_text()):
+            assert time.monotonic() < end, "the honest clients do not join"
+            time.sleep(0.01)
         for done, (name, deed) in enumerate(DEEDS.items()):
             print(name, flush=True)
             await_rounds(server, done)

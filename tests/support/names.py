@@ -17,7 +17,8 @@ def environment(folder: pathlib.Path, *names: str, **variables: str) -> dict[str
     hosts.write_text(f"127.0.0.1 {' '.join(names)}\n")
     return {**os.environ, **variables, "LD_PRELOAD": "libnss_wrapper.so",
             "NSS_WRAPPER_HOSTS": str(hosts), "NSS_WRAPPER_DISABLE_DEEPBIND": "1",
-            "ASAN_OPTIONS": "verify_asan_link_order=0"}
+            # nss_wrapper itself leaks.
+            "ASAN_OPTIONS": "verify_asan_link_order=0:detect_leaks=0"}
 
 
 class RefusingProxy:
