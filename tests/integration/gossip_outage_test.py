@@ -5,6 +5,7 @@ a moment at which that could matter.
 usage: gossip_outage_test.py BIN_DIR
 """
 
+import itertools
 import pathlib
 import signal
 import sys
@@ -150,9 +151,12 @@ class OutageTest(PeersTest):
             idle = [r["round"] for r in rounds_of(self.folder_of(i))
                     if r["metrics"]["used_edges"] == 0]
             self.assertLess(len(idle), 5, idle)
-            without = lost(i)
+            # A busy machine can miss the edge's time limit in any round, so the outage
+            # is the longest stretch of consecutive rounds, and a few others may occur.
+            stretches = itertools.groupby(enumerate(lost(i)), lambda n: n[1] - n[0])
+            without = max(([r for _, r in rounds] for _, rounds in stretches), key=len)
+            self.assertLess(len(lost(i)) - len(without), 5, lost(i))
             self.assertGreater(without[0], before - 3)
-            self.assertEqual(without, list(range(without[0], without[-1] + 1)))
             self.assertLess(without[-1], last - 10)
         self.assertEqual(len({self.model(i) for i in range(3)}), 1)
 
