@@ -1,5 +1,6 @@
 # One target a folder; each names what it stands on.
-foreach(folder strategies selection registry store run round rendezvous host access rpc http program)
+foreach(folder strategies aggregators selection registry store run transfer round programs observers
+    rendezvous host access rpc http program)
   add_subdirectory(${folder})
 endforeach()
 

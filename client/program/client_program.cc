@@ -145,6 +145,11 @@ absl::Status ReadSettings(const Program& program, const std::string& data,
                           const std::string& state, Settings* settings) {
   if (settings->gossip.any()) {
     const RendezvousPeerOptions& peer = settings->peer;
+    if (settings->session.evaluate_only) {
+      return absl::InvalidArgumentError(
+          "--evaluate-only cannot be combined with --gossip: every peer "
+          "trains");
+    }
     if (!peer.listen.empty() || !peer.address.empty() ||
         !peer.save_model.empty()) {
       return absl::InvalidArgumentError(
@@ -308,6 +313,8 @@ int Main(int argc, char** argv, const Program& program) {
       "Where to keep the name, and tensors that never leave this client.");
   flags.Add("label", &labels, "KEY=VALUE",
             "Tells the coordinator something about this client. Repeated.");
+  flags.Add("evaluate-only", &settings.session.evaluate_only, "",
+            "Never train; evaluate each model on all of this client's rows.");
   SiteFlags site;
   site.AddTo(&flags, &tls);
   flags.Add("insecure", &settings.dial.security.allow_insecure, "",
@@ -426,9 +433,10 @@ int BuiltinClientMain(int argc, char** argv) {
                                 {"[,replace", "\n  [,replace"}})),
        .check_data = CheckBuiltinData,
        .factory = [](const Settings& settings) -> TrainerFactory {
-         return [own_data = settings.own_data](const v1::RunConfig& config,
-                                               std::optional<int32_t> part) {
-           return MakeConfigTrainer(config, part, own_data);
+         return [own_data = settings.own_data,
+                 only = settings.session.evaluate_only](
+                    const v1::RunConfig& config, std::optional<int32_t> part) {
+           return MakeConfigTrainer(config, part, own_data, only);
          };
        },
        .survey =
@@ -456,15 +464,17 @@ int OwnClientMain(int argc, char** argv, const MakeForRun& make) {
                     "part:auto and part:N ask for a part of the run's data.",
        .check_data = CheckAnyData,
        .factory = [&make](const Settings& settings) -> TrainerFactory {
-         return [&make, client = settings.session.name,
-                 data = settings.own_data](const v1::RunConfig& config,
-                                           std::optional<int32_t> part) {
-           return make(config, {.run = config.name(),
-                                .client = client,
-                                .data = data,
-                                .part = part,
-                                .parts = config.data().partition().parts()});
-         };
+         return
+             [&make, client = settings.session.name, data = settings.own_data,
+              only = settings.session.evaluate_only](
+                 const v1::RunConfig& config, std::optional<int32_t> part) {
+               return make(config, {.run = config.name(),
+                                    .client = client,
+                                    .data = data,
+                                    .part = part,
+                                    .parts = config.data().partition().parts(),
+                                    .evaluate_only = only});
+             };
        }});
 }
 
@@ -483,7 +493,7 @@ int RowsClientMain(int argc, char** argv, GetRows get_rows) {
       [&](const v1::RunConfig& config, const TrainerSetup& setup)
           -> absl::StatusOr<std::unique_ptr<Trainer>> {
         PARLEY_ASSIGN_OR_RETURN(const RowsInMemory rows, get_rows(setup));
-        return MakeRowsTrainer(config, rows);
+        return MakeRowsTrainer(config, rows, setup.evaluate_only);
       });
 }
 

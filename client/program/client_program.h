@@ -24,6 +24,7 @@ struct TrainerSetup {
   // The part of the run's data set that this client was given, of `parts`.
   std::optional<int32_t> part;
   int32_t parts = 0;
+  bool evaluate_only = false;  // --evaluate-only
 };
 
 // Called for each run that the client joins; may take long. Its error ends the

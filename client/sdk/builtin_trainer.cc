@@ -86,6 +86,7 @@ absl::StatusOr<std::unique_ptr<Trainer>> MakeBuiltinTrainer(
   if (options.train.rows() == 0) {
     return absl::InvalidArgumentError("this client has no rows to train on");
   }
+  if (options.evaluate_on_train) options.held_out = options.train;
   for (const Dataset<T>* data : {&options.train, &options.held_out}) {
     if (data->rows() == 0) continue;
     if (data->features() != options.model->features()) {

@@ -38,6 +38,8 @@ struct BuiltinTrainerOptions {
   // Divides it by the loss whose logarithm is TrainTask::values "log_loss".
   bool loss_normalised = false;
   uint64_t seed = 1;
+  bool corrected = false;          // Tasks have a gradient_correction.
+  bool evaluate_on_train = false;  // In place of `held_out`.
 };
 
 // Train: batches are drawn by (seed, client, round); TrainTask::values

@@ -98,24 +98,30 @@ class Steps final : public LocalMethod<T> {
     }
     Rng rng(options_.seed, task.client, task.round, "batches");
     int64_t taken = 0;
-    PARLEY_ASSIGN_OR_RETURN(const LocalResult local,
-                            Take(step_size, rng, w, [&task, &taken, steps] {
-                              return GoesOn(task, taken++, steps);
-                            }));
+    PARLEY_ASSIGN_OR_RETURN(
+        const LocalResult local,
+        Take(task, step_size, rng, w,
+             [&task, &taken, steps] { return GoesOn(task, taken++, steps); }));
     PARLEY_ASSIGN_OR_RETURN(TrainResult result,
                             ResultOf<T>(local, source_.rows(), step_size, w));
     if (log_loss) result.metrics[kLogLoss] = *log_loss;
+    result.step_size = step_size;
     return result;
   }
 
  private:
-  absl::StatusOr<LocalResult> Take(double step_size, Rng& rng, absl::Span<T> w,
+  absl::StatusOr<LocalResult> Take(const TrainTask& task, double step_size,
+                                   Rng& rng, absl::Span<T> w,
                                    absl::FunctionRef<bool()> keep_going) {
+    const T* correction = task.gradient_correction == nullptr
+                              ? nullptr
+                              : task.gradient_correction->As<T>().data();
     if constexpr (std::is_same_v<T, double>) {
-      if (in_span_) return in_span_->Take(step_size, rng, w, keep_going);
+      if (in_span_ && correction == nullptr)
+        return in_span_->Take(step_size, rng, w, keep_going);
     }
     return Solve<T>(*options_.model, options_.solver, step_size, source_, rng,
-                    w, keep_going);
+                    w, keep_going, correction);
   }
 
   const BuiltinTrainerOptions<T> options_;
@@ -228,7 +234,7 @@ absl::StatusOr<std::unique_ptr<LocalMethod<double>>> MakeLocalMethod(
         "loss_normalised goes with gd of a logistic model without bias alone, "
         "without momentum, weight_decay, proximal, clip_norm and adam_w");
   }
-  if (by_margins) {
+  if (by_margins && !options.corrected) {
     const bool in_span = SpanIsCheaper(*rows);
     if (options.loss_normalised || in_span) {
       return std::make_unique<MarginSteps>(options, *std::move(rows), in_span);

@@ -23,6 +23,9 @@ struct TrainTask {
   // How much of the task is done, 0..1: set it now and then, and people are
   // told with the next heartbeat. Below 0, as at first: not known.
   std::atomic<double>* fraction = nullptr;
+  // If it is not null (aggregation.scaffold), add it to the gradient of every
+  // local step, and report TrainResult::step_size. It has the parameters' size.
+  const ParameterVector* gradient_correction = nullptr;
 };
 
 struct TrainResult {
@@ -33,6 +36,8 @@ struct TrainResult {
   // What goes along with it, by name: at most 64 KiB together. Of an evaluation
   // the coordinator knows "measures" (UpdateReady of coordinator.proto).
   std::map<std::string, std::string> blobs = {};
+  // The size of each local step, if TrainTask::gradient_correction was applied.
+  double step_size = 0;
 };
 
 // One call at a time. Results must depend on the arguments and the client's

@@ -2,9 +2,11 @@
 
 #include <deque>
 #include <map>
+#include <set>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "client/session/session_machine.h"
 #include "common/base/lifetime.h"
 #include "common/base/mutex.h"
 #include "common/base/status_macros.h"
@@ -33,6 +35,9 @@ class ClientRuns::Impl {
     const uint64_t id = ++last_part_;
     SessionDriverOptions options = options_;
     options.except_runs.assign(declined_.begin(), declined_.end());
+    for (const std::string& run : declined_) {
+      if (temporary_.contains(run)) options.retry_runs.push_back(run);
+    }
     for (const auto& [other, part] : parts_) {
       options.except_runs.push_back(part.run);
     }
@@ -97,7 +102,9 @@ class ClientRuns::Impl {
 
   // Waits for a further run, unless a session does or there may be none.
   void OpenNext() {
-    if (waiting_ != 0 || stopping_ || parts_.size() >= kMaxRuns) return;
+    if (waiting_ != 0 || stopping_ || !replaced_.empty() ||
+        parts_.size() >= kMaxRuns)
+      return;
     PARLEY_CHECK(Open().ok());  // as the first one was
     StartWaiting();
     TellWaiting();
@@ -118,8 +125,15 @@ class ClientRuns::Impl {
     const auto it = parts_.find(id);
     Part part = std::move(it->second);
     parts_.erase(it);
-    if (part.more_runs) {
+    if (replaced_.erase(id) > 0) {
+      OpenNext();
+    } else if (part.more_runs) {
       if (!status.ok()) Decline(part.run, status);
+      // The waiting session still excludes the run, so it has to be replaced.
+      if (MayBeTemporary(status) && waiting_ != 0) {
+        replaced_.insert(waiting_);
+        parts_[std::exchange(waiting_, 0)].session->Stop("reconnecting");
+      }
       OpenNext();
     } else if (!stopping_) {  // else the others take leave, each in its time
       end_ = status;
@@ -147,7 +161,11 @@ class ClientRuns::Impl {
     Say(LogLevel::kWarning,
         absl::StrCat(run, ": has no more part in it: ", why.message()));
     declined_.push_back(run);
-    if (declined_.size() > kMaxExceptRuns - kMaxRuns) declined_.pop_front();
+    temporary_.erase(run);
+    if (MayBeTemporary(why)) temporary_.insert(run);
+    if (declined_.size() <= kMaxExceptRuns - kMaxRuns) return;
+    temporary_.erase(declined_.front());
+    declined_.pop_front();
   }
 
   // From any sequence.
@@ -193,6 +211,8 @@ class ClientRuns::Impl {
   uint64_t waiting_ = 0;  // for its run; 0: none
   std::map<uint64_t, Part> parts_;
   std::deque<std::string> declined_;  // runs
+  std::set<std::string> temporary_;   // of these, the ones to try again
+  std::set<uint64_t> replaced_;       // waiting sessions that were stopped
 
   Lifetime lifetime_;
   Mutex mu_;

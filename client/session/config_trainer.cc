@@ -71,6 +71,11 @@ absl::StatusOr<std::unique_ptr<Trainer>> Make(const v1::RunConfig& config,
   return MakeFor<T>(config, *std::move(data), !own_data.empty());
 }
 
+void EvaluateOnAllRows(v1::RunConfig* config) {
+  config->mutable_evaluation()->set_only(true);
+  config->mutable_data()->clear_held_out();
+}
+
 }  // namespace
 
 template <typename T>
@@ -89,6 +94,9 @@ absl::StatusOr<BuiltinTrainerOptions<T>> BuiltinOptionsOf(
   };
   options.measures = Measures(config);
   options.seed = config.seed();
+  options.corrected = config.aggregation().has_scaffold();
+  options.evaluate_on_train =
+      config.evaluation().only() && config.data().held_out() == 0;
   return options;
 }
 template absl::StatusOr<BuiltinTrainerOptions<float>> BuiltinOptionsOf(
@@ -97,8 +105,9 @@ template absl::StatusOr<BuiltinTrainerOptions<double>> BuiltinOptionsOf(
     const v1::RunConfig&);
 
 absl::StatusOr<std::unique_ptr<Trainer>> MakeRowsTrainer(
-    const v1::RunConfig& config, const RowsInMemory& rows) {
+    v1::RunConfig config, const RowsInMemory& rows, bool evaluate_only) {
   PARLEY_RETURN_IF_ERROR(CheckRun(config));
+  if (evaluate_only) EvaluateOnAllRows(&config);
   const size_t count = rows.targets.size();
   if (rows.features < 1 || count == 0 ||
       rows.values.size() / rows.features != count ||
@@ -113,9 +122,10 @@ absl::StatusOr<std::unique_ptr<Trainer>> MakeRowsTrainer(
 }
 
 absl::StatusOr<std::unique_ptr<Trainer>> MakeConfigTrainer(
-    const v1::RunConfig& config, std::optional<int32_t> part,
-    const std::string& own_data) {
+    v1::RunConfig config, std::optional<int32_t> part,
+    const std::string& own_data, bool evaluate_only) {
   PARLEY_RETURN_IF_ERROR(CheckRun(config));
+  if (evaluate_only) EvaluateOnAllRows(&config);
   if (config.model().has_custom()) {
     return absl::FailedPreconditionError(absl::StrCat(
         "the run's model is the custom \"", config.model().custom().name(),

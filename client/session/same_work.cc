@@ -14,6 +14,7 @@ v1::Task WorkOf(const v1::Task& task) {
   work.set_model_hash(task.model_hash());
   *work.mutable_payloads() = task.payloads();
   *work.mutable_values() = task.values();
+  work.set_state_round(task.state_round());
   work.set_update_encoding(task.update_encoding());
   return work;
 }

@@ -49,6 +49,9 @@ struct SessionDriverOptions {
 
   // Runs that it does not want, where the coordinator has several.
   std::vector<std::string> except_runs;
+  // Those of them that it tries again after a while.
+  std::vector<std::string> retry_runs;
+  bool evaluate_only = false;  // It takes no training tasks.
 
   // What a run wants to know of this client's data before it begins; null: it
   // takes part in no such run. Called on `work`.

@@ -34,8 +34,16 @@ bool IsFinal(const absl::Status& status) {
 
 }  // namespace
 
+bool MayBeTemporary(const absl::Status& status) {
+  return !status.ok() && !absl::IsInvalidArgument(status) &&
+         !absl::IsFailedPrecondition(status) && !absl::IsCancelled(status);
+}
+
 SessionMachine::SessionMachine(SessionMachineOptions options, Rng jitter)
-    : options_(std::move(options)), hello_(options_.hello), jitter_(jitter) {
+    : options_(std::move(options)),
+      hello_(options_.hello),
+      retry_runs_(options_.retry_runs),
+      jitter_(jitter) {
   PARLEY_CHECK(!options_.servers.empty());
 }
 
@@ -288,6 +296,7 @@ void SessionMachine::OnGoodbye(const std::string& run,
 // --------------------------------------------------------------------- time
 
 void SessionMachine::DoWhatIsDue() {
+  RetryRuns();
   if ((link_ == Link::kDialing || link_ == Link::kWaiting) &&
       now_ >= link_deadline_) {
     LoseLink(absl::StrCat("no answer within ", Text(kDialTimeout)),
@@ -403,7 +412,8 @@ std::string SessionMachine::WaitsFor() const {
 }
 
 void SessionMachine::SetWakeAt() {
-  wake_at_ = std::min({link_deadline_, next_heartbeat_, next_report_});
+  wake_at_ =
+      std::min({link_deadline_, next_heartbeat_, next_report_, retry_runs_at_});
   if (link_ == Link::kDialing || link_ == Link::kPausing) {
     wake_at_ = std::min(
         wake_at_, peer_ == PeerStage::kDone

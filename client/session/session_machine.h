@@ -29,7 +29,12 @@ struct SessionMachineOptions {
   std::vector<std::string> servers;  // at least one
   absl::Duration max_offline = absl::InfiniteDuration();
   absl::Duration report_every = absl::Seconds(10);  // infinite: never
+  std::vector<std::string> retry_runs = {};         // of hello.except_runs
 };
+
+// Whether a client that could not join a run for this reason should try again:
+// a file may be missing or unreadable for a moment, but a site's limit stays.
+bool MayBeTemporary(const absl::Status& status);
 
 // Single-threaded; the driver calls Step from one sequence.
 class SessionMachine {
@@ -59,6 +64,9 @@ class SessionMachine {
   // After so many tasks in a row that the site's limits have ended, the run
   // does not go with this client: each costs it as much as it allows.
   static constexpr int kMostOverLimit = 2;
+
+  // A client of a queue tries a run again this long after a temporary failure.
+  static constexpr absl::Duration kRetryRunAfter = absl::Seconds(15);
 
   // Heartbeats do not come faster, whatever the coordinator says.
   static constexpr absl::Duration kMinHeartbeat = absl::Milliseconds(10);
@@ -137,6 +145,7 @@ class SessionMachine {
   void Dial();
   void LoseLink(absl::string_view why, bool try_next);
   void ForgetRefusals();
+  void RetryRuns();
   bool IsExpected() const;
   void Leave(absl::string_view reason, absl::Status status);
   void SendLeave(const std::string& run, uint64_t term);  // as it is known by
@@ -174,6 +183,8 @@ class SessionMachine {
 
   v1::Register hello_;  // options_.hello, and runs that sent this client away
   std::optional<std::vector<std::string>> in_runs_;  // by other sessions
+  std::vector<std::string> retry_runs_;              // of hello_.except_runs
+  absl::Time retry_runs_at_ = absl::InfiniteFuture();
   Rng jitter_;
   absl::Time now_ = absl::InfinitePast();
   std::vector<SessionEffect> effects_;  // of this step

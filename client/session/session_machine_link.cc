@@ -1,4 +1,6 @@
 // How a client reaches its coordinator, and takes leave of it.
+#include <algorithm>
+
 #include "absl/strings/str_cat.h"
 #include "client/session/discretion.h"
 #include "client/session/session_machine.h"
@@ -63,6 +65,28 @@ void SessionMachine::LoseLink(absl::string_view why, bool try_next) {
 void SessionMachine::ForgetRefusals() {
   if (!in_runs_) return;
   hello_.mutable_except_runs()->Assign(in_runs_->begin(), in_runs_->end());
+}
+
+// Registers anew, without excluding the runs that failed for a temporary
+// reason.
+void SessionMachine::RetryRuns() {
+  if (link_ != Link::kWaiting || retry_runs_.empty()) {
+    retry_runs_at_ = absl::InfiniteFuture();
+    return;
+  }
+  retry_runs_at_ = std::min(retry_runs_at_, now_ + kRetryRunAfter);
+  if (now_ < retry_runs_at_) return;
+  retry_runs_at_ = absl::InfiniteFuture();
+  auto& excepted = *hello_.mutable_except_runs();
+  for (const std::string& run : std::exchange(retry_runs_, {})) {
+    Say(LogLevel::kInfo, absl::StrCat("trying run ", run, " again"));
+    excepted.erase(std::remove(excepted.begin(), excepted.end(), run),
+                   excepted.end());
+  }
+  survey_run_.clear();
+  offline_since_ = now_;
+  effects_.push_back(session_effect::HangUp{});
+  Dial();
 }
 
 // Whether the coordinator, whose link is lost, waits for this client to come

@@ -31,6 +31,9 @@ void SessionMachine::On(session_event::Surveyed& event) {
   } else {
     const absl::string_view why = event.summary.status().message();
     surveyed_->set_failure(WithoutValues(why));
+    if (MayBeTemporary(event.summary.status())) {
+      retry_runs_.push_back(survey_run_);
+    }
     Say(LogLevel::kError,
         absl::StrCat("cannot take part in run ", survey_run_, ": ", why));
   }

@@ -41,7 +41,7 @@ SessionMachineOptions MachineOptions(const SessionDriverOptions& options,
        {v1::ENCODING_FLOAT32, v1::ENCODING_FLOAT64, v1::ENCODING_BFLOAT16}) {
     hello.add_encodings(encoding);
   }
-  hello.add_kinds(v1::TRAIN);
+  if (!options.evaluate_only) hello.add_kinds(v1::TRAIN);
   hello.add_kinds(v1::EVALUATE);
   hello.add_features(kInlineFeature);
   if (gossips) hello.add_features(kGossipFeature);
@@ -56,6 +56,7 @@ SessionMachineOptions MachineOptions(const SessionDriverOptions& options,
   if (options.part) hello.set_part(*options.part);
   hello.mutable_except_runs()->Add(options.except_runs.begin(),
                                    options.except_runs.end());
+  result.retry_runs = options.retry_runs;
   result.servers = options.servers;
   result.max_offline = options.max_offline;
   result.report_every = options.report_every;
@@ -81,8 +82,15 @@ absl::StatusOr<std::shared_ptr<Workbench>> MakeBench(
   }
   PARLEY_ASSIGN_OR_RETURN(bench->trainer, factory(config, part));
   PARLEY_RETURN_IF_ERROR(bench->trainer->Accepts(spec));
-  PARLEY_RETURN_IF_ERROR(
-      AllowsSteps(options.site, bench->trainer->PlannedSteps()));
+  if (!options.evaluate_only) {
+    PARLEY_RETURN_IF_ERROR(
+        AllowsSteps(options.site, bench->trainer->PlannedSteps()));
+  }
+  if (IsKept(registered, options)) {
+    bench->state = VersionedState(
+        absl::StrCat(options.state_folder, "/state-", options.name, "-",
+                     absl::Hex(registered.run_id(), absl::kZeroPad16)));
+  }
   const int64_t local = LocalElements(spec);
   LocalTensors::Options keep = {
       .path = {}, .run_id = registered.run_id(), .spec_hash = spec.Hash()};

@@ -11,6 +11,7 @@
 #include "absl/strings/str_join.h"
 #include "common/base/nearest.h"
 #include "common/base/status_macros.h"
+#include "common/config/aggregation_traits.h"
 #include "common/config/complaints.h"
 #include "common/config/config_errors.h"
 #include "common/config/config_text.h"
@@ -197,9 +198,10 @@ absl::Status AllowsRun(const v1::Site& site, const v1::RunConfig& config,
   if (!config.has_gossip()) {
     const v1::Encoding up = config.wire().up();
     return AllowsUpdate(
-        site,
-        UpdateBytes(
-            spec, CheckEncoding(up).ok() ? up : NativeEncoding(spec.dtype())));
+        site, TraitsOf(config.aggregation()).payloads *
+                  UpdateBytes(spec, CheckEncoding(up).ok()
+                                        ? up
+                                        : NativeEncoding(spec.dtype())));
   }
   // As it is in the exact average at the end, whatever shortens it before.
   return AllowsUpdate(
@@ -226,8 +228,9 @@ absl::StatusOr<v1::UpdateReady> WorkWithin(const v1::Site& site, Clock* clock,
                                            TaskJob& job, Workbench& bench) {
   const v1::Task& task = job.task();
   if (task.kind() == v1::TRAIN && CheckEncoding(task.update_encoding()).ok()) {
-    PARLEY_RETURN_IF_ERROR(
-        AllowsUpdate(site, UpdateBytes(bench.spec, task.update_encoding())));
+    PARLEY_RETURN_IF_ERROR(AllowsUpdate(
+        site, task.payloads_size() *
+                  UpdateBytes(bench.spec, task.update_encoding())));
   }
   const TimeLimit time(site, clock, [&job] { job.Cancel(); });
   absl::StatusOr<v1::UpdateReady> result = job.Work(bench);

@@ -1,110 +1,18 @@
 #include "client/session/task_job.h"
 
 #include <algorithm>
-#include <cmath>
-#include <cstring>
 #include <string>
 #include <utility>
 #include <vector>
 
-#include "absl/strings/str_cat.h"
-#include "absl/strings/str_join.h"
-#include "absl/time/clock.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
-#include "common/kernels/kernels.h"
 #include "common/wire/encoding.h"
 #include "common/wire/payload_source.h"
 #include "common/wire/protocol.h"
 #include "common/wire/spec.h"
 
 namespace parley {
-namespace {
-
-// All parameters: those that travelled, and the client's own in between.
-ParameterVector Assemble(const ParameterSpec& spec,
-                         const ParameterVector& travelled,
-                         const ParameterVector& local, SpareVectors& spares) {
-  ParameterVector all = spares.Take(spec.dtype(), spec.elements());
-  const StreamCopy copy = CopyToFill(all.bytes());
-  const size_t size = SizeOf(spec.dtype());
-  const char* next_travelled = travelled.data();
-  const char* next_local = local.data();
-  char* out = all.data();
-  for (const TensorSpec& tensor : spec.tensors()) {
-    const bool is_local = tensor.merge == MergeRule::kLocal;
-    const size_t bytes = tensor.elements() * size;
-    if (bytes == 0) continue;
-    const char*& from = is_local ? next_local : next_travelled;
-    copy(bytes, from, out);
-    from += bytes;
-    out += bytes;
-  }
-  return all;
-}
-
-// Turns trained parameters into the update, in place at the front: changes of
-// MEAN tensors, values of COPY tensors. LOCAL ones go to `local`. Returns the
-// elements of the update; none where a trained number is not finite.
-template <typename T>
-std::optional<int64_t> MakeUpdate(const ParameterSpec& spec,
-                                  absl::Span<const T> base,
-                                  absl::Span<T> trained, absl::Span<T> local) {
-  int64_t to = 0, to_local = 0;  // `to` never overtakes what is read
-  for (size_t i = 0; i < spec.tensors().size(); ++i) {
-    const TensorSpec& tensor = spec.tensors()[i];
-    const T* const from = trained.data() + spec.offset(i);
-    const int64_t n = tensor.elements();
-    const bool mean = tensor.merge == MergeRule::kMean;
-    if (!mean && !KernelsFor<T>().all_finite(n, from)) return std::nullopt;
-    if (tensor.merge == MergeRule::kLocal) {
-      std::copy_n(from, n, local.data() + to_local);
-      to_local += n;
-      continue;
-    }
-    T* const out = trained.data() + to;
-    if (out != from) std::memmove(out, from, n * sizeof(T));
-    if (mean && !KernelsFor<T>().subtract(n, base.data() + to, out)) {
-      return std::nullopt;
-    }
-    to += n;
-  }
-  return to;
-}
-
-std::optional<int64_t> MakeUpdate(const ParameterSpec& spec,
-                                  const ParameterVector& base,
-                                  ParameterVector& trained,
-                                  ParameterVector& local) {
-  return spec.dtype() == DType::kFloat32
-             ? MakeUpdate(spec, base.As<float>(), trained.As<float>(),
-                          local.As<float>())
-             : MakeUpdate(spec, base.As<double>(), trained.As<double>(),
-                          local.As<double>());
-}
-
-absl::StatusOr<v1::UpdateReady> ToMessage(const TrainResult& result) {
-  v1::UpdateReady message;
-  if (!std::isfinite(result.examples) || result.examples <= 0) {
-    return absl::InternalError(absl::StrCat(
-        "the trainer says that ", result.examples,
-        " examples are behind its result; it must be a number > 0"));
-  }
-  message.set_weight(result.examples);
-  message.set_local_steps(result.local_steps);
-  for (const auto& [name, value] : result.metrics) {
-    if (!std::isfinite(value)) {
-      return absl::InternalError(absl::StrCat("the trainer's metric ", name,
-                                              " is ", value,
-                                              "; metrics must be finite"));
-    }
-    (*message.mutable_scalars())[name] = value;
-  }
-  message.mutable_blobs()->insert(result.blobs.begin(), result.blobs.end());
-  return message;
-}
-
-}  // namespace
 
 TaskJob::TaskJob(uint64_t number, v1::Task task,
                  std::shared_ptr<SpareVectors> spares)
@@ -113,25 +21,24 @@ TaskJob::TaskJob(uint64_t number, v1::Task task,
 }
 
 TaskJob::~TaskJob() {
-  spares_->Keep(std::move(base_));
-  spares_->Keep(std::move(update_));
+  for (ParameterVector& values : received_) spares_->Keep(std::move(values));
+  for (NamedPayload& sent : update_) spares_->Keep(std::move(sent.values));
 }
 
 absl::StatusOr<ParameterSink*> TaskJob::Sink(const ParameterSpec& spec) {
   if (sink_) return &*sink_;
-  if (task_.payloads_size() != 1 || task_.payloads(0).name() != kModelPayload) {
-    std::vector<std::string> names;
-    for (const v1::Payload& payload : task_.payloads()) {
-      names.push_back(payload.name());
-    }
-    return absl::InvalidArgumentError(absl::StrCat(
-        "the task's payloads are {", absl::StrJoin(names, ", "),
-        "}; this client knows tasks with one, \"", kModelPayload, "\""));
+  PARLEY_ASSIGN_OR_RETURN(handler_, FindTaskHandler(task_));
+  for (const v1::Payload& payload : task_.payloads()) {
+    PARLEY_RETURN_IF_ERROR(CheckPayload(payload, spec));
   }
-  PARLEY_RETURN_IF_ERROR(CheckPayload(task_.payloads(0), spec));
-  base_ = spares_->Take(spec.dtype(), TravellingSpec(spec).elements());
-  sink_.emplace(std::vector<PayloadTarget>{
-      {.encoding = task_.payloads(0).encoding(), .into = &base_}});
+  elements_ = TravellingSpec(spec).elements();
+  received_.resize(task_.payloads_size());
+  std::vector<PayloadTarget> targets;
+  for (int i = 0; i < task_.payloads_size(); ++i) {
+    received_[i] = spares_->Take(spec.dtype(), elements_);
+    targets.push_back({task_.payloads(i).encoding(), &received_[i]});
+  }
+  sink_.emplace(std::move(targets));
   return &*sink_;
 }
 
@@ -156,11 +63,20 @@ SharedChunks TaskJob::ChunksFor(const v1::UpdateReady& announcement) {
 
 absl::StatusOr<v1::UpdateReady> TaskJob::Work(Workbench& bench) {
   if (cancelled_) return absl::CancelledError("wanted no more");
-  absl::StatusOr<v1::UpdateReady> result =
-      task_.kind() == v1::TRAIN ? Train(bench) : Evaluate(bench);
-  spares_->Keep(std::exchange(base_, {}));
+  TaskInput input{task_, received_, ForTrainer(), bench, *spares_};
+  absl::StatusOr<TaskOutput> output = handler_(input);
+  for (ParameterVector& values : std::exchange(received_, {})) {
+    spares_->Keep(std::move(values));
+  }
   fraction_ = -1;
-  return result;
+  if (!output.ok()) return output.status();
+  update_ = std::move(output->payloads);
+  for (const NamedPayload& sent : update_) {
+    v1::Payload& payload = *output->answer.add_payloads();
+    payload = PayloadFor(sent.name, bench.spec, task_.update_encoding());
+    if (payload.spec().ByteSizeLong() > kMaxSpecBytes) payload.clear_spec();
+  }
+  return std::move(output->answer);
 }
 
 std::optional<double> TaskJob::Fraction() const {
@@ -180,63 +96,13 @@ TrainTask TaskJob::ForTrainer() {
   return task;
 }
 
-absl::StatusOr<v1::UpdateReady> TaskJob::Train(Workbench& bench) {
-  PARLEY_RETURN_IF_ERROR(CheckEncoding(task_.update_encoding()));
-  const int64_t round = task_.task().round();
-  ParameterVector trained =
-      Assemble(bench.spec, base_, bench.local.Before(round), *spares_);
-  PARLEY_ASSIGN_OR_RETURN(const TrainResult result,
-                          bench.trainer->Train(ForTrainer(), trained));
-  if (cancelled_) return absl::CancelledError("wanted no more");
-  PARLEY_ASSIGN_OR_RETURN(v1::UpdateReady message, ToMessage(result));
-  if (trained.dtype() != bench.spec.dtype() ||
-      trained.elements() != bench.spec.elements()) {
-    return absl::InternalError("the trainer changed the parameters' shape");
-  }
-  ParameterVector local(bench.spec.dtype(), bench.local.latest().elements());
-  const std::optional<int64_t> elements =
-      MakeUpdate(bench.spec, base_, trained, local);
-  if (!elements) {
-    return absl::InternalError(
-        "training diverged: parameters are infinite or not numbers; a smaller "
-        "step size may help");
-  }
-  update_elements_ = *elements;
-  if (local.elements() > 0) {
-    const auto wait = [this] {
-      absl::SleepFor(absl::Seconds(1));
-      return !cancelled_;
-    };
-    PARLEY_RETURN_IF_ERROR(bench.local.Keep(round, std::move(local), wait));
-  }
-  update_ = std::move(trained);
-  v1::Payload& payload = *message.add_payloads();
-  payload = PayloadFor(kModelPayload, bench.spec, task_.update_encoding());
-  if (payload.spec().ByteSizeLong() > kMaxSpecBytes) payload.clear_spec();
-  return message;
-}
-
-absl::StatusOr<v1::UpdateReady> TaskJob::Evaluate(Workbench& bench) {
-  if (base_.elements() != bench.spec.elements()) {
-    spares_->Keep(std::exchange(
-        base_, Assemble(bench.spec, base_, bench.local.latest(), *spares_)));
-  }
-  PARLEY_ASSIGN_OR_RETURN(const TrainResult result,
-                          bench.trainer->Evaluate(ForTrainer(), base_));
-  if (result.examples == 0) {
-    return absl::UnimplementedError("there are no rows to evaluate on");
-  }
-  return ToMessage(result);
-}
-
 absl::StatusOr<std::unique_ptr<ChunkSource>> TaskJob::Source(
     uint64_t offset) const {
   std::vector<PayloadView> payloads;
-  if (task_.kind() == v1::TRAIN) {
-    payloads.push_back({.dtype = update_.dtype(),
-                        .encoding = task_.update_encoding(),
-                        .elements = update_elements_,
-                        .data = update_.data()});
+  payloads.reserve(update_.size());
+  for (const NamedPayload& sent : update_) {
+    payloads.push_back({sent.values.dtype(), task_.update_encoding(), elements_,
+                        sent.values.data()});
   }
   return PayloadSource::Create(std::move(payloads), offset);
 }

@@ -7,12 +7,11 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "client/sdk/trainer.h"
-#include "client/session/spare_vectors.h"
-#include "client/state/local_tensors.h"
+#include "client/tasks/task_handler.h"
 #include "common/model/parameters.h"
 #include "common/wire/chunk.h"
 #include "common/wire/inline_chunks.h"
@@ -20,17 +19,6 @@
 #include "parley/v1/coordinator.pb.h"
 
 namespace parley {
-
-class ModelFile;
-
-// What stays with a client from task to task. Used by one piece of work at a
-// time.
-struct Workbench {
-  std::unique_ptr<Trainer> trainer;
-  ParameterSpec spec;
-  LocalTensors local;  // one after another; zeros at first
-  std::shared_ptr<const ModelFile> model_file = {};  // of an exported model
-};
 
 // Download (Sink), then Work once, then Upload (Source) as often as needed. One
 // of these at a time, from any thread; but Cancel at any time.
@@ -72,8 +60,6 @@ class TaskJob {
   std::optional<double> Fraction() const;
 
  private:
-  absl::StatusOr<v1::UpdateReady> Train(Workbench& bench);
-  absl::StatusOr<v1::UpdateReady> Evaluate(Workbench& bench);
   TrainTask ForTrainer();
 
   const uint64_t number_;
@@ -84,10 +70,11 @@ class TaskJob {
   std::atomic<bool> cancelled_ = false;
   std::atomic<double> fraction_ = -1;  // below 0: not known
 
-  ParameterVector base_;  // the travelling tensors; given up by Work
+  TaskHandler handler_ = nullptr;          // set by Sink
+  int64_t elements_ = 0;                   // of each payload
+  std::vector<ParameterVector> received_;  // given up by Work
   std::optional<ParameterSink> sink_;
-  ParameterVector update_;  // the update is its first update_elements_
-  int64_t update_elements_ = 0;
+  std::vector<NamedPayload> update_;
 };
 
 }  // namespace parley

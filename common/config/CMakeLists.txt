@@ -29,6 +29,7 @@ add_library(parley_config STATIC
   start.cc
   suggest.cc
   survey.cc
+  program_rules.cc
   validate.cc
   wanted_clients.cc
   client_features.cc

@@ -16,6 +16,8 @@ struct AggregationTraits {
   bool clients_alike = false;
   // It makes the mean of the updates, weighted so.
   bool weighted_mean = false;
+  // Model-sized payloads in each training task, and in each update.
+  int64_t payloads = 1;
   // Of the optimizer: models that it keeps from round to round.
   int64_t optimizer_vectors = 0;
 };
@@ -34,6 +36,10 @@ inline AggregationTraits TraitsOf(const v1::Aggregation& aggregation) {
     case v1::Aggregation::kTrimmedMean:
       traits.clients_alike = true;
       break;
+    case v1::Aggregation::kScaffold:
+      traits.payloads = 2;
+      break;
+    case v1::Aggregation::kFedBuff:
     case v1::Aggregation::kCustom:
     case v1::Aggregation::STRATEGY_NOT_SET:
       break;

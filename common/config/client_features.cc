@@ -89,6 +89,11 @@ std::vector<FeatureUse> MakeFeatureTable() {
        [](C c) { return c.local().class_weight() != 0; }},
       {{"local.class_weights", {kMeasuresFeature}},
        [](C c) { return c.local().class_weights_size() > 0; }},
+      {{"aggregation.scaffold"},
+       [](C c) { return c.aggregation().has_scaffold(); }},
+      // A custom model's clients choose the rows to evaluate on themselves.
+      {{"evaluation.only"},
+       [](C c) { return c.evaluation().only() && !c.model().has_custom(); }},
       {{"gossip.d_sgd.adaptive_consensus", {kMeasuresFeature}},
        [](C c) { return c.gossip().d_sgd().has_adaptive_consensus(); }},
       {{"gossip.keep_ensemble", {kPeerModelsFeature}},

@@ -235,6 +235,10 @@ void FillStrategy(v1::Aggregation* aggregation) {
     case v1::Aggregation::kTrimmedMean:
       DEFAULT(aggregation->mutable_trimmed_mean(), trim, 0.1);
       break;
+    case v1::Aggregation::kFedBuff:
+      DEFAULT(aggregation->mutable_fed_buff(), staleness_power, 0.5);
+      break;
+    case v1::Aggregation::kScaffold:
     case v1::Aggregation::kFedAvg:
     case v1::Aggregation::kUniform:
     case v1::Aggregation::kMedian:
@@ -284,7 +288,9 @@ void FillRounds(v1::RunConfig* config) {
   UseOldNames(evaluation);
   DEFAULT(evaluation, every, 1);
   DEFAULT(evaluation, central, config->data().has_test() && !custom);
-  DEFAULT(evaluation, federated, config->data().held_out() > 0);
+  DEFAULT(evaluation, federated,
+          config->data().held_out() > 0 || evaluation->only());
+  if (evaluation->only()) DEFAULT(config->mutable_stop(), rounds, 1);
 
   if (config->start().kind_case() == v1::Start::KIND_NOT_SET) {
     if (custom) {

@@ -110,6 +110,9 @@ void CountClients(const v1::RunConfig& config, RunCosts* costs) {
   if (cohort.max() > 0) {
     costs->needed = std::min<int64_t>(costs->needed, cohort.max());
   }
+  if (config.aggregation().has_fed_buff()) {
+    costs->needed = config.aggregation().fed_buff().size();
+  }
   costs->asked = std::min(
       costs->clients,
       Ceil(static_cast<double>(costs->needed) * (1 + cohort.over_selection())));
@@ -165,17 +168,20 @@ absl::StatusOr<RunCosts> ComputeCosts(const v1::RunConfig& given) {
   }
   CountClients(config, &costs);
 
-  costs.bytes_down_per_client =
+  const AggregationTraits traits = TraitsOf(config.aggregation());
+  const int64_t payloads = config.evaluation().only() ? 0 : traits.payloads;
+  const int64_t model_down =
       Times(count.travelling, EncodedSize(config.wire().down()));
+  costs.bytes_down_per_client = Times(payloads, model_down);
   costs.bytes_up_per_client =
-      Times(count.travelling, EncodedSize(config.wire().up()));
+      Times(count.travelling, payloads * EncodedSize(config.wire().up()));
   costs.bytes_down_per_round = Times(costs.asked, costs.bytes_down_per_client);
   costs.bytes_up_per_round = Times(costs.asked, costs.bytes_up_per_client);
   const int64_t rounds = config.stop().rounds();
   costs.bytes_in_all =
       Times(rounds, Plus(costs.bytes_down_per_round, costs.bytes_up_per_round));
   if (config.evaluation().federated()) {
-    costs.evaluation_bytes_down = costs.bytes_down_per_round;
+    costs.evaluation_bytes_down = Times(costs.asked, model_down);
     costs.bytes_in_all =
         Plus(costs.bytes_in_all,
              Times(CountEvaluations(rounds, config.evaluation().every()),
@@ -183,9 +189,9 @@ absl::StatusOr<RunCosts> ComputeCosts(const v1::RunConfig& given) {
   }
 
   const v1::Limits& limits = config.limits();
-  const int64_t models = 1 + TraitsOf(config.aggregation()).optimizer_vectors;
+  const int64_t models = traits.payloads + traits.optimizer_vectors;
   costs.coordinator_memory =
-      Plus(Times(count.travelling, size * models + 8),
+      Plus(Times(count.travelling, size * models + 8 * traits.payloads),
            limits.staging_bytes() + costs.clients * 128 * kKiB +
                2 * limits.transfers() * 4 * kMiB + 64 * kMiB);
   if (config.evaluation().central()) {

@@ -33,6 +33,9 @@ std::vector<std::string> IneffectiveSettings(const v1::RunConfig& config) {
     warn_if(config.checkpoints().best(), "checkpoints.best", kWhy);
   }
 
+  warn_if(config.evaluation().only() && config.has_local(), "local",
+          "with evaluation.only");
+
   if (config.has_gossip()) {
     v1::RunConfig empty;
     FillDefaults(&empty);

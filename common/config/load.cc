@@ -185,6 +185,13 @@ absl::Status TakeExported(v1::RunConfig* config) {
   for (const OnnxValue& input : file->inputs()) {
     exported->add_inputs(input.name);
   }
+  if (config->aggregation().has_fed_buff() &&
+      file->learned() < file->spec().elements()) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        "aggregation.fed_buff cannot be combined with buffers such as ",
+        file->state().back().name, " in ", exported->path(),
+        ": stale updates can make a running variance negative"));
+  }
   if (StepsBuffers(*config) && file->learned() < file->spec().elements()) {
     return absl::InvalidArgumentError(absl::StrCat(
         exported->path(), " has running means and variances, such as of ",

@@ -131,7 +131,7 @@ void CheckRising(const std::string& path, Complaints& complaints,
 
 void CheckLocalRules(const v1::RunConfig& config, Complaints& complaints) {
   if (!config.has_local()) {
-    if (!config.model().has_custom()) {
+    if (!config.model().has_custom() && !config.evaluation().only()) {
       complaints.Missing("local", "must have gd or sgd, and step_size");
     }
     return;

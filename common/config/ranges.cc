@@ -139,9 +139,12 @@ constexpr Range kRanges[] = {
     Below("Adam.beta2", 1),
     Above0("Adam.epsilon"),
     {"Anchored.power", 0, 1, true},
+    Required(Between("FedBuff.size", 1, kMillion)),
+    Between("FedBuff.staleness_power", 0, 10),
 
     {"Cohort.fraction", 0, 1, true},
     Between("Cohort.min", 1, kMillion),
+    Between("Cohort.min_to_continue", 1, kMillion),
     Between("Cohort.max", 0, kMillion),
     Between("Cohort.over_selection", 0, 100),
     Between("Cohort.deadline_seconds", 0, kBillion),

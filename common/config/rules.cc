@@ -14,6 +14,7 @@
 #include "common/config/facts.h"
 #include "common/config/goals.h"
 #include "common/config/local_rules.h"
+#include "common/config/program_rules.h"
 #include "common/config/renamed.h"
 #include "common/config/run_gossip.h"
 #include "common/config/run_topology.h"
@@ -56,6 +57,7 @@ class Rules : private Complaints {
     CheckDataRules(config_, *this);
     CheckLocalRules(config_, *this);
     CheckAggregation();
+    CheckProgramRules(config_, *this);
     CheckTopologyRules(config_, *this);
     CheckGossipRules(config_, *this);
     if (!config_.has_gossip()) CheckCohort();
@@ -261,7 +263,7 @@ class Rules : private Complaints {
     if (evaluation.has_held_out() &&
         evaluation.held_out() != evaluation.federated()) {
       Contradiction("evaluation.held_out", evaluation.held_out());
-    } else if (evaluation.federated() && !custom &&
+    } else if (evaluation.federated() && !custom && !evaluation.only() &&
                config_.data().held_out() == 0) {
       Conflict("evaluation.held_out", "is true: needs data.held_out > 0");
     }

@@ -135,7 +135,8 @@ absl::StatusOr<LocalResult> Solve(const Model<T>& model,
                                   const LocalSolverOptions& options,
                                   double step_size, BatchSource<T>& source,
                                   Rng& rng, absl::Span<T> w,
-                                  absl::FunctionRef<bool()> keep_going) {
+                                  absl::FunctionRef<bool()> keep_going,
+                                  const T* correction) {
   const int64_t n = model.spec().elements();
   const int64_t rows = source.rows();
   PARLEY_CHECK(static_cast<int64_t>(w.size()) == n);
@@ -179,6 +180,9 @@ absl::StatusOr<LocalResult> Solve(const Model<T>& model,
       if (with_loss++ == 0) result.first_loss = loss;
       losses += loss;
     }
+    if (correction != nullptr) {
+      KernelsFor<T>().axpy(learned, T{1}, correction, gradient.data());
+    }
     mover.Step(gradient.data());
     std::copy(gradient.begin() + learned, gradient.end(), w.begin() + learned);
   }
@@ -192,15 +196,14 @@ absl::StatusOr<LocalResult> Solve(const Model<T>& model,
   return result;
 }
 
-template absl::StatusOr<LocalResult> Solve(const Model<float>&,
-                                           const LocalSolverOptions&, double,
-                                           BatchSource<float>&, Rng&,
-                                           absl::Span<float>,
-                                           absl::FunctionRef<bool()>);
+template absl::StatusOr<LocalResult> Solve(
+    const Model<float>&, const LocalSolverOptions&, double, BatchSource<float>&,
+    Rng&, absl::Span<float>, absl::FunctionRef<bool()>, const float*);
 template absl::StatusOr<LocalResult> Solve(const Model<double>&,
                                            const LocalSolverOptions&, double,
                                            BatchSource<double>&, Rng&,
                                            absl::Span<double>,
-                                           absl::FunctionRef<bool()>);
+                                           absl::FunctionRef<bool()>,
+                                           const double*);
 
 }  // namespace parley

@@ -90,13 +90,14 @@ int64_t PlannedSteps(const LocalSolverOptions& options, int64_t rows);
 // small for the model. Others: as the model fails. The mini-batches are
 // drawn without replacement from `rng`, anew each epoch; the last of an epoch
 // may be smaller, and is passed over where it has fewer rows than the model
-// takes.
+// takes. A `correction`, of w's size, is added to every gradient.
 template <typename T>
 absl::StatusOr<LocalResult> Solve(const Model<T>& model,
                                   const LocalSolverOptions& options,
                                   double step_size, BatchSource<T>& source,
                                   Rng& rng, absl::Span<T> w,
-                                  absl::FunctionRef<bool()> keep_going);
+                                  absl::FunctionRef<bool()> keep_going,
+                                  const T* correction = nullptr);
 
 }  // namespace parley
 

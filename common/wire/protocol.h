@@ -27,6 +27,7 @@ inline constexpr int kMaxExceptRuns = 100;  // of a Register
 // So many bytes of payloads may travel within their Task or UpdateReady.
 inline constexpr int64_t kInlineBytes = 512 << 10;
 inline constexpr char kModelPayload[] = "model";
+inline constexpr char kControlPayload[] = "control";  // SCAFFOLD's variate
 
 // In Register.features, of a client that
 inline constexpr char kGossipFeature[] = "gossip";  // can be a peer

@@ -8,7 +8,6 @@ add_library(parley_server_host STATIC
   run_host.cc
   run_host_queue.cc
   run_host_status.cc
-  surveyed_run.cc
 )
 target_link_libraries(parley_server_host PUBLIC
   absl::any_invocable absl::status absl::statusor absl::strings absl::time

@@ -34,6 +34,11 @@ struct HostedRun : std::enable_shared_from_this<HostedRun> {
     kOver,
   };
 
+  // Whether it lacks clients, so that other runs do not wait for it.
+  static bool IsStuck(const v1::RunStatus& status) {
+    return status.no_client_fits() || status.blocked();
+  }
+
   std::string name;
   std::string folder;
   bool resume = false;
@@ -51,6 +56,13 @@ struct HostedRun : std::enable_shared_from_this<HostedRun> {
   // while it has no others.
   std::set<std::string> misfits;
   std::unique_ptr<RunDriver> driver;
+  // The driver of its survey, after `driver` has replaced it. Transports may
+  // still be calling it.
+  std::unique_ptr<RunDriver> retired;
+  std::atomic<bool> surveying = false;  // `driver` is that of a survey
+  // While the survey's driver is being replaced, a request to stop waits here.
+  bool handing_over = false;
+  std::function<void(RunDriver&)> deferred_stop;
   std::unique_ptr<AddressFile> address;  // as long as the driver
   DriverRef ref;                         // until it is over
   StatusBoard board;                     // told on the host's sequence

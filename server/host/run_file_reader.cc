@@ -13,7 +13,7 @@
 #include "common/files/safetensors.h"
 #include "common/report/html_report.h"
 #include "common/report/metrics_log.h"
-#include "server/round/best_model.h"
+#include "server/observers/best_model.h"
 #include "server/run/run_files.h"
 #include "server/run/run_log.h"
 #include "server/store/run_store.h"

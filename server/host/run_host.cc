@@ -10,11 +10,11 @@
 #include "common/config/survey.h"
 #include "common/config/wanted_clients.h"
 #include "common/files/file_io.h"
-#include "server/host/surveyed_run.h"
 #include "server/rendezvous/rendezvous_driver.h"
-#include "server/round/farewell.h"
 #include "server/round/round_driver.h"
 #include "server/round/run_model.h"
+#include "server/round/survey_driver.h"
+#include "server/run/farewell.h"
 #include "server/store/resumed_run.h"
 
 namespace parley {
@@ -95,6 +95,7 @@ RunHost::~RunHost() {
     MutexLock lock(mu_);
     for (const RunPtr& run : runs_) {
       drivers.push_back(std::move(run->driver));
+      drivers.push_back(std::move(run->retired));
       addresses.push_back(std::move(run->address));
       refs.push_back(std::move(run->ref));
     }
@@ -105,7 +106,7 @@ RunHost::~RunHost() {
 }
 
 absl::StatusOr<std::unique_ptr<RunDriver>> RunHost::DriverFor(
-    const RunPtr& run, v1::RunConfig config, bool surveyed) {
+    const RunPtr& run, v1::RunConfig config, const effect::HandOver* surveyed) {
   // The run outlives its driver.
   const auto on_over = [this, run = run.get()] { OnOver(run); };
   const auto on_end = [this, run = run.get()](const v1::RunStatus& status) {
@@ -131,7 +132,7 @@ absl::StatusOr<std::unique_ptr<RunDriver>> RunHost::DriverFor(
   const auto say = [name = run->name](LogLevel level, const std::string& text) {
     Log(level, absl::StrCat(name, ": ", text));
   };
-  const bool fresh = !surveyed && !HasBegun(run->folder);
+  const bool fresh = surveyed == nullptr && !HasBegun(run->folder);
   // In a queue, the earlier model may not have existed at submission.
   if (fresh) PARLEY_RETURN_IF_ERROR(MatchStartModel(&config));
   const bool compares = fresh && ComparesColumns(config);
@@ -141,23 +142,23 @@ absl::StatusOr<std::unique_ptr<RunDriver>> RunHost::DriverFor(
     PARLEY_RETURN_IF_ERROR(MakeRunModel(config, reads, nullptr).status());
   }
   if (compares || NeedsSurvey(config)) {
-    SurveyedRunOptions options;
-    options.config = std::move(config);
-    options.folder = run->folder;
-    options.resume = run->resume;
-    options.submitted_by = run->submitted_by;
-    options.clock = options_.clock;
-    options.control = options_.control;
-    options.setup = options_.setup;
-    options.make = [this, run = run.get()](v1::RunConfig complete) {
-      return DriverFor(run->shared_from_this(), std::move(complete),
-                       /*surveyed=*/true);
-    };
-    options.on_over = on_over;
-    options.on_end = on_end;
-    options.on_dismissed = on_dismissed;
+    BasicDriverOptions options{.config = std::move(config),
+                               .folder = run->folder,
+                               .submitted_by = run->submitted_by,
+                               .clock = options_.clock,
+                               .control = options_.control,
+                               .work = options_.work,
+                               .on_over = on_over,
+                               .on_end = on_end};
+    if (on_dismissed) options.on_dismissed = on_dismissed;
     if (has_queue()) options.say = say;
-    return SurveyedRun::Create(std::move(options));
+    run->surveying = true;
+    return SurveyDriver::Create(
+        std::move(options), run->resume,
+        [this, run = run.get()](effect::HandOver result) {
+          OnSetup([this, run = run->shared_from_this(),
+                   result = std::move(result)] { HandOver(run, result); });
+        });
   }
   if (config.has_gossip()) {
     RendezvousDriverOptions options;
@@ -179,6 +180,7 @@ absl::StatusOr<std::unique_ptr<RunDriver>> RunHost::DriverFor(
   options.folder = run->folder;
   options.resume = run->resume;
   options.submitted_by = run->submitted_by;
+  options.started = surveyed != nullptr && surveyed->started;
   options.strategies = options_.strategies;
   options.clock = options_.clock;
   options.control = options_.control;
@@ -189,6 +191,49 @@ absl::StatusOr<std::unique_ptr<RunDriver>> RunHost::DriverFor(
   if (!has_queue()) options.linger = kLinger;
   if (has_queue()) options.say = say;
   return RoundDriver::Create(std::move(options));
+}
+
+void RunHost::HandOver(const RunPtr& run, const effect::HandOver& surveyed) {
+  SurveyDriver* survey = nullptr;
+  {
+    MutexLock lock(mu_);
+    if (closed_ || run->stage != Stage::kActive || run->deferred_stop) return;
+    run->handing_over = true;
+    survey = static_cast<SurveyDriver*>(run->driver.get());
+  }
+  auto made = DriverFor(run, surveyed.config, &surveyed);
+  if (!made.ok()) {
+    MutexLock lock(mu_);
+    run->handing_over = false;
+    if (run->deferred_stop) return run->deferred_stop(*survey);
+    if (!IsDiskFull(made.status())) {
+      return survey->Abort(std::string(made.status().message()));
+    }
+    run->awaits = absl::StrCat("waiting for room on the disk of ", run->folder);
+    return AwaitRoom([this, run, surveyed] { HandOver(run, surveyed); });
+  }
+  (*made)->Watch([this, run = run.get()](const v1::RunStatus& status) {
+    OnStatus(run, status);
+  });
+  MutexLock lock(mu_);
+  run->retired = *std::move(made);  // Until the two change places.
+  survey->Retire([this, run = run.get()] {
+    MutexLock swapping(mu_);
+    if (closed_ || run->stage != Stage::kActive) return;
+    std::swap(run->driver, run->retired);
+    run->handing_over = run->surveying = false;
+    run->awaits.clear();
+    for (auto& [id, routed] : sessions_) {
+      if (routed.run.get() == run) Enter(id, routed.guest, routed.run);
+    }
+    run->driver->Start();
+    if (run->deferred_stop) run->deferred_stop(*run->driver);
+  });
+}
+
+void RunHost::StopDriver(HostedRun& run, std::function<void(RunDriver&)> stop) {
+  if (!run.handing_over) stop(*run.driver);
+  run.deferred_stop = std::move(stop);
 }
 
 // ------------------------------------------------------------------ sessions
@@ -224,6 +269,9 @@ void RunHost::Receive(SessionId session, v1::ClientMessage message) {
     MutexLock lock(mu_);
     const auto routed = sessions_.find(session);
     if (routed != sessions_.end()) {
+      // After a survey, the session registers again with the run's own driver.
+      if (message.has_register_()) routed->second.guest.hello = message;
+      if (message.has_leave()) routed->second.guest.hello.Clear();
       routed->second.run->driver->Receive(routed->second.id,
                                           std::move(message));
       return;
@@ -251,15 +299,9 @@ bool RunHost::Place(SessionId id, Answers* out) {
   const Guest& guest = *lobby_.Find(id);
   const v1::ClientMessage& hello = guest.hello;
   if (hello.run().empty()) {
-    for (const RunPtr& run : runs_) {
-      if (run->stage != Stage::kActive ||
-          Excepts(hello.register_(), run->name) || !Asks(*run, guest)) {
-        continue;
-      }
-      Enter(id, lobby_.Take(id), run);
-      return true;
-    }
-    return false;
+    const RunPtr run = RunFor(guest);
+    if (run != nullptr) Enter(id, lobby_.Take(id), run);
+    return run != nullptr;
   }
   const RunPtr run = Find(hello.run());
   if (run == nullptr) {
@@ -281,6 +323,46 @@ bool RunHost::Place(SessionId id, Answers* out) {
   return true;
 }
 
+RunHost::RunPtr RunHost::RunFor(const Guest& guest) {
+  RunPtr stuck;
+  for (const RunPtr& run : runs_) {
+    if (run->stage != Stage::kActive ||
+        Excepts(guest.hello.register_(), run->name) || !Asks(*run, guest)) {
+      continue;
+    }
+    if (!run->surveying || !HostedRun::IsStuck(run->status)) return run;
+    if (stuck == nullptr) stuck = run;
+  }
+  return stuck;
+}
+
+void RunHost::ReleaseFromStuckSurveys() {
+  Answers out;
+  {
+    MutexLock lock(mu_);
+    for (auto it = sessions_.begin(); it != sessions_.end() && !closed_;) {
+      const Routed& routed = it->second;
+      const bool held = routed.run->surveying &&
+                        HostedRun::IsStuck(routed.run->status) &&
+                        routed.guest.hello.run().empty();
+      const RunPtr other = held ? RunFor(routed.guest) : nullptr;
+      if (other == nullptr || HostedRun::IsStuck(other->status)) {
+        ++it;
+        continue;
+      }
+      v1::Goodbye goodbye;
+      goodbye.set_reason(absl::StrCat("run ", routed.run->name,
+                                      " is waiting; reconnect for run ",
+                                      other->name));
+      goodbye.set_retry(true);
+      routed.run->driver->CloseSession(routed.id, absl::CancelledError());
+      out.SendAway(routed.guest.sink, goodbye, absl::OkStatus());
+      it = sessions_.erase(it);
+    }
+  }
+  std::move(out).Deliver();
+}
+
 bool RunHost::Asks(HostedRun& run, const Guest& guest) {
   const v1::Register& client = guest.hello.register_();
   const absl::Status wanted =
@@ -296,7 +378,7 @@ bool RunHost::Asks(HostedRun& run, const Guest& guest) {
 void RunHost::Enter(SessionId id, Guest guest, const RunPtr& run) {
   Routed& routed = sessions_[id];
   routed.run = run;
-  routed.sink = guest.sink;
+  routed.guest = guest;
   const v1::ClientMessage hello = guest.hello;
   PeerIdentity peer = guest.peer;
   routed.id = run->driver->OpenSession(

@@ -23,6 +23,7 @@
 #include "server/host/queue_folder.h"
 #include "server/host/run_admin.h"
 #include "server/http/live_source.h"
+#include "server/round/round_events.h"
 #include "server/run/coordinator.h"
 #include "server/run/work_lane.h"
 #include "server/strategies/strategy.h"
@@ -116,7 +117,7 @@ class RunHost final : public Coordinator, public RunAdmin, public LiveSource {
   struct Routed {
     RunPtr run;
     SessionId id = 0;  // of the run's driver
-    std::shared_ptr<SessionSink> sink;
+    Guest guest;
   };
 
   RunHost(RunHostOptions options, std::unique_ptr<QueueFolder> queue);
@@ -128,6 +129,11 @@ class RunHost final : public Coordinator, public RunAdmin, public LiveSource {
   // run_host.cc: sessions and transfers
   // Brings a guest to its run; false: it has to wait.
   bool Place(SessionId id, Answers* out) REQUIRES(mu_);
+  // Returns the run for a guest that names none, or null.
+  RunPtr RunFor(const Guest& guest) REQUIRES(mu_);
+  // A client has only one session for runs that it has not joined. This makes
+  // those in a stuck survey reconnect if another run can use them.
+  void ReleaseFromStuckSurveys();
   void PlaceAll(Answers* out) REQUIRES(mu_);
   // Whether the run asks for the guest. Its driver hears where it has no other
   // client: it is then not to hold up the queue.
@@ -152,10 +158,14 @@ class RunHost final : public Coordinator, public RunAdmin, public LiveSource {
   // Tries until there is room.
   void WriteEnd(const v1::RunStatus& status);
   void SaveShorterQueue();
-  // Of the run's kind. `surveyed`: the clients have been asked already.
-  absl::StatusOr<std::unique_ptr<RunDriver>> DriverFor(const RunPtr& run,
-                                                       v1::RunConfig config,
-                                                       bool surveyed = false);
+  // Of the run's kind, or of its survey. `surveyed` is the survey's result.
+  absl::StatusOr<std::unique_ptr<RunDriver>> DriverFor(
+      const RunPtr& run, v1::RunConfig config,
+      const effect::HandOver* surveyed = nullptr);
+  // Replaces the driver of a completed survey by that of the run itself.
+  void HandOver(const RunPtr& run, const effect::HandOver& surveyed);
+  void StopDriver(HostedRun& run, std::function<void(RunDriver&)> stop)
+      REQUIRES(mu_);
   absl::Status MakeDriver(const RunPtr& run);
   absl::Status Launch(const RunPtr& run);
   void OnOver(HostedRun* run);

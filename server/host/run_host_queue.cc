@@ -96,7 +96,7 @@ absl::Status RunHost::Start(const std::string& address) {
 
 void RunHost::Suspend(const std::string& reason) {
   MutexLock lock(mu_);
-  runs_.front()->driver->Suspend(reason);
+  StopDriver(*runs_.front(), [reason](RunDriver& run) { run.Suspend(reason); });
 }
 
 void RunHost::Shutdown(const std::string& reason, Closure idle) {
@@ -110,7 +110,7 @@ void RunHost::Shutdown(const std::string& reason, Closure idle) {
     lobby_.CloseAll(goodbye, &out);
     for (auto& [id, routed] : sessions_) {
       routed.run->driver->CloseSession(routed.id, absl::CancelledError());
-      out.SendAway(std::move(routed.sink), goodbye, Dismissal(reason));
+      out.SendAway(std::move(routed.guest.sink), goodbye, Dismissal(reason));
     }
     sessions_.clear();
   }
@@ -212,8 +212,8 @@ void RunHost::BeginNext() {
       if (closed_ || address_.empty()) return;
       int going_on = 0, unfit = 0;
       for (const RunPtr& run : runs_) {
-        // One that no client fits keeps its place, but nobody waits for it.
-        if (run->stage == Stage::kActive && run->status.no_client_fits() &&
+        // One that lacks clients keeps its place, but nobody waits for it.
+        if (run->stage == Stage::kActive && HostedRun::IsStuck(run->status) &&
             ++unfit <= kMaxUnfit) {
           continue;
         }
@@ -313,11 +313,12 @@ absl::Status RunHost::Launch(const RunPtr& run) {
     run->stage = Stage::kActive;  // before it can end
     run->awaits.clear();
     run->takes_clients = true;
+    PlaceAll(&out);  // First, so that round 1 has all clients that are waiting.
     run->driver->Start();
     if (!run->stop_reason.empty()) run->driver->Stop(run->stop_reason);
-    PlaceAll(&out);
   }
   std::move(out).Deliver();
+  if (has_queue()) ReleaseFromStuckSurveys();
   return absl::OkStatus();
 }
 
@@ -392,11 +393,12 @@ void RunHost::Forget() {
 }
 
 void RunHost::Retire(const RunPtr& run) {
-  std::unique_ptr<RunDriver> driver;
+  std::unique_ptr<RunDriver> driver, retired;
   std::unique_ptr<AddressFile> address;
   {
     MutexLock lock(mu_);
     driver = std::move(run->driver);
+    retired = std::move(run->retired);
     address = std::move(run->address);
   }
 }
@@ -419,7 +421,7 @@ absl::StatusOr<std::string> RunHost::Stop(const std::string& name,
       run->stop_reason = reason;
       break;
     case Stage::kActive:
-      run->driver->Stop(reason);
+      StopDriver(*run, [reason](RunDriver& driver) { driver.Stop(reason); });
       break;
     case Stage::kEnding:
     case Stage::kOver:

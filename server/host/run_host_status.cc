@@ -57,11 +57,16 @@ void RunHost::OnStatus(HostedRun* run, const v1::RunStatus& status) {
   if (HasEnded(status.state())) return;  // End tells it
   MutexLock lock(mu_);
   if (run->stage == Stage::kOver) return;
-  if (has_queue() && status.no_client_fits() && !run->status.no_client_fits() &&
-      !gone_) {
-    LogWarning("run ", run->name,
-               " waits, and the next one may begin: ", status.detail());
-    setup_->Post([this] { BeginNext(); });
+  const bool stuck = HostedRun::IsStuck(status);
+  if (has_queue() && stuck != HostedRun::IsStuck(run->status) && !gone_) {
+    if (stuck) {
+      LogWarning("run ", run->name,
+                 " waits, and the next one may begin: ", status.detail());
+    }
+    setup_->Post([this] {
+      BeginNext();
+      ReleaseFromStuckSurveys();
+    });
   }
   const bool deserted = run->status.clients() > 0 && status.clients() == 0;
   run->status = status;

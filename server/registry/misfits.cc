@@ -13,6 +13,9 @@ constexpr size_t kMostTold = 3;
 void Misfits::Add(const std::string& client, absl::string_view reason,
                   bool asked) {
   asked_ |= asked;
+  if (asked && refusals_.size() < kMostRemembered) {
+    refusals_[client] = std::string(reason);
+  }
   if (reasons_.size() >= kMostRemembered && !reasons_.contains(client)) return;
   reasons_[client] = std::string(reason);
 }
@@ -33,13 +36,17 @@ absl::Time Misfits::gives_up_at() const {
 }
 
 std::string Misfits::Text() const {
-  std::string text = absl::StrCat(
-      "no client that came fits this run",
-      wanted_.empty() ? "" : ", which asks for clients", wanted_, ": ");
+  return absl::StrCat("no client that came fits this run",
+                      wanted_.empty() ? "" : ", which asks for clients",
+                      wanted_, ": ", List(reasons_));
+}
+
+std::string Misfits::List(const std::map<std::string, std::string>& reasons) {
+  std::string text;
   size_t told = 0;
-  for (const auto& [client, reason] : reasons_) {
+  for (const auto& [client, reason] : reasons) {
     if (told == kMostTold) {
-      absl::StrAppend(&text, "; and ", reasons_.size() - told, " more");
+      absl::StrAppend(&text, "; and ", reasons.size() - told, " more");
       break;
     }
     absl::StrAppend(&text, told++ == 0 ? "" : "; ", client, ": ", reason);

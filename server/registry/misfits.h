@@ -29,20 +29,30 @@ class Misfits {
   void Restart() { since_ = absl::InfiniteFuture(); }
   // A client has worked: the run goes with somebody.
   void Clear();
+  void OnAdmitted(const std::string& client) { refusals_.erase(client); }
   // To be called after all that, with the number of clients that are there.
   void Look(size_t registered, absl::Time now);
 
+  absl::Duration patience() const { return patience_; }
   // Nobody is there, and of those who were some could not take part.
   bool nobody_fits() const { return nobody_fits_; }
   // Infinite where it is none.
   absl::Time gives_up_at() const;
   // "no client that came fits this run: a: its data has 4 features"
   std::string Text() const;
+  // The reasons of the clients that the run asks for, but that refused it or
+  // were refused and have not been admitted since.
+  const std::map<std::string, std::string>& refusals() const {
+    return refusals_;
+  }
+  // Lists the first few as "a: reason; b: reason".
+  static std::string List(const std::map<std::string, std::string>& reasons);
 
  private:
   const absl::Duration patience_;
   const std::string wanted_;
   std::map<std::string, std::string> reasons_;  // the latest, by client
+  std::map<std::string, std::string> refusals_;
   bool asked_ = false;                          // any of them
   absl::Time since_ = absl::InfiniteFuture();
   bool nobody_fits_ = false;

@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <cerrno>
 
+#include "absl/algorithm/container.h"
 #include "absl/status/status.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
@@ -37,8 +38,9 @@ absl::Status CheckAbilities(const v1::Register& request,
                        ", which the client does not list among its encodings"));
     }
   }
-  if (std::find(request.kinds().begin(), request.kinds().end(), v1::TRAIN) ==
-      request.kinds().end()) {
+  if (options.admits) {
+    PARLEY_RETURN_IF_ERROR(options.admits(request));
+  } else if (!absl::c_linear_search(request.kinds(), v1::TRAIN)) {
     return absl::FailedPreconditionError(
         "this run needs clients that can do TRAIN, which the client does not "
         "list among its kinds");
@@ -164,8 +166,11 @@ absl::StatusOr<Admission> Registry::Admit(uint64_t session,
   known->part = part;
   known->part_may_change =
       part && !request.has_part() && Has(request, kPartChangeFeature);
-  known->evaluates = std::find(request.kinds().begin(), request.kinds().end(),
-                               v1::EVALUATE) != request.kinds().end();
+  known->kinds.clear();
+  for (const int kind : request.kinds()) {
+    if (v1::TaskKind_IsValid(kind)) known->kinds.insert(v1::TaskKind(kind));
+  }
+  misfits_.OnAdmitted(known->name);
   known->reads_inline = Has(request, kInlineFeature);
   known->quiet = Has(request, kQuietFeature);
   known->by_place = !Has(request, kNamesFeature) &&

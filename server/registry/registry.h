@@ -4,10 +4,12 @@
 #define PARLEY_SERVER_REGISTRY_REGISTRY_H_
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
 #include <queue>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -25,12 +27,14 @@
 namespace parley {
 
 struct Client {
+  bool Can(v1::TaskKind kind) const { return kinds.contains(kind); }
+
   std::string name;
   uint64_t incarnation = 0;
   uint64_t session = 0;  // 0: not connected at present
   absl::Time lease_end;
   absl::Time certificate_end = absl::InfiniteFuture();
-  bool evaluates = false;
+  std::set<v1::TaskKind> kinds;  // The tasks that it may be given.
   bool reads_inline = false;  // has kInlineFeature
   bool quiet = false;         // has kQuietFeature
   // Takes columns by their place: a parley-client without kNamesFeature.
@@ -73,6 +77,9 @@ struct RegistryOptions {
   int32_t parts = 0;  // of the named data set; 0: there is none
   std::vector<v1::Encoding> encodings;  // that every client must know
   std::vector<ClientFeature> required_features;
+  // Returns why the run has no use for such a client. If it is null, every
+  // client must be able to train.
+  std::function<absl::Status(const v1::Register&)> admits;
   v1::Cohort cohort;  // whom the run asks for
   // Parts that belong to a name from the start.
   std::map<std::string, int32_t> reserved_parts;

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "common/report/round_report.h"
-#include "server/round/held_out_measures.h"
+#include "server/aggregators/held_out_measures.h"
 
 namespace parley {
 

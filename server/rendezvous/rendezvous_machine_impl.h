@@ -17,8 +17,8 @@
 #include "server/rendezvous/peer_table.h"
 #include "server/rendezvous/rendezvous_machine.h"
 #include "server/rendezvous/round_ledger.h"
-#include "server/round/outbox.h"
-#include "server/round/reception.h"
+#include "server/run/outbox.h"
+#include "server/run/reception.h"
 
 namespace parley {
 

@@ -16,7 +16,7 @@
 #include "common/topology/topology.h"
 #include "server/rendezvous/peer_report_check.h"
 #include "server/rendezvous/rendezvous_machine_impl.h"
-#include "server/round/farewell.h"
+#include "server/run/farewell.h"
 
 namespace parley {
 namespace {

@@ -13,7 +13,7 @@
 #include "common/report/round_report.h"
 #include "parley/v1/coordinator.pb.h"
 #include "parley/v1/run.pb.h"
-#include "server/round/held_out_measures.h"
+#include "server/aggregators/held_out_measures.h"
 
 namespace parley {
 

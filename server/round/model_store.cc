@@ -6,6 +6,7 @@
 
 #include "common/base/status_macros.h"
 #include "common/kernels/kernels.h"
+#include "common/wire/protocol.h"
 
 namespace parley {
 
@@ -27,19 +28,58 @@ ModelStore::ModelStore(std::unique_ptr<Strategy> strategy,
     : strategy_(std::move(strategy)),
       optimizer_(std::move(optimizer)),
       spec_(std::move(spec)),
+      executor_(executor),
       aggregator_(strategy_.get(), spec_, executor),
       model_(std::make_shared<ParameterVector>(std::move(start))),
       buffers_(std::move(buffers)) {}
 
-UpdateView ModelStore::View(const StagedUpdate& update) const {
-  // The machine takes updates of one payload: the model's change.
-  return aggregator_.View(update.header(),
-                          update.header().payloads(0).encoding(),
-                          update.payload(0));
+void ModelStore::AddState(const std::string& name) {
+  states_[name] = {
+      std::make_shared<ParameterVector>(spec_.dtype(), spec_.elements()),
+      std::make_unique<StrategyAggregator>(strategy_.get(), spec_, executor_)};
 }
 
-void ModelStore::Accumulate(const StagedUpdate& update) {
-  aggregator_.Accumulate(View(update));
+SharedTensors ModelStore::Tensors(const std::vector<std::string>& names) const {
+  SharedTensors tensors;
+  for (const std::string& name : names) {
+    tensors.push_back(name == kModelPayload ? model_ : states_.at(name).values);
+  }
+  return tensors;
+}
+
+UpdateView ModelStore::View(const StagedUpdate& update) const {
+  // The model's change is the first payload.
+  return aggregator_.View({update.header(),
+                           update.header().payloads(0).encoding(),
+                           update.payload(0)});
+}
+
+void ModelStore::Accumulate(const StagedUpdate& update, double scale) {
+  for (int i = 0; i < update.header().payloads_size(); ++i) {
+    const v1::Payload& payload = update.header().payloads(i);
+    const auto state = states_.find(payload.name());
+    (state == states_.end() ? aggregator_ : *state->second.aggregator)
+        .Accumulate(
+            {update.header(), payload.encoding(), update.payload(i), scale})
+        .IgnoreError();
+  }
+}
+
+void ModelStore::Settle() {
+  aggregator_.Settle();
+  for (auto& [name, state] : states_) state.aggregator->Settle();
+}
+
+void ModelStore::Discard() {
+  aggregator_.Reset();
+  for (auto& [name, state] : states_) state.aggregator->Reset();
+}
+
+void ModelStore::LeaveToReaders() {
+  model_ = std::make_shared<ParameterVector>(model_->Clone());
+  for (auto& [name, state] : states_) {
+    state.values = std::make_shared<ParameterVector>(state.values->Clone());
+  }
 }
 
 template <typename T>
@@ -84,9 +124,25 @@ bool ModelStore::Step(int64_t round) {
   return finite;
 }
 
-absl::StatusOr<uint64_t> ModelStore::Aggregate(int64_t round) {
+absl::StatusOr<uint64_t> ModelStore::Aggregate(
+    int64_t round, const std::vector<StateRule>& rules) {
   whole_ = spec_.dtype() == DType::kFloat32 ? Step<float>(round)
                                             : Step<double>(round);
+  for (const StateRule& rule : rules) {
+    State& state = states_.at(rule.name);
+    const auto update = [&]<typename T>(absl::Span<T> values) {
+      state.aggregator->Report(
+          [&](MergeRule, int64_t begin, absl::Span<double> mean) {
+            for (size_t i = 0; i < mean.size(); ++i) {
+              T& value = values[begin + i];
+              value = static_cast<T>(rule.keep * value + rule.add * mean[i]);
+            }
+          });
+    };
+    spec_.dtype() == DType::kFloat32 ? update(state.values->As<float>())
+                                     : update(state.values->As<double>());
+    whole_ = whole_ && state.values->AllFinite();
+  }
   if (!whole_) {
     return absl::FailedPreconditionError(
         "it has numbers that are not finite: the training diverged; smaller "
@@ -100,6 +156,8 @@ std::vector<CheckpointSection> ModelStore::Sections() {
   for (const NamedArray& array : optimizer_->state()) {
     sections.push_back({array.name, array.values});
   }
+  for (auto& [name, state] : states_)
+    sections.push_back({name, state.values.get()});
   return sections;
 }
 
@@ -110,6 +168,9 @@ absl::Status ModelStore::Restore(const CheckpointReader& checkpoint) {
   PARLEY_RETURN_IF_ERROR(checkpoint.Read(kModelSection, *model_));
   for (const NamedArray& array : optimizer_->state()) {
     PARLEY_RETURN_IF_ERROR(checkpoint.Read(array.name, *array.values));
+  }
+  for (auto& [name, state] : states_) {
+    PARLEY_RETURN_IF_ERROR(checkpoint.Read(name, *state.values));
   }
   return absl::OkStatus();
 }

@@ -4,6 +4,7 @@
 #define PARLEY_SERVER_ROUND_MODEL_STORE_H_
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
@@ -14,11 +15,13 @@
 #include "common/config/build.h"
 #include "common/model/parameters.h"
 #include "parley/v1/run.pb.h"
-#include "server/round/staging.h"
+#include "server/aggregators/strategy_aggregator.h"
+#include "server/round/round_events.h"
 #include "server/store/checkpoint.h"
-#include "server/strategies/aggregator.h"
 #include "server/strategies/server_optimizer.h"
 #include "server/strategies/strategy.h"
+#include "server/transfer/staging.h"
+#include "server/transfer/transfer_pipe.h"
 
 namespace parley {
 
@@ -36,6 +39,12 @@ class ModelStore {
       ParameterSpec spec, ParameterVector start, Executor* executor,
       std::vector<ElementRange> buffers = {});
 
+  // Adds a tensor of zeros with the model's shape, which payloads of that name
+  // are aggregated into. Call it before anything is accumulated or restored.
+  void AddState(const std::string& name);
+  // Returns the model, or a state, for each name.
+  SharedTensors Tensors(const std::vector<std::string>& names) const;
+
   const ParameterSpec& spec() const { return spec_; }
   // Shared with downloads under way, some of which may be stuck.
   std::shared_ptr<const ParameterVector> model() const { return model_; }
@@ -46,26 +55,30 @@ class ModelStore {
   UpdateView View(const StagedUpdate& update) const;
   // The update counts, and must stay in place until the next Settle, Aggregate
   // or Discard.
-  void Accumulate(const StagedUpdate& update);
+  void Accumulate(const StagedUpdate& update, double scale = 1);
   // False: there is no Settle, the strategy combines all updates at once.
   bool settles() const { return aggregator_.settles(); }
   // Adds what was accumulated to the sum.
-  void Settle() { aggregator_.Settle(); }
+  void Settle();
   // Makes the model after `round`, from 1, in place, and returns its hash.
   // FailedPrecondition: it is not finite any more.
-  absl::StatusOr<uint64_t> Aggregate(int64_t round);
-  void Discard() { aggregator_.Reset(); }
+  absl::StatusOr<uint64_t> Aggregate(int64_t round,
+                                     const std::vector<StateRule>& rules = {});
+  void Discard();
 
   // Goes on in a copy: whoever reads the present one keeps it.
-  void LeaveToReaders() {
-    model_ = std::make_shared<ParameterVector>(model_->Clone());
-  }
+  void LeaveToReaders();
 
   // What a checkpoint holds; borrowed, valid until the next Aggregate.
   std::vector<CheckpointSection> Sections();
   absl::Status Restore(const CheckpointReader& checkpoint);
 
  private:
+  struct State {
+    std::shared_ptr<ParameterVector> values;
+    std::unique_ptr<StrategyAggregator> aggregator;
+  };
+
   ModelStore(std::unique_ptr<Strategy> strategy,
              std::unique_ptr<ServerOptimizer> optimizer, ParameterSpec spec,
              ParameterVector start, Executor* executor,
@@ -78,7 +91,9 @@ class ModelStore {
   const std::unique_ptr<Strategy> strategy_;
   const std::unique_ptr<ServerOptimizer> optimizer_;
   const ParameterSpec spec_;
-  Aggregator aggregator_;
+  Executor* const executor_;
+  StrategyAggregator aggregator_;
+  std::map<std::string, State> states_;
   std::shared_ptr<ParameterVector> model_;
   const std::vector<ElementRange> buffers_;
   bool whole_ = true;

@@ -1,17 +1,42 @@
 #include "server/round/round_context.h"
 
+#include <algorithm>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
+
 namespace parley {
-namespace {
+
+RoundContext::RoundContext(RoundMachineOptions given,
+                           RegistryOptions registry_options)
+    : options(std::move(given)),
+      registry(std::move(registry_options)),
+      out(options.run, options.term),
+      transfers(std::max(1, options.config.limits().transfers()), &registry,
+                &out, [this](TransferEffect effect) {
+                  std::visit([this](auto& e) { out.Add(std::move(e)); },
+                             effect);
+                }) {}
+
+bool EvaluationIsDue(const v1::RunConfig& config, int64_t round, bool changed) {
+  const int64_t every = config.evaluation().every();
+  return round >= config.stop().rounds() ||
+         (changed && every > 0 && round % every == 0);
+}
+
+std::string ContinuesIn(absl::Duration left) {
+  if (left <= absl::ZeroDuration() || left == absl::InfiniteDuration())
+    return "";
+  return absl::StrCat("; continuing without them in ",
+                      absl::ToInt64Seconds(absl::Ceil(left, absl::Seconds(1))),
+                      " s");
+}
 
 bool SameTask(const v1::TaskId& a, const v1::TaskId& b) {
   return a.run() == b.run() && a.term() == b.term() && a.round() == b.round() &&
          a.phase() == b.phase() && a.client() == b.client() &&
          a.attempt() == b.attempt();
 }
-
-}  // namespace
 
 void SendVerdict(Outbox& out, const Client& client, const v1::TaskId& task,
                  bool accepted, absl::string_view reason) {

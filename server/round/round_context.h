@@ -3,28 +3,35 @@
 #define PARLEY_SERVER_ROUND_ROUND_CONTEXT_H_
 
 #include <cstdint>
+#include <set>
 #include <string>
 #include <utility>
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/strings/string_view.h"
 #include "server/registry/registry.h"
-#include "server/round/outbox.h"
 #include "server/round/round_machine.h"
-#include "server/round/transfer_desk.h"
+#include "server/run/outbox.h"
 #include "server/selection/selection.h"
+#include "server/transfer/transfer_scheduler.h"
 
 namespace parley {
 
+using Outbox = EffectOutbox<RoundEffect>;
+
 // Owned by the machine; outlives its parts.
 struct RoundContext {
+  RoundContext(RoundMachineOptions given, RegistryOptions registry_options);
+
   const RoundMachineOptions options;
   Registry registry;
-  CandidatePool pool;  // the names in the registry
-  TransferDesk desk;
+  // The registered clients that cohorts are drawn from, and the others, which
+  // only evaluate.
+  CandidatePool pool;
+  std::set<std::string> evaluators;
   Outbox out;
-  UpdateId last_update = 0;
-  uint64_t bytes_up = 0, bytes_down = 0;  // of payloads, in the run so far
+  TransferScheduler transfers;
+  absl::Time begun_at;  // The machine's first step.
   // When a client was lost or left last; of the first step, before any was.
   absl::Time gone_at = absl::InfinitePast();
   // What is to be told to clients whose answers counted while they were lost,
@@ -32,6 +39,14 @@ struct RoundContext {
   absl::flat_hash_map<std::string, std::pair<uint64_t, v1::TaskOver>> untold =
       {};
 };
+
+// Whether the model is evaluated after a round that has `changed` it, or not.
+bool EvaluationIsDue(const v1::RunConfig& config, int64_t round, bool changed);
+
+// Returns the end of a waiting message, or nothing if `left` is not finite.
+std::string ContinuesIn(absl::Duration left);
+
+bool SameTask(const v1::TaskId& a, const v1::TaskId& b);
 
 // What a client is told of one of its tasks. Unless it is not connected.
 void SendVerdict(Outbox& out, const Client& client, const v1::TaskId& task,

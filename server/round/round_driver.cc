@@ -9,10 +9,16 @@
 #include "common/config/model_notes.h"
 #include "common/config/run_text.h"
 #include "common/files/safetensors.h"
+#include "common/wire/spec.h"
+#include "server/programs/programs.h"
 #include "server/registry/registry.h"
+#include "server/round/round_summary.h"
 
 namespace parley {
 namespace {
+
+// A download that has stalled must not hold up the round for longer than this.
+constexpr absl::Duration kReaderPatience = absl::Seconds(5);
 
 // Of a model's file. A run that Parley 0.1 has begun, which did not keep the
 // run file as it was written, ends with the file that it would have had there.
@@ -52,24 +58,20 @@ absl::StatusOr<std::unique_ptr<RoundDriver>> RoundDriver::Create(
       RunModel model,
       MakeRunModel(options.config, checkpoint == nullptr || measures,
                    options.parallel));
-  std::unique_ptr<DirectionMeter> meter;
-  if (measures) {
-    meter = std::make_unique<DirectionMeter>(DirectionMeterOptions{
-        .config = options.config,
-        .start = model.start.Clone(),
-        .folder = options.folder,
-        .committed_rounds = store == nullptr ? 0 : store->committed_rounds(),
-        .parallel = options.parallel});
-  }
+  ParameterVector start = measures ? model.start.Clone() : ParameterVector();
   PARLEY_ASSIGN_OR_RETURN(
       auto model_store,
       ModelStore::Create(options.config.aggregation(), options.strategies,
                          model.shared, std::move(model.start), options.parallel,
                          BuffersOf(options.config, model.shared.elements())));
-  if (checkpoint != nullptr) {
-    PARLEY_RETURN_IF_ERROR(model_store->Restore(*checkpoint));
+  for (const std::string& name : StateTensorsOf(options.config)) {
+    model_store->AddState(name);
   }
   RoundMachineOptions machine;
+  if (checkpoint != nullptr) {
+    PARLEY_RETURN_IF_ERROR(model_store->Restore(*checkpoint));
+    machine.checkpoint = checkpoint->head();
+  }
   PARLEY_ASSIGN_OR_RETURN(machine.token_key, NewTokenKey());
   PARLEY_ASSIGN_OR_RETURN(machine.model_features,
                           ModelFileFeatures(options.config));
@@ -88,32 +90,36 @@ absl::StatusOr<std::unique_ptr<RoundDriver>> RoundDriver::Create(
     if (options.script.empty()) machine.parts = store->parts().parts();
   }
   FileNotes notes = NotesFor(options.config, options.folder);
-  std::unique_ptr<BestModel> best;
-  if (store != nullptr && options.script.empty() &&
-      KeepsBest(options.config, model_store->spec())) {
-    best =
-        std::make_unique<BestModel>(options.folder, store->committed_rounds(),
-                                    notes, BestBy(options.config));
-  }
   machine.script = options.script;
   machine.linger = options.linger;
+  machine.started = options.started;
+  Executor* const parallel = options.parallel;
 
-  std::unique_ptr<RoundDriver> driver(new RoundDriver(
-      std::move(options), std::move(model), std::move(model_store),
-      std::move(store), std::move(meter)));
-  driver->best_ = std::move(best);
+  std::unique_ptr<RoundDriver> driver(
+      new RoundDriver(std::move(options), std::move(model),
+                      std::move(model_store), std::move(store)));
   driver->notes_ = std::move(notes);
   driver->next_values_ = machine.next_values;
   if (driver->store() != nullptr) driver->parts_ = driver->store()->parts();
-  driver->machine_ = std::make_unique<RoundMachine>(std::move(machine));
+  if (machine.script.empty()) {
+    driver->observers_ =
+        MakeObservers({driver->config(), driver->spec(), driver->folder(),
+                       driver->notes_, machine.committed_rounds,
+                       machine.next_values, std::move(start), parallel},
+                      driver.get());
+  }
+  for (const auto& observer : driver->observers_) {
+    machine.preparing += observer->Preparation();
+  }
+  machine.observed = !machine.preparing.empty();
+  driver->machine_ = std::make_unique<RoundMachine>(machine, MakeProgram);
   PARLEY_RETURN_IF_ERROR(driver->OpenFiles());
   return driver;
 }
 
 RoundDriver::RoundDriver(RoundDriverOptions options, RunModel model,
                          std::unique_ptr<ModelStore> model_store,
-                         std::unique_ptr<RunStore> store,
-                         std::unique_ptr<DirectionMeter> meter)
+                         std::unique_ptr<RunStore> store)
     : BasicDriver({.config = std::move(options.config),
                    .folder = std::move(options.folder),
                    .submitted_by = std::move(options.submitted_by),
@@ -127,26 +133,20 @@ RoundDriver::RoundDriver(RoundDriverOptions options, RunModel model,
                   std::move(store)),
       on_round_(std::move(options.on_round)),
       evaluator_(std::move(model.evaluator)),
-      meter_(std::move(meter)),
       model_(std::move(model_store)),
-      stall_time_(kStallLeases *
-                  absl::Seconds(config().limits().lease_seconds())),
-      regions_({.memory_bytes =
-                    static_cast<uint64_t>(config().limits().staging_bytes()),
-                .disk_bytes = static_cast<uint64_t>(
-                    config().limits().staging_disk_bytes()),
-                .folder = folder()}),
-      staging_(&regions_),
+      down_(config().wire().down() == v1::ENCODING_UNSPECIFIED
+                ? NativeEncoding(model_->spec().dtype())
+                : config().wire().down()),
+      transfers_(config(), folder(), down_, options.clock, sequence(), this),
       compute_(sequence(), options.control, options.work),
-      patience_timer_(options.clock, sequence()),
-      stall_timer_(options.clock, sequence()) {}
+      patience_timer_(options.clock, sequence()) {}
 
 RoundDriver::~RoundDriver() {
   BeginClose();
-  if (meter_ != nullptr) meter_->Cancel();
+  for (const auto& observer : observers_) observer->Cancel();
   compute_.Close();
   patience_timer_.Close();
-  stall_timer_.Close();
+  transfers_.Close();
   EndClose();
 }
 
@@ -160,7 +160,15 @@ void RoundDriver::Handle(RoundEvent event) {
         machine_->Step(std::move(event), clock()->Now());
     MarkSendsAhead(effects);
     for (RoundEffect& effect : effects) {
-      std::visit([this](auto& e) { Perform(e); }, effect);
+      std::visit(
+          [this]<typename Effect>(Effect& e) {
+            if constexpr (std::is_constructible_v<TransferEffect, Effect>) {
+              transfers_.Perform(e);
+            } else {
+              Perform(e);
+            }
+          },
+          effect);
     }
   });
 }
@@ -174,9 +182,8 @@ void RoundDriver::OpenDownload(const v1::DownloadRequest& request,
                                DownloadReady ready, BreakOff break_off) {
   OnSequence([this, request, ready = std::move(ready),
               break_off = std::move(break_off)]() mutable {
-    const TransferId id = ++last_transfer_;
-    asked_[id] = {std::move(ready), nullptr, std::move(break_off)};
-    Handle(event::DownloadRequested{id, std::move(request)});
+    transfers_.OpenDownload(std::move(request), std::move(ready),
+                            std::move(break_off));
   });
 }
 
@@ -184,23 +191,237 @@ void RoundDriver::OpenUpload(const v1::TransferHeader& header,
                              UploadReady ready, BreakOff break_off) {
   OnSequence([this, header, ready = std::move(ready),
               break_off = std::move(break_off)]() mutable {
-    const TransferId id = ++last_transfer_;
-    asked_[id] = {nullptr, std::move(ready), std::move(break_off)};
-    Handle(event::UploadRequested{id, std::move(header)});
+    transfers_.OpenUpload(std::move(header), std::move(ready),
+                          std::move(break_off));
   });
+}
+
+void RoundDriver::OnTransferEvent(TransferEvent event) {
+  const bool ended = std::holds_alternative<event::TransferEnded>(event);
+  std::visit([this](auto& e) { Handle(std::move(e)); }, event);
+  if (ended) AggregateOnceUnread(true);
+}
+
+SharedTensors RoundDriver::Tensors(const std::vector<std::string>& names) {
+  return aggregate_.round == 0 ? model_->Tensors(names) : SharedTensors();
+}
+
+bool RoundDriver::FreeSpace() {
+  if (freeing_ == 0 && model_->settles() && !pending_.empty()) SettleUpdates();
+  return freeing_ > 0;
+}
+
+void RoundDriver::Perform(effect::Send& e) {
+  if (e.message.task().update_inline()) {
+    PARLEY_CHECK(aggregate_.round == 0);  // nobody writes to the model
+    std::vector<std::string> names;
+    for (const v1::Payload& payload : e.message.task().payloads()) {
+      names.push_back(payload.name());
+    }
+    SharedChunks& chunks = inline_chunks_[names];
+    if (chunks == nullptr) {
+      const auto source =
+          PayloadSource::Create(PayloadViews(model_->Tensors(names), down_), 0);
+      PARLEY_CHECK(source.ok());
+      chunks = std::make_shared<InlineChunks>(ReadAll(**source));
+    }
+    e.chunks = chunks;
+  }
+  BasicDriver::Perform(e);
+}
+
+// ------------------------------------------------------------------ the model
+
+void RoundDriver::RunFreeing(Closure job, Closure done) {
+  ++freeing_;
+  compute_.Run(std::move(job), [this, done = std::move(done)]() mutable {
+    std::move(done)();
+    --freeing_;
+    transfers_.OnSpaceFreed();
+  });
+}
+
+void RoundDriver::Perform(effect::Fold& e) {
+  pending_.push_back(transfers_.Take(e.update));
+  compute_.RunLater([this, update = pending_.back().get(), e] {
+    for (const auto& observer : observers_) {
+      observer->OnUpdate(e.round, model_->View(*update));
+    }
+    model_->Accumulate(*update, e.scale);
+  });
+  if (model_->settles() && pending_.size() >= kFoldAtOnce) SettleUpdates();
+}
+
+void RoundDriver::SettleUpdates() {
+  RunFreeing([this] { model_->Settle(); },
+             [held = std::exchange(pending_, {})]() mutable { held.clear(); });
+}
+
+void RoundDriver::Perform(effect::Aggregate& e) {
+  aggregate_ = std::move(e);
+  inline_chunks_.clear();
+  AggregateOnceUnread(true);
+}
+
+void RoundDriver::AggregateOnceUnread(bool patient) {
+  if (aggregate_.round == 0 || aggregating_ || writes_ > 0) return;
+  if (awaits_room()) return;  // a full disk holds the run here
+  const bool copy = transfers_.readers() > 0;
+  if (copy && !aggregate_.in_use) {
+    if (patient) {
+      if (patience_timer_.pending()) return;
+      return patience_timer_.Set(clock()->Now() + kReaderPatience,
+                                 [this] { AggregateOnceUnread(false); });
+    }
+    Say(LogLevel::kWarning,
+        absl::StrCat(
+            transfers_.readers(),
+            " downloads are stuck; they keep a copy of the old model"));
+  }
+  patience_timer_.Cancel();
+  transfers_.ForgetReaders();
+  aggregating_ = true;
+  const auto hash = std::make_shared<absl::StatusOr<uint64_t>>(0);  // job's
+  RunFreeing(
+      [this, hash, copy, wanted = aggregate_] {
+        if (copy) model_->LeaveToReaders();
+        *hash = model_->Aggregate(wanted.round, wanted.rules);
+      },
+      [this, hash, held = std::exchange(pending_, {})]() mutable {
+        held.clear();
+        aggregate_.round = 0;
+        aggregating_ = false;
+        Handle(event::Aggregated{hash->status(), hash->value_or(0)});
+      });
+}
+
+void RoundDriver::Perform(effect::DiscardAggregate&) {
+  RunFreeing([this] { model_->Discard(); },
+             [held = std::exchange(pending_, {})]() mutable { held.clear(); });
+}
+
+void RoundDriver::Perform(effect::EvaluateCentrally&) {
+  if (evaluator_ == nullptr) {
+    return Handle(event::CentrallyEvaluated{
+        absl::FailedPreconditionError("there is no data.test")});
+  }
+  // Shared with the job, which fills it.
+  const auto found = std::make_shared<event::CentrallyEvaluated>();
+  compute_.Run(
+      [this, found] {
+        found->metrics = evaluator_->Evaluate(*model_->model());
+        found->confusion = evaluator_->confusion();
+      },
+      [this, found] { Handle(std::move(*found)); });
+}
+
+// ------------------------------------------------------------------ observers
+
+void RoundDriver::Say(LogLevel level, std::string text) {
+  effect::Say say{level, std::move(text)};
+  Perform(say);
+}
+
+void RoundDriver::Compute(Closure job, Closure done) {
+  done ? compute_.Run(std::move(job), std::move(done))
+       : compute_.RunLater(std::move(job));
+}
+
+void RoundDriver::Write(std::function<absl::Status()> write, OnDone done) {
+  ++writes_;
+  WriteFile(std::move(write),
+            [this, done = std::move(done)](const absl::Status& status) {
+              --writes_;
+              if (done) {
+                done(status);
+              } else if (!status.ok()) {
+                Fail(status);
+              }
+              AggregateOnceUnread(true);
+            });
+}
+
+void RoundDriver::CallObservers(size_t first, const ObserverCall& call,
+                                const OnDone& done) {
+  if (first == observers_.size()) return done(absl::OkStatus());
+  call(*observers_[first],
+       [this, first, call, done](const absl::Status& status) {
+         status.ok() ? CallObservers(first + 1, call, done) : done(status);
+       });
+}
+
+void RoundDriver::OnStart() {
+  if (run_over()) return;
+  CallObservers(0, &RoundObserver::Prepare, [this](const absl::Status& status) {
+    Handle(event::Ready{status});
+  });
+}
+
+void RoundDriver::Perform(effect::Observe& e) {
+  const auto findings = std::make_shared<v1::RoundCommitted>();
+  CallObservers(
+      0,
+      [e, findings](RoundObserver& observer, const OnDone& done) {
+        observer.Measure(e.round, e.changed, findings.get(), done);
+      },
+      [this, findings](const absl::Status& status) {
+        Handle(event::Observed{status, std::move(*findings)});
+      });
+}
+
+void RoundDriver::Perform(effect::StatusChanged& e) {
+  for (const auto& observer : observers_) observer->Describe(e.status);
+  BasicDriver::Perform(e);
+}
+
+// ---------------------------------------------------------------------- files
+
+void RoundDriver::Perform(effect::Record& e) {
+  if (e.record.has_round_committed()) {
+    next_values_ = {e.record.round_committed().next_values().begin(),
+                    e.record.round_committed().next_values().end()};
+  }
+  parts_.Take(e.record);
+  Append(e.record);
+  if (e.record.has_round_committed()) SyncJournal();
+}
+
+void RoundDriver::Perform(effect::ReportRound& e) {
+  const RoundReport report = Summarize(e, Seconds());
+  Append(report);
+  for (const auto& observer : observers_) observer->OnCommit(e.round, report);
+  if (on_round_) on_round_(report);
+}
+
+void RoundDriver::Perform(effect::WriteCheckpoint& e) {
+  if (store() == nullptr) return;
+  v1::Checkpoint& head = e.head;
+  head.set_run(config().name());
+  head.set_term(store()->term());
+  head.set_round(e.round);
+  *head.mutable_spec() = SpecToProto(model_->spec());
+  head.mutable_next_values()->insert(next_values_.begin(), next_values_.end());
+  for (const auto& [client, part] : parts_.parts()) {
+    v1::PartGiven& given = *head.add_parts();
+    given.set_client(client);
+    given.set_part(part);
+  }
+  Write(
+      [this, head = std::move(head), sections = model_->Sections()] {
+        for (const auto& observer : observers_) {
+          PARLEY_RETURN_IF_ERROR(observer->BeforeCheckpoint());
+        }
+        PARLEY_RETURN_IF_ERROR(store()->WriteCheckpoint(head, sections));
+        for (const auto& observer : observers_) observer->AfterCheckpoint();
+        return absl::OkStatus();
+      },
+      nullptr);
 }
 
 void RoundDriver::Perform(effect::EndRun& e) {
   BeginEnd(e);
   patience_timer_.Cancel();
-  stall_timer_.Cancel();
-  if (meter_ != nullptr) meter_->Cancel();
-  if (best_ != nullptr && best_->best().round > 0) {
-    effect::Say say{LogLevel::kInfo,
-                    absl::StrCat("the best model is that of ",
-                                 ToText(best_->best()), ", in ", kBestFile)};
-    Perform(say);
-  }
+  for (const auto& observer : observers_) observer->OnEnd();
   // After what the lanes have under way, the last checkpoint included.
   compute_.Run([] {},
                [this] {

@@ -1,397 +1,420 @@
 #include "server/round/round_flow.h"
 
 #include <algorithm>
-#include <cmath>
+#include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "common/config/goals.h"
-#include "common/config/measured_rounds.h"
-#include "common/wire/protocol.h"
-#include "common/wire/spec.h"
+#include "server/round/cohort_phase.h"
 
 namespace parley {
 namespace {
 
-v1::Encoding EncodingOr(v1::Encoding wanted, DType dtype) {
-  if (wanted != v1::ENCODING_UNSPECIFIED) return wanted;
-  return dtype == DType::kFloat32 ? v1::ENCODING_FLOAT32 : v1::ENCODING_FLOAT64;
-}
+// Long rounds get checkpoints more often than checkpoints.every asks for.
+constexpr absl::Duration kMostUnsaved = absl::Minutes(1);
+constexpr char kMeasuringSection[] = "evaluate";
 
 }  // namespace
 
-RoundFlow::RoundFlow(RoundContext* context)
+RoundFlow::RoundFlow(RoundContext* context, RoundProgram* program)
     : context_(*context),
+      program_(*program),
       config_(context->options.config),
-      committed_(context->options.committed_rounds),
-      model_hash_(context->options.model_hash),
-      next_values_(committed_ == 0 ? FirstValues(config_)
-                                   : context->options.next_values) {}
+      committed_(context->options.committed_rounds) {
+  round_.model_hash = context->options.model_hash;
+  wait_.reason = context->options.preparing;
+  wait_.expects_return = true;
+  NextRound();
+}
 
 void RoundFlow::Begin() {
-  begun_ = context_.gone_at = context_.out.now;
+  context_.begun_at = context_.gone_at = context_.out.now;
   if (config_.stop().wall_seconds() > 0 && !IsReplay()) {
     wall_end_ = context_.out.now - context_.options.elapsed +
                 absl::Seconds(config_.stop().wall_seconds());
   }
   if (!IsReplay() && committed_ >= config_.stop().rounds()) {
     EndRun({v1::FINISHED, "all rounds were done already"});
-    return;
-  }
-  if (!context_.options.finished.empty()) {
+  } else if (!context_.options.finished.empty()) {
     EndRun({v1::FINISHED, context_.options.finished});
-    return;
+  } else if (!wait_.reason.empty()) {
+    context_.out.Say(wait_.reason);
   }
-  if (MeasuresDirection()) {
-    preparing_ = true;
-    context_.out.Add(effect::PrepareDirection{});
-  }
-  context_.out.Say(WaitsFor());
 }
 
-Phase* RoundFlow::phase() {
-  return evaluate_ != nullptr ? evaluate_.get() : train_.get();
+void RoundFlow::On(const event::Ready& ready) {
+  if (stage_ != Stage::kWaiting) return;
+  if (!ready.status.ok()) {
+    return EndRun({v1::FAILED, std::string(ready.status.message())});
+  }
+  ready_ = true;
+  Follow(program_.Begin(round_));
+  if (wait() != nullptr) context_.out.Say(wait_.reason);
+}
+
+absl::InlinedVector<Phase*, 2> RoundFlow::phases() const {
+  absl::InlinedVector<Phase*, 2> all;
+  if (phase_ != nullptr) all.push_back(phase_);
+  if (buffered_ != nullptr && buffered_.get() != phase_) {
+    all.push_back(buffered_.get());
+  }
+  return all;
+}
+
+TaskTable* RoundFlow::TasksOf(const v1::TaskId& task) const {
+  for (Phase* phase : phases()) {
+    if (phase->spec().task.task().phase() == task.phase()) {
+      return &phase->tasks();
+    }
+  }
+  return nullptr;
 }
 
 void RoundFlow::Advance() {
-  if (context_.out.now >= wall_end_ && !end_) {
+  if (context_.out.now >= wall_end_) {
     Stop(v1::FINISHED, "stop.wall_seconds have passed");
   }
-  bool moved = true;
-  while (moved && stage_ != Stage::kEnded) {
-    moved = false;
-    if (phase() != nullptr) phase()->Pump();
-    switch (stage_) {
-      case Stage::kWaiting:
-        moved = TryOpenRound();
-        break;
-      case Stage::kTraining:
-        switch (train_->outcome()) {
-          case Phase::Outcome::kOpen:
-            break;
-          case Phase::Outcome::kFull:
-            CloseTraining();
-            moved = true;
-            break;
-          case Phase::Outcome::kTooFew:
-            GiveUpTraining();
-            moved = true;
-            break;
-        }
-        break;
-      case Stage::kEvaluating: {
-        const bool open = evaluate_ != nullptr &&
-                          evaluate_->outcome() == Phase::Outcome::kOpen;
-        if (!open && !test_set_pending_ && !direction_pending_) {
-          EndEvaluation("too few clients evaluated the model");
-          moved = true;
-        }
-        break;
-      }
-      case Stage::kAggregating:
-      case Stage::kEnded:
-        break;
-    }
+  while (!ended() && AdvanceOnce()) {
   }
 }
 
-// ------------------------------------------------------------------- opening
-
-bool RoundFlow::TryOpenRound() {
-  if (IsReplay()) {
-    const auto& script = context_.options.script;
-    if (script_next_ == script.size()) {
-      EndRun({v1::FINISHED, "all recorded rounds were replayed"});
-      return true;
-    }
-    const v1::RoundOpened& recorded = script[script_next_++];
-    round_ = recorded.round();
-    std::vector<std::string> members;
-    for (const v1::CohortMember& member : recorded.cohort()) {
-      members.push_back(member.client());
-    }
-    const auto all = static_cast<int32_t>(members.size());
-    OpenRound(std::move(members), {all, all});
+bool RoundFlow::AdvanceOnce() {
+  context_.transfers.Pump();
+  for (Phase* phase : phases()) phase->Pump();
+  if (stage_ == Stage::kWaiting && ready_) {
+    Follow(program_.Begin(round_));
+    return stage_ != Stage::kWaiting;
+  }
+  if (stage_ == Stage::kPhase && phase_->verdict() != Phase::Verdict::kOpen) {
+    ClosePhase();
     return true;
   }
-  if (preparing_) return false;
-  const int64_t registered = context_.pool.size();
-  const CohortSize size = SizeCohort(config_.cohort(), registered);
-  if (const v1::RoundOpened* const earlier = EarlierRound()) {
-    if (MissingOf(*earlier) == 0) {
-      round_ = earlier->round();
-      std::vector<std::string> members;
-      for (const v1::CohortMember& member : earlier->cohort()) {
-        members.push_back(member.client());
-      }
-      const int32_t asked = earlier->cohort_size();
-      const int32_t needed = earlier->needed();
-      OpenRound(std::move(members),
-                {needed > 0 ? needed : std::min(size.needed, asked), asked});
-      return true;
-    }
-    if (context_.out.now < begun_ + kReturnTime) return false;
+  if (stage_ == Stage::kMeasuring && !progress_.test_set_pending &&
+      !progress_.observers_pending) {
+    Commit();
+    return true;
   }
-  if (registered < ClientsToOpen()) return false;
-  round_ = committed_ + 1;
-  OpenRound(DrawCohort(context_.pool, size.asked, config_.seed(), round_),
-            size);
-  return true;
+  return false;
 }
 
-// Its clients may hold answers that still count; null: there is none.
-const v1::RoundOpened* RoundFlow::EarlierRound() const {
-  const auto it = context_.options.opened.find(committed_ + 1);
-  if (it == context_.options.opened.end() || it->second.cohort().empty()) {
-    return nullptr;
+void RoundFlow::Follow(ProgramStep step) {
+  std::visit([this](auto& taken) { Take(taken); }, step);
+}
+
+void RoundFlow::Take(step::Wait& wait) {
+  stage_ = Stage::kWaiting;
+  wait_ = std::move(wait);
+  phase_ = nullptr;
+}
+
+void RoundFlow::Take(step::RunPhase& spec) {
+  if (progress_.phases == 0) OpenRound(spec);
+  v1::TaskId& id = *spec.task.mutable_task();
+  id.set_run(context_.options.run);
+  id.set_term(context_.options.term);
+  id.set_round(round_.number);
+  id.set_phase(progress_.phases++);
+  stage_ = Stage::kPhase;
+  if (!spec.buffering) {
+    cohort_phase_ = std::make_unique<CohortPhase>(std::move(spec), &context_);
+    phase_ = cohort_phase_.get();
+    return;
   }
-  return &it->second;
+  if (buffered_ == nullptr) {
+    buffered_ = std::make_unique<BufferedPhase>(std::move(spec), &context_);
+  } else {
+    buffered_->Continue(std::move(spec));
+  }
+  phase_ = buffered_.get();
 }
 
-int64_t RoundFlow::MissingOf(const v1::RoundOpened& earlier) const {
-  return std::count_if(earlier.cohort().begin(), earlier.cohort().end(),
-                       [this](const v1::CohortMember& member) {
-                         return !context_.pool.Contains(member.client());
-                       });
-}
-
-// Whether a run that is under way does with half of its parts where the others'
-// clients do not come back.
-bool RoundFlow::MayShrink() const {
-  const v1::Cohort& cohort = config_.cohort();
-  return committed_ > 0 && config_.data().has_train() &&
-         cohort.min() >= config_.data().partition().parts() &&
-         cohort.too_few() != v1::Cohort::WAIT &&
-         cohort.too_few() != v1::Cohort::FAIL;
-}
-
-int64_t RoundFlow::ClientsToOpen() const {
-  const int32_t min = std::max(1, config_.cohort().min());
-  const bool waits = context_.out.now < context_.gone_at + Phase::kPatience;
-  return MayShrink() && !waits ? ShareOf(kEnough, min) : min;
-}
-
-void RoundFlow::OpenRound(std::vector<std::string> members, CohortSize size) {
-  opened_.Clear();
-  opened_.set_round(round_);
-  opened_.set_needed(size.needed);
-  for (const std::string& name : members) {
-    v1::CohortMember& member = *opened_.add_cohort();
+void RoundFlow::OpenRound(const step::RunPhase& first) {
+  if (round_.number == 0) return;
+  v1::RoundOpened& opened = progress_.report.opened;
+  opened.set_round(round_.number);
+  opened.set_needed(first.policy.needed);
+  for (const std::string& name : first.members) {
+    v1::CohortMember& member = *opened.add_cohort();
     member.set_client(name);
     const Client* client = context_.registry.Find(name);
     if (client != nullptr && client->part) member.set_part(*client->part);
   }
   v1::JournalRecord record;
-  *record.mutable_round_opened() = opened_;
+  *record.mutable_round_opened() = opened;
   context_.out.Add(effect::Record{std::move(record)});
-
-  test_set_.reset();
-  test_set_confusion_.clear();
-  direction_.clear();
-  skipped_ = false;
-  up_before_ = context_.bytes_up;
-  down_before_ = context_.bytes_down;
-  section_seconds_.clear();
-  section_start_ = context_.out.now;
+  progress_.section_start = context_.out.now;
   unsaved_since_ = std::min(unsaved_since_, context_.out.now);
-  stage_ = Stage::kTraining;
-
-  Phase::Options options = PhaseOptions(v1::TRAIN);
-  options.members = std::move(members);
-  options.needed = size.needed;
-  options.quorum = IsReplay() || size.needed == 0
-                       ? size.needed
-                       : ShareOf(config_.cohort().quorum(), size.needed);
-  options.enough = EnoughOf(size.needed);
-  train_ = std::make_unique<Phase>(std::move(options), &context_);
 }
 
-Phase::Options RoundFlow::PhaseOptions(v1::TaskKind kind) const {
-  const v1::Cohort& cohort = config_.cohort();
-  const bool train = kind == v1::TRAIN;
-  const DType dtype = context_.options.spec.dtype();
-  Phase::Options options;
-  v1::Task& task = options.task;
-  task.mutable_task()->set_run(context_.options.run);
-  task.mutable_task()->set_term(context_.options.term);
-  task.mutable_task()->set_round(round_);
-  task.mutable_task()->set_phase(train ? 0 : 1);
-  task.set_kind(kind);
-  task.set_model_version(train ? round_ - 1 : round_);
-  task.set_model_hash(model_hash_);
-  *task.add_payloads() = PayloadFor(kModelPayload, context_.options.spec,
-                                    EncodingOr(config_.wire().down(), dtype));
-  for (const v1::RoundValue& value : config_.round_values()) {
-    const double factor = value.has_factor() ? value.factor() : 1;
-    (*task.mutable_values())[value.name()] =
-        value.initial() * std::pow(factor, static_cast<double>(round_ - 1));
+void RoundFlow::ClosePhase() {
+  const PhaseOutcome outcome = {
+      .complete = phase_->verdict() == Phase::Verdict::kComplete,
+      .hopeless = phase_->Hopeless(),
+      .last_failure = phase_->tasks().last_failure(),
+      .asked = phase_->counts().asked,
+      .answered = phase_->counts().answered};
+  if (outcome.complete) {
+    phase_->Close(round_.record);
+    EndSection(phase_->spec().name);
+  } else {
+    AbandonPhase("too few others answered");
   }
-  if (train) {
-    task.mutable_values()->insert(next_values_.begin(), next_values_.end());
+  stage_ = Stage::kMeasuring;  // No phase is running any more.
+  ProgramStep next = program_.AfterPhase(round_, outcome);
+  // Updates have counted only once the new model exists.
+  if (outcome.complete && !std::holds_alternative<step::UpdateModel>(next)) {
+    phase_->TellCounted();
   }
-  task.set_update_encoding(EncodingOr(config_.wire().up(), dtype));
-  if (IsReplay()) {
-    options.wait = true;
-    return options;
-  }
-  if (cohort.deadline_seconds() > 0) {
-    options.deadline =
-        context_.out.now + absl::Seconds(cohort.deadline_seconds());
-  }
-  options.wait = cohort.too_few() != v1::Cohort::SKIP &&
-                 cohort.too_few() != v1::Cohort::FAIL;
-  options.replace = options.wait;
-  return options;
+  Follow(std::move(next));
 }
 
-// Of so many answers, how many do once nobody is at work.
-int32_t RoundFlow::EnoughOf(int32_t needed) const {
-  const v1::Cohort& cohort = config_.cohort();
-  if (IsReplay() || needed == 0 ||
-      cohort.too_few() != v1::Cohort::TOO_FEW_UNSPECIFIED) {
-    return 0;
+void RoundFlow::AbandonPhase(absl::string_view reason) {
+  phase_->Abandon(reason, round_.record);
+  if (!phase_->spec().payloads.empty()) {
+    context_.out.Add(effect::DiscardAggregate{});
   }
-  return ShareOf(cohort.quorum() < 1 ? cohort.quorum() : kEnough, needed);
+  EndSection(phase_->spec().name);
 }
 
-// ------------------------------------------------------------------ training
-
-void RoundFlow::CloseTraining() {
-  train_->Close();
-  EndSection("train");
-  if (train_->whole() == 0) {  // a recorded round that was skipped
-    skipped_ = true;
-    BeginEvaluation(false);
-    return;
-  }
+void RoundFlow::Take(step::UpdateModel& update) {
   stage_ = Stage::kAggregating;
-  context_.out.Add(effect::Aggregate{round_});
+  context_.out.Add(effect::Aggregate{round_.number, std::move(update.rules),
+                                     /*in_use=*/buffered_ != nullptr});
 }
 
-void RoundFlow::GiveUpTraining() {
-  const bool hopeless = train_->hopeless();
-  const std::string what =
-      hopeless ? absl::StrCat("round ", round_,
-                              ": no client's answer is good, after many tries; "
-                              "the last one: ",
-                              train_->last_reason())
-               : absl::StrCat("round ", round_,
-                              ": too few clients answered: ", train_->whole(),
-                              " of ", train_->asked(), " asked");
-  train_->Abandon("too few others answered");
-  context_.out.Add(effect::DiscardAggregate{});
-  EndSection("train");
-  if (hopeless || config_.cohort().too_few() == v1::Cohort::FAIL) {
-    EndRun({v1::FAILED, what});
-    return;
-  }
-  context_.out.Warn(absl::StrCat(what, "; it is skipped"));
-  skipped_ = true;
-  BeginEvaluation(false);
-}
-
-void RoundFlow::OnAggregated(const event::Aggregated& aggregated) {
+void RoundFlow::On(const event::Aggregated& aggregated) {
   if (stage_ != Stage::kAggregating) return;
   EndSection("aggregate");
   if (!aggregated.status.ok()) {
-    EndRun({v1::FAILED, absl::StrCat("round ", round_, ": no new model: ",
-                                     aggregated.status.message())});
-    return;
+    return EndRun(
+        {v1::FAILED, absl::StrCat("round ", round_.number, ": no new model: ",
+                                  aggregated.status.message())});
   }
-  model_hash_ = aggregated.model_hash;
-  train_->TellCounted();
-  BeginEvaluation(true);
+  round_.model_hash = aggregated.model_hash;
+  progress_.changed = true;
+  phase_->TellCounted();
+  stage_ = Stage::kMeasuring;
+  if (end_) return Commit();
+  StartMeasuring();
+  Follow(program_.AfterUpdate(round_));
 }
 
-// ---------------------------------------------------------------- committing
+void RoundFlow::Take(step::Commit&) {
+  stage_ = Stage::kMeasuring;
+  StartMeasuring();
+}
+
+// The coordinator's measurements run beside the round's remaining phases.
+void RoundFlow::StartMeasuring() {
+  if (std::exchange(progress_.measuring, true) || IsReplay()) return;
+  if (context_.options.observed) {
+    progress_.observers_pending = true;
+    context_.out.Add(effect::Observe{round_.number, progress_.changed});
+  }
+  if (config_.evaluation().central() &&
+      EvaluationIsDue(config_, round_.number, progress_.changed)) {
+    progress_.test_set_pending = true;
+    context_.out.Add(effect::EvaluateCentrally{round_.number});
+  }
+}
+
+void RoundFlow::On(const event::CentrallyEvaluated& evaluated) {
+  if (ended() || !std::exchange(progress_.test_set_pending, false)) return;
+  if (!evaluated.metrics.ok()) {
+    return Stop(v1::FAILED, absl::StrCat("round ", round_.number,
+                                         ": evaluation on the test set: ",
+                                         evaluated.metrics.status().message()));
+  }
+  progress_.report.test_set = *evaluated.metrics;
+  progress_.report.test_set_confusion = evaluated.confusion;
+  round_.record.mutable_central()->insert(evaluated.metrics->begin(),
+                                          evaluated.metrics->end());
+}
+
+void RoundFlow::On(const event::Observed& observed) {
+  if (ended() || !std::exchange(progress_.observers_pending, false)) return;
+  if (!observed.status.ok()) {
+    return Stop(v1::FAILED, absl::StrCat("round ", round_.number, ": ",
+                                         observed.status.message()));
+  }
+  round_.record.MergeFrom(observed.findings);
+  if (observed.findings.ByteSizeLong() > 0) EndSection(kMeasuringSection);
+}
 
 void RoundFlow::Commit() {
-  effect::ReportRound report;
-  report.round.set_round(round_);
-  train_->AppendOutcomes(&report.round);
-  if (evaluate_ != nullptr) {
-    evaluate_->AppendOutcomes(&report.round);
-    if (evaluate_->whole() > 0) {
-      const auto found = evaluate_->measures().Numbers();
-      report.round.mutable_held_out()->insert(found.begin(), found.end());
-      report.round.mutable_held_out()->erase("accuracy");
-      report.held_out_confusion = evaluate_->measures().confusion();
-    }
+  effect::ReportRound& report = progress_.report;
+  if (report.test_set) {
+    EndSection(kMeasuringSection);
+    round_.measures = *report.test_set;
   }
-  report.round.set_model_hash(model_hash_);
-  if (test_set_) {
-    report.round.mutable_central()->insert(test_set_->begin(),
-                                           test_set_->end());
+  for (const auto& [name, value] : round_.measures) {
+    latest_measures_[name] = value;
   }
-  next_values_ = NextValuesOf(config_, report.round, next_values_);
-  report.round.mutable_next_values()->insert(next_values_.begin(),
-                                             next_values_.end());
-  report.round.mutable_direction()->insert(direction_.begin(),
-                                           direction_.end());
+  round_.record.set_round(round_.number);
+  round_.record.set_model_hash(round_.model_hash);
   v1::JournalRecord record;
-  *record.mutable_round_committed() = report.round;
+  *record.mutable_round_committed() = round_.record;
   context_.out.Add(effect::Record{std::move(record)});
 
-  report.opened = opened_;
-  report.skipped = skipped_;
-  report.test_set = test_set_;
-  report.test_set_confusion = test_set_confusion_;
-  report.bytes_up = context_.bytes_up - up_before_;
-  report.bytes_down = context_.bytes_down - down_before_;
-  report.phase_seconds = section_seconds_;
+  report.round = std::move(round_.record);
+  report.skipped = round_.skipped;
+  report.held_out_confusion = std::move(round_.confusion);
+  report.bytes_up = context_.transfers.bytes_up() - report.bytes_up;
+  report.bytes_down = context_.transfers.bytes_down() - report.bytes_down;
   report.registered = static_cast<int32_t>(context_.registry.size());
   context_.out.Add(std::move(report));
+  committed_ = round_.number;
 
-  committed_ = round_;
-  train_.reset();
-  evaluate_.reset();
-}
-
-std::optional<RoundFlow::End> RoundFlow::StopCondition(
-    const std::map<std::string, double>& found) const {
-  if (IsReplay()) return std::nullopt;
-  if (const MeasureKind* const goal = ReachedGoal(config_.stop(), found)) {
-    return End{v1::FINISHED, absl::StrCat("stop.", goal->name,
-                                          " was reached in round ", round_)};
+  if (std::optional<step::End> end = end_ ? end_ : StopCondition()) {
+    return EndRun(*std::move(end));
   }
-  if (IsLastRound()) return End{v1::FINISHED, "all rounds are done"};
-  return std::nullopt;
+  const int64_t every = config_.checkpoints().every();
+  if (every > 0 && (committed_ % every == 0 ||
+                    context_.out.now >= unsaved_since_ + kMostUnsaved)) {
+    WriteCheckpoint(/*last=*/false);
+  }
+  NextRound();
 }
+
+void RoundFlow::NextRound() {
+  stage_ = Stage::kWaiting;
+  phase_ = nullptr;
+  cohort_phase_.reset();
+  const uint64_t model_hash = round_.model_hash;
+  round_ = {};
+  round_.number = committed_ + 1;
+  round_.model_hash = model_hash;
+  progress_ = {};
+  // Commit turns these two into the round's own traffic.
+  progress_.report.bytes_up = context_.transfers.bytes_up();
+  progress_.report.bytes_down = context_.transfers.bytes_down();
+}
+
+std::optional<step::End> RoundFlow::StopCondition() const {
+  if (IsReplay()) return std::nullopt;
+  if (const MeasureKind* goal = ReachedGoal(config_.stop(), round_.measures)) {
+    return step::End{v1::FINISHED,
+                     absl::StrCat("stop.", goal->name, " was reached in round ",
+                                  committed_)};
+  }
+  if (committed_ < config_.stop().rounds()) return std::nullopt;
+  return step::End{v1::FINISHED, "all rounds are done"};
+}
+
+void RoundFlow::WriteCheckpoint(bool last) {
+  unsaved_since_ = absl::InfiniteFuture();
+  effect::WriteCheckpoint checkpoint{committed_, last};
+  program_.Save(checkpoint.head);
+  context_.out.Add(std::move(checkpoint));
+}
+
+void RoundFlow::Take(step::HandOver& hand_over) {
+  stage_ = Stage::kHandingOver;
+  phase_ = nullptr;
+  v1::JournalRecord record;
+  *record.mutable_surveyed() = round_.record;
+  context_.out.Add(effect::Record{std::move(record)});
+  context_.out.Add(std::move(hand_over));
+}
+
+void RoundFlow::Take(step::End& end) { Stop(end.state, std::move(end.reason)); }
 
 void RoundFlow::Stop(v1::RunState state, std::string reason) {
   if (end_) return;
-  end_ = End{state, std::move(reason)};
-  switch (stage_) {
-    case Stage::kTraining:
-      train_->Abandon("the run ended");
-      context_.out.Add(effect::DiscardAggregate{});
-      EndRun(*end_);
-      break;
-    case Stage::kWaiting:
-      EndRun(*end_);
-      break;
-    case Stage::kEvaluating:
-      EndEvaluation("the run ended");
-      break;
-    case Stage::kAggregating:  // its end commits the round
-    case Stage::kEnded:
-      break;
-  }
+  end_ = {state, std::move(reason)};
+  if (stage_ == Stage::kAggregating) return;  // Its end commits the round.
+  if (stage_ == Stage::kPhase) AbandonPhase("the run ended");
+  progress_.measuring ? Commit() : EndRun(*end_);
 }
 
-void RoundFlow::EndRun(End end) {
-  const bool model_is_whole = stage_ != Stage::kAggregating;
+void RoundFlow::EndRun(step::End end) {
+  if (buffered_ != nullptr) buffered_->Abandon("the run ended", round_.record);
+  const bool model_is_consistent = stage_ != Stage::kAggregating;
   stage_ = Stage::kEnded;
-  if (committed_ > 0 && model_is_whole) {
-    context_.out.Add(effect::WriteCheckpoint{committed_, true});
-  }
+  if (committed_ == round_.number) phase_ = nullptr;
+  if (committed_ > 0 && model_is_consistent) WriteCheckpoint(/*last=*/true);
   end_ = std::move(end);
 }
 
-void RoundFlow::EndSection(absl::string_view name) {
-  section_seconds_.emplace_back(
-      std::string(name),
-      absl::ToDoubleSeconds(context_.out.now - section_start_));
-  section_start_ = context_.out.now;
+void RoundFlow::EndSection(const std::string& name) {
+  auto& sections = progress_.report.phase_seconds;
+  if (sections.empty() || sections.back().first != name) {
+    sections.emplace_back(name, 0);
+  }
+  sections.back().second += absl::ToDoubleSeconds(
+      context_.out.now -
+      std::exchange(progress_.section_start, context_.out.now));
+}
+
+absl::Time RoundFlow::NextTimer() const {
+  absl::Time next = std::min(end_ ? absl::InfiniteFuture() : wall_end_,
+                             context_.transfers.NextTimer());
+  for (const Phase* phase : phases()) next = std::min(next, phase->NextTimer());
+  const bool wakes = wait() != nullptr && wait_.until > context_.out.now;
+  return wakes ? std::min(next, wait_.until) : next;
+}
+
+std::string RoundFlow::WaitsFor() const {
+  switch (stage_) {
+    case Stage::kWaiting:
+      return wait_.reason;
+    case Stage::kPhase:
+      return phase_->WaitsFor();
+    case Stage::kAggregating:
+      return absl::StrCat("round ", round_.number,
+                          ": waiting for the new model to be made");
+    case Stage::kMeasuring:
+      return absl::StrCat("round ", round_.number, ": waiting for the ",
+                          progress_.test_set_pending
+                              ? "evaluation on the test set"
+                              : "diagnostics");
+    case Stage::kHandingOver:
+      return "starting the run";
+    case Stage::kEnded:
+      break;
+  }
+  return "";
+}
+
+v1::RunStatus RoundFlow::Status() const {
+  v1::RunStatus status;
+  status.set_run(context_.options.run);
+  status.set_round(committed_);
+  status.set_rounds(IsReplay() ? std::ssize(context_.options.script)
+                               : config_.stop().rounds());
+  if (ended()) {
+    status.set_state(end_->state);
+    status.set_detail(end_->reason);
+  } else if (stage_ == Stage::kWaiting || round_.number == 0) {
+    status.set_state(v1::WAITING);
+    status.set_detail(WaitsFor());
+    status.set_awaited(wait() != nullptr ? wait_.awaited : 0);
+  } else {
+    status.set_state(v1::RUNNING);
+    status.set_round(round_.number);
+    status.set_phase(stage_ == Stage::kPhase         ? phase_->spec().name
+                     : stage_ == Stage::kAggregating ? "aggregate"
+                                                     : kMeasuringSection);
+  }
+  if (phase_ != nullptr && !ended()) {
+    const Phase::Counts counts = phase_->counts();
+    status.set_asked(counts.asked);
+    status.set_done(counts.answered);
+    status.set_awaited(counts.awaited);
+  }
+  for (const auto& [name, value] : latest_measures_) {
+    if (name == "loss") {
+      status.set_loss(value);
+    } else if (name == "accuracy") {
+      status.set_accuracy(value);
+    } else {
+      (*status.mutable_measures())[name] = value;
+    }
+  }
+  status.set_bytes_up(context_.transfers.bytes_up());
+  status.set_bytes_down(context_.transfers.bytes_down());
+  status.set_clients(static_cast<int32_t>(context_.registry.size()));
+  return status;
 }
 
 }  // namespace parley

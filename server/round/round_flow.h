@@ -1,5 +1,4 @@
-// The course of a run: wait for clients, train, aggregate, evaluate, commit,
-// and again, until a stop condition holds.
+// Runs a round program round after round, until a stop condition holds.
 #ifndef PARLEY_SERVER_ROUND_ROUND_FLOW_H_
 #define PARLEY_SERVER_ROUND_ROUND_FLOW_H_
 
@@ -8,123 +7,113 @@
 #include <memory>
 #include <optional>
 #include <string>
-#include <utility>
-#include <vector>
 
+#include "absl/container/inlined_vector.h"
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
-#include "server/round/next_values.h"
-#include "server/round/phase.h"
+#include "server/round/buffered_phase.h"
 #include "server/round/round_context.h"
+#include "server/round/round_program.h"
 
 namespace parley {
 
-// Not thread-safe. The machine hands it what concerns the round and calls
-// Advance after every event.
+// Carries out the program's steps, has each new model measured, and commits
+// rounds to the journal. The machine calls Advance after every event. Not
+// thread-safe.
 class RoundFlow {
  public:
-  explicit RoundFlow(RoundContext* context);
+  // Borrows both.
+  RoundFlow(RoundContext* context, RoundProgram* program);
 
   void Begin();
-  // Takes every step that can be taken now.
   void Advance();
-  void OnAggregated(const event::Aggregated& aggregated);
-  void OnCentrallyEvaluated(const event::CentrallyEvaluated& evaluated);
-  void OnDirectionPrepared(const event::DirectionPrepared& prepared);
-  void OnDirectionMeasured(const event::DirectionMeasured& measured);
-  // Ends the run as soon as the model is whole.
+  void On(const event::Ready& ready);
+  void On(const event::Aggregated& aggregated);
+  void On(const event::CentrallyEvaluated& evaluated);
+  void On(const event::Observed& observed);
+  // Ends the run as soon as the model is consistent.
   void Stop(v1::RunState state, std::string reason);
 
-  // The phase that takes answers, or took them last in this round; null
-  // between rounds.
-  Phase* phase();
-  bool ended() const { return stage_ == Stage::kEnded; }
-  bool ending() const { return end_.has_value(); }  // or ended
-  v1::RunState end_state() const { return end_->state; }
-  const std::string& end_reason() const { return end_->reason; }
+  // The phases that clients may be talking about; the current one is first.
+  absl::InlinedVector<Phase*, 2> phases() const;
+  // Returns the table that such a task would be in, or null.
+  TaskTable* TasksOf(const v1::TaskId& task) const;
+  // Null unless the flow waits for the program, or for a phase, respectively.
+  const step::Wait* wait() const {
+    return stage_ == Stage::kWaiting ? &wait_ : nullptr;
+  }
+  Phase* running() const { return stage_ == Stage::kPhase ? phase_ : nullptr; }
 
-  // Whether clients may yet come back that an earlier coordinator has asked.
-  bool AwaitsReturn() const;
+  bool ended() const { return stage_ == Stage::kEnded; }
+  bool ending() const { return end_.has_value(); }
+  const step::End& end() const { return *end_; }
+
   absl::Time NextTimer() const;
-  // "waiting for 3 more clients (7 of 10 registered)"; empty once ended.
+  // Returns what the run is waiting for, or nothing once it has ended.
   std::string WaitsFor() const;
-  // All but the clients' rows.
+  // Returns the status without the clients' rows.
   v1::RunStatus Status() const;
 
  private:
-  // In which clients dial again that had lost a coordinator which is back.
-  static constexpr absl::Duration kReturnTime = absl::Seconds(20);
-  // The share of a cohort that does where the others do not come back.
-  static constexpr double kEnough = 0.5;
-  // Rounds that take long have checkpoints more often: a coordinator that dies
-  // costs no more, and a round that is opened again finds what its clients did.
-  static constexpr absl::Duration kMostUnsaved = absl::Minutes(1);
-
-  enum class Stage { kWaiting, kTraining, kAggregating, kEvaluating, kEnded };
-  struct End {
-    v1::RunState state;
-    std::string reason;
+  enum class Stage {
+    kWaiting,
+    kPhase,
+    kAggregating,
+    kMeasuring,
+    kHandingOver,
+    kEnded
   };
 
-  bool TryOpenRound();
-  void OpenRound(std::vector<std::string> members, CohortSize size);
-  const v1::RoundOpened* EarlierRound() const;
-  int64_t MissingOf(const v1::RoundOpened& earlier) const;
-  bool MayShrink() const;
-  int64_t ClientsToOpen() const;
-  int64_t Awaited() const;  // clients, as RunStatus has it
-  int32_t EnoughOf(int32_t needed) const;
-  Phase::Options PhaseOptions(v1::TaskKind kind) const;
-  void CloseTraining();
-  void GiveUpTraining();
-  void BeginEvaluation(bool aggregated);
-  void BeginHeldOutEvaluation();
-  bool MeasuresDirection() const {
-    return config_.diagnostics().has_direction_gap() && !IsReplay();
-  }
-  void EndEvaluation(absl::string_view unless_done);
+  // The state of one round besides Round.
+  struct Progress {
+    effect::ReportRound report;
+    int32_t phases = 0;
+    bool changed = false;  // The model has been updated.
+    bool measuring = false;
+    bool test_set_pending = false;
+    bool observers_pending = false;
+    absl::Time section_start;
+  };
+
+  bool AdvanceOnce();
+  void Follow(ProgramStep step);
+  void Take(step::RunPhase& spec);
+  void Take(step::UpdateModel& update);
+  void Take(step::Commit& commit);
+  void Take(step::Wait& wait);
+  void Take(step::End& end);
+  void Take(step::HandOver& hand_over);
+  void OpenRound(const step::RunPhase& first);
+  void ClosePhase();
+  void AbandonPhase(absl::string_view reason);
+  void StartMeasuring();
   void Commit();
-  // `found`: what the round's evaluation measured.
-  std::optional<End> StopCondition(
-      const std::map<std::string, double>& found) const;
-  void EndRun(End end);
+  std::optional<step::End> StopCondition() const;
+  void NextRound();
+  void WriteCheckpoint(bool last);
+  void EndRun(step::End end);
+  void EndSection(const std::string& name);
   bool IsReplay() const { return !context_.options.script.empty(); }
-  bool IsLastRound() const;
-  void EndSection(absl::string_view name);
 
   RoundContext& context_;
+  RoundProgram& program_;
   const v1::RunConfig& config_;
 
   Stage stage_ = Stage::kWaiting;
-  absl::Time begun_;
-  // The first round without a checkpoint was opened then.
-  absl::Time unsaved_since_ = absl::InfiniteFuture();
+  bool ready_ = false;
+  step::Wait wait_;
+  std::optional<step::End> end_;  // Requested or reached.
   absl::Time wall_end_ = absl::InfiniteFuture();
+  // When the first round without a checkpoint was opened.
+  absl::Time unsaved_since_ = absl::InfiniteFuture();
   int64_t committed_;
-  size_t script_next_ = 0;
-  std::optional<End> end_;  // wanted, or reached
-  bool preparing_ = false;  // until DirectionPrepared
+  std::map<std::string, double> latest_measures_;
 
-  // Of the round.
-  int64_t round_ = 0;
-  v1::RoundOpened opened_;
-  std::unique_ptr<Phase> train_;
-  std::unique_ptr<Phase> evaluate_;
-  bool test_set_pending_ = false;
-  bool skipped_ = false;
-  std::optional<std::map<std::string, double>> test_set_;
-  std::vector<int64_t> test_set_confusion_;
-  bool direction_pending_ = false;
-  std::map<std::string, double> direction_;
-  uint64_t model_hash_;
-  std::vector<std::pair<std::string, double>> section_seconds_;
-  absl::Time section_start_;
-  uint64_t up_before_ = 0, down_before_ = 0;  // bytes, as the round began
-
-  // Of the run.
-  NextValues next_values_;  // of the next round, once one is committed
-  std::map<std::string, double> found_;   // "loss", "accuracy", ...: the latest
-  std::optional<double> gap_, log_loss_;  // as direction_ last had them
+  Round round_;
+  Progress progress_;
+  std::unique_ptr<Phase> cohort_phase_;      // The round's latest.
+  std::unique_ptr<BufferedPhase> buffered_;  // It outlives rounds.
+  Phase* phase_ = nullptr;                   // One of the two.
 };
 
 }  // namespace parley

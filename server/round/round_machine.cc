@@ -8,20 +8,23 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/printable.h"
 #include "server/registry/welcome.h"
-#include "server/round/farewell.h"
 #include "server/round/phase.h"
-#include "server/round/reception.h"
 #include "server/round/round_context.h"
 #include "server/round/round_flow.h"
-#include "server/round/teller.h"
+#include "server/round/status_reporter.h"
+#include "server/run/farewell.h"
+#include "server/run/reception.h"
 
 namespace parley {
 namespace {
 
-RegistryOptions ToRegistryOptions(const RoundMachineOptions& options) {
+RegistryOptions ToRegistryOptions(
+    const RoundMachineOptions& options,
+    std::function<absl::Status(const v1::Register&)> admits) {
   const v1::RunConfig& config = options.config;
   RegistryOptions registry =
       RegistryOptionsOf(config, options.run, options.term, options.token_key);
+  registry.admits = std::move(admits);
   const bool wide = options.spec.dtype() == DType::kFloat64;
   for (v1::Encoding encoding : {config.wire().down(), config.wire().up()}) {
     if (encoding == v1::ENCODING_UNSPECIFIED) {
@@ -49,8 +52,12 @@ RegistryOptions ToRegistryOptions(const RoundMachineOptions& options) {
 // people are told.
 class RoundMachine::Impl {
  public:
-  explicit Impl(RoundMachineOptions options)
-      : context_(MakeContext(std::move(options))),
+  Impl(const RoundMachineOptions& options, const ProgramFactory& make_program)
+      : context_(options, ToRegistryOptions(options,
+                                            [this](const v1::Register& client) {
+                                              return program_->Admits(client);
+                                            })),
+        program_(make_program(&context_)),
         out_(context_.out),
         reception_(
             MakeWelcome(context_.options.config, context_.options.spec,
@@ -58,41 +65,41 @@ class RoundMachine::Impl {
             absl::Seconds(context_.options.config.limits().lease_seconds()),
             &context_.registry, &out_,
             [this](Client& client) {
-              if (flow_.phase() != nullptr) {
-                flow_.phase()->OnDisconnected(client);
+              for (Phase* phase : flow_.phases()) {
+                phase->tasks().OnDisconnected(client);
               }
             }),
-        flow_(&context_),
-        teller_(&context_, &flow_) {}
+        flow_(&context_, program_.get()),
+        reporter_(&context_, &flow_) {}
 
   std::vector<RoundEffect> Step(RoundEvent event, absl::Time now);
 
  private:
-  static RoundContext MakeContext(RoundMachineOptions options) {
-    RegistryOptions registry = ToRegistryOptions(options);
-    const int permits = std::max(1, options.config.limits().transfers());
-    Outbox out(options.run, options.term);
-    return {std::move(options),
-            Registry(std::move(registry)),
-            {},
-            TransferDesk(permits),
-            std::move(out)};
-  }
-
   void On(event::SessionOpened& e) { reception_.Open(e); }
   void On(event::MessageReceived& e);
   void On(event::SessionClosed& e) { reception_.Forget(e.session); }
-  // Whether that client, by its token, may open a transfer now.
-  absl::Status MayTransfer(const std::string& client, const std::string& token);
-  void On(event::DownloadRequested& e);
-  void On(event::UploadRequested& e);
-  void On(event::TransferEnded& e);
-  void On(event::TransferCancelled& e);
-  void On(event::ChunksStaged& e);
-  void On(event::Aggregated& e) { flow_.OnAggregated(e); }
-  void On(event::CentrallyEvaluated& e) { flow_.OnCentrallyEvaluated(e); }
-  void On(event::DirectionPrepared& e) { flow_.OnDirectionPrepared(e); }
-  void On(event::DirectionMeasured& e) { flow_.OnDirectionMeasured(e); }
+  // Returns the table of a transfer's task, or refuses the transfer.
+  TaskTable* Authorize(TransferId transfer, const v1::TaskId& task,
+                       const std::string& token);
+  void On(event::DownloadRequested& e) {
+    if (auto* tasks =
+            Authorize(e.transfer, e.request.task(), e.request.token())) {
+      tasks->OnDownloadRequested(e.transfer, e.request);
+    }
+  }
+  void On(event::UploadRequested& e) {
+    if (auto* tasks =
+            Authorize(e.transfer, e.header.task(), e.header.token())) {
+      tasks->OnUploadRequested(e.transfer, e.header.task());
+    }
+  }
+  void On(event::TransferEnded& e) { context_.transfers.On(e); }
+  void On(event::TransferCancelled& e) { context_.transfers.On(e); }
+  void On(event::ChunksStaged& e) { context_.transfers.On(e); }
+  void On(event::Aggregated& e) { flow_.On(e); }
+  void On(event::CentrallyEvaluated& e) { flow_.On(e); }
+  void On(event::Ready& e) { flow_.On(e); }
+  void On(event::Observed& e) { flow_.On(e); }
   void On(event::TimerFired&) {}
   void On(event::MisfitNoted& e) {
     context_.registry.misfits().Add(e.client, e.reason, /*asked=*/false);
@@ -125,10 +132,11 @@ class RoundMachine::Impl {
   void SetTimer();
 
   RoundContext context_;
+  const std::unique_ptr<RoundProgram> program_;
   Outbox& out_;
   Reception reception_;
   RoundFlow flow_;
-  Teller teller_;
+  StatusReporter reporter_;
 
   bool begun_ = false;
   bool ended_ = false;
@@ -164,14 +172,14 @@ std::vector<RoundEffect> RoundMachine::Impl::Step(RoundEvent event,
   });
   Misfits& misfits = context_.registry.misfits();
   // Whoever is about to come back may fit.
-  misfits.Look(context_.registry.size() + (flow_.AwaitsReturn() ? 1 : 0),
-               out_.now);
+  const bool expects = flow_.wait() != nullptr && flow_.wait()->expects_return;
+  misfits.Look(context_.registry.size() + (expects ? 1 : 0), out_.now);
   if (out_.now >= misfits.gives_up_at()) {
     flow_.Stop(v1::FAILED, misfits.Text());
   }
   MaybeSortParts();
   flow_.Advance();
-  teller_.TellStatus();
+  reporter_.ReportStatus();
   if (flow_.ended()) {
     EndRun();
   } else {
@@ -198,7 +206,6 @@ void RoundMachine::Impl::On(event::MessageReceived& e) {
     return OnRegister(e.session, *session, message.register_());
   }
   if (ended_ && !message.has_leave()) return;
-  Phase* const phase = flow_.phase();
   switch (message.kind_case()) {
     case v1::ClientMessage::kHeartbeat:
     case v1::ClientMessage::kSurveyed:  // to a question before the run
@@ -212,8 +219,8 @@ void RoundMachine::Impl::On(event::MessageReceived& e) {
         reception_.Strike(e.session, *session,
                           absl::StrCat("a progress of ", progress.fraction(),
                                        ", which is not from 0 to 1"));
-      } else if (phase != nullptr) {
-        phase->OnProgress(*client, progress);
+      } else if (TaskTable* tasks = flow_.TasksOf(progress.task())) {
+        tasks->OnProgress(*client, progress);
       }
       break;
     }
@@ -222,8 +229,8 @@ void RoundMachine::Impl::On(event::MessageReceived& e) {
       if (!IsOwnTask(*client, update.task())) {
         reception_.Strike(e.session, *session,
                           "an update for another client's task");
-      } else if (phase != nullptr) {
-        phase->OnUpdateReady(*client,
+      } else if (TaskTable* tasks = flow_.TasksOf(update.task())) {
+        tasks->OnUpdateReady(*client,
                              std::move(*e.message.mutable_update_ready()));
       } else {
         AnswerLate(out_, *client, update.task());
@@ -235,8 +242,8 @@ void RoundMachine::Impl::On(event::MessageReceived& e) {
       if (!IsOwnTask(*client, failure.task())) {
         reception_.Strike(e.session, *session,
                           "a failure of another client's task");
-      } else if (phase != nullptr) {
-        phase->OnTaskFailed(*client, failure);
+      } else if (TaskTable* tasks = flow_.TasksOf(failure.task())) {
+        tasks->OnTaskFailed(*client, failure);
       } else {
         AnswerLate(out_, *client, failure.task());
       }
@@ -269,10 +276,16 @@ void RoundMachine::Impl::OnRegister(SessionId id, Session& session,
   if (!admission) return;
   Client& client = *admission->client;
   if (admission->part_is_new) RecordPart(client);
+  if (client.Can(v1::TRAIN) || context_.options.config.evaluation().only()) {
+    context_.pool.Add(client.name);
+    context_.evaluators.erase(client.name);
+  } else {
+    context_.pool.Remove(client.name);
+    context_.evaluators.insert(client.name);
+  }
   switch (admission->kind) {
     case Admission::Kind::kNew:
-      context_.pool.Add(client.name);
-      out_.Say(absl::StrCat(client.name, " joined, ", context_.pool.size(),
+      out_.Say(absl::StrCat(client.name, " joined, ", context_.registry.size(),
                             " registered"));
       if (const v1::Data& data = context_.options.config.data();
           client.by_place && data.by_name() && !data.has_train()) {
@@ -302,8 +315,8 @@ void RoundMachine::Impl::OnRegister(SessionId id, Session& session,
       out_.Say(absl::StrCat(client.name, " came back as another process"));
       break;
   }
-  if (flow_.phase() != nullptr) {
-    flow_.phase()->OnRegistered(client, admission->kind);
+  for (Phase* phase : flow_.phases()) {
+    phase->tasks().OnRegistered(client, admission->kind);
   }
 }
 
@@ -320,7 +333,8 @@ void RoundMachine::Impl::MaybeSortParts() {
   const RoundMachineOptions& options = context_.options;
   if (parts_sorted_ || options.committed_rounds > 0 ||
       !options.opened.empty() || !options.script.empty() ||
-      context_.pool.size() < std::max(1, options.config.cohort().min())) {
+      std::cmp_less(context_.registry.size(),
+                    std::max(1, options.config.cohort().min()))) {
     return;
   }
   parts_sorted_ = true;
@@ -340,74 +354,39 @@ void RoundMachine::Impl::RemoveClient(const std::string& name,
   context_.registry.Remove(name);
   YieldPart(name);
   context_.pool.Remove(name);
+  context_.evaluators.erase(name);
   context_.gone_at = out_.now;
-  out_.Say(absl::StrCat(name, " ", reason, "; ", context_.pool.size(),
+  out_.Say(absl::StrCat(name, " ", reason, "; ", context_.registry.size(),
                         " registered"));
-  if (flow_.phase() != nullptr) flow_.phase()->OnGone(name, reason, lost);
+  for (Phase* phase : flow_.phases()) phase->tasks().OnGone(name, reason, lost);
 }
 
 // ----------------------------------------------------------------- transfers
 
-absl::Status RoundMachine::Impl::MayTransfer(const std::string& client,
-                                             const std::string& token) {
-  if (context_.registry.FindByToken(client, token) == nullptr) {
-    return absl::PermissionDeniedError("the token is not this client's");
-  }
-  if (ended_ || flow_.phase() == nullptr) {
-    return absl::AbortedError("no task is open");
-  }
-  return absl::OkStatus();
-}
-
-void RoundMachine::Impl::On(event::DownloadRequested& e) {
-  const v1::TaskId& task = e.request.task();
-  absl::Status refused = MayTransfer(task.client(), e.request.token());
-  if (!refused.ok()) {
-    out_.Add(effect::AnswerTransfer{e.transfer, std::move(refused)});
-  } else {
-    flow_.phase()->OnDownloadRequested(e.transfer, e.request);
-  }
-}
-
-void RoundMachine::Impl::On(event::UploadRequested& e) {
-  const v1::TaskId& task = e.header.task();
-  absl::Status refused = MayTransfer(task.client(), e.header.token());
-  if (!refused.ok()) {
-    out_.Add(effect::AnswerTransfer{e.transfer, std::move(refused)});
-  } else {
-    flow_.phase()->OnUploadRequested(e.transfer, task);
-  }
-}
-
-void RoundMachine::Impl::On(event::TransferEnded& e) {
-  const auto ended = context_.desk.End(e.transfer);
-  if (!ended) return;
-  (ended->way == TransferDesk::Way::kUp ? context_.bytes_up
-                                        : context_.bytes_down) += e.bytes_moved;
-  if (ended->slot && flow_.phase() != nullptr) {
-    flow_.phase()->OnTransferEnded(*ended->slot, ended->way, e);
-  }
-}
-
-void RoundMachine::Impl::On(event::TransferCancelled& e) {
-  if (flow_.phase() != nullptr) flow_.phase()->OnTransferCancelled(e.transfer);
-}
-
-void RoundMachine::Impl::On(event::ChunksStaged& e) {
-  context_.bytes_up += e.bytes_moved;
-  if (flow_.phase() != nullptr) flow_.phase()->OnChunksStaged(e);
+TaskTable* RoundMachine::Impl::Authorize(TransferId transfer,
+                                         const v1::TaskId& task,
+                                         const std::string& token) {
+  const bool known =
+      context_.registry.FindByToken(task.client(), token) != nullptr;
+  TaskTable* const tasks = known && !ended_ ? flow_.TasksOf(task) : nullptr;
+  if (tasks != nullptr) return tasks;
+  context_.transfers.Refuse(
+      transfer,
+      known ? absl::AbortedError("no task is open")
+            : absl::PermissionDeniedError("the token is not this client's"));
+  return nullptr;
 }
 
 // -------------------------------------------------------------------- people
 
 void RoundMachine::Impl::EndRun() {
   ended_ = true;
-  const bool well = flow_.end_state() == v1::FINISHED;
-  out_.Say(absl::StrCat("the run ended: ", flow_.end_reason()),
+  const bool well = flow_.end().state == v1::FINISHED;
+  out_.Say(absl::StrCat("the run ended: ", flow_.end().reason),
            well ? LogLevel::kInfo : LogLevel::kWarning);
   reception_.HoldBack();
   out_.Add(effect::SetTimer{absl::InfiniteFuture()});
-  out_.Add(effect::EndRun{flow_.end_state(), flow_.end_reason()});
+  out_.Add(effect::EndRun{flow_.end().state, flow_.end().reason});
 }
 
 void RoundMachine::Impl::On(event::RunWritten& e) {
@@ -423,25 +402,23 @@ void RoundMachine::Impl::On(event::RunWritten& e) {
 }
 
 void RoundMachine::Impl::TellWaiting() {
-  const std::string text = teller_.TellWaiting();
+  const std::string text = reporter_.ReportWaiting();
   if (text.empty()) return;
   auto had = std::exchange(noticed_, {});
   if (std::exchange(notice_, text) != text) had.clear();
   v1::ServerMessage notice;
   notice.mutable_notice()->set_text(text);
-  const Phase* const phase = flow_.phase();
   for (const auto& [id, session] : reception_.sessions().all()) {
     const Client* client = context_.registry.Find(session.client);
-    if (client == nullptr || (phase != nullptr && phase->IsBusy(*client))) {
-      continue;
-    }
+    const auto busy = [client](Phase* phase) { return phase->IsBusy(*client); };
+    if (client == nullptr || absl::c_any_of(flow_.phases(), busy)) continue;
     if (!had.contains(id)) out_.Send(id, notice);
     noticed_.insert(id);
   }
 }
 
 void RoundMachine::Impl::SetTimer() {
-  absl::Time next = std::min(flow_.NextTimer(), teller_.NextTimer());
+  absl::Time next = std::min(flow_.NextTimer(), reporter_.NextTimer());
   next = std::min({next, reception_.NextTimer(),
                    context_.registry.misfits().gives_up_at()});
   // One that fires too early does no harm; moving it at each message would.
@@ -450,8 +427,9 @@ void RoundMachine::Impl::SetTimer() {
   out_.Add(effect::SetTimer{next});
 }
 
-RoundMachine::RoundMachine(RoundMachineOptions options)
-    : impl_(std::make_unique<Impl>(std::move(options))) {}
+RoundMachine::RoundMachine(const RoundMachineOptions& options,
+                           const ProgramFactory& make_program)
+    : impl_(std::make_unique<Impl>(options, make_program)) {}
 
 RoundMachine::~RoundMachine() = default;
 

@@ -6,6 +6,7 @@
 #define PARLEY_SERVER_ROUND_ROUND_MACHINE_H_
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <string>
@@ -45,12 +46,23 @@ struct RoundMachineOptions {
   // How long clients that are away are waited for when the run has ended by
   // itself, so that they hear of it.
   absl::Duration linger;
+  v1::Checkpoint checkpoint;  // The head of the one that the run resumes from.
+  // A survey has had cohort.min clients, so the run counts as started.
+  bool started = false;
+  std::string preparing;  // What the run waits for until event::Ready.
+  bool observed = false;  // Whether to issue effect::Observe.
 };
+
+struct RoundContext;
+class RoundProgram;
+using ProgramFactory =
+    std::function<std::unique_ptr<RoundProgram>(RoundContext* context)>;
 
 // Single-threaded; the driver calls Step from one sequence.
 class RoundMachine {
  public:
-  explicit RoundMachine(RoundMachineOptions options);
+  RoundMachine(const RoundMachineOptions& options,
+               const ProgramFactory& make_program);
   ~RoundMachine();
 
   // The effects to perform, in order. `now` never goes back. TimerFired may

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "common/report/evaluations.h"
-#include "server/round/next_values.h"
+#include "server/programs/next_values.h"
 
 namespace parley {
 namespace {

@@ -1,20 +1,19 @@
 #include "server/round/update_check.h"
 
+#include <algorithm>
 #include <cmath>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
-#include "common/wire/protocol.h"
 #include "common/wire/spec.h"
-#include "server/round/next_values.h"
 
 namespace parley {
 namespace {
 
 constexpr int kMaxEntries = 1000;           // scalars, and blobs
 constexpr size_t kMaxNameBytes = 128;       // of a scalar or blob
-constexpr size_t kMaxBlobBytes = 64 << 10;  // of all blobs together
 constexpr double kMaxSeconds = 1e9;
 
 template <typename... Args>
@@ -22,7 +21,7 @@ absl::Status Bad(const Args&... args) {
   return absl::InvalidArgumentError(absl::StrCat(args...));
 }
 
-absl::Status CheckExtras(const v1::UpdateReady& update) {
+absl::Status CheckExtras(const v1::UpdateReady& update, size_t max_blob_bytes) {
   if (update.scalars_size() > kMaxEntries) {
     return Bad(update.scalars_size(), " scalars; at most ", kMaxEntries,
                " are taken");
@@ -52,43 +51,39 @@ absl::Status CheckExtras(const v1::UpdateReady& update) {
     }
     bytes += value.size();
   }
-  if (bytes > kMaxBlobBytes) {
+  if (bytes > max_blob_bytes) {
     return Bad("the blobs have ", bytes, " bytes together; at most ",
-               kMaxBlobBytes, " are taken");
+               max_blob_bytes, " are taken");
   }
   return absl::OkStatus();
 }
 
 absl::Status CheckPayloads(const v1::UpdateReady& update, const v1::Task& task,
-                           const ParameterSpec& spec) {
-  if (task.kind() != v1::TRAIN) {
-    if (update.payloads_size() == 0) return absl::OkStatus();
-    return Bad("an evaluation's answer has no payloads, this one has ",
-               update.payloads_size());
+                           const ParameterSpec& spec,
+                           const std::vector<std::string>& names) {
+  if (!std::ranges::equal(update.payloads(), names, {}, &v1::Payload::name)) {
+    return names.empty() ? Bad("the answer must have no payloads, but has ",
+                               update.payloads_size())
+                         : Bad("the answer must have exactly the payloads '",
+                               absl::StrJoin(names, "', '"), "'");
   }
-  if (update.payloads_size() != 1 ||
-      update.payloads(0).name() != kModelPayload) {
-    return Bad("a training's answer has one payload, '", kModelPayload,
-               "', and no other");
+  for (const v1::Payload& payload : update.payloads()) {
+    if (payload.encoding() != task.update_encoding()) {
+      return Bad("the payload's encoding is ",
+                 v1::Encoding_Name(payload.encoding()), ", the task asks for ",
+                 v1::Encoding_Name(task.update_encoding()));
+    }
+    PARLEY_RETURN_IF_ERROR(CheckPayload(payload, spec));
   }
-  const v1::Payload& payload = update.payloads(0);
-  if (payload.encoding() != task.update_encoding()) {
-    return Bad("the payload's encoding is ",
-               v1::Encoding_Name(payload.encoding()), ", the task asks for ",
-               v1::Encoding_Name(task.update_encoding()));
-  }
-  if (task.values().contains(kLogLoss) &&
-      !update.scalars().contains(kLogLoss)) {
-    return Bad("the scalar '", kLogLoss,
-               "' is missing, by which the next round's steps are scaled");
-  }
-  return CheckPayload(payload, spec);
+  return absl::OkStatus();
 }
 
 }  // namespace
 
 absl::Status CheckUpdate(const v1::UpdateReady& update, const v1::Task& task,
-                         const ParameterSpec& spec, double max_weight) {
+                         const ParameterSpec& spec, double max_weight,
+                         const std::vector<std::string>& payloads,
+                         size_t max_blob_bytes) {
   const double weight = update.weight();
   if (!std::isfinite(weight) || weight <= 0) {
     return Bad("the weight is ", weight,
@@ -113,8 +108,8 @@ absl::Status CheckUpdate(const v1::UpdateReady& update, const v1::Task& task,
     return Bad("seconds is ", update.seconds(), "; 0 to ", kMaxSeconds,
                " are allowed");
   }
-  PARLEY_RETURN_IF_ERROR(CheckExtras(update));
-  return CheckPayloads(update, task, spec);
+  PARLEY_RETURN_IF_ERROR(CheckExtras(update, max_blob_bytes));
+  return CheckPayloads(update, task, spec, payloads);
 }
 
 }  // namespace parley

@@ -2,6 +2,9 @@
 #ifndef PARLEY_SERVER_ROUND_UPDATE_CHECK_H_
 #define PARLEY_SERVER_ROUND_UPDATE_CHECK_H_
 
+#include <string>
+#include <vector>
+
 #include "absl/status/status.h"
 #include "common/model/parameters.h"
 #include "parley/v1/coordinator.pb.h"
@@ -10,9 +13,11 @@ namespace parley {
 
 // OK when `update` is an answer to `task` that may count; every field but the
 // task's id is checked. InvalidArgument otherwise: the text is for the person
-// behind the client.
+// behind the client. `payloads` are the names that the answer must have.
 absl::Status CheckUpdate(const v1::UpdateReady& update, const v1::Task& task,
-                         const ParameterSpec& spec, double max_weight);
+                         const ParameterSpec& spec, double max_weight,
+                         const std::vector<std::string>& payloads,
+                         size_t max_blob_bytes);
 
 }  // namespace parley
 

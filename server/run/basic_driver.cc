@@ -99,7 +99,15 @@ void BasicDriver::Start() {
       Perform(say);
     }
     Bring(event::TimerFired{});
+    OnStart();
   });
+}
+
+void BasicDriver::Detach() {
+  closing_ = true;
+  sessions_.clear();
+  machine_timer_.Cancel();
+  watch_timer_.Cancel();
 }
 
 void BasicDriver::Stop(const std::string& reason) {

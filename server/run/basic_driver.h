@@ -72,6 +72,9 @@ class BasicDriver : public RunDriver {
   BasicDriver(BasicDriverOptions options, std::unique_ptr<RunStore> store);
   void BeginClose() { closing_ = true; }
   void EndClose();
+  // From now on the driver ignores all calls and tells nobody anything. Its
+  // sessions stay open, for another driver to take over.
+  void Detach();
   absl::Status OpenFiles();
   absl::Status KeepExported(v1::Model* model);
 
@@ -86,6 +89,8 @@ class BasicDriver : public RunDriver {
   // All below on the sequence.
   // Brings the machine what happened.
   virtual void Bring(RunEvent event) = 0;
+  // Called once, after all that was posted before Start.
+  virtual void OnStart() {}
   // How many rounds are over, of this start and those before.
   virtual int64_t RoundsOver(const v1::RunStatus& status) const = 0;
 

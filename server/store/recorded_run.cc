@@ -1,6 +1,5 @@
 #include "server/store/recorded_run.h"
 
-#include <set>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -14,7 +13,9 @@ absl::StatusOr<RecordedRun> RecordedRunOf(
     absl::Span<const v1::JournalRecord> records) {
   RecordedRun run;
   bool opened = false;
+  PartHolders holders;
   for (const v1::JournalRecord& record : records) {
+    holders.Take(record);
     switch (record.kind_case()) {
       case v1::JournalRecord::kRunOpened:
         run.opened = record.run_opened();
@@ -35,6 +36,16 @@ absl::StatusOr<RecordedRun> RecordedRunOf(
               ", which it has not opened"));
         }
         it->second.committed = record.round_committed();
+        for (const auto& outcome : record.round_committed().outcomes()) {
+          if (outcome.kind() != v1::TRAIN || !outcome.counted()) continue;
+          v1::CohortMember& member = it->second.counted.emplace_back();
+          member.set_client(outcome.client());
+          member.set_staleness(outcome.staleness());
+          member.set_state_lost(outcome.state_lost());
+          if (const auto part = holders.PartOf(outcome.client())) {
+            member.set_part(*part);
+          }
+        }
         break;
       }
       case v1::JournalRecord::kRunEnded:
@@ -44,6 +55,7 @@ absl::StatusOr<RecordedRun> RecordedRunOf(
         run.membership = record.membership();
         break;
       case v1::JournalRecord::kPartGiven:
+      case v1::JournalRecord::kSurveyed:
         break;
       case v1::JournalRecord::KIND_NOT_SET:
         break;  // of a newer version
@@ -109,6 +121,11 @@ void PartHolders::Give(const std::string& client, int32_t part) {
   holder_of_[part] = client;
 }
 
+std::optional<int32_t> PartHolders::PartOf(const std::string& client) const {
+  const auto it = part_of_.find(client);
+  return it == part_of_.end() ? std::nullopt : std::optional(it->second);
+}
+
 std::map<std::string, int32_t> PartHolders::parts() const {
   std::map<std::string, int32_t> parts;
   for (const auto& [client, part] : part_of_) {
@@ -149,17 +166,9 @@ std::vector<v1::RoundOpened> ReplayScript(const RecordedRun& run) {
   std::vector<v1::RoundOpened> script;
   for (const auto& [number, round] : run.rounds) {
     if (!round.committed.has_value()) continue;
-    std::set<std::string> counted;
-    for (const v1::TaskOutcome& outcome : round.committed->outcomes()) {
-      if (outcome.kind() == v1::TRAIN && outcome.counted()) {
-        counted.insert(outcome.client());
-      }
-    }
     v1::RoundOpened& step = script.emplace_back();
     step.set_round(number);
-    for (const v1::CohortMember& member : round.opened.cohort()) {
-      if (counted.count(member.client()) > 0) *step.add_cohort() = member;
-    }
+    step.mutable_cohort()->Assign(round.counted.begin(), round.counted.end());
   }
   return script;
 }

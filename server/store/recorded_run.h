@@ -18,6 +18,8 @@ namespace parley {
 struct RecordedRound {
   v1::RoundOpened opened;
   std::optional<v1::RoundCommitted> committed;
+  // The clients whose updates counted, in the order of aggregation.
+  std::vector<v1::CohortMember> counted;
 };
 
 struct RecordedRun {
@@ -54,6 +56,7 @@ class PartHolders {
  public:
   void Take(const v1::JournalRecord& record);
   void Give(const std::string& client, int32_t part);
+  std::optional<int32_t> PartOf(const std::string& client) const;  // its last
   std::map<std::string, int32_t> parts() const;  // by their holders
 
  private:

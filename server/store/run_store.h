@@ -84,6 +84,9 @@ class RunStore {
     return std::move(checkpoint_);
   }
 
+  // Lets another store open the folder while this one still exists.
+  void Unlock() { lock_.reset(); }
+
   bool durable() const { return options_.durable; }
   std::string Path(absl::string_view file) const;
 
@@ -118,7 +121,7 @@ class RunStore {
   v1::RunOpened Opened() const;
 
   const Options options_;
-  const std::unique_ptr<FolderLock> lock_;
+  std::unique_ptr<FolderLock> lock_;
   std::unique_ptr<Journal> journal_;
   uint64_t term_ = 1;
   uint64_t run_id_ = 0;

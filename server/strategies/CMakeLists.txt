@@ -1,5 +1,4 @@
 add_library(parley_server_strategies STATIC
-  aggregator.cc
   coordinate_median.cc
   fed_avg.cc
   order_statistics.cc

@@ -1,6 +1,6 @@
 // How the updates of a round become one change of the model. A strategy is
 // immutable and thread-safe: what it works on is in the arguments, and
-// aggregator.h holds the state of a round.
+// a StrategyAggregator holds the state of a round.
 //
 // To add one: a file beside fed_avg.cc, and a message in parley.v1.Aggregation
 // with ranges and defaults (common/config). The compiler and the tests name the

@@ -26,6 +26,8 @@ StrategyOr MakeStrategy(const v1::Aggregation& config,
   std::vector<std::string> names;
   switch (config.strategy_case()) {
     case v1::Aggregation::kFedAvg:
+    case v1::Aggregation::kScaffold:
+    case v1::Aggregation::kFedBuff:
       return MakeFedAvg(config);
     case v1::Aggregation::kUniform:
       return MakeUniform(config);

@@ -28,11 +28,11 @@ SOURCES = ("proto/parley/v1/run.proto", "common/**/*", "server/**/*", "client/**
            "tools/cli/*", "tools/sim/*")
 # Files that use a checklist's example, and need not know of another one like it.
 USERS = {"[Aa]nchored": {"common/config/diagnostics_rules.cc"},
-         "train_loss": {"server/rendezvous/gossip_progress.cc", "server/round/loss_watch.cc",
+         "train_loss": {"server/rendezvous/gossip_progress.cc", "server/observers/loss_watch.cc",
                         "tools/cli/simulate_command.cc", "common/report/run_warnings.cc",
                         "common/report/run_warnings.h"},
          "EmbeddingMlp|embedding_mlp": {"common/config/earlier_model.cc"},
-         "brier": {"common/report/run_warnings.cc", "server/round/best_model.cc"}}
+         "brier": {"common/report/run_warnings.cc", "server/observers/best_model.cc"}}
 
 
 def links_of(page: Page) -> list[tuple[pathlib.Path, str]]:

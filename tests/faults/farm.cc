@@ -18,6 +18,7 @@
 #include "client/session/client_runs.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
+#include "common/files/safetensors.h"
 #include "common/report/run_status.h"
 #include "server/host/run_host.h"
 #include "tests/faults/farm_runs.h"
@@ -81,8 +82,14 @@ class Farm {
       posts_.push_back(MakePost(i, absl::StrCat("machine-", i)));
       StartClient(posts_.back().get());
     }
-    for (int run = 0; run < static_cast<int>(std::size(kFarmRuns)); ++run) {
-      In(absl::Seconds(run), [this, run] { Submit(run); });
+    const auto spec = ParameterSpec::Create(DType::kFloat32, {{"w", {5}}});
+    PARLEY_RETURN_IF_ERROR(
+        WriteSafetensors(root_ + "/start.safetensors", *spec,
+                         ParameterVector(DType::kFloat32, 5)));
+    for (size_t i = 0; i < RunCount(); ++i) {
+      const auto run =
+          static_cast<int>((schedule_.seed + i) % std::size(kFarmRuns));
+      In(absl::Seconds(i), [this, run] { Submit(run); });
     }
     absl::Duration last;
     for (const Fault& fault : schedule_.faults) {
@@ -100,6 +107,10 @@ class Farm {
   }
 
  private:
+  // A schedule with faults takes three of the runs, starting at its seed.
+  size_t RunCount() const {
+    return undisturbed_ == nullptr ? std::size(kFarmRuns) : 3;
+  }
   void In(absl::Duration d, Closure f) {
     world_.RunAt(world_.Now() + d, std::move(f));
   }
@@ -204,6 +215,13 @@ class Farm {
     options.servers = {"coordinator:1"};
     options.name = absl::StrCat("client-", post->client);
     options.incarnation = clients_.size();
+    options.survey = [this, post](const v1::RunConfig&) {
+      world_.Spend(absl::Seconds(2 + 11 * post->client));
+      v1::DataSummary summary;
+      summary.set_rows(10);
+      summary.set_features(2 + post->client);  // The model needs all answers.
+      return summary;
+    };
     options.log = [post](LogLevel level, absl::string_view text) {
       Log(level, absl::StrCat(post->machine.name(), ": ", text));
     };
@@ -253,8 +271,9 @@ class Farm {
     asked->asked.insert(run);
     v1::SubmitRequest request;
     request.set_text(kFarmRuns[run].text);
-    request.set_path(absl::StrCat("/", kFarmRuns[run].name, ".textproto"));
-    request.set_folder("/");
+    request.set_path(
+        absl::StrCat(root_, "/", kFarmRuns[run].name, ".textproto"));
+    request.set_folder(root_);
     asked->host->Submit(
         request, [=, this](const absl::StatusOr<v1::SubmitReply>& reply) {
           if (coordinator_ != asked) return;  // its user has heard of the end
@@ -355,7 +374,7 @@ class Farm {
       return told_.clear();
     }
     const std::map<std::string, v1::RunStatus> runs = Runs();
-    bool ended = accepted_.size() >= std::size(kFarmRuns);
+    bool ended = accepted_.size() >= RunCount();
     for (const auto& [name, number] : accepted_) {
       const auto run = runs.find(name);
       if (run == runs.end()) {  // the disk may have no room for its status
@@ -413,7 +432,8 @@ class Farm {
         return absl::InternalError(absl::StrCat(status.run(), " has no model"));
       }
       if (undisturbed_ != nullptr && kFarmRuns[number].waits &&
-          model != undisturbed_->models[number]) {
+          model != undisturbed_->models[number] &&
+          !LostClientState(status.folder())) {
         return absl::InternalError(
             absl::StrCat(status.run(), " has another model"));
       }

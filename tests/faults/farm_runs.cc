@@ -35,6 +35,17 @@ std::string ModelIn(const std::string& folder) {
   return ReadAll(absl::StrCat(folder, "/", kModelFile));
 }
 
+bool LostClientState(const std::string& folder) {
+  const absl::StatusOr<RecordedRun> run = ReadRecordedRun(folder);
+  if (!run.ok()) return false;
+  for (const auto& [number, round] : run->rounds) {
+    for (const v1::CohortMember& member : round.counted) {
+      if (member.state_lost()) return true;
+    }
+  }
+  return false;
+}
+
 std::string Described(absl::Span<const v1::RunStatus> runs) {
   std::string text = absl::StrCat(runs.size(), " runs");
   for (const v1::RunStatus& run : runs) {
@@ -57,7 +68,7 @@ absl::Status CheckRounds(const v1::RunStatus& status, const FarmRun& run) {
     const std::set<std::string> clients(counted.begin(), counted.end());
     if (rounds[i].round != static_cast<int64_t>(i) + 1 ||
         clients.size() != counted.size() ||
-        clients.size() < (run.waits ? kFarmClients : 2)) {
+        clients.size() < (run.waits ? kFarmClients : run.counted)) {
       return absl::InternalError(absl::StrCat(
           status.run(), ": round ", rounds[i].round, " in line ", i + 1,
           " counts ", counted.size(), " answers of ", clients.size()));

@@ -16,6 +16,7 @@ struct FarmRun {
   const char* text;
   int rounds;
   bool waits;  // for all clients, and so to one model
+  size_t counted = 2;  // otherwise, at least so many updates in each round
 };
 inline constexpr FarmRun kFarmRuns[] = {
     {"inline",
@@ -33,11 +34,34 @@ inline constexpr FarmRun kFarmRuns[] = {
      R"(model { custom { name: 'm' spec { tensors { name: 'w' shape: 5 } } } }
         cohort { min: 3 } stop { rounds: 4 })",
      4, false},
+    {"surveyed",
+     R"(model { linear_regression {} } local { gd {} step_size { initial: 1 } }
+        data { held_out: 0.2 } cohort { min: 3 too_few: WAIT } stop { rounds: 2 })",
+     2, true},
+    {"scaffold",
+     R"(model { custom { name: 'm' spec { tensors { name: 'w' shape: 900 } } } }
+        cohort { min: 3 too_few: WAIT } checkpoints { every: 2 }
+        aggregation { scaffold {} } wire { inline_bytes: 0 } stop { rounds: 5 })",
+     5, true},
+    {"buffered",
+     R"(model { custom { name: 'm' spec { tensors { name: 'w' shape: 900 } } } }
+        cohort { min: 3 } checkpoints { every: 2 } wire { inline_bytes: 0 }
+        evaluation { held_out: true every: 2 }
+        aggregation { fed_buff { size: 2 } } stop { rounds: 7 })",
+     7, false},
+    {"evaluation",
+     R"(model { custom { name: 'm' spec { tensors { name: 'w' shape: 5 } } } }
+        cohort { min: 3 too_few: WAIT } evaluation { only: true }
+        start { file: 'start.safetensors' })",
+     1, false, 0},
 };
 
 // Of a run's folder, as they are there.
 absl::StatusOr<v1::RunStatus> StatusIn(const std::string& folder);
 std::string ModelIn(const std::string& folder);  // empty: there is none
+
+// Whether a client that restarted had lost its state, which changes the model.
+bool LostClientState(const std::string& folder);
 
 std::string Described(absl::Span<const v1::RunStatus> runs);
 

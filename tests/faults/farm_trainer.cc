@@ -15,6 +15,12 @@ absl::StatusOr<TrainResult> FarmTrainer::Train(const TrainTask& task,
   for (float& x : w.As<float>()) {
     x = 0.5F * x + static_cast<float>((client_ + 1) * task.round);
   }
+  if (task.gradient_correction != nullptr) {
+    result.step_size = 0.25;
+    for (size_t i = 0; i < w.As<float>().size(); ++i) {
+      w.As<float>()[i] -= 0.25F * task.gradient_correction->As<float>()[i];
+    }
+  }
   if (!*lies_) return result;
   switch (lie_++ % 3) {
     case 0:
@@ -31,7 +37,8 @@ absl::StatusOr<TrainResult> FarmTrainer::Train(const TrainTask& task,
 
 absl::StatusOr<TrainResult> FarmTrainer::Evaluate(const TrainTask&,
                                                   const ParameterVector&) {
-  return absl::UnimplementedError("no data");
+  world_->Spend(absl::Seconds(1 + 8 * client_));
+  return TrainResult{.examples = 1, .metrics = {{"loss", 1}}};
 }
 
 }  // namespace parley

@@ -4,7 +4,7 @@ parley_process_tests(run recovery queue cohort remote released conversation stud
 parley_process_tests(gossip_diagnostics direct)
 parley_process_tests(study_paper)
 parley_process_tests(renewal BUT test_a_year_that_takes_two_minutes)
-parley_process_tests(security_page chain audit remembered_guards)
+parley_process_tests(security_page chain audit remembered_guards programs)
 parley_process_tests(released_02 settings ONNXRUNTIME)
 parley_process_tests(exported exported_data outbound ONNXRUNTIME)
 set(outbound integration.outbound.test_no_telemetry_and_no_other_address)

@@ -17,7 +17,7 @@
 #include "common/files/safetensors.h"
 #include "common/model/model.h"
 #include "common/wire/spec.h"
-#include "server/round/best_model.h"
+#include "server/observers/best_model.h"
 #include "server/store/checkpoint.h"
 #include "server/store/run_store.h"
 #include "tools/cli/admin_target.h"

@@ -25,6 +25,8 @@ absl::StatusOr<std::optional<int64_t>> FirstDifference(const RecordedRun& run,
         "the clients of this run trained on data of their own, which is not "
         "here: it cannot be replayed");
   }
+  // An update may have to wait for its turn much longer than in the real run.
+  options.config.mutable_limits()->set_staging_bytes(UsableMemory());
   options.threads = UsableCores();
   options.script = ReplayScript(run);
   if (options.script.empty()) {

@@ -20,7 +20,7 @@
 #include "common/report/direction_facts.h"
 #include "common/report/html_report.h"
 #include "common/report/metrics_log.h"
-#include "server/round/best_model.h"
+#include "server/observers/best_model.h"
 #include "server/store/run_store.h"
 #include "tools/cli/command.h"
 #include "tools/cli/fellow.h"

@@ -86,6 +86,10 @@ int SimulateCommand(int argc, const char* const* argv) {
   flags.Add("clients", &clients, "N",
             "Deal the data out to N clients; the same as\n"
             "--set data.partition.parts=N. Default: what the run file says.");
+  double spread = 0;
+  flags.Add("speed-spread", &spread, "FACTOR",
+            "Make the slowest client this many times slower than the fastest,\n"
+            "in virtual time. Default: speeds vary by up to a factor of 3.");
   flags.Add("threads", &threads, "N",
             "That train at once; the result is the same. Default: all cores.");
   flags.Add("dir", &folder, "FOLDER",
@@ -93,6 +97,10 @@ int SimulateCommand(int argc, const char* const* argv) {
   flags.Add("json", &json, "",
             "Print the rounds as JSON, a line each, as in metrics.jsonl.");
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
+  if (spread != 0 && !(spread >= 1 && spread <= 1e6)) {
+    return flags.UsageError(
+        absl::InvalidArgumentError("--speed-spread: must be from 1 to 1e6"));
+  }
   if (threads < 1) {
     return Complain(absl::InvalidArgumentError("--threads: must be at least 1"),
                     kExitUsage);
@@ -123,6 +131,7 @@ int SimulateCommand(int argc, const char* const* argv) {
   SimulatorOptions options;
   options.config = run->config;
   options.written = PrintWritten(*run);
+  options.speed_spread = spread;
   options.threads = static_cast<int>(threads);
   options.folder = folder;
   const int64_t rounds = options.config.stop().rounds();

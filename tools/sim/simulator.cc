@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <atomic>
+#include <cmath>
 #include <deque>
 #include <map>
 #include <optional>
@@ -200,7 +201,8 @@ class Watcher {
 
 absl::Status AddClient(const SimulatorOptions& options,
                        const MakeTrainer& make_trainer, int64_t index,
-                       const Member& member, Federation* federation) {
+                       int clients, const Member& member,
+                       Federation* federation) {
   const std::string& name = member.name;
   World* world = &federation->world;
   SimulatedClient client;
@@ -225,8 +227,12 @@ absl::Status AddClient(const SimulatorOptions& options,
     const std::string line = absl::StrCat(name, ": ", text);
     say ? say(level, line) : Log(level, line);
   };
+  const double place =
+      static_cast<double>(index) / std::max(1.0, clients - 1.0);
   const double speed =
-      0.5 + Rng(options.config.seed(), name, 0, "speed").Uniform();
+      options.speed_spread > 0
+          ? std::pow(options.speed_spread, place)
+          : 0.5 + Rng(options.config.seed(), name, 0, "speed").Uniform();
   PARLEY_ASSIGN_OR_RETURN(
       client.session,
       SessionDriver::Create(
@@ -263,6 +269,9 @@ absl::Status KeepWritten(const SimulatorOptions& options) {
 absl::StatusOr<SimulatorResult> Simulate(SimulatorOptions options) {
   if (options.script.empty() && !(options.resume && HasBegun(options.folder))) {
     PARLEY_RETURN_IF_ERROR(MatchStartModel(&options.config));
+  }
+  if (options.config.has_gossip() && options.speed_spread > 0) {
+    return absl::InvalidArgumentError("--speed-spread is not for gossip runs");
   }
   if (options.config.has_gossip()) return SimulateGossip(std::move(options));
   MakeTrainer make_trainer = options.make_trainer;
@@ -307,8 +316,9 @@ absl::StatusOr<SimulatorResult> Simulate(SimulatorOptions options) {
   PARLEY_RETURN_IF_ERROR(KeepWritten(options));
   federation.clients.reserve(members.size());
   for (size_t i = 0; i < members.size(); ++i) {
-    PARLEY_RETURN_IF_ERROR(
-        AddClient(options, make_trainer, i, members[i], &federation));
+    PARLEY_RETURN_IF_ERROR(AddClient(options, make_trainer, i,
+                                     static_cast<int>(members.size()),
+                                     members[i], &federation));
   }
 
   federation.driver->Start();

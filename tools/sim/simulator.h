@@ -37,6 +37,10 @@ struct SimulatorOptions {
   // Replay: who must answer in each round; the clients are those named here.
   std::vector<v1::RoundOpened> script;
 
+  // The slowest client's steps take this many times as long as the fastest's,
+  // and the others lie in between, evenly on a logarithmic scale. 0: see below.
+  double speed_spread = 0;
+
   std::function<void(const RoundReport&)> on_round;       // may be null
   std::function<void(LogLevel, const std::string&)> say;  // null: the log
   // What share of the clients' local steps is done in the round under way: now

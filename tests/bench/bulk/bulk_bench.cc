@@ -32,12 +32,12 @@
 #include "common/wire/payload_source.h"
 #include "common/wire/protocol.h"
 #include "common/wire/spec.h"
-#include "server/round/region_pool.h"
-#include "server/round/staging.h"
-#include "server/round/transfer_pipe.h"
+#include "server/aggregators/strategy_aggregator.h"
 #include "server/rpc/server.h"
-#include "server/strategies/aggregator.h"
 #include "server/strategies/strategy.h"
+#include "server/transfer/region_pool.h"
+#include "server/transfer/staging.h"
+#include "server/transfer/transfer_pipe.h"
 #include "tests/bench/loopback.h"
 
 namespace parley {
@@ -200,8 +200,10 @@ class FoldingCoordinator final : public Coordinator {
         }));
   }
   void Fold(std::shared_ptr<StagedUpdate> update) {
-    aggregator_.Accumulate(aggregator_.View(
-        update->header(), v1::ENCODING_FLOAT32, update->payload(0)));
+    aggregator_
+        .Accumulate(
+            {update->header(), v1::ENCODING_FLOAT32, update->payload(0)})
+        .IgnoreError();
     pending_.push_back(std::move(update));
     bool last;
     {
@@ -235,7 +237,7 @@ class FoldingCoordinator final : public Coordinator {
   ParameterVector model_;
   ThreadPool executor_{2};
   const std::unique_ptr<Strategy> strategy_;
-  Aggregator aggregator_;
+  StrategyAggregator aggregator_;
   std::vector<std::shared_ptr<StagedUpdate>> pending_;
   Sequence folding_;
   Mutex mu_;

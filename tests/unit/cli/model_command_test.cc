@@ -7,7 +7,7 @@
 #include "common/base/json.h"
 #include "common/files/parameter_file.h"
 #include "common/files/safetensors.h"
-#include "server/round/best_model.h"
+#include "server/observers/best_model.h"
 #include "server/store/checkpoint.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/cli/temp_folder.h"

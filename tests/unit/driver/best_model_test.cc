@@ -1,4 +1,4 @@
-#include "server/round/best_model.h"
+#include "server/observers/best_model.h"
 
 #include <algorithm>
 #include <cmath>

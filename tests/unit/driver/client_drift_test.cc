@@ -1,4 +1,4 @@
-#include "server/round/client_drift.h"
+#include "server/observers/client_drift.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

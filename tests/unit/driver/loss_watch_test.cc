@@ -1,4 +1,4 @@
-#include "server/round/loss_watch.h"
+#include "server/observers/loss_watch.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

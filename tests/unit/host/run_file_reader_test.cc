@@ -6,7 +6,7 @@
 #include "common/files/parameter_file.h"
 #include "common/files/safetensors.h"
 #include "common/wire/spec.h"
-#include "server/round/best_model.h"
+#include "server/observers/best_model.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/store/folder.h"
 

@@ -36,10 +36,10 @@
 #include "server/http/bounded_server.h"
 #include "server/registry/registry.h"
 #include "server/rendezvous/peer_report_check.h"
-#include "server/round/session_table.h"
 #include "server/round/update_check.h"
 #include "server/rpc/file_reactor.h"
 #include "server/rpc/session_reactor.h"
+#include "server/run/session_table.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/host/recording_sink.h"
 
@@ -135,7 +135,7 @@ std::function<absl::Status(int64_t)> Answering(F change) {
     *update.add_payloads() =
         PayloadFor(kModelPayload, spec, v1::ENCODING_FLOAT32);
     change(update, n);
-    return CheckUpdate(update, task, spec, 1e9);
+    return CheckUpdate(update, task, spec, 1e9, {"model"}, 64 << 10);
   };
 }
 

@@ -124,7 +124,7 @@ TEST_F(ManyTensorsTest, AClientTrainsThem) {
   ASSERT_TRUE(trained.messages.back().has_update_ready())
       << trained.messages.back().task_failed().reason();
   EXPECT_OK(CheckUpdate(trained.messages.back().update_ready(), task, spec_,
-                        /*max_weight=*/1));
+                        /*max_weight=*/1, {"model"}, 0));
 
   v1::ServerMessage over;
   over.mutable_goodbye()->set_run_over(true);

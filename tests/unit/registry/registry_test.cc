@@ -55,7 +55,7 @@ TEST(Registry, TellsNewResumedAndRestartedApart) {
   EXPECT_EQ(a.kind, Admission::Kind::kRestarted);
   EXPECT_EQ(a.displaced, 0u);
   EXPECT_NE(a.client->token, token);
-  EXPECT_FALSE(a.client->evaluates);
+  EXPECT_FALSE(a.client->Can(v1::EVALUATE));
   EXPECT_EQ(registry.size(), 1u);
 }
 

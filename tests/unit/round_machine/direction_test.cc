@@ -61,15 +61,14 @@ TEST(DirectionRounds, NoRoundOpensBeforeThereIsAReference) {
   EXPECT_THAT(world.status->detail(), HasSubstr("direction_gap"));
   world.Advance(absl::Seconds(11));
   EXPECT_TRUE(world.Said("direction_gap"));
-  world.Step(event::DirectionPrepared{});
+  world.Step(event::Ready{});
   EXPECT_TRUE(world.client("a").task.has_value());
 }
 
 TEST(DirectionRounds, AReferenceThatCannotBeFoundEndsTheRun) {
   RoundWorld world(Measured(2));
   world.Join("a");
-  world.Step(event::DirectionPrepared{
-      absl::InvalidArgumentError("row 3 is not finite")});
+  world.Step(event::Ready{absl::InvalidArgumentError("row 3 is not finite")});
   ASSERT_TRUE(world.end.has_value());
   EXPECT_EQ(world.end->state, v1::FAILED);
   EXPECT_THAT(world.end->reason, HasSubstr("row 3 is not finite"));
@@ -81,18 +80,20 @@ TEST(DirectionRounds, AStopDoesNotWaitForTheReference) {
   world.Step(event::StopRequested{"enough"});
   ASSERT_TRUE(world.end.has_value());
   EXPECT_EQ(world.end->state, v1::STOPPED);
-  world.Step(event::DirectionPrepared{absl::CancelledError("late")});
+  world.Step(event::Ready{absl::CancelledError("late")});
   EXPECT_EQ(world.end->reason, "enough");
 }
 
-TEST(DirectionRounds, ChosenRoundsAndTheLastAreMeasuredAndRecorded) {
+TEST(DirectionRounds, FindingsAreRecorded) {
   RoundWorld world(Measured(12));
   std::vector<int64_t> asked;
   world.direction = [&](int64_t round) {
+    if (!IsMeasured(round, 1) && round < 12)
+      return std::map<std::string, double>{};
     asked.push_back(round);
     return std::map<std::string, double>{{"gap", 1.0 / round}};
   };
-  world.Step(event::DirectionPrepared{});
+  world.Step(event::Ready{});
   world.Join("a");
   world.Join("b");
   for (int round = 1; round <= 12; ++round) RunRound(world);
@@ -118,23 +119,23 @@ TEST(DirectionRounds, ChosenRoundsAndTheLastAreMeasuredAndRecorded) {
 
 TEST(DirectionRounds, ARoundWaitsForItsNumbersAndAStopDoesNot) {
   RoundWorld world(Measured(5));
-  world.Step(event::DirectionPrepared{});
+  world.Step(event::Ready{});
   world.Join("a");
   world.Join("b");
   RunRound(world);
-  EXPECT_THAT(world.reports, IsEmpty());  // MeasureDirection is under way
+  EXPECT_THAT(world.reports, IsEmpty());  // Observe is under way
   world.Step(event::StopRequested{"enough"});
   ASSERT_EQ(world.reports.size(), 1u);  // the model is whole: it is committed
   EXPECT_THAT(world.reports[0].round.direction(), IsEmpty());
   EXPECT_EQ(world.end->state, v1::STOPPED);
-  world.Step(event::DirectionMeasured{absl::CancelledError("late")});
+  world.Step(event::Observed{absl::CancelledError("late")});
   EXPECT_EQ(world.end->reason, "enough");
 }
 
 TEST(DirectionRounds, AMeasurementThatFailsEndsTheRun) {
   RoundWorld world(Measured(5));
   world.direction = [](int64_t) { return absl::InternalError("no numbers"); };
-  world.Step(event::DirectionPrepared{});
+  world.Step(event::Ready{});
   world.Join("a");
   world.Join("b");
   RunRound(world);

@@ -1,6 +1,6 @@
 // What the machines of every kind of run have in common; their own tests go
 // through it, too.
-#include "server/round/reception.h"
+#include "server/run/reception.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "common/wire/protocol.h"
+#include "server/round/round_context.h"
 
 namespace parley {
 namespace {

@@ -9,6 +9,7 @@
 #include "absl/strings/str_join.h"
 #include "common/wire/protocol.h"
 #include "common/wire/spec.h"
+#include "server/programs/programs.h"
 
 namespace parley {
 namespace {
@@ -52,7 +53,8 @@ RoundWorld::RoundWorld(v1::RunConfig config,
                        std::map<std::string, double> next_values,
                        std::map<std::string, int32_t> parts,
                        absl::Duration linger,
-                       std::map<int64_t, v1::RoundOpened> opened)
+                       std::map<int64_t, v1::RoundOpened> opened,
+                       const ProgramFactory& make_program)
     : config_(std::move(config)) {
   RoundMachineOptions options;
   options.config = config_;
@@ -66,10 +68,16 @@ RoundWorld::RoundWorld(v1::RunConfig config,
   options.parts = std::move(parts);
   options.linger = linger;
   options.opened = std::move(opened);
+  options.observed =
+      config_.diagnostics().has_direction_gap() && options.script.empty();
+  prepares = options.observed;
+  if (prepares) options.preparing = "preparing diagnostics.direction_gap";
   total_ =
       PayloadFor(kModelPayload, options.spec, v1::ENCODING_FLOAT32).bytes();
-  machine_ = std::make_unique<RoundMachine>(std::move(options));
+  machine_ = std::make_unique<RoundMachine>(
+      options, make_program ? make_program : MakeProgram);
   Step(event::TimerFired{});
+  if (!options.observed) Step(event::Ready{});
 }
 
 RoundWorld::~RoundWorld() = default;
@@ -366,14 +374,13 @@ void RoundWorld::On(const effect::OpenStaging& e) {
 }
 
 void RoundWorld::On(const effect::StageChunks& e) {
-  if (keep_log) absl::StrAppend(&log, e.update, " ", e.client, "\n");
+  if (keep_log) absl::StrAppend(&log, e.update, "\n");
   ASSERT_TRUE(staged_.contains(e.update));
-  EXPECT_EQ(staged_[e.update].client, e.client);
   EXPECT_FALSE(e.chunks.empty());
   const uint64_t staged = chunks_status.ok() ? total_ : 0;
   staged_[e.update].bytes = staged;
   queue_.push_back(
-      event::ChunksStaged{e.update, e.client, chunks_status, staged, staged});
+      event::ChunksStaged{e.update, chunks_status, staged, staged});
 }
 
 void RoundWorld::On(const effect::DropStaging& e) {
@@ -393,6 +400,7 @@ void RoundWorld::On(const effect::Fold& e) {
   EXPECT_FALSE(staged.folded) << "folded twice";
   EXPECT_EQ(staged.bytes, total_) << "not whole";
   staged.folded = true;
+  scales.push_back(e.scale);
   for (const std::string& other : folding_) EXPECT_NE(other, staged.client);
   folding_.push_back(staged.client);
 }
@@ -401,7 +409,7 @@ void RoundWorld::On(const effect::Aggregate& e) {
   if (keep_log) absl::StrAppend(&log, e.round, "\n");
   EXPECT_FALSE(folding_.empty());
   for (const auto& [id, staged] : staged_) {
-    EXPECT_TRUE(staged.folded) << "left over: " << staged.client;
+    EXPECT_TRUE(staged.folded || e.in_use) << "left over: " << staged.client;
   }
   aggregating_ = e.round;
   if (aggregates) {
@@ -423,15 +431,19 @@ void RoundWorld::On(const effect::EvaluateCentrally& e) {
   if (central) queue_.push_back(event::CentrallyEvaluated{central(e.round)});
 }
 
-void RoundWorld::On(const effect::PrepareDirection&) {
-  if (keep_log) absl::StrAppend(&log, "\n");
-  prepares = true;
+void RoundWorld::On(const effect::Observe& e) {
+  if (keep_log) absl::StrAppend(&log, e.round, "\n");
+  if (!direction) return;
+  const auto numbers = direction(e.round);
+  event::Observed observed{numbers.status()};
+  if (numbers.ok()) {
+    observed.findings.mutable_direction()->insert(numbers->begin(),
+                                                  numbers->end());
+  }
+  queue_.push_back(std::move(observed));
 }
 
-void RoundWorld::On(const effect::MeasureDirection& e) {
-  if (keep_log) absl::StrAppend(&log, e.round, "\n");
-  if (direction) queue_.push_back(event::DirectionMeasured{direction(e.round)});
-}
+void RoundWorld::On(const effect::HandOver&) { ADD_FAILURE(); }
 
 void RoundWorld::On(const effect::Record& e) {
   if (keep_log) absl::StrAppend(&log, e.record.ShortDebugString(), "\n");
@@ -447,7 +459,7 @@ void RoundWorld::On(const effect::Record& e) {
   }
   EXPECT_EQ(counted, folding_) << "the record is not what was folded";
   folded.push_back(std::exchange(folding_, {}));
-  staged_.clear();
+  std::erase_if(staged_, [](const auto& entry) { return entry.second.folded; });
 }
 
 void RoundWorld::On(const effect::ReportRound& e) {

@@ -43,7 +43,8 @@ class RoundWorld {
                       std::map<std::string, double> next_values = {},
                       std::map<std::string, int32_t> parts = {},
                       absl::Duration linger = {},
-                      std::map<int64_t, v1::RoundOpened> opened = {});
+                      std::map<int64_t, v1::RoundOpened> opened = {},
+                      const ProgramFactory& make_program = nullptr);
   ~RoundWorld();
 
   absl::Time now() const { return now_; }
@@ -86,8 +87,8 @@ class RoundWorld {
   absl::Status aggregate_status;
   bool writes = true;  // answers EndRun at once
   std::function<absl::StatusOr<std::map<std::string, double>>(int64_t)> central;
-  bool prepares = false;  // asked for PrepareDirection, which a test answers
-  // Null: MeasureDirection is not answered.
+  bool prepares = false;  // a test has to send event::Ready
+  // Null: Observe is not answered.
   std::function<absl::StatusOr<std::map<std::string, double>>(int64_t)>
       direction;
   bool answers_cancelled = true;  // ends cancelled transfers at once
@@ -104,6 +105,7 @@ class RoundWorld {
   std::optional<v1::RunStatus> status;
   std::optional<effect::EndRun> end;
   bool dismissed = false;
+  std::vector<double> scales;  // of all folds
   int discards = 0;
   std::string log;  // every effect
   bool keep_log = false;
@@ -139,8 +141,8 @@ class RoundWorld {
   void On(const effect::Aggregate& e);
   void On(const effect::DiscardAggregate& e);
   void On(const effect::EvaluateCentrally& e);
-  void On(const effect::PrepareDirection& e);
-  void On(const effect::MeasureDirection& e);
+  void On(const effect::HandOver& e);
+  void On(const effect::Observe& e);
   void On(const effect::Record& e);
   void On(const effect::ReportRound& e);
   void On(const effect::WriteCheckpoint& e);

@@ -13,6 +13,13 @@
 namespace parley {
 namespace {
 
+absl::Status Check(const v1::UpdateReady& update, const v1::Task& task,
+                   const ParameterSpec& spec) {
+  std::vector<std::string> payloads;
+  if (task.kind() == v1::TRAIN) payloads.emplace_back("model");
+  return CheckUpdate(update, task, spec, 1000, payloads, 64 << 10);
+}
+
 using ::testing::HasSubstr;
 
 class UpdateCheck : public ::testing::Test {
@@ -33,7 +40,7 @@ class UpdateCheck : public ::testing::Test {
   std::string After(F change) {
     v1::UpdateReady changed = update;
     change(changed);
-    const absl::Status status = CheckUpdate(changed, task, spec, 1000);
+    const absl::Status status = Check(changed, task, spec);
     EXPECT_EQ(status.code(), absl::StatusCode::kInvalidArgument);
     return std::string(status.message());
   }
@@ -44,9 +51,7 @@ class UpdateCheck : public ::testing::Test {
   v1::UpdateReady update;
 };
 
-TEST_F(UpdateCheck, AGoodOnePasses) {
-  EXPECT_OK(CheckUpdate(update, task, spec, 1000));
-}
+TEST_F(UpdateCheck, AGoodOnePasses) { EXPECT_OK(Check(update, task, spec)); }
 
 TEST_F(UpdateCheck, Weights) {
   for (const double weight :
@@ -93,16 +98,14 @@ TEST_F(UpdateCheck, Extras) {
               HasSubstr("65537 bytes"));
 }
 
-TEST_F(UpdateCheck, TheLossIsToldWhereStepsAreScaledByIt) {
-  (*task.mutable_values())["log_loss"] = -3;
-  EXPECT_THAT(After([](auto&) {}), HasSubstr("'log_loss' is missing"));
+TEST_F(UpdateCheck, TheLogLossIsFinite) {
   EXPECT_THAT(After([](auto& u) {
                 (*u.mutable_scalars())["log_loss"] =
                     -std::numeric_limits<double>::infinity();
               }),
               HasSubstr("'log_loss' is -inf"));
   (*update.mutable_scalars())["log_loss"] = -1e4;
-  EXPECT_OK(CheckUpdate(update, task, spec, 1000));
+  EXPECT_OK(Check(update, task, spec));
 }
 
 TEST_F(UpdateCheck, Payloads) {
@@ -131,7 +134,7 @@ TEST_F(UpdateCheck, AnEvaluationHasNoPayloads) {
   task.set_kind(v1::EVALUATE);
   EXPECT_THAT(After([](auto&) {}), HasSubstr("no payloads"));
   update.clear_payloads();
-  EXPECT_OK(CheckUpdate(update, task, spec, 1000));
+  EXPECT_OK(Check(update, task, spec));
 }
 
 }  // namespace

@@ -1,4 +1,4 @@
-#include "client/session/spare_vectors.h"
+#include "client/tasks/spare_vectors.h"
 
 #include <gtest/gtest.h>
 

@@ -12,3 +12,6 @@ parley_test(sim_test TSAN
 parley_test(direction_gap_test
   SOURCES direction_gap_test.cc
   LIBS parley_sim parley_analysis parley_test_support)
+parley_test(programs_run_test MACHINES
+  SOURCES programs_run_test.cc
+  LIBS parley_sim parley_analysis parley_test_support Eigen3::Eigen)

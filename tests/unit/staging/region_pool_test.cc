@@ -1,4 +1,4 @@
-#include "server/round/region_pool.h"
+#include "server/transfer/region_pool.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,4 +1,4 @@
-#include "server/round/staging.h"
+#include "server/transfer/staging.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,8 +1,7 @@
-#include "server/strategies/aggregator.h"
-
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "server/aggregators/strategy_aggregator.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/strategies/aggregations.h"
 #include "tests/unit/strategies/updates.h"
@@ -30,9 +29,9 @@ TEST(Aggregator, WeightsByExamplesInEveryEncoding) {
     for (int k = 0; k < 5; ++k) {
       updates.emplace_back(RandomValues(k, n), 10 * k + 3, encoding);
     }
-    Aggregator aggregator(strategy.get(), OneTensor(n), &pool);
+    StrategyAggregator aggregator(strategy.get(), OneTensor(n), &pool);
     for (const TestUpdate& u : updates)
-      aggregator.Accumulate(u.View(aggregator));
+      aggregator.Accumulate(u.View()).IgnoreError();
     EXPECT_EQ(aggregator.count(), 5);
     EXPECT_EQ(aggregator.weight(), 3 + 13 + 23 + 33 + 43);
     const std::vector<double> got = Collect(aggregator, n);
@@ -62,10 +61,10 @@ TEST(Aggregator, NeitherThreadsNorSettlingChangeABit) {
   for (int threads : {0, 1, 2, 4}) {
     std::unique_ptr<ThreadPool> pool;
     if (threads > 0) pool = std::make_unique<ThreadPool>(threads);
-    Aggregator aggregator(strategy.get(), spec, pool.get());
+    StrategyAggregator aggregator(strategy.get(), spec, pool.get());
     for (int settle_every : {100, 4, 3, 2, 1}) {
       for (int k = 0; k < 4; ++k) {
-        aggregator.Accumulate(updates[k].View(aggregator));
+        aggregator.Accumulate(updates[k].View()).IgnoreError();
         if ((k + 1) % settle_every == 0) aggregator.Settle();
       }
       results.push_back(Collect(aggregator, n));
@@ -76,11 +75,11 @@ TEST(Aggregator, NeitherThreadsNorSettlingChangeABit) {
 
 TEST(Aggregator, AlreadyWeightedCountsTheSame) {
   const auto strategy = FedAvg();
-  Aggregator aggregator(strategy.get(), OneTensor(2), nullptr);
+  StrategyAggregator aggregator(strategy.get(), OneTensor(2), nullptr);
   const TestUpdate plain({1, 2}, 49);
   const TestUpdate weighted({3 * 7, -7}, 7, v1::ENCODING_FLOAT64, true);
-  aggregator.Accumulate(plain.View(aggregator));
-  aggregator.Accumulate(weighted.View(aggregator));
+  aggregator.Accumulate(plain.View()).IgnoreError();
+  aggregator.Accumulate(weighted.View()).IgnoreError();
   EXPECT_THAT(Collect(aggregator, 2),
               ElementsAre((49 * 1 + 7 * 3) / 56.0, (49 * 2 - 7) / 56.0));
 }
@@ -91,11 +90,11 @@ TEST(Aggregator, CopyTakesTheFirstClientsValueForEveryStrategy) {
       {{"w", {1}, MergeRule::kMean}, {"steps", {}, MergeRule::kCopy}});
   for (const v1::Aggregation& config : EveryAggregation("strategy")) {
     ASSERT_OK_AND_ASSIGN(const auto strategy, MakeStrategy(config));
-    Aggregator aggregator(strategy.get(), spec, nullptr);
+    StrategyAggregator aggregator(strategy.get(), spec, nullptr);
     const TestUpdate a({1, 7 * 5}, 5, v1::ENCODING_FLOAT64, true);
     const TestUpdate b({3, 9}, 5);
-    aggregator.Accumulate(a.View(aggregator));
-    aggregator.Accumulate(b.View(aggregator));
+    aggregator.Accumulate(a.View()).IgnoreError();
+    aggregator.Accumulate(b.View()).IgnoreError();
     std::vector<MergeRule> rules;
     double copied = 0;
     aggregator.Report([&](MergeRule rule, int64_t, absl::Span<double> change) {
@@ -110,16 +109,16 @@ TEST(Aggregator, CopyTakesTheFirstClientsValueForEveryStrategy) {
 TEST(Aggregator, MergesPartialAggregates) {
   const auto strategy = FedAvg();
   const int64_t n = 1000;
-  Aggregator whole(strategy.get(), OneTensor(n), nullptr);
-  Aggregator left(strategy.get(), OneTensor(n), nullptr);
-  Aggregator right(strategy.get(), OneTensor(n), nullptr);
+  StrategyAggregator whole(strategy.get(), OneTensor(n), nullptr);
+  StrategyAggregator left(strategy.get(), OneTensor(n), nullptr);
+  StrategyAggregator right(strategy.get(), OneTensor(n), nullptr);
   std::vector<TestUpdate> updates;
   for (int k = 0; k < 6; ++k) updates.emplace_back(RandomValues(k, n), k + 1);
   for (int k = 0; k < 6; ++k) {
-    whole.Accumulate(updates[k].View(whole));
-    (k < 2 ? left : right).Accumulate(updates[k].View(whole));
+    whole.Accumulate(updates[k].View()).IgnoreError();
+    (k < 2 ? left : right).Accumulate(updates[k].View());
   }
-  left.MergeWith(std::move(right));
+  left.Merge(right);
   EXPECT_EQ(left.weight(), whole.weight());
   EXPECT_EQ(left.count(), 6);
   EXPECT_EQ(Collect(left, n), Collect(whole, n));
@@ -127,16 +126,16 @@ TEST(Aggregator, MergesPartialAggregates) {
 
 TEST(Aggregator, IsEmptyAfterReportAndAfterReset) {
   const auto strategy = FedAvg();
-  Aggregator aggregator(strategy.get(), OneTensor(3), nullptr);
+  StrategyAggregator aggregator(strategy.get(), OneTensor(3), nullptr);
   const TestUpdate big({5, 5, 5}, 9), small({1, 2, 3}, 1);
-  aggregator.Accumulate(big.View(aggregator));
+  aggregator.Accumulate(big.View()).IgnoreError();
   Collect(aggregator, 3);
   EXPECT_EQ(aggregator.count(), 0);
-  aggregator.Accumulate(big.View(aggregator));
+  aggregator.Accumulate(big.View()).IgnoreError();
   aggregator.Settle();
-  aggregator.Accumulate(big.View(aggregator));
+  aggregator.Accumulate(big.View()).IgnoreError();
   aggregator.Reset();
-  aggregator.Accumulate(small.View(aggregator));
+  aggregator.Accumulate(small.View()).IgnoreError();
   EXPECT_THAT(Collect(aggregator, 3), ElementsAre(1, 2, 3));
 }
 

@@ -29,12 +29,13 @@ v1::Aggregation Trimmed(double trim) {
 // The aggregate of scalars, one a client.
 double OfScalars(const v1::Aggregation& config, std::vector<double> values) {
   const auto strategy = *MakeStrategy(config);
-  Aggregator aggregator(strategy.get(), OneTensor(1), nullptr);
+  StrategyAggregator aggregator(strategy.get(), OneTensor(1), nullptr);
   std::vector<TestUpdate> updates;
   for (size_t k = 0; k < values.size(); ++k) {
     updates.emplace_back(std::vector<double>{values[k]}, k + 1.0);
   }
-  for (const TestUpdate& u : updates) aggregator.Accumulate(u.View(aggregator));
+  for (const TestUpdate& u : updates)
+    aggregator.Accumulate(u.View()).IgnoreError();
   return Collect(aggregator, 1)[0];
 }
 
@@ -48,10 +49,10 @@ TEST(Strategy, UniformUndoesAWeightThatIsInTheNumbers) {
   v1::Aggregation config;
   config.mutable_uniform();
   const auto strategy = *MakeStrategy(config);
-  Aggregator aggregator(strategy.get(), OneTensor(1), nullptr);
+  StrategyAggregator aggregator(strategy.get(), OneTensor(1), nullptr);
   const TestUpdate a({8 * 3}, 8, v1::ENCODING_FLOAT64, true), b({5}, 2);
-  aggregator.Accumulate(a.View(aggregator));
-  aggregator.Accumulate(b.View(aggregator));
+  aggregator.Accumulate(a.View()).IgnoreError();
+  aggregator.Accumulate(b.View()).IgnoreError();
   EXPECT_EQ(Collect(aggregator, 1)[0], 4);
 }
 
@@ -83,9 +84,9 @@ TEST(Strategy, CombinersAgreeWithANaiveCalculationOnAnyThreads) {
     const auto strategy = *MakeStrategy(median ? Median() : Trimmed(0.25));
     for (int threads : {1, 4}) {
       ThreadPool pool(threads);
-      Aggregator aggregator(strategy.get(), OneTensor(n), &pool);
+      StrategyAggregator aggregator(strategy.get(), OneTensor(n), &pool);
       for (const TestUpdate& u : updates) {
-        aggregator.Accumulate(u.View(aggregator));
+        aggregator.Accumulate(u.View()).IgnoreError();
       }
       const std::vector<double> got = Collect(aggregator, n);
       for (int64_t i = 0; i < n; ++i) {

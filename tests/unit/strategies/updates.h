@@ -9,7 +9,7 @@
 
 #include "common/base/random.h"
 #include "parley/v1/coordinator.pb.h"
-#include "server/strategies/aggregator.h"
+#include "server/aggregators/strategy_aggregator.h"
 
 namespace parley {
 
@@ -30,13 +30,13 @@ class TestUpdate {
     }
   }
 
-  UpdateView View(const Aggregator& aggregator) const {
+  Contribution View() const {
     const void* data = encoding_ == v1::ENCODING_FLOAT64
                            ? static_cast<const void*>(values_.data())
                        : encoding_ == v1::ENCODING_FLOAT32
                            ? static_cast<const void*>(floats_.data())
                            : static_cast<const void*>(bfloats_.data());
-    return aggregator.View(header_, encoding_, static_cast<const char*>(data));
+    return {header_, encoding_, static_cast<const char*>(data)};
   }
   double weight() const { return header_.weight(); }
   double operator[](size_t i) const { return values_[i]; }
@@ -60,7 +60,7 @@ inline std::vector<double> RandomValues(uint64_t seed, int64_t n) {
 }
 
 // What Report hands out, as one array.
-inline std::vector<double> Collect(Aggregator& aggregator, int64_t n) {
+inline std::vector<double> Collect(StrategyAggregator& aggregator, int64_t n) {
   std::vector<double> out(n);
   aggregator.Report([&](MergeRule, int64_t begin, absl::Span<double> change) {
     std::copy(change.begin(), change.end(), out.begin() + begin);

@@ -1,0 +1,82 @@
+// The client's side of SCAFFOLD (Karimireddy et al. 2020, algorithm 1, option
+// II). With the server's control variate c and its own c_i, the client takes K
+// steps y -= η(g(y) - c_i + c) from the model x, and then sets
+// c_i += (x - y)/(Kη) - c. It sends the changes of y and of c_i.
+#include <set>
+#include <utility>
+
+#include "client/tasks/task_handler.h"
+#include "common/base/log.h"
+#include "common/base/status_macros.h"
+#include "common/wire/protocol.h"
+
+namespace parley {
+namespace {
+
+// Sets out = a·x + b·y on the first out.elements() elements.
+void Combine(double a, const ParameterVector& x, double b,
+             const ParameterVector& y, ParameterVector& out) {
+  const auto combine = [&]<typename T>(absl::Span<T> result) {
+    const absl::Span<const T> xs = x.As<T>();
+    const absl::Span<const T> ys = y.As<T>();
+    for (size_t i = 0; i < result.size(); ++i) {
+      result[i] = static_cast<T>(a * xs[i] + b * ys[i]);
+    }
+  };
+  out.dtype() == DType::kFloat32 ? combine(out.As<float>())
+                                 : combine(out.As<double>());
+}
+
+}  // namespace
+
+absl::StatusOr<TaskOutput> HandleScaffold(TaskInput& input) {
+  const v1::Task& task = input.task;
+  Workbench& bench = input.bench;
+  std::set<int64_t> keep(task.keep_state_rounds().begin(),
+                         task.keep_state_rounds().end());
+  keep.insert(task.state_round());
+  bench.state.KeepOnly(keep);
+
+  const ParameterVector& server = input.payloads[1];
+  ParameterVector own(server.dtype(), server.elements());
+  const absl::Status read =
+      task.state_round() == 0
+          ? absl::OkStatus()
+          : bench.state.Read(kControlPayload, task.state_round(), own);
+  const bool lost = absl::IsNotFound(read) || absl::IsDataLoss(read);
+  if (lost) {
+    LogWarning("the control variate of round ", task.state_round(),
+               " is lost: ", read.message());
+    own = server.Clone();  // The steps of this round are not corrected.
+  } else if (!read.ok()) {
+    return read;
+  }
+
+  ParameterVector change(server.dtype(), server.elements());
+  Combine(1, server, -1, own, change);
+  const ParameterVector correction = AssembleParameters(
+      bench.spec, change,
+      ParameterVector(own.dtype(), bench.local.latest().elements()),
+      input.spares);
+  input.for_trainer.gradient_correction = &correction;
+  PARLEY_ASSIGN_OR_RETURN(TaskOutput output, HandleTraining(input));
+  const double distance =
+      static_cast<double>(output.answer.local_steps()) * output.step_size;
+  if (!(distance > 0)) {
+    return absl::FailedPreconditionError(
+        "aggregation.scaffold needs a trainer that applies "
+        "TrainTask::gradient_correction and reports its local_steps and "
+        "step_size");
+  }
+
+  Combine(-1 / distance, output.payloads[0].values, -1, server, change);
+  Combine(1, own, 1, change, own);
+  PARLEY_RETURN_IF_ERROR(
+      bench.state.Write(kControlPayload, task.task().round(), std::move(own),
+                        [&input] { return input.WaitForDiskSpace(); }));
+  output.payloads.push_back({kControlPayload, std::move(change)});
+  output.answer.set_state_lost(lost);
+  return output;
+}
+
+}  // namespace parley

@@ -1,0 +1,76 @@
+// What a client computes for each kind of task.
+#ifndef PARLEY_CLIENT_TASKS_TASK_HANDLER_H_
+#define PARLEY_CLIENT_TASKS_TASK_HANDLER_H_
+
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "client/sdk/trainer.h"
+#include "client/state/local_tensors.h"
+#include "client/state/versioned_state.h"
+#include "client/tasks/spare_vectors.h"
+#include "common/model/parameters.h"
+#include "parley/v1/coordinator.pb.h"
+
+namespace parley {
+
+class ModelFile;
+
+// What a client keeps from task to task. One task uses it at a time.
+struct Workbench {
+  std::unique_ptr<Trainer> trainer;
+  ParameterSpec spec;
+  LocalTensors local;
+  VersionedState state = VersionedState();
+  std::shared_ptr<const ModelFile> model_file = {};  // Of an exported model.
+};
+
+struct TaskInput {
+  const v1::Task& task;
+  std::vector<ParameterVector>& payloads;  // As task.payloads() lists them.
+  TrainTask for_trainer;
+  Workbench& bench;
+  SpareVectors& spares;
+
+  // Sleeps for a second, and returns whether the task is still wanted.
+  bool WaitForDiskSpace() const;
+};
+
+// A payload of the answer. It has the model's tensors without the LOCAL ones,
+// at the front of `values`.
+struct NamedPayload {
+  std::string name;
+  ParameterVector values;
+};
+
+struct TaskOutput {
+  v1::UpdateReady answer;  // The weight, steps, scalars and blobs.
+  std::vector<NamedPayload> payloads = {};
+  double step_size = 0;  // As in TrainResult.
+};
+
+// Returns Cancelled if the task was cancelled, and Internal if the trainer's
+// result is not valid. Passes on the errors of the trainer and of the disk.
+using TaskHandler = absl::StatusOr<TaskOutput> (*)(TaskInput& input);
+
+// Returns the handler for the task's kind and payloads, or InvalidArgument.
+absl::StatusOr<TaskHandler> FindTaskHandler(const v1::Task& task);
+
+// These two adapt a Trainer.
+absl::StatusOr<TaskOutput> HandleTraining(TaskInput& input);
+absl::StatusOr<TaskOutput> HandleEvaluation(TaskInput& input);
+
+absl::StatusOr<TaskOutput> HandleScaffold(TaskInput& input);
+
+// Returns all parameters, given the LOCAL tensors and the others.
+ParameterVector AssembleParameters(const ParameterSpec& spec,
+                                   const ParameterVector& travelled,
+                                   const ParameterVector& local,
+                                   SpareVectors& spares);
+
+}  // namespace parley
+
+#endif  // PARLEY_CLIENT_TASKS_TASK_HANDLER_H_

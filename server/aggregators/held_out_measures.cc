@@ -1,0 +1,24 @@
+#include "server/aggregators/held_out_measures.h"
+
+#include "absl/strings/match.h"
+#include "common/base/status_macros.h"
+#include "common/config/facts.h"
+
+namespace parley {
+
+absl::Status HeldOutMeasures::Take(
+    const v1::Model& model, absl::string_view bytes,
+    google::protobuf::Map<std::string, double>* scalars) {
+  if (bytes.empty() || model.has_custom()) return absl::OkStatus();
+  PARLEY_ASSIGN_OR_RETURN(
+      const ModelMeasures measures,
+      ModelMeasures::FromBytes(bytes, StatedFacts(model).classes));
+  for (const auto& [name, value] : measures.Numbers()) {
+    // How far off they may be is told of the sum.
+    if (!absl::EndsWith(name, "_error")) scalars->insert({name, value});
+  }
+  sum_.Merge(measures);
+  return absl::OkStatus();
+}
+
+}  // namespace parley

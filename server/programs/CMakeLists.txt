@@ -1,0 +1,14 @@
+# The algorithms, as pure round programs.
+add_library(parley_server_programs STATIC
+  cohort_selector.cc
+  evaluation.cc
+  fed_buff.cc
+  next_values.cc
+  programs.cc
+  scaffold.cc
+  survey.cc
+  training.cc
+)
+target_link_libraries(parley_server_programs PUBLIC
+  parley_analysis parley_server_aggregators parley_server_round_machine)
+target_precompile_headers(parley_server_programs REUSE_FROM parley_precompiled_messages)

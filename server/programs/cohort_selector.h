@@ -1,0 +1,47 @@
+// Applies the run file's `cohort`: when a round may start, who takes part in
+// it, and how many answers it needs.
+#ifndef PARLEY_SERVER_PROGRAMS_COHORT_SELECTOR_H_
+#define PARLEY_SERVER_PROGRAMS_COHORT_SELECTOR_H_
+
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "server/round/round_context.h"
+#include "server/round/round_program.h"
+
+namespace parley {
+
+// Not thread-safe.
+class CohortSelector {
+ public:
+  explicit CohortSelector(RoundContext* context)
+      : context_(*context), cohort_(context->options.config.cohort()) {}
+
+  // Returns what the round has to wait for, if anything.
+  std::optional<step::Wait> Gate(int64_t round);
+  // Sets the members and the policy of a round that has passed the gate.
+  void Select(int64_t round, step::RunPhase& phase);
+  // Returns the policy of a phase that starts now.
+  PhasePolicy PolicyFor(int32_t needed) const;
+
+ private:
+  // Returns the round as an earlier coordinator opened it, or null. Its members
+  // may hold answers that still count.
+  const v1::RoundOpened* Earlier(int64_t round) const;
+  int64_t MissingFrom(const v1::RoundOpened& earlier) const;
+  // Returns how many clients a started run needs if the others do not return.
+  int32_t Floor() const;
+
+  RoundContext& context_;
+  const v1::Cohort& cohort_;
+  int64_t most_registered_ = 0;
+};
+
+// Returns a task of this kind that delivers the model of that version.
+v1::Task ModelTask(const RoundContext& context, const Round& round,
+                   v1::TaskKind kind, int64_t version);
+
+}  // namespace parley
+
+#endif  // PARLEY_SERVER_PROGRAMS_COHORT_SELECTOR_H_

@@ -1,0 +1,144 @@
+#include "server/programs/evaluation.h"
+
+#include <map>
+#include <utility>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "common/base/status_macros.h"
+#include "common/config/facts.h"
+#include "server/programs/cohort_selector.h"
+#include "server/programs/programs.h"
+
+namespace parley {
+namespace {
+
+// evaluation.only: one round, in which the cohort evaluates the start model.
+class EvaluationProgram final : public RoundProgram {
+ public:
+  explicit EvaluationProgram(RoundContext* context)
+      : selector_(context), evaluation_(context) {}
+
+  absl::Status Admits(const v1::Register& client) const override {
+    if (absl::c_linear_search(client.kinds(), v1::EVALUATE)) {
+      return absl::OkStatus();
+    }
+    return absl::FailedPreconditionError(
+        "this run only evaluates a model, which the client cannot do");
+  }
+
+  ProgramStep Begin(Round& round) override {
+    if (auto wait = selector_.Gate(round.number)) return *std::move(wait);
+    step::RunPhase phase = evaluation_.Plan(round, /*version=*/0);
+    selector_.Select(round.number, phase);
+    phase.policy.optional = true;
+    return phase;
+  }
+
+  ProgramStep AfterPhase(Round& round, const PhaseOutcome& outcome) override {
+    if (auto end = evaluation_.Finish(round, outcome)) return *std::move(end);
+    if (outcome.complete && outcome.answered > 0) return step::Commit{};
+    return step::End{v1::FAILED,
+                     absl::StrCat("too few clients evaluated the model: ",
+                                  outcome.answered, " of ", outcome.asked)};
+  }
+
+ private:
+  CohortSelector selector_;
+  Evaluation evaluation_;
+};
+
+}  // namespace
+
+std::unique_ptr<RoundProgram> MakeEvaluationProgram(RoundContext* context) {
+  return std::make_unique<EvaluationProgram>(context);
+}
+
+step::RunPhase Evaluation::Plan(const Round& round, int64_t version) {
+  step::RunPhase phase;
+  phase.name = "evaluate";
+  phase.title = absl::StrCat("round ", round.number, ": evaluation");
+  phase.activity = "evaluating";
+  phase.task = ModelTask(context_, round, v1::EVALUATE, version);
+  phase.aggregator = this;
+  // Adds the client's own measures to its scalars, but not their error bounds.
+  phase.check = [this](v1::UpdateReady& answer) -> absl::Status {
+    PARLEY_ASSIGN_OR_RETURN(const ModelMeasures measures, Parse(answer));
+    for (const auto& [name, value] : measures.Numbers()) {
+      if (absl::EndsWith(name, "_error")) continue;
+      answer.mutable_scalars()->insert({name, value});
+    }
+    return absl::OkStatus();
+  };
+  return phase;
+}
+
+absl::StatusOr<ModelMeasures> Evaluation::Parse(
+    const v1::UpdateReady& answer) const {
+  const v1::Model& model = context_.options.config.model();
+  const auto blob = answer.blobs().find(kMeasuresBlob);
+  if (blob == answer.blobs().end() || blob->second.empty() ||
+      model.has_custom()) {
+    return ModelMeasures();
+  }
+  return ModelMeasures::FromBytes(blob->second, StatedFacts(model).classes);
+}
+
+absl::Status Evaluation::Accumulate(const Contribution& contribution) {
+  PARLEY_ASSIGN_OR_RETURN(const ModelMeasures measures,
+                          Parse(contribution.answer));
+  if (!measures.empty()) sum_.Merge(measures);
+  return absl::OkStatus();
+}
+
+void Evaluation::Merge(Aggregator& other) {
+  other.Report([this](const ModelMeasures& sum) { sum_.Merge(sum); });
+}
+
+void Evaluation::Report(absl::FunctionRef<void(const ModelMeasures&)> take) {
+  take(std::exchange(sum_, {}));
+}
+
+std::optional<step::End> Evaluation::Finish(Round& round,
+                                            const PhaseOutcome& outcome) {
+  Report([&](const ModelMeasures& sum) {
+    if (!outcome.complete) return;
+    round.measures = sum.Numbers();
+    // The accuracy is a mean that clients without measures report too.
+    round.measures.erase("accuracy");
+    round.confusion = sum.confusion();
+  });
+  if (!outcome.complete) {
+    if (!outcome.hopeless &&
+        context_.options.config.cohort().too_few() != v1::Cohort::FAIL) {
+      return std::nullopt;
+    }
+    return step::End{
+        v1::FAILED, absl::StrCat("round ", round.number,
+                                 ": too few clients evaluated the model",
+                                 outcome.hopeless ? "; the last reason: " : "",
+                                 outcome.hopeless ? outcome.last_failure : "")};
+  }
+  if (outcome.asked == 0) {
+    context_.out.Warn(absl::StrCat(
+        "round ", round.number,
+        ": no client of the cohort has rows to evaluate the model on"));
+  }
+  round.record.mutable_held_out()->insert(round.measures.begin(),
+                                          round.measures.end());
+  std::map<std::string, std::pair<double, double>> sums;
+  for (const v1::TaskOutcome& task : round.record.outcomes()) {
+    if (task.kind() != v1::EVALUATE || !task.counted()) continue;
+    for (const auto& [name, value] : task.scalars()) {
+      sums[name].first += task.weight() * value;
+      sums[name].second += task.weight();
+    }
+  }
+  for (const auto& [name, sum] : sums) {
+    round.measures.try_emplace(name, sum.first / sum.second);
+  }
+  return std::nullopt;
+}
+
+}  // namespace parley

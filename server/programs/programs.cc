@@ -1,0 +1,23 @@
+#include "server/programs/programs.h"
+
+#include "common/wire/protocol.h"
+#include "server/programs/training.h"
+
+namespace parley {
+
+std::unique_ptr<RoundProgram> MakeProgram(RoundContext* context) {
+  const v1::RunConfig& config = context->options.config;
+  if (config.evaluation().only() && context->options.script.empty()) {
+    return MakeEvaluationProgram(context);
+  }
+  if (config.aggregation().has_scaffold()) return MakeScaffoldProgram(context);
+  if (config.aggregation().has_fed_buff()) return MakeFedBuffProgram(context);
+  return std::make_unique<TrainingProgram>(context);
+}
+
+std::vector<std::string> StateTensorsOf(const v1::RunConfig& config) {
+  if (config.aggregation().has_scaffold()) return {kControlPayload};
+  return {};
+}
+
+}  // namespace parley

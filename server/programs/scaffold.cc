@@ -1,0 +1,106 @@
+// SCAFFOLD (Karimireddy et al. 2020, algorithm 1, option II); the client's side
+// is client/tasks/scaffold.cc.
+//
+// The server's control variate is c = Σ n_i·c_i / Σ n_i over the clients that
+// have counted so far, where n_i is a client's weight. With equal weights, and
+// once every client has counted, that is the paper's c = (1/N)·Σ c_i. If a
+// client loses its c_i or changes its weight, the sum can no longer be kept
+// exact, so all control variates restart from zero.
+#include <algorithm>
+#include <array>
+#include <map>
+#include <string>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "common/wire/protocol.h"
+#include "server/programs/programs.h"
+#include "server/programs/training.h"
+
+namespace parley {
+namespace {
+
+class ScaffoldProgram final : public TrainingProgram {
+ public:
+  explicit ScaffoldProgram(RoundContext* context)
+      : TrainingProgram(context),
+        states_(context->options.checkpoint.client_states().begin(),
+                context->options.checkpoint.client_states().end()),
+        saved_{states_, {}} {}
+
+  void Save(v1::Checkpoint& head) override {
+    head.mutable_client_states()->insert(states_.begin(), states_.end());
+    saved_[1] = std::exchange(saved_[0], states_);
+  }
+
+ private:
+  using States = std::map<std::string, v1::Checkpoint::ClientState>;
+
+  void AdaptTraining(const Round&, step::RunPhase& phase) override {
+    v1::Payload control = phase.task.payloads(0);
+    control.set_name(kControlPayload);
+    *phase.task.add_payloads() = std::move(control);
+    phase.payloads.emplace_back(kControlPayload);
+    phase.customize = [this](const std::string& client, v1::Task& task) {
+      if (const auto it = states_.find(client); it != states_.end()) {
+        // No client has a state of round -1.
+        task.set_state_round(LostInRecording(client) ? -1 : it->second.round());
+      }
+      for (const States& saved : saved_) {
+        if (const auto it = saved.find(client); it != saved.end()) {
+          task.add_keep_state_rounds(it->second.round());
+        }
+      }
+    };
+  }
+
+  bool LostInRecording(const std::string& client) const {
+    return recorded() != nullptr &&
+           std::ranges::any_of(recorded()->cohort(), [&](const auto& member) {
+             return member.state_lost() && member.client() == client;
+           });
+  }
+
+  step::UpdateModel PlanUpdate(const Round& round) override {
+    const double before = TotalWeight();
+    double counted = 0;
+    for (const v1::TaskOutcome& task : round.record.outcomes()) {
+      if (!task.counted()) continue;
+      const auto [it, first] = states_.try_emplace(task.client());
+      if (task.state_lost() ||
+          (!first && it->second.weight() != task.weight())) {
+        context().out.Warn(absl::StrCat(
+            "round ", round.number, ": ", task.client(),
+            task.state_lost()
+                ? " has lost its control variate (start it with --state)"
+                : " has a different number of examples",
+            "; all control variates restart from zero"));
+        states_.clear();
+        return {{{kControlPayload, 0, 0}}};
+      }
+      it->second.set_round(round.number);
+      it->second.set_weight(task.weight());
+      counted += task.weight();
+    }
+    const double after = TotalWeight();
+    return {{{kControlPayload, before / after, counted / after}}};
+  }
+
+  double TotalWeight() const {
+    double total = 0;
+    for (const auto& [client, state] : states_) total += state.weight();
+    return total;
+  }
+
+  States states_;
+  // As in the last two checkpoints; the newer one may not be on disk yet.
+  std::array<States, 2> saved_;
+};
+
+}  // namespace
+
+std::unique_ptr<RoundProgram> MakeScaffoldProgram(RoundContext* context) {
+  return std::make_unique<ScaffoldProgram>(context);
+}
+
+}  // namespace parley

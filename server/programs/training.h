@@ -1,0 +1,49 @@
+// The basic program: a cohort trains, the coordinator aggregates the updates,
+// and the clients evaluate the new model.
+#ifndef PARLEY_SERVER_PROGRAMS_TRAINING_H_
+#define PARLEY_SERVER_PROGRAMS_TRAINING_H_
+
+#include "server/programs/cohort_selector.h"
+#include "server/programs/evaluation.h"
+#include "server/programs/next_values.h"
+
+namespace parley {
+
+// An algorithm that has the same shape derives from it and adapts the training
+// phase or the update.
+class TrainingProgram : public RoundProgram {
+ public:
+  // Borrows `context`.
+  explicit TrainingProgram(RoundContext* context);
+
+  absl::Status Admits(const v1::Register& client) const override;
+  ProgramStep Begin(Round& round) override;
+  ProgramStep AfterPhase(Round& round, const PhaseOutcome& outcome) override;
+  ProgramStep AfterUpdate(Round& round) override;
+
+ protected:
+  virtual void AdaptTraining(const Round&, step::RunPhase&) {}
+  // Called once the round's record has the updates that count.
+  virtual step::UpdateModel PlanUpdate(const Round&) { return {}; }
+
+  RoundContext& context() const { return context_; }
+  // In a replay, the current round as it was recorded; otherwise null.
+  const v1::RoundOpened* recorded() const { return recorded_; }
+
+ private:
+  ProgramStep AfterTraining(Round& round, const PhaseOutcome& outcome);
+
+  RoundContext& context_;
+  const v1::RunConfig& config_;
+  CohortSelector selector_;
+  Evaluation evaluation_;
+  NextValues next_values_;
+  bool evaluating_ = false;
+  bool asynchronous_ = false;
+  size_t replayed_ = 0;
+  const v1::RoundOpened* recorded_ = nullptr;
+};
+
+}  // namespace parley
+
+#endif  // PARLEY_SERVER_PROGRAMS_TRAINING_H_

@@ -1,0 +1,244 @@
+#include "server/round/cohort_phase.h"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "common/base/printable.h"
+
+namespace parley {
+
+CohortPhase::CohortPhase(step::RunPhase spec, RoundContext* context)
+    : Phase(std::move(spec), context),
+      replacement_draw_(context->options.config.seed(), "",
+                        this->spec().task.task().round(), "replacement"),
+      needed_(policy().needed),
+      quorum_(policy().quorum),
+      enough_(policy().enough) {
+  for (const std::string& name : this->spec().members) tasks().Add(name);
+}
+
+void CohortPhase::OnComplete(size_t) { FoldPrefix(); }
+
+void CohortPhase::OnFailed(size_t i) {
+  if (!policy().wait && !tasks()[i].lost_in) tasks().Close(i);
+  failed_.insert(i);
+  retryable_.insert(i);
+  FoldPrefix();
+  Refill();
+}
+
+void CohortPhase::OnAvailable(Client& client, std::optional<size_t> i) {
+  if (closed_) return;
+  if (!i) {
+    no_spare_ = false;
+    return Refill();
+  }
+  const Slot& slot = tasks()[*i];
+  if (!policy().wait && !slot.closed) {  // It was lost, and has restarted.
+    tasks().Close(*i);
+    return FoldPrefix();
+  }
+  retryable_.insert(*i);
+  Refill();
+  if (client.incarnation == slot.incarnation &&
+      tasks().Find(client.name) == i && slot.state == State::kFailed &&
+      slot.lost_in) {
+    SendTaskOver(context().out, client, tasks().IdOf(*i), false,
+                 "another client took its place");
+  }
+}
+
+bool CohortPhase::Excuse(size_t i, Client& client,
+                         const v1::TaskFailed& failure) {
+  // Clients of Parley 0.1 that have no rows just fail every time.
+  const bool always = enough_ > 0 && tasks().complete() > 0 &&
+                      client.failures + 1 >= kMaxFailures;
+  if (!policy().optional || !(failure.unable() || always)) return false;
+  const std::string reason = Printable(failure.reason());
+  context().out.Say(absl::StrCat(spec().title, ": ", client.name,
+                                 " is left out from now on: ", reason));
+  client.kinds.erase(spec().task.kind());
+  tasks().Cancel(i, reason);
+  tasks()[i].excused = true;
+  ++excused_;
+  if (i < spec().members.size() && needed_ > 0) {  // It is no replacement.
+    --needed_;
+    const auto share = [this](int32_t count) {
+      return (count * needed_ + policy().needed - 1) / policy().needed;
+    };
+    quorum_ = share(policy().quorum);
+    enough_ = share(policy().enough);
+  }
+  FoldPrefix();
+  Refill();
+  return true;
+}
+
+void CohortPhase::OnStarved(size_t i) {
+  // Slots that wait for a client to return must not hold up complete ones.
+  while (CloseFirstFailed(i)) {
+  }
+  FoldPrefix();
+  if (i != folded_ || !tasks()[i].lane.starved) return;  // A fold frees space.
+  // The first in line needs the space of a slot behind it.
+  for (size_t j = tasks().size(); j-- > i + 1;) {
+    if (tasks()[j].lane.update == 0 || tasks()[j].lane.upload_runs) continue;
+    tasks().Evict(j);
+    return context().transfers.Wake(tasks()[i].lane);
+  }
+  RefuseForSpace(i);
+}
+
+bool CohortPhase::CloseFirstFailed(size_t end) {
+  while (!failed_.empty() && *failed_.begin() < end) {
+    const size_t i = failed_.extract(failed_.begin()).value();
+    if (tasks()[i].state != State::kFailed || tasks()[i].closed) continue;
+    tasks().Close(i);
+    return true;
+  }
+  return false;
+}
+
+void CohortPhase::FoldPrefix() {
+  for (; folded_ < tasks().size(); ++folded_) {
+    if (tasks()[folded_].state == State::kComplete) {
+      tasks().Fold(folded_);
+    } else if (!tasks()[folded_].closed) {
+      return;
+    }
+  }
+}
+
+void CohortPhase::Refill() {
+  if (!policy().wait) return;
+  while (tasks().complete() + tasks().open() < quorum_) {
+    if (const auto name = DrawReplacement()) {
+      CloseFirstFailed(tasks().size());  // That client loses its place.
+      tasks().Add(*name);
+      FoldPrefix();
+      continue;
+    }
+    if (retryable_.empty()) return;
+    const size_t i = retryable_.extract(retryable_.begin()).value();
+    const Slot& slot = tasks()[i];
+    if (slot.state != State::kFailed || tasks().Find(slot.client) != i ||
+        context().registry.Find(slot.client) == nullptr) {
+      continue;
+    }
+    slot.closed ? tasks().Add(slot.client) : tasks().Restart(i);
+  }
+}
+
+std::optional<std::string> CohortPhase::DrawReplacement() {
+  if (!policy().replace || no_spare_) return std::nullopt;
+  const std::vector<std::string>& names = context().pool.Sorted();
+  const size_t start =
+      names.empty() ? 0 : replacement_draw_.Below(names.size());
+  for (size_t k = 0; k < names.size(); ++k) {
+    const std::string& name = names[(start + k) % names.size()];
+    if (tasks().Find(name)) continue;
+    const Client* client = context().registry.Find(name);
+    if (client != nullptr && client->Can(spec().task.kind())) return name;
+  }
+  no_spare_ = true;
+  return std::nullopt;
+}
+
+void CohortPhase::Pump() {
+  if (closed_) return;
+  tasks().Pump();
+  if (enough_ == 0) return;
+  const bool may_end = tasks().complete() >= enough_ || policy().optional;
+  idle_since_ = may_end && Idle() ? std::min(idle_since_, context().out.now)
+                                  : absl::InfiniteFuture();
+}
+
+absl::Time CohortPhase::NextTimer() const {
+  if (closed_) return absl::InfiniteFuture();
+  absl::Time next = tasks().NextTimer();
+  for (const absl::Time when : {policy().deadline, continues_at()}) {
+    if (when > context().out.now) next = std::min(next, when);
+  }
+  return next;
+}
+
+Phase::Verdict CohortPhase::verdict() const {
+  const int32_t complete = tasks().complete();
+  const bool late = context().out.now >= policy().deadline;
+  if (complete >= needed_ ||
+      ((tasks().open() == 0 || late) && complete >= quorum_)) {
+    return Verdict::kComplete;
+  }
+  if (OutOfPatience()) {
+    return complete >= enough_ ? Verdict::kComplete : Verdict::kTooFew;
+  }
+  const bool gives_up =
+      !policy().wait && (late || complete + tasks().open() < quorum_);
+  return gives_up || Hopeless() ? Verdict::kTooFew : Verdict::kOpen;
+}
+
+Phase::Counts CohortPhase::counts() const {
+  const int32_t wanted = enough_ > 0 ? std::min(enough_, quorum_) : quorum_;
+  const int32_t short_by = wanted - tasks().complete() - tasks().open();
+  return {static_cast<int32_t>(tasks().size()) - excused_, tasks().complete(),
+          needed_, closed_ ? 0 : std::max(0, short_by)};
+}
+
+void CohortPhase::Close(v1::RoundCommitted& record) {
+  const int32_t complete = tasks().complete();
+  Finish(complete >= needed_
+             ? absl::StrCat("not needed: ", complete, " others answered first")
+         : OutOfPatience() ? "the others waited for it in vain"
+                           : "late: the deadline had passed",
+         /*count=*/true, record);
+}
+
+void CohortPhase::Abandon(absl::string_view reason,
+                          v1::RoundCommitted& record) {
+  Finish(reason, /*count=*/false, record);
+}
+
+void CohortPhase::Finish(absl::string_view reason, bool count,
+                         v1::RoundCommitted& record) {
+  if (OutOfPatience()) WarnOfMissing();
+  closed_ = true;
+  for (size_t i = 0; i < tasks().size(); ++i) {
+    if (!count || tasks()[i].state != State::kComplete)
+      tasks().Cancel(i, reason);
+    if (!tasks()[i].excused) *record.add_outcomes() = tasks().OutcomeOf(i);
+  }
+  FoldPrefix();
+}
+
+void CohortPhase::WarnOfMissing() {
+  std::vector<std::string> names;
+  for (size_t i = 0; i < tasks().size(); ++i) {
+    const Slot& slot = tasks()[i];
+    if (slot.state == State::kComplete || slot.excused ||
+        tasks().Find(slot.client) != i) {
+      continue;
+    }
+    const Client* client = context().registry.Find(slot.client);
+    const bool fails = client != nullptr && client->failures > 0;
+    names.push_back(absl::StrCat(slot.client, " (",
+                                 fails ? "failing" : Describe(slot), ")"));
+  }
+  const size_t others = names.size() - std::min(names.size(), kMaxNamed);
+  names.resize(names.size() - others);
+  context().out.Warn(
+      absl::StrCat(spec().title, " goes on with ", tasks().complete(), " of ",
+                   needed_, needed_ == 1 ? " answer" : " answers", ", without ",
+                   absl::StrJoin(names, ", "),
+                   others > 0 ? absl::StrCat(" and ", others, " more") : ""));
+}
+
+void CohortPhase::TellCounted() {
+  for (size_t i = 0; i < tasks().size(); ++i) {
+    if (tasks()[i].state == State::kComplete) tasks().TellCounted(i);
+  }
+}
+
+}  // namespace parley

@@ -1,0 +1,63 @@
+// A synchronous phase: answers are aggregated in the order of the cohort,
+// whatever order they arrive in.
+#ifndef PARLEY_SERVER_ROUND_COHORT_PHASE_H_
+#define PARLEY_SERVER_ROUND_COHORT_PHASE_H_
+
+#include <optional>
+#include <set>
+#include <string>
+
+#include "common/base/random.h"
+#include "server/round/phase.h"
+
+namespace parley {
+
+// Applies the whole PhasePolicy: deadline, quorum, retries and replacements.
+class CohortPhase final : public Phase {
+ public:
+  CohortPhase(step::RunPhase spec, RoundContext* context);
+
+  void Pump() override;
+  absl::Time NextTimer() const override;
+  Verdict verdict() const override;
+  void Close(v1::RoundCommitted& record) override;
+  void Abandon(absl::string_view reason, v1::RoundCommitted& record) override;
+  void TellCounted() override;
+  Counts counts() const override;
+  absl::Time continues_at() const override { return idle_since_ + kPatience; }
+
+ private:
+  void OnComplete(size_t i) override;
+  void OnFailed(size_t i) override;
+  void OnAvailable(Client& client, std::optional<size_t> i) override;
+  void OnStarved(size_t i) override;
+  bool Excuse(size_t i, Client& client, const v1::TaskFailed& failure) override;
+
+  void FoldPrefix();
+  // Asks replacements, or failed clients again, until the quorum is possible.
+  void Refill();
+  std::optional<std::string> DrawReplacement();
+  // Closes the first slot before `end` that waits for its client, if any.
+  bool CloseFirstFailed(size_t end);
+  void Finish(absl::string_view reason, bool count, v1::RoundCommitted& record);
+  void WarnOfMissing();
+  bool OutOfPatience() const { return context().out.now >= continues_at(); }
+
+  Rng replacement_draw_;
+  // As in the policy, scaled down for the members that were excused.
+  int32_t needed_;
+  int32_t quorum_;
+  int32_t enough_;
+  int32_t excused_ = 0;
+  absl::Time idle_since_ = absl::InfiniteFuture();
+  bool closed_ = false;
+  size_t folded_ = 0;  // The slots before it are folded or closed.
+  // Both may hold slots whose state has changed since.
+  std::set<size_t> failed_;
+  std::set<size_t> retryable_;
+  bool no_spare_ = false;  // Every registered client has a slot.
+};
+
+}  // namespace parley
+
+#endif  // PARLEY_SERVER_ROUND_COHORT_PHASE_H_

@@ -1,0 +1,104 @@
+#include "server/round/status_reporter.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+
+namespace parley {
+namespace {
+
+constexpr absl::Duration kSayEvery = absl::Seconds(10);
+constexpr absl::Duration kStatusEvery = absl::Milliseconds(100);
+
+}  // namespace
+
+bool StatusReporter::Blocked() const {
+  const bool refused = !context_.registry.misfits().refusals().empty();
+  const bool long_ago = context_.out.now >= context_.gone_at + Phase::kPatience;
+  if (const step::Wait* wait = flow_.wait()) {
+    return wait->awaited > 0 && (refused || (wait->started && long_ago));
+  }
+  const Phase* phase = flow_.running();
+  return phase != nullptr &&
+         (refused ||
+          (long_ago && phase->continues_at() == absl::InfiniteFuture())) &&
+         phase->Idle();
+}
+
+std::string StatusReporter::Explain() const {
+  const Misfits& misfits = context_.registry.misfits();
+  if (misfits.nobody_fits()) return misfits.Text();
+  if (misfits.refusals().empty()) return flow_.WaitsFor();
+  return absl::StrCat(flow_.WaitsFor(),
+                      "; not taking part: ", Misfits::List(misfits.refusals()));
+}
+
+void StatusReporter::ReportStatus() {
+  const absl::Time now = context_.out.now;
+  const Misfits& misfits = context_.registry.misfits();
+  v1::RunStatus status = flow_.Status();
+  if (!flow_.ended() &&
+      (misfits.nobody_fits() ||
+       (flow_.wait() != nullptr && flow_.wait()->clients_conflict))) {
+    status.set_state(v1::WAITING);
+    status.clear_phase();
+    status.set_no_client_fits(true);
+  }
+  status.set_blocked(Blocked());
+  const bool troubled = status.no_client_fits() || status.blocked();
+  std::string trouble = troubled ? Explain() : "";
+  if (trouble != trouble_) outdated_ = true;
+  trouble_ = std::move(trouble);
+
+  const auto position =
+      std::tuple(status.state(), status.phase(), status.round());
+  const auto counts =
+      std::tuple(status.asked(), status.done(), status.clients());
+  const bool moved = std::exchange(position_, position) != position;
+  if (std::exchange(counts_, counts) != counts || moved) {
+    changed_at_ = now;
+    waited_ = false;
+    outdated_ = true;
+  }
+  // Progress does not count as a change, because a task may never end.
+  const auto phases = flow_.phases();
+  const int64_t reports =
+      phases.empty() ? 0 : phases[0]->tasks().progress_reports();
+  if (std::exchange(progress_reports_, reports) != reports) outdated_ = true;
+  if (!outdated_ || (!moved && now < reported_at_ + kStatusEvery)) return;
+  outdated_ = false;
+  reported_at_ = now;
+
+  if (!flow_.ended() && (waited_ || troubled || !status.detail().empty())) {
+    status.set_detail(Explain());
+  }
+  if (!phases.empty()) phases[0]->DescribeClients(status);
+  for (const auto& [name, reason] : misfits.refusals()) {
+    if (!phases.empty() && phases[0]->tasks().Find(name)) continue;
+    v1::ClientStatus& row = *status.add_client();
+    row.set_name(name);
+    row.set_state("failed");
+    row.set_reason(reason);
+  }
+  context_.registry.TellCertificates(&status);
+  context_.out.Add(effect::StatusChanged{std::move(status)});
+}
+
+std::string StatusReporter::ReportWaiting() {
+  if (context_.out.now < changed_at_ + kSayEvery) return "";
+  changed_at_ = context_.out.now;
+  std::string text = Explain();
+  if (text.empty()) return text;
+  context_.out.Say(text);
+  waited_ = outdated_ = true;
+  ReportStatus();
+  return text;
+}
+
+absl::Time StatusReporter::NextTimer() const {
+  const absl::Time say = changed_at_ + kSayEvery;
+  return outdated_ ? std::min(say, reported_at_ + kStatusEvery) : say;
+}
+
+}  // namespace parley

@@ -1,0 +1,65 @@
+// Drives the survey that precedes a federated or gossip run on the clients' own
+// data.
+#ifndef PARLEY_SERVER_ROUND_SURVEY_DRIVER_H_
+#define PARLEY_SERVER_ROUND_SURVEY_DRIVER_H_
+
+#include <functional>
+#include <memory>
+#include <string>
+
+#include "absl/status/statusor.h"
+#include "server/round/survey_machine.h"
+#include "server/run/basic_driver.h"
+#include "server/run/step_loop.h"
+
+namespace parley {
+
+// Once the survey is complete, the driver unlocks the run's folder and calls
+// `on_surveyed` on its sequence. It keeps serving its sessions until the host
+// has made the run's own driver and calls Retire, or calls Abort. Thread-safe.
+class SurveyDriver final : public BasicDriver {
+ public:
+  using OnSurveyed = std::function<void(effect::HandOver)>;
+
+  // Returns the errors of RunStore::Open and of the file system.
+  static absl::StatusOr<std::unique_ptr<SurveyDriver>> Create(
+      BasicDriverOptions options, bool resume, OnSurveyed on_surveyed);
+  ~SurveyDriver() override;
+
+  // Stops using the sessions without closing them, and then calls `then`.
+  void Retire(Closure then);
+  // Ends the run as failed.
+  void Abort(const std::string& reason);
+
+  // Both refuse the transfer at once.
+  void OpenDownload(const v1::DownloadRequest& request, DownloadReady ready,
+                    BreakOff break_off) override;
+  void OpenUpload(const v1::TransferHeader& header, UploadReady ready,
+                  BreakOff break_off) override;
+
+ private:
+  SurveyDriver(BasicDriverOptions options, std::unique_ptr<RunStore> store,
+               const RoundMachineOptions& machine, OnSurveyed on_surveyed);
+
+  void Bring(RunEvent event) override;
+  void OnStart() override { Handle(event::Ready{}); }
+  int64_t RoundsOver(const v1::RunStatus&) const override { return 0; }
+  void Handle(RoundEvent event);
+  using BasicDriver::Perform;
+  void Perform(effect::Record& e) { Append(e.record); }
+  void Perform(effect::HandOver& e);
+  void Perform(effect::EndRun& e);
+  // A survey has no model, and so none of the other effects.
+  template <typename Effect>
+  void Perform(Effect&) {
+    PARLEY_CHECK(false);
+  }
+
+  const OnSurveyed on_surveyed_;
+  SurveyMachine machine_;
+  StepLoop<RoundEvent> loop_;
+};
+
+}  // namespace parley
+
+#endif  // PARLEY_SERVER_ROUND_SURVEY_DRIVER_H_

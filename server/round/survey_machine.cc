@@ -1,0 +1,110 @@
+#include "server/round/survey_machine.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/algorithm/container.h"
+#include "common/base/printable.h"
+#include "common/wire/protocol.h"
+
+namespace parley {
+
+SurveyMachine::SurveyMachine(v1::RunConfig config,
+                             const RoundMachineOptions& options,
+                             const ProgramFactory& make_program)
+    : config_(std::move(config)),
+      term_(options.term),
+      machine_(options, make_program) {
+  if (config_.has_gossip()) config_.clear_cohort();  // As in MakeWelcome.
+}
+
+std::vector<RoundEffect> SurveyMachine::Step(RoundEvent event, absl::Time now) {
+  std::vector<RoundEffect> out;
+  if (auto* received = std::get_if<event::MessageReceived>(&event)) {
+    TranslateIn(*received, out);
+  } else if (const auto* closed = std::get_if<event::SessionClosed>(&event)) {
+    tasks_.erase(closed->session);
+  }
+  if (now >= machine_timer_) machine_timer_ = absl::InfiniteFuture();
+  for (RoundEffect& effect : machine_.Step(std::move(event), now)) {
+    if (const auto* timer = std::get_if<effect::SetTimer>(&effect)) {
+      machine_timer_ = timer->when;
+      continue;
+    }
+    auto* send = std::get_if<effect::Send>(&effect);
+    if (send != nullptr && !TranslateOut(*send)) continue;
+    if (const auto* end = std::get_if<effect::EndSession>(&effect)) {
+      tasks_.erase(end->session);
+    } else if (const auto* e = std::get_if<effect::StatusChanged>(&effect)) {
+      detail_ = e->status.detail();
+    }
+    out.push_back(std::move(effect));
+  }
+  if (now >= next_notice_) {
+    next_notice_ = now + absl::Seconds(10);
+    for (const auto& [session, task] : tasks_) {
+      out.emplace_back(effect::Send{session, Notice()});
+    }
+  }
+  out.emplace_back(effect::SetTimer{std::min(
+      machine_timer_, tasks_.empty() ? absl::InfiniteFuture() : next_notice_)});
+  return out;
+}
+
+void SurveyMachine::TranslateIn(event::MessageReceived& e,
+                                std::vector<RoundEffect>& out) {
+  v1::ClientMessage& message = e.message;
+  if (message.has_register_()) {
+    v1::Register& hello = *message.mutable_register_();
+    if (absl::c_linear_search(hello.features(), kSurveyFeature)) {
+      hello.add_kinds(v1::SURVEY);
+    }
+    hello.add_features(kQuietFeature);
+    return;
+  }
+  const bool for_this_run = message.run() == config_.name();
+  message.set_run(config_.name());
+  message.set_term(term_);
+  const auto task = tasks_.find(e.session);
+  if (!message.has_surveyed() || task == tasks_.end()) return;
+  const v1::Surveyed surveyed = std::move(*message.mutable_surveyed());
+  if (!for_this_run || task->second.client().empty()) {
+    message.mutable_heartbeat();
+  } else if (surveyed.has_summary()) {
+    v1::UpdateReady& answer = *message.mutable_update_ready();
+    *answer.mutable_task() = task->second;
+    answer.set_weight(1);
+    answer.set_contributors(1);
+    (*answer.mutable_blobs())[kSummaryBlob] =
+        surveyed.summary().SerializeAsString();
+  } else {
+    // The client leaves, and tries again by itself if that can help.
+    message.mutable_leave()->set_reason(surveyed.failure());
+    message.mutable_leave()->set_unfit(true);
+    v1::ServerMessage goodbye;
+    goodbye.mutable_goodbye()->set_reason(Printable(surveyed.failure()));
+    out.emplace_back(effect::Send{e.session, std::move(goodbye)});
+  }
+}
+
+bool SurveyMachine::TranslateOut(effect::Send& e) {
+  if (e.message.has_registered()) {
+    tasks_[e.session].Clear();
+    e.message = Notice();
+  } else if (e.message.has_task()) {
+    tasks_[e.session] = e.message.task().task();
+    e.message.clear_term();
+    *e.message.mutable_survey()->mutable_config() = config_;
+  } else {
+    return e.message.has_goodbye();
+  }
+  return true;
+}
+
+v1::ServerMessage SurveyMachine::Notice() const {
+  v1::ServerMessage message;
+  message.mutable_notice()->set_text(detail_);
+  return message;
+}
+
+}  // namespace parley

@@ -1,0 +1,409 @@
+#include "server/round/task_table.h"
+
+#include <algorithm>
+
+#include "absl/strings/str_cat.h"
+#include "common/base/printable.h"
+#include "common/base/status_macros.h"
+#include "common/wire/encoding.h"
+#include "common/wire/protocol.h"
+#include "common/wire/spec.h"
+#include "server/round/update_check.h"
+
+namespace parley {
+namespace {
+
+constexpr absl::Duration kFirstBackOff = absl::Seconds(1);
+constexpr absl::Duration kMaxBackOff = absl::Seconds(30);
+
+void Blame(Client& client, absl::Time now) {
+  const int doublings = std::min(client.failures++, 5);
+  client.not_before =
+      now + std::min(kMaxBackOff, kFirstBackOff * (int64_t{1} << doublings));
+}
+
+// Chunks in messages may take as much memory as all permitted transfers would.
+size_t InlineSlots(const v1::Task& task, const RoundContext& context) {
+  if (task.payloads().empty()) return 0;
+  const uint64_t answer = task.payloads_size() *
+                          context.options.spec.elements() *
+                          EncodedSize(task.update_encoding());
+  const uint64_t bytes = std::max(BytesOf(task.payloads()), answer);
+  const uint64_t most = context.options.config.wire().inline_bytes();
+  if (bytes == 0 || bytes > most) return 0;
+  return context.transfers.permits() * kMaxChunkBytes / bytes;
+}
+
+}  // namespace
+
+TaskTable::TaskTable(step::RunPhase spec, RoundContext* context,
+                     Listener* listener)
+    : context_(*context),
+      transfers_(context->transfers),
+      listener_(*listener),
+      spec_(std::move(spec)),
+      task_(std::make_shared<v1::Task>(spec_.task)),
+      inline_slots_(InlineSlots(spec_.task, *context)) {}
+
+void TaskTable::SetState(Slot& slot, State state) {
+  --counts_[static_cast<size_t>(slot.state)];
+  ++counts_[static_cast<size_t>(state)];
+  slot.state = state;
+}
+
+std::optional<size_t> TaskTable::Find(absl::string_view client) const {
+  const auto it = slot_of_.find(client);
+  return it == slot_of_.end() ? std::nullopt : std::optional(it->second);
+}
+
+v1::TaskId TaskTable::IdOf(size_t i) const {
+  v1::TaskId id = slots_[i].task->task();
+  id.set_client(slots_[i].client);
+  id.set_attempt(slots_[i].attempt);
+  return id;
+}
+
+std::optional<size_t> TaskTable::Match(const v1::TaskId& task) const {
+  const std::optional<size_t> i = Find(task.client());
+  return i && SameTask(IdOf(*i), task) ? i : std::nullopt;
+}
+
+v1::Task TaskTable::TaskFor(size_t i) const {
+  v1::Task task = *slots_[i].task;
+  *task.mutable_task() = IdOf(i);
+  if (spec_.customize) spec_.customize(slots_[i].client, task);
+  return task;
+}
+
+v1::TaskOutcome TaskTable::OutcomeOf(size_t i) const {
+  const Slot& slot = slots_[i];
+  v1::TaskOutcome outcome;
+  outcome.set_client(slot.client);
+  outcome.set_kind(task_->kind());
+  outcome.set_counted(slot.state == State::kComplete);
+  outcome.set_reason(slot.reason);
+  outcome.set_weight(slot.answer.weight());
+  outcome.set_local_steps(slot.answer.local_steps());
+  outcome.set_seconds(slot.answer.seconds());
+  *outcome.mutable_scalars() = slot.answer.scalars();
+  outcome.set_staleness(task_->task().round() - slot.task->task().round());
+  outcome.set_state_lost(slot.answer.state_lost());
+  return outcome;
+}
+
+void TaskTable::Add(const std::string& client) {
+  if (free_.empty()) {
+    free_.push_back(slots_.size());
+    slots_.emplace_back();
+  }
+  const size_t i = free_.back();
+  free_.pop_back();
+  slots_[i].client = client;
+  slot_of_[client] = i;
+  transfers_.Open(slots_[i].lane, this, i);
+  AskOrHold(i);
+}
+
+void TaskTable::Free(size_t i) {
+  Slot& slot = slots_[i];
+  Reset(slot);
+  SetState(slot, State::kFree);
+  slot_of_.erase(slot.client);
+  slot = Slot();
+  free_.push_back(i);
+}
+
+void TaskTable::AskOrHold(size_t i) {
+  Slot& slot = slots_[i];
+  SetState(slot, State::kHeld);
+  slot.progress.reset();
+  if (slot.task != task_) {
+    slot.task = task_;
+    slot.attempt = 1;
+  }
+  const Client* client = context_.registry.Find(slot.client);
+  if (holding_ || client == nullptr || client->session == 0) return;
+  if (client->not_before > context_.out.now) {
+    due_.insert({client->not_before, i});
+    return;
+  }
+  SetState(slot, State::kAsked);
+  slot.incarnation = client->incarnation;
+  slot.asked_at = context_.out.now;
+  slot.with_chunks = client->reads_inline && i < inline_slots_;
+  Send(i, *client, slot.with_chunks);
+}
+
+void TaskTable::Send(size_t i, const Client& client, bool with_chunks) {
+  v1::ServerMessage message;
+  v1::Task& task = *message.mutable_task() = TaskFor(i);
+  task.set_update_inline(with_chunks);
+  if (with_chunks) transfers_.CountInlineDownload(BytesOf(task.payloads()));
+  const absl::Duration left = spec_.policy.deadline - context_.out.now;
+  if (left > absl::ZeroDuration() && left < absl::InfiniteDuration()) {
+    task.set_deadline_ms(std::max<int64_t>(1, absl::ToInt64Milliseconds(left)));
+  }
+  context_.out.Send(client, std::move(message));
+}
+
+void TaskTable::Reset(Slot& slot) {
+  transfers_.Reset(slot.lane);
+  transfers_.WakeStarved();
+}
+
+void TaskTable::Restart(size_t i) {
+  Slot& slot = slots_[i];
+  Reset(slot);
+  slot.lost_in.reset();
+  slot.closed = false;
+  ++slot.attempt;
+  AskOrHold(i);
+}
+
+void TaskTable::TakeBack(Slot& slot) {
+  SetState(slot, std::exchange(slot.lost_in, {}).value_or(slot.state));
+  slot.reason.clear();
+  transfers_.Unpause(slot.lane);
+}
+
+void TaskTable::Close(size_t i) {
+  slots_[i].closed = true;
+  Reset(slots_[i]);
+}
+
+void TaskTable::Hold() {
+  holding_ = true;
+  for (size_t i = 0; i < slots_.size(); ++i) {
+    Slot& slot = slots_[i];
+    if (slot.state == State::kAsked && slot.lane.download != 0 &&
+        !slot.lane.download_runs) {
+      ++slot.missed_models;
+      Restart(i);
+    }
+  }
+}
+
+void TaskTable::Resume(step::RunPhase spec) {
+  spec_ = std::move(spec);
+  task_ = std::make_shared<v1::Task>(spec_.task);
+  holding_ = false;
+  failures_ = 0;
+  for (size_t i = 0; i < slots_.size(); ++i) {
+    if (slots_[i].state == State::kHeld) AskOrHold(i);
+  }
+}
+
+void TaskTable::Pump() {
+  while (NextTimer() <= context_.out.now) {
+    const size_t i = due_.extract(due_.begin()).value().second;
+    if (slots_[i].state == State::kHeld) AskOrHold(i);
+  }
+}
+
+absl::Time TaskTable::NextTimer() const {
+  return due_.empty() ? absl::InfiniteFuture() : due_.begin()->first;
+}
+
+void TaskTable::OnRegistered(Client& client, Admission::Kind kind) {
+  const std::optional<size_t> i = Find(client.name);
+  if (!i) return listener_.OnAvailable(client, i);
+  Slot& slot = slots_[*i];
+  const bool same_process = client.incarnation == slot.incarnation;
+  if (same_process && slot.lost_in && !slot.closed) TakeBack(slot);
+  switch (slot.state) {
+    case State::kHeld:
+      return AskOrHold(*i);
+    case State::kAsked:
+      // Inline chunks could break a slow link again and again, whereas a
+      // download continues where it stopped.
+      return same_process ? Send(*i, client, /*with_chunks=*/false)
+                          : Restart(*i);
+    case State::kAnnounced:
+      return same_process ? transfers_.OnReconnected(slot.lane) : Restart(*i);
+    case State::kComplete:
+      if (kind == Admission::Kind::kResumed && same_process) {
+        SendVerdict(context_.out, client, IdOf(*i), true, "");
+      }
+      return;
+    case State::kFailed:
+    case State::kFree:
+      return listener_.OnAvailable(client, i);
+  }
+}
+
+void TaskTable::OnDisconnected(const Client& client) {
+  if (const auto i = Find(client.name)) {
+    transfers_.OnDisconnected(slots_[*i].lane);
+  }
+}
+
+void TaskTable::OnGone(const std::string& name, absl::string_view reason,
+                       bool lost) {
+  const std::optional<size_t> i = Find(name);
+  if (i && slots_[*i].state < State::kComplete) Fail(*i, reason, lost);
+}
+
+void TaskTable::OnDownloadRequested(TransferId transfer,
+                                    const v1::DownloadRequest& request) {
+  const std::optional<size_t> i = Match(request.task());
+  const bool asked = i && slots_[*i].state == State::kAsked;
+  if (asked && slots_[*i].task == task_ && !holding_) {
+    return transfers_.RequestDownload(slots_[*i].lane, transfer, *task_,
+                                      request.offset());
+  }
+  transfers_.Refuse(transfer,
+                    absl::AbortedError("the task has ended or restarted"));
+  if (!asked) return;
+  ++slots_[*i].missed_models;  // The task's model no longer exists.
+  Restart(*i);
+}
+
+void TaskTable::OnUploadRequested(TransferId transfer, const v1::TaskId& task) {
+  const std::optional<size_t> i = Match(task);
+  if (i && slots_[*i].state == State::kAnnounced) {
+    return transfers_.RequestUpload(slots_[*i].lane, transfer);
+  }
+  transfers_.Refuse(transfer,
+                    absl::AbortedError("no upload is expected for this task"));
+}
+
+absl::Status TaskTable::Check(const Slot& slot, v1::UpdateReady& update) const {
+  if (update.chunks_size() > 0 && !slot.with_chunks) {
+    return absl::InvalidArgumentError(
+        "chunks came with the answer, which the task did not allow");
+  }
+  PARLEY_RETURN_IF_ERROR(
+      CheckUpdate(update, *slot.task, context_.options.spec,
+                  context_.options.config.limits().max_weight(), spec_.payloads,
+                  spec_.max_blob_bytes));
+  if (spec_.check) PARLEY_RETURN_IF_ERROR(spec_.check(update));
+  if (spec_.aggregator == nullptr) return absl::OkStatus();
+  PARLEY_RETURN_IF_ERROR(spec_.aggregator->Accumulate({update}));
+  update.clear_blobs();
+  return absl::OkStatus();
+}
+
+void TaskTable::OnUpdateReady(Client& client, v1::UpdateReady update) {
+  const std::optional<size_t> i = Match(update.task());
+  if (!i || slots_[*i].state == State::kFailed ||
+      slots_[*i].state == State::kHeld) {
+    return AnswerLate(context_.out, client, update.task());
+  }
+  Slot& slot = slots_[*i];
+  if (slot.state == State::kComplete) {
+    return SendVerdict(context_.out, client, update.task(), true, "");
+  }
+  if (slot.state == State::kAnnounced) return;  // A repeated announcement.
+  if (const absl::Status valid = Check(slot, update); !valid.ok()) {
+    return Refuse(*i, valid.message());
+  }
+  InlineChunks chunks;
+  chunks.Swap(update.mutable_chunks());
+  slot.answer = std::move(update);
+  if (BytesOf(slot.answer.payloads()) == 0) return OnUploaded(*i);
+  SetState(slot, State::kAnnounced);
+  transfers_.Expect(slot.lane, &slot.answer, std::move(chunks));
+}
+
+void TaskTable::OnUploaded(size_t i) {
+  Slot& slot = slots_[i];
+  if (slot.lost_in) TakeBack(slot);
+  SetState(slot, State::kComplete);
+  if (Client* client = context_.registry.Find(slot.client)) {
+    client->failures = 0;
+    client->not_before = absl::InfinitePast();
+    SendVerdict(context_.out, *client, IdOf(i), true, "");
+  }
+  listener_.OnComplete(i);
+}
+
+void TaskTable::Refuse(size_t i, absl::string_view reason) {
+  if (Client* client = context_.registry.Find(slots_[i].client)) {
+    SendVerdict(context_.out, *client, IdOf(i), false, reason);
+    Blame(*client, context_.out.now);
+  }
+  ++failures_;
+  Fail(i, absl::StrCat("refused: ", reason));
+}
+
+void TaskTable::OnTaskFailed(Client& client, const v1::TaskFailed& failure) {
+  const std::optional<size_t> i = Match(failure.task());
+  if (!i || (slots_[*i].state != State::kAsked &&
+             slots_[*i].state != State::kAnnounced)) {
+    return AnswerLate(context_.out, client, failure.task());
+  }
+  if (listener_.Excuse(*i, client, failure)) return;
+  Blame(client, context_.out.now);
+  ++failures_;
+  Fail(*i, absl::StrCat("the client failed: ", Printable(failure.reason())));
+}
+
+void TaskTable::Fail(size_t i, absl::string_view reason, bool lost) {
+  Slot& slot = slots_[i];
+  if (lost && slot.state != State::kHeld) {
+    transfers_.Pause(slot.lane);
+    slot.lost_in = slot.state;
+  } else {
+    Reset(slot);
+  }
+  SetState(slot, State::kFailed);
+  slot.reason = last_failure_ = std::string(reason);
+  context_.out.Warn(absl::StrCat(spec_.title, ": ", slot.client, ": ", reason));
+  if (Client* client = context_.registry.Find(slot.client)) {
+    SendTaskOver(context_.out, *client, IdOf(i), false, reason);
+  }
+  listener_.OnFailed(i);
+}
+
+void TaskTable::Cancel(size_t i, absl::string_view reason) {
+  Slot& slot = slots_[i];
+  Close(i);
+  if (slot.state >= State::kFailed) return;
+  const bool was_asked = slot.state != State::kHeld;
+  SetState(slot, State::kFailed);
+  slot.reason = std::string(reason);
+  Client* client = context_.registry.Find(slot.client);
+  if (client != nullptr && was_asked) {
+    SendTaskOver(context_.out, *client, IdOf(i), false, reason);
+  }
+}
+
+void TaskTable::Evict(size_t i) {
+  Slot& slot = slots_[i];
+  transfers_.Evict(slot.lane);
+  if (slot.lost_in) return;
+  SetState(slot, State::kAnnounced);
+  const Client* client = context_.registry.Find(slot.client);
+  if (client == nullptr) {
+    Fail(i, "lost before its update was aggregated");
+  } else if (client->incarnation != slot.incarnation) {
+    Restart(i);
+  }
+}
+
+void TaskTable::Fold(size_t i, double scale) {
+  Slot& slot = slots_[i];
+  if (const UpdateId update = transfers_.Release(slot.lane)) {
+    context_.out.Add(effect::Fold{update, task_->task().round(), scale});
+  }
+  Reset(slot);
+}
+
+void TaskTable::TellCounted(size_t i) {
+  if (Client* client = context_.registry.Find(slots_[i].client)) {
+    return SendTaskOver(context_.out, *client, IdOf(i), true, "");
+  }
+  v1::TaskOver over;
+  *over.mutable_task() = IdOf(i);
+  over.set_counted(true);
+  context_.untold[slots_[i].client] = {slots_[i].incarnation, std::move(over)};
+}
+
+void TaskTable::OnProgress(const Client&, const v1::TaskProgress& progress) {
+  const std::optional<size_t> i = Match(progress.task());
+  if (!i || slots_[*i].state != State::kAsked) return;
+  slots_[*i].progress = progress.fraction();
+  ++progress_reports_;
+}
+
+}  // namespace parley

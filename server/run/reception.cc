@@ -1,0 +1,230 @@
+#include "server/run/reception.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "common/base/printable.h"
+
+namespace parley {
+namespace {
+
+constexpr int kMaxStrikes = 10;  // messages that make no sense, of one session
+
+// For people.
+std::string NameOf(const Session& session) {
+  return Printable(session.client.empty() ? session.peer.address
+                                          : session.client);
+}
+
+}  // namespace
+
+Reception::Reception(v1::ServerMessage welcome, absl::Duration lease,
+                     Registry* registry, RunOutbox* out,
+                     std::function<void(Client&)> on_disconnected)
+    : welcome_(std::move(welcome)),
+      lease_(lease),
+      registry_(registry),
+      out_(out),
+      on_disconnected_(std::move(on_disconnected)),
+      sessions_(lease_,
+                absl::Milliseconds(welcome_.registered().heartbeat_ms())) {}
+
+void Reception::Open(event::SessionOpened& e) {
+  if (closed_ && !Lingers()) {
+    out_->Goodbye(e.session, *closed_);
+    return out_->EndSession(e.session, absl::OkStatus());
+  }
+  const auto crowded_out =
+      sessions_.Open(e.session, std::move(e.peer), out_->now);
+  if (!crowded_out) return;
+  const absl::Status why = SessionTable::CrowdedOut();
+  out_->Goodbye(*crowded_out, why.message(), false, true);
+  End(*crowded_out, why);
+}
+
+void Reception::Forget(SessionId id) {
+  const Session* const session = sessions_.Find(id);
+  if (session == nullptr) return;
+  const std::string name = session->client;
+  sessions_.Erase(id);
+  Client* const client = registry_->Find(name);
+  if (client == nullptr || client->session != id) return;
+  registry_->Disconnect(*client, out_->now);
+  absentees_.Add(name, out_->now);
+  if (on_disconnected_) on_disconnected_(*client);
+}
+
+void Reception::End(SessionId id, absl::Status why) {
+  if (sessions_.Find(id) == nullptr) return;
+  out_->EndSession(id, std::move(why));
+  Forget(id);
+}
+
+void Reception::Refuse(SessionId id, const Session& session,
+                       const absl::Status& why, const std::string& name) {
+  out_->Warn(absl::StrCat(
+      name.empty() ? "" : absl::StrCat(Printable(name), " at "),
+      NameOf(session), " was turned away: ", Printable(why.message())));
+  out_->Goodbye(id, why.message(), false,
+                absl::IsResourceExhausted(why) || absl::IsUnavailable(why));
+  End(id, why);
+}
+
+void Reception::Strike(SessionId id, Session& session, absl::string_view what) {
+  out_->Warn(absl::StrCat(NameOf(session), ": ", what, "; passed over"));
+  if (++session.strikes < kMaxStrikes) return;
+  out_->Goodbye(id,
+                absl::StrCat("too many messages that make no sense: ", what),
+                false, false);
+  End(id, absl::InvalidArgumentError("messages that make no sense"));
+}
+
+Reception::Heard Reception::Hear(const event::MessageReceived& e) {
+  Session* const session = sessions_.Find(e.session);
+  if (session == nullptr) return {};  // crossed its end
+  if (!sessions_.Spend(*session, out_->now)) {
+    const absl::Status why = sessions_.TooFast();
+    out_->Warn(absl::StrCat(NameOf(*session), " sent ", why.message()));
+    out_->Goodbye(e.session, why.message(), false, true);
+    End(e.session, why);
+    return {};
+  }
+  const v1::ClientMessage& message = e.message;
+  if (message.has_register_()) {
+    if (message.run().empty() || message.run() == out_->run()) {
+      if (holds_back_) {
+        const std::string& name = message.register_().name();
+        absentees_.Remove(name);
+        awaited_.erase(name);
+        if (closed_) {
+          out_->Goodbye(e.session, *closed_);
+          End(e.session, absl::OkStatus());
+        }
+        return {};
+      }
+      return {session, nullptr};
+    }
+    Refuse(e.session, *session,
+           absl::NotFoundError(absl::StrCat("this coordinator runs '",
+                                            out_->run(), "', not '",
+                                            Printable(message.run()), "'")));
+    return {};
+  }
+  Client* const client = registry_->Find(session->client);
+  if (session->client.empty() || client == nullptr) {
+    Refuse(
+        e.session, *session,
+        absl::FailedPreconditionError("the first message has to be Register"));
+    return {};
+  }
+  if (message.run() != out_->run() || message.term() != out_->term()) {
+    Strike(e.session, *session, "a message of another run or term");
+    return {};
+  }
+  registry_->Renew(*client, out_->now);
+  if (message.has_leave() && message.leave().unfit()) {
+    registry_->misfits().Add(client->name, Printable(message.leave().reason()));
+  } else if (message.has_leave()) {
+    registry_->misfits().Restart();
+  } else if (message.has_update_ready() || message.has_peer_reports()) {
+    registry_->misfits().Clear();
+  }
+  return {session, client};
+}
+
+std::optional<Admission> Reception::Admit(SessionId id, Session& session,
+                                          const v1::Register& request,
+                                          const absl::Status& fits) {
+  if (!session.client.empty() && session.client != request.name()) {
+    Strike(id, session, "a second Register, under another name");
+    return std::nullopt;
+  }
+  const auto admission =
+      fits.ok() ? registry_->Admit(id, request, session.peer.certificate_name,
+                                   out_->now)
+                : absl::StatusOr<Admission>(fits);
+  if (!admission.ok()) {
+    const absl::Status& why = admission.status();
+    // Not who is nobody here, whatever the run is.
+    if ((absl::IsFailedPrecondition(why) || absl::IsInvalidArgument(why)) &&
+        CheckIdentity(request, session.peer.certificate_name).ok()) {
+      registry_->misfits().Add(request.name(), why.message(),
+                               registry_->Asks(request));
+    }
+    Refuse(id, session, why, session.client.empty() ? request.name() : "");
+    return std::nullopt;
+  }
+  Client& client = *admission->client;
+  client.certificate_end = session.peer.certificate_end;
+  absentees_.Remove(client.name);
+  sessions_.Register(session, client.name);
+  if (admission->displaced != 0) {
+    End(admission->displaced,
+        absl::AbortedError("a later session took its place"));
+  }
+  SendWelcome(client);
+  return *admission;
+}
+
+std::vector<Client*> Reception::SortParts() {
+  std::vector<Client*> changed = registry_->SortParts();
+  for (const Client* client : changed) SendWelcome(*client);
+  return changed;
+}
+
+void Reception::SendWelcome(const Client& client) {
+  v1::ServerMessage welcome = welcome_;
+  welcome.mutable_registered()->set_token(client.token);
+  if (client.part) welcome.mutable_registered()->set_part(*client.part);
+  out_->Send(client, std::move(welcome));
+}
+
+void Reception::Expire(
+    absl::FunctionRef<void(const std::string& name, const std::string& reason)>
+        lose) {
+  while (const Client* client = registry_->NextExpired(out_->now)) {
+    const std::string name = client->name;
+    const SessionId session = client->session;
+    if (session != 0) {
+      out_->Goodbye(session, "silent for longer than the lease", false, true);
+      End(session, absl::DeadlineExceededError("the lease is over"));
+    }
+    lose(name,
+         absl::StrCat("is lost: silent for ", absl::FormatDuration(lease_)));
+    registry_->misfits().Restart();
+  }
+  while (const auto id = sessions_.NextSilent(out_->now)) {
+    out_->Goodbye(*id, "no Register came", false, true);
+    End(*id, absl::DeadlineExceededError("no Register came"));
+  }
+}
+
+absl::Time Reception::NextTimer() const {
+  return std::min(registry_->NextExpiry(), sessions_.NextTimer());
+}
+
+void Reception::Close(v1::Goodbye goodbye, Linger linger) {
+  holds_back_ = true;
+  closed_ = std::move(goodbye);
+  DismissAll();
+  linger_until_ = out_->now + linger.time;
+  awaits_anybody_ = linger.anybody;
+  awaited_ = absentees_.Names(out_->now);
+}
+
+void Reception::DismissAll() {
+  for (const auto& [id, session] : sessions_.all()) {
+    out_->Goodbye(id, *closed_);
+    out_->EndSession(id, absl::OkStatus());
+  }
+  sessions_.Clear();
+}
+
+bool Reception::TakeDeserted() {
+  if (!closed_ || Lingers() || std::exchange(deserted_, true)) return false;
+  DismissAll();  // who has not registered yet
+  return true;
+}
+
+}  // namespace parley
