@@ -35,8 +35,8 @@ bool IsFinal(const absl::Status& status) {
 }  // namespace
 
 bool MayBeTemporary(const absl::Status& status) {
-  return !status.ok() && !absl::IsInvalidArgument(status) &&
-         !absl::IsFailedPrecondition(status) && !absl::IsCancelled(status);
+  return absl::IsNotFound(status) || absl::IsDataLoss(status) ||
+         absl::IsUnknown(status) || absl::IsResourceExhausted(status);
 }
 
 SessionMachine::SessionMachine(SessionMachineOptions options, Rng jitter)

@@ -24,7 +24,8 @@ absl::Status TrainingProgram::Admits(const v1::Register& client) const {
     return absl::OkStatus();
   }
   return absl::FailedPreconditionError(
-      "the client lists neither TRAIN nor EVALUATE among its kinds of task");
+      "this run needs clients that can do TRAIN or EVALUATE, and the client "
+      "lists neither among its kinds");
 }
 
 ProgramStep TrainingProgram::Begin(Round& round) {

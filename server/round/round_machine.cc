@@ -172,7 +172,9 @@ std::vector<RoundEffect> RoundMachine::Impl::Step(RoundEvent event,
   });
   Misfits& misfits = context_.registry.misfits();
   // Whoever is about to come back may fit.
-  const bool expects = flow_.wait() != nullptr && flow_.wait()->expects_return;
+  const bool expects = flow_.wait() != nullptr &&
+                       flow_.wait()->expects_return &&
+                       out_.now < flow_.wait()->until;
   misfits.Look(context_.registry.size() + (expects ? 1 : 0), out_.now);
   if (out_.now >= misfits.gives_up_at()) {
     flow_.Stop(v1::FAILED, misfits.Text());

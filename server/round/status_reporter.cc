@@ -38,6 +38,8 @@ void StatusReporter::ReportStatus() {
   const absl::Time now = context_.out.now;
   const Misfits& misfits = context_.registry.misfits();
   v1::RunStatus status = flow_.Status();
+  // The driver is about to say that it is ready.
+  if (status.state() == v1::WAITING && status.detail().empty()) return;
   if (!flow_.ended() &&
       (misfits.nobody_fits() ||
        (flow_.wait() != nullptr && flow_.wait()->clients_conflict))) {
@@ -47,9 +49,9 @@ void StatusReporter::ReportStatus() {
   }
   status.set_blocked(Blocked());
   const bool troubled = status.no_client_fits() || status.blocked();
-  std::string trouble = troubled ? Explain() : "";
-  if (trouble != trouble_) outdated_ = true;
-  trouble_ = std::move(trouble);
+  std::string detail = troubled ? Explain() : status.detail();
+  if (detail != detail_) outdated_ = true;
+  detail_ = std::move(detail);
 
   const auto position =
       std::tuple(status.state(), status.phase(), status.round());

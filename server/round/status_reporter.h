@@ -37,7 +37,7 @@ class StatusReporter {
 
   std::tuple<v1::RunState, std::string, int64_t> position_;  // Phase, round.
   std::tuple<int32_t, int32_t, int32_t> counts_;  // Asked, done, registered.
-  std::string trouble_;  // Why the run is blocked or no client fits it.
+  std::string detail_;
   int64_t progress_reports_ = 0;
   bool outdated_ = false;  // The last status no longer holds.
   bool waited_ = false;    // Nothing has changed since ReportWaiting spoke.

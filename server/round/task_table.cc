@@ -342,6 +342,7 @@ void TaskTable::Fail(size_t i, absl::string_view reason, bool lost) {
   Slot& slot = slots_[i];
   if (lost && slot.state != State::kHeld) {
     transfers_.Pause(slot.lane);
+    transfers_.WakeStarved();
     slot.lost_in = slot.state;
   } else {
     Reset(slot);

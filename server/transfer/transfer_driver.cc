@@ -85,7 +85,7 @@ void TransferDriver::BeginUpload(const effect::AnswerTransfer& answer) {
   Transfer& transfer = admitted_.at(id);
   absl::Status status;
   if (transfer.state->broken_off != absl::StatusCode::kOk) {
-    status = absl::AbortedError("the upload is no longer needed");
+    status = absl::AbortedError("the upload is wanted no more");
   } else if (const auto it = announced_.find(answer.update);
              it != announced_.end()) {
     status = staging_.Open(answer.update, it->second);
@@ -131,7 +131,7 @@ void TransferDriver::ForgetReaders() {
 }
 
 void TransferDriver::Perform(effect::CancelTransfer& e) {
-  Abort(e.transfer, absl::AbortedError("the transfer is no longer needed"));
+  Abort(e.transfer, absl::AbortedError("the transfer is wanted no more"));
 }
 
 void TransferDriver::Abort(TransferId id, const absl::Status& why) {

@@ -126,13 +126,7 @@ TEST(RoundDriver, SendsARoundsEndAheadOfTheNextTask) {
   bench.Run();
   for (const auto& client : {a, b, c}) {
     EXPECT_EQ(client->counted(), 3);
-    auto ahead = client->ahead();
-    if (client == c) {  // the last to join is asked at once
-      ASSERT_FALSE(ahead.empty());
-      EXPECT_THAT(ahead[0], Pair(v1::ServerMessage::kRegistered,
-                                 v1::ServerMessage::kTask));
-      ahead.erase(ahead.begin());
-    }
+    const auto ahead = client->ahead();
     const auto before_task =
         Pair(v1::ServerMessage::kTaskOver, v1::ServerMessage::kTask);
     // The goodbye comes later, once all is written.

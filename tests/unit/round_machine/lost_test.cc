@@ -168,7 +168,7 @@ TEST(Patience, ARoundGoesOnAfterAMinuteWithoutWhoIsGone) {
     world.Answer("c");
     world.Advance(absl::Seconds(59), {"b", "c"});
     EXPECT_THAT(world.folded, IsEmpty());
-    EXPECT_EQ(world.Said("unless somebody comes back, it goes on in"), !waits);
+    EXPECT_EQ(world.Said("continuing without them in"), !waits);
     EXPECT_EQ(world.status->awaited(), waits ? 1 : 0);
     world.Advance(absl::Seconds(2), {"b", "c"});
     ASSERT_EQ(world.folded.size(), waits ? 0u : 1u);
@@ -371,8 +371,8 @@ TEST(NoRows, AnEvaluationWhoseClientsAreGoneEndsAfterAMinute) {
   world.Advance(absl::Seconds(59), {"b"});
   EXPECT_EQ(world.reports.size(), 0u);
   world.Advance(absl::Seconds(2), {"b"});
-  EXPECT_TRUE(world.Said(
-      "the evaluation goes on with 0 of 1 answer, without a (lost)"));
+  EXPECT_TRUE(
+      world.Said("evaluation goes on with 0 of 1 answer, without a (lost)"));
   ASSERT_EQ(world.client("b").task->task().round(), 2);
   world.Answer("b");
   ASSERT_TRUE(world.end);

@@ -61,7 +61,7 @@ TEST_F(Permits, WhoNeverTakesItsGrantFails) {
   world.Advance(absl::Seconds(60));
   EXPECT_EQ(grants(0), 10);
   EXPECT_THAT(world.client(order[0]).overs.at(0).reason(),
-              HasSubstr("brought nothing"));
+              HasSubstr("made no progress"));
 }
 
 TEST_F(Permits, ABrokenClientReturnsItsGrant) {

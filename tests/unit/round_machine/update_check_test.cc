@@ -111,7 +111,7 @@ TEST_F(UpdateCheck, TheLogLossIsFinite) {
 TEST_F(UpdateCheck, Payloads) {
   EXPECT_THAT(After([](auto& u) { u.clear_payloads(); }), HasSubstr("model"));
   EXPECT_THAT(After([](auto& u) { *u.add_payloads() = u.payloads(0); }),
-              HasSubstr("no other"));
+              HasSubstr("exactly the payloads"));
   EXPECT_THAT(After([](auto& u) { u.mutable_payloads(0)->set_name("x"); }),
               HasSubstr("model"));
   EXPECT_THAT(After([&](auto& u) {
