@@ -66,6 +66,8 @@ class RunStatus:
     # What the latest evaluations measured beside loss and accuracy, by the names of
     # `Stop` in the run file.
     measures: Mapping[str, float] = field(default_factory=dict)
+    # Refusals, failures or lost clients keep the run from continuing; `detail` names them.
+    blocked: bool = False
 
 
 def _status(m: Any) -> RunStatus:
@@ -84,7 +86,7 @@ def _status(m: Any) -> RunStatus:
         tags=tuple(m.tags), direction_gap=known("direction_gap"), log_loss=known("log_loss"),
         consensus_distance=known("consensus_distance"), contraction=known("contraction"),
         expected_contraction=known("expected_contraction"), no_client_fits=m.no_client_fits,
-        awaited=m.awaited, models=m.models, submitted_by=m.submitted_by,
+        blocked=m.blocked, awaited=m.awaited, models=m.models, submitted_by=m.submitted_by,
         certificate_end=m.certificate_end, measures=dict(m.measures))
 
 

@@ -53,7 +53,7 @@ class Misfits {
   const std::string wanted_;
   std::map<std::string, std::string> reasons_;  // the latest, by client
   std::map<std::string, std::string> refusals_;
-  bool asked_ = false;                          // any of them
+  bool asked_ = false;  // any of them
   absl::Time since_ = absl::InfiniteFuture();
   bool nobody_fits_ = false;
 };

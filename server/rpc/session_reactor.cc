@@ -204,9 +204,10 @@ void SessionReactor::OnReadDone(bool ok) {
       asked_run_ = message.run();
     }
   }
-  if (message.leave().unfit()) {
+  if (message.leave().unfit() || message.surveyed().has_failure()) {
     RecordRefusal(
-        absl::StrCat("the client declines: ", message.leave().reason()));
+        absl::StrCat("the client declines: ", message.leave().reason(),
+                     message.surveyed().failure()));
   }
   coordinator_->Receive(id_, std::move(message));
   StartRead(&in_);

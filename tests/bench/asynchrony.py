@@ -13,6 +13,7 @@ from typing import Any
 
 from tables import ROOT, Setup, head, ratio, row
 
+RUN_FILE = ROOT / "examples/fashion_softmax.textproto"
 SETTINGS = ["data.partition={parts: 50 dirichlet {alpha: 0.5}}", "cohort.fraction=1",
             "stop.accuracy=1", "checkpoints.every=0"]
 
@@ -20,7 +21,7 @@ SETTINGS = ["data.partition={parts: 50 dirichlet {alpha: 0.5}}", "cohort.fractio
 def simulate(bin_dir: str, seed: int, *settings: str) -> list[dict[str, Any]]:
     with tempfile.TemporaryDirectory() as folder:
         words = [word for one in (*SETTINGS, f"seed={seed}", *settings) for word in ("--set", one)]
-        subprocess.run([f"{bin_dir}/parley", "simulate", ROOT / "examples/fashion_softmax.textproto",
+        subprocess.run([f"{bin_dir}/parley", "simulate", RUN_FILE,
                         "--dir", f"{folder}/run", "--speed-spread", "10", *words],
                        check=True, capture_output=True)
         with open(f"{folder}/run/metrics.jsonl") as lines:

@@ -15,7 +15,7 @@ struct FarmRun {
   const char* name;
   const char* text;
   int rounds;
-  bool waits;  // for all clients, and so to one model
+  bool waits;          // for all clients, and so to one model
   size_t counted = 2;  // otherwise, at least so many updates in each round
 };
 inline constexpr FarmRun kFarmRuns[] = {

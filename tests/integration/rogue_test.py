@@ -211,7 +211,7 @@ def bad_payload(change, *wanted):
 
 
 def two_payloads(rogue, task):
-    told(rogue, task, rogue.update(task, payloads=[task.payloads[0]] * 2), "has one payload")
+    told(rogue, task, rogue.update(task, payloads=[task.payloads[0]] * 2), "exactly the payloads")
 
 
 def bad_chunks(code, *wanted, chunks):
@@ -324,7 +324,7 @@ def second_after_it_counts(rogue, task):
 
 
 DEEDS = {
-    "no payload": bad_update("has one payload", payloads=[]),
+    "no payload": bad_update("exactly the payloads", payloads=[]),
     "two payloads": two_payloads,
     "another shape": bad_payload(lambda p: p.spec.tensors[0].shape.append(2), "has tensor"),
     "a tensor too few": bad_payload(lambda p: p.spec.tensors.pop(), "lacks the tensor"),

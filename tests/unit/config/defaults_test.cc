@@ -66,6 +66,7 @@ std::map<std::string, const char*> MeansSomething() {
           {"aggregation.custom.spec.dtype", kRefused},
           {"aggregation.custom.spec.tensors[0].merge", kRefused},
           {"aggregation.custom.merge[0].rule", kRefused},
+          {"cohort.min_to_continue", "the quorum or half, after a wait"},
           {"cohort.too_few", "waits for a minute, goes on with half"},
           {"evaluation.test_set", kOldName},
           {"evaluation.held_out", kOldName},

@@ -58,6 +58,8 @@ const std::map<std::string, Use>& Uses() {
       {"aggregation", kRefused},
       {"cohort.fraction", kRefused},
       {"cohort.min", kRefused},
+      {"cohort.min_to_continue", kRefused},
+      {"evaluation.only", kRefused},
       {"cohort.max", kRefused},
       {"cohort.over_selection", kRefused},
       {"cohort.deadline_seconds", kRefused},

@@ -217,7 +217,8 @@ TEST(LoadTest, MissingFieldsHaveTheLineOfTheMessageAroundThem) {
 TEST(LoadTest, UnknownNamesAreErrorsWithASuggestion) {
   EXPECT_EQ(ErrorsAdding("cohort { quorm: 1 }"),
             "x.textproto:8: Cohort has no field quorm; did you mean quorum? It "
-            "has fraction, min, max, over_selection, deadline_seconds, quorum, "
+            "has fraction, min, min_to_continue, max, over_selection, "
+            "deadline_seconds, quorum, "
             "too_few, clients, label");
   EXPECT_EQ(ErrorsAdding("checkpoints { xyz { a: 1 } }"),
             "x.textproto:8: Checkpoints has no field xyz; it has every, keep, "
@@ -253,7 +254,8 @@ stop { rounds: 0 }
             "It has FLOAT32, FLOAT64\n"
             "x.textproto:9: stop.rounds is 0: must be >= 1 and <= 1000000000\n"
             "--set cohort.foo=1: Cohort has no field foo; it has fraction, "
-            "min, max, over_selection, deadline_seconds, quorum, too_few, "
+            "min, min_to_continue, max, over_selection, deadline_seconds, "
+            "quorum, too_few, "
             "clients, label\n"
             "--set cohort.quorum=1.5: cohort.quorum is 1.5: must be > 0 and <= "
             "1");

@@ -439,5 +439,26 @@ stop { rounds: 3 }
             "-1000000000000 and < 0");
 }
 
+TEST(ProgramRules, RefuseWhatAProgramCannotHonour) {
+  const std::string scaffold = "aggregation { scaffold {} } ";
+  const std::string buffered = "aggregation { fed_buff { size: 1 } } ";
+  const std::string only = "evaluation { only: true } ";
+  EXPECT_EQ(ErrorsAdding(scaffold), "");
+  EXPECT_EQ(ErrorsAdding(buffered), "");
+  const std::pair<std::string, std::string> cases[] = {
+      {scaffold + "wire { up: ENCODING_BFLOAT16 }", "wire.up"},
+      {buffered + "cohort { deadline_seconds: 1 }", "cohort.deadline_seconds"},
+      {"aggregation { fed_buff {} }", "aggregation.fed_buff.size"},
+      {"aggregation { fed_buff { size: 999 } }", "<= cohort.min"},
+      {"cohort { min: 1 min_to_continue: 2 }", "<= cohort.min"},
+      {only, "start.run"},
+      {only, "stop.rounds"}};
+  for (const auto& [text, named] : cases) {
+    EXPECT_THAT(ErrorsAdding(text), ::testing::HasSubstr(named)) << text;
+  }
+  EXPECT_THAT(ErrorsOf(kGood + scaffold, {"local.momentum=0.5"}),
+              ::testing::HasSubstr("local.momentum"));
+}
+
 }  // namespace
 }  // namespace parley

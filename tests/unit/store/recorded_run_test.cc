@@ -23,7 +23,7 @@ void OpenRound(int64_t round, const std::vector<std::string>& cohort) {
 void Commit(int64_t round, const std::vector<std::string>& counted) {
   v1::RoundCommitted* committed = Add().mutable_round_committed();
   committed->set_round(round);
-  for (const char* name : {"a", "b", "c"}) {
+  for (const char* name : {"c", "b", "a"}) {  // in the order of aggregation
     v1::TaskOutcome* outcome = committed->add_outcomes();
     outcome->set_client(name);
     outcome->set_kind(v1::TRAIN);
@@ -60,6 +60,16 @@ TEST(RecordedRun, ARoundOpenedAgainTakesBackWhatCameAfterIt) {
   ASSERT_EQ(script[1].cohort_size(), 2);
   EXPECT_EQ(script[1].cohort(0).client(), "c");
   EXPECT_EQ(script[1].cohort(1).client(), "a");
+}
+
+TEST(RecordedRun, AReplayIncludesReplacements) {
+  records.clear();
+  OpenRun(1);
+  OpenRound(1, {"a"});
+  Commit(1, {"b"});
+  ASSERT_OK_AND_ASSIGN(const RecordedRun run, RecordedRunOf(records));
+  ASSERT_EQ(ReplayScript(run)[0].cohort_size(), 1);
+  EXPECT_EQ(ReplayScript(run)[0].cohort(0).client(), "b");
 }
 
 TEST(RecordedRun, KnowsWhoHadWhichPartLast) {

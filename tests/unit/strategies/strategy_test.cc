@@ -120,18 +120,23 @@ TEST(Strategy, EachIsWhatItsTraitsSay) {
     const AggregationTraits traits = TraitsOf(config);
     EXPECT_EQ(strategy->Weight(update(6)) / strategy->Weight(update(2)),
               traits.clients_alike ? 1 : 3);
-    EXPECT_EQ(strategy->combiner() == nullptr, traits.weighted_mean);
+    // These two fold like a mean, but of corrected or scaled updates.
+    const bool adjusted = config.has_scaffold() || config.has_fed_buff();
+    EXPECT_EQ(strategy->combiner() == nullptr,
+              traits.weighted_mean || adjusted);
   }
 }
 
 TEST(Strategy, UnknownCustomNameListsTheKnownOnes) {
   v1::Aggregation config;
   config.mutable_custom()->set_name("krum");
-  EXPECT_THAT(MakeStrategy(config).status(),
-              StatusIs(absl::StatusCode::kInvalidArgument,
-                       "fed_avg, median, trimmed_mean, uniform"));
+  EXPECT_THAT(
+      MakeStrategy(config).status(),
+      StatusIs(absl::StatusCode::kInvalidArgument,
+               "fed_avg, fed_buff, median, scaffold, trimmed_mean, uniform"));
   EXPECT_THAT(StrategyNames(),
-              ElementsAre("fed_avg", "median", "trimmed_mean", "uniform"));
+              ElementsAre("fed_avg", "fed_buff", "median", "scaffold",
+                          "trimmed_mean", "uniform"));
 }
 
 TEST(StrategyTable, HasThoseFromOutsideByName) {
