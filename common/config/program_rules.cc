@@ -67,7 +67,10 @@ void CheckEvaluationOnly(const v1::RunConfig& config, Complaints& complaints) {
                           ": the clients evaluate once and do not train"};
   exclude(config.stop().rounds() > 1, "stop.rounds above 1");
   exclude(!config.evaluation().federated(), "evaluation.held_out: false");
-  exclude(config.has_gossip(), "gossip");
+  if (config.has_gossip()) {
+    complaints.Conflict("evaluation.only",
+                        "must not be set with gossip, whose peers train");
+  }
   exclude(!config.has_gossip() && !config.aggregation().has_fed_avg(),
           "an aggregation strategy");
   exclude(config.diagnostics().has_direction_gap(),

@@ -113,6 +113,23 @@ class ProgramsTest(GuardTest):
         self.assertNotIn("restart from zero", self.read("killed/log"))
         self.assertLessEqual(len(list(self.cwd.glob("killed-a/state-*/*"))), 4)
 
+    def test_scaffold_restarts_its_control_variates_if_one_is_damaged(self):
+        self.write("run.textproto", RUN + "aggregation { scaffold {} } stop { rounds: 100000 } "
+                                          "cohort { min: 2 too_few: WAIT }")
+        _, address = self.serve("--run run.textproto --dir run --listen 127.0.0.1:0")
+        self.client(address, "b")
+        client = self.client(address, "a", "--state kept")
+        self.wait_until(lambda: len(self.rounds("run")) > 3)
+        self.kill(client)
+        for path in self.cwd.glob("kept/state-*/*"):
+            path.write_bytes(path.read_bytes()[:-1] + b"\x7f")
+        self.client(address, "a", "--state kept")
+        self.wait_until(lambda: "a has lost its control variate" in self.read("run/log"))
+        after = len(self.rounds("run"))
+        self.wait_until(lambda: len(self.rounds("run")) > after + 5)
+        self.assertIn("is damaged", self.read("a.log"))
+        self.assertEqual(self.read("run/log").count("restart from zero"), 1)
+
     def test_fed_buff_replays_bit_for_bit(self):
         self.write("run.textproto", """model { softmax {} } stop { rounds: 60 }
             data { train { mixture { rows: 400 features: 30 } } partition { parts: 4 }

@@ -299,9 +299,9 @@ def round_long_over(rogue, task):
     first.round = 1
     assert task.task.round > 1
     told(rogue, task, rogue.update(task, task=first), "late: this task is over")
-    with refused(grpc.StatusCode.ABORTED, "no upload is wanted"):
+    with refused(grpc.StatusCode.ABORTED, "no upload is expected"):
         rogue.upload(first, chunk(bytes(BYTES)))
-    with refused(grpc.StatusCode.ABORTED, "this task is over"):
+    with refused(grpc.StatusCode.ABORTED, "ended or restarted"):
         list(rogue.stub.Download(pb.DownloadRequest(task=first, token=rogue.token),
                                  timeout=PATIENCE))
 
@@ -319,7 +319,7 @@ def second_after_it_counts(rogue, task):
     assert rogue.expect("verdict").accepted
     rogue.send(update_ready=rogue.update(task, weight=999))
     assert rogue.expect("verdict").accepted  # the first one, told again
-    with refused(grpc.StatusCode.ABORTED, "no upload is wanted"):
+    with refused(grpc.StatusCode.ABORTED, "no upload is expected"):
         rogue.upload(task.task, chunk(numbers(*[1e6] * (FEATURES + 1))))
 
 
