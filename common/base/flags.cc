@@ -44,8 +44,8 @@ const char* Read(absl::string_view text, std::vector<std::string>* out) {
 void Flags::Add(absl::string_view name, Target target, absl::string_view value,
                 absl::string_view help) {
   PARLEY_CHECK(Find(name) == nullptr);
-  flags_.push_back(
-      {std::string(name), std::string(value), std::string(help), target});
+  flags_.push_back({std::string(name), std::string(value), std::string(help),
+                    section_.empty() ? "Flags" : section_, target});
 }
 
 Flags::Flag* Flags::Find(absl::string_view name) {
@@ -151,21 +151,29 @@ int Flags::UsageError(const absl::Status& why) const {
 }
 
 std::string Flags::Help() const {
-  std::vector<std::pair<std::string, std::string>> rows;
+  struct Row {
+    std::string section, left, help;
+  };
+  std::vector<Row> rows;
   for (const Flag& flag : flags_) {
-    rows.emplace_back(absl::StrCat("--", flag.name,
-                                   flag.value.empty() ? "" : " ", flag.value),
-                      flag.help);
+    rows.push_back({flag.section,
+                    absl::StrCat("--", flag.name, flag.value.empty() ? "" : " ",
+                                 flag.value),
+                    flag.help});
   }
-  rows.emplace_back("--help", "Print this page.");
-  rows.emplace_back("--version", "Print the version.");
+  const char* const last_section = section_.empty() ? "Flags" : "Other";
+  rows.push_back({last_section, "--help", "Print this page."});
+  rows.push_back({last_section, "--version", "Print the version."});
   size_t width = 0;
-  for (const auto& [left, help] : rows) width = std::max(width, left.size());
+  for (const Row& row : rows) width = std::max(width, row.left.size());
 
   std::string page =
       absl::StrCat("Usage: ", text_.program, text_.arguments.empty() ? "" : " ",
-                   text_.arguments, " [flags]\n\n", text_.about, "\nFlags:\n");
-  for (const auto& [left, help] : rows) {
+                   text_.arguments, " [flags]\n\n", text_.about);
+  absl::string_view heading;
+  for (const auto& [section, left, help] : rows) {
+    if (section != heading) absl::StrAppend(&page, "\n", section, ":\n");
+    heading = section;
     std::string margin =
         absl::StrCat("  ", left, std::string(width - left.size() + 2, ' '));
     for (absl::string_view line : absl::StrSplit(help, '\n')) {

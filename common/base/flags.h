@@ -47,6 +47,11 @@ class Flags {
   void Add(absl::string_view name, Target target, absl::string_view value,
            absl::string_view help);
 
+  // Lists the flags that are added from now on under `heading` ("TLS") in the
+  // help page. Earlier flags are listed under "Flags". If a page has sections,
+  // --help and --version are listed last, under "Other".
+  void Section(absl::string_view heading) { section_ = std::string(heading); }
+
   // `args` without the program's name. What is no flag, and all after "--",
   // goes to arguments(). InvalidArgument: a flag unknown (the nearest one is
   // suggested), without a value, twice, or whose value cannot be read; too few
@@ -68,7 +73,7 @@ class Flags {
 
  private:
   struct Flag {
-    std::string name, value, help;
+    std::string name, value, help, section;
     Target target;
     bool given = false;
   };
@@ -77,6 +82,7 @@ class Flags {
 
   const FlagsText text_;
   std::vector<Flag> flags_;
+  std::string section_;  // empty until Section is called
   std::vector<std::string> arguments_;
   bool help_ = false;
   bool version_ = false;

@@ -95,6 +95,33 @@ TEST(FlagsTest, HelpAndVersionWinOverTheRest) {
   EXPECT_THAT(t.flags.Help(), HasSubstr("Examples:\n  prog a\n"));
 }
 
+TEST(FlagsTest, HelpWithoutSections) {
+  Table t;
+  EXPECT_THAT(t.flags.Help(), HasSubstr("Does it.\n\nFlags:\n  --insecure "));
+  EXPECT_THAT(t.flags.Help(), HasSubstr("Servers.\n  --help "));
+}
+
+TEST(FlagsTest, HelpWithSections) {
+  std::string server, cert, key;
+  Flags flags(
+      {.program = "p", .arguments = "", .about = "About.\n", .notes = ""});
+  flags.Section("Connection");
+  flags.Add("server", &server, "HOST", "Server.");
+  flags.Section("TLS");
+  flags.Add("cert", &cert, "FILE", "Certificate.");
+  flags.Add("key", &key, "FILE", "Key.");
+  EXPECT_EQ(flags.Help(),
+            "Usage: p [flags]\n\nAbout.\n"
+            "\nConnection:\n"
+            "  --server HOST  Server.\n"
+            "\nTLS:\n"
+            "  --cert FILE    Certificate.\n"
+            "  --key FILE     Key.\n"
+            "\nOther:\n"
+            "  --help         Print this page.\n"
+            "  --version      Print the version.\n");
+}
+
 TEST(FlagsTest, ParseMainTellsTheExitCode) {
   Table t;
   const char* bad[] = {"prog", "--wrong"};
