@@ -9,7 +9,7 @@ mkdir -p "$out"
 page() {  # page "PROGRAM [COMMAND]" SUMMARY
   name=$(echo "$1" | tr ' ' -)
   # help2man names a page after the program's file alone.
-  help2man --no-info --name="$2" --manual="Parley's manual" --source=Parley --output=- "$bin/$1" |
+  help2man --no-info --name="$2" --manual="Parley Manual" --source=Parley --output=- "$bin/$1" |
     sed "s/^\.TH [^ ]*/.TH $(echo "$name" | tr a-z A-Z)/; /^\.SH NAME/,/^\.SH SYN/s/^[a-z-]* /$name /" >"$out/$name.1"
 }
 
@@ -19,6 +19,6 @@ pages() {  # pages "PROGRAM [COMMAND]" SUMMARY: its own, and those of its comman
     while read -r command summary; do pages "$1 $command" "$summary"; done
 }
 
-pages parley "train one model over many machines whose data stays where it is"
-page parley-server "the coordinator of a run"
-page parley-client "trains a run's model on data that stays here"
+pages parley "train one model across many machines without moving their data"
+page parley-server "coordinate federated training runs"
+page parley-client "train a federated model on local data"

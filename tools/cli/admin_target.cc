@@ -89,7 +89,7 @@ absl::StatusOr<AdminTarget> TargetOf(const std::string& target) {
   if (!std::filesystem::is_directory(target, error)) {
     if (absl::StrContains(target, ':')) return AdminTarget{target, ""};
     return absl::NotFoundError(absl::StrCat(
-        target, " is neither a run's folder nor HOST:PORT; see parley ls"));
+        target, " is neither a run folder nor HOST:PORT; see parley ls"));
   }
   const bool run =
       std::filesystem::exists(absl::StrCat(target, "/", kJournalFile), error);
@@ -105,7 +105,7 @@ absl::StatusOr<AdminTarget> TargetOf(const std::string& target) {
       }
       return absl::FailedPreconditionError(
           absl::StrCat("the run in ", target,
-                       " has not begun and waits: ", found.status().message()));
+                       " has not started yet: ", found.status().message()));
     }
     return absl::NotFoundError(
         absl::StrCat("there is no run in ", target, "; see parley ls"));
@@ -124,35 +124,35 @@ absl::StatusOr<AdminTarget> TargetOf(const std::string& target) {
     return found;
   }
   if (queue) {
-    return absl::FailedPreconditionError(
-        absl::StrCat("the queue in ", target, " has no coordinator; ",
-                     QueueCommand(target), " goes on with it"));
+    return absl::FailedPreconditionError(absl::StrCat(
+        "the queue in ", target,
+        " has no coordinator; resume it with: ", QueueCommand(target)));
   }
   return absl::FailedPreconditionError(absl::StrCat(
       "the run in ", target,
-      " was interrupted: its coordinator is gone, without a word; ",
+      " was interrupted: its coordinator exited unexpectedly; resume it with: ",
       queued.queue.empty()
           ? absl::StrCat("parley-server --resume --dir ", ShellWord(target))
-          : QueueCommand(queued.queue),
-      " goes on with it"));
+          : QueueCommand(queued.queue)));
 }
 
 void AddRunFlag(Flags& flags, std::string* run) {
   flags.Add("run", run, "NAME",
-            "Of a coordinator with several runs. Default: the oldest that\n"
-            "goes on, else the next in the queue.");
+            "Run to select if the coordinator has several. Default: the\n"
+            "oldest active run, or else the next in the queue.");
 }
 
 void AddSecurityFlags(Flags& flags, Security* security) {
   flags.Add("tls-ca", &security->tls.ca, "FILE",
-            "Certificates that the coordinator's must descend from.");
+            "CA certificates for verifying the coordinator (PEM).");
   flags.Add("tls-cert", &security->tls.cert, "FILE",
-            "One's own certificate, where the coordinator wants one.");
-  flags.Add("tls-key", &security->tls.key, "FILE", "The key of --tls-cert.");
+            "Your certificate, if the coordinator requires one.");
+  flags.Add("tls-key", &security->tls.key, "FILE",
+            "Private key for --tls-cert.");
   flags.Add("tls-crl", &security->tls.crl, "FILE",
             "Revocation lists to check the coordinator against (PEM).");
   flags.Add("insecure", &security->allow_insecure, "",
-            "Allow unencrypted connections beyond this machine.");
+            "Allow unencrypted connections to other machines.");
 }
 
 absl::StatusOr<std::unique_ptr<AdminClient>> ConnectTo(
@@ -182,7 +182,8 @@ absl::StatusOr<v1::RunStatus> ShowRun(AdminClient& client,
   };
   PARLEY_RETURN_IF_ERROR(client.Watch(run, show));
   if (HasEnded(last.state())) return last;
-  return absl::UnavailableError("the coordinator left");
+  return absl::UnavailableError(
+      "the coordinator disconnected before the run ended");
 }
 
 int ExitCodeOf(v1::RunState state) {

@@ -1,4 +1,4 @@
-// What the subcommands of `parley certs` share.
+// Helpers shared by the subcommands of `parley certs`.
 #ifndef PARLEY_TOOLS_CLI_CERTS_H_
 #define PARLEY_TOOLS_CLI_CERTS_H_
 
@@ -9,16 +9,16 @@
 
 namespace parley {
 
-// That one command takes.
+// The maximum number of names that one command accepts.
 inline constexpr int kMostCertificates = 100000;
 
-// --dir, `certs` by default.
+// Adds --dir and sets *folder to its default, "certs".
 void AddAuthorityFlag(Flags& flags, std::string* folder);
 
-// As `parley ls` has times.
+// Returns "YYYY-MM-DD HH:MM" in the local time zone.
 std::string MinuteOf(absl::Time time);
 
-// One file each: certs_NAME.cc.
+// Each is defined in certs_NAME.cc and returns the exit code.
 int CertsKit(int argc, const char* const* argv);
 int CertsList(int argc, const char* const* argv);
 

@@ -22,7 +22,8 @@ namespace parley {
 
 void AddAuthorityFlag(Flags& flags, std::string* folder) {
   *folder = "certs";
-  flags.Add("dir", folder, "DIR", "The authority's folder. Default: certs.");
+  flags.Add("dir", folder, "DIR",
+            "Folder of the certificate authority. Default: certs.");
 }
 
 std::string MinuteOf(absl::Time time) {
@@ -41,16 +42,18 @@ struct Lifetime {
 
   void AddTo(Flags& flags, const std::string& otherwise) {
     flags.Add("days", &days, "N",
-              absl::StrCat("How long it is valid. Default: ", otherwise, "."));
+              absl::StrCat("Days until the certificate expires.\nDefault: ",
+                           otherwise, "."));
     flags.Add("valid", &valid, "TIME",
-              "The same in other units: 12h, 30m, 1h30m, 90d.");
+              "Lifetime such as 12h, 1h30m or 90d, instead of --days.");
   }
 
   // Nothing where neither is given.
   absl::StatusOr<std::optional<absl::Duration>> Read() const {
     if (!days && valid.empty()) return std::nullopt;
     if (days && !valid.empty()) {
-      return absl::InvalidArgumentError("--days and --valid say the same");
+      return absl::InvalidArgumentError(
+          "--days and --valid cannot be used together");
     }
     absl::Duration lifetime;
     absl::string_view number = valid;
@@ -62,12 +65,12 @@ struct Lifetime {
       lifetime = count * kDay;
     } else if (!absl::ParseDuration(valid, &lifetime)) {
       return absl::InvalidArgumentError(absl::StrCat(
-          "--valid: \"", valid, "\" is no time such as 90d, 12h or 30m"));
+          "--valid: expected a duration such as 90d, 12h or 30m, got \"", valid,
+          "\""));
     }
     if (lifetime < absl::Seconds(1) || lifetime > kLongest) {
       return absl::InvalidArgumentError(
-          "a certificate is valid for a second at least, and for 36500 days at "
-          "most");
+          "a certificate's lifetime must be from 1 second to 36500 days");
     }
     return lifetime;
   }
@@ -76,32 +79,33 @@ struct Lifetime {
 int CertsInit(int argc, const char* const* argv) {
   std::string folder, name = "parley";
   Lifetime lifetime;
-  Flags flags({"parley certs init", "",
-               "Makes an authority: a key, kept in its folder, by which it "
-               "vouches for others.\n",
-               "Whoever has the file ca.key can let in anybody, so the folder "
-               "stays where it is,\nwith a backup. Programs on other machines "
-               "get ca.pem, or a kit.\n"
-               "\n"
-               "Example:\n"
-               "  $ parley certs init --name our-clinics\n",
-               0, 0});
+  Flags flags(
+      {"parley certs init", "",
+       "Creates a certificate authority, which signs the certificates of\n"
+       "coordinators, clients and users.\n",
+       "Anyone who has ca.key can issue certificates, so keep the folder\n"
+       "private and back it up. Other machines need only ca.pem or a kit\n"
+       "(see parley certs kit).\n"
+       "\n"
+       "Example:\n"
+       "  $ parley certs init --name our-clinics\n",
+       0, 0});
   AddAuthorityFlag(flags, &folder);
   flags.Add("name", &name, "NAME",
-            "What certificates call their authority. Default: parley.");
+            "Issuer name shown in certificates. Default: parley.");
   lifetime.AddTo(flags, "3650");
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   const auto valid = lifetime.Read();
   if (!valid.ok()) return flags.UsageError(valid.status());
   if (name.empty() || name.size() > 64) {
     return flags.UsageError(
-        absl::InvalidArgumentError("--name has 1 to 64 characters"));
+        absl::InvalidArgumentError("--name must have 1 to 64 characters"));
   }
   const auto made = AuthorityFolder::Create(
       folder, name, valid->value_or(kAuthorityLifetime), absl::Now());
   if (!made.ok()) return Complain(made.status());
-  absl::PrintF("made an authority in %s, valid until %s\n", folder,
-               MinuteOf(made->period.end));
+  absl::PrintF("created a certificate authority in %s, valid until %s\n",
+               folder, MinuteOf(made->period.end));
   return kExitOk;
 }
 
@@ -118,32 +122,33 @@ int CertsAdd(int argc, const char* const* argv) {
   Subject subject;
   subject.role = "client";
   Lifetime lifetime;
-  Flags flags({"parley certs add", "NAME...",
-               "Makes a key and a certificate for each name: that of a client "
-               "or a person, or the\nhost name of a coordinator.\n",
-               "Roles: client (also as a peer in gossip runs), viewer, "
-               "researcher, operator,\ncoordinator. Peers that find each other "
-               "by a list need their address there as --san.\n"
-               "\n"
-               "Examples:\n"
-               "  $ parley certs add coordinator.example --role coordinator "
-               "--san 10.0.0.7\n"
-               "  $ parley certs add robot-1 robot-2 robot-3\n",
-               1, kMostCertificates});
+  Flags flags(
+      {"parley certs add", "NAME...",
+       "Issues a private key and a certificate for each NAME, which is the\n"
+       "name of a client or user, or the host name of a coordinator.\n",
+       "The roles are client (also for peers in gossip runs), viewer,\n"
+       "researcher, operator and coordinator. If peers find each other\n"
+       "through a peer list, pass each peer's listed address as --san.\n"
+       "\n"
+       "Examples:\n"
+       "  $ parley certs add coordinator.example --role coordinator --san "
+       "10.0.0.7\n"
+       "  $ parley certs add robot-1 robot-2 robot-3\n",
+       1, kMostCertificates});
   AddAuthorityFlag(flags, &path);
   flags.Add("role", &subject.role, "ROLE",
-            "What the certificate is for. Default: client.");
+            "Role that the certificate grants. Default: client.");
   flags.Add("san", &subject.hosts, "HOST",
-            "A further host name or IP address by which others reach it; may\n"
-            "be repeated.");
+            "Additional host name or IP address for which the\n"
+            "certificate is valid; may be repeated.");
   lifetime.AddTo(flags, "365");
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   const auto valid = lifetime.Read();
   if (!valid.ok()) return flags.UsageError(valid.status());
   const std::vector<std::string>& names = flags.arguments();
   if (names.size() > 1 && !subject.hosts.empty()) {
-    return flags.UsageError(
-        absl::InvalidArgumentError("--san is for one name at a time"));
+    return flags.UsageError(absl::InvalidArgumentError(
+        "--san cannot be used with more than one NAME"));
   }
   const auto folder =
       AuthorityFolder::Open(path, AuthorityFolder::kWrite, absl::Now());
@@ -177,12 +182,14 @@ absl::Status RenewAuthority(AuthorityFolder& folder,
                MinuteOf(made.period.end));
   if (before.period.end > absl::Now()) {
     absl::PrintF(
-        "%s holds it and the one before: sites that have that one alone go on "
-        "until\n%s, and need the new file, or a new kit, by then\n",
+        "%s now contains the new and the previous CA certificate; sites that "
+        "have\nonly the previous one need the new file or a new kit before "
+        "%s\n",
         file, MinuteOf(before.period.end));
   } else {
     absl::PrintF(
-        "the one before had ended: all sites need the new %s, or a new kit\n",
+        "the previous CA certificate has expired: all sites need the new %s or "
+        "a new kit\n",
         file);
   }
   return absl::OkStatus();
@@ -195,11 +202,12 @@ int CertsRenew(int argc, const char* const* argv) {
   Lifetime lifetime;
   Flags flags(
       {"parley certs renew", "[NAME...]",
-       "Makes the next certificate of each name, in place of the one before, "
-       "which stays\nvalid until it ends. The authority's own name is ca.\n",
-       "A certificate ends soon when less than a third of its time is left: "
-       "`--all` once a\nday, by cron, is often enough for those of a week and "
-       "more. Other machines need\ntheir new files, or a new kit.\n"
+       "Issues a new certificate for each NAME. The previous one stays valid\n"
+       "until it expires. Use the name ca to renew the authority itself.\n",
+       "--all renews certificates that have less than a third of their\n"
+       "lifetime left. Running it daily from cron is enough for lifetimes of\n"
+       "a week or more. Afterwards, copy the new files or a new kit to the\n"
+       "machines that use them.\n"
        "\n"
        "Examples:\n"
        "  $ parley certs renew robot-1\n"
@@ -207,14 +215,18 @@ int CertsRenew(int argc, const char* const* argv) {
        "  $ parley certs renew ca\n",
        0, kMostCertificates});
   AddAuthorityFlag(flags, &path);
-  flags.Add("all", &all, "", "All that end soon, the authority included.");
+  flags.Add("all", &all, "",
+            "Renew all certificates that expire soon, including the\n"
+            "authority's.");
   flags.Add("reuse-key", &renewal.reuse_key, "",
-            "For the key that it has, which needs not be here.");
-  flags.Add("role", &renewal.role, "ROLE", "Another one than before.");
+            "Keep the existing key. The private key does not have to be\n"
+            "on this machine.");
+  flags.Add("role", &renewal.role, "ROLE",
+            "New role for the certificate. Default: unchanged.");
   flags.Add("san", &renewal.hosts, "HOST",
-            "A further host name or IP address, in place of those before; may\n"
-            "be repeated.");
-  lifetime.AddTo(flags, "as long as before");
+            "Additional host name or IP address for the certificate,\n"
+            "replacing the previous ones; may be repeated.");
+  lifetime.AddTo(flags, "the lifetime of the previous certificate");
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   const auto valid = lifetime.Read();
   if (!valid.ok()) return flags.UsageError(valid.status());
@@ -222,13 +234,13 @@ int CertsRenew(int argc, const char* const* argv) {
   std::vector<std::string> names = flags.arguments();
   if (all != names.empty()) {
     return flags.UsageError(absl::InvalidArgumentError(
-        all ? "--all stands without names"
-            : "whose certificate? give its NAME, or --all"));
+        all ? "--all cannot be used together with NAME"
+            : "specify the NAME of a certificate to renew, or --all"));
   }
   if ((all || names.size() > 1) &&
       (!renewal.role.empty() || !renewal.hosts.empty())) {
     return flags.UsageError(absl::InvalidArgumentError(
-        "--role and --san are for one name at a time"));
+        "--role and --san require exactly one NAME"));
   }
   const absl::Time now = absl::Now();
   const auto folder = AuthorityFolder::Open(path, AuthorityFolder::kWrite, now);
@@ -243,7 +255,7 @@ int CertsRenew(int argc, const char* const* argv) {
         names.push_back(entry.subject.name);
       }
     }
-    if (names.empty()) absl::PrintF("no certificate ends soon\n");
+    if (names.empty()) absl::PrintF("no certificate expires soon\n");
   }
   int code = kExitOk;
   for (const std::string& name : names) {
@@ -264,14 +276,15 @@ int CertsRenew(int argc, const char* const* argv) {
 
 int CertsRevoke(int argc, const char* const* argv) {
   std::string path;
-  Flags flags({"parley certs revoke", "NAME...",
-               "Takes back all certificates of each name, for good.\n",
-               "The file crl.pem lists them. A coordinator with `--tls-crl "
-               "certs/crl.pem` lets them\nin no more.\n"
-               "\n"
-               "Example:\n"
-               "  $ parley certs revoke robot-1\n",
-               1, kMostCertificates});
+  Flags flags(
+      {"parley certs revoke", "NAME...",
+       "Permanently revokes all certificates issued to each NAME.\n",
+       "Revoked certificates are listed in crl.pem. A coordinator that runs\n"
+       "with `--tls-crl certs/crl.pem` rejects them.\n"
+       "\n"
+       "Example:\n"
+       "  $ parley certs revoke robot-1\n",
+       1, kMostCertificates});
   AddAuthorityFlag(flags, &path);
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   const auto folder =
@@ -281,8 +294,10 @@ int CertsRevoke(int argc, const char* const* argv) {
   for (const std::string& name : flags.arguments()) {
     const absl::Status revoked = (*folder)->Revoke(name);
     if (revoked.ok()) {
-      absl::PrintF("revoked %s: %s lists it, for parley-server --tls-crl\n",
-                   name, (*folder)->Path("crl.pem"));
+      absl::PrintF(
+          "revoked %s and updated %s; pass that file to parley-server "
+          "--tls-crl\n",
+          name, (*folder)->Path("crl.pem"));
     } else {
       code = Complain(revoked);
     }
@@ -291,15 +306,13 @@ int CertsRevoke(int argc, const char* const* argv) {
 }
 
 constexpr Command kCertsCommands[] = {
-    {"init", "Make an authority.", CertsInit},
-    {"add", "Make a key and a certificate, for a client or a coordinator.",
+    {"init", "Create a certificate authority.", CertsInit},
+    {"add", "Issue a key and a certificate to a client or coordinator.",
      CertsAdd},
-    {"kit", "Write one file with all that a client needs to take part.",
-     CertsKit},
-    {"list", "Show who has a certificate, and until when.", CertsList},
-    {"renew", "Make the next certificate of a name, or of all that end soon.",
-     CertsRenew},
-    {"revoke", "Take a certificate back.", CertsRevoke},
+    {"kit", "Bundle a client's credentials into one file.", CertsKit},
+    {"list", "List certificates and their expiry dates.", CertsList},
+    {"renew", "Renew named certificates, or all that expire soon.", CertsRenew},
+    {"revoke", "Revoke certificates.", CertsRevoke},
 };
 
 }  // namespace
@@ -307,17 +320,15 @@ constexpr Command kCertsCommands[] = {
 int CertsCommand(int argc, const char* const* argv) {
   return Dispatch(
       "parley certs", kCertsCommands,
-      "Keeps an authority in a folder, whose certificates let "
-      "coordinators and clients\nknow each other (mutual TLS).\n",
-      "Any other authority is as good: Parley's programs take its "
-      "files alike.\n"
+      "Manages a certificate authority and the certificates with which\n"
+      "coordinators and clients authenticate each other (mutual TLS).\n",
+      "Parley also accepts certificates from any other authority.\n"
       "\n"
       "Examples:\n"
       "  $ parley certs init\n"
       "  $ parley certs add coordinator.example --role coordinator\n"
       "  $ parley certs add robot-1\n"
-      "  $ parley certs kit robot-1 --server "
-      "coordinator.example:7070\n",
+      "  $ parley certs kit robot-1 --server coordinator.example:7070\n",
       argc, argv);
 }
 

@@ -33,8 +33,9 @@ absl::StatusOr<std::optional<Kit>> KitAt(const std::string& path) {
   PARLEY_RETURN_IF_ERROR(text.status());
   absl::StatusOr<Kit> kit = ParseKit(*text);
   if (kit.ok()) return *std::move(kit);
-  return absl::InvalidArgumentError(
-      absl::StrCat(path, " is there, and is no kit: name another file"));
+  return absl::InvalidArgumentError(absl::StrCat(
+      path,
+      " already exists and is not a kit; choose another file with --out"));
 }
 
 absl::StatusOr<Kit> MakeKit(const AuthorityFolder& folder,
@@ -45,15 +46,15 @@ absl::StatusOr<Kit> MakeKit(const AuthorityFolder& folder,
     if (entry.subject.name == name) found = &entry;
   }
   if (found == nullptr || found->revoked) {
-    return absl::NotFoundError(
-        absl::StrCat(name, " has no certificate", found ? " any more" : "",
-                     ": `parley certs add ", name, "` makes one"));
+    return absl::NotFoundError(absl::StrCat(
+        name, " has no certificate", found ? " (it was revoked)" : "",
+        "; issue one with `parley certs add ", name, "`"));
   }
   if (found->subject.role == "coordinator") {
     return absl::InvalidArgumentError(
         absl::StrCat(name,
-                     " is a coordinator, which takes --tls-cert, --tls-key and "
-                     "--tls-ca: a kit is a client's"));
+                     " is a coordinator, and kits are only for clients; start "
+                     "it with --tls-cert, --tls-key and --tls-ca"));
   }
   Kit kit;
   kit.name = name;
@@ -62,8 +63,8 @@ absl::StatusOr<Kit> MakeKit(const AuthorityFolder& folder,
   auto key = ReadText(folder.Path(name + ".key"));
   if (absl::IsNotFound(key.status())) {
     return absl::NotFoundError(
-        absl::StrCat(key.status().message(), ": `parley certs renew ", name,
-                     "` makes a certificate with another one"));
+        absl::StrCat(key.status().message(), "; run `parley certs renew ", name,
+                     "` to issue a new key and certificate"));
   }
   PARLEY_RETURN_IF_ERROR(key.status());
   kit.key = *std::move(key);
@@ -79,11 +80,11 @@ absl::Status WriteKit(const AuthorityFolder& folder, const std::string& name,
   if (servers.empty() && before) servers = before->servers;
   if (servers.empty()) {
     return absl::InvalidArgumentError(
-        "where is the coordinator? give --server HOST:PORT");
+        "the coordinator's address is missing; specify --server HOST:PORT");
   }
   kit.servers = std::move(servers);
   PARLEY_RETURN_IF_ERROR(ReplacePrivateFile(path, PrintKit(kit)));
-  absl::PrintF("%s %s, for parley-client --kit\n",
+  absl::PrintF("%s %s; use it with parley-client --kit\n",
                before ? "replaced" : "wrote", path);
   return absl::OkStatus();
 }
@@ -95,23 +96,22 @@ int CertsKit(int argc, const char* const* argv) {
   std::vector<std::string> servers;
   Flags flags(
       {"parley certs kit", "NAME...",
-       "Writes for each name one file with all that a client needs to "
-       "take part: where\nits coordinator is, its name, certificate and "
-       "key, and the authority's certificate.\n",
-       "On the client's machine:\n"
-       "  $ parley-client --kit robot-1.kit --data DATA\n"
-       "The file has a private key: bring it there by a way that nobody "
-       "else can read.\n"
+       "Writes a kit for each NAME: one file with everything that a client\n"
+       "needs to connect. It contains the coordinator's address, the\n"
+       "client's name, certificate and key, and the CA certificate.\n",
+       "A kit contains a private key, so transfer it over a secure channel.\n"
        "\n"
        "Example:\n"
-       "  $ parley certs kit robot-1 --server "
-       "coordinator.example:7070\n",
+       "  $ parley certs kit robot-1 --server coordinator.example:7070\n"
+       "\n"
+       "Then, on the client's machine:\n"
+       "  $ parley-client --kit robot-1.kit --data DATA\n",
        1, kMostCertificates});
   AddAuthorityFlag(flags, &path);
   flags.Add("server", &servers, "HOST:PORT",
-            "The coordinator; may be repeated. Default: as in the\n"
-            "kit that is there, which is written anew.");
-  flags.Add("out", &out, "FILE", "Where to put it. Default: DIR/NAME.kit.");
+            "Address of the coordinator; may be repeated. Default: the\n"
+            "addresses in the kit being replaced.");
+  flags.Add("out", &out, "FILE", "Output file. Default: DIR/NAME.kit.");
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   for (const std::string& server : servers) {
     const absl::Status address = CheckAddress(server);
@@ -119,8 +119,8 @@ int CertsKit(int argc, const char* const* argv) {
   }
   const std::vector<std::string>& names = flags.arguments();
   if (names.size() > 1 && !out.empty()) {
-    return flags.UsageError(
-        absl::InvalidArgumentError("--out is for one name at a time"));
+    return flags.UsageError(absl::InvalidArgumentError(
+        "--out cannot be used with more than one NAME"));
   }
   // So that nobody renews the certificate between its file and the key's.
   const auto folder =
@@ -136,8 +136,8 @@ int CertsKit(int argc, const char* const* argv) {
     const std::string host = SplitAddress(server).host;
     if (host.empty() || (*folder)->HasServer(host)) continue;
     absl::PrintF(
-        "%s has no certificate yet, without which clients will not trust it: "
-        "parley certs add %s --role coordinator\n",
+        "%s has no certificate yet, so clients will not trust it; run: parley "
+        "certs add %s --role coordinator\n",
         host, host);
   }
   return kExitOk;

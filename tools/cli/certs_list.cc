@@ -87,14 +87,16 @@ int CertsList(int argc, const char* const* argv) {
   bool json = false;
   Flags flags(
       {"parley certs list", "",
-       "Lists the authority and the latest certificate of each name.\n",
-       "States: valid; ends soon (less than a third of its time is left); "
-       "ended; revoked;\nreplaced (an authority by which sites go that have "
-       "not "
-       "got the next one yet).\n",
+       "Lists the CA certificate and the latest certificate of each name.\n",
+       "States:\n"
+       "  valid      In force.\n"
+       "  ends soon  Less than a third of its lifetime is left.\n"
+       "  ended      Expired.\n"
+       "  revoked    Revoked with parley certs revoke.\n"
+       "  replaced   A previous CA certificate that sites may still use.\n",
        0, 0});
   AddAuthorityFlag(flags, &path);
-  flags.Add("json", &json, "", "Print one JSON object a name, a line each.");
+  flags.Add("json", &json, "", "Print one line of JSON per certificate.");
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   const absl::Time now = absl::Now();
   const auto folder = AuthorityFolder::Open(path, AuthorityFolder::kRead, now);

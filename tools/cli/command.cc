@@ -15,42 +15,39 @@ namespace parley {
 namespace {
 
 constexpr Command kCommands[] = {
-    {"demo", "Run a first example, whose data come along.", DemoCommand},
-    {"run", "Run a run file: a coordinator and its clients, on this machine.",
+    {"demo", "Train on the bundled digits data set.", DemoCommand},
+    {"run", "Train with a coordinator and its clients on this machine.",
      RunCommand},
-    {"simulate", "Run a run file in one process and in virtual time.",
+    {"simulate", "Simulate a run in one process, in virtual time.",
      SimulateCommand},
-    {"explain", "Print a run file with all defaults, and what it will cost.",
+    {"explain", "Print a run file with all defaults and its estimated costs.",
      ExplainCommand},
-    {"data", "Show what CSV files hold, and a run file for them.", DataCommand},
-    {"submit", "Hand a run file to a coordinator with a queue.", SubmitCommand},
-    {"ls", "List the runs of a folder or of a coordinator.", LsCommand},
-    {"watch", "Follow a run until it ends.", WatchCommand},
-    {"logs", "Print what a run's coordinator said, or its metrics.",
-     LogsCommand},
-    {"stop", "End a run after what is under way.", StopCommand},
-    {"predict", "Write what a model says of each row of a file.",
+    {"data", "Summarize CSV files and suggest a run file for them.",
+     DataCommand},
+    {"submit", "Submit a run file to a coordinator's queue.", SubmitCommand},
+    {"ls", "List the runs in a folder or on a coordinator.", LsCommand},
+    {"watch", "Show a run's progress until it ends.", WatchCommand},
+    {"logs", "Print a run's log or metrics.", LogsCommand},
+    {"stop", "Stop a run and keep its latest model.", StopCommand},
+    {"predict", "Write a model's prediction for each row of a file.",
      PredictCommand},
-    {"evaluate", "Tell how well a model does on a file.", EvaluateCommand},
-    {"report", "Show runs as charts, or write them for TensorBoard.",
+    {"evaluate", "Evaluate a model on labelled data.", EvaluateCommand},
+    {"report", "Write an HTML report or TensorBoard events for runs.",
      ReportCommand},
-    {"study", "Run a paper's question: many runs and one report of them.",
-     StudyCommand},
-    {"replay", "Run a recorded run again and compare the models.",
+    {"study", "Test a paper's claims with a sweep of runs.", StudyCommand},
+    {"replay", "Repeat a recorded run and verify that the models match.",
      ReplayCommand},
-    {"topology", "Show how a graph of peers mixes, and draw it.",
-     TopologyCommand},
-    {"model", "Show, export and import models.", ModelCommand},
-    {"certs", "Make the certificates by which machines know each other.",
-     CertsCommand},
+    {"topology", "Analyze and draw a gossip topology.", TopologyCommand},
+    {"model", "Inspect, export, import and average models.", ModelCommand},
+    {"certs", "Manage certificates for mutual TLS.", CertsCommand},
     {"version", "Print the version.", VersionCommand},
 };
 
 constexpr char kAbout[] =
-    "Trains one model over many machines whose data stays where it is.\n";
+    "Trains one model across many machines without moving their data.\n";
 
 constexpr char kNotes[] =
-    "`parley COMMAND --help` tells more about each.\n"
+    "Run `parley COMMAND --help` for details on a command.\n"
     "\n"
     "Examples:\n"
     "  $ parley demo\n"
@@ -60,10 +57,10 @@ constexpr char kNotes[] =
     "  $ parley model export runs/fashion_fedavg-1 model.npz\n"
     "\n"
     "Exit codes:\n"
-    "  0  done\n"
-    "  1  failed\n"
-    "  2  the command line or the run file is wrong\n"
-    "  3  the run was stopped before its end\n";
+    "  0  success\n"
+    "  1  failure\n"
+    "  2  invalid command line or run file\n"
+    "  3  the run was stopped early\n";
 
 }  // namespace
 

@@ -1,4 +1,4 @@
-// Lines of CSV that a spreadsheet reads as they are meant.
+// Builds CSV lines that are safe to open in a spreadsheet.
 #ifndef PARLEY_TOOLS_CLI_CSV_WRITER_H_
 #define PARLEY_TOOLS_CLI_CSV_WRITER_H_
 
@@ -13,9 +13,8 @@ struct CsvStyle {
   bool decimal_comma = false;
 };
 
-// Appends a cell to *line, with a separator before it unless it is the first.
-// Text that a spreadsheet would take for a formula gets an apostrophe before
-// it, by which it stays text there.
+// Appends a cell to *line, preceded by a separator unless it is the first. Text
+// that a spreadsheet would treat as a formula is prefixed with an apostrophe.
 void AddCell(const CsvStyle& style, absl::string_view text, std::string* line);
 void AddCell(const CsvStyle& style, double number, std::string* line,
              int significant_digits = 6);

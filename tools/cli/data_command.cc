@@ -30,12 +30,12 @@ absl::StatusOr<CsvOptions> SourceOf(const std::string& file,
   if (!form.ok()) return CsvOptions{.path = file, .target = target};
   const auto* const csv = std::get_if<CsvOptions>(&*form);
   if (csv != nullptr && !target.empty() && target != csv->target) {
-    return absl::InvalidArgumentError(
-        absl::StrCat(file, " names another target than --target ", target));
+    return absl::InvalidArgumentError(absl::StrCat(
+        file, " specifies a target that differs from --target ", target));
   }
   if (csv != nullptr) return *csv;
   return absl::InvalidArgumentError(
-      absl::StrCat(file, ": only CSV files have columns to look at"));
+      absl::StrCat(file, ": only CSV files can be summarized"));
 }
 
 // What a client with this data would tell before the run begins.
@@ -47,7 +47,9 @@ int PrintTold(const std::string& data, const std::string& run) {
   }
   if (!NeedsSurvey(*config) && !ComparesColumns(*config)) {
     return Complain(absl::FailedPreconditionError(
-        absl::StrCat(run, ": this run asks nothing before it begins")));
+        absl::StrCat(run,
+                     ": this run collects no column names or statistics from "
+                     "clients before it starts")));
   }
   const auto summary = SummarizeOwn(data, *config);
   if (!summary.ok()) return Complain(summary.status());
@@ -106,33 +108,36 @@ int DataCommand(int argc, const char* const* argv) {
   std::string target, told, rows, out;
   Flags flags(
       {"parley data", "FILE...",
-       "Shows what CSV files hold: columns, their kinds, what is missing, and "
-       "what was\nrecognised about each file. With --target it goes on with a "
-       "run file to start from.\n",
+       "Summarizes CSV files: the detected format, and each column's type,\n"
+       "range and missing values. With --target, also prints a run file that\n"
+       "trains on them.\n",
+       "FILE may also be a data source as for parley-client --data, such as\n"
+       "csv:mine.csv,target=outcome,separator=semicolon. With several files,\n"
+       "the run file expects one client per file.\n"
+       "\n"
        "Examples:\n"
        "  $ parley data mine.csv\n"
        "  $ parley data mine.csv --target outcome > mine.textproto\n"
-       "  $ parley run mine.textproto\n"
-       "\n"
-       "A FILE may also be a word as parley-client --data takes it, such as\n"
-       "csv:mine.csv,target=outcome,separator=semicolon. With several files "
-       "the run file is\nfor clients that have one each.\n",
+       "  $ parley run mine.textproto\n",
        1, 1000});
-  flags.Add("target", &target, "COLUMN", "What is to be predicted.");
-  flags.Add(
-      "told", &told, "RUN",
-      "Instead: print what a client with this data tells the coordinator\n"
-      "of this run file before the run begins, and nothing more than that.");
-  flags.Add(
-      "rows", &rows, "RUN",
-      "Instead: write the data as the model of this run takes it, from the\n"
-      "run.textproto of a run that has begun, to --out.");
+  flags.Add("target", &target, "COLUMN",
+            "Column that the model should predict.");
+  flags.Add("told", &told, "RUN",
+            "Print only the column names and statistics that a client\n"
+            "with this data would send to the coordinator before the\n"
+            "first round. RUN is the run file.");
+  flags.Add("rows", &rows, "RUN",
+            "Write the preprocessed data, as the model receives it, to\n"
+            "--out. RUN is the run.textproto in the folder of a run\n"
+            "that has started.");
   flags.Add("out", &out, "FILE",
-            "For --rows: .npz or .safetensors, with x, y and those held out.");
+            "Output file for --rows (.npz or .safetensors), with the\n"
+            "tensors x, y, x_held_out and y_held_out.");
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   if (rows.empty() != out.empty() || (!told.empty() && !rows.empty())) {
-    return flags.UsageError(absl::InvalidArgumentError(
-        "--rows and --out go together, and without --told"));
+    return flags.UsageError(
+        absl::InvalidArgumentError("--rows and --out must be used together, "
+                                   "and cannot be combined with --told"));
   }
   if (!told.empty() || !rows.empty()) {
     const std::string& data = flags.arguments()[0];

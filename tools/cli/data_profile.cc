@@ -51,8 +51,8 @@ class Profiler final : public CsvListener {
       if (made.texts() == 0 || made.numbers() < made.texts()) continue;
       notes->push_back(absl::StrCat(
           "warning: column ", made.name(), " has ", made.numbers(),
-          " numbers and ", made.texts(), " other values, such as ", example,
-          "; correct them, or declare the column as text"));
+          " numbers and ", made.texts(), " non-numeric values, such as ",
+          example, "; correct them, or declare the column as text"));
     }
     return columns;
   }

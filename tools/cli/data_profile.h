@@ -1,4 +1,4 @@
-// What a CSV file holds, for people: a table of its columns.
+// Summarizes the columns of a CSV file for `parley data`.
 #ifndef PARLEY_TOOLS_CLI_DATA_PROFILE_H_
 #define PARLEY_TOOLS_CLI_DATA_PROFILE_H_
 
@@ -14,21 +14,22 @@ namespace parley {
 
 struct DataProfile {
   CsvOptions source;
-  std::string word;                // that --data takes
-  std::vector<std::string> notes;  // what was recognised about the file
+  std::string word;                // the file as a --data argument
+  std::vector<std::string> notes;  // the detected format, and warnings
   int64_t rows = 0;
-  std::vector<v1::ColumnSummary> columns;  // without the target, in its order
-  // Of the target, where there is one: its labels and their rows, the most
-  // frequent ones first, unless it is a real number.
+  std::vector<v1::ColumnSummary> columns;  // in order, without the target
+  // `real` is true for a continuous target. Otherwise `labels` has the row
+  // count of each class, most frequent first, or is empty if there is no
+  // target.
   bool real = false;
   std::vector<v1::TextCount> labels;
   double mean = 0, deviation = 0;  // of a real target
 };
 
-// Reads the whole file; `source.target` may be empty. Errors as LoadCsv.
+// Reads the whole file. `source.target` may be empty. Fails as LoadCsv does.
 absl::StatusOr<DataProfile> ProfileCsv(CsvOptions source);
 
-// Lines that begin with "# ": what is in the file.
+// Returns the profile as a table whose lines begin with "#".
 std::string TableOf(const DataProfile& profile);
 
 }  // namespace parley

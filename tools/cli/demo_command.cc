@@ -27,20 +27,20 @@ absl::Status WriteMissing(const DemoFile& file, const std::string& folder) {
 
 int DemoCommand(int argc, const char* const* argv) {
   std::string folder = "parley-demo";
-  Flags flags({"parley demo", "",
-               "Runs a first example: four clients on this machine learn to "
-               "read handwritten digits,\nwhich come along. The run file and "
-               "the data are written to a folder, to be changed\nand run by "
-               "`parley run`.\n",
-               "Examples:\n"
-               "  $ parley demo\n"
-               "  $ parley run parley-demo/digits.textproto --clients 8\n"
-               "\n"
-               "Exit codes: those of parley run.\n",
-               0, 0});
+  Flags flags(
+      {"parley demo", "",
+       "Trains a classifier on the bundled handwritten digits, with four\n"
+       "clients on this machine. The run file and the data are written to a\n"
+       "folder, so you can edit them and train again with `parley run`.\n",
+       "Examples:\n"
+       "  $ parley demo\n"
+       "  $ parley run parley-demo/digits.textproto --clients 8\n"
+       "\n"
+       "The exit codes are the same as for parley run.\n",
+       0, 0});
   flags.Add("dir", &folder, "FOLDER",
-            "Where the run file and the data go; files that are there stay as\n"
-            "they are. Default: parley-demo.");
+            "Folder for the run file and the data. Existing files are\n"
+            "not overwritten. Default: parley-demo.");
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   for (const DemoFile& file : DemoFiles()) {
     if (absl::Status status = WriteMissing(file, folder); !status.ok()) {
@@ -48,7 +48,7 @@ int DemoCommand(int argc, const char* const* argv) {
     }
   }
   const std::string run_file = absl::StrCat(folder, "/", DemoFiles()[0].name);
-  absl::PrintF("%s is what runs: change it, and parley run it\n", run_file);
+  absl::PrintF("using %s; edit it and train again with parley run\n", run_file);
   const char* const run[] = {"run", run_file.c_str()};
   return RunCommand(2, run);
 }

@@ -1,4 +1,4 @@
-// What `parley demo` runs: files of examples/, within the program.
+// The files from examples/ that are embedded in the program for `parley demo`.
 #ifndef PARLEY_TOOLS_CLI_DEMO_FILES_H_
 #define PARLEY_TOOLS_CLI_DEMO_FILES_H_
 
@@ -8,11 +8,11 @@
 namespace parley {
 
 struct DemoFile {
-  const char* name;  // with its folder, below that of the run file
+  const char* name;  // the path, relative to the run file's folder
   absl::string_view bytes;
 };
 
-// The run file first.
+// Returns all embedded files. The first is the run file.
 absl::Span<const DemoFile> DemoFiles();
 
 }  // namespace parley

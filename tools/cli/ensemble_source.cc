@@ -38,19 +38,21 @@ absl::StatusOr<std::set<std::string>> ListMembers(
   if (files.size() == 1) {
     return absl::NotFoundError(absl::StrCat(
         folder.string(),
-        " has only one model: copy those of the other peers into it"));
+        " has only one model; copy the other peers' models into it"));
   }
   const auto has = [&](const char* other) {
     return moment != other &&
            std::filesystem::exists(run / kEnsembleFolder / other, error);
   };
   const char* advice =
-      "train with gossip { keep_ensemble: true }, and if the peers have "
-      "folders of their own, copy their files here";
+      "train with gossip { keep_ensemble: true }; if the peers use separate "
+      "folders, copy their model files into this one";
   if (has(kAtEnd)) {
-    advice = "they are kept only if the step size falls; use --ensemble end";
+    advice =
+        "before_decay models are saved only if the step size decays; use "
+        "--ensemble end";
   } else if (has(kBeforeDecay)) {
-    advice = "the run has not reached its end; use --ensemble before_decay";
+    advice = "the run has not finished; use --ensemble before_decay";
   }
   return absl::NotFoundError(
       absl::StrCat("there are no models in ", folder.string(), ": ", advice));
@@ -72,9 +74,10 @@ bool AreOfOneModel(const SourcedModel& a, const SourcedModel& b) {
 }  // namespace
 
 std::string SourcedEnsemble::Describe() const {
-  std::string text = absl::StrCat(
-      "the models of ", members.size(), " peers ",
-      moment == kAtEnd ? "at the end of the run" : "before the step size fell");
+  std::string text =
+      absl::StrCat("the models of ", members.size(), " peers ",
+                   moment == kAtEnd ? "at the end of the run"
+                                    : "before the step size decayed");
   if (rounds.size() == 1) {
     absl::StrAppend(&text, ", after round ", *rounds.begin());
   } else if (!rounds.empty()) {
@@ -92,22 +95,24 @@ std::string SourcedEnsemble::Describe() const {
 
 void AddEnsembleFlag(Flags& flags, std::string* moment) {
   flags.Add("ensemble", moment, "WHEN",
-            "Use the peers' models of a gossip run together, as they were\n"
-            "before the step size first fell (before_decay) or at the end\n"
-            "(end). MODEL is the folder of a run with gossip.keep_ensemble.");
+            "Use the peers' models from a gossip run as an ensemble.\n"
+            "WHEN is before_decay (before the step size first decayed)\n"
+            "or end. MODEL must be the folder of a run with\n"
+            "gossip.keep_ensemble.");
 }
 
 absl::Status CheckEnsembleFlag(const std::string& moment,
                                const ModelChoice& choice) {
   if (moment.empty()) return absl::OkStatus();
   if (moment != kBeforeDecay && moment != kAtEnd) {
-    return absl::InvalidArgumentError(absl::StrCat("--ensemble is \"", moment,
-                                                   "\": must be ", kBeforeDecay,
-                                                   " or ", kAtEnd));
+    return absl::InvalidArgumentError(absl::StrCat("--ensemble must be ",
+                                                   kBeforeDecay, " or ", kAtEnd,
+                                                   ", got \"", moment, "\""));
   }
   if (choice.best || !choice.run.empty()) {
     return absl::InvalidArgumentError(
-        "--ensemble takes the run's own folder, without --best or --run");
+        "--ensemble needs a run folder and cannot be combined with --best or "
+        "--run");
   }
   return absl::OkStatus();
 }
@@ -121,20 +126,20 @@ absl::StatusOr<SourcedEnsemble> ReadEnsemble(const std::string& run,
     PARLEY_ASSIGN_OR_RETURN(SourcedModel member, ReadModelOfRun(file, run));
     if (!member.model) {
       return absl::InvalidArgumentError(absl::StrCat(
-          file,
-          " does not say what its model is: put the run's run.textproto "
-          "into ",
+          file, " has no model description; copy the run's run.textproto into ",
           run));
     }
     if (!member.parameters.values.AllFinite()) {
       return absl::InvalidArgumentError(absl::StrCat(
-          file, " has numbers that are not finite: move it out of the folder"));
+          file,
+          " has parameters that are not finite; move it out of the folder"));
     }
     if (!ensemble.members.empty() &&
         !AreOfOneModel(ensemble.members[0], member)) {
-      return absl::InvalidArgumentError(absl::StrCat(
-          ensemble.members[0].file, " and ", file,
-          " are not of the same model: keep only one run's files there"));
+      return absl::InvalidArgumentError(
+          absl::StrCat(ensemble.members[0].file, " and ", file,
+                       " belong to different models; keep only one run's files "
+                       "in the folder"));
     }
     if (member.round) ensemble.rounds.insert(*member.round);
     ensemble.members.push_back(std::move(member));

@@ -1,5 +1,4 @@
-// The models that a gossip run's peers had at one moment
-// (gossip.keep_ensemble).
+// Reads the peers' models that a gossip run saved (gossip.keep_ensemble).
 #ifndef PARLEY_TOOLS_CLI_ENSEMBLE_SOURCE_H_
 #define PARLEY_TOOLS_CLI_ENSEMBLE_SOURCE_H_
 
@@ -17,22 +16,23 @@ namespace parley {
 
 struct SourcedEnsemble {
   std::string moment;  // kBeforeDecay or kAtEnd
-  // Two or more, finite and of the same model, in the order of their names.
+  // Two or more finite models of the same architecture, sorted by file name.
   std::vector<SourcedModel> members;
-  std::set<int64_t> rounds;  // that their files name
+  std::set<int64_t> rounds;  // the rounds recorded in the members' files
 
-  // For people: how many models there are, and of which moment.
+  // Returns a phrase that gives the number of models and when they were saved.
   std::string Describe() const;
 };
 
-// --ensemble WHEN; *moment stays empty without it.
+// Adds --ensemble WHEN. *moment stays empty if the flag is not given.
 void AddEnsembleFlag(Flags& flags, std::string* moment);
-// InvalidArgument: there is no such moment, or `choice` contradicts it.
+// Returns InvalidArgument if `moment` is unknown or conflicts with `choice`.
 absl::Status CheckEnsembleFlag(const std::string& moment,
                                const ModelChoice& choice);
 
-// `run` is a run's folder. NotFound: it has fewer than two models of that
-// moment. InvalidArgument: they do not belong together. Also as ReadModel.
+// Reads the models of `moment` from the run folder `run`. Returns NotFound if
+// there are fewer than two, InvalidArgument if they are incompatible or not
+// finite, or an error of ReadModel.
 absl::StatusOr<SourcedEnsemble> ReadEnsemble(const std::string& run,
                                              const std::string& moment);
 

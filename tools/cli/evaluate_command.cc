@@ -46,7 +46,7 @@ std::string EnsembleTable(const SourcedEnsemble& ensemble,
       absl::StrCat("Using ", ensemble.Describe(), ".\n", result.rows, " rows");
   if (result.unfamiliar_rows > 0) {
     absl::StrAppend(&text, ", and ", result.unfamiliar_rows,
-                    " unfamiliar ones");
+                    " unfamiliar rows");
   }
   absl::StrAppendFormat(&text, ".\n\n%27s", "");
   std::set<std::string> names;
@@ -77,30 +77,34 @@ int EvaluateCommand(int argc, const char* const* argv) {
   bool json = false;
   Flags flags(
       {"parley evaluate", "MODEL DATA",
-       absl::StrCat("Tells how well a model does on rows whose answers are "
-                    "known.\n",
-                    kDataToPredict),
+       absl::StrCat(
+           "Evaluates a model on labelled data, and prints the loss and other\n"
+           "measures such as accuracy.\n",
+           kDataToPredict),
+       "--ensemble prints three columns: the peers' mean prediction\n"
+       "(ensemble), the model with their mean parameters (mean_model), and\n"
+       "the average result of one peer (single_peer). The measures\n"
+       "*_auc_wrong and *_auc_unfamiliar show how well disagreement or\n"
+       "entropy detects wrong predictions and unfamiliar rows: 0.5 is\n"
+       "chance, 1 is perfect. For regression, the 10% of rows with the\n"
+       "largest errors count as wrong.\n"
+       "\n"
        "Examples:\n"
        "  $ parley evaluate runs/ours mine.csv\n"
        "  $ parley evaluate model.safetensors mine.csv --target outcome "
        "--json\n"
        "  $ parley evaluate runs/ring mine.csv --ensemble end --unfamiliar "
-       "odd.csv\n"
-       "\n"
-       "--ensemble compares the peers' mean prediction (ensemble), the model "
-       "with their\nmean parameters (mean_model), and one peer alone, on "
-       "average (single_peer). The\nrows *_auc_wrong and *_auc_unfamiliar say "
-       "how well disagreement or entropy finds\nwrong answers and unfamiliar "
-       "rows: 0.5 is chance, 1 is perfect. For a predicted\nnumber, the tenth "
-       "of the rows with the largest errors count as wrong.\n",
+       "odd.csv\n",
        2, 2});
   flags.Add("target", &data.target, "COLUMN",
-            "With the answers. Default: as the run's own data has it.");
+            "Column with the true labels. Default: the target column of\n"
+            "the run's data.");
   flags.Add("json", &json, "", "Print one JSON object.");
   AddEnsembleFlag(flags, &moment);
   flags.Add("unfamiliar", &unfamiliar, "DATA",
-            "With --ensemble: rows unlike the training data, to see whether\n"
-            "the models notice. Their labels are ignored.");
+            "Out-of-distribution rows, to measure how well the ensemble\n"
+            "detects them. Their labels are ignored. Requires\n"
+            "--ensemble.");
   AddModelFlags(flags, &choice);
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   if (const absl::Status fits = CheckEnsembleFlag(moment, choice); !fits.ok()) {
@@ -118,7 +122,7 @@ int EvaluateCommand(int argc, const char* const* argv) {
   }
   if (!unfamiliar.empty()) {
     return flags.UsageError(
-        absl::InvalidArgumentError("--unfamiliar needs --ensemble"));
+        absl::InvalidArgumentError("--unfamiliar requires --ensemble"));
   }
   const auto model = ReadModel(flags.arguments()[0], choice);
   if (!model.ok()) return Complain(model.status());

@@ -19,14 +19,16 @@ namespace parley {
 int ExplainCommand(int argc, const char* const* argv) {
   std::vector<std::string> sets;
   bool json = false;
-  Flags flags({"parley explain", "FILE",
-               "Prints the run file with every default filled in, and what it "
-               "will cost.\nWhat is printed is a run file itself.\n",
-               "Example:\n  parley explain examples/fashion_fedavg.textproto "
-               "--set data.partition.parts=100\n",
-               1, 1});
+  Flags flags(
+      {"parley explain", "FILE",
+       "Prints the run file with every default filled in, and the estimated\n"
+       "costs of the run. The output is itself a valid run file.\n",
+       "Example:\n"
+       "  $ parley explain examples/fashion_fedavg.textproto --set "
+       "stop.rounds=100\n",
+       1, 1});
   flags.Add("set", &sets, "FIELD=VALUE",
-            "Change a field of the run file; may be repeated.");
+            "Override a field of the run file; may be repeated.");
   flags.Add("json", &json, "", "Print the costs as one JSON object.");
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   auto config = LoadRunFile(flags.arguments()[0], sets);
@@ -40,8 +42,8 @@ int ExplainCommand(int argc, const char* const* argv) {
   if (NeedsSurvey(*config)) {
     if (json) {
       return Complain(absl::FailedPreconditionError(
-          "what the run costs is known once its clients have told of their "
-          "data"));
+          "cannot estimate the costs of this run until its clients have "
+          "reported their columns and statistics"));
     }
     UseNewNames(config->mutable_evaluation());  // for people
     absl::PrintF("%s", ExplainSurvey(*config));

@@ -14,8 +14,9 @@ absl::StatusOr<std::string> Fellow(const char* name) {
   const auto self = std::filesystem::read_symlink("/proc/self/exe", error);
   std::string path = (self.parent_path() / name).string();
   if (!error && access(path.c_str(), X_OK) == 0) return path;
-  return absl::NotFoundError(absl::StrCat(
-      path, " is not there: parley runs the programs beside itself"));
+  return absl::NotFoundError(
+      absl::StrCat("cannot find ", path,
+                   ": it must be installed in the same folder as parley"));
 }
 
 }  // namespace parley

@@ -59,7 +59,7 @@ class OwnedFd {
 std::string Tail(const std::string& log) {
   const std::string lines = LastLines(log, kTailLines);
   if (lines.empty()) return absl::StrCat("; ", log, " is empty");
-  return absl::StrCat("; the end of ", log, ":\n",
+  return absl::StrCat("; last lines of ", log, ":\n",
                       absl::StripSuffix(lines, "\n"));
 }
 
@@ -103,7 +103,7 @@ absl::Status LocalRun::Run() {
   TellOfLostClients(/*start_again=*/false);
   if (!ended) {
     return absl::InternalError(absl::StrCat(
-        "the coordinator did not end when it was told to, and was killed",
+        "the coordinator did not exit when asked to stop, and was killed",
         Tail(LogOf(kServerName))));
   }
   if (WIFSIGNALED(server_status)) {
@@ -125,7 +125,7 @@ std::string LocalRun::LogOf(const std::string& name) const {
 absl::StatusOr<std::string> LocalRun::StartServer() {
   int ready[2];
   if (pipe2(ready, O_CLOEXEC) != 0) {
-    return absl::ErrnoToStatus(errno, "cannot make a pipe");
+    return absl::ErrnoToStatus(errno, "cannot create a pipe");
   }
   OwnedFd read_end(ready[0]), write_end(ready[1]);
   const std::string log = LogOf(kServerName);
@@ -155,8 +155,7 @@ absl::StatusOr<std::string> LocalRun::StartServer() {
     const Supervisor::Event event = children_->Wait(kSayEvery, ready[0]);
     if (event.kind == Supervisor::Event::kTimeout) {
       printer_->Say(absl::StrCat(
-          "waiting for the coordinator, which reads the data; its log is ",
-          log));
+          "waiting for the coordinator to load the data; see ", log));
       continue;
     }
     if (event.kind == Supervisor::Event::kSignal) {
@@ -173,7 +172,8 @@ absl::StatusOr<std::string> LocalRun::StartServer() {
     if (!exited) {
       const Supervisor::Event end = children_->Wait(options_.stop_grace);
       if (end.kind != Supervisor::Event::kExited) {
-        return absl::InternalError("the coordinator does not say its address");
+        return absl::InternalError(
+            "the coordinator did not report its address");
       }
       status = end.status;
     }
@@ -199,9 +199,9 @@ absl::Status LocalRun::ChooseClients() {
   if (!config.ok()) config = v1::RunConfig();  // the coordinator says why
   PARLEY_ASSIGN_OR_RETURN(asked_, AskedHere(*config, options_.clients));
   if (asked_.size() < static_cast<size_t>(options_.clients)) {
-    printer_->Say(absl::StrCat("starts ", asked_.size(), " of ",
-                               options_.clients, " clients: the run asks for",
-                               " those", WantedText(config->cohort())));
+    printer_->Say(absl::StrCat(
+        "starting ", asked_.size(), " of ", options_.clients,
+        " clients: the run accepts only those", WantedText(config->cohort())));
   }
   return absl::OkStatus();
 }
@@ -264,8 +264,8 @@ void LocalRun::Follow() {
     if (absl::Now() < say_at) continue;
     say_at = absl::Now() + kSayEvery;
     printer_->Say(absl::StrCat(
-        "the coordinator does not say how it goes: ", watched.message(),
-        "; its log is ", LogOf(kServerName)));
+        "cannot get the run's status from the coordinator: ", watched.message(),
+        "; see ", LogOf(kServerName)));
   }
 }
 
@@ -294,7 +294,7 @@ bool LocalRun::Supervise(int* server_status) {
         break;
       case Supervisor::Event::kSignal:
         if (stopped_) return false;
-        stop("stopping the run; once more kills it",
+        stop("stopping the run; press Ctrl-C again to kill it",
              event.signal == SIGINT
                  ? "stopped by Ctrl-C"
                  : absl::StrCat("stopped by signal ", event.signal));
@@ -305,12 +305,14 @@ bool LocalRun::Supervise(int* server_status) {
         if (stopped_) return false;
         if (run_ended_) {  // it waits for clients that will not come back
           stopped_ = true;
-          (void)AskToStop("no client is left");  // or ends already
+          (void)AskToStop("all clients have exited");  // or ends already
           deadline = absl::Now() + options_.stop_grace;
           break;
         }
-        abandoned_ = "every client ended before it, for reasons above";
-        stop("no client is left; stopping the run", "no client was left");
+        abandoned_ =
+            "all clients exited before it finished; see the errors above";
+        stop("all clients have exited; stopping the run",
+             "all clients have exited");
         break;
       case Supervisor::Event::kReadable:
         break;
@@ -326,9 +328,11 @@ bool LocalRun::Supervise(int* server_status) {
     }
     if (children_->running() > 1 && WaitedForLost() >= options_.orphan_grace) {
       const auto& [name, end] = *lost_.begin();
-      abandoned_ = absl::StrCat("it waited for ", name, ", which ", end);
-      stop("nobody else starts the clients that are lost; stopping the run",
-           absl::StrCat(name, " was lost: it ", end));
+      abandoned_ = absl::StrCat("it was waiting for ", name, ", which ", end);
+      stop(
+          "the run is waiting for clients that will not be restarted; stopping "
+          "the run",
+          absl::StrCat(name, " was lost: it ", end));
     }
   }
 }
@@ -357,7 +361,7 @@ void LocalRun::TellOfLostClients(bool start_again) {
     if (start_again && !wrong_use && starts_[client] <= options_.restarts) {
       // What its log says is most likely the same each time.
       printer_->Say(absl::StrCat(
-          name, " ", end, " and is started again",
+          name, " ", end, " and is being restarted",
           starts_[client] == 1 ? Tail(LogOf(name)) : std::string()));
       const absl::Status started = StartClient(client);
       if (started.ok()) continue;
@@ -397,7 +401,7 @@ void LocalRun::WaitForClients() {
     }
     const size_t left = children_->running();
     printer_->Say(absl::StrCat("the run is over; waiting for ", left, " client",
-                               left == 1 ? "" : "s", " to end"));
+                               left == 1 ? "" : "s", " to exit"));
     say_at = absl::InfiniteFuture();
   }
 }

@@ -112,20 +112,23 @@ int LogsCommand(int argc, const char* const* argv) {
   bool follow = false, metrics = false;
   Flags flags(
       {"parley logs", "RUN_FOLDER|HOST:PORT",
-       "Prints what the coordinator said of a run, by time and level "
-       "(I, W, E).\n",
+       "Prints the coordinator's log for a run. Each line has a time and a\n"
+       "level: I (info), W (warning) or E (error).\n",
        "Examples:\n"
        "  $ parley logs runs/fashion_fedavg-1\n"
        "  $ parley logs localhost:7070 --run fashion_fedavg-2 --follow\n"
        "  $ parley logs localhost:7070 --metrics | tail -n 1\n"
        "\n"
-       "Exit codes: 0 printed; 1 there is no such run, or it has not "
-       "begun.\n",
+       "Exit codes:\n"
+       "  0  success\n"
+       "  1  the run was not found or has not started\n",
        1, 1});
   AddRunFlag(flags, &run);
-  flags.Add("follow", &follow, "", "Go on until the run is over.");
+  flags.Add("follow", &follow, "",
+            "Keep printing new lines until the run ends.");
   flags.Add("metrics", &metrics, "",
-            "Print metrics.jsonl instead: a JSON object a round.");
+            "Print metrics.jsonl (one JSON object per round) instead of\n"
+            "the log.");
   AddSecurityFlags(flags, &security);
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   const absl::Status printed =

@@ -145,23 +145,27 @@ int LsCommand(int argc, const char* const* argv) {
   bool json = false;
   Flags flags(
       {"parley ls", "[FOLDER|HOST:PORT]",
-       absl::StrCat("Lists the runs of a folder, by default ./", kRunsFolder,
-                    ", the oldest first; or those of a\ncoordinator, "
-                    "as they were submitted: queued, going on, and "
-                    "over.\n"),
+       absl::StrCat("Lists the runs in FOLDER (default: ./", kRunsFolder,
+                    "), oldest first.\n"
+                    "With HOST:PORT, lists a coordinator's queued, active and "
+                    "ended runs\n"
+                    "in order of submission.\n"),
+       "A run is running, finished, stopped, failed or interrupted (its\n"
+       "coordinator exited unexpectedly). On a coordinator, it may also be\n"
+       "queued, or waiting for clients.\n"
+       "\n"
        "Examples:\n"
        "  $ parley ls\n"
        "  $ parley ls localhost:7070 --tag sweep --json\n"
        "\n"
-       "States: running, finished, stopped, failed, interrupted (its "
-       "coordinator is gone\nwithout a word); of a coordinator's runs "
-       "also queued, and waiting (for clients).\n"
-       "Exit codes: 0 listed, be it none; 1 the coordinator is not "
-       "there.\n",
+       "Exit codes:\n"
+       "  0  success, even if there are no runs\n"
+       "  1  cannot read the folder or reach the coordinator\n",
        0, 1});
   flags.Add("tag", &tags, "TAG",
-            "Only runs with this tag; may be repeated: with all of them.");
-  flags.Add("json", &json, "", "Print one JSON object a run, a line each.");
+            "List only runs with this tag. If repeated, runs must have\n"
+            "all the tags.");
+  flags.Add("json", &json, "", "Print one line of JSON per run.");
   AddSecurityFlags(flags, &security);
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   const bool given = !flags.arguments().empty();

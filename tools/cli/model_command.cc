@@ -26,11 +26,10 @@ namespace parley {
 namespace {
 
 constexpr char kSources[] =
-    "A source is a run's folder (its latest model), a checkpoint, or a "
-    ".safetensors or\n.npz file.\n";
+    "SOURCE is a run folder (its latest model is used), a checkpoint, or\n"
+    "a .safetensors or .npz file.\n";
 
-constexpr char kElsewhere[] =
-    "Of a coordinator, HOST:PORT, it is a run's latest one.\n";
+constexpr char kElsewhere[] = "SOURCE may also be a coordinator's HOST:PORT.\n";
 
 // Euclidean norm of some elements.
 double NormOf(const ParameterVector& values, int64_t begin, int64_t count) {
@@ -96,8 +95,10 @@ int Show(int argc, const char* const* argv) {
   ModelChoice choice;
   Flags flags(
       {"parley model show", "SOURCE",
-       absl::StrCat("Lists the tensors of a model.\n", kSources, kElsewhere),
-       "Example:\n  parley model show runs/fashion_fedavg-1\n", 1, 1});
+       absl::StrCat(
+           "Lists the tensors of a model, with their shapes and norms.\n",
+           kSources, kElsewhere),
+       "Example:\n  $ parley model show runs/fashion_fedavg-1\n", 1, 1});
   flags.Add("json", &json, "", "Print one JSON object.");
   AddModelFlags(flags, &choice);
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
@@ -142,8 +143,9 @@ absl::Status SavePredictor(const std::string& path, const SourcedModel& model) {
       const auto file,
       ExportedFile::Read(model.model->model().exported().path()));
   if (file->spec().elements() != model.parameters.values.elements()) {
-    return absl::InvalidArgumentError(
-        absl::StrCat(model.file, " is not of the run's exported model"));
+    return absl::InvalidArgumentError(absl::StrCat(
+        model.file,
+        " does not match the parameters of the run's exported model"));
   }
   return ReplaceFile(path, file->Predictor(model.parameters.values));
 }
@@ -152,11 +154,11 @@ int Export(int argc, const char* const* argv) {
   ModelChoice choice;
   Flags flags(
       {"parley model export", "SOURCE OUT",
-       absl::StrCat("Writes a model to OUT, a .safetensors or .npz file that "
-                    "other programs read.\nOf an exported model (PyTorch) OUT "
-                    "may also be an .onnx file, which predicts\nwherever ONNX "
-                    "Runtime is.\n",
-                    kSources, kElsewhere),
+       absl::StrCat(
+           "Writes a model to OUT, a .safetensors or .npz file. For a model\n"
+           "that was exported from PyTorch, OUT may also be an .onnx file\n"
+           "for inference with ONNX Runtime.\n",
+           kSources, kElsewhere),
        "Examples:\n"
        "  $ parley model export runs/fashion_fedavg-1 model.npz\n"
        "  $ parley model export localhost:7070 best.npz --run mine-1 --best\n"
@@ -185,19 +187,20 @@ int Export(int argc, const char* const* argv) {
 
 int Import(int argc, const char* const* argv) {
   std::string run;
-  Flags flags({"parley model import", "FILE OUT",
-               "Checks that the tensors of FILE, .safetensors or .npz, are "
-               "those of a run's\nmodel, and writes them to OUT in its order "
-               "and precision. A run starts from OUT\nwith "
-               "start { file: \"OUT\" }.\n",
-               "Example:\n"
-               "  $ parley model import edited.npz start.safetensors --run "
-               "examples/median.textproto\n"
-               "  $ parley run examples/median.textproto --set "
-               "start.file=start.safetensors\n",
-               2, 2});
+  Flags flags(
+      {"parley model import", "FILE OUT",
+       "Checks that the tensors in FILE (.safetensors or .npz) match a run's\n"
+       "model, and writes them to OUT in that model's order and precision.\n"
+       "To start a run from OUT, add start { file: \"OUT\" } to its run "
+       "file.\n",
+       "Example:\n"
+       "  $ parley model import edited.npz start.safetensors --run "
+       "examples/median.textproto\n"
+       "  $ parley run examples/median.textproto --set "
+       "start.file=start.safetensors\n",
+       2, 2});
   flags.Add("run", &run, "RUN",
-            "The run file, or the folder of an earlier run; required.");
+            "Run file or run folder that defines the model. Required.");
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   if (run.empty()) {
     return Complain(
@@ -217,7 +220,7 @@ int Import(int argc, const char* const* argv) {
 // What differs between two models' tensors; empty: nothing.
 std::string DifferenceOf(const ParameterSpec& a, const ParameterSpec& b) {
   if (a.dtype() != b.dtype()) {
-    return absl::StrCat("numbers are ", Name(a.dtype()), " and ",
+    return absl::StrCat("their data types are ", Name(a.dtype()), " and ",
                         Name(b.dtype()));
   }
   if (a.tensors().size() != b.tensors().size()) {
@@ -240,17 +243,18 @@ int Average(int argc, const char* const* argv) {
   Flags flags(
       {"parley model average", "SOURCE...",
        absl::StrCat(
-           "Writes the mean of several models to a .safetensors or .npz file. "
-           "It is for a\ngossip run whose peers ended with a model each, as "
-           "the average at its end failed;\nof their files, in the order of "
-           "the peers, it makes that very average.\n",
+           "Averages several models into one .safetensors or .npz file. Use\n"
+           "it if the final averaging step of a gossip run failed. If the\n"
+           "files are in peer order, the result is exactly the model that\n"
+           "the step would have produced.\n",
            kSources),
        "Examples:\n"
        "  $ parley model average runs/ring-1/model.*.safetensors --out "
        "runs/ring-1/model.safetensors\n"
        "  $ parley model average peer-0 peer-1 peer-2 --out model.npz\n",
        1, static_cast<int>(kMostPeers)});
-  flags.Add("out", &out, "FILE", "Where to put the mean; required.");
+  flags.Add("out", &out, "FILE",
+            "Output file (.safetensors or .npz). Required.");
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   if (out.empty()) {
     return flags.UsageError(
@@ -271,11 +275,11 @@ int Average(int argc, const char* const* argv) {
         !differs.empty()) {
       return absl::InvalidArgumentError(
           absl::StrCat(sources[0], " and ", sources[i],
-                       " are not of the same model: ", differs));
+                       " belong to different models: ", differs));
     }
     if (!found.values.AllFinite()) {
-      return absl::InvalidArgumentError(absl::StrCat(
-          model.file, " has numbers that are infinite or not numbers"));
+      return absl::InvalidArgumentError(
+          absl::StrCat(model.file, " has parameters that are not finite"));
     }
     return WeightedModel{std::move(found.values), found.weight};
   };
@@ -286,16 +290,17 @@ int Average(int argc, const char* const* argv) {
 
 constexpr Command kModelCommands[] = {
     {"show", "List the tensors of a model, with shapes and norms.", Show},
-    {"export", "Write a run's model as .safetensors or .npz.", Export},
-    {"import", "Make a run's starting point from such a file.", Import},
-    {"average", "Make one model of those of a gossip run's peers.", Average},
+    {"export", "Write a run's model as .safetensors, .npz or .onnx.", Export},
+    {"import", "Convert a parameter file into a run's initial model.", Import},
+    {"average", "Average several models, such as those of gossip peers.",
+     Average},
 };
 
 }  // namespace
 
 int ModelCommand(int argc, const char* const* argv) {
   return Dispatch("parley model", kModelCommands,
-                  "Shows, exports, imports and averages models.\n", kSources,
+                  "Inspects, exports, imports and averages models.\n", kSources,
                   argc, argv);
 }
 

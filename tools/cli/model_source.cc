@@ -146,7 +146,8 @@ absl::StatusOr<SourcedModel> ReadLatest(const std::string& source) {
   if (!absl::IsNotFound(model.status())) return model;
   PARLEY_RETURN_IF_ERROR(damaged);
   return absl::NotFoundError(absl::StrCat(
-      source, " holds no model: neither a checkpoint nor ", kModelFile));
+      source, " contains no model: found neither a checkpoint nor ",
+      kModelFile));
 }
 
 }  // namespace
@@ -166,7 +167,8 @@ absl::StatusOr<SourcedModel> ReadModelOfRun(const std::string& file,
 
 void AddModelFlags(Flags& flags, ModelChoice* choice) {
   flags.Add("best", &choice->best, "",
-            "Of a run: the model of its best round, not the latest.");
+            "Use the model from the run's best round instead of the\n"
+            "latest.");
   AddRunFlag(flags, &choice->run);
   AddSecurityFlags(flags, &choice->security);
 }

@@ -29,22 +29,24 @@ int PredictCommand(int argc, const char* const* argv) {
   Flags flags(
       {"parley predict", "MODEL DATA",
        absl::StrCat(
-           "Writes what a model says of each row: as CSV, behind the file's "
-           "own columns, the\nprediction and the probability of each class.\n",
+           "Writes a model's predictions to standard output as CSV: the\n"
+           "input columns, the prediction and each class's probability.\n",
            kDataToPredict),
+       "The output uses the input's separator and decimal mark. Text that a\n"
+       "spreadsheet would treat as a formula is prefixed with an apostrophe.\n"
+       "\n"
+       "With --ensemble, the prediction is the mean over the peers, and the\n"
+       "last column is their disagreement: mutual information in nats for\n"
+       "classification, or the standard deviation for regression.\n"
+       "\n"
        "Examples:\n"
        "  $ parley predict runs/ours mine.csv > out.csv\n"
        "  $ parley predict runs/ours "
-       "'csv:mine.csv,target=outcome,rename=Alter=age' --alone\n"
-       "  $ parley predict runs/ring mine.csv --ensemble end\n"
-       "\n"
-       "With --ensemble the prediction is the mean of the peers', and the last "
-       "column is\ntheir disagreement: mutual information in nats, or the "
-       "standard deviation of a\npredicted number.\n"
-       "Separators and decimal marks are those of the file. Text that a "
-       "spreadsheet would\ntake for a formula gets an apostrophe before it.\n",
+       "'csv:mine.csv,target=outcome,rename=Alter=age'\n"
+       "  $ parley predict runs/ring mine.csv --ensemble end --alone\n",
        2, 2});
-  flags.Add("alone", &data.alone, "", "Without the file's own columns.");
+  flags.Add("alone", &data.alone, "",
+            "Omit the input columns from the output.");
   AddEnsembleFlag(flags, &moment);
   AddModelFlags(flags, &choice);
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;

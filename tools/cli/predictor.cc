@@ -26,12 +26,12 @@ absl::StatusOr<v1::RunConfig> ModelOf(const SourcedModel& model) {
   if (!model.model) {
     return absl::FailedPreconditionError(absl::StrCat(
         model.file,
-        " does not say what its model is: name the run's folder instead"));
+        " has no model description; specify the run folder instead"));
   }
   if (model.model->model().has_custom()) {
     return absl::FailedPreconditionError(absl::StrCat(
-        "the model is the custom \"", model.model->model().custom().name(),
-        "\", which only its own program can use"));
+        "the custom model \"", model.model->model().custom().name(),
+        "\" can only be run by the program that defines it"));
   }
   return *model.model;
 }
@@ -44,8 +44,8 @@ absl::StatusOr<std::string> WordOf(const DataToPredict& data,
       data.target.empty() ? run.data().test().csv().target() : data.target;
   if (target.empty()) {
     return absl::InvalidArgumentError(
-        "--target COLUMN is missing: nothing says what the run's target is "
-        "called");
+        "--target COLUMN is required: the model does not record the name of "
+        "its target column");
   }
   return absl::StrCat("csv:", data.data, ",target=", target);
 }
@@ -98,8 +98,8 @@ absl::StatusOr<std::unique_ptr<Model<T>>> Prepare(const SourcedModel& source,
   if (has.spec.elements() != model->spec().elements() ||
       has.spec.dtype() != DTypeOf<T>()) {
     return absl::InvalidArgumentError(absl::StrCat(
-        source.file, " holds another model than it says: ", has.spec.ToString(),
-        ", not ", model->spec().ToString()));
+        source.file, " does not match its model description: expected ",
+        model->spec().ToString(), ", got ", has.spec.ToString()));
   }
   return model;
 }
@@ -117,8 +117,8 @@ absl::StatusOr<PooledPredictions> PredictBatch(
   PARLEY_RETURN_IF_ERROR(workspace.TakeFailure());
   if (sink.all.mean().rows != batch.rows) {
     return absl::FailedPreconditionError(
-        "the model has several targets a row: write it as .onnx with parley "
-        "model export, and predict with ONNX Runtime");
+        "models with several targets per row are not supported; write an .onnx "
+        "file with parley model export and predict with ONNX Runtime");
   }
   return std::move(sink.all);
 }
@@ -183,7 +183,9 @@ absl::StatusOr<Evaluated> EvaluateAs(const SourcedModel& source,
   PARLEY_ASSIGN_OR_RETURN(const PartData<T> rows, LoadOwn<T>(word, run));
   PARLEY_RETURN_IF_ERROR(model->CheckInputs(rows.train.All()));
   if (!model->HasLoss(rows.train.All())) {
-    return absl::InvalidArgumentError("the model's loss ignores every target");
+    return absl::InvalidArgumentError(
+        "cannot evaluate the model: its loss function ignores every target in "
+        "the data");
   }
   Workspace<T> workspace;
   MeasureSink<T> sink;
@@ -255,9 +257,9 @@ class EnsembleMeter {
       return absl::OkStatus();
     }
     return absl::InvalidArgumentError(
-        "an ensemble cannot be measured on ignored targets or soft labels, or "
-        "with a loss whose predictions are not known to be probabilities or "
-        "estimates of the target");
+        "cannot evaluate an ensemble on ignored targets or soft labels, or "
+        "with a loss for which the outputs are not known to be probabilities "
+        "or estimates of the target");
   }
   static absl::Status CheckFinite(const PooledPredictions& said) {
     const Predictions<double> mean = said.mean();
@@ -266,8 +268,8 @@ class EnsembleMeter {
       return absl::OkStatus();
     }
     return absl::InvalidArgumentError(
-        "a prediction is not finite: the data has numbers that are too large "
-        "for the model, or the run has diverged");
+        "a prediction is not finite: the data has values that are too large "
+        "for the model, or training diverged");
   }
   absl::StatusOr<PooledPredictions> Ask(const ParameterVector& parameters,
                                         const Batch<T>& batch) {

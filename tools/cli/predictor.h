@@ -1,4 +1,4 @@
-// What a trained model, or an ensemble of them, says of rows.
+// Prediction and evaluation with a trained model or an ensemble.
 #ifndef PARLEY_TOOLS_CLI_PREDICTOR_H_
 #define PARLEY_TOOLS_CLI_PREDICTOR_H_
 
@@ -17,19 +17,19 @@
 
 namespace parley {
 
-// For help pages.
+// Describes the arguments in the help of `parley predict` and `evaluate`.
 inline constexpr char kDataToPredict[] =
-    "DATA is a CSV file, or a word as parley-client --data takes it. MODEL is "
-    "a run's\nfolder or coordinator, or a .safetensors file of a run.\n";
+    "MODEL is a run folder, a coordinator's HOST:PORT, or a .safetensors\n"
+    "file from a run. DATA is a CSV file, or a data source as for\n"
+    "parley-client --data.\n";
 
-// Writes a line of CSV for each row and one before them: what the model says,
-// the probability of each class, and before that, of a CSV file, its own
-// columns. FailedPrecondition: nothing says what the model is. InvalidArgument:
-// the data does not go with it.
+// Passes `write` a CSV header and a line per row: the input columns (for a CSV
+// file), the prediction and the class probabilities. Returns FailedPrecondition
+// if the model has no description, InvalidArgument if the data does not fit it.
 absl::Status Predict(const SourcedModel& model, const DataToPredict& data,
                      absl::FunctionRef<absl::Status(absl::string_view)> write);
-// The same of the members' mean prediction, with their disagreement
-// (PooledPredictions) as the last column.
+// Like the above, but writes the members' mean prediction, with their
+// disagreement (see PooledPredictions) as the last column.
 absl::Status Predict(const SourcedEnsemble& ensemble, const DataToPredict& data,
                      absl::FunctionRef<absl::Status(absl::string_view)> write);
 
@@ -37,19 +37,19 @@ struct Evaluated {
   int64_t rows = 0;
   std::map<std::string, double> numbers;  // the loss and the other measures
 };
-// Of rows that have a target. Errors as Predict.
+// Evaluates the model on labelled rows. Fails as Predict does.
 absl::StatusOr<Evaluated> Evaluate(const SourcedModel& model,
                                    const DataToPredict& data);
 
 struct EvaluatedEnsemble {
   int64_t rows = 0;
   int64_t unfamiliar_rows = 0;
-  // As UncertaintyMeasures has them: of the members' mean prediction, of the
-  // model with their mean parameters, and the mean of each member's own.
+  // The UncertaintyMeasures of the members' mean prediction, of the model with
+  // their mean parameters, and of a single member on average.
   std::map<std::string, double> ensemble, mean_model, single_peer;
 };
-// `unfamiliar` is as DataToPredict::data and needs no target; empty: there are
-// no such rows. Errors as Predict.
+// `unfamiliar` names out-of-distribution rows in the form of `data.data`, or is
+// empty. These rows need no target. Fails as Predict does.
 absl::StatusOr<EvaluatedEnsemble> Evaluate(const SourcedEnsemble& ensemble,
                                            const DataToPredict& data,
                                            const std::string& unfamiliar);

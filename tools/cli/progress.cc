@@ -82,7 +82,7 @@ std::string Traffic(const v1::RunStatus& status) {
       status.phase() == "gossip" ? std::max(status.asked(), 1) : 1;
   return absl::StrCat("↑", FormatSize(status.bytes_up() / peers), " ↓",
                       FormatSize(status.bytes_down() / peers),
-                      peers > 1 ? " a peer" : "");
+                      peers > 1 ? " per peer" : "");
 }
 
 // ", slowest 12 %", of those that say how far they are; else nothing.

@@ -22,15 +22,16 @@ absl::StatusOr<std::optional<int64_t>> FirstDifference(const RecordedRun& run,
   options.config = run.opened.config();
   if (!options.config.data().has_train()) {
     return absl::FailedPreconditionError(
-        "the clients of this run trained on data of their own, which is not "
-        "here: it cannot be replayed");
+        "cannot replay this run: its clients trained on their own data, which "
+        "is not available here");
   }
   // An update may have to wait for its turn much longer than in the real run.
   options.config.mutable_limits()->set_staging_bytes(UsableMemory());
   options.threads = UsableCores();
   options.script = ReplayScript(run);
   if (options.script.empty()) {
-    return absl::FailedPreconditionError("the run has no committed round");
+    return absl::FailedPreconditionError(
+        "cannot replay this run: it has no completed rounds");
   }
   std::optional<int64_t> differs;
   options.on_round = [&](const RoundReport& round) {
@@ -50,7 +51,7 @@ absl::StatusOr<std::optional<int64_t>> FirstDifference(const RecordedRun& run,
   if (*rounds != expected) {
     return absl::InternalError(
         absl::StrCat("only ", *rounds, " of ", expected,
-                     " rounds were run again: ", result->status.detail()));
+                     " rounds were replayed: ", result->status.detail()));
   }
   return differs;
 }
@@ -60,13 +61,17 @@ absl::StatusOr<std::optional<int64_t>> FirstDifference(const RecordedRun& run,
 int ReplayCommand(int argc, const char* const* argv) {
   Flags flags(
       {"parley replay", "RUN",
-       "Runs a recorded run again, from its folder, with the clients that "
-       "counted in each\nround, and compares each round's model bit for bit. "
-       "Holds for the same build on the\nsame type of CPU.\n",
-       "Example:\n  parley replay runs/fashion_fedavg-1\n"
+       "Repeats the run in the folder RUN, using the clients that\n"
+       "contributed to each round, and compares each round's model with the\n"
+       "recorded one, bit for bit. An exact match requires the same build of\n"
+       "Parley and the same type of CPU.\n",
+       "Example:\n"
+       "  $ parley replay runs/fashion_fedavg-1\n"
        "\n"
-       "Exit codes: 0 every model is the same; 1 one differs, or the run "
-       "cannot be replayed;\n2 the command line is wrong.\n",
+       "Exit codes:\n"
+       "  0  all models match\n"
+       "  1  a model differs, or the run cannot be replayed\n"
+       "  2  invalid command line\n",
        1, 1});
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   const auto run = ReadRecordedRun(flags.arguments()[0]);
@@ -75,10 +80,11 @@ int ReplayCommand(int argc, const char* const* argv) {
   const auto differs = FirstDifference(*run, &rounds);
   if (!differs.ok()) return Complain(differs.status());
   if (differs->has_value()) {
-    return Complain(absl::DataLossError(absl::StrCat(
-        "round ", **differs, " ends with another model than was recorded")));
+    return Complain(absl::DataLossError(
+        absl::StrCat("round ", **differs,
+                     " produced a model that differs from the recorded one")));
   }
-  absl::PrintF("%d rounds run again: every model is the same, bit for bit\n",
+  absl::PrintF("replayed %d rounds: every model is the same, bit for bit\n",
                rounds);
   return kExitOk;
 }

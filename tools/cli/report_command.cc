@@ -66,8 +66,8 @@ absl::Status WriteEvents(const std::vector<std::string>& folders,
         absl::StrCat(parent, "/", path.lexically_normal().filename().string());
     if (!taken.insert(own).second) {
       return absl::InvalidArgumentError(
-          absl::StrCat("two of the runs would both go to ", own,
-                       ": write them one by one, to different folders"));
+          absl::StrCat("two runs would both be written to ", own,
+                       "; export them separately, to different folders"));
     }
     PARLEY_RETURN_IF_ERROR(MakeFolders(own));
     PARLEY_ASSIGN_OR_RETURN(
@@ -85,27 +85,30 @@ int ReportCommand(int argc, const char* const* argv) {
   std::string out, events;
   Flags flags(
       {"parley report", "RUN...",
-       "Makes report.html: a run's loss, accuracy, seconds, bytes and clients "
-       "as charts, in\none file that opens without a network. Several runs "
-       "are laid over each other.\n",
+       "Writes a self-contained HTML report with charts of a run's loss,\n"
+       "accuracy, time, traffic and clients. RUN is a run folder. Several\n"
+       "runs are overlaid for comparison.\n",
        "Examples:\n"
        "  $ parley report runs/fashion_fedavg-1\n"
        "  $ parley report runs/fashion_fedavg-* --out compared.html\n"
        "  $ parley report runs/fashion_fedavg-* --tensorboard events\n"
-       "  tensorboard --logdir events\n"
+       "  $ tensorboard --logdir events\n"
        "\n"
-       "Exit codes: 0 done; 1 a run cannot be read or the file not be written; "
-       "2 the command\nline is wrong.\n",
+       "Exit codes:\n"
+       "  0  success\n"
+       "  1  cannot read a run or write the output\n"
+       "  2  invalid command line\n",
        1, 64});
   flags.Add("out", &out, "FILE",
-            "Where to. Default: RUN/report.html; of several runs, report.html\n"
-            "in the current folder.");
+            "Output file. Default: RUN/report.html, or ./report.html\n"
+            "for several runs.");
   flags.Add("tensorboard", &events, "FOLDER",
-            "Write event files for TensorBoard instead, to FOLDER/RUN.");
+            "Write TensorBoard event files to FOLDER/RUN instead of\n"
+            "an HTML report.");
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   if (!out.empty() && !events.empty()) {
     return flags.UsageError(absl::InvalidArgumentError(
-        "--out and --tensorboard exclude each other"));
+        "--out and --tensorboard cannot be used together"));
   }
   std::vector<std::string> folders = flags.arguments();
   for (std::string& folder : folders) {

@@ -116,19 +116,20 @@ absl::StatusOr<v1::RunConfig> Configure(const std::string& file,
   if (!options->parts && options->client.empty()) {
     return absl::InvalidArgumentError(absl::StrCat(
         file,
-        " has no data.train that clients could be given parts of: start "
-        "parley-server and the clients by hand, or name a client program of "
-        "your own after --"));
+        " has no data.train to split among clients; start parley-server and "
+        "the clients yourself, or specify your own client program after --"));
   }
   if (!options->parts && !clients.has_value()) {
     return absl::InvalidArgumentError(absl::StrCat(
-        file, " has no data.train: say with --clients how many to start"));
+        file,
+        " has no data.train; specify the number of clients with --clients"));
   }
   const int64_t count =
       options->parts ? config.data().partition().parts() : *clients;
   if (count < 1 || count > kMaxClients) {
     return absl::InvalidArgumentError(
-        absl::StrCat(count, " clients: parley run starts 1 to ", kMaxClients));
+        absl::StrCat("the number of clients must be from 1 to ", kMaxClients,
+                     ", got ", count));
   }
   PARLEY_RETURN_IF_ERROR(AskedHere(config, count).status());
   PARLEY_RETURN_IF_ERROR(CheckProbe(config));
@@ -150,7 +151,7 @@ absl::StatusOr<std::string> FindProgram(const std::string& name) {
     if (access(file.c_str(), X_OK) == 0) return file;
   }
   return absl::InvalidArgumentError(
-      absl::StrCat(name, " is no program that can be run"));
+      absl::StrCat(name, " was not found or is not executable"));
 }
 
 // Those not given are Parley's own, beside this program. InvalidArgument: one
@@ -166,9 +167,9 @@ absl::Status FindPrograms(LocalRun::Options* options) {
   PARLEY_ASSIGN_OR_RETURN(options->server, FindProgram(options->server));
   absl::StatusOr<std::string> client = FindProgram(options->client[0]);
   if (!client.ok()) {
-    return absl::InvalidArgumentError(
-        absl::StrCat(client.status().message(),
-                     "; what follows the run file is the clients' command"));
+    return absl::InvalidArgumentError(absl::StrCat(
+        client.status().message(),
+        "; arguments after the run file are treated as the client command"));
   }
   options->client[0] = *std::move(client);
   return absl::OkStatus();
@@ -184,44 +185,48 @@ int RunCommand(int argc, const char* const* argv) {
   bool live = false;
   bool json = false;
   Flags flags(
-      {"parley run", "FILE [-- CLIENT [WORD...]]",
-       "Runs a run file on this machine: starts a coordinator and its clients "
-       "as processes\nof their own, shows how it goes, and leaves none "
-       "behind.\n"
-       "CLIENT is a client program of yours, instead of parley-client; see "
-       "examples/custom_trainer.\n",
+      {"parley run", "FILE [-- CLIENT [ARG...]]",
+       "Trains on this machine as the run file FILE specifies. Starts a\n"
+       "coordinator and its clients as separate processes, shows their\n"
+       "progress, and stops them all at the end.\n"
+       "CLIENT is your own client program, to run instead of parley-client;\n"
+       "see examples/custom_trainer.\n",
        "Examples:\n"
        "  $ parley run examples/fashion_fedavg.textproto\n"
-       "  $ parley run examples/fashion_fedavg.textproto --clients 20 --set "
-       "stop.rounds=5\n"
+       "  $ parley run mine.textproto --clients 20 --set stop.rounds=5\n"
        "  $ parley run mine.textproto --clients 4 -- ./my_trainer\n"
        "\n"
-       "Exit codes: 0 the run finished; 1 it failed; 2 the command line or the "
-       "run file is\nwrong; 3 it was stopped (Ctrl-C, parley stop).\n",
+       "Exit codes:\n"
+       "  0  the run finished\n"
+       "  1  the run failed\n"
+       "  2  invalid command line or run file\n"
+       "  3  the run was stopped (Ctrl-C or parley stop)\n",
        1, 1 + kMaxClientWords});
   flags.Add("set", &options.sets, "FIELD=VALUE",
-            "Change a field of the run file; may be repeated.");
+            "Override a field of the run file; may be repeated.");
   flags.Add("dir", &folder, "FOLDER",
-            "Where the run's files go; must be empty or not there.\n"
-            "Default: runs/NAME-N, the first N that is free.");
+            "Folder for the run's files; must be new or empty.\n"
+            "Default: runs/NAME-N, with the first unused N.");
   flags.Add("clients", &clients, "N",
-            "Deal the data out to N clients and start those; the same as\n"
-            "--set data.partition.parts=N. Default: what the run file says.");
+            "Split the data among N clients; same as\n"
+            "--set data.partition.parts=N.\n"
+            "Default: the number in the run file.");
   flags.Add("coordinator", &options.server, "PROGRAM",
-            "A coordinator of yours, instead of parley-server; see\n"
-            "examples/custom_strategy.");
+            "Your own coordinator program, to run instead of\n"
+            "parley-server; see examples/custom_strategy.");
   flags.Add("port", &port, "PORT",
-            "Of the coordinator, on loopback. Default: any free one.");
+            "Port on which the coordinator listens (localhost only).\n"
+            "Default: any free port.");
   flags.Add("live", &live, "",
-            "Show the run live in a browser, too: serves its page at a free\n"
-            "port of loopback and says where.");
+            "Serve a live progress page on a free localhost port,\n"
+            "and print its URL.");
   flags.Add("json", &json, "",
-            "Print the result as one JSON object, and nothing else, on "
-            "standard output.");
+            "Print the result as one JSON object. Progress goes to\n"
+            "standard error.");
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   if (port < 0 || port > 65535) {
     return Complain(
-        absl::InvalidArgumentError("--port: must be between 0 and 65535"),
+        absl::InvalidArgumentError("--port must be between 0 and 65535"),
         kExitUsage);
   }
   options.client.assign(flags.arguments().begin() + 1, flags.arguments().end());

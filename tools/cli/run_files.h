@@ -1,4 +1,4 @@
-// A run's files, wherever the run is: in a folder here, or at a coordinator.
+// Reads a run's files from a local folder or from its coordinator.
 #ifndef PARLEY_TOOLS_CLI_RUN_FILES_H_
 #define PARLEY_TOOLS_CLI_RUN_FILES_H_
 
@@ -18,20 +18,20 @@ namespace parley {
 
 class RunFiles {
  public:
-  // `target` is a run's folder, which needs no coordinator, that of a queue, or
-  // HOST:PORT; `run` says which of several. Errors as ConnectTo.
+  // `target` is a run folder (read without a coordinator), a queue folder or
+  // HOST:PORT. `run` selects one of several runs. Fails as ConnectTo does.
   static absl::StatusOr<RunFiles> Of(const std::string& target,
                                      const Security& security,
                                      const std::string& run);
 
-  // As AdminClient::ReadFile.
+  // Has the same contract as AdminClient::ReadFile.
   absl::Status Read(v1::RunFile file, uint64_t offset,
                     absl::FunctionRef<absl::Status(absl::string_view)> take);
 
  private:
-  std::string folder_;  // here; empty: ask the coordinator
+  std::string folder_;  // empty if the files come from the coordinator
   std::unique_ptr<AdminClient> client_;
-  std::string run_;  // there
+  std::string run_;  // the run's name on the coordinator
 };
 
 }  // namespace parley

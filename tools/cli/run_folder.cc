@@ -56,7 +56,8 @@ absl::Status MakeEmptyFolder(const std::string& folder) {
   std::error_code error;
   if (!fs::is_empty(folder, error) && !error) {
     return absl::AlreadyExistsError(absl::StrCat(
-        folder, " is not empty; name another --dir, or leave it out"));
+        folder,
+        " is not empty; choose another folder with --dir, or omit the flag"));
   }
   return CheckOutputFolder(folder);
 }

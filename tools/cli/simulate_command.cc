@@ -71,38 +71,46 @@ int SimulateCommand(int argc, const char* const* argv) {
   bool json = false;
   Flags flags(
       {"parley simulate", "FILE",
-       "Runs a run file in this one process and in virtual time: the same "
-       "protocol and the\nsame model, bit for bit, as parley run (but for "
-       "ad_psgd, where who meets when\nis chance in a run).\n",
+       "Simulates the run file FILE in a single process, in virtual time.\n"
+       "Uses the same protocol as parley run and produces the same model,\n"
+       "bit for bit. The exception is ad_psgd, whose real runs depend on\n"
+       "timing.\n",
        "Examples:\n"
        "  $ parley simulate examples/fashion_softmax.textproto --clients 1000\n"
-       "  $ parley simulate FILE --json | python3 -c 'import json, sys; ...'\n"
+       "  $ parley simulate mine.textproto --json > metrics.jsonl\n"
        "\n"
-       "Exit codes: 0 the run finished; 1 it failed; 2 the command line or the "
-       "run file is\nwrong; 3 it was stopped.\n",
+       "Exit codes:\n"
+       "  0  the run finished\n"
+       "  1  the run failed\n"
+       "  2  invalid command line or run file\n"
+       "  3  the run was stopped\n",
        1, 1});
   flags.Add("set", &sets, "FIELD=VALUE",
-            "Change a field of the run file; may be repeated.");
+            "Override a field of the run file; may be repeated.");
   flags.Add("clients", &clients, "N",
-            "Deal the data out to N clients; the same as\n"
-            "--set data.partition.parts=N. Default: what the run file says.");
+            "Split the data among N clients; same as\n"
+            "--set data.partition.parts=N.\n"
+            "Default: the number in the run file.");
   double spread = 0;
   flags.Add("speed-spread", &spread, "FACTOR",
-            "Make the slowest client this many times slower than the fastest,\n"
-            "in virtual time. Default: speeds vary by up to a factor of 3.");
+            "Make the slowest client FACTOR times slower than the\n"
+            "fastest, in virtual time. Default: speeds vary by up to\n"
+            "a factor of 3.");
   flags.Add("threads", &threads, "N",
-            "That train at once; the result is the same. Default: all cores.");
+            "Number of training threads; does not affect the result.\n"
+            "Default: all cores.");
   flags.Add("dir", &folder, "FOLDER",
-            "Leave there what parley run leaves. Default: no files.");
+            "Write the run's files to FOLDER, as parley run does.\n"
+            "Default: write no files.");
   flags.Add("json", &json, "",
-            "Print the rounds as JSON, a line each, as in metrics.jsonl.");
+            "Print one line of JSON per round, as in metrics.jsonl.");
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   if (spread != 0 && !(spread >= 1 && spread <= 1e6)) {
     return flags.UsageError(
-        absl::InvalidArgumentError("--speed-spread: must be from 1 to 1e6"));
+        absl::InvalidArgumentError("--speed-spread must be from 1 to 1e6"));
   }
   if (threads < 1) {
-    return Complain(absl::InvalidArgumentError("--threads: must be at least 1"),
+    return Complain(absl::InvalidArgumentError("--threads must be at least 1"),
                     kExitUsage);
   }
   if (clients.has_value()) {
@@ -113,7 +121,7 @@ int SimulateCommand(int argc, const char* const* argv) {
   if (!run->config.data().has_train()) {
     return Complain(absl::InvalidArgumentError(absl::StrCat(
                         flags.arguments()[0],
-                        " has no data.train that clients could be given")),
+                        " has no data.train to split among simulated clients")),
                     kExitUsage);
   }
   if (!folder.empty()) {

@@ -111,7 +111,9 @@ std::string RunFileFor(absl::Span<const DataProfile> profiles) {
                   [](const DataProfile& profile) { return profile.real; });
   std::string text = "\n";
   if (clients) {
-    absl::StrAppend(&text, "# A client for each, where its file is:\n");
+    absl::StrAppend(
+        &text,
+        "# Start one client per file, on the machine that has the file:\n");
     for (const DataProfile& profile : profiles) {
       absl::StrAppend(&text, "#   parley-client --server HOST:PORT --data ",
                       ShellWord(absl::Utf8SafeCEscape(profile.word)), "\n");
@@ -125,9 +127,10 @@ std::string RunFileFor(absl::Span<const DataProfile> profiles) {
     absl::StrAppend(&text, "  train { csv { ", CsvFields(first), " } }\n",
                     "  partition { parts: 4 }\n");
   }
-  absl::StrAppend(&text,
-                  "  prepare { auto {} }  # scales numbers, a feature for each "
-                  "text\n  held_out: 0.2\n}\n");
+  absl::StrAppend(
+      &text,
+      "  prepare { auto {} }  # scales numbers, one-hot encodes text\n"
+      "  held_out: 0.2\n}\n");
   if (clients) {
     absl::StrAppend(&text, "cohort { min: ", profiles.size(), " }\n");
   }

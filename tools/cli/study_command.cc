@@ -6,21 +6,22 @@ namespace parley {
 namespace {
 
 constexpr Command kStudyCommands[] = {
-    {"implicit-bias", "Ask where Local-GD converges, on your data.",
+    {"implicit-bias", "Measure which solution Local-GD converges to.",
      ImplicitBiasCommand},
-    {"decentralization", "Ask what gossip does to the solution.",
+    {"decentralization", "Measure how gossip training changes the solution.",
      DecentralizationCommand},
 };
 
 }  // namespace
 
 int StudyCommand(int argc, const char* const* argv) {
-  return Dispatch("parley study", kStudyCommands,
-                  "Runs a paper's question: many runs and one report.\n",
-                  "Example:\n"
-                  "  $ parley study implicit-bias "
-                  "examples/implicit_bias.textproto\n",
-                  argc, argv);
+  return Dispatch(
+      "parley study", kStudyCommands,
+      "Tests a paper's claims with a sweep of runs, and writes one report.\n",
+      "Example:\n"
+      "  $ parley study implicit-bias "
+      "examples/implicit_bias.textproto\n",
+      argc, argv);
 }
 
 }  // namespace parley

@@ -67,28 +67,29 @@ absl::StatusOr<int> Conduct(const StudyFlags& asked, Results results) {
 }  // namespace decentralization
 
 int DecentralizationCommand(int argc, const char* const* argv) {
-  Flags flags({"parley study decentralization", "FILE",
-               "Asks what gossip does to the solution (arXiv 2306.02913): "
-               "tunes the step size of\n"
-               "each arm in FILE (proto/parley/v1/decentralization.proto), "
-               "then runs it with new\n"
-               "seeds beside C-SGD, and writes one report. Controls are "
-               "simulated even with\n"
-               "--processes. A run that diverges is a result, and counts as "
-               "finished. The same\n"
-               "command goes on where an interrupted one stopped.\n",
-               absl::StrCat("Examples:\n"
-                            "  $ parley study decentralization "
-                            "examples/decentralization.textproto --quick\n"
-                            "  $ parley study decentralization FILE --set "
-                            "decentralization.repeats=20\n\n",
-                            kStudyExitCodes),
-               1, 1});
+  Flags flags(
+      {"parley study decentralization", "FILE",
+       "Measures how gossip training changes the solution, compared with\n"
+       "centralized SGD (C-SGD; arXiv 2306.02913). Tunes the step size of\n"
+       "each arm (training configuration) in the study file FILE, repeats\n"
+       "each arm with new seeds, and writes one report. The format of FILE\n"
+       "is in proto/parley/v1/decentralization.proto.\n"
+       "\n"
+       "Each run is called a cell. Control runs are simulated even with\n"
+       "--processes. A run that diverges counts as finished. To resume an\n"
+       "interrupted study, repeat the command.\n",
+       absl::StrCat("Examples:\n"
+                    "  $ parley study decentralization "
+                    "examples/decentralization.textproto --quick\n"
+                    "  $ parley study decentralization FILE --set "
+                    "decentralization.repeats=20\n\n",
+                    kStudyExitCodes),
+       1, 1});
   bool quick = false;
-  flags.Add(
-      "quick", &quick, "",
-      "A tenth of the steps, three step sizes and three seeds, by default\n"
-      "in studies/NAME-quick: shows that it works, and little else.");
+  flags.Add("quick", &quick, "",
+            "Run a smoke test with a tenth of the steps, three step\n"
+            "sizes and three seeds. The default folder becomes\n"
+            "studies/NAME-quick.");
   StudyFlags asked;
   asked.AddTo(&flags);
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;

@@ -71,7 +71,8 @@ int StudiesOfPaper(const std::string& data, StudyFlags asked) {
   int exit_code = kExitOk;
   for (implicit_bias::PaperPart& part : *parts) {
     if (!part.missing.empty()) {
-      absl::FPrintF(stderr, "%s is left out: it needs --data with %s\n",
+      absl::FPrintF(stderr,
+                    "skipping %s: it needs a --data folder that contains %s\n",
                     part.name, part.missing);
       continue;
     }
@@ -98,10 +99,12 @@ int StudiesOfPaper(const std::string& data, StudyFlags asked) {
 int ImplicitBiasCommand(int argc, const char* const* argv) {
   Flags flags(
       {"parley study implicit-bias", "[FILE]",
-       "Asks where Local-GD converges (arXiv 2412.07971): runs every cell of "
-       "the sweep in\nFILE, a StudyConfig (proto/parley/v1/study.proto), and "
-       "writes one report. Each cell\nis a run file that parley run takes, "
-       "too. The same command goes on where an\ninterrupted one stopped.\n",
+       "Measures which solution Local-GD converges to (arXiv 2412.07971).\n"
+       "Runs the sweep in the study file FILE and writes one report. The\n"
+       "format of FILE is StudyConfig in proto/parley/v1/study.proto.\n"
+       "\n"
+       "Each run is called a cell, and has a run file that also works with\n"
+       "parley run. To resume an interrupted study, repeat the command.\n",
        absl::StrCat(
            "Examples:\n"
            "  $ parley study implicit-bias examples/implicit_bias.textproto\n"
@@ -119,23 +122,27 @@ int ImplicitBiasCommand(int argc, const char* const* argv) {
   StudyFlags asked;
   bool paper = false;
   std::string data;
-  flags.Add(
-      "paper", &paper, "",
-      "Instead of FILE: the built-in studies of all the paper's questions,\n"
-      "with one report over them. --set changes each of them.");
-  flags.Add(
-      "data", &data, "FOLDER",
-      "For --paper: where MNIST, leukemia, colon, rcv1 and mushrooms lie\n"
-      "(docs/local-gd.md names the files). What is not there is left out.");
+  flags.Add("paper", &paper, "",
+            "Run the built-in studies for all of the paper's questions\n"
+            "instead of FILE, and write a combined report. --set\n"
+            "applies to each study.");
+  flags.Add("data", &data, "FOLDER",
+            "Folder with the MNIST, leukemia, colon, rcv1 and mushrooms\n"
+            "data sets for --paper (see docs/local-gd.md). Studies\n"
+            "whose data is missing are skipped.");
   asked.AddTo(&flags);
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   if (const absl::Status s = asked.Check(); !s.ok()) {
     return Complain(s, kExitUsage);
   }
   const char* wrong = nullptr;
-  if (paper != flags.arguments().empty()) wrong = "give either FILE or --paper";
-  if (!paper && !data.empty()) wrong = "--data goes with --paper";
-  if (paper && !asked.cells.empty()) wrong = "--cells goes without --paper";
+  if (paper != flags.arguments().empty()) {
+    wrong = "specify either FILE or --paper";
+  }
+  if (!paper && !data.empty()) wrong = "--data requires --paper";
+  if (paper && !asked.cells.empty()) {
+    wrong = "--cells cannot be used with --paper";
+  }
   if (wrong != nullptr) {
     return flags.UsageError(absl::InvalidArgumentError(wrong));
   }

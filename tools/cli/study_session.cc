@@ -118,7 +118,7 @@ CellsEnd RunCellsHere(const std::vector<Cell>& cells,
     });
     for (bool going = true; going;) {
       if (signals.Wait(absl::Milliseconds(200)) != 0) {
-        progress->Say("stopping; the same command goes on where it stopped");
+        progress->Say("stopping; repeat the command to resume");
         runner.Stop();
       }
       progress->Update(
@@ -134,44 +134,43 @@ CellsEnd RunCellsHere(const std::vector<Cell>& cells,
 
 void StudyFlags::AddTo(Flags* flags) {
   flags->Add("set", &sets, "FIELD=VALUE",
-             "Change a field of the study file; may be repeated.");
+             "Override a field of the study file; may be repeated.");
   flags->Add("dir", &folder, "FOLDER",
-             "Where the study's files go. What is finished there is not run\n"
-             "again, unless its run file has changed. Default: studies/NAME.");
+             "Folder for the study's files. Finished cells in it are\n"
+             "reused unless their run file has changed.\n"
+             "Default: studies/NAME.");
   flags->Add("threads", &threads, "N",
-             "Cells that run at once; the result is the same. Default: all\n"
-             "cores.");
-  flags->Add(
-      "processes", &processes, "",
-      "Run each cell as parley run does, by a coordinator and clients\n"
-      "that are processes, one cell at a time. The numbers are the same.");
-  flags->Add(
-      "slurm", &slurm, "",
-      "Have a cluster's Slurm run the cells, as the tasks of one job, and\n"
-      "wait for it. All nodes need parley, the folder and the data under\n"
-      "the same paths. Ctrl-C ends the job.");
+             "Number of cells to run in parallel; does not affect the\n"
+             "results. Default: all cores.");
+  flags->Add("processes", &processes, "",
+             "Run one cell at a time with separate coordinator and\n"
+             "client processes, as parley run does. The results are the\n"
+             "same.");
+  flags->Add("slurm", &slurm, "",
+             "Run the cells as the tasks of one Slurm job, and wait for\n"
+             "it. All nodes need parley, the study folder and the data\n"
+             "at the same paths. Ctrl-C cancels the job.");
   flags->Add("sbatch", &sbatch, "OPTION",
-             "For --slurm: an option of sbatch, as in\n"
-             "--sbatch=--partition=long; may be repeated.");
+             "Option to pass to sbatch, as in --sbatch=--partition=long;\n"
+             "may be repeated. Requires --slurm.");
   flags->Add("cells", &cells, "NAME,...",
-             "Run these alone, and write no report: for the tasks of --slurm,\n"
-             "and of other schedulers.");
-  flags->Add(
-      "json", &json, "",
-      "Print a summary as one JSON object, and nothing else, on standard "
-      "output.");
+             "Run only the named cells and write no report. Intended for\n"
+             "the tasks of Slurm or another scheduler.");
+  flags->Add("json", &json, "",
+             "Print a summary as one JSON object. Progress goes to\n"
+             "standard error.");
 }
 
 absl::Status StudyFlags::Check() const {
   if (threads < 1) {
-    return absl::InvalidArgumentError("--threads: must be at least 1");
+    return absl::InvalidArgumentError("--threads must be at least 1");
   }
   if (!sbatch.empty() && !slurm) {
-    return absl::InvalidArgumentError("--sbatch goes with --slurm");
+    return absl::InvalidArgumentError("--sbatch requires --slurm");
   }
   if (!cells.empty() && (slurm || json)) {
     return absl::InvalidArgumentError(
-        "--cells goes without --slurm and --json");
+        "--cells cannot be used with --slurm or --json");
   }
   return absl::OkStatus();
 }
@@ -198,7 +197,7 @@ absl::Status StudySession::TakeFolder() {
   }
   if (flock(lock_, LOCK_EX | LOCK_NB) != 0) {
     return absl::FailedPreconditionError(
-        absl::StrCat("another study runs in ", folder_));
+        absl::StrCat("another study is running in ", folder_));
   }
   if (!options_.flags.slurm) PARLEY_RETURN_IF_ERROR(CheckNoSlurmJob(folder_));
   return ReplaceFile(absl::StrCat(folder_, "/", kStudyFile),

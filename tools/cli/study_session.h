@@ -1,5 +1,5 @@
-// What the commands of all studies share: their flags, their folder, and the
-// ways to have cells run.
+// The flags, folder handling and cell execution that all `parley study`
+// commands share.
 #ifndef PARLEY_TOOLS_CLI_STUDY_SESSION_H_
 #define PARLEY_TOOLS_CLI_STUDY_SESSION_H_
 
@@ -18,16 +18,19 @@
 
 namespace parley {
 
-// For the end of a help page.
+// The last section of each study's help page.
 inline constexpr char kStudyExitCodes[] =
-    "Exit codes: 0 all cells finished; 1 some failed; 2 the command line or "
-    "the study\nfile is wrong; 3 it was interrupted.\n";
+    "Exit codes:\n"
+    "  0  all cells finished\n"
+    "  1  some cells failed\n"
+    "  2  invalid command line or study file\n"
+    "  3  the study was interrupted\n";
 
 struct StudyFlags {
   void AddTo(Flags* flags);
-  // Once they are parsed. InvalidArgument: they do not go together.
+  // Returns InvalidArgument if the parsed flags are invalid or conflict.
   absl::Status Check() const;
-  // --dir, or else that of a study of this name.
+  // Returns --dir if it was given, and otherwise studies/`name`.
   std::string FolderOf(const std::string& name) const;
 
   std::vector<std::string> sets;
@@ -36,18 +39,18 @@ struct StudyFlags {
   bool processes = false;
   bool slurm = false;
   std::vector<std::string> sbatch;
-  std::string cells;  // these alone; empty: all
+  std::string cells;  // comma-separated names; empty for all cells
   bool json = false;
 };
 
-// A study at work in its folder, whose lock it holds from the first Run on. For
-// the main thread, while there is no other.
+// Runs a study in its folder, which it locks from the first Run until it is
+// destroyed. Use it on the main thread, while no other threads exist.
 class StudySession {
  public:
   struct Options {
-    std::string command;  // of `parley study`, for the tasks of --slurm
-    // Kept as study.textproto; those tasks get it, and no other flags than
-    // --dir, --threads, --processes and --cells.
+    std::string command;  // the subcommand that Slurm tasks run
+    // Saved as study.textproto. Slurm tasks receive this file and only the
+    // flags --dir, --threads, --processes and --cells.
     v1::StudyConfig config;
     StudyFlags flags;
     CellRules rules = {};
@@ -60,15 +63,14 @@ class StudySession {
 
   const std::string& folder() const { return folder_; }
 
-  // States the facts of the cells' data in them, and runs those that are not
-  // done, as the flags say. May be called again, with other cells. Errors: of
-  // the data, the folder and Slurm; FailedPrecondition: another study runs
-  // there.
+  // Fills in the cells' data facts and runs the unfinished cells. May be called
+  // again with other cells. Returns FailedPrecondition if another study is
+  // running in the folder, or an error from the data, the folder or Slurm.
   absl::StatusOr<CellsEnd> Run(std::vector<Cell>* cells);
 
-  // For --cells, instead of Run: those of `all` that it names, without the
-  // lock, for what they belong to may be at work. Says what is wrong, and
-  // returns the exit code.
+  // Runs the cells of `all` that --cells names, without locking the folder,
+  // because the parent study may hold the lock. Prints any error and returns
+  // the exit code.
   int RunNamed(const std::vector<Cell>& all);
 
   int ExitCode(const CellsEnd& end) const;
@@ -78,7 +80,7 @@ class StudySession {
 
   const Options options_;
   const std::string folder_;
-  int lock_ = -1;  // the folder, opened
+  int lock_ = -1;  // the descriptor of the locked folder
 };
 
 }  // namespace parley

@@ -28,7 +28,8 @@ absl::StatusOr<v1::SubmitRequest> MakeRequest(
   std::error_code error;
   const std::filesystem::path here = std::filesystem::current_path(error);
   if (error) {
-    return absl::ErrnoToStatus(error.value(), "there is no current folder");
+    return absl::ErrnoToStatus(error.value(),
+                               "cannot determine the current folder");
   }
   request.set_path((here / path).lexically_normal().string());
   request.set_folder(here.string());
@@ -60,38 +61,35 @@ int SubmitCommand(int argc, const char* const* argv) {
   bool watch = false, json = false;
   Flags flags(
       {"parley submit", "FILE --to HOST:PORT",
-       "Hands a run file to a coordinator with a queue (parley-server "
-       "--queue), "
-       "and prints\nthe name that the run has there: NAME-N. The data is read "
-       "by "
-       "the coordinator:\nrelative paths start at the run file's folder, and "
-       "must mean the same there.\n",
+       "Submits a run file to a coordinator's queue (parley-server --queue)\n"
+       "and prints the name assigned to the run, NAME-N. The coordinator\n"
+       "reads the data, so paths must be valid on its machine. Relative\n"
+       "paths are resolved against the run file's folder.\n",
        "Examples:\n"
-       "  $ parley submit mine.textproto --to localhost:7070 --tag sweep --tag "
-       "lr0.1 \\\n"
+       "  $ parley submit mine.textproto --to localhost:7070 --watch\n"
+       "  $ parley submit mine.textproto --to localhost:7070 --tag sweep \\\n"
        "  >   --set local.step_size.initial=0.1\n"
-       "  $ parley watch localhost:7070 --run $(parley submit mine.textproto "
-       "--to "
-       "localhost:7070)\n"
        "\n"
-       "Exit codes: 0 the run is queued, or with --watch finished; 1 the "
-       "coordinator does\nnot take it or is not there, or with --watch it "
-       "failed; 2 the command line or the\nrun file is wrong; 3 with --watch: "
-       "it "
-       "was stopped.\n",
+       "Exit codes:\n"
+       "  0  the run was queued; with --watch, it finished\n"
+       "  1  the submission failed; with --watch, the run failed\n"
+       "  2  invalid command line or run file\n"
+       "  3  with --watch, the run was stopped\n",
        1, 1});
   flags.Add("to", &to, "HOST:PORT",
-            "The coordinator, or the folder of its queue. Required.");
+            "Coordinator's address, or its queue folder. Required.");
   flags.Add("set", &sets, "FIELD=VALUE",
-            "Change a field of the run file; may be repeated.");
+            "Override a field of the run file; may be repeated.");
   flags.Add("name", &name, "NAME",
-            "The run's name, to which -N is added; as --set name=NAME.");
+            "Name of the run, to which -N is appended; same as\n"
+            "--set name=NAME.");
   flags.Add("tag", &tags, "TAG",
-            "Another tag, for parley ls --tag; may be repeated.");
-  flags.Add("watch", &watch, "", "Then do as parley watch does.");
+            "Add a tag to the run, for parley ls --tag; may be\n"
+            "repeated.");
+  flags.Add("watch", &watch, "", "Show the run's progress until it ends.");
   flags.Add("json", &json, "",
-            "Print run, folder and position as one JSON object; with --watch\n"
-            "then one a change.");
+            "Print the run's name, folder and queue position as JSON.\n"
+            "With --watch, also print one line per status change.");
   AddSecurityFlags(flags, &security);
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   if (to.empty()) {

@@ -84,7 +84,7 @@ absl::StatusOr<Asked> FromFlags(const std::string& kind,
   }
   if (!arguments.peers.has_value()) {
     return absl::InvalidArgumentError(
-        "--peers N is missing: how many are they?");
+        "--peers N is missing: specify the number of peers");
   }
   if (arguments.rows.has_value() && *arguments.rows < 1) {
     return absl::InvalidArgumentError("--rows must be 1 or more");
@@ -119,14 +119,14 @@ absl::StatusOr<Asked> FromRunFile(const std::string& file,
       arguments.probability || arguments.neighbours || arguments.rewire ||
       arguments.k || arguments.seed || !arguments.edges.empty()) {
     return absl::InvalidArgumentError(
-        "a run file says its topology and seed: change them by --set "
+        "the run file defines the topology and seed; override them with --set "
         "FIELD=VALUE");
   }
   PARLEY_ASSIGN_OR_RETURN(const v1::RunConfig config,
                           LoadRunFile(file, arguments.sets));
   if (!config.has_gossip()) {
     return absl::InvalidArgumentError(
-        absl::StrCat(file, ": has no gossip, so it has no topology"));
+        absl::StrCat(file, ": not a gossip run, so it has no topology"));
   }
   Asked asked;
   asked.options = GossipTopologyOf(config);
@@ -138,15 +138,15 @@ absl::StatusOr<Asked> FromRunFile(const std::string& file,
     asked.key.peers = config.data().partition().parts();
   } else {
     return absl::InvalidArgumentError(
-        "--peers N is missing: a run file without data.train does not say how "
-        "many they are");
+        "--peers N is missing: the run file has no data.train that determines "
+        "the number of peers");
   }
   return asked;
 }
 
 absl::Status CheckLink(const Arguments& arguments) {
   if (!(arguments.model_bytes >= 0 && arguments.model_bytes < 1e18)) {
-    return absl::InvalidArgumentError("--model-bytes must be 0 to 1e18");
+    return absl::InvalidArgumentError("--model-bytes must be from 0 to 1e18");
   }
   if (!(arguments.bandwidth > 0 && std::isfinite(arguments.bandwidth))) {
     return absl::InvalidArgumentError("--bandwidth must be > 0");
@@ -207,66 +207,78 @@ int TopologyCommand(int argc, const char* const* argv) {
   Arguments arguments;
   Flags flags(
       {"parley topology", "KIND|FILE",
-       "Prints how a graph of peers mixes: its matrix W, how fast it "
-       "brings peers together,\nand what a round takes. KIND is one "
-       "of those below, FILE a run file with gossip.\n",
+       "Analyzes a gossip topology. Prints its mixing matrix W, how fast the\n"
+       "peers' models reach consensus, and the communication time per round.\n"
+       "KIND is one of the kinds below; FILE is a gossip run file.\n",
        "Kinds:\n"
-       "  ring                  Both ways, or one with --directed.\n"
-       "  path                  A ring that is cut.\n"
-       "  grid                  In --rows.\n"
-       "  torus                 A grid whose sides are joined.\n"
-       "  star                  All with the first peer.\n"
-       "  complete              All with all.\n"
-       "  hypercube             Of a power of two of peers.\n"
-       "  static_exponential    To those 1, 2, 4, ... further on.\n"
-       "  random_regular        Each of the same --degree, by --seed.\n"
-       "  erdos_renyi           Edges of equal --probability, by --seed.\n"
-       "  small_world           --neighbours on a ring, some moved by --rewire "
-       "and --seed.\n"
-       "  edges                 Those of --edges.\n"
-       "  one_peer_exponential  1, then 2, then 4, ... further on: a round "
-       "each.\n"
-       "  random_matching       Other pairs each round, by --seed.\n"
-       "  base                  Exact after a few rounds of at most --k "
-       "neighbours.\n"
+       "  ring                  A cycle; one-way with --directed.\n"
+       "  path                  A line of peers.\n"
+       "  grid                  A 2D grid with --rows rows.\n"
+       "  torus                 A grid that wraps around.\n"
+       "  star                  All peers link to the first.\n"
+       "  complete              All pairs of peers are linked.\n"
+       "  hypercube             A hypercube of 2^n peers.\n"
+       "  static_exponential    Links to peers 1, 2, 4, ... ahead.\n"
+       "  random_regular        Random, --degree links per peer.\n"
+       "  erdos_renyi           Random, each edge with --probability.\n"
+       "  small_world           A ring with random shortcuts (--rewire).\n"
+       "  edges                 The edges listed in --edges.\n"
+       "  one_peer_exponential  One link per round: 1, 2, 4, ... ahead.\n"
+       "  random_matching       New random pairs in each round.\n"
+       "  base                  Base-(k+1) graph: exact in a few rounds.\n"
        "\n"
        "Examples:\n"
        "  $ parley topology ring --peers 16\n"
        "  $ parley topology base --k 2 --peers 25 --svg base.svg\n"
        "  $ parley topology edges --edges 0-1,1-2,2-3,3-0 --peers 4\n"
        "\n"
-       "Exit codes: 0 done; 1 the picture cannot be written, or no "
-       "connected graph was drawn;\n2 the command line or the run file "
-       "is wrong, or so many peers cannot form the graph.\n",
+       "Exit codes:\n"
+       "  0  success\n"
+       "  1  cannot write the image or generate a connected graph\n"
+       "  2  invalid command line, run file or number of peers\n",
        1, 1});
   flags.Add("peers", &arguments.peers, "N",
-            "How many. Default: the parts of the run file's data.");
+            "Number of peers. Default: the number of data partitions\n"
+            "in the run file.");
   flags.Add("directed", &arguments.directed, "",
-            "Each sends to the next only.");
+            "Make a ring one-way: each peer sends only to the next.");
   flags.Add("rows", &arguments.rows, "N",
-            "Default: as square as the peers allow.");
-  flags.Add("degree", &arguments.degree, "N", "Of each peer. Default: 3.");
-  flags.Add("probability", &arguments.probability, "P", "Of each edge.");
+            "Number of rows of a grid or torus. Default: as close to\n"
+            "square as possible.");
+  flags.Add("degree", &arguments.degree, "N",
+            "Neighbours per peer in random_regular. Default: 3.");
+  flags.Add("probability", &arguments.probability, "P",
+            "Probability of each edge in erdos_renyi.");
   flags.Add("neighbours", &arguments.neighbours, "N",
-            "Of each peer, before any is moved; even. Default: 4.");
+            "Neighbours per peer in small_world, before rewiring; must\n"
+            "be even. Default: 4.");
   flags.Add("rewire", &arguments.rewire, "P",
-            "Of each edge to be moved. Default: 0.1.");
-  flags.Add("edges", &arguments.edges, "A-B,...", "Pairs of peers, from 0.");
-  flags.Add("k", &arguments.k, "N", "Neighbours at most. Default: 1.");
-  flags.Add("seed", &arguments.seed, "N", "Of what is drawn. Default: 1.");
+            "Probability of rewiring each edge in small_world.\n"
+            "Default: 0.1.");
+  flags.Add("edges", &arguments.edges, "A-B,...",
+            "List of edges, as pairs of peers numbered from 0.");
+  flags.Add("k", &arguments.k, "N",
+            "Maximum neighbours per round in a base graph. Default: 1.");
+  flags.Add("seed", &arguments.seed, "N",
+            "Seed for random topologies. Default: 1.");
   flags.Add("set", &arguments.sets, "FIELD=VALUE",
-            "Change a field of the run file; may be repeated.");
+            "Override a field of the run file; may be repeated.");
   flags.Add("lazy", &arguments.lazy, "",
-            "(I + W)/2 in place of W, as D2 mixes.");
+            "Mix with (I + W)/2 instead of W, as the D2 algorithm\n"
+            "does.");
   flags.Add("model-bytes", &arguments.model_bytes, "BYTES",
-            "Of the model, for what a round takes. Default: 1e8.");
+            "Model size, for estimating the time per round.\n"
+            "Default: 1e8.");
   flags.Add("bandwidth", &arguments.bandwidth, "BITS",
-            "A second, of each peer and way. Default: 1e9.");
-  flags.Add("latency", &arguments.latency, "SECONDS", "Default: 0.02.");
+            "Bandwidth in bits per second, per peer and direction.\n"
+            "Default: 1e9.");
+  flags.Add("latency", &arguments.latency, "SECONDS",
+            "Network latency. Default: 0.02.");
   flags.Add("svg", &arguments.svg, "FILE",
-            "Draw the graph there; of changing graphs one a round.");
+            "Draw the graph to an SVG file; a time-varying topology\n"
+            "gets one graph per round.");
   flags.Add("json", &arguments.json, "",
-            "Print one JSON object, with the whole of W.");
+            "Print one JSON object, including the full matrix W.");
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   const auto asked = Understand(flags.arguments()[0], arguments);
   if (!asked.ok()) {

@@ -69,15 +69,15 @@ std::string Matrices(const Schedule& schedule) {
 
 std::string Kind(const TopologyFacts& facts) {
   const int64_t period = facts.schedule.period();
-  return absl::StrCat(
-      facts.options.kind, ", ", facts.schedule.peers(),
-      facts.schedule.peers() == 1 ? " peer" : " peers",
-      facts.schedule.symmetric() ? "" : ", directed",
-      facts.options.lazy ? ", lazy: (I + W)/2" : "",
-      period == 0  ? ", drawn anew each round"
-      : period > 1 ? absl::StrCat(", repeats itself after ", period, " rounds")
-                   : "",
-      "\n");
+  return absl::StrCat(facts.options.kind, ", ", facts.schedule.peers(),
+                      facts.schedule.peers() == 1 ? " peer" : " peers",
+                      facts.schedule.symmetric() ? "" : ", directed",
+                      facts.options.lazy ? ", lazy: (I + W)/2" : "",
+                      period == 0 ? ", resampled each round"
+                      : period > 1
+                          ? absl::StrCat(", repeats every ", period, " rounds")
+                          : "",
+                      "\n");
 }
 
 }  // namespace
@@ -89,33 +89,33 @@ int64_t ShownRounds(const Schedule& schedule) {
 std::string DescribeTopology(const TopologyFacts& facts) {
   const Spectrum& spectrum = facts.spectrum;
   std::string text = Kind(facts);
-  std::string how = " contraction of ‖x − x̄‖ a round";
+  std::string how = " contraction of ‖x − x̄‖ per round";
   if (facts.schedule.period() > 1) how += ", over a period";
   if (spectrum.estimated_rounds > 0) {
-    how += absl::StrCat(", an estimate over ", spectrum.estimated_rounds,
-                        " rounds");
+    how +=
+        absl::StrCat(", estimated over ", spectrum.estimated_rounds, " rounds");
   }
   absl::StrAppend(
       &text, Line("ρ", absl::StrFormat("%.6f ", spectrum.contraction) + how),
       Line("spectral gap", absl::StrFormat("%.6f", spectrum.gap())));
   const double rounds = spectrum.RoundsTo(kShare);
-  absl::StrAppend(&text,
-                  Line("rounds to 1e-6",
-                       spectrum.exact_after > 0
-                           ? absl::StrCat(spectrum.exact_after, ", and exact")
-                       : std::isinf(rounds) ? "never"
-                                            : absl::StrFormat("%.0f", rounds)));
+  absl::StrAppend(
+      &text, Line("rounds to 1e-6",
+                  spectrum.exact_after > 0
+                      ? absl::StrCat(spectrum.exact_after, " (exact consensus)")
+                  : std::isinf(rounds) ? "never"
+                                       : absl::StrFormat("%.0f", rounds)));
   if (spectrum.lambda_min.has_value()) {
     absl::StrAppend(
         &text, Line("λ_min(W)", absl::StrFormat("%.6f", *spectrum.lambda_min)));
   }
   absl::StrAppend(&text, Line("degree", absl::StrCat(spectrum.max_degree)));
-  absl::StrAppendFormat(
-      &text,
-      "\nA round of a model of %s at %.6g Gb/s with a latency of %.6g ms takes "
-      "at least\n",
-      FormatSize(static_cast<uint64_t>(facts.model_bytes)),
-      facts.link.bytes_per_second * 8 / 1e9, facts.link.latency_seconds * 1e3);
+  absl::StrAppendFormat(&text,
+                        "\nMinimum time per round for a model of %s at %.6g "
+                        "Gb/s with a latency of %.6g ms\n",
+                        FormatSize(static_cast<uint64_t>(facts.model_bytes)),
+                        facts.link.bytes_per_second * 8 / 1e9,
+                        facts.link.latency_seconds * 1e3);
   absl::StrAppend(
       &text,
       Line(facts.options.kind, absl::StrFormat("%.6g s", RoundSeconds(facts))),

@@ -1,4 +1,4 @@
-// The rows of a file as a trained model takes them, whatever their labels are.
+// Reads a file's rows as inputs for a trained model, ignoring their labels.
 #ifndef PARLEY_TOOLS_CLI_UNLABELLED_ROWS_H_
 #define PARLEY_TOOLS_CLI_UNLABELLED_ROWS_H_
 
@@ -16,27 +16,27 @@ namespace parley {
 
 inline constexpr int64_t kRowsAtOnce = 1024;
 
-// `data` is the path of a CSV file, or a word as --data of parley-client takes
-// it. Where it names no target that is the run's, or `target` if that is given.
+// `data` is a CSV path or a --data argument of parley-client. If it names no
+// target column, `target` is used, or the run's target if that is empty.
 struct DataToPredict {
   std::string data;
   std::string target;
-  bool alone = false;  // without the file's own columns
+  bool alone = false;  // omit the input columns from the output
 };
 
 template <typename T>
 struct UnlabelledRows {
   Batch<T> batch;  // all targets are 1
   CsvStyle style;
-  // The own columns of a CSV file: their names, and a line for each row. The
-  // texts are empty for other files, and where they are not asked for.
+  // The input columns of a CSV file: the header and one line per row. The
+  // strings are empty for other formats, or if DataToPredict::alone is set.
   std::string header;
   std::vector<std::string> lines;
 };
 
-// Calls `take` with up to kRowsAtOnce rows at a time, which are valid during
-// the call. The last call for a CSV file may have none. InvalidArgument: the
-// data does not go with the run's model. Also the errors of `take`.
+// Calls `take` with up to kRowsAtOnce rows at a time, which are valid only
+// during the call. The last call for a CSV file may have no rows. Returns
+// InvalidArgument if the data does not fit the model, or an error from `take`.
 template <typename T>
 absl::Status ReadUnlabelled(
     const v1::RunConfig& run, const DataToPredict& data,

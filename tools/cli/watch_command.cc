@@ -37,18 +37,20 @@ int WatchCommand(int argc, const char* const* argv) {
   bool json = false;
   Flags flags(
       {"parley watch", "RUN_FOLDER|HOST:PORT",
-       "Shows how a run goes, until it ends, or how it ended. Ctrl-C ends the "
-       "watching only.\n",
+       "Shows a run's progress until it ends, or its outcome if it has\n"
+       "already ended. Ctrl-C stops watching but does not stop the run.\n",
        "Examples:\n"
        "  $ parley watch runs/fashion_fedavg-1\n"
        "  $ parley watch coordinator:7474 --tls-ca ca.pem\n"
        "  $ parley watch localhost:7070 --run fashion_fedavg-2\n"
        "\n"
-       "Exit codes: 0 the run finished; 1 it failed, or is not there; 3 it was "
-       "stopped.\n",
+       "Exit codes:\n"
+       "  0  the run finished\n"
+       "  1  the run failed or was not found\n"
+       "  3  the run was stopped\n",
        1, 1});
   AddRunFlag(flags, &run);
-  flags.Add("json", &json, "", "Print one JSON object a change, a line each.");
+  flags.Add("json", &json, "", "Print one line of JSON per status change.");
   AddSecurityFlags(flags, &security);
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   const std::string& target = flags.arguments()[0];

@@ -30,11 +30,12 @@ absl::StatusOr<std::vector<int64_t>> AskedHere(const v1::RunConfig& config,
     return asked;
   }
   return absl::InvalidArgumentError(absl::StrCat(
-      "the run waits for ", awaited, awaited == 1 ? " client" : " clients",
-      WantedText(cohort), ", and ", asked.size(), " of those here are such: ",
-      ClientNameOf(0, clients), " to ", ClientNameOf(clients - 1, clients),
-      ", without labels; --set 'cohort.clients=[]' --set 'cohort.label=[]' "
-      "takes all of them"));
+      "the run needs ", awaited, awaited == 1 ? " client" : " clients",
+      WantedText(cohort), ", but ", asked.size(),
+      " of the local clients match (they are named ", ClientNameOf(0, clients),
+      " to ", ClientNameOf(clients - 1, clients),
+      " and have no labels); to accept all of them, add --set "
+      "'cohort.clients=[]' --set 'cohort.label=[]'"));
 }
 
 }  // namespace parley

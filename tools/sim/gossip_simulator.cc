@@ -404,12 +404,12 @@ absl::StatusOr<SimulatorResult> SimulateGossip(SimulatorOptions options) {
       result.model = recorder.mean().Clone();
     }
     note = absl::StrCat(
-        "; the model is the mean of the peers' models as the simulator sees "
-        "them, not one that they averaged themselves: ",
+        "; the simulator computed the final model as the mean of the peers' "
+        "models, because ",
         peers > kMostAveragingPeers
-            ? absl::StrCat("more than ", kMostAveragingPeers,
-                           " peers do not average at the end")
-            : "the average at the end failed");
+            ? absl::StrCat("runs with more than ", kMostAveragingPeers,
+                           " peers skip the final averaging step")
+            : "the final averaging step failed");
     const std::string text = absl::StrCat(config.name(), note);
     options.say ? options.say(LogLevel::kWarning, text)
                 : Log(LogLevel::kWarning, text);

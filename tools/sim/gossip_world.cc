@@ -223,7 +223,7 @@ absl::Status GossipWorld::Run() {
                   : absl::InternalError("the simulated run is stuck");
   }
   for (const auto& node : nodes_) {
-    if (node != nullptr) node->Stop("the simulation ends");
+    if (node != nullptr) node->Stop("the simulation ended");
   }
   world_.Run(all_done);
   world_.Finish();

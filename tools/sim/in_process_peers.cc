@@ -63,7 +63,7 @@ class PeerPipe : public std::enable_shared_from_this<PeerPipe> {
     ends_[end].listener = nullptr;
     ends_[end].sink = nullptr;
     After([end](PeerPipe& p) {
-      p.Close(1 - end, absl::CancelledError("the other end hung up"));
+      p.Close(1 - end, absl::CancelledError("the peer closed the connection"));
       p.broken_ = true;
     });
   }
@@ -106,7 +106,7 @@ class PeerPipe : public std::enable_shared_from_this<PeerPipe> {
     const std::shared_ptr<PayloadSink> sink = std::exchange(to.sink, nullptr);
     absl::Status status =
         sink == nullptr
-            ? absl::FailedPreconditionError("no payload is expected")
+            ? absl::FailedPreconditionError("received an unexpected payload")
             : absl::OkStatus();
     if (sink != nullptr) sink->Begin(begin);
     int64_t moved = 0;
@@ -169,7 +169,7 @@ void PeerPipe::Open() {
     PeerAcceptor* const acceptor = p.network_->acceptors_[peer];
     if (acceptor == nullptr || p.network_->cut_[peer] ||
         p.network_->cut_[dialler]) {
-      return p.Break(absl::UnavailableError("nobody listens there"));
+      return p.Break(absl::UnavailableError("connection refused"));
     }
     for (const int end : {dialler, peer}) {
       auto& pipes = p.network_->pipes_[end];

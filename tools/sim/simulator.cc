@@ -106,8 +106,8 @@ absl::StatusOr<std::vector<Member>> MembersOf(const SimulatorOptions& options,
   }
   for (auto& [name, part] : recorded) {
     if (has_parts && !(part.has_value() && *part >= 0 && *part < parts)) {
-      return absl::FailedPreconditionError(
-          absl::StrCat(name, " trained on data of its own, which is not here"));
+      return absl::FailedPreconditionError(absl::StrCat(
+          name, " trained on its own data, which is not available here"));
     }
     members.push_back({name, part});
   }
@@ -271,7 +271,8 @@ absl::StatusOr<SimulatorResult> Simulate(SimulatorOptions options) {
     PARLEY_RETURN_IF_ERROR(MatchStartModel(&options.config));
   }
   if (options.config.has_gossip() && options.speed_spread > 0) {
-    return absl::InvalidArgumentError("--speed-spread is not for gossip runs");
+    return absl::InvalidArgumentError(
+        "--speed-spread is not supported for gossip runs");
   }
   if (options.config.has_gossip()) return SimulateGossip(std::move(options));
   MakeTrainer make_trainer = options.make_trainer;

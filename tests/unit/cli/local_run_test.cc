@@ -68,7 +68,7 @@ TEST(ClientNameTest, ThoseThatTheRunAsksForTakePart) {
   config.mutable_cohort()->set_clients(0, "north-*");
   EXPECT_THAT(AskedHere(config, 12),
               StatusIs(absl::StatusCode::kInvalidArgument,
-                       "for 2 clients named north-*, and 0 of those here"));
+                       "2 clients named north-*, but 0 of"));
   config.mutable_gossip();  // all are peers
   config.mutable_cohort()->set_clients(0, "*-000?");
   EXPECT_THAT(AskedHere(config, 12),
@@ -148,8 +148,8 @@ TEST_F(LocalRunTest, StartsAClientThatDiedAgain) {
                              "one) echo two >", starts, "; kill -KILL $$;;\n",
                              "two) echo three >", starts, ";;\nesac\n")));
   EXPECT_THAT(Said(), testing::HasSubstr(
-                          "client-0001 exited with code 3 and is started"));
-  EXPECT_THAT(Said(), testing::HasSubstr("(Killed) and is started again\n"));
+                          "client-0001 exited with code 3 and is being"));
+  EXPECT_THAT(Said(), testing::HasSubstr("(Killed) and is being restarted\n"));
 }
 
 TEST_F(LocalRunTest, StartsNoneAgainThatIsUsedWrongly) {
@@ -187,8 +187,8 @@ TEST_F(LocalRunTest, StopsAServerThatHasNoClientsLeft) {
   EXPECT_THAT(
       Run(absl::StrCat("trap 'exit 0' TERM\n", kReady, "while :; do :; done\n"),
           "exit 1\n"),
-      StatusIs(absl::StatusCode::kAborted, "every client ended before it"));
-  EXPECT_THAT(Said(), testing::HasSubstr("no client is left"));
+      StatusIs(absl::StatusCode::kAborted, "all clients exited"));
+  EXPECT_THAT(Said(), testing::HasSubstr("all clients have exited"));
 }
 
 TEST_F(LocalRunTest, KillsAServerThatDoesNotStop) {

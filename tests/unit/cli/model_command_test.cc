@@ -165,12 +165,12 @@ TEST_F(ModelCommandTest, AveragesTheModelsOfPeers) {
   mean.As<float>()[1] = std::numeric_limits<float>::infinity();
   ASSERT_OK(SaveParameters(stranger, spec, mean));
   EXPECT_EQ(Model({"average", files[0], stranger, "--out", out}), kExitFailed);
-  EXPECT_THAT(err_, testing::HasSubstr("infinite or not numbers"));
+  EXPECT_THAT(err_, testing::HasSubstr("not finite"));
 }
 
 TEST_F(ModelCommandTest, WrongUse) {
   EXPECT_EQ(Model({"show", temp_.path()}), kExitFailed);
-  EXPECT_THAT(err_, testing::HasSubstr("holds no model"));
+  EXPECT_THAT(err_, testing::HasSubstr("contains no model"));
   EXPECT_EQ(Model({"show", temp_.Path("none.npz")}), kExitFailed);
   EXPECT_EQ(Model({"import", "a.npz", "b.npz"}), kExitUsage);
   WriteCheckpointOf(1, 1);

@@ -95,9 +95,9 @@ TEST_F(PredictTest, SaysWhatIsWrong) {
                        "t.csv:3: column x: 'much' is not a number"));
   SourcedModel unknown = Model();
   unknown.model.reset();
-  EXPECT_THAT(Say(unknown, "x\n1\n"),
-              StatusIs(absl::StatusCode::kFailedPrecondition,
-                       "does not say what its model is"));
+  EXPECT_THAT(
+      Say(unknown, "x\n1\n"),
+      StatusIs(absl::StatusCode::kFailedPrecondition, "no model description"));
   EXPECT_THAT(Evaluate(Model(), {.data = "t.csv"}).status(),
               StatusIs(absl::StatusCode::kInvalidArgument, "--target COLUMN"));
 }

@@ -86,7 +86,7 @@ TEST(ProgressTest, LinesOfGossipTellHowFarApartPeersAre) {
   EXPECT_THAT(
       FormatLiveLine(status, 200),
       testing::HasSubstr("consensus 0.0123  contraction 0.790  gossip 3/8  "
-                         "↑1.0 kB ↓2.0 kB a peer"));
+                         "↑1.0 kB ↓2.0 kB per peer"));
   status.set_expected_contraction(0.8047);
   EXPECT_THAT(FormatRoundLine(status),
               testing::HasSubstr("contraction 0.790 (ρ 0.805)  ↑1.0 kB"));

@@ -85,15 +85,15 @@ TEST_F(TopologyCommandTest, TellsHowARingMixes) {
 
 TEST_F(TopologyCommandTest, TellsHowChangingGraphsMix) {
   ASSERT_EQ(Topology({"one_peer_exponential", "--peers", "4"}), kExitOk);
-  EXPECT_THAT(out_, HasSubstr("4 peers, directed, repeats itself after 2 "));
-  EXPECT_THAT(out_, HasSubstr("rounds to 1e-6        2, and exact\n"));
+  EXPECT_THAT(out_, HasSubstr("4 peers, directed, repeats every 2 "));
+  EXPECT_THAT(out_, HasSubstr("rounds to 1e-6        2 (exact"));
   EXPECT_THAT(out_, HasSubstr("W of round 2\n"));
   EXPECT_THAT(out_, Not(HasSubstr("W of round 3\n")));
   EXPECT_THAT(out_, Not(HasSubstr("λ_min")));
   ASSERT_EQ(Topology({"random_matching", "--peers", "6", "--seed", "3"}),
             kExitOk);
-  EXPECT_THAT(out_, HasSubstr("drawn anew each round\n"));
-  EXPECT_THAT(out_, HasSubstr("an estimate over 200 rounds\n"));
+  EXPECT_THAT(out_, HasSubstr("resampled each round\n"));
+  EXPECT_THAT(out_, HasSubstr("estimated over 200 rounds\n"));
   ASSERT_EQ(Topology({"ring", "--peers", "64"}), kExitOk);
   EXPECT_THAT(out_, Not(HasSubstr("\nW")));
 }
@@ -189,7 +189,7 @@ TEST_F(TopologyCommandTest, HasAllKindsAndFieldsOfARunFile) {
 TEST_F(TopologyCommandTest, ReadsARunFile) {
   const std::string file = temp_.Write("mine.textproto", kRunFileText);
   ASSERT_EQ(Topology({file}), kExitOk) << err_;
-  EXPECT_THAT(out_, HasSubstr("base, 6 peers, repeats itself after 2 rounds"));
+  EXPECT_THAT(out_, HasSubstr("base, 6 peers, repeats every 2 rounds"));
   ASSERT_EQ(
       Topology({file, "--peers", "5", "--set", "gossip.topology.base.k=4"}),
       kExitOk);
@@ -243,8 +243,8 @@ TEST_F(TopologyCommandTest, WrongUse) {
       {{"ring", "--peers", "4", "--latency", "-1"}, "--latency must be 0 or"},
       {{"ring", "--peers", "4", "--model-bytes", "-1"}, "--model-bytes must"},
       {{"./nowhere"}, "there is no such file"},
-      {{server}, "has no gossip, so it has no topology"},
-      {{file, "--k", "2"}, "change them by --set"},
+      {{server}, "not a gossip run"},
+      {{file, "--k", "2"}, "override them with --set"},
   };
   for (const auto& row : kTable) {
     EXPECT_EQ(Topology(row.args), kExitUsage) << row.says;
