@@ -1,6 +1,7 @@
-"""The commands parley, parley-server and parley-client: each becomes the native
-program of its name, which the package brings. Apart from the package, whose
-imports would take longer than the program does to start.
+"""Entry points for the commands parley, parley-server and parley-client.
+
+Each command executes the bundled native program of the same name. This module is outside
+the package because importing the package takes longer than starting the program.
 """
 
 import importlib.util
@@ -12,9 +13,9 @@ import sys
 def main() -> None:
     package = importlib.util.find_spec("parley")  # without importing it
     if package is None or package.origin is None:
-        sys.exit("The Python package parley is gone: install parley-fl anew")
+        sys.exit("cannot find the Python package parley; reinstall parley-fl")
     program = str(pathlib.Path(package.origin).parent / "bin" / pathlib.Path(sys.argv[0]).name)
     try:
         os.execv(program, [program, *sys.argv[1:]])
     except OSError as error:
-        sys.exit(f"{program}: {error.strerror}")
+        sys.exit(f"cannot run {program}: {error.strerror}")

@@ -29,7 +29,7 @@ CLIENT_ONLY = os.environ.get("PARLEY_CLIENT_ONLY") == "1"
 if CLIENT_ONLY or not all(program.is_file() for program in PROGRAMS):
     PROGRAMS = []
 if BUNDLE and not PROGRAMS and not CLIENT_ONLY:
-    raise SystemExit(f"parley: PARLEY_BUNDLE: {BUILT} does not have {', '.join(NAMES)}")
+    raise SystemExit(f"parley: PARLEY_BUNDLE: {BUILT} must contain {', '.join(NAMES)}")
 
 
 def proto_files():
@@ -57,8 +57,8 @@ def compile_protocol(out):
         if done.returncode == 0:
             return
         errors.append(f"{' '.join(compiler)}: {done.stderr.strip()}")
-    raise SystemExit("parley: no protoc that compiles the .proto files; install Debian's "
-                     "protobuf-compiler, or grpcio-tools by pip\n" + "\n".join(errors))
+    raise SystemExit("parley: cannot compile the .proto files: no working protoc found; install "
+                     "protobuf-compiler (apt) or grpcio-tools (pip)\n" + "\n".join(errors))
 
 
 def load(file):

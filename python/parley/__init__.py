@@ -1,16 +1,17 @@
-"""Federated learning from Python: run it here, join it, watch it, read it.
+"""Federated learning with Parley: train locally, join remote runs, and read results.
 
-    parley.run(train, start=parameters, clients=4, rounds=20)  trains on this machine
-    parley.Client(train, evaluate).run("host:port")            takes part in a run
-    parley.connect("host:port").watch()                        follows one
-    parley.load_run("runs/mine-1").metrics.plot()              shows what it measured
-    parley.load("runs/mine-1").predict(frame)                  asks a built-in model
-    parley.config.RunConfig(...)                               is the run file as Python
-    parley.sklearn.client(model, x, y), parley.torch.client(model, loss, loader)
-    parley.export_model(model, loss, batch, "mine.onnx")       is PyTorch without Python
+    parley.run(train, start=parameters, clients=4, rounds=20)  train on this machine
+    parley.Client(train, evaluate).run("host:port")            join a run as a client
+    parley.connect("host:port").watch()                        monitor a run
+    parley.load_run("runs/mine-1").metrics.plot()              plot a run's metrics
+    parley.load("runs/mine-1").predict(frame)                  predict with a built-in model
+    parley.config.RunConfig(...)                               build a run file in Python
+    parley.sklearn.client(model, x, y)                         wrap a scikit-learn estimator
+    parley.torch.client(model, loss, loader)                   wrap a PyTorch model
+    parley.export_model(model, loss, batch, "mine.onnx")       export a PyTorch model to ONNX
 
-Log lines go to logging.getLogger("parley"): warnings, such as whom it waits
-for, are seen by default; logging.basicConfig(level=logging.INFO) shows all.
+The package logs to logging.getLogger("parley"). Warnings are shown by default; call
+logging.basicConfig(level=logging.INFO) to see every task.
 """
 
 import os as _os

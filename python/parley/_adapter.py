@@ -11,8 +11,10 @@ from ._job import Evaluate, Train
 
 
 class Adapter(Client):
-    """A client whose functions are Parley's. No code of the user's sees the run file, so
-    the client must apply or refuse each setting itself."""
+    """A client that parley.torch.client or parley.sklearn.client created.
+
+    No user code sees the run file, so this client applies or refuses each setting itself.
+    """
 
     def __init__(self, train: Train, evaluate: Evaluate | None, options: Mapping[str, Any], *,
                  sgd: Mapping[str, int] | None = None, layout: Mapping[str, Any] | None = None,
@@ -25,7 +27,7 @@ class Adapter(Client):
         """
         for name in ("data", "target", "features", "check"):
             if name in options:
-                raise TypeError(f"{name} is only for a parley.Client with your own functions")
+                raise TypeError(f"the argument {name} is supported only by parley.Client")
         super().__init__(train, evaluate, **own, **options)
         self.sgd = sgd or {}
         self.layout = layout or {}
@@ -46,7 +48,8 @@ def refuse_unsupported(config: Any, who: str, paths: Collection[str],
             raise ValueError(f"the run file sets {path}, which {who} does not support")
     for value in config.round_values:
         if value.name not in round_values:
-            raise ValueError(f'round_values has "{value.name}", which {who} does not use')
+            raise ValueError(f'the run file sets "{value.name}" in round_values, which {who} '
+                             'does not support')
 
 
 def require_measures(config: Any, measured: Collection[str]) -> None:
@@ -61,10 +64,10 @@ def require_measures(config: Any, measured: Collection[str]) -> None:
         if best := measures.values_by_number.get(config.checkpoints.best_by):
             needed["checkpoints.best_by"] = best.name.lower()
     if config.evaluation.measures:
-        needed["evaluation.measures"] = "more than loss and accuracy"
+        needed["evaluation.measures"] = "measures other than loss and accuracy"
     for path, name in needed.items():
         if name not in measured:
-            raise ValueError(f"{path} needs {name}, but this client measures only "
+            raise ValueError(f"{path} needs {name}, but this client reports only "
                              f"{' and '.join(measured) or 'its number of rows'}")
 
 

@@ -1,4 +1,4 @@
-"""A client of one's own: functions on dicts of numpy arrays."""
+"""A client that trains with user-defined functions on dicts of numpy arrays."""
 
 from __future__ import annotations
 
@@ -29,21 +29,23 @@ def _check_feature(path: str) -> None:
     message = _proto.RunConfig.DESCRIPTOR
     for name in path.split("."):
         if message is None or name not in message.fields_by_name or "." not in path:
-            raise ValueError(f"features has {path!r}, which is not a field of the run file, such "
-                             "as 'local.clip_norm'")
+            raise ValueError(f"features contains {path!r}, which is not a field of the run file; "
+                             "expected a path such as 'local.clip_norm'")
         message = message.fields_by_name[name].message_type
 
 
 class Client:
-    """Trains and evaluates when a coordinator asks.
+    """A client that trains and evaluates a model with your own functions.
 
-    The functions get the model as a dict of numpy arrays, by the names of the
-    run's model, of the types that its start has (else of its precision, float32
-    by default), which are theirs to change, and a Task. What a function raises
-    before it has ever worked ends run(). Later it costs this client the task,
-    not the run: the coordinator is told why.
+    Each function is called as function(parameters, task). `parameters` is a dict of numpy
+    arrays by tensor name, which the function may modify. The arrays have the dtypes of the
+    run's initial parameters, or else the run's precision (float32 by default).
 
-    Example: least squares by one gradient step a round.
+    If a function raises before it has ever succeeded, run() raises that exception. Later
+    exceptions fail only the current task and are reported to the coordinator.
+
+    Example:
+        Least squares, with one gradient step per round:
 
         def train(parameters, task):
             w = parameters["weight"]
@@ -61,35 +63,44 @@ class Client:
                  part: tuple[int, int] = (0, 1), data: Any = None,
                  target: str | None = None, features: Sequence[str] = (),
                  check: Callable[[Any], None] | None = None) -> None:
-        """
-        train, evaluate: a client is asked only for what it can do.
-        name: stays the same from start to start; letters, digits, dots, dashes
-            and underscores. Default: the host's name and a few random letters.
-        labels: tell the coordinator something about this client.
-        parameters: this client's own model. Names and shapes are then compared
-            with the run's before the first task, and its LOCAL tensors, which
-            never travel, start from here; else from zeros.
-        part: which of how many clients this is, as task.part and task.parts.
-        data: rows of this client's own, as task.rows: a text as --data of
-            parley-client takes it, such as "csv:mine.csv,target=outcome", or a
-            DataFrame with `target`. Parley's programs read them.
-        features: the run-file options that the functions implement, such as
-            "local.clip_norm". A coordinator admits a client to a run with such an
-            option only if the client lists it.
-        check: is called with each run's task.config before its first task, on
-            another thread. It raises ValueError to refuse the run.
-        ValueError: there is no function, or an argument is invalid.
+        """Create a client. It does not connect until run() is called.
+
+        Args:
+            train: Function that trains the model and returns an Update. If None, the client
+                receives no training tasks.
+            evaluate: Function that evaluates the model and returns an Evaluation. If None,
+                the client receives no evaluation tasks.
+            name: Client name, of letters, digits, dots, dashes and underscores. Use the same
+                name after a restart. Default: the host name with a random suffix.
+            labels: Key-value pairs by which a run can select clients (cohort.label).
+            parameters: This client's initial model. If given, its tensor names and shapes are
+                checked against the run's before the first task. It also initializes the LOCAL
+                tensors, which never leave the client and otherwise start from zeros.
+            part: (index, count) of this client among clients that share a data set. The
+                functions receive it as task.part and task.parts.
+            data: This client's data, which the functions receive as task.rows. Either a
+                string in the format of `parley-client --data`, such as
+                "csv:mine.csv,target=outcome", or a DataFrame. Requires the `parley` program.
+            target: Name of the target column, if `data` is a DataFrame.
+            features: The run-file options that the functions implement, such as
+                "local.clip_norm". A coordinator admits a client to a run with such an
+                option only if the client lists it.
+            check: Function that is called with the run's configuration before the first task,
+                on another thread. It raises ValueError to refuse the run.
+
+        Raises:
+            ValueError: If neither function is given, or an argument is invalid.
         """
         if train is None and evaluate is None:
-            raise ValueError("a client needs train, evaluate or both")
+            raise ValueError("a client needs a function: pass train, evaluate or both")
         self.name = _new_name() if name is None else name
         if not re.fullmatch(r"[A-Za-z0-9._-]{1,128}", self.name):
-            raise ValueError(f"{self.name[:128]!r} is no client name: 1 to 128 letters, digits, "
-                             "dots, dashes and underscores")
+            raise ValueError(f"invalid client name {self.name[:128]!r}: expected 1 to 128 "
+                             "letters, digits, dots, dashes or underscores")
         if not 0 <= part[0] < part[1]:
             raise ValueError(f"part is {part}; it must be (i, n) with 0 <= i < n")
         if data is None and target is not None:
-            raise ValueError("target is given without data")
+            raise ValueError("the argument target requires the argument data")
         for feature in features:
             _check_feature(feature)
         self._given_name, self._features = name, tuple(features)
@@ -104,38 +115,40 @@ class Client:
 
     @property
     def parameters(self) -> Mapping[str, Any] | None:
-        """As they were given: what a run may start from."""
+        """The initial parameters that were passed to the constructor, or None."""
         return self._bench.initial
 
     def run(self, server: Union[str, Sequence[str]], *, tls: Tls | None = None,
             insecure: bool = False, max_offline: SupportsFloat = math.inf,
             max_model_bytes: SupportsInt | None = None, retries: int | None = None) -> None:
-        """Works for the coordinator until its run is over; where it has a queue of
-        runs, for one after another, until stop() or Ctrl-C.
+        """Connect to a coordinator and process its tasks until the run ends.
 
-        server: "host:port", or several: the first that answers counts.
-        tls: needed beyond this machine, unless `insecure`.
-        max_offline: seconds without a coordinator after which to give up.
-            Default: never; 600 after one that was ended by SIGTERM.
-        max_model_bytes: joins no run with a larger model. Default: a quarter of
-            the memory that it may use; 4 GiB where Python cannot tell it (Windows).
-        retries: when a function raises, leaves it to the coordinator to ask again,
-            so many times in a row; then raises what the function did. Default:
-            none before the function has worked once, any number afterwards.
+        If the coordinator has a queue, the client serves one run after another until stop()
+        or Ctrl-C, and skips with a warning any run whose model it cannot train.
 
-        The functions are called on the caller's thread. A lost connection is
-        made again, and an upload goes on where it stopped. Ctrl-C takes leave
-        of the coordinator, then raises KeyboardInterrupt as ever.
+        The functions are called on the calling thread. If the connection breaks, the client
+        reconnects and resumes an interrupted upload. On Ctrl-C it notifies the coordinator
+        and raises KeyboardInterrupt.
 
-        A run of a queue whose model does not fit is left, with a warning.
+        Args:
+            server: Coordinator address as "host:port", or a list of addresses to try in turn.
+            tls: TLS files. Required for other machines, unless `insecure` is true.
+            insecure: Allow unencrypted connections to other machines.
+            max_offline: Seconds without a connection after which to give up. Default: no
+                limit, or 600 if the coordinator was shut down by SIGTERM.
+            max_model_bytes: Refuse runs with a larger model. Default: a quarter of the
+                memory that this process may use, or 4 GiB if that is unknown (Windows).
+            retries: Number of consecutive function failures to tolerate before the exception
+                is raised. Default: 0 until the function has succeeded once, then no limit.
 
-        Refused: the coordinator and this client do not fit, or it was sent
-        away. Unreachable: no coordinator for max_offline. OSError, ValueError:
-        the addresses or certificates are wrong.
+        Raises:
+            Refused: If the client is incompatible with the run, or the coordinator rejects it.
+            Unreachable: If no coordinator responds for `max_offline` seconds.
+            OSError, ValueError: If an address or a TLS file is invalid.
         """
         servers = [server] if isinstance(server, str) else list(server)
         if not servers:
-            raise ValueError("no coordinator's address is given")
+            raise ValueError("server must contain at least one coordinator address")
         if max_model_bytes is None:
             max_model_bytes = usable_memory() // 4
         for address in servers:
@@ -145,7 +158,7 @@ class Client:
         try:
             with self._lock:
                 if self._session is not None:
-                    raise RuntimeError("this client is running already")
+                    raise RuntimeError("this client is already running")
                 self._session = session
             session.run()
         finally:
@@ -154,8 +167,11 @@ class Client:
                     self._session = None
 
     def stop(self) -> None:
-        """Lets run() take leave and return, from any thread; once the function
-        under way has returned (task.cancelled tells it, task.check() ends it)."""
+        """Leave the run and make run() return. May be called from any thread.
+
+        run() returns once the current function call has ended. To end it early, the function
+        can test task.cancelled or call task.check().
+        """
         with self._lock:
             if self._session is not None:
                 self._session.stop("the client was stopped")

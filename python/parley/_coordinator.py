@@ -1,4 +1,4 @@
-"""A running coordinator, seen from outside: submit runs, watch them, stop them."""
+"""Submit, monitor and stop the runs of a coordinator."""
 
 from __future__ import annotations
 
@@ -20,53 +20,88 @@ from .config import as_sets
 
 @dataclass(frozen=True)
 class ClientStatus:
+    """The status of one client in a run.
+
+    Attributes:
+        name: Client name.
+        state: Current activity, such as "idle", "training", "uploading" or "lost".
+        reason: Why the client was last refused or lost.
+        progress: Completed fraction of its task, from 0 to 1, or None if not reported.
+        certificate_end: Expiry of its certificate as Unix time, or 0 if it has none.
+    """
+
     name: str
-    state: str  # "idle", "training", "uploading", "lost", ...
-    reason: str  # of its last refusal or loss
-    progress: float | None  # of its task, 0..1, where it says so
-    certificate_end: int = 0  # in seconds since 1970; 0: it has none
+    state: str
+    reason: str
+    progress: float | None
+    certificate_end: int = 0
 
 
 @dataclass(frozen=True)
 class RunStatus:
+    """A snapshot of a run's progress. Values that are not known are None.
+
+    Attributes:
+        run: Run name.
+        state: Whether the run is queued, in progress or has ended.
+        detail: Why the run failed or stopped, or what it is waiting for.
+        round: Current round, or the last round if the run has ended.
+        rounds: Planned number of rounds.
+        phase: Phase of the round, such as "train", "evaluate" or "aggregate".
+        asked, done: Number of clients that have a task in this phase, and that completed it.
+        loss, accuracy: Latest result on the test set, or else on held-out rows.
+        bytes_up, bytes_down: Bytes that clients have uploaded and downloaded.
+        seconds, eta_seconds: Elapsed time and estimated remaining time.
+        connected: Number of clients whose lease has not expired.
+        folder: Run folder on the coordinator's machine.
+        clients: Status of each client.
+        tags: The run's tags.
+        direction_gap, log_loss: Gap to the reference direction, and natural logarithm of the
+            loss. Requires diagnostics.direction_gap.
+        consensus_distance: Gossip only. Mean squared distance of the peers' models from
+            their average.
+        contraction, expected_contraction: Gossip only. Factor by which one round of mixing
+            shrinks the root of that distance, as measured and as the topology predicts.
+        no_client_fits: True if clients have connected but none is compatible with the run.
+        awaited: Number of additional clients that must join before the run can continue.
+        models: Number of distinct final models if the peers of a gossip run ended with
+            different ones; otherwise 0.
+        submitted_by: Name in the submitter's certificate, or "" if there was none.
+        certificate_end: Expiry of the coordinator's certificate as Unix time, or 0 if it is
+            not reported.
+        measures: Latest measures other than loss and accuracy, by name, such as "auc".
+        blocked: True if refused, failed or lost clients keep the run from continuing.
+    """
+
     run: str
     state: RunState
-    detail: str  # why it failed or stopped; whom it waits for
-    round: int  # being run; the last one when ended
-    rounds: int  # planned
-    phase: str  # "train", "evaluate", "aggregate"
-    asked: int  # clients in this phase
-    done: int  # of them
-    loss: float | None  # the latest: on the test set, else on held-out rows
+    detail: str
+    round: int
+    rounds: int
+    phase: str
+    asked: int
+    done: int
+    loss: float | None
     accuracy: float | None
     bytes_up: int
     bytes_down: int
     seconds: float
     eta_seconds: float | None
-    connected: int  # clients with a lease
-    folder: str  # of the run, on the coordinator's machine
+    connected: int
+    folder: str
     clients: tuple[ClientStatus, ...]
     tags: tuple[str, ...]
-    # With diagnostics.direction_gap: the gap to the reference, and ln of the loss.
     direction_gap: float | None
     log_loss: float | None
-    # Of a gossip run: the mean of the peers' squared distances from their average;
-    # by how much a round's mixing shrinks its root, so far and by the graph.
     consensus_distance: float | None
     contraction: float | None
     expected_contraction: float | None
-    # Clients came, and the run goes with none of them: `detail` says why.
     no_client_fits: bool = False
-    awaited: int = 0  # so many more clients have to come before it goes on
-    # Of a gossip run that is over: how many different models its peers ended with,
-    # where they have not all the same; else 0.
+    awaited: int = 0
     models: int = 0
-    submitted_by: str = ""  # the name in the certificate of whoever did, if there was one
-    certificate_end: int = 0  # the coordinator's own, as a client's; the live view tells it
-    # What the latest evaluations measured beside loss and accuracy, by the names of
-    # `Stop` in the run file.
+    submitted_by: str = ""
+    certificate_end: int = 0
     measures: Mapping[str, float] = field(default_factory=dict)
-    # Refusals, failures or lost clients keep the run from continuing; `detail` names them.
     blocked: bool = False
 
 
@@ -91,13 +126,13 @@ def _status(m: Any) -> RunStatus:
 
 
 class Coordinator:
-    """A connection to a running coordinator; connect() makes one.
+    """A connection to a running coordinator, as returned by connect().
 
-    Every method raises Unreachable where nobody answers, LookupError where the
-    coordinator has no run of that name, and PermissionError where this is not for
-    everybody to do. No name means the oldest run that
-    goes on, else the next in the queue, else the last that is over. Use it in a
-    with statement, or close() it.
+    Use it in a with statement, or call close(). If a method's run name is omitted, it applies
+    to the oldest active run, or else the next queued run, or else the last run that ended.
+
+    Methods raise Unreachable if the coordinator does not respond, LookupError if it has no
+    run of that name, and PermissionError if the caller is not authorized.
     """
 
     def __init__(self, address: str, tls: Tls | None, timeout: float) -> None:
@@ -108,25 +143,32 @@ class Coordinator:
 
     def submit(self, run: RunFile, *, sets: Mapping[str, object] | None = None,
                name: str | None = None, tags: Sequence[str] = ()) -> str:
-        """Queues a run, and returns the name that it has there: NAME-N.
+        """Add a run to the coordinator's queue.
 
-        run: the path of a run file; or the file's text (with a line break or a
-            brace in it); or a parley.config.RunConfig, a dict of its fields, or
-            load_run(...).config.
-        sets: fields to change, as --set: {"stop.rounds": 5}.
-        name: in place of the run file's, or of the file's own name.
-        tags: beside those of the file, for finding the run in runs().
+        The coordinator reads the run's data, so paths must be valid on its machine. Relative
+        paths are resolved against the run file's folder, or against the current folder if
+        `run` is not a path.
 
+        Args:
+            run: The run file, as a path, as text (a string with a line break or a brace), as
+                a parley.config.RunConfig, as a dict of its fields, or as load_run(...).config.
+            sets: Fields to override, as with --set, such as {"stop.rounds": 5}.
+            name: Run name. Default: the run file's `name` field, or else its file name.
+            tags: Tags to add to the run file's. runs() can filter by them.
+
+        Returns:
+            The name that the coordinator assigned to the run, of the form NAME-N.
+
+        Raises:
+            ValueError: If the run file is invalid. The message has one line per error.
+            RuntimeError: If the coordinator has no queue, or the queue is full.
+            OSError: If the run file cannot be read.
+
+        Example:
             coordinator = parley.connect("localhost:7070")
             for rate in (0.1, 0.2):
                 coordinator.submit("mine.textproto", tags=["sweep"],
                                    sets={"aggregation.adam.step_size": rate})
-
-        The data is read by the coordinator: relative paths start at the run
-        file's folder (of text: at the current one), and must mean the same on
-        the coordinator's machine. ValueError: all that is wrong with the run, a
-        line each. RuntimeError: the coordinator has no queue, or it is full.
-        OSError: the file cannot be read.
         """
         (text, path), here = run_text(run), pathlib.Path.cwd()
         request = _proto.SubmitRequest(text=text, folder=str(here),
@@ -142,18 +184,22 @@ class Coordinator:
         return str(reply.run)
 
     def runs(self, tags: Sequence[str] = ()) -> list[RunStatus]:
-        """All runs that are queued or go on, and the latest that are over, in the
-        order in which they were submitted; with `tags`, those that have them all.
-        They come without `clients`."""
+        """Return the queued, active and recently ended runs, in order of submission.
+
+        If `tags` is given, only runs that have all of these tags are returned. The `clients`
+        attribute of each status is empty.
+        """
         reply = self._ask(self._calls.list_runs, _proto.ListRunsRequest())
         return [_status(run) for run in reply.run if set(tags) <= set(run.tags)]
 
     def status(self, run: str = "") -> RunStatus:
+        """Return the current status of a run."""
         return _status(self._ask(self._calls.get_status, _proto.StatusRequest(run=run)))
 
     def watch(self, run: str = "") -> Iterator[RunStatus]:
-        """The present status at once, then each change; ends when the run ends.
+        """Yield a run's current status, then each change, until the run ends.
 
+        Example:
             for status in parley.connect("localhost:7070").watch():
                 print(status.round, status.loss)
         """
@@ -167,9 +213,11 @@ class Coordinator:
             call.cancel()
 
     def run(self, run: str = "") -> Run:
-        """What a run has measured and learnt so far, as load_run() tells it of a
-        folder; the models come when they are asked for.
+        """Return a run's results so far, as load_run() does for a local folder.
 
+        Models are downloaded when they are accessed.
+
+        Example:
             parley.connect("localhost:7070").run("mine-1").parameters
         """
         status = self.status(run)
@@ -193,11 +241,11 @@ class Coordinator:
                         metrics, status.state, status.detail, _files.Remote(fetch))
 
     def stop(self, run: str = "", reason: str = "stopped from Python") -> str:
-        """Ends a run after what is under way; one that is queued never begins.
-        Returns its name."""
+        """Stop a run after its current work, or cancel a queued run. Return the run's name."""
         return str(self._ask(self._calls.stop, _proto.StopRequest(run=run, reason=reason)).run)
 
     def close(self) -> None:
+        """Close the connection."""
         self._channel.close()
 
     def __enter__(self) -> Coordinator:
@@ -220,18 +268,26 @@ class Coordinator:
         if code in (grpc.StatusCode.PERMISSION_DENIED, grpc.StatusCode.UNAUTHENTICATED):
             return PermissionError(text)
         if code is grpc.StatusCode.UNIMPLEMENTED:
-            return RuntimeError(f"the coordinator at {self._address} is of an older version, "
-                                "which does not do this")
+            return RuntimeError(f"the coordinator at {self._address} is an older version that "
+                                "does not support this request")
         return LookupError(text) if code is grpc.StatusCode.NOT_FOUND else RuntimeError(text)
 
 
 def connect(address: str, *, tls: Tls | None = None, insecure: bool = False,
             timeout: float = 10.0) -> Coordinator:
-    """A running coordinator, to submit runs to, to watch and to stop. Nothing is
-    sent yet.
+    """Open a connection to a coordinator, to submit, monitor and stop runs.
 
-    timeout: seconds that one answer may take. ValueError: unencrypted beyond
-    this machine without insecure=True.
+    Nothing is sent until a method is called.
+
+    Args:
+        address: Coordinator address as "host:port".
+        tls: TLS files. Required for other machines, unless `insecure` is true.
+        insecure: Allow unencrypted connections to other machines.
+        timeout: Maximum seconds to wait for a reply. Does not limit submit(), watch() or
+            downloads.
+
+    Raises:
+        ValueError: If the address is not local and neither `tls` nor `insecure` is given.
     """
     check_address(address, tls, insecure)
     return Coordinator(address, tls, timeout)

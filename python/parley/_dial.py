@@ -24,20 +24,22 @@ Path = Union[str, "PathLike[str]"]
 
 
 class Refused(RuntimeError):
-    """The coordinator and this program do not fit, or it was sent away."""
+    """The client is incompatible with the run, or the coordinator rejected it."""
 
 
 class Unreachable(ConnectionError):
-    """Nobody answers at the coordinator's address."""
+    """No coordinator responds at the given address."""
 
 
 @dataclass(frozen=True)
 class Tls:
-    """Files in PEM form.
+    """Paths of the PEM files for a TLS connection.
 
-    ca: the authority that the coordinator's certificate comes from.
-    cert, key: this program's own certificate and its key, for a coordinator
-    that asks for one; a client's name must then be its certificate's.
+    Attributes:
+        ca: Certificate of the authority that signed the coordinator's certificate.
+        cert: This program's certificate, if the coordinator requires one. A client's name must
+            match the name in its certificate.
+        key: Private key of `cert`, without a passphrase.
     """
 
     ca: Path
@@ -45,16 +47,17 @@ class Tls:
     key: Path | None = None
 
     def credentials(self) -> Any:
+        """Read the files and return gRPC channel credentials."""
         if (self.cert is None) != (self.key is None):
-            raise ValueError("Tls: cert and key are given together")
+            raise ValueError("parley.Tls: cert and key must be given together")
         if self.cert is not None and self.key is not None:
             # gRPC would say no more than that the connection failed.
             try:
                 ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_cert_chain(
                     self.cert, self.key, password="")
             except ssl.SSLError as error:
-                raise ValueError(f"Tls: {self.key} is not the key, without a passphrase, of the "
-                                 f"certificate in {self.cert}: {error}") from error
+                raise ValueError(f"cannot load certificate {self.cert} with key {self.key} (the "
+                                 f"key must match and have no passphrase): {error}") from error
         return grpc.ssl_channel_credentials(
             pathlib.Path(self.ca).read_bytes(),
             None if self.key is None else pathlib.Path(self.key).read_bytes(),
@@ -65,7 +68,7 @@ def check_address(address: str, tls: Tls | None, insecure: bool) -> None:
     """ValueError: unencrypted where that was not asked for."""
     if tls is None and not insecure and not is_loopback(address):
         raise ValueError(f"refusing unencrypted transport to {address}, which is not a loopback "
-                         "address: give tls=parley.Tls(...), or insecure=True to do without")
+                         "address; pass tls=parley.Tls(...), or insecure=True to allow it")
 
 
 class Keys:
@@ -86,7 +89,7 @@ class Keys:
             if self._credentials is None:
                 raise
             logging.getLogger("parley").warning(
-                "%s; goes on with the certificate files as they were before", error)
+                "%s; continuing with the previously loaded certificates", error)
         return self._credentials
 
 

@@ -83,8 +83,8 @@ def relu(g: Tensor, y: Tensor, threshold: float) -> Tensor:
 def average_pool(g: Tensor, x: Tensor, kernel: list[int], stride: list[int], padding: list[int],
                  ceil: bool, counts_padding: bool, divisor: int | None) -> Tensor:
     if ceil or (any(padding) and not counts_padding):
-        raise NotImplementedError("an average pool with ceil_mode, or padding that it does not "
-                                  "count, has no gradient in ONNX")
+        raise NotImplementedError("cannot export the gradient of average pooling with "
+                                  "ceil_mode=True, or with padding and count_include_pad=False")
     stride = stride or kernel
     left = [x.shape[i + 2] - ((g.shape[i + 2] - 1) * stride[i] - 2 * padding[i] + kernel[i])
             for i in range(x.dim() - 2)]

@@ -25,7 +25,7 @@ _log = logging.getLogger("parley")
 
 
 class Cancelled(Exception):
-    """Nobody wants the result any more; task.check() raises it."""
+    """Raised by task.check() if the task's result is no longer needed."""
 
 
 class NoRows(Exception):
@@ -34,19 +34,17 @@ class NoRows(Exception):
 
 @dataclass(frozen=True)
 class Task:
-    """What a client is asked for.
+    """A request to train or evaluate, passed to a client's functions.
 
-    round: from 1.
-    client: this client's name, for random streams of its own.
-    values: the named numbers of the run file's round_values, for this round.
-    config: the run file with all defaults filled in, a protobuf message:
-        task.config.seed, task.config.local.step_size.initial,
-        task.config.model.custom.params["depth"].
-    rows: the client's own, where it was given data: prepared as the run file's
-        data.prepare says, the same on all clients.
-    part, parts: which of how many clients this is, from 0, where they share
-        data that all of them see: rows[task.part::task.parts] are its own. 0
-        of 1 where nobody says otherwise, and those are all rows.
+    Attributes:
+        round: Round number, starting at 1.
+        client: This client's name.
+        values: The run file's round_values for this round, by name.
+        config: The run file with all defaults filled in, as a protobuf message. Examples:
+            task.config.seed, task.config.local.step_size.initial,
+            task.config.model.custom.params["depth"].
+        part, parts: Index (from 0) and count of the clients that share a data set. This
+            client's partition is rows[task.part::task.parts]. Default: 0 and 1 (all rows).
     """
 
     round: int
@@ -61,31 +59,38 @@ class Task:
 
     @property
     def seed(self) -> int:
-        """32 bits that depend on the run's seed, the client's name and the round. The
-        coordinator can compute them, so they are not for privacy noise."""
+        """A 32-bit seed derived from the run's seed, the client's name and the round.
+
+        The coordinator can compute it, so do not use it for privacy noise.
+        """
         return derive(self.config.seed, self.client, self.round)
 
     @property
     def rows(self) -> Rows:
-        """ValueError: the data cannot be read, or the client has none."""
+        """The data passed as Client(data=...), prepared as the run file's data.prepare specifies.
+
+        Raises:
+            ValueError: If the client has no data, or the data cannot be read.
+        """
         if self._rows is None:
-            raise ValueError("this client has no data: parley.Client(..., data=...)")
+            raise ValueError("task.rows is not available; pass data=... to parley.Client")
         return self._rows()
 
     @property
     def cancelled(self) -> bool:
-        """True once the result is wanted no more: to stop then saves work."""
+        """True if the result is no longer needed, so the function may return early."""
         return self._cancelled.is_set()
 
     def check(self) -> None:
-        """Ends the function, by an exception of its own, once the result is
-        wanted no more. Cheap: may be called at each step."""
+        """Raise Cancelled if the result is no longer needed. Cheap enough for every step."""
         if self.cancelled:
-            raise Cancelled("the result is wanted no more")
+            raise Cancelled("the task was cancelled")
 
     def progress(self, fraction: SupportsFloat) -> None:
-        """Says how much of the task is done, 0..1; whoever watches the run
-        sees it after the next heartbeat. Cheap: may be called at each step."""
+        """Report the completed fraction of the task, from 0 to 1.
+
+        The value is sent with the next heartbeat. This is cheap enough for every step.
+        """
         done = float(fraction)
         if not 0 <= done <= 1:
             raise ValueError(f"progress is {fraction}; it must be from 0 to 1")
@@ -94,13 +99,15 @@ class Task:
 
 @dataclass(frozen=True)
 class Update:
-    """What training gives back.
+    """The result of a client's train function.
 
-    parameters: as trained, by the names and in the shapes of those received.
-    examples: behind the result, > 0; its weight in the average.
-    metrics: any numbers; the round's report has their weighted means. One that
-        is infinite or none, such as the AUC of a single class, is left out.
-    local_steps: how many steps it took, where somebody wants to know.
+    Attributes:
+        parameters: The trained parameters, with the same names and shapes as those received.
+        examples: Number of training examples, which is the update's weight in the average.
+            Must be positive.
+        metrics: Numbers by name. The run records their weighted means over the clients. NaN
+            and infinite values are dropped with a warning.
+        local_steps: Number of local steps taken. Optional.
     """
 
     parameters: Mapping[str, Any]
@@ -111,11 +118,14 @@ class Update:
 
 @dataclass(frozen=True)
 class Evaluation:
-    """What evaluating gives back: means over so many examples. A client that says
-    0 has no rows for it, and is left out of the run's evaluations.
+    """The result of a client's evaluate function.
 
-    "loss" and "accuracy" are the names that reports and stop conditions know, and
-    those of `Stop` in the run file, such as "auc"; others are shown by their names.
+    Attributes:
+        examples: Number of examples evaluated. If 0, the client is excluded from the run's
+            evaluations.
+        metrics: Means over those examples, by name. Reports and stop conditions use "loss",
+            "accuracy" and the other measures of the run file's `stop`, such as "auc". Any
+            other metric is recorded under its name.
     """
 
     examples: SupportsFloat
@@ -146,7 +156,7 @@ class Workbench:
         """For a run. Refused: its model is not this client's. ValueError: its settings
         do not suit this client."""
         if self.initial is not None and (wrong := spec.difference(self.initial)):
-            raise Refused(f"this client's model is not the run's: {wrong}")
+            raise Refused(f"this client's model does not match the run's model: {wrong}")
         check_exact(self.initial or {}, spec.dtype)
         if self.check is not None:
             self.check(config)
@@ -195,7 +205,7 @@ class Job:
         """An UpdateReady without task and version; or what the user's function
         raised, or that it gave back what cannot be."""
         if self.cancelled.is_set():
-            raise Cancelled("wanted no more")
+            raise Cancelled("the task was cancelled")
         assert self._sink is not None
         base, self._sink = self._sink.values, None
         ask = Task(self.task.task.round, self.task.task.client, dict(self.task.values),
@@ -207,14 +217,14 @@ class Job:
             told = self._bench.evaluate(self._parameters(base), ask)
             _expect(told, Evaluation, "evaluate")
             if float(told.examples) == 0:
-                raise NoRows("evaluate has no rows to evaluate on")
+                raise NoRows("this client has no rows to evaluate on")
             return _ready(told.examples, told.metrics, 0)
         assert self._bench.train is not None
         encoding = self.task.update_encoding
         size = number_size(encoding)
         trained = self._bench.train(self._parameters(base), ask)
         if self.cancelled.is_set():
-            raise Cancelled("wanted no more")
+            raise Cancelled("the task was cancelled")
         _expect(trained, Update, "train")
         ready = _ready(trained.examples, trained.metrics, trained.local_steps)
         self._update = encode(self._change(base, trained.parameters), encoding)
@@ -238,13 +248,13 @@ class Job:
         """New minus old; the new value itself of COPY tensors."""
         spec = self._bench.spec
         if wrong := spec.difference(trained):
-            raise ValueError(f"train gave other parameters than it got: {wrong}")
+            raise ValueError(f"train returned parameters that do not match the model: {wrong}")
         check_exact(trained, spec.dtype)
         new = {name: np.asarray(values, spec.dtype) for name, values in trained.items()}
         for name, values in new.items():
             if not np.isfinite(values).all():
-                raise ValueError(f"training diverged: {name} has numbers that are infinite or "
-                                 "not numbers; a smaller step size may help")
+                raise ValueError(f"training diverged: {name} contains NaN or infinite values; "
+                                 "try a smaller step size")
         change = np.empty_like(base)
         old, out = spec.travelling.split(base), spec.travelling.split(change)
         for tensor in spec.tensors:
@@ -276,9 +286,9 @@ def _ready(examples: SupportsFloat, metrics: Mapping[str, SupportsFloat],
             value = float(given)
         except (TypeError, ValueError, RuntimeError):  # the last is PyTorch's
             raise TypeError(f"the metric {name} is {given!r:.60}, of type "
-                            f"{type(given).__name__}; metrics are numbers") from None
+                            f"{type(given).__name__}; it must be a number") from None
         if math.isfinite(value):
             scalars[name] = value
         else:
-            _log.warning("leaves out the metric %s, which is %s", name, value)
+            _log.warning("ignoring the metric %s because its value is %s", name, value)
     return _proto.UpdateReady(weight=weight, scalars=scalars, local_steps=int(local_steps))

@@ -32,54 +32,61 @@ def run(train: Learner | Sequence[Learner] | None = None, evaluate: Evaluate | N
         rounds: int | None = None, run: RunFile | None = None,
         sets: Mapping[str, object] | None = None, folder: Path | None = None,
         simulate: bool = False, retries: int = 0, progress: bool = True) -> Run:
-    """Trains a model over clients on this machine, and returns the run.
+    """Train a model with a coordinator and several clients on this machine.
 
+    Before each function call, the generators of random, NumPy and PyTorch are seeded from
+    the run's seed, the client's name and the round. Exceptions from your functions are
+    re-raised here. Ctrl-C or a notebook's stop button ends all processes; load_run(folder)
+    then reads the results so far.
+
+    Args:
+        train: A train function as for parley.Client, or a Client, or a list with one of these
+            per client. If None, built-in clients train the run file's model on its data.
+        evaluate: An evaluate function as for parley.Client, used by all clients.
+        start: Initial parameters, as a dict of arrays. Clients receive the same dtypes, and
+            the run computes in float64 if any array is float64. Default: the run file's
+            `start`, or else the Client's parameters.
+        clients: Number of clients. All see the same data, and each uses its partition,
+            rows[task.part::task.parts]. Default: from the run file, or else 4.
+        rounds: Number of rounds. Default: the run file's stop.rounds.
+        run: The run file, for all other settings: a path, text, a parley.config.RunConfig or
+            a dict. Default: federated averaging.
+        sets: Run-file fields to override, such as {"aggregation.adam.step_size": 0.1}.
+        folder: Run folder, which must be new or empty. Default: runs/NAME-N.
+        simulate: Do not start client processes. Functions are called one at a time on this
+            thread, so they can use a debugger or a GPU. Built-in clients run in virtual time.
+        retries: Number of consecutive failures of a client's function to tolerate.
+        progress: Show a progress bar in a terminal or a notebook.
+
+    Returns:
+        A Run with the final model and the metrics.
+
+    Raises:
+        ValueError: If the run file or an argument is invalid.
+        RuntimeError: If the run fails.
+        FileNotFoundError: If Parley's programs are not installed.
+
+    Example:
         run = parley.run(train, start={"w": np.zeros(3)}, clients=4, rounds=20)
         run.metrics.plot()
-
-    train: what a client does, as parley.Client takes it; or a Client, whose
-        functions and parameters are taken. Or a list of these, one for each
-        client. None: the run file has model and data, for Parley's own clients.
-    evaluate: as parley.Client takes it, of all clients.
-    start: the model, as a dict of arrays. Clients get these types again, and the
-        run computes in float64 where an array has it. Default: as the run file's
-        `start` says, else the Client's.
-    clients: how many. All see the same data, of which each takes its part:
-        rows[task.part::task.parts]. Default: what the run file says, else 4.
-    run: the run file, for all that has no argument here: its path, its text, a
-        parley.config.RunConfig or a dict. Default: federated averaging.
-    sets: fields to change in it: {"aggregation.adam.step_size": 0.1}.
-    folder: for the run's files; new or empty. Default: runs/NAME-N.
-    simulate: without processes for the clients. Functions are called on this
-        thread, one at a time, so that a debugger or a GPU is theirs; Parley's own
-        clients run in virtual time.
-    retries: how often in a row a client's function may fail.
-    progress: shows how it goes, in a terminal or a notebook.
-
-    The run's seed, the client's name and the round seed the generators of random,
-    NumPy and PyTorch for each call of a function.
-
-    Ctrl-C, or a notebook's stop button, ends all of it; load_run(folder) has what
-    there is by then. What a function raises is raised here. ValueError: all that
-    is wrong with the run file. RuntimeError: the run failed. FileNotFoundError:
-    Parley's programs are missing.
     """
     asked = Asked(run)
     planned = rounds or int(asked.config.stop.rounds)
     if clients is not None and clients < 1:
         raise ValueError(f"clients is {clients}; it must be at least 1")
     if isinstance(train, Sequence) and clients not in (None, len(train)):
-        raise ValueError(f"clients is {clients}, but train lists {len(train)}")
+        raise ValueError(f"clients is {clients}, but train is a list of length {len(train)}")
     members = members_of(train, evaluate, clients or asked.config.cohort.min or 4)
     if members:
         start = asked.start(members[0].given.parameters) if start is None else start
         if run is None and (start is None or rounds is None):
-            raise TypeError(f"{'start' if start is None else 'rounds'} is missing, and there is no "
-                            "run file that has it")
+            raise TypeError(f"{'start' if start is None else 'rounds'} is missing; pass it as an "
+                            "argument, or pass a run file that sets it")
     elif run is None or start is not None or evaluate is not None:
-        raise TypeError("train is missing")
+        raise TypeError("train is missing; pass a function or a Client, or, for a built-in model, "
+                        "a run file without the arguments start and evaluate")
     elif retries:
-        raise TypeError("retries is only for clients with functions, but train is missing")
+        raise TypeError("the argument retries requires the argument train")
     path = _make_folder(folder, asked.name)
     try:
         with Progress(asked.name, path / "metrics.jsonl", planned, progress) as shown:
@@ -102,7 +109,7 @@ def _make_folder(asked: Path | None, name: str) -> pathlib.Path:
         path = pathlib.Path(asked).absolute()
         path.mkdir(parents=True, exist_ok=True)
         if any(path.iterdir()):
-            raise FileExistsError(f"{path} is not empty")
+            raise FileExistsError(f"the run folder {path} is not empty; use a new or empty folder")
         return path
     number = 1
     while True:
@@ -155,7 +162,8 @@ def _run_own(asked: Asked, folder: pathlib.Path, members: Sequence[Member],
                              "data.held_out), but no client can evaluate")
         if len(adapters) == len(members):
             if config.data.HasField("train"):
-                raise ValueError("the run file sets data.train, but the clients bring their rows")
+                raise ValueError("the run file sets data.train, but the clients have their own "
+                                 "data; remove data.train")
             if config.data.HasField("test") and config.model.HasField("custom"):
                 raise ValueError("the run file sets data.test, but the coordinator cannot evaluate "
                                  "a custom model")

@@ -153,8 +153,9 @@ def establish(loss: Callable[[Tensor], Tensor], output: Tensor, targets: Tensor)
     axes = [axis for axis in reversed(range(1, output.dim()))
             if len(output) == probe.rows and output.numel() == targets.numel() * output.shape[axis]]
     if not axes:
-        raise ValueError(f"the model says {list(output.shape)} of targets {list(targets.shape)}, "
-                         "which are classes: it must have one dimension more, for them")
+        raise ValueError(f"the model's output has shape {list(output.shape)}, but the class "
+                         f"targets have shape {list(targets.shape)}; the output must have the "
+                         "targets' shape plus a class dimension")
     for axis in axes:
         for skipped in range(min(2, probe.places)):
             if all(_pulls_on_targets(probe, axis, skipped) for _ in range(probe.trials)):

@@ -80,7 +80,7 @@ class Machine(JobMachine):
                 job.result, job.stage = result, Stage.ANSWERED
                 scalars = "".join(f", {name} {value:g}"
                                   for name, value in sorted(result.scalars.items()))
-                self._say(logging.INFO, f"done: {job}, {result.seconds:.1f} s{scalars}")
+                self._say(logging.INFO, f"completed the {job} in {result.seconds:.1f} s{scalars}")
                 self._answer(job)
         self._after()
 
@@ -141,8 +141,8 @@ class Machine(JobMachine):
         # A deposed coordinator may talk on; refusals may come without a term.
         elif (self._link is Link.UP and message.term != self._term
               and not (kind == "goodbye" and message.term == 0)):
-            self._say(logging.WARNING, f"ignores a message of term {message.term}; "
-                                       f"the term is {self._term}")
+            self._say(logging.WARNING, f"ignoring a message from coordinator term {message.term}; "
+                                       f"the current term is {self._term}")
         elif kind == "goodbye":
             self._on_goodbye(message.run, message.goodbye)
         elif self._link is not Link.UP:
@@ -156,27 +156,27 @@ class Machine(JobMachine):
         elif kind == "task_over":
             self._on_task_over(message.task_over)
         else:
-            self._say(logging.WARNING, "ignores a message of a kind that it does not know; "
-                                       "is the coordinator newer?")
+            self._say(logging.WARNING, "ignoring a message of an unknown type; the coordinator "
+                                       "may be newer than this client")
 
     def _on_registered(self, message: Any) -> None:
         if self._link not in ANSWERING:
             return
         registered, server = message.registered, self.servers[self._server]
         if registered.protocol_version != PROTOCOL_VERSION:
-            reason = (f"the coordinator at {server} speaks protocol version "
-                      f"{registered.protocol_version} ({registered.software}), this client "
-                      f"{PROTOCOL_VERSION} ({self.hello.software}); use programs of the same "
+            reason = (f"the coordinator at {server} uses protocol version "
+                      f"{registered.protocol_version} ({registered.software}), but this client "
+                      f"uses {PROTOCOL_VERSION} ({self.hello.software}); use programs of the same "
                       "version")
             self._run, self._term, self._link = message.run, message.term, Link.UP
             return self._leave(reason, Refused(reason))
         if message.run == self._run and message.term < self._term:
-            deposed = (f"the coordinator at {server} is of term {message.term}, but "
-                       f"{self._term} has begun already")
+            deposed = (f"the coordinator at {server} is stale: it is in term {message.term}, but "
+                       f"this client has already seen term {self._term}")
             self._deposed_since = min(self._deposed_since, self._now)
             if self._now < self._deposed_since + DEPOSED_TIME:
                 return self._lose_link(deposed, try_next=True)
-            self._say(logging.WARNING, f"{deposed}; goes on with it, as no later one answers")
+            self._say(logging.WARNING, f"{deposed}; using it because no newer coordinator responds")
         self._deposed_since = math.inf
         other_run = message.run != self._run
         other_term = other_run or message.term != self._term
@@ -196,7 +196,7 @@ class Machine(JobMachine):
                                 f"term {self._term}")
         if self._job and (other_run or other_model
                           or (other_term and not self._job.may_outlive_term)):
-            self._say(logging.INFO, f"drops the {self._job} of an earlier term")
+            self._say(logging.INFO, f"discarding the {self._job}: the coordinator or run changed")
             self._drop_job()
         elif self._job and other_term:
             self._job.wanted = False
@@ -220,7 +220,7 @@ class Machine(JobMachine):
             self._link_deadline = self._now + DIAL_TIMEOUT
 
     def _on_survey(self, run: str, config: Any) -> None:
-        self._on_notice(f"run {run} asks about its clients' data")
+        self._on_notice(f"run {run} is surveying its clients' data")
         if self._survey[:2] == (run, config):  # again, after a broken link
             return self._answer_survey()
         self._survey = (run, config, None)
@@ -232,14 +232,15 @@ class Machine(JobMachine):
             self.driver.send(_proto.ClientMessage(run=run, surveyed=answer))
 
     def _on_goodbye(self, run: str, goodbye: Any) -> None:
-        text = f"the coordinator at {self.servers[self._server]} says: {goodbye.reason}"
+        text = (f"the coordinator at {self.servers[self._server]} ended the session: "
+                f"{goodbye.reason}")
         fresh = self._link is not Link.UP and not self._run
         if goodbye.more_runs and (fresh or not goodbye.retry):
             self._say(logging.INFO if goodbye.run_over else logging.WARNING,
-                      f"{text}; goes on to the next run")
+                      f"{text}; continuing with the next run")
             self._next_run(run or self._run)
         elif goodbye.run_over:
-            self._say(logging.INFO, f"{text}; the run is over")
+            self._say(logging.INFO, f"{text}; the run has ended")
             self._exit(None)
         elif goodbye.retry:
             if goodbye.retry_for_ms > 0:
@@ -299,7 +300,7 @@ class Machine(JobMachine):
         lost = self.servers[self._server]
         if try_next:
             self._server = (self._server + 1) % len(self.servers)
-        self._say(logging.WARNING, f"no connection to {lost} ({why}); tries "
+        self._say(logging.WARNING, f"no connection to {lost} ({why}); trying "
                                    f"{self.servers[self._server]} in {delay:.1f} s")
 
     def _leave(self, reason: str, error: Exception | None, declines: bool = False) -> None:
@@ -309,13 +310,13 @@ class Machine(JobMachine):
         if self._link in (Link.NONE, Link.PAUSING):
             return self._exit(error)
         if declines:
-            self._say(logging.WARNING, f"leaves run {self._run}: {reason}")
+            self._say(logging.WARNING, f"leaving run {self._run}: {reason}")
         joins = self._link is Link.DIALING
         self._link, self._next_heartbeat = Link.LEAVING, math.inf
         self._leave_reason, self._exit_error, self._declines = reason, error, declines
         if joins:
             self._link_deadline = self._now + JOIN_TIMEOUT
-            self._say(logging.INFO, "takes leave once the coordinator has answered")
+            self._say(logging.INFO, "waiting for the coordinator to respond before leaving")
         else:
             self._send_leave(self._run, self._term)
 
@@ -349,13 +350,13 @@ class Machine(JobMachine):
     def _after(self) -> None:
         """What is due by now; ends every event."""
         if self._link in ANSWERING and self._now >= self._link_deadline:
-            self._lose_link(f"no answer within {DIAL_TIMEOUT:.1f} s", try_next=True)
+            self._lose_link(f"no response within {DIAL_TIMEOUT:.1f} s", try_next=True)
         offline = self._now - self._offline_since
         if self._link in (Link.DIALING, Link.PAUSING) and offline >= self._max_offline():
-            before = f"; before that {self._farewell}" if self._farewell else ""
+            before = f"; earlier, {self._farewell}" if self._farewell else ""
             self._exit(Unreachable(
-                f"no coordinator at {', '.join(self.servers)} for {self._max_offline():.1f} s: "
-                f"{self._last_error or 'no answer'}{before}"))
+                f"could not reach a coordinator at {', '.join(self.servers)} for "
+                f"{self._max_offline():.1f} s: {self._last_error or 'no response'}{before}"))
         if self._link is Link.PAUSING and self._now >= self._link_deadline:
             self._dial()
         if self._link is Link.LEAVING and self._now >= self._link_deadline:
@@ -392,7 +393,7 @@ class Machine(JobMachine):
             self._waiting.report_at = self._now + REPORT_EVERY
             works = self._job is not None and self._job.stage is Stage.WORKING
             self._say(logging.INFO if works else logging.WARNING,
-                      f"{self._waits_for()}, for {self._now - self._waiting.since:.1f} s")
+                      f"{self._waits_for()} ({self._now - self._waiting.since:.1f} s so far)")
 
     def _waits_for(self) -> str:
         if self._link is Link.WAITING:
@@ -400,5 +401,5 @@ class Machine(JobMachine):
             return f"the coordinator at {server} has no task yet: {self._notice}"
         if self._link is not Link.UP:
             why = f": {self._last_error}" if self._last_error else ""
-            return f"waits for the coordinator at {self.servers[self._server]}{why}"
+            return f"waiting for the coordinator at {self.servers[self._server]}{why}"
         return waits_for_job(self._job, self._notice)

@@ -20,7 +20,7 @@ class JobMachine(MachineState):
     def _on_task(self, task: Any) -> None:
         name = task.task
         if (name.client, name.run, name.term) != (self.hello.name, self._run, self._term):
-            return self._say(logging.WARNING, "ignores a task that is not for it")
+            return self._say(logging.WARNING, "ignoring a task for another client, run or term")
         if self._job and self._job.task == name:
             return self._answer(self._job)
         if self._job and self._take_over(self._job, task):
@@ -29,7 +29,7 @@ class JobMachine(MachineState):
         self._jobs += 1
         self._job = job = Job(self._jobs, name, task.kind, task.model_version, work_of(task))
         if task.kind not in self.hello.kinds:
-            return self._fail(job, f"this client does not know tasks of kind {task.kind}")
+            return self._fail(job, f"this client does not support tasks of kind {task.kind}")
         job.open = True
         self.driver.open_job(job.number, task)
         self._start_download(job)
@@ -43,7 +43,7 @@ class JobMachine(MachineState):
         if (not job.may_outlive_term or job.work != work_of(task)
                 or not (same_term or task.model_hash)):
             return False
-        self._say(logging.INFO, f"is asked for the {job} again, which it need not begin anew")
+        self._say(logging.INFO, f"received the {job} again; reusing the work already done")
         self._stop_transfer()
         job.task, job.wanted = task.task, True
         self.driver.rename_job(job.task)
@@ -61,7 +61,7 @@ class JobMachine(MachineState):
             return self._answer(job)
         if job.stage < Stage.ANSWERED:
             return self._say(logging.WARNING,
-                             f"ignores leave to upload before the {job} is done")
+                             f"ignoring an upload request: the {job} is not complete")
         self._stop_transfer()
         job.stage, job.retry_at = Stage.UPLOADING, math.inf
         self.driver.start_upload(self._begin_transfer(), self._registered.token, grant.offset)
@@ -76,15 +76,16 @@ class JobMachine(MachineState):
             self._stop_transfer()
             job.stage = Stage.ACCEPTED
             return
-        self._say(logging.WARNING, f"the coordinator refused the {job}: {verdict.reason}")
+        self._say(logging.WARNING,
+                  f"the coordinator refused the result of the {job}: {verdict.reason}")
         self._free_numbers(job)
-        job.stage, job.reason = Stage.FAILED, f"refused before: {verdict.reason}"
+        job.stage, job.reason = Stage.FAILED, f"the result was already refused: {verdict.reason}"
 
     def _on_task_over(self, over: Any) -> None:
         if not self._job or self._job.task != over.task:
             return
         if not over.counted:
-            self._say(logging.INFO, f"the {self._job} does not count: {over.reason}")
+            self._say(logging.INFO, f"the result of the {self._job} was not used: {over.reason}")
         self._drop_job()
 
     # ---------------------------------------------------------- what becomes of it
@@ -97,9 +98,9 @@ class JobMachine(MachineState):
             if download:
                 self.driver.work(job.number)
             return
-        what = f"{'download' if download else 'upload'} for the {job}: {why}"
+        what = f"{'download' if download else 'upload'} for the {job} failed: {why}"
         if ended is Ended.OVER:
-            self._say(logging.INFO, f"{what}; drops the task")
+            self._say(logging.INFO, f"{what}; discarding the task")
             return self._drop_job()
         if not download:
             job.stage = Stage.ANSWERED
@@ -108,7 +109,7 @@ class JobMachine(MachineState):
             delay = self._delay(job.failures, MAX_DELAY)
             job.failures += 1
             job.retry_at = self._now + delay
-            self._say(logging.WARNING, f"{what}; tries again in {delay:.1f} s")
+            self._say(logging.WARNING, f"{what}; retrying in {delay:.1f} s")
         elif download:
             self._fail(job, what)
         else:
@@ -133,7 +134,7 @@ class JobMachine(MachineState):
         elif self._now - self._moved_at >= self._stall_time():
             self._stop_transfer()
             self._transfer_ended(job, Ended.BROKEN,
-                                 f"no chunk moved for {self._stall_time():.1f} s")
+                                 f"no data transferred for {self._stall_time():.1f} s")
 
     def _stall_time(self) -> float:
         lease = self._registered.lease_ms
@@ -159,7 +160,7 @@ class JobMachine(MachineState):
         self._free_numbers(job)
         job.stage, job.reason, job.retry_at = Stage.FAILED, reason, math.inf
         if job.unable:
-            self._say(logging.INFO, f"leaves out the {job}: {reason}")
+            self._say(logging.INFO, f"skipping the {job}: {reason}")
         else:
             self._say(logging.WARNING, f"the {job} failed: {reason}")
         self._answer(job)

@@ -32,7 +32,7 @@ TICK = 0.05  # seconds between looks at the coordinator
 
 
 class Unsuitable(Refused, ValueError):
-    """A client and the run refuse each other. Both are arguments of parley.run()."""
+    """A client and the run file that were passed to parley.run() are incompatible."""
 
 
 @dataclass(frozen=True)

@@ -16,21 +16,24 @@ EVALUATIONS = ("test_set", "central", "held_out", "peers", "federated")
 
 
 class Metrics(list[Record]):
-    """A flat dict a round, with what `Run` tells. plot() draws it, to_pandas() is
-    it as a DataFrame."""
+    """The metrics of a run, as a list with one flat dict per round.
+
+    Use plot() to draw them, or to_pandas() to convert them to a DataFrame.
+    """
 
     @property
     def loss(self) -> float | None:
-        """The latest that was evaluated, else that of the last training."""
+        """The latest evaluation loss, or else the last round's training loss, or None."""
         evaluated = self.latest("loss")
         return self[-1].get("train_loss") if evaluated is None and self else evaluated
 
     @property
     def accuracy(self) -> float | None:
+        """The latest evaluation accuracy, or None."""
         return self.latest("accuracy")
 
     def latest(self, what: str) -> float | None:
-        """The "loss", "accuracy", "auc", ... of the last round that was evaluated."""
+        """Return the latest evaluated value of a measure, such as "loss" or "auc", or None."""
         for record in reversed(self):
             for evaluation in EVALUATIONS:
                 value = record.get(f"{evaluation}.{what}")
@@ -39,7 +42,7 @@ class Metrics(list[Record]):
         return None
 
     def lines(self, what: str) -> Lines:
-        """By name the rounds that have a "loss" or an "accuracy", and its values."""
+        """Return the (round, value) points of a measure, such as "loss", by metric name."""
         lines: Lines = {}
         names = ["train_loss"] * (what == "loss") + [f"{e}.{what}" for e in EVALUATIONS]
         for name in names:
@@ -51,17 +54,23 @@ class Metrics(list[Record]):
         return lines
 
     def plot(self, *names: str, ax: Any = None) -> Any:
-        """Draws numbers over the rounds by matplotlib, and returns its Axes.
+        """Plot metrics against the round number with matplotlib.
 
-        names: of the dicts, such as "metrics.auc"; default: all losses, and all
-            accuracies by an axis of their own, on the right.
-        ax: the Axes to draw into; default: new ones.
+        Args:
+            *names: Metrics to plot, such as "metrics.auc". Default: all losses, and all
+                accuracies on a second axis on the right.
+            ax: The matplotlib Axes to draw on. Default: those of a new figure.
+
+        Returns:
+            The Axes.
+
+        Raises:
+            KeyError: If no round has one of the named metrics.
         """
         try:
             from matplotlib import pyplot
         except ImportError:
-            raise ImportError("plot() draws by matplotlib, which is not installed: "
-                              "pip install matplotlib") from None
+            raise ImportError("plot() needs matplotlib: pip install matplotlib") from None
         if ax is None:
             ax = pyplot.subplots(constrained_layout=True)[1]
         chosen = {name: [(r["round"], r[name]) for r in self if r.get(name) is not None]
@@ -69,7 +78,7 @@ class Metrics(list[Record]):
         if missing := [name for name, points in chosen.items() if not points]:
             known = sorted({key for record in self for key, x in record.items()
                             if isinstance(x, (int, float))})
-            raise KeyError(f"no round has {', '.join(missing)}; there are {', '.join(known)}")
+            raise KeyError(f"unknown metric {', '.join(missing)}; available: {', '.join(known)}")
         drawn = [ax.plot(*zip(*points), label=name)[0]
                  for name, points in (chosen or self.lines("loss")).items()]
         ax.set_xlabel("round")
@@ -86,7 +95,7 @@ class Metrics(list[Record]):
         return ax
 
     def to_pandas(self) -> Any:
-        """A pandas.DataFrame with a row a round."""
+        """Return a pandas.DataFrame with one row per round."""
         try:
             import pandas
         except ImportError:
@@ -94,7 +103,7 @@ class Metrics(list[Record]):
         return pandas.DataFrame(list(self))
 
     def chart(self) -> str:
-        """Losses and accuracies as SVG."""
+        """Return SVG charts of the losses and accuracies."""
         return charts({what: self.lines(what) for what in ("loss", "accuracy")})
 
     def _repr_html_(self) -> str | None:

@@ -1,4 +1,4 @@
-"""A trained model of Parley's own kinds, to ask."""
+"""Prediction with a trained built-in model."""
 
 from __future__ import annotations
 
@@ -22,18 +22,25 @@ _ROW = "(row number)"
 
 
 def load(source: Path, best: bool = False) -> Model:
-    """The model of a run: of its folder, the latest or the best one, or a
-    .safetensors file that a run has written. FileNotFoundError: there is none."""
+    """Load a trained built-in model for prediction.
+
+    Args:
+        source: A run folder, or a .safetensors file that a run has written.
+        best: Load the run's best model instead of its latest.
+
+    Raises:
+        FileNotFoundError: If `source` does not exist.
+    """
     if not os.path.exists(source):
-        raise FileNotFoundError(f"{source}: there is no run's folder and no model's file")
+        raise FileNotFoundError(f"{source}: no such run folder or model file")
     return Model(os.fspath(source), best)
 
 
 class Model:
-    """Prepares rows as the run did, and says what the model makes of them.
+    """A trained model, as returned by load(). It preprocesses rows as its run did.
 
-    A frame is a pandas DataFrame, or a dict of columns: of numbers, texts, and None
-    or NaN where something is missing. It may have more columns than the model takes.
+    The methods take a pandas DataFrame or a dict of columns. Values are numbers or strings,
+    with None or NaN for missing values. Columns that the model does not use are ignored.
     """
 
     def __init__(self, source: str, best: bool) -> None:
@@ -41,8 +48,11 @@ class Model:
         self._best = ["--best"] if best else []
 
     def predict(self, frame: Any) -> npt.NDArray[Any]:
-        """A number or a class for each row. Classes are floats if the names of all the
-        model's classes are plain numbers, and otherwise texts, such as "01" and "02"."""
+        """Return the predicted value or class of each row.
+
+        Classes are floats if all class names are plain numbers. Otherwise they are strings,
+        such as "01" and "02".
+        """
         header, rows = self._ask(frame)
         classes = {name[2:-1] for name in header[1:]}
         said = [row[0] for row in rows]
@@ -52,7 +62,7 @@ class Model:
         return np.array([name if name in classes else name[1:] for name in said], str)
 
     def probabilities(self, frame: Any) -> dict[str, npt.NDArray[np.float64]]:
-        """Of each class, by its name, a number for each row."""
+        """Return a dict that maps each class name to an array with each row's probability."""
         names, rows = self._ask(frame)
         table = np.array([row[1:] for row in rows], float).reshape(len(rows), len(names) - 1)
         return {name[2:-1]: table[:, i] for i, name in enumerate(names[1:])}
@@ -82,13 +92,13 @@ def _as_csv(frame: Any) -> str:
     if hasattr(frame, "to_csv"):
         return str(frame.reset_index(drop=True).to_csv(index_label=_ROW))
     if not isinstance(frame, Mapping):
-        raise TypeError(f"rows are a pandas DataFrame or a dict of columns, not "
+        raise TypeError(f"frame must be a pandas DataFrame or a dict of columns, not "
                         f"{type(frame).__name__}")
     columns: list[Sequence[Any]] = [list(column) for column in frame.values()]
     text = io.StringIO()
     writer = csv.writer(text)
     if len({len(column) for column in columns}) > 1:
-        raise ValueError("the columns have different lengths")
+        raise ValueError("the columns of frame have different lengths")
     writer.writerow([_ROW, *frame])
     writer.writerows(zip(range(len(columns[0]) if columns else 0), *columns))
     return text.getvalue()

@@ -24,8 +24,13 @@ Numbers = npt.NDArray[np.float64]
 
 @dataclass(frozen=True)
 class Rows:
-    """As the run's model takes them: a line of x for each row, and its answer in y,
-    the number of its class, -1 and +1 for `logistic`, or a real number."""
+    """A client's data after preprocessing, as returned by task.rows.
+
+    Attributes:
+        x: Training features, with one row per example.
+        y: Training targets: class indices, -1 and +1 for `logistic`, or real numbers.
+        held_out_x, held_out_y: Features and targets of the held-out rows.
+    """
 
     x: Numbers
     y: Numbers
@@ -40,13 +45,13 @@ class OwnData:
         self._file = None
         if isinstance(data, str):
             if target is not None:
-                raise ValueError("target goes with a DataFrame; a text says it itself: "
-                                 "csv:FILE,target=COLUMN")
+                raise ValueError("the argument target is only for a DataFrame; if data is a "
+                                 "string, name the target in it: csv:FILE,target=COLUMN")
             self.word = data
             return
         if target is None or not hasattr(data, "to_csv"):
-            raise TypeError("data is a text, such as csv:FILE,target=COLUMN, or a DataFrame with "
-                            "target=COLUMN")
+            raise TypeError("data must be a string such as csv:FILE,target=COLUMN, or a "
+                            "DataFrame with the argument target")
         self._file = tempfile.NamedTemporaryFile(suffix=".csv")  # as long as the client
         data.to_csv(self._file.name, index=False)
         self.word = f"csv:{self._file.name},{CSV_FORM},target={target}"

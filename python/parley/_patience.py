@@ -35,7 +35,7 @@ class Patience:
         forgiven = math.inf if kind in self._can else 0
         if self._failures > (forgiven if self._retries is None else self._retries):
             raise failure
-        _log.error("the user's function failed", exc_info=failure)
+        _log.error("the train or evaluate function raised an exception", exc_info=failure)
 
     @contextlib.contextmanager
     def working(self) -> Iterator[None]:
@@ -56,5 +56,5 @@ class Patience:
     def _say(self, task: int) -> None:
         if self._works and task == self._task and not self._told:
             self._told = True
-            _log.warning("the result is wanted no more, but the function works on: "
-                         "task.check() in its loop would end it")
+            _log.warning("the task was cancelled, but your function is still running; "
+                         "call task.check() in its loop to stop early")

@@ -24,11 +24,11 @@ def find(name: str) -> str:
     found = shutil.which(name, path=path)
     if found:
         return found
-    where = f"in PARLEY_BIN, {folder}" if folder else "beside the package, nor on the PATH"
+    where = f"in PARLEY_BIN ({folder})" if folder else "in the package or on the PATH"
     raise FileNotFoundError(
-        f"{name} is not {where}. It is a program of Parley's, for Linux: build a clone by "
-        "./quickstart, then install the package anew (pip install ./python), or set PARLEY_BIN "
-        "to build/release/bin")
+        f"cannot find the program {name} {where}; Parley's programs require Linux. Build them "
+        "with ./quickstart in a clone, then reinstall the package (pip install ./python) or set "
+        "PARLEY_BIN to build/release/bin")
 
 
 class Program:

@@ -54,4 +54,4 @@ def __getattr__(name: str) -> Any:
     try:
         return _names[name]
     except KeyError:
-        raise AttributeError(f"the protocol has no {name}") from None
+        raise AttributeError(f"the protocol has no message or enum named {name}") from None

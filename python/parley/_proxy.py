@@ -60,9 +60,9 @@ def proxy_hint(address: str, why: str) -> str:
     if not variable or is_loopback(address) or not why.startswith(_NO_CONNECTION):
         return ""
     if goes_by_proxy(address):
-        return (f"; {variable} has a proxy stand between: add {host} to {_exceptions()} "
-                "to go without it")
+        return (f"; the connection uses the proxy in {variable}; add {host} to {_exceptions()} "
+                "to connect directly")
     if _is_listed(host):
         return ""
-    return (f"; dialled without the proxy of {variable}, as it is nearby: {_FOR_ALL} would name "
-            "one for it, too")
+    return (f"; the proxy in {variable} was not used because {host} is on a local network; "
+            f"set {_FOR_ALL} to use a proxy for this host")

@@ -22,8 +22,8 @@ def take_apart(model: torch.nn.Module) -> None:
 
 def _forward(self: Any, x: Tensor, start: Any = None) -> tuple[Tensor, Any]:
     if not isinstance(x, Tensor) or x.dim() != 3:
-        raise NotImplementedError("recurrent layers are exported for batches of sequences of one "
-                                  "length, not for packed ones")
+        raise NotImplementedError("cannot export a recurrent layer with packed or unbatched "
+                                  "input; use a batch of sequences of equal length")
     directions = 2 if self.bidirectional else 1
     rows = x.shape[0 if self.batch_first else 1]
     is_lstm = self.mode == "LSTM"

@@ -31,7 +31,7 @@ def run_text(run: RunFile) -> tuple[str, pathlib.Path | None]:
     if isinstance(run, str) and ("\n" in run or "{" in run):
         return run, None
     if not isinstance(run, (str, os.PathLike)):
-        raise TypeError(f"a run file is a path, a text, a dict or a parley.config.RunConfig, not "
+        raise TypeError(f"run must be a path, a string, a dict or a parley.config.RunConfig, not "
                         f"{type(run).__name__}")
     path = pathlib.Path.cwd() / run
     return path.read_text(encoding="utf-8"), path
@@ -79,7 +79,8 @@ class Asked:
                      if tensor.merge == _proto.LOCAL}
             last = earlier.parameters
             if missing := sorted(set(parameters) - local - set(last)):
-                raise ValueError(f"start.run: the model of {earlier.folder} lacks {missing}")
+                raise ValueError(f"start.run: the model in {earlier.folder} is missing the "
+                                 f"tensors {missing}")
             return {**parameters, **last}
         return None
 

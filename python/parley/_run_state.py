@@ -9,17 +9,31 @@ import pathlib
 
 
 class RunState(enum.Enum):
-    UNKNOWN = 0  # of a newer coordinator
-    WAITING = 1  # for clients
+    """The state of a run.
+
+    Attributes:
+        UNKNOWN: A state that this version of the package does not know.
+        WAITING: Waiting for clients.
+        RUNNING: In progress.
+        FINISHED: A stop condition of the run file was met.
+        STOPPED: Stopped by a user or a signal.
+        FAILED: Ended with an error.
+        QUEUED: In a coordinator's queue and not yet started.
+        INTERRUPTED: The coordinator died. Continue the run with parley-server --resume.
+    """
+
+    UNKNOWN = 0
+    WAITING = 1
     RUNNING = 2
-    FINISHED = 3  # a stop condition of the run file was met
-    STOPPED = 4  # by a person or a signal
+    FINISHED = 3
+    STOPPED = 4
     FAILED = 5
     QUEUED = 6
-    INTERRUPTED = -1  # its coordinator died: parley-server --resume goes on with it
+    INTERRUPTED = -1
 
     @property
     def over(self) -> bool:
+        """True if the run has finished, was stopped or has failed."""
         return self in (RunState.FINISHED, RunState.STOPPED, RunState.FAILED)
 
     @classmethod

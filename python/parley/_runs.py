@@ -20,17 +20,18 @@ from ._wire import Parameters
 
 @dataclass(frozen=True, repr=False)
 class Run:
-    """A run, as run(), load_run() and connect(...).run() give it.
+    """The results of a run, as returned by run(), load_run() and Coordinator.run().
 
-    folder: where its files are; of a remote one, on the coordinator's machine.
-    state, reason: whether and how it ended. A run that was stopped before its
-        first round has a model too: the one that it started from.
-    metrics: a flat dict a round, in their order: "round", "train_loss",
-        "test_set.loss", "test_set.auc" (on data.test), "held_out.loss" (on
-        the clients' held-out rows), "metrics.NAME", "bytes_up", "seconds.train",
-        "counted" (a list of names), and so on. Evaluations are in the rows of
-        rounds that had one. metrics.plot() draws them.
-    config: the run file with all defaults filled in, a protobuf message.
+    Attributes:
+        folder: Run folder. For a remote run, this is a path on the coordinator's machine.
+        name: Run name.
+        metrics: One flat dict per round, with keys such as "round", "train_loss",
+            "test_set.loss" (on data.test), "held_out.loss" (on the clients' held-out rows),
+            "metrics.NAME", "bytes_up", "seconds.train" and "counted" (a list of client names).
+            Only evaluated rounds have evaluation keys. metrics.plot() draws them.
+        config: The run file with all defaults filled in, as a protobuf message.
+        state: Whether the run has ended, and how.
+        reason: Why the run ended.
     """
 
     folder: pathlib.Path
@@ -43,42 +44,53 @@ class Run:
 
     @property
     def rounds(self) -> int:
-        """That are over."""
+        """The number of completed rounds."""
         return int(self.metrics[-1]["round"]) if self.metrics else 0
 
     @property
     def loss(self) -> float | None:
-        """The latest on the test set, else on held-out rows, else of the training."""
+        """The latest loss on the test set, or else on held-out rows, or else in training."""
         return self.metrics.loss
 
     @property
     def accuracy(self) -> float | None:
+        """The latest accuracy on the test set, or else on held-out rows, or None."""
         return self.metrics.accuracy
 
     @property
     def parameters(self) -> Parameters:
-        """The model that the run ended with, by tensor; of one that goes on at a
-        coordinator the latest. FileNotFoundError: there is none yet."""
+        """The final model, as a dict of arrays by tensor name.
+
+        For a remote run in progress, this is the latest model. For a run that was stopped
+        before its first round, it is the initial model.
+
+        Raises:
+            FileNotFoundError: If no model has been saved yet.
+        """
         return self._model(_files.MODEL)
 
     @property
     def best(self) -> Parameters:
-        """The model of the round with the lowest loss,
-        or as `checkpoints.best_by` in the run file says. Where no round was
-        evaluated it is `parameters`. FileNotFoundError: it was not kept, which
-        `checkpoints { best: true }` in the run file changes."""
+        """The model of the round with the lowest loss, or the best `checkpoints.best_by`.
+
+        If no round was evaluated, this is the same as `parameters`.
+
+        Raises:
+            FileNotFoundError: If the best model was not saved. To save it, set
+                `checkpoints { best: true }` in the run file.
+        """
         evaluated = (self.metrics.latest("loss"), self.metrics.latest("accuracy"))
         chosen = evaluated != (None, None) or self.config.checkpoints.best_by
         return self._model(_files.BEST if chosen else _files.MODEL)
 
     @property
     def log(self) -> str:
-        """The coordinator's. FileNotFoundError: it went elsewhere."""
+        """The coordinator's log. Raises FileNotFoundError if it is not in the run folder."""
         return self._source.read(_files.LOG).decode(errors="replace")
 
     @property
     def report(self) -> str:
-        """A page of charts, as HTML. FileNotFoundError: the run has not ended."""
+        """The run's report as HTML. Raises FileNotFoundError if the run has not ended."""
         return self._source.read(_files.REPORT).decode()
 
     def _model(self, name: str) -> Parameters:
@@ -107,12 +119,15 @@ class Run:
 
 
 def load_run(folder: Path) -> Run:
-    """Reads a run's folder, also while the run goes on.
+    """Read the results in a run folder. The run may still be in progress.
 
+    Raises:
+        FileNotFoundError: If the folder does not contain a run.
+        ValueError: If a file in the folder is damaged.
+
+    Example:
         run = parley.load_run("runs/fashion_fedavg-1")
         run.metrics.plot("test_set.accuracy")
-
-    FileNotFoundError: the folder has no run. ValueError: a damaged file.
     """
     path = pathlib.Path(folder)
     text = (path / "run.textproto").read_text(encoding="utf-8")

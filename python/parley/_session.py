@@ -190,13 +190,14 @@ class Session:
         try:
             spec = Spec.from_proto(registered.spec)
             if spec.hash != registered.spec_hash:
-                return (f"the coordinator's model {spec} has the hash {spec.hash:016x} here and "
-                        f"{registered.spec_hash:016x} there; use programs of the same version")
+                return (f"hash mismatch for the model {spec}: this client computes "
+                        f"{spec.hash:016x}, the coordinator {registered.spec_hash:016x}; "
+                        "use programs of the same version")
             size = spec.elements * np.dtype(spec.dtype).itemsize
             if size > self._max_model_bytes:
-                return (f"the run's model takes {size} bytes, this client takes at most "
-                        f"{self._max_model_bytes}: raise max_model_bytes where there is memory "
-                        "for several copies")
+                return (f"the run's model ({size} bytes) exceeds this client's limit of "
+                        f"{self._max_model_bytes} bytes; raise max_model_bytes if there is "
+                        "enough memory for several copies of the model")
             self._bench = self._bench.adopt(spec, registered.config)
         except (WireError, Refused, ValueError) as error:
             return str(error) or type(error).__name__

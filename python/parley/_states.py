@@ -52,7 +52,7 @@ class Job:
 
     def __str__(self) -> str:
         what = "evaluation" if self.kind == _proto.EVALUATE else "training"
-        return f"{what} of round {self.task.round}"
+        return f"{what} task of round {self.task.round}"
 
 
 def work_of(task: Any) -> Any:
@@ -76,11 +76,11 @@ class Waiting:
 
 def waits_for_job(job: Job | None, notice: str) -> str:
     if job is None:
-        return "waits for a task" + (f": {notice}" if notice else "")
+        return "waiting for a task" + (f": {notice}" if notice else "")
     return {
-        Stage.DOWNLOADING: f"downloads for the {job}",
-        Stage.WORKING: f"works on the {job}",
-        Stage.ANSWERED: f"waits for the coordinator to ask for the {job}",
-        Stage.UPLOADING: f"uploads the {job}",
-        Stage.UPLOADED: f"waits for the verdict on the {job}",
-    }.get(job.stage, f"waits for the end of the {job}")
+        Stage.DOWNLOADING: f"downloading the model for the {job}",
+        Stage.WORKING: f"working on the {job}",
+        Stage.ANSWERED: f"waiting for the coordinator to request the result of the {job}",
+        Stage.UPLOADING: f"uploading the result of the {job}",
+        Stage.UPLOADED: f"waiting for the coordinator to accept the result of the {job}",
+    }.get(job.stage, f"waiting for the coordinator to close the {job}")

@@ -44,8 +44,8 @@ def write_start(path: Path, parameters: Mapping[str, Any]) -> None:
     for name, values in parameters.items():
         array = np.asarray(values)
         if array.dtype.kind not in "fiub" or array.dtype.itemsize > 8:
-            raise TypeError(f"start: {name} is of type {array.dtype}, and no array of numbers up "
-                            "to float64")
+            raise TypeError(f"start: {name} is of type {array.dtype}; expected an array of "
+                            "floats, integers or booleans of at most 64 bits")
         arrays[name] = array.astype(array.dtype.newbyteorder("<"))
     with zipfile.ZipFile(path, "w") as file:
         for name, array in arrays.items():

@@ -16,7 +16,7 @@ from ._seeds import Stream, derive, seeded
 
 Draw = Callable[[Iterable[Any]], list[Any]]  # runs a sampler for one epoch
 
-_USE_A_LIST = "give parley.run a list of clients, each with its own loader"
+_USE_A_LIST = "pass parley.run a list of clients, each with its own loader"
 
 
 class Batches:
@@ -140,5 +140,5 @@ def _indices(keys: Iterable[Any]) -> list[int]:
     try:
         return [operator.index(key) for key in keys]
     except TypeError:
-        raise ValueError("the loader's sampler does not yield row numbers, so it cannot be "
+        raise ValueError("the loader's sampler does not yield row indices, so it cannot be "
                          f"divided among clients; {_USE_A_LIST}") from None

@@ -25,8 +25,8 @@ def check_batches(local: Any, batch_size: int | None, epochs: int | None) -> Non
         raise ValueError(f"local.sgd.batch_size is {local.sgd.batch_size}, but the loader's "
                          f"batch_size is {batch_size}; they must be equal")
     if epochs is not None and epochs != (local.gd.steps or local.sgd.epochs):
-        raise ValueError(f"epochs is {epochs}, but the run file's local asks for another number "
-                         "of epochs or steps; remove the argument")
+        raise ValueError(f"epochs is {epochs}, but the run file's local section sets a different "
+                         "number of epochs or steps; remove the argument epochs")
 
 
 class Plan:
@@ -144,8 +144,8 @@ def _optimizer(model: torch.nn.Module, make: MakeOptimizer | None,
                                              if key in accepted and key not in bound.keywords})
     for key, (path, value) in settings.items():
         if key != "lr" and not isinstance(optimizer, kind):
-            raise ValueError(f"the run file's local needs {kind.__name__} for {path}, but "
-                             f"optimizer makes {type(optimizer).__name__}")
+            raise ValueError(f"the run file needs {kind.__name__} for {path}, but the argument "
+                             f"optimizer creates {type(optimizer).__name__}")
         for group in optimizer.param_groups:
             if group.get(key) != value:
                 raise ValueError(f"{path} is {value}, but the optimizer's {key} is "

@@ -64,8 +64,8 @@ class Draws(TorchDispatchMode):  # type: ignore[misc]
         if op in (aten.rand.default, aten.randn.default):
             return self._draw("uniform" if op is aten.rand.default else "normal", args[0])
         if torch.Tag.nondeterministic_seeded in op.tags:
-            raise NotImplementedError(f"the model draws random numbers by {op}, which a run cannot "
-                                      "repeat; dropout, rand, randn and bernoulli can be")
+            raise NotImplementedError(f"cannot export the random operator {op}; only dropout, "
+                                      "rand, randn and bernoulli are supported")
         return op(*args, **(kwargs or {}))
 
 

@@ -41,5 +41,5 @@ def check_exact(parameters: Mapping[str, Any], dtype: str) -> None:
             changed = values[values.astype(dtype).astype(values.dtype) != values]
         if changed.size:
             advice = "; set precision: FLOAT64" if dtype == "float32" else ""
-            raise ValueError(f"{name} has the integer {changed[0]}, which the run's {dtype} "
-                             f"cannot hold exactly{advice}")
+            raise ValueError(f"tensor {name} contains the integer {changed[0]}, which the run's "
+                             f"precision ({dtype}) cannot represent exactly{advice}")

@@ -14,6 +14,6 @@ def warn_of_namesake() -> None:
     except importlib.metadata.PackageNotFoundError:
         return
     if any(file.as_posix() == "parley/__init__.py" for file in files):
-        warnings.warn("The packages parley and parley-fl are both installed, and have the same "
-                      "files. Remove both, then install parley-fl: pip uninstall parley parley-fl",
+        warnings.warn("the packages parley and parley-fl are both installed and overwrite each "
+                      "other's files; run `pip uninstall parley parley-fl`, then install parley-fl",
                       stacklevel=3)

@@ -42,7 +42,7 @@ def number_size(encoding: int) -> int:
     for name, size in _SIZES.items():
         if encoding == getattr(_proto, name):
             return size
-    raise WireError(f"encoding {encoding} is not known here")
+    raise WireError(f"unsupported tensor encoding {encoding}")
 
 
 def encode(values: Array, encoding: int) -> bytes:
@@ -63,7 +63,7 @@ def encode(values: Array, encoding: int) -> bytes:
             bits |= single.astype("<f8") != values
         bits += 0x7FFF + ((bits >> np.uint32(16)) & np.uint32(1))
         return (bits >> np.uint32(16)).astype("<u2").tobytes()
-    raise WireError(f"encoding {encoding} is not known here")
+    raise WireError(f"unsupported tensor encoding {encoding}")
 
 
 def decode(data: bytes, encoding: int) -> Array:
@@ -73,7 +73,7 @@ def decode(data: bytes, encoding: int) -> Array:
         return np.frombuffer(data, "<f8")
     if encoding == _proto.ENCODING_BFLOAT16:
         return (np.frombuffer(data, "<u2").astype("<u4") << np.uint32(16)).view("<f4")
-    raise WireError(f"encoding {encoding} is not known here")
+    raise WireError(f"unsupported tensor encoding {encoding}")
 
 
 @dataclass(frozen=True)
@@ -99,15 +99,14 @@ class Spec:
         """WireError: a dtype or merge rule that is not known here."""
         dtype = _proto.DType.get(message.dtype, "")
         if dtype not in ("FLOAT32", "FLOAT64"):
-            raise WireError(f"dtype {message.dtype} is not known here")
+            raise WireError(f"the model has the unsupported dtype {message.dtype}")
         tensors = []
         for tensor in message.tensors:
             merge = _proto.MergeRule.get(tensor.merge, "")
             if merge not in ("MEAN", "LOCAL", "COPY"):
-                raise WireError(f"tensor {tensor.name}: merge rule {tensor.merge} "
-                                "is not known here")
+                raise WireError(f"tensor {tensor.name}: unsupported merge rule {tensor.merge}")
             if any(extent < 0 for extent in tensor.shape):
-                raise WireError(f"tensor {tensor.name}: an extent is negative")
+                raise WireError(f"tensor {tensor.name}: the shape has a negative dimension")
             tensors.append(Tensor(tensor.name, tuple(tensor.shape), merge.lower()))
         return cls(dtype.lower(), tensors)
 
@@ -141,12 +140,12 @@ class Spec:
         wrong = []
         for tensor in self.tensors:
             if tensor.name not in parameters:
-                wrong.append(f"{tensor.name} {list(tensor.shape)} is missing")
+                wrong.append(f"tensor {tensor.name} {list(tensor.shape)} is missing")
             elif (shape := np.shape(parameters[tensor.name])) != tensor.shape:
-                wrong.append(f"{tensor.name} is {list(shape)} where the run has "
+                wrong.append(f"tensor {tensor.name} has shape {list(shape)}, expected "
                              f"{list(tensor.shape)}")
         known = {tensor.name for tensor in self.tensors}
-        wrong += [f"{name} is not of the run" for name in parameters if name not in known]
+        wrong += [f"unexpected tensor {name}" for name in parameters if name not in known]
         return "; ".join(wrong)
 
 
@@ -157,14 +156,13 @@ class Sink:
         """WireError: payloads that this client does not know, or of another spec."""
         names = ", ".join(payload.name for payload in payloads)
         if names != "model":
-            raise WireError(f"the task's payloads are {{{names}}}; this client knows tasks "
-                            'with one, "model"')
+            raise WireError(f'expected a task with the single payload "model", got {{{names}}}')
         (payload,) = payloads
         self._encoding = payload.encoding
         self._size = number_size(payload.encoding)
         if (payload.spec_hash != spec.hash or payload.elements != spec.elements
                 or payload.bytes != spec.elements * self._size):
-            raise WireError("the payload does not fit the run's model")
+            raise WireError("the task's payload does not match the run's model")
         self._bytes = payload.bytes
         self.values = np.zeros(spec.elements, spec.dtype)
         self.received = 0  # bytes
@@ -173,16 +171,16 @@ class Sink:
         data = chunk.data
         where = f"chunk of payload {chunk.payload} at byte {chunk.offset}: "
         if chunk.payload != 0 or chunk.offset != self.received:
-            raise WireError(f"{where}payload 0 at byte {self.received} is expected")
+            raise WireError(f"{where}expected payload 0 at byte {self.received}")
         if not 0 < len(data) <= MAX_CHUNK_BYTES or len(data) % self._size:
-            raise WireError(f"{where}has {len(data)} bytes, which cannot be")
+            raise WireError(f"{where}invalid size of {len(data)} bytes")
         if self.received + len(data) > self._bytes:
-            raise WireError(f"{where}has {len(data)} bytes, more than the payload has left")
+            raise WireError(f"{where}its {len(data)} bytes exceed the rest of the payload")
         if xxhash.xxh3_64_intdigest(data) != chunk.checksum:
-            raise WireError(f"{where}its checksum does not match", passes=True)
+            raise WireError(f"{where}checksum mismatch", passes=True)
         numbers = decode(data, self._encoding).astype(self.values.dtype)
         if not np.isfinite(numbers).all():
-            raise WireError(f"{where}has a number that is infinite or not a number")
+            raise WireError(f"{where}contains NaN or infinite values")
         at = self.received // self._size
         self.values[at:at + len(numbers)] = numbers
         self.received += len(data)

@@ -32,7 +32,7 @@ Functions = Mapping[str, Callable[[Parameters, Task], Any]]
 
 
 class ClientTraceback(Exception):
-    """Where in a client's process it happened."""
+    """The traceback of an exception in a client's process."""
 
     def __str__(self) -> str:
         return f"\n\n{self.args[0]}"
@@ -70,8 +70,9 @@ class Worker:
             except (EOFError, OSError):
                 self._process.join()
                 raise RuntimeError(
-                    f"the process of {self._name} has ended, with exit code "
-                    f"{self._process.exitcode}; run(..., simulate=True) does without") from None
+                    f"the process of client {self._name} exited with code "
+                    f"{self._process.exitcode}; to debug its functions in this process, use "
+                    "parley.run(..., simulate=True)") from None
             if kind == "progress":
                 task.progress(value)
             elif kind == "returned":

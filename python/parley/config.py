@@ -1,4 +1,4 @@
-"""The run file as Python: a class for each of its parts.
+"""Build a run file in Python, with one class for each of its sections.
 
     from parley import config
     run = config.RunConfig(
@@ -7,10 +7,10 @@
         aggregation=config.Adam(step_size=0.01), stop={"rounds": 20})
     parley.run(run=run)
 
-Arguments, defaults and documentation are those of run.proto. A part may be given
-as a dict; and where just one field takes it, without what is around it: Adam(...)
-for Aggregation(adam=Adam(...)). What is not given reads as its default, or as None
-where that depends on the rest. str(run) is the run file's text.
+Arguments, defaults and documentation come from run.proto. A section may be given as a dict.
+If only one field of a section accepts a class, the section itself may be omitted: Adam(...)
+is short for Aggregation(adam=Adam(...)). An unset field reads as its default, or as None if
+the default depends on other fields. str(run) returns the text of the run file.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ _schema = Schema(_proto.files())
 
 
 class Message:
-    """A part of a run file."""
+    """Base class of all run-file sections."""
 
     __slots__ = ("_proto",)
     _proto: Any
@@ -101,8 +101,9 @@ def _set(message: Message, name: str, value: Any) -> None:
     fields, owner = _fields(message), message._name
     if name not in fields:
         near = difflib.get_close_matches(name, fields, 1)
-        hint = f"did you mean {near[0]}? " if near else ""
-        raise TypeError(f"{owner} has no {name}; {hint}It has {', '.join(fields) or 'no fields'}")
+        hint = f"; did you mean {near[0]}?" if near else ""
+        raise TypeError(f"{owner} has no field {name}{hint} "
+                        f"(valid fields: {', '.join(fields) or 'none'})")
     field, proto = fields[name], message._proto
     if value is None:
         proto.ClearField(name)
@@ -166,12 +167,12 @@ def _part(name: str, value: Any, where: str) -> Message:
 
 
 def text_of(run: Any) -> str:
-    """The text of a Message, or of a protobuf one."""
+    """Return the run-file text of a Message or of a protobuf message."""
     return str(text_format.MessageToString(run._proto if isinstance(run, Message) else run))
 
 
 def as_sets(sets: Mapping[str, object] | None) -> list[str]:
-    """As --set wants them: {"stop.rounds": 5} as "stop.rounds=5"."""
+    """Convert overrides to --set arguments: {"stop.rounds": 5} becomes ["stop.rounds=5"]."""
     return [f"{field}={value if isinstance(value, str) else _word(value)}"
             for field, value in (sets or {}).items()]
 

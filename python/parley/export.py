@@ -1,10 +1,10 @@
-"""Any PyTorch model, for clients without Python.
+"""Export a PyTorch model so that clients can train it without Python.
 
     parley.export_model(model, loss, (x, y), "mine.onnx")
     python3 -m parley.export mine.py mine.onnx
 
-writes the model with its whole training step, which native clients run by ONNX
-Runtime: model { exported { path: "mine.onnx" } } in a run file.
+Both write an ONNX file with the model and its training step, which parley-client runs with
+ONNX Runtime. To use it, set model { exported { path: "mine.onnx" } } in a run file.
 """
 
 from __future__ import annotations
@@ -36,22 +36,30 @@ _LARGEST_INTEGER = 2 ** 24  # Clients keep buffers in float32.
 
 def export_model(model: torch.nn.Module, loss: Loss, example_batch: tuple[Any, Tensor],
                  path: Path) -> None:
-    """Writes `model` as it is now, which is what a run starts from by default.
+    """Export a PyTorch model and its training step to an ONNX file.
 
+    By default, a run starts from the model's current parameters. Parameters without
+    requires_grad become constants, which clients neither train nor send.
+
+    The loss is called on random outputs and targets to find its class axis, its alignment and
+    the targets that it ignores. Runs report only the measures that follow from these. Before
+    the file is written, its gradients are checked against PyTorch's on the example batch.
+
+    Args:
+        model: The model to export. It is not modified.
+        loss: Function of the model's output and the targets that returns the batch's mean loss.
+        example_batch: (inputs, targets) as a DataLoader yields them, with at least two rows.
+            Training may use other batch sizes. The inputs are a tensor, a list of tensors, or a
+            dict of keyword arguments for the model.
+        path: The file to write.
+
+    Raises:
+        NotImplementedError: If an operator or its gradient cannot be exported to ONNX.
+        ValueError: If the model or the batch is not supported.
+        RuntimeError: If the exported training step does not match PyTorch's.
+
+    Example:
         parley.export_model(net, nn.CrossEntropyLoss(), next(iter(loader)), "mine.onnx")
-
-    loss: of the model's output and the targets: their mean over a batch.
-    example_batch: inputs and targets as a loader gives them, of two rows or more;
-        other batches may have other numbers of rows. Inputs are a tensor, a list
-        of them, or a dict, with whose names the model is called.
-    path: of the file.
-
-    Parameters without requires_grad are constants: no client trains or sends them.
-    The loss is called on random outputs and targets to establish its class axis, its
-    alignment and the targets that it ignores; runs report only measures that follow.
-    The file's gradients are held against PyTorch's own on the example before it is
-    written. NotImplementedError: an operator has no gradient in ONNX, with the
-    module that uses it. ValueError: a model or batch that cannot be exported.
     """
     model = copy.deepcopy(model).cpu()
     _recurrent.take_apart(model)
@@ -105,7 +113,7 @@ def export_model(model: torch.nn.Module, loss: Loss, example_batch: tuple[Any, T
 
 def _batch_of(model: torch.nn.Module, example: Any) -> Batch:
     if not isinstance(example, Sequence) or len(example) != 2:
-        raise ValueError("example_batch must be (inputs, targets), as a loader gives them")
+        raise ValueError("example_batch must be (inputs, targets), as a DataLoader yields them")
     inputs, targets = example
     if isinstance(inputs, Mapping):
         named = {str(k): torch.as_tensor(v) for k, v in inputs.items()}
@@ -122,15 +130,17 @@ def _batch_of(model: torch.nn.Module, example: Any) -> Batch:
 def _check(parts: Parts, batch: Batch) -> None:
     rows = {t.shape[0] if t.dim() else 0 for t in batch.tensors()}
     if len(rows) != 1 or min(rows) < 2:
-        raise ValueError("inputs and targets must have the same number of rows, 2 or more; here "
-                         + ", ".join(f"{k} is {list(t.shape)}" for k, t in
+        raise ValueError("inputs and targets must have the same number of rows, 2 or more, but "
+                         + ", ".join(f"{k} has shape {list(t.shape)}" for k, t in
                                      [*batch.inputs.items(), ("targets", batch.targets)]))
     for name, tensor in [*batch.inputs.items(), ("targets", batch.targets)]:
         if tensor.dtype not in _TYPES:
-            raise ValueError(f"{name} is {tensor.dtype}; it must be float32, int64 or bool")
+            raise ValueError(f"example_batch: {name} is {tensor.dtype}; it must be float32, "
+                             "int64 or bool")
     for name, tensor in parts.learned.items():
         if tensor.dtype != torch.float32:
-            raise ValueError(f"{name} is {tensor.dtype}; clients train float32: model.float()")
+            raise ValueError(f"parameter {name} is {tensor.dtype}, but clients train in float32; "
+                             "call model.float() first")
     for name, tensor in parts.buffers.items():
         if tensor.dtype == torch.int64 and (tensor.abs() > _LARGEST_INTEGER).any():
             raise ValueError(f"the buffer {name} has integers above {_LARGEST_INTEGER:,}, which a "
@@ -139,10 +149,12 @@ def _check(parts: Parts, batch: Batch) -> None:
         raise ValueError("no parameter of the model has requires_grad: there is nothing to train")
     taken = set(parts.names()) & {*batch.inputs, "targets", "loss"}
     if taken or len({*parts.names()}) < len(parts.names()):
-        raise ValueError(f"an input has the name of a parameter: {', '.join(sorted(taken))}")
+        raise ValueError("a parameter or buffer has the same name as an input, the targets or "
+                         f"the loss: {', '.join(sorted(taken))}")
     for name in parts.names():
         if not re.fullmatch(r"[A-Za-z0-9._/:-]+", name):
-            raise ValueError(f"the name {name!r} has others than letters, digits and . _ - / :")
+            raise ValueError(f"invalid tensor name {name!r}: only letters, digits and . _ - / : "
+                             "are allowed")
 
 
 def _resized(batch: Batch, parts: Parts) -> Batch:
@@ -165,8 +177,8 @@ def _draws_of(parts: Parts, loss: Loss, batch: Batch) -> dict[str, Tensor]:
     for i, (kind, shape) in enumerate(counted.wanted):
         count = int(np.prod(shape))
         if count % rows:
-            raise ValueError(f"the model draws random numbers of the shape {list(shape)}, which "
-                             "does not grow with the rows of a batch")
+            raise ValueError(f"cannot export a random tensor of shape {list(shape)}: its size "
+                             "must be proportional to the batch size")
         make = torch.rand if kind == "uniform" else torch.randn
         drawn[f"{kind}:{i}"] = make(rows, count // rows)
     return drawn
@@ -199,8 +211,8 @@ def _blaming(model: torch.nn.Module, loss: Loss, batch: Batch) -> Iterator[None]
         if isinstance(error, NotImplementedError) or found is None:
             raise
         users = _users_of(found[1], model, loss, batch)
-        where = f", which {users} uses" if users else ""
-        raise NotImplementedError(f"aten.{found[1]}{where}, cannot be exported to ONNX with its "
+        where = f", used by {users}," if users else ""
+        raise NotImplementedError(f"aten.{found[1]}{where} cannot be exported to ONNX with its "
                                   f"gradient: {text.splitlines()[0][:300]}") from error
 
 
@@ -244,7 +256,7 @@ def _users_of(operator: str, model: torch.nn.Module, loss: Loss, batch: Batch) -
 
 def in_pytorch(parts: Parts, loss: Loss, batch: Batch,
                draws: Mapping[str, Tensor]) -> list[Tensor]:
-    """Loss, gradients and new buffers as a loop of PyTorch's has them."""
+    """Return the loss, gradients and updated buffers of one training step in PyTorch."""
     model = copy.deepcopy(parts.model).train()
     _recurrent.take_apart(model)
     inputs = list(batch.inputs.values())
@@ -280,16 +292,16 @@ def _compare(exported: onnx.ModelProto, parts: Parts, loss: Loss, batch: Batch,
         apart = float(np.linalg.norm(here - there))
         if not apart <= 1e-2 * float(np.linalg.norm(here)) + 1e-4 * largest:
             raise RuntimeError(f"{output.name} differs by {apart:.2g} between PyTorch and ONNX "
-                               "Runtime: the model cannot be exported with these versions")
+                               "Runtime: the model cannot be exported with the installed versions")
 
 
 def main() -> None:
-    """Exports what a Python file defines as model, loss and example_batch."""
+    """Export the model, loss and example_batch that a Python file defines to an ONNX file."""
     import argparse
     import runpy
     parser = argparse.ArgumentParser(prog="python3 -m parley.export", description=main.__doc__)
-    parser.add_argument("file", help="defines model, loss and example_batch")
-    parser.add_argument("path", help="the .onnx file to write")
+    parser.add_argument("file", help="Python file that defines model, loss and example_batch.")
+    parser.add_argument("path", help="ONNX file to write.")
     words = parser.parse_args()
     defined = runpy.run_path(words.file)
     lacks = [k for k in ("model", "loss", "example_batch") if k not in defined]

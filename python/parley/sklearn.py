@@ -1,4 +1,4 @@
-"""A scikit-learn estimator as a client."""
+"""Use a scikit-learn estimator as a client."""
 
 from __future__ import annotations
 
@@ -26,20 +26,30 @@ _DEFAULT_HELD_OUT = 0.2
 
 def client(estimator: Any, x: Any, y: Any, *, classes: Any = None, held_out: float | None = None,
            epochs: int = 1, **options: Any) -> Client:
-    """Trains by partial_fit: SGDClassifier, SGDRegressor, Perceptron, MLPClassifier...
+    """Create a client that trains a scikit-learn estimator with partial_fit.
 
+    The run's seed determines the held-out rows and, with the estimator's random_state, the
+    shuffling. A run file with a `local` section is refused; configure the estimator instead.
+
+    Args:
+        estimator: A linear model or MLP, such as SGDClassifier, SGDRegressor, Perceptron or
+            MLPClassifier. It is cloned, so its settings are used but its fitted state is not.
+        x, y: This client's features and targets. parley.run(client, clients=4) divides the
+            rows among the clients.
+        classes: All class labels of all clients. Default: the labels in y.
+        held_out: Fraction of the rows to use for evaluation instead of training. Default: the
+            run file's data.held_out, or else 0.2.
+        epochs: Number of passes over the rows per round.
+        **options: Further arguments for parley.Client, such as name.
+
+    Returns:
+        A parley.Client.
+
+    Raises:
+        ValueError: If the estimator is not supported, or an argument is invalid.
+
+    Example:
         parley.sklearn.client(SGDClassifier(), x, y).run("localhost:7070")
-
-    estimator: is cloned, so only its settings count, not what it has been fitted to.
-    x, y: this client's rows. With parley.run(client, clients=4) they are dealt out.
-    classes: all labels that any client has. Default: those in y.
-    held_out: the share of the rows that evaluates the model and does not train it.
-        Default: the run file's data.held_out, else 0.2.
-    epochs: over the rows, a round.
-    options: for parley.Client, such as name.
-
-    The run's seed decides the held-out rows and, with the estimator's random_state, the
-    shuffling. A run with `local` is refused, as the estimator has its own settings.
     """
     check_epochs(epochs)
     if held_out is not None and not 0 <= held_out < 1:
@@ -106,8 +116,8 @@ def _template(estimator: Any, x: Any, y: Any, classes: Any) -> tuple[Any, int]:
     model = base.clone(estimator)
     name, settings = type(model).__name__, model.get_params(deep=False)
     if settings.get("average"):
-        raise ValueError(f"{name}'s average is not supported: with it, partial_fit continues from "
-                         "its own parameters instead of the run's")
+        raise ValueError(f"{name}'s option average is not supported: partial_fit would continue "
+                         "from the estimator's own parameters instead of the run's")
     defaults = inspect.signature(type(model)).parameters
     for key in ("max_iter", "tol", "n_iter_no_change"):
         if key in settings and settings[key] != defaults[key].default:
@@ -138,7 +148,7 @@ def _advance(model: Any, rows: int) -> None:
 
 
 def read(model: Any) -> Parameters:
-    """What a fitted model has learnt, by name: "coef_", or "coefs_.0" of lists."""
+    """Return a fitted estimator's parameters by name, such as "coef_" or "coefs_.0"."""
     parameters: Parameters = {}
     for name in LEARNT:
         values = getattr(model, name, None)
@@ -150,7 +160,7 @@ def read(model: Any) -> Parameters:
 
 
 def write(model: Any, parameters: Parameters) -> None:
-    """Puts it into a fitted model."""
+    """Load parameters, such as run.parameters, into a fitted estimator."""
     for name, values in parameters.items():
         name, _, layer = name.partition(".")
         if layer:

@@ -1,4 +1,4 @@
-"""A PyTorch model as a client."""
+"""Use a PyTorch model as a client."""
 
 from __future__ import annotations
 
@@ -25,20 +25,28 @@ _UNSUPPORTED = ("local.exact_prox", "local.step_size.loss_normalised", "local.cl
 def client(model: torch.nn.Module, loss: Callable[..., torch.Tensor], loader: DataLoader[Any], *,
            test: DataLoader[Any] | None = None, epochs: int | None = None,
            optimizer: MakeOptimizer | None = None, **options: Any) -> Client:
-    """Trains on the loader's pairs of inputs and targets.
+    """Create a client that trains a PyTorch model.
 
-        parley.torch.client(model, nn.CrossEntropyLoss(), loader).run("localhost:7070")
-
-    loader: of this client's rows. With parley.run(client, clients=4) the rows that its
-        sampler selects are divided among the clients.
-    test: of rows that evaluate the model. Default: it is not evaluated here.
-    epochs: over the rows, a round. Default: as the run file's `local` says, else 1.
-    optimizer: makes one from model.parameters(), anew in each round. Default: as `local`
-        says, else SGD with a step size of 0.1.
-    options: for parley.Client, such as name.
-
-    The run's seed decides shuffling and dropout. A run is refused if it contradicts an
+    The run's seed determines shuffling and dropout. A run is refused if it contradicts an
     argument, or has a setting that this client cannot apply.
+
+    Args:
+        model: The model to train. Its current state is the client's initial parameters.
+        loss: Function of the model's output and the targets that returns the loss.
+        loader: DataLoader of this client's (inputs, targets). parley.run(client, clients=4)
+            divides the rows that its sampler selects among the clients.
+        test: DataLoader of the rows to evaluate on. Default: this client does not evaluate.
+        epochs: Number of passes over the rows per round. Default: from the run file's `local`
+            section, or else 1.
+        optimizer: Class or function that creates an optimizer from model.parameters(). It is
+            called in every round. Default: from `local`, or else SGD with a step size of 0.1.
+        **options: Further arguments for parley.Client, such as name.
+
+    Returns:
+        A parley.Client.
+
+    Example:
+        parley.torch.client(model, nn.CrossEntropyLoss(), loader).run("localhost:7070")
     """
     if epochs is not None:
         check_epochs(epochs)
@@ -96,20 +104,21 @@ def _check_held_out(config: Any, has_test: bool) -> None:
 
 
 def read(model: torch.nn.Module) -> Parameters:
-    """The state dict as copies in numpy, whose types are those of the tensors."""
+    """Return a copy of the model's state dict as numpy arrays of the same dtypes."""
     return {name: tensor.detach().cpu().numpy().copy()
             for name, tensor in model.state_dict().items()}
 
 
 def write(model: torch.nn.Module, parameters: Parameters) -> None:
+    """Load parameters, such as run.parameters, into the model."""
     model.load_state_dict({name: torch.as_tensor(x) for name, x in parameters.items()})
 
 
 def to(model: torch.nn.Module, batch: torch.Tensor) -> torch.Tensor:
-    """On the device that the model is on."""
+    """Return the batch on the model's device."""
     return batch.to(next(model.parameters()).device)
 
 
 def part_of(loader: DataLoader[Any], task: Task) -> Iterator[Any]:
-    """The batches of this client's rows."""
+    """Yield the batches of this client's partition of the loader's rows."""
     yield from divide(loader, task)

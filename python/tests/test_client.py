@@ -168,9 +168,9 @@ def test_the_spec_comes_from_the_file_that_the_run_starts_from(serve, clients, t
 def test_a_client_of_another_model_is_refused_at_once(serve, native, clients, tmp_path):
     server = serve(CUSTOM)
     other = probe("p1", parameters={"w": np.zeros((2, 2)), "mine": [0, 0], "seen": 0})
-    with pytest.raises(parley.Refused, match=r"w is \[2, 2\] where the run has \[2, 3\]"):
+    with pytest.raises(parley.Refused, match=r"w has shape \[2, 2\], expected \[2, 3\]"):
         other.run(server.address)
-    with pytest.raises(parley.Refused, match="takes 36 bytes, this client takes at most 35"):
+    with pytest.raises(parley.Refused, match="36 bytes.* 35 bytes.*max_model_bytes"):
         probe("p1").run(server.address, max_model_bytes=35)
     # Nor does a client that only knows the built-in models take it on.
     write_libsvm(tmp_path / "data.svm", *make_data(1, 5))
@@ -360,7 +360,7 @@ def test_ctrl_c_while_it_joins_takes_leave(serve):
         wait_until(lambda: coordinator.status().connected == 1, "the client")
         process.send_signal(signal.SIGINT)
         said = ""
-        while "takes leave once" not in said and (line := process.stdout.readline()):
+        while "before leaving" not in said and (line := process.stdout.readline()):
             said += line
         door.release()
         said += process.communicate(timeout=60)[0]
@@ -417,11 +417,11 @@ def test_it_is_of_the_programs_version():
 def test_wrong_use_is_told_at_once(tmp_path):
     with pytest.raises(ValueError, match="train, evaluate or both"):
         parley.Client()
-    with pytest.raises(ValueError, match="no client name"):
+    with pytest.raises(ValueError, match="invalid client name 'a b'"):
         parley.Client(print, name="a b")
     with pytest.raises(ValueError, match="refusing unencrypted transport to far.example:1"):
         parley.Client(print).run("far.example:1")
-    with pytest.raises(ValueError, match="no coordinator's address"):
+    with pytest.raises(ValueError, match="at least one coordinator address"):
         parley.Client(print).run([])
     with pytest.raises(FileNotFoundError):
         parley.Client(print).run("localhost:1", tls=parley.Tls(tmp_path / "none.pem"))
@@ -434,7 +434,7 @@ def test_nobody_there():
     with socket.socket() as taken:  # bound, but nobody listens
         taken.bind(("127.0.0.1", 0))
         address = f"127.0.0.1:{taken.getsockname()[1]}"
-        with pytest.raises(parley.Unreachable, match=f"no coordinator at {address} for 1.0 s"):
+        with pytest.raises(parley.Unreachable, match=f"coordinator at {address} for 1.0 s"):
             probe("p1").run(address, max_offline=1)
         with pytest.raises(parley.Unreachable, match=address):
             parley.connect(address).status()

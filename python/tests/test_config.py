@@ -54,13 +54,13 @@ def test_parts_can_be_read_changed_and_compared():
 
 
 @pytest.mark.parametrize("make, why", [
-    (lambda: config.Sgd(batchsize=3), "Sgd has no batchsize; did you mean batch_size?"),
+    (lambda: config.Sgd(batchsize=3), "Sgd has no field batchsize; did you mean batch_size?"),
     (lambda: config.Sgd(batch_size="3"), "Sgd.batch_size is '3', of type str; it must be int"),
     (lambda: config.Sgd(batch_size=2.5), "Sgd.batch_size is 2.5, of type float"),
     (lambda: config.Adam(beta1=None, beta2="x"), "Adam.beta2 is 'x'"),
     (lambda: config.RunConfig(precision="FLOAT"), "precision is 'FLOAT'; it must be FLOAT32 or"),
     (lambda: config.RunConfig(local=config.Adam()), "RunConfig.local is Adam.*LocalAlgorithm"),
-    (lambda: config.RunConfig(stop={"round": 3}), "Stop has no round; did you mean rounds?"),
+    (lambda: config.RunConfig(stop={"round": 3}), "Stop has no field round; did you mean rounds?"),
 ])
 def test_errors_name_the_argument(make, why):
     with pytest.raises((TypeError, ValueError), match=why):

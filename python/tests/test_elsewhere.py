@@ -33,5 +33,5 @@ def test_a_client_needs_nothing_that_windows_and_macos_lack(serve, tmp_path):
                           text=True, timeout=90, cwd=tmp_path,
                           env={"PARLEY_BIN": str(tmp_path), "PYTHONPATH": ":".join(sys.path)})
     assert (done.returncode, done.stderr) == (0, "")
-    assert "program of Parley's, for Linux" in done.stdout
+    assert "programs require Linux" in done.stdout
     assert server.wait() == 0

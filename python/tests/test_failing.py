@@ -8,7 +8,7 @@ from test_client import CUSTOM, NEVER_LOST, probe
 
 @pytest.mark.parametrize("fail, reason", [
     (lambda p: 1 / 0, "ZeroDivisionError: division by zero"),
-    (lambda p: parley.Update({**p, "w": p["w"][0]}, 1), "w is [3] where the run has [2, 3]"),
+    (lambda p: parley.Update({**p, "w": p["w"][0]}, 1), "w has shape [3], expected [2, 3]"),
     (lambda p: parley.Update({"w": p["w"], "x": 1}, 1), "mine [2] is missing"),
     (lambda p: parley.Update({**p, "w": p["w"] + np.inf}, 1), "training diverged: w"),
     (lambda p: parley.Update(p, 0), "examples is 0"),

@@ -300,7 +300,7 @@ def test_a_refusal_frees_the_numbers_and_is_remembered(world):
     assert world.driver.take("drop_job")
     world.hear(grant_upload=p.GrantUpload(task=name))
     ((_, message),) = world.driver.take("send")
-    assert message.task_failed.reason == "refused before: too heavy"
+    assert message.task_failed.reason.endswith("already refused: too heavy")
 
 
 def test_messages_of_others_are_not_heard(world):
@@ -353,7 +353,7 @@ def test_looks_for_the_next_coordinator_for_as_long_as_it_is_asked():
             world.lose()
         assert world.now == most
         assert isinstance(world.driver.errors[0], Unreachable)
-        assert "says: Terminated" in str(world.driver.errors[0])
+        assert "ended the session: Terminated" in str(world.driver.errors[0])
 
 
 def test_whoever_is_stopped_while_joining_takes_leave_once_it_is_in():
@@ -410,7 +410,7 @@ def test_whoever_waits_says_for_what(world):
     world.driver.take()
     world.pass_time(10)
     assert [d[2] for d in world.driver.take("say")] == [
-        "waits for a task: 1 of 2 clients, for 10.0 s"]
+        "waiting for a task: 1 of 2 clients (10.0 s so far)"]
 
 
 def notice(world):

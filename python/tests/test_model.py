@@ -52,7 +52,7 @@ def test_says_what_is_wrong_with_rows(folder, tmp_path):
         model.predict({"sex": ["f"], "age": []})
     with pytest.raises(TypeError, match="not list"):
         model.predict([[1, 2]])
-    with pytest.raises(FileNotFoundError, match="no run's folder"):
+    with pytest.raises(FileNotFoundError, match="none: no such run folder"):
         parley.load(tmp_path / "none")
 
 

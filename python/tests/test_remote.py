@@ -117,5 +117,5 @@ def test_names_and_proxies(queue, tmp_path):
     assert runs == "[]"
     assert len(refused) == 2
     for line in refused:
-        assert "returned response code 403; http_proxy has a proxy stand between: add b.example " \
-               "to no_proxy to go without it" in line
+        assert "returned response code 403" in line and "proxy in http_proxy" in line
+        assert "add b.example to no_proxy" in line

@@ -182,7 +182,7 @@ def test_a_client_keeps_its_settings(simulate):
 
 
 @pytest.mark.parametrize("arguments, why", [
-    ({"train": [add_one] * 2, "clients": 3}, "clients is 3, but train lists 2"),
+    ({"train": [add_one] * 2, "clients": 3}, "clients is 3, but train .* length 2"),
     ({"train": [add_one, parley.Client(add_one, name="client-1")]}, "the same name"),
     ({"clients": 0}, "clients is 0"),
     ({"run": "evaluation { held_out: true }"}, "no client can evaluate"),

@@ -77,12 +77,12 @@ def test_a_download_goes_on_where_it_stopped():
 
 @pytest.mark.parametrize("break_it, why, passes", [
     (lambda c: c.MergeFrom(p.Chunk(checksum=1)), "checksum", True),
-    (lambda c: c.MergeFrom(p.Chunk(offset=8)), "byte 0 is expected", False),
-    (lambda c: c.MergeFrom(p.Chunk(payload=1)), "payload 0 at byte 0 is expected", False),
-    (lambda c: c.MergeFrom(p.Chunk(data=c.data + b"x")), "cannot be", False),
-    (lambda c: c.ClearField("data"), "cannot be", False),
-    (lambda c: c.MergeFrom(p.Chunk(data=bytes(4 * 7851))), "more than the payload", False),
-    (lambda c: c.MergeFrom(cut(np.float32([np.nan]).tobytes(), 0, 4)), "not a number", False),
+    (lambda c: c.MergeFrom(p.Chunk(offset=8)), "byte 8: expected .* byte 0", False),
+    (lambda c: c.MergeFrom(p.Chunk(payload=1)), "expected payload 0 at byte 0", False),
+    (lambda c: c.MergeFrom(p.Chunk(data=c.data + b"x")), "invalid size", False),
+    (lambda c: c.ClearField("data"), "invalid size", False),
+    (lambda c: c.MergeFrom(p.Chunk(data=bytes(4 * 7851))), "exceed the rest", False),
+    (lambda c: c.MergeFrom(cut(np.float32([np.nan]).tobytes(), 0, 4)), "NaN", False),
 ])
 def test_a_wrong_chunk_is_refused_and_leaves_no_trace(break_it, why, passes):
     sink = Sink(SPEC, [payload(SPEC)])
