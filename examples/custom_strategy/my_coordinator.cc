@@ -1,5 +1,5 @@
-// A strategy of one's own: clients count by the power of their examples, from
-// plain means (0) to FedAvg (1).
+// A custom strategy that weights each update by its number of examples raised
+// to a power: 0 gives the unweighted mean, and 1 gives FedAvg.
 //   parley run run.textproto --coordinator ./my_coordinator
 #include <cmath>
 

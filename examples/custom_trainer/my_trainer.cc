@@ -1,4 +1,4 @@
-// A model of one's own: a line through points that each client measures itself.
+// A custom trainer that fits a line to points that each client generates.
 //   parley run run.textproto --clients 4 -- ./my_trainer
 #include <random>
 

@@ -1,10 +1,10 @@
-"""Fine-tunes a small language model over four clients, which need no Python.
+"""Fine-tunes a small language model on four clients that do not need Python.
 
-    pip install 'parley-fl[export]' transformers peft    # the programs are in the package
+    pip install 'parley-fl[export]' transformers peft    # includes Parley's programs
     python3 examples/python/finetune.py FOLDER
 
-Clients learn to tell praise from blame. Only LoRA's matrices and the last layer are trained
-and sent, 0.2 % of the model. The test has words that no client has seen.
+The task is sentiment classification. Only the LoRA matrices and the last layer, 0.2 % of the
+model, are trained and sent. The test set uses adjectives that no client has seen.
 """
 
 import itertools
@@ -33,7 +33,7 @@ stop { rounds: 5 }
 
 
 def write(folder: pathlib.Path, tokenizer, which: str) -> None:
-    """One array for each input of the model, and y."""
+    """Save a data set as one .npy file for each model input, plus y.npy with the labels."""
     sentences, labels = [], []
     for y, words in enumerate((BLAME[which], PRAISE[which])):
         for thing, word, very in itertools.product(THINGS, words, ("", "really ", "just ")):
@@ -62,7 +62,7 @@ def main() -> None:
     (folder / "run.textproto").write_text(RUN)
     subprocess.run(["parley", "run", folder / "run.textproto", "--dir", folder / "run"], check=True)
 
-    # What was not trained is as it was.
+    # The checkpoint has only the trained tensors; the frozen ones are unchanged.
     model.load_state_dict(load_file(folder / "run/model.safetensors"), strict=False)
     model.eval()
     text = "Honestly, a marvellous evening."

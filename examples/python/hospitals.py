@@ -1,8 +1,8 @@
 #!/usr/bin/python3
-"""Five hospitals train a classifier together, each on patients of its own.
+"""Five hospitals train a classifier together, each on its own patients.
 
-    hospitals.py            on this machine, a process for each hospital
-    hospitals.py chart.png  the same, and draws the chart
+    hospitals.py            train on this machine, with one process per hospital
+    hospitals.py chart.png  also save a chart of the metrics
 """
 import csv
 import pathlib
@@ -15,7 +15,7 @@ DATA = pathlib.Path(__file__).parent.parent / "data" / "hospitals.csv"
 
 
 def hospitals():
-    """The patients of each: numbers, and whether they got well."""
+    """Yield each hospital's features, and labels that are true if the patient recovered."""
     with open(DATA) as file:
         rows = list(csv.DictReader(file))
     columns = [c for c in rows[0] if c not in ("hospital", "patient", "outcome")]
@@ -26,7 +26,7 @@ def hospitals():
 
 
 def client_of(x, well):
-    """Logistic regression by gradient descent on one hospital's patients."""
+    """Return a client that fits logistic regression to one hospital by gradient descent."""
     def train(parameters, task):
         for _ in range(10):
             error = predict(parameters) - well

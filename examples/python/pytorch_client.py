@@ -1,14 +1,14 @@
 #!/usr/bin/python3
-"""Trains a PyTorch model in a run of Parley, beside clients of any kind.
+"""Trains a PyTorch model as a client in a Parley run.
 
-    pytorch_client.py --write-start start.npz        the parameters to start from
+    pytorch_client.py --write-start start.npz        save the initial parameters
     pytorch_client.py --server HOST:PORT --name NAME --data MINE.npz [--model bn]
 
-MINE.npz holds x[n, features] and t[n], the classes as whole numbers.
+MINE.npz contains the features x[n, features] and the integer class labels t[n].
 
-  --model mlp   the tensors of the built-in `mlp { hidden: 32 }` by their names,
-                so that native clients can take part in the same run
-  --model bn    with batch normalization: a custom model; see pytorch.textproto
+  --model mlp   use the tensor names of the built-in `mlp { hidden: 32 }`, so
+                that parley-client can join the same run
+  --model bn    use a custom model with batch normalization; see pytorch.textproto
 """
 import argparse
 import logging
@@ -51,7 +51,7 @@ def make_client(name, model, x, t):
         torch.manual_seed(task.seed)
         losses = []
         for rows in torch.randperm(len(x)).split(32):
-            if len(rows) < 2 or task.cancelled:  # BatchNorm needs two
+            if len(rows) < 2 or task.cancelled:  # BatchNorm needs at least two rows
                 continue
             optimizer.zero_grad()
             loss = nn.functional.cross_entropy(model(x[rows]), t[rows])
@@ -70,7 +70,7 @@ def make_client(name, model, x, t):
         return parley.Evaluation(len(x), {"loss": nn.functional.cross_entropy(scores, t).item(),
                                           "accuracy": accuracy})
 
-    # With the model's own parameters, a run of another model is refused at once.
+    # Passing the parameters makes the client refuse a run with a different model.
     return parley.Client(train, evaluate, name=name, parameters=to_numpy(model))
 
 
@@ -88,7 +88,7 @@ def main():
         np.savez(words.write_start, **to_numpy(model))
         return
     if not (words.server and words.data):
-        flags.error("--server and --data are needed, or --write-start")
+        flags.error("pass both --server and --data, or --write-start")
     logging.basicConfig(level=logging.INFO, format="%(message)s")
     with np.load(words.data) as data:
         client = make_client(words.name, model, data["x"], data["t"])
