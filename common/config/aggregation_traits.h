@@ -1,6 +1,5 @@
-// What an aggregation is to those who do not carry it out. How it is done
-// stands in server/strategies, whose tests hold this to it. Inline, so that the
-// round machine needs no library of this folder.
+// Properties of an aggregation that code outside server/strategies needs. The
+// tests of server/strategies check them. Inline to avoid a link dependency.
 #ifndef PARLEY_COMMON_CONFIG_AGGREGATION_TRAITS_H_
 #define PARLEY_COMMON_CONFIG_AGGREGATION_TRAITS_H_
 
@@ -11,14 +10,14 @@
 namespace parley {
 
 struct AggregationTraits {
-  // Of the strategy: each client counts the same, else by its examples, as a
-  // custom one is taken to do.
+  // True if all clients have equal weight. Otherwise they are weighted by their
+  // examples, which is also assumed for a custom strategy.
   bool clients_alike = false;
-  // It makes the mean of the updates, weighted so.
+  // True if the strategy computes the weighted mean of the updates.
   bool weighted_mean = false;
   // Model-sized payloads in each training task, and in each update.
   int64_t payloads = 1;
-  // Of the optimizer: models that it keeps from round to round.
+  // Model-sized vectors that the server optimizer keeps between rounds.
   int64_t optimizer_vectors = 0;
 };
 

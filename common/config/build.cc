@@ -63,11 +63,9 @@ absl::StatusOr<Planned> PlanTrain(const v1::RunConfig& config) {
       CheckFacts(config, data.features, data.classes.classes()));
   const int64_t parts = static_cast<int64_t>(data.partition.size());
   if (parts != config.data().partition().parts()) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("data.train has ", parts,
-                     " parts, but the run's data.partition.parts "
-                     "is ",
-                     config.data().partition().parts()));
+    return absl::InvalidArgumentError(absl::StrCat(
+        "data.train has ", parts, " partitions, but data.partition.parts is ",
+        config.data().partition().parts()));
   }
   return Planned{std::move(plan), std::move(data)};
 }
@@ -120,8 +118,8 @@ absl::StatusOr<ModelOptions> ModelOptionsOf(const v1::RunConfig& config,
     case v1::Model::kCnn:
       if (facts.image.height == 0) {
         return absl::InvalidArgumentError(
-            "the shape of the cnn's images is unknown: set model.cnn.channels, "
-            "height and width, or a data.train that tells");
+            "the image shape for model.cnn is unknown: set model.cnn.channels, "
+            "height and width, or use image data in data.train");
       }
       options.kind = "cnn";
       options.classes = facts.classes;
@@ -149,21 +147,22 @@ absl::StatusOr<ModelOptions> ModelOptionsOf(const v1::RunConfig& config,
       break;
     }
     case v1::Model::kExported:
-      return absl::InvalidArgumentError("an exported model has its own file");
+      return absl::InvalidArgumentError(
+          "expected a built-in model, got an exported model");
     case v1::Model::kCustom:
     case v1::Model::KIND_NOT_SET:
       return absl::InvalidArgumentError(
-          "the model is custom: its clients' trainers make it, and its "
-          "parameters are model.custom.spec");
+          "cannot build a custom model: only the clients' own training code "
+          "implements it");
   }
   if (options.features < 1) {
     return absl::InvalidArgumentError(
-        "model.features is unknown: set it, or data.train");
+        "the number of features is unknown: set model.features or data.train");
   }
   if (TargetKindOf(model) == TargetKind::kClass && options.classes < 2) {
     return absl::InvalidArgumentError(
-        absl::StrCat("the model needs 2 classes at least, and data.train has ",
-                     options.classes, ": set model.classes, or other data"));
+        absl::StrCat("the model needs at least 2 classes, but data.train has ",
+                     options.classes, ": set model.classes or use other data"));
   }
   return options;
 }
@@ -176,7 +175,7 @@ absl::StatusOr<std::unique_ptr<Model<T>>> MakeModelOf(
       return MakeExportedModel(config.model().exported().path());
     }
     return absl::InvalidArgumentError(
-        "an exported model is of float32: precision FLOAT32");
+        "an exported model requires precision: FLOAT32");
   }
   PARLEY_ASSIGN_OR_RETURN(const ModelOptions options,
                           ModelOptionsOf(config, facts));
@@ -316,8 +315,8 @@ double StepSizeOf(const v1::StepSize& step_size, int64_t round,
 absl::StatusOr<DataPlan> DataPlanOf(const v1::RunConfig& config) {
   if (!config.data().has_train()) {
     return absl::FailedPreconditionError(
-        "the run file has no data.train: each client must name data of its "
-        "own");
+        "the run file has no data.train: each client must supply its own data "
+        "with --data");
   }
   DataPlan plan;
   plan.source = SourceOf(config, config.data().train(), "train");
@@ -362,8 +361,9 @@ absl::StatusOr<PartData<T>> LoadPart(const v1::RunConfig& config,
   PARLEY_ASSIGN_OR_RETURN(const Planned planned, PlanTrain(config));
   const int64_t parts = static_cast<int64_t>(planned.data.partition.size());
   if (part < 0 || part >= parts) {
-    return absl::OutOfRangeError(
-        absl::StrCat("there is no part ", part, ": they are 0..", parts - 1));
+    return absl::OutOfRangeError(absl::StrCat(
+        "partition ", part, " does not exist: expected a number from 0 to ",
+        parts - 1));
   }
   return LoadPart<T>(planned.plan, planned.data, part);
 }

@@ -120,11 +120,12 @@ absl::StatusOr<std::unique_ptr<CentralEvaluator>> Make(
   if (!fits.ok() && !absl::IsInvalidArgument(fits)) return fits;
   if (!fits.ok()) {
     return absl::InvalidArgumentError(
-        absl::StrCat("data.test does not fit: ", fits.message()));
+        absl::StrCat("data.test does not match the model: ", fits.message()));
   }
   if (!model->HasLoss(test.All())) {
     return absl::InvalidArgumentError(
-        "the loss ignores every target of data.test");
+        "cannot evaluate on data.test: the model's loss ignores all of its "
+        "target values");
   }
   return MakeCentralEvaluator<T>(std::move(model), std::move(test), executor,
                                  Measures(config));

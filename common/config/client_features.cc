@@ -209,9 +209,9 @@ absl::Status CheckFeatures(const std::vector<ClientFeature>& required,
       continue;
     }
     return absl::FailedPreconditionError(
-        absl::StrCat("the run has ", feature.name,
-                     ", which this client does not know: use the parley-client "
-                     "of this release"));
+        absl::StrCat("the run uses ", feature.name,
+                     ", which this client does not support: use parley-client "
+                     "from the coordinator's release"));
   }
   return absl::OkStatus();
 }
@@ -225,7 +225,7 @@ absl::Status CheckKnownFields(const v1::RunConfig& config) {
   const std::string unknown = FindUnknown(for_clients, "");
   if (unknown.empty()) return absl::OkStatus();
   return absl::FailedPreconditionError(absl::StrCat(
-      "the run has a setting that this client does not know (", unknown,
+      "the run uses a setting that this client does not support (", unknown,
       "): update the client to the coordinator's release"));
 }
 

@@ -14,14 +14,14 @@
 
 namespace parley {
 
-// An option of a run file that clients of Parley 0.1 do not carry out.
+// A run-file option that clients of Parley 0.1 do not implement.
 struct ClientFeature {
   // The entry in Register.features: the path of the option's field.
   std::string name;
   // Entries with which clients of Parley 0.2 announce the option. These bundles
   // are closed: an option that was added later is in none of them.
   std::vector<std::string> bundles = {};
-  // Whether it concerns only clients that read a part of data.train.
+  // True if only clients that read a partition of data.train need it.
   bool only_with_part = false;
 };
 

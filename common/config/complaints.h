@@ -33,7 +33,8 @@ class Complaints {
   bool InRange(const std::string& path) const { return !wrong_.contains(path); }
 
   void NotEmpty(const std::string& path, const std::string& value) {
-    if (value.empty()) Missing(path, "must not be empty");
+    if (!value.empty()) return;
+    problems_.push_back({Problem::Kind::kMissing, path, "is missing or empty"});
   }
   void Value(std::string path, std::string text) {
     problems_.push_back(

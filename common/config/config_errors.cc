@@ -27,18 +27,18 @@ constexpr int kAfterAllLines = 1 << 30;
 absl::StatusOr<std::string> ReadConfigFile(const std::string& path) {
   std::error_code ignored;
   if (!fs::exists(path, ignored)) {
-    return absl::NotFoundError(absl::StrCat(path, ": there is no such file"));
+    return absl::NotFoundError(absl::StrCat(path, ": no such file"));
   }
   if (fs::is_directory(path, ignored)) {
     return absl::FailedPreconditionError(
-        absl::StrCat(path, ": is a folder, not a run file"));
+        absl::StrCat(path, ": expected a run file, got a folder"));
   }
   std::ifstream in(path, std::ios::binary);
   std::string text(kMaxBytes + 1, '\0');
   in.read(text.data(), static_cast<std::streamsize>(text.size()));
   if (!in.is_open() || in.bad() || !fs::is_regular_file(path, ignored)) {
     return absl::FailedPreconditionError(
-        absl::StrCat(path, ": cannot be read as a file"));
+        absl::StrCat(path, ": not a readable regular file"));
   }
   text.resize(static_cast<size_t>(in.gcount()));
   if (text.size() > kMaxBytes) return text;
@@ -48,11 +48,11 @@ absl::StatusOr<std::string> ReadConfigFile(const std::string& path) {
 absl::Status CheckConfigText(absl::string_view text, const std::string& path) {
   if (text.size() > kMaxBytes) {
     return absl::InvalidArgumentError(absl::StrCat(
-        path, ": is longer than ", kMaxBytes, " bytes: it is no run file"));
+        path, ": too large for a run file (maximum ", kMaxBytes, " bytes)"));
   }
   if (absl::StrContains(text, '\0')) {
-    return absl::InvalidArgumentError(
-        absl::StrCat(path, ": is no text, so it is no run file"));
+    return absl::InvalidArgumentError(absl::StrCat(
+        path, ": expected a run file in text format, got binary data"));
   }
   return absl::OkStatus();
 }

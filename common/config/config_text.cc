@@ -81,7 +81,7 @@ std::string Explain(const std::string& text, const Descriptor& whole) {
     }
   }
   if (absl::EndsWith(text, "got: ") || absl::EndsWith(text, "found \"\".")) {
-    return "the file ends where more must follow; is a } missing?";
+    return "unexpected end of file; is a } missing?";
   }
   return text;
 }
@@ -136,7 +136,7 @@ ConfigText ConfigText::Parse(absl::string_view text,
   const std::string decoded = DecodeMarkedText(std::string(text));
   text = decoded;
   if (const int line = TooDeep(text); line >= 0) {
-    result.AddError(line, "too many brackets are open");
+    result.AddError(line, "brackets are nested too deeply");
     return result;
   }
   std::vector<std::string> lines = absl::StrSplit(text, '\n');

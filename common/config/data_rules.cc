@@ -88,7 +88,7 @@ class DataRules {
                            partition.by_column().column());
       if (!data.train().has_csv()) {
         complaints_.Conflict("data.partition.by_column",
-                             "must go with data.train.csv");
+                             "requires data.train.csv");
       }
     }
   }
@@ -104,7 +104,8 @@ class DataRules {
       complaints_.NotEmpty(at, names[i]);
       if (!known.insert(names[i]).second) {
         complaints_.Conflict(
-            at, absl::StrCat("is \"", names[i], "\", as one before it is"));
+            at, absl::StrCat("is \"", names[i],
+                             "\", which duplicates an earlier entry"));
       }
     }
   }
@@ -115,19 +116,20 @@ class DataRules {
     if (model.has_custom() || model.has_cnn() || model.has_embedding_mlp()) {
       complaints_.Conflict("data.prepare",
                            absl::StrCat("must not be set with ", KindOf(model),
-                                        ", which takes no columns"));
+                                        ", which does not take tabular input"));
     }
     CheckPrepared("data.train", data.train());
     CheckPrepared("data.test", data.test());
     if (data.partition().has_feature_shift() && data.held_out() > 0) {
-      complaints_.Conflict(
-          "data.prepare",
-          "must not be set with both data.held_out and "
-          "data.partition.feature_shift, which each decide the other");
+      complaints_.Conflict("data.prepare",
+                           "must not be set with both data.held_out and "
+                           "data.partition.feature_shift: preparation and "
+                           "partitioning would depend on each other");
     }
     if (!prepare.has_auto_() && prepare.column().empty()) {
-      complaints_.Missing("data.prepare.column",
-                          "must list a column, or auto {} take all of them");
+      complaints_.Missing(
+          "data.prepare.column",
+          "list at least one column, or set auto {} to prepare all columns");
     }
     std::set<absl::string_view> known;
     for (int i = 0; i < prepare.column_size(); ++i) {
@@ -135,9 +137,10 @@ class DataRules {
       const std::string path = absl::StrCat("data.prepare.column[", i, "]");
       complaints_.NotEmpty(path + ".name", column.name());
       if (!known.insert(column.name()).second) {
-        complaints_.Conflict(path + ".name",
-                             absl::StrCat("is \"", column.name(),
-                                          "\", as that of one before it is"));
+        complaints_.Conflict(
+            path + ".name",
+            absl::StrCat("is \"", column.name(),
+                         "\", which duplicates an earlier column"));
       }
       if (column.has_number()) CheckNumber(path + ".number", column.number());
     }
@@ -156,18 +159,19 @@ class DataRules {
     }
     complaints_.Conflict(
         "data.prepare",
-        absl::StrCat("must go with csv, not with ", path, ".", KindOf(source)));
+        absl::StrCat("requires CSV data and cannot be used with ", path, ".",
+                     KindOf(source)));
   }
 
   void CheckNumber(const std::string& path, const v1::PrepareNumber& number) {
     if (number.constant() != 0 &&
         number.missing() != v1::PrepareNumber::CONSTANT) {
-      complaints_.Conflict(path + ".constant",
-                           "must go with missing: CONSTANT");
+      complaints_.Conflict(path + ".constant", "requires missing: CONSTANT");
     }
     if (number.log() && number.constant() <= -1) {
-      complaints_.Conflict(path + ".constant",
-                           "must be above -1, as its logarithm is taken");
+      complaints_.Conflict(
+          path + ".constant",
+          "must be greater than -1 with log: true, which computes log(1 + x)");
     }
   }
 
@@ -185,8 +189,8 @@ class DataRules {
     }
     if (config_.model().has_custom()) {
       constexpr char kWhy[] =
-          "must not be set with a custom model, whose clients hold out rows as "
-          "they do";
+          "must not be set with a custom model, whose clients choose their own "
+          "held-out rows";
       if (!column.empty()) complaints_.Conflict(path, kWhy);
       if (data.held_out_by_class()) {
         complaints_.Conflict("data.held_out_by_class", kWhy);
@@ -197,21 +201,20 @@ class DataRules {
         TargetKindOf(config_.model()) == TargetKind::kReal &&
         config_.model().kind_case() != v1::Model::KIND_NOT_SET) {
       complaints_.Conflict("data.held_out_by_class",
-                           "is true: must be false, as the model has no "
-                           "classes");
+                           "is true: must be false for a regression model");
     }
     if (column.empty() || !data.has_train()) return;
     if (!data.train().has_csv()) {
-      complaints_.Conflict(path, "must go with data.train.csv");
+      complaints_.Conflict(path, "requires data.train.csv");
     } else if (column == data.train().csv().target()) {
       complaints_.Conflict(
-          path, absl::StrCat("is \"", column, "\": must not be the target"));
+          path,
+          absl::StrCat("is \"", column, "\": must not be the target column"));
     } else if (column == data.partition().by_column().column()) {
       complaints_.Conflict(
           path, absl::StrCat("is \"", column,
-                             "\": must be another column than "
-                             "data.partition.by_column, or parts could be held "
-                             "out only as a whole"));
+                             "\": must differ from data.partition.by_column, "
+                             "or only whole partitions could be held out"));
     }
   }
 
@@ -220,9 +223,10 @@ class DataRules {
     complaints_.NotEmpty(path + ".target", csv.target());
     for (int i = 0; i < csv.ignore_size(); ++i) {
       if (csv.ignore(i) != csv.target() || csv.target().empty()) continue;
-      complaints_.Conflict(absl::StrCat(path, ".ignore[", i, "]"),
-                           absl::StrCat("is \"", csv.target(),
-                                        "\": must not be the target as well"));
+      complaints_.Conflict(
+          absl::StrCat(path, ".ignore[", i, "]"),
+          absl::StrCat("is \"", csv.target(),
+                       "\": the target column cannot be ignored"));
     }
   }
 
@@ -241,15 +245,15 @@ class DataRules {
     if (path == "data.train.text") return;
     const v1::Data& data = config_.data();
     if (data.has_train() && !text.alphabet().empty()) {
-      complaints_.Conflict(path + ".alphabet",
-                           "must not be set, as it is that of data.train.text");
-    } else if (!data.has_train() && text.alphabet().empty()) {
-      complaints_.Missing(
+      complaints_.Conflict(
           path + ".alphabet",
-          "must be set where there is no data.train, whose it would be");
+          "must not be set: the alphabet of data.train.text is used");
+    } else if (!data.has_train() && text.alphabet().empty()) {
+      complaints_.Missing(path + ".alphabet",
+                          "must be set if there is no data.train");
     }
     if (data.has_train() && !data.train().has_text()) {
-      complaints_.Conflict(path, "must go with data.train.text");
+      complaints_.Conflict(path, "requires data.train.text");
     }
   }
 
@@ -293,16 +297,12 @@ class DataRules {
     const int64_t of_train = StatedBy(config_.data().train()).features;
     if (features <= 0) return;
     if (of_model > 0 && features != of_model) {
-      complaints_.Conflict(path,
-                           absl::StrCat("has ", features,
-                                        " features: must be as model.features, "
-                                        "which is ",
-                                        of_model));
-    } else if (of_train > 0 && features != of_train) {
       complaints_.Conflict(
           path, absl::StrCat("has ", features,
-                             " features: must be as data.train, which "
-                             "has ",
+                             " features, but model.features is ", of_model));
+    } else if (of_train > 0 && features != of_train) {
+      complaints_.Conflict(
+          path, absl::StrCat("has ", features, " features, but data.train has ",
                              of_train));
     }
   }
@@ -321,10 +321,9 @@ class DataRules {
     const TargetKind kind = TargetKindOf(model);
     if (kind == TargetKind::kReal) return;
     if (StatedBy(source).real) {
-      complaints_.Conflict(
-          absl::StrCat(path, ".", KindOf(source)),
-          "must go with linear_regression or an mlp with loss SQUARED, as "
-          "its targets are real numbers");
+      complaints_.Conflict(absl::StrCat(path, ".", KindOf(source)),
+                           "has real-valued targets and requires "
+                           "linear_regression or an mlp with loss SQUARED");
     }
     const int64_t classes = StatedClasses(path, source);
     if (classes == 0) return;
@@ -332,19 +331,18 @@ class DataRules {
         StatedClasses("data.train", config_.data().train());
     if (kind == TargetKind::kSign && classes != 2) {
       complaints_.Conflict(
-          path, absl::StrCat("has ", classes, " classes: must have 2 with ",
+          path, absl::StrCat("has ", classes,
+                             " classes, but exactly 2 are required by model.",
                              KindOf(model)));
     } else if (model.has_classes() && classes > model.classes() &&
                complaints_.InRange("model.classes")) {
-      complaints_.Conflict(path, absl::StrCat("has ", classes,
-                                              " classes: must have at most "
-                                              "model.classes, which is ",
-                                              model.classes()));
+      complaints_.Conflict(
+          path,
+          absl::StrCat("has ", classes, " classes, but model.classes is only ",
+                       model.classes()));
     } else if (of_train > 0 && classes != of_train) {
       complaints_.Conflict(
-          path, absl::StrCat("has ", classes,
-                             " classes: must be as data.train, which "
-                             "has ",
+          path, absl::StrCat("has ", classes, " classes, but data.train has ",
                              of_train));
     }
   }

@@ -14,32 +14,31 @@ void CheckAverageDirection(const v1::RunConfig& config,
   const v1::AverageDirection& asked = config.diagnostics().average_direction();
   const std::string path = "diagnostics.average_direction";
   if (!config.has_gossip()) {
-    complaints.Conflict(path,
-                        "must go with gossip: it measures how peers disagree");
+    complaints.Conflict(
+        path, "requires gossip: it measures how the peers' models differ");
   } else if (const AlgorithmOptions algorithm = AlgorithmOptionsOf(config);
              TraitsOf(algorithm).pairs) {
     complaints.Conflict(path,
                         absl::StrCat("must not be set with ", algorithm.kind,
-                                     ", whose peers have no rounds in common"));
+                                     ", whose peers run asynchronously"));
   }
   if (config.model().has_custom() || config.model().has_exported()) {
     complaints.Conflict(
         path,
         absl::StrCat("must not be set with model.", KindOf(config.model()),
-                     ": it takes exact second derivatives, which Parley has of "
-                     "its own models"));
+                     ": it needs exact second derivatives, which only built-in "
+                     "models provide"));
   }
   if (!asked.has_probe() && !config.data().has_test()) {
     complaints.Conflict(path,
-                        "needs data.test or a probe: all models are measured "
-                        "on the same rows, as the difference between the "
-                        "peers' own would hide that between their models");
+                        "needs data.test or a probe data set, because all "
+                        "peers' models must be measured on the same rows");
   }
   if (const int peers = config.data().partition().parts();
       peers > kMostMeasuredPeers) {
     complaints.Conflict(
         path, absl::StrCat("must not be set with ", peers, " peers: at most ",
-                           kMostMeasuredPeers, " are measured"));
+                           kMostMeasuredPeers, " are supported"));
   }
   if (asked.has_every() && asked.has_per_decade()) {
     complaints.Conflict(path + ".every", "must not be set with per_decade");
@@ -61,20 +60,19 @@ bool ProbesTrainingRows(const v1::RunConfig& config) {
 
 std::string WhyNotCentralized(const v1::LocalAlgorithm& local) {
   if (local.has_exact_prox()) {
-    return "must be false with local.exact_prox, which takes no steps";
+    return "must be false with local.exact_prox, which takes no gradient steps";
   }
   LocalSolverOptions solver = SolverOptionsOf(local);
   if (!solver.full_batch && solver.steps == 0 &&
       local.kind_case() != v1::LocalAlgorithm::KIND_NOT_SET) {
     return "needs the same number of steps on every client: set "
-           "local.sgd.steps, or false";
+           "local.sgd.steps, or set centralized: false";
   }
   // It holds clients together; centralized descent is alone.
   solver.proximal = 0;
   if (!TakesPlainSteps(solver)) {
     return "must be false with momentum, weight_decay, clip_norm or adam_w: "
-           "the "
-           "centralized steps are plain ones";
+           "the centralized baseline uses plain gradient descent";
   }
   return "";
 }
@@ -88,32 +86,32 @@ void CheckDiagnosticsRules(const v1::RunConfig& config,
   if (!(model.has_logistic() || model.has_linear_regression()) ||
       model.logistic().bias() || model.linear_regression().bias()) {
     complaints.Conflict(path,
-                        "must go with model { logistic { bias: false } } or "
-                        "linear_regression { bias: false }: the "
-                        "theory is about linear models without an intercept");
+                        "requires model { logistic { bias: false } } or "
+                        "linear_regression { bias: false }: it is defined only "
+                        "for linear models without an intercept");
   }
   if (config.precision() != v1::FLOAT64) {
     complaints.Conflict(path,
-                        "must go with precision: FLOAT64, as float32 stalls "
-                        "long before the direction settles");
+                        "requires precision: FLOAT64, because float32 training "
+                        "stalls long before the model's direction converges");
   }
   if (!config.data().has_train()) {
     complaints.Conflict(
         path,
-        "needs data.train: where clients bring their own, no data leaves a "
-        "client for a diagnostic. Use a run with local.gd.steps 1 as the "
-        "centralized reference, and Modified Local-GD (local.exact_prox, "
+        "needs data.train, because clients never send their own data for a "
+        "diagnostic. Instead, use a run with local.gd.steps 1 as the "
+        "centralized baseline, and Modified Local-GD (local.exact_prox, "
         "aggregation.anchored) for the max-margin direction");
   }
   if (config.has_gossip()) {
-    complaints.Conflict(path,
-                        "must not be set with gossip, where no coordinator "
-                        "makes a model that it could measure");
+    complaints.Conflict(
+        path,
+        "must not be set with gossip, which has no global model to measure");
   }
   if (HasClassWeights(config.local())) {
     complaints.Conflict(path,
-                        "must not be set with class weights: it measures the "
-                        "loss of all rows alike");
+                        "must not be set with class weights: it assumes that "
+                        "all rows have equal weight");
   }
   if (!config.diagnostics().direction_gap().centralized()) return;
   const std::string why = WhyNotCentralized(config.local());

@@ -1,4 +1,4 @@
-// What a run goes on with that an earlier release began: the defaults of then.
+// Preserves the original defaults when a newer release resumes a run.
 #ifndef PARLEY_COMMON_CONFIG_EARLIER_DEFAULTS_H_
 #define PARLEY_COMMON_CONFIG_EARLIER_DEFAULTS_H_
 
@@ -6,18 +6,18 @@
 
 namespace parley {
 
-// A run was begun with `filled`, of which `written` was written. In *config,
-// which is `now` filled, fields that neither of the two says get their values
-// of then. What the data tells (StateFacts) stays as it is now.
+// The run was started from the run file `written`, which became `filled` with
+// defaults. *config is the current run file `now` with defaults. Restores the
+// original value of each field that neither run file sets, except StateFacts'.
 void KeepDefaults(const v1::RunConfig& written, const v1::RunConfig& filled,
                   const v1::RunConfig& now, v1::RunConfig* config);
 
-// The same for a run of Parley 0.1, which kept only what was filled: it has
-// each default that was another then.
+// Like KeepDefaults, for a run of Parley 0.1, which did not save `written`.
+// Restores each default that has changed since that release.
 void KeepDefaultsOf01(const v1::RunConfig& now, v1::RunConfig* config);
 
-// The same for a run that began before columns and classes went by their names
-// (data.by_name), as `filled` tells: its model has the classes that it had.
+// If `filled` predates data.by_name, keeps the run's positional columns and
+// numbered classes in *config. Otherwise does nothing.
 void KeepNumbers(const v1::RunConfig& filled, const v1::RunConfig& now,
                  v1::RunConfig* config);
 

@@ -82,14 +82,14 @@ absl::Status MatchPreparation(const v1::Data& earlier, v1::Data* data) {
   if (!now.column().empty() && (now.has_auto_() != then.has_auto_() ||
                                 !SameMessages(now.column(), then.column()))) {
     return absl::InvalidArgumentError(
-        "was trained with other rules in data.prepare.column: remove them to "
-        "keep its preparation");
+        "was trained with different data.prepare.column settings: remove yours "
+        "to reuse the model's");
   }
   if (!now.prepared().empty() &&
       !SameMessages(now.prepared(), then.prepared())) {
     return absl::InvalidArgumentError(
-        "was trained with another data.prepare.prepared: remove that field, or "
-        "submit this run after the earlier one has ended");
+        "was trained with a different data.prepare.prepared: remove that "
+        "field, or submit this run after the earlier one has ended");
   }
   *data->mutable_prepare() = then;
   return absl::OkStatus();
@@ -103,7 +103,7 @@ absl::Status MatchUnnamedColumns(const v1::Data& earlier, v1::Data* data) {
   if (alphabetical && source.has_csv()) {
     return absl::InvalidArgumentError(
         "does not record its columns: list them in data.columns in the model's "
-        "order, which is alphabetical if clients brought their own CSV files");
+        "order, which is alphabetical if clients used their own CSV files");
   }
   // It took columns by position, so clients must not sort them by name.
   if (!alphabetical && !data->has_train()) data->set_by_name(false);
@@ -125,7 +125,7 @@ absl::Status MatchColumns(const v1::Data& earlier, v1::Data* data) {
     return absl::InvalidArgumentError(absl::StrCat(
         "has the columns ",
         FirstNames({earlier.columns().begin(), earlier.columns().end()}),
-        ", but data.columns lists others"));
+        ", but data.columns lists different ones"));
   }
   *data->mutable_columns() = earlier.columns();
   return absl::OkStatus();
@@ -140,7 +140,8 @@ absl::Status MatchAlphabet(const v1::Data& earlier, v1::Data* data) {
     data->mutable_train()->mutable_text()->set_alphabet(then);
   } else if (std::set<char>(now.begin(), now.end()) !=
              std::set<char>(then.begin(), then.end())) {
-    return absl::InvalidArgumentError("was trained with another alphabet");
+    return absl::InvalidArgumentError(
+        "was trained with a different text alphabet");
   }
   return absl::OkStatus();
 }
@@ -199,7 +200,7 @@ absl::Status MatchAll(const EarlierModel& earlier, v1::RunConfig* config) {
   }
   if (const absl::Status valid = CheckRun(*config); !valid.ok()) {
     return absl::InvalidArgumentError(absl::StrCat(
-        "has settings that do not fit this run: ", valid.message()));
+        "has settings that conflict with this run: ", valid.message()));
   }
   return MatchClasses(earlier, config);
 }
@@ -237,19 +238,18 @@ absl::Status MatchEarlierModel(const std::optional<EarlierModel>& earlier,
     if (unprepared) {
       LogWarning(model,
                  " does not record how its columns were prepared: data.prepare "
-                 "scales them anew");
+                 "will compute new scaling from the current data");
     }
     return absl::OkStatus();
   }
   const bool unnamed = data.columns().empty();
   if (const absl::Status matched = MatchAll(*earlier, config); !matched.ok()) {
     return absl::InvalidArgumentError(
-        absl::StrCat("the model of ", model, " ", matched.message()));
+        absl::StrCat("the model in ", model, " ", matched.message()));
   }
   const auto& columns = config->data().columns();
   if ((unprepared || unnamed) && !columns.empty()) {
-    LogInfo("the run reads its data as the model of ", model,
-            " does, with the columns ",
+    LogInfo("using the input columns of the model in ", model, ": ",
             FirstNames({columns.begin(), columns.end()}));
   }
   return absl::OkStatus();

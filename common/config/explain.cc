@@ -23,8 +23,7 @@ namespace {
 constexpr int64_t kKiB = 1 << 10;
 constexpr int64_t kMiB = 1 << 20;
 // It depends on the kind of layers.
-constexpr char kNotCounted[] =
-    "; not counted: what the model's layers compute of a batch";
+constexpr char kNotCounted[] = "; excludes activations";
 
 // Parameters that travel, and those that do not.
 struct ParameterCount {
@@ -240,31 +239,28 @@ std::string Filled(const v1::RunConfig& config) {
 std::string ExplainSurvey(const v1::RunConfig& config) {
   std::string text = absl::StrCat(
       Filled(config),
-      "\n# Its model depends on the clients' data. Before round 1 each tells, "
-      "of "
-      "its\n# training rows:\n"
-      "#   how many there are, the names of its columns, and its labels\n");
+      "\n"
+      "# The model depends on the clients' data. Before round 1, each client\n"
+      "# reports these statistics of its training rows:\n"
+      "#   - the row count, the column names and the distinct labels\n");
   if (!config.data().has_prepare()) return text;
   const int64_t rows = config.data().prepare().min_rows();
-  absl::StrAppend(
-      &text, "#   of a column of numbers, where there are ", rows,
-      " or more: how many, their sum and\n"
-      "#     that of their squares, the lowest and the highest one that ",
-      rows,
-      " rows reach,\n"
-      "#     and where quantiles are wanted how many lie where, in places "
-      "with ",
-      rows,
-      " rows\n"
-      "#   of any column but number {}: the values that stand in ",
-      rows,
-      " rows or more, and in how many\n"
-      "# All else stays there (data.prepare.min_rows).\n");
+  absl::StrAppendFormat(
+      &text,
+      "#   - for each numeric column with at least %d values: the count, sum\n"
+      "#     and sum of squares, the range without the %d lowest and highest\n"
+      "#     values and, if quantiles are needed, a histogram with at least\n"
+      "#     %d rows per bin\n"
+      "#   - for each column not declared as number {}: the values that occur\n"
+      "#     in at least %d rows, with their counts\n"
+      "# Clients withhold column statistics computed from fewer than\n"
+      "# data.prepare.min_rows rows.\n",
+      rows, rows - 1, rows, rows);
   return text;
 }
 
 std::string Explain(const v1::RunConfig& config, const RunCosts& costs) {
-  std::string text = absl::StrCat(Filled(config), "\n# What it costs:\n");
+  std::string text = absl::StrCat(Filled(config), "\n# Estimated costs:\n");
   const auto line = [&text](absl::string_view what, absl::string_view value) {
     absl::StrAppendFormat(&text, "#   %-28s%s\n", what, value);
   };
@@ -275,50 +271,51 @@ std::string Explain(const v1::RunConfig& config, const RunCosts& costs) {
                       costs.facts.classes > 0
                           ? absl::StrCat(", ", costs.facts.classes, " classes")
                           : "",
-                      ", ", costs.facts.parts, " parts"));
+                      ", ", costs.facts.parts, " partitions"));
   }
   line("parameters", absl::StrCat(costs.parameters));
   if (!WantsAnybody(config.cohort())) {
-    line("asks for", absl::StrCat("clients", WantedText(config.cohort())));
+    line("accepts only", absl::StrCat("clients", WantedText(config.cohort())));
   }
   if (config.model().has_exported()) {
-    line("repeats bit for bit",
-         "with one version of ONNX Runtime and one --onnx-threads");
+    line("exactly reproducible",
+         "with the same ONNX Runtime version and --onnx-threads");
   }
   if (costs.gossip) {
     line("peers", absl::StrCat(costs.clients));
-    line("a payload", FormatBytes(costs.payload_bytes));
-    line("sent, a peer and round",
+    line("payload size", FormatBytes(costs.payload_bytes));
+    line("sent per peer per round",
          absl::StrFormat("%s, %.3g payloads", FormatBytes(costs.bytes_per_peer),
                          costs.payloads_per_peer));
-    line("sent by all, all rounds", FormatBytes(costs.bytes_in_all));
+    line("total traffic, all rounds", FormatBytes(costs.bytes_in_all));
     line(
-        "memory of a peer",
+        "memory per peer",
         absl::StrCat(FormatBytes(costs.client_memory), ", ", costs.peer_vectors,
-                     " models and its rows, beside the program", kNotCounted));
-    line("  more, an edge in doubt", FormatBytes(costs.doubt_memory));
+                     " model copies plus data", kNotCounted));
+    line("  + per unresolved exchange", FormatBytes(costs.doubt_memory));
     if (costs.copy_memory > 0) {
-      line("  more, a peer that joins", FormatBytes(costs.copy_memory));
+      line("  + per joining peer", FormatBytes(costs.copy_memory));
     }
     if (costs.measuring_memory > 0) {
-      line("  more, the first peer",
+      line("  + on the first peer",
            absl::StrCat(FormatBytes(costs.measuring_memory),
-                        " and the rows that it measures on"));
+                        " plus data, for diagnostics.average_direction"));
     }
     return text;
   }
-  line("clients a round", absl::StrCat(costs.asked, " of ", costs.clients,
-                                       " asked, ", costs.needed, " needed"));
-  line("down, a client and task", FormatBytes(costs.bytes_down_per_client));
-  line("up, a client and task", FormatBytes(costs.bytes_up_per_client));
-  line("down, a round", FormatBytes(costs.bytes_down_per_round));
-  line("up, a round", FormatBytes(costs.bytes_up_per_round));
+  line("clients per round",
+       absl::StrCat(costs.asked, " of ", costs.clients, " selected, ",
+                    costs.needed, " needed"));
+  line("download per client task", FormatBytes(costs.bytes_down_per_client));
+  line("upload per client task", FormatBytes(costs.bytes_up_per_client));
+  line("download per round", FormatBytes(costs.bytes_down_per_round));
+  line("upload per round", FormatBytes(costs.bytes_up_per_round));
   if (costs.evaluation_bytes_down > 0) {
-    line("down, an evaluation", FormatBytes(costs.evaluation_bytes_down));
+    line("download per evaluation", FormatBytes(costs.evaluation_bytes_down));
   }
-  line("both ways, all rounds", FormatBytes(costs.bytes_in_all));
-  line("memory of the coordinator", FormatBytes(costs.coordinator_memory));
-  line("memory of a client",
+  line("total traffic, all rounds", FormatBytes(costs.bytes_in_all));
+  line("coordinator memory", FormatBytes(costs.coordinator_memory));
+  line("memory per client",
        absl::StrCat(FormatBytes(costs.client_memory), kNotCounted));
   return text;
 }

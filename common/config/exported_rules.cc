@@ -31,7 +31,7 @@ absl::Status CheckExportedClassNames(absl::Span<const std::string> names,
     if (is_number && label == i) continue;
     if (file.targets().elements > 1 || file.loss().first_class != 0) {
       return absl::InvalidArgumentError(
-          "the model takes its targets as numbers, so model.class_names must "
+          "the exported model takes numeric targets, so model.class_names must "
           "not be set and the labels must not be text");
     }
     if (is_number && file.loss().Ignores(label)) {
@@ -52,9 +52,10 @@ absl::Status CheckExportedSettings(const v1::RunConfig& config,
       [](const OnnxValue& input) { return input.type != OnnxType::kFloat; });
   if (config.data().has_prepare() &&
       (takes_integers || file.targets().elements > 1)) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        "data.prepare must not be set, as it would change the ",
-        takes_integers ? "integers" : "targets", " that the model takes"));
+    return absl::InvalidArgumentError(
+        absl::StrCat("data.prepare must not be set: it would alter the ",
+                     takes_integers ? "integer inputs" : "targets",
+                     " of the exported model"));
   }
   std::vector<const MeasureKind*> needed = GoalsOf(config.stop());
   needed.push_back(BestBy(config));
@@ -62,7 +63,7 @@ absl::Status CheckExportedSettings(const v1::RunConfig& config,
     if (measure == nullptr || FileHasMeasure(file, measure->name)) continue;
     return absl::InvalidArgumentError(absl::StrCat(
         measure->name, " is not measured for this model's loss and targets, ",
-        "so stop and checkpoints.best_by must not name it; use loss"));
+        "so stop and checkpoints.best_by cannot use it; use loss instead"));
   }
   return CheckExportedClassNames(ClassNamesOf(config.model()), file);
 }
@@ -82,8 +83,8 @@ absl::Status CheckExportedTargets(const v1::Model& model,
   for (size_t row = 0; row < targets.size(); ++row) {
     const absl::Status status = CheckTarget(*file, targets[row]);
     if (status.ok()) continue;
-    return absl::InvalidArgumentError(
-        absl::StrCat("row ", row + 1, " (from 1): ", status.message()));
+    return absl::InvalidArgumentError(absl::StrCat(
+        "row ", row + 1, " (counting from 1): ", status.message()));
   }
   return absl::OkStatus();
 }

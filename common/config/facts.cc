@@ -253,10 +253,10 @@ absl::StatusOr<DataFacts> ProbeData(const v1::RunConfig& given) {
     facts.class_names = names;
     if (kind == TargetKind::kClass && !names.empty() &&
         targets.labels.empty()) {
-      LogInfo("data.train: its labels, from ", names.front(), " to ",
-              names.back(), ", are names of ", names.size(),
-              " classes; model.classes in the run file, above them all, makes "
-              "them numbers");
+      LogInfo("data.train: treating the labels ", names.front(), " to ",
+              names.back(), " as the names of ", names.size(),
+              " classes; to use them as class indices, set model.classes above "
+              "the largest label");
     }
   }
   PARLEY_ASSIGN_OR_RETURN(const TargetMap map,

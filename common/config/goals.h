@@ -1,5 +1,4 @@
-// The measures that a run file can name: to end a run by, and to choose its
-// best model by.
+// The measures that stop conditions and checkpoints.best_by can name.
 #ifndef PARLEY_COMMON_CONFIG_GOALS_H_
 #define PARLEY_COMMON_CONFIG_GOALS_H_
 
@@ -13,23 +12,23 @@ namespace parley {
 
 struct MeasureKind {
   enum Of { kAll, kClasses, kReals };
-  // In evaluations, in Stop, and in small letters in Checkpoints.Measure.
+  // The metric's name, the Stop field, and Checkpoints.Measure in lower case.
   const char* name;
-  Of of;                // models
-  bool lower = false;   // is better
-  bool always = false;  // without evaluation.measures, too
+  Of of;                // the models that it applies to
+  bool lower = false;   // true if lower is better
+  bool always = false;  // true if computed even without evaluation.measures
 };
 
-// All that Stop has, in the order in which they are looked at.
+// Returns all measures of Stop, in the order in which they are checked.
 const std::vector<MeasureKind>& MeasureKinds();
 
-// Those of `stop` that are set.
+// Returns the measures for which `stop` sets a target.
 std::vector<const MeasureKind*> GoalsOf(const v1::Stop& stop);
-// The first of them that holds for the numbers of an evaluation; null: none.
+// Returns the first target that the metrics in `found` reach, or null.
 const MeasureKind* ReachedGoal(const v1::Stop& stop,
                                const std::map<std::string, double>& found);
 
-// Of checkpoints.best_by; null: it is not set.
+// Returns the measure that checkpoints.best_by names, or null if it is unset.
 const MeasureKind* BestBy(const v1::RunConfig& config);
 
 }  // namespace parley

@@ -151,8 +151,8 @@ AlgorithmTraits TraitsOf(const AlgorithmOptions& options) {
               .averages = false,
               .pairs = false,
               .no_averages =
-                  "whose peers follow each other by what they "
-                  "exchange",
+                  "whose peers track their neighbours' models through "
+                  "compressed updates",
               .states = 1,  // public copy
               .edge_states = true};
     case v1::Gossip::kAdPsgd:
@@ -162,7 +162,7 @@ AlgorithmTraits TraitsOf(const AlgorithmOptions& options) {
               .flows = false,
               .averages = false,
               .pairs = true,
-              .no_averages = "whose peers have no rounds in common",
+              .no_averages = "whose peers run asynchronously",
               .states = 1};  // x where Δ began
     case v1::Gossip::kExactAverage:
       return {.trains_first = true,
@@ -171,7 +171,7 @@ AlgorithmTraits TraitsOf(const AlgorithmOptions& options) {
               .flows = false,
               .averages = true,
               .pairs = false,
-              .no_averages = "which averages in every round",
+              .no_averages = "which already averages in every round",
               .states = 0};
     case v1::Gossip::ALGORITHM_NOT_SET:
       break;

@@ -1,5 +1,4 @@
-// The algorithms of message Gossip of run.proto: their numbers, and what each
-// needs.
+// The parameters and requirements of the gossip algorithms in run.proto.
 #ifndef PARLEY_COMMON_CONFIG_GOSSIP_ALGORITHM_H_
 #define PARLEY_COMMON_CONFIG_GOSSIP_ALGORITHM_H_
 
@@ -10,69 +9,66 @@
 
 namespace parley {
 
-// A gossip algorithm and its numbers; which of them count depends on `kind`,
-// the name of its field in message Gossip. Names are literals, or a
-// descriptor's.
+// An algorithm and its parameters. `kind` is the name of its field in message
+// Gossip and determines which parameters apply. Names must have static storage.
 struct AlgorithmOptions {
   absl::string_view kind = "d_sgd";
   bool combine = false;  // d_sgd: adapt then combine
   double momentum = 0;   // d_sgd, decent_lam
-  // Of those that send less than their numbers: the name of the field in
-  // message Choco; the share that top and random send; γ; the seed of the
-  // random places.
+  // For choco: the compressor's field name in message Choco, the fraction of
+  // elements that top and random send, γ, and the seed for random indices.
   absl::string_view compressor = {};
   double share = 1;
   double consensus_step = 1;
   uint64_t seed = 0;
 };
 
-// What an algorithm needs. What has no default here is to be said of each.
+// Every algorithm must set each field that has no default.
 struct AlgorithmTraits {
-  // Its local steps come before what it sends; else both go on at once.
+  // True if local steps finish before sending; otherwise the two overlap.
   bool trains_first;
-  // Needs W symmetric; and the same in all rounds.
+  // Whether the mixing matrix W must be symmetric, and constant across rounds.
   bool symmetric;
   bool fixed;
-  // Gives away instead of exchanging, whatever the graph.
+  // True if peers push shares one way instead of exchanging, on any graph.
   bool flows;
-  bool averages;  // exactly, in every round
-  // Peers have no rounds in common; two at a time take their mean.
+  bool averages;  // true if every round computes the exact average
+  // True if peers run asynchronously and average in pairs.
   bool pairs;
-  // Why it does not go with gossip.average_every; empty: it does.
+  // The reason why gossip.average_every is refused, or empty if it is allowed.
   absl::string_view no_averages;
-  // Models that it keeps beside x, the gradient and what a round needs.
+  // Model-sized state vectors, besides x, the gradient and per-round buffers.
   int states;
-  // Keeps one more for each neighbour.
+  // True if it also keeps one model-sized vector per neighbour.
   bool edge_states = false;
-  int sent_models = 1;  // in an exchange
-  // Wants (I + W)/2.
+  int sent_models = 1;  // per exchange
+  // True if it mixes with (I + W)/2 instead of W.
   bool lazy = false;
 };
 
-// With defaults filled in.
+// `config` must have its defaults filled in.
 AlgorithmOptions AlgorithmOptionsOf(const v1::RunConfig& config);
 
-// By the field that options.kind names, which there must be: a switch over all
-// of them does not compile without a new one.
+// Returns the oneof case that options.kind names. Aborts if there is none.
 v1::Gossip::AlgorithmCase AlgorithmOf(const AlgorithmOptions& options);
 AlgorithmTraits TraitsOf(const AlgorithmOptions& options);
 
-// Whether a round makes W·x of the x that peers send, so that it has a
-// contraction.
+// Returns whether a round computes W·x from the models x that peers send, so
+// that its contraction factor is defined.
 inline bool MixesWhatItSends(const AlgorithmTraits& traits) {
   return !traits.edge_states && !traits.pairs;
 }
 
-// The same of options.compressor.
+// Like AlgorithmOf, for options.compressor.
 v1::Choco::CompressorCase CompressorOf(const AlgorithmOptions& options);
 
-// Models that a peer holds at once: the algorithm's states, x and Δ, and three
-// times what it sends: the snapshot, what is mixed in, what arrives.
-// `neighbours` counts where it keeps one for each.
+// Returns the number of model-sized vectors that a peer holds at once: the
+// algorithm's states, x, Δ, and three per model sent (the snapshot, the mix and
+// the incoming model). `neighbours` matters only with edge_states.
 int64_t PeerVectors(const AlgorithmTraits& traits, int64_t neighbours);
 
-// With a compressor, for models of `elements` numbers with `size` bytes each:
-// how many are sent by those that leave some out, and the bytes of a payload.
+// For a compressed model of `elements` values of `size` bytes each, these
+// return how many values top and random send, and a payload's size in bytes.
 inline constexpr int64_t kInt8Block = 4096;  // numbers that share a scale
 int64_t SentNumbers(const AlgorithmOptions& options, int64_t elements);
 int64_t CompressedBytes(const AlgorithmOptions& options, int64_t size,

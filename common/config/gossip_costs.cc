@@ -80,7 +80,7 @@ absl::Status CountGossip(const v1::RunConfig& config, int64_t model_bytes,
                          RunCosts* costs) {
   if (config.data().partition().parts() == 0) {
     return absl::InvalidArgumentError(
-        "how many peers will there be? data.partition.parts says so");
+        "the number of peers is unknown: set data.partition.parts");
   }
   const AlgorithmOptions algorithm = AlgorithmOptionsOf(config);
   const AlgorithmTraits traits = TraitsOf(algorithm);

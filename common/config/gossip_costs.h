@@ -1,4 +1,4 @@
-// What a run costs its peers: a part of ComputeCosts (explain.h).
+// The gossip part of ComputeCosts (explain.h).
 #ifndef PARLEY_COMMON_CONFIG_GOSSIP_COSTS_H_
 #define PARLEY_COMMON_CONFIG_GOSSIP_COSTS_H_
 
@@ -10,8 +10,8 @@
 
 namespace parley {
 
-// Sets what RunCosts has of gossip, but for the peers' rows. InvalidArgument:
-// how many peers there will be is not said, or the graph cannot be made.
+// Fills in the gossip fields of *costs, excluding memory for data. Returns
+// InvalidArgument if the peer count is unset or the graph cannot be built.
 absl::Status CountGossip(const v1::RunConfig& config, int64_t model_bytes,
                          RunCosts* costs);
 

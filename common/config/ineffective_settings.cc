@@ -41,7 +41,8 @@ std::vector<std::string> IneffectiveSettings(const v1::RunConfig& config) {
     FillDefaults(&empty);
     const v1::Limits& defaults = empty.limits();
     const v1::Limits& limits = config.limits();
-    constexpr char kWhy[] = "with gossip, where no coordinator takes updates";
+    constexpr char kWhy[] =
+        "with gossip, because the coordinator receives no updates";
     warn_if(limits.staging_bytes() != defaults.staging_bytes(),
             "limits.staging_bytes", kWhy);
     warn_if(limits.staging_disk_bytes() != defaults.staging_disk_bytes(),

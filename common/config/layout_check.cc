@@ -79,14 +79,15 @@ absl::Status CheckExportedLayout(const std::string& path,
   if (shapes.inputs.size() != file->inputs().size()) {
     return absl::InvalidArgumentError(absl::StrCat(
         "the model takes ", file->inputs().size(), " inputs, but the data has ",
-        shapes.inputs.size(), ": supply an array for each"));
+        shapes.inputs.size(), ": supply one array per input"));
   }
   for (size_t i = 0; i < shapes.inputs.size(); ++i) {
     const OnnxValue& input = file->inputs()[i];
     if (scaled && input.type != OnnxType::kFloat) {
-      return absl::InvalidArgumentError(absl::StrCat(
-          "images are scaled to 0..1, but the model takes integers as ",
-          input.name, ": supply them as arrays"));
+      return absl::InvalidArgumentError(
+          absl::StrCat("images are scaled to 0..1, but the model expects "
+                       "integers for its input ",
+                       input.name, ": supply the images as arrays"));
     }
     PARLEY_RETURN_IF_ERROR(check(shapes.inputs[i], input));
   }
@@ -174,10 +175,9 @@ absl::Status CheckOwnColumnOrder(const v1::RunConfig& config,
     return absl::OkStatus();
   }
   return absl::InvalidArgumentError(
-      "the columns are sorted by name, which is not the file's order and may "
-      "not "
-      "be the exported model's: list them in the run file, as data { columns: "
-      "[...] }");
+      "the CSV columns would be sorted by name, which changes their order and "
+      "may not match the exported model: list them in the model's order in the "
+      "run file, as data { columns: [...] }");
 }
 
 }  // namespace parley

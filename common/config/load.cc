@@ -109,7 +109,7 @@ absl::StatusOr<int32_t> CountIndexed(const std::string& path) {
     if (absl::StripAsciiWhitespace(lines.line()).empty()) continue;
     int32_t part = 0;
     if (!absl::SimpleAtoi(lines.line(), &part) || part < 0 || part >= 1000000) {
-      return lines.Error("is no part, 0..999999");
+      return lines.Error("expected a partition number from 0 to 999999");
     }
     parts = std::max(parts, part + 1);
   }
@@ -173,7 +173,7 @@ absl::Status TakeExported(v1::RunConfig* config) {
                           HashFile(exported->path(), &bytes));
   if (!exported->hash().empty() && exported->hash() != hash) {
     return absl::InvalidArgumentError(
-        absl::StrCat(exported->path(), " has the hash ", hash, ", not ",
+        absl::StrCat(exported->path(), " has the hash ", hash, ", expected ",
                      exported->hash(), " (model.exported.hash)"));
   }
   PARLEY_ASSIGN_OR_RETURN(const auto file,
@@ -194,10 +194,10 @@ absl::Status TakeExported(v1::RunConfig* config) {
   }
   if (StepsBuffers(*config) && file->learned() < file->spec().elements()) {
     return absl::InvalidArgumentError(absl::StrCat(
-        exported->path(), " has running means and variances, such as of ",
+        exported->path(), " has running statistics, such as ",
         file->state().back().name,
-        ", which only mixing leaves whole: use it with gossip { d_sgd {} } "
-        "without momentum, push_sum, choco, ad_psgd or exact_average"));
+        ", which this gossip algorithm would corrupt: use push_sum, choco, "
+        "ad_psgd, exact_average, or d_sgd without momentum"));
   }
   if (!model->has_features()) model->set_features(file->features());
   if (!model->has_classes() && file->classes() > 0) {
@@ -207,8 +207,8 @@ absl::Status TakeExported(v1::RunConfig* config) {
       model->classes() != file->classes()) {
     return absl::InvalidArgumentError(absl::StrCat(
         exported->path(), " takes ", file->features(), " features and has ",
-        file->classes(), " classes, but the run file says ", model->features(),
-        " and ", model->classes()));
+        file->classes(), " classes, but model.features and model.classes are ",
+        model->features(), " and ", model->classes()));
   }
   return CheckExportedSettings(*config, *file);
 }

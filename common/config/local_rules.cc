@@ -28,23 +28,20 @@ void CheckLossNormalised(const v1::RunConfig& config, Complaints& complaints) {
   const std::string path = "local.step_size.loss_normalised";
   const v1::Model& model = config.model();
   if (!model.has_logistic() || model.logistic().bias()) {
-    complaints.Conflict(path,
-                        "must go with model { logistic { bias: false } }");
+    complaints.Conflict(path, "requires model { logistic { bias: false } }");
   }
   if (config.precision() != v1::FLOAT64) {
-    complaints.Conflict(path, "must go with precision FLOAT64");
+    complaints.Conflict(path, "requires precision: FLOAT64");
   }
   if (!IsPlainDescent(SolverOptionsOf(config.local()))) {
-    complaints.Conflict(
-        path,
-        "must go with local.gd, without momentum, weight_decay, proximal, "
-        "clip_norm and adam_w");
+    complaints.Conflict(path,
+                        "requires local.gd without momentum, weight_decay, "
+                        "proximal, clip_norm or adam_w");
   }
   if (!TraitsOf(config.aggregation()).weighted_mean) {
-    complaints.Conflict(
-        path,
-        "must go with aggregation fed_avg or uniform, by whose weights "
-        "it makes the clients' losses one");
+    complaints.Conflict(path,
+                        "requires aggregation fed_avg or uniform, whose "
+                        "weights are used to average the clients' losses");
   }
 }
 
@@ -55,19 +52,17 @@ void CheckExactProx(const v1::RunConfig& config, Complaints& complaints) {
       model.logistic().loss() != v1::Logistic::EXPONENTIAL ||
       model.logistic().bias()) {
     complaints.Conflict(
-        path,
-        "must go with model { logistic { loss: EXPONENTIAL bias: false } "
-        "}");
+        path, "requires model { logistic { loss: EXPONENTIAL bias: false } }");
   }
   if (config.precision() != v1::FLOAT64) {
-    complaints.Conflict(path, "must go with precision FLOAT64");
+    complaints.Conflict(path, "requires precision: FLOAT64");
   }
   if (config.local().has_step_size() ||
       !TakesPlainSteps(SolverOptionsOf(config.local()))) {
     complaints.Conflict(
         path,
-        "must go without step_size, momentum, weight_decay, proximal, "
-        "clip_norm and adam_w: it takes no steps");
+        "cannot be combined with step_size, momentum, weight_decay, proximal, "
+        "clip_norm or adam_w: it takes no gradient steps");
   }
 }
 
@@ -84,14 +79,14 @@ void CheckClassWeights(const v1::RunConfig& config, Complaints& complaints) {
   if (model.has_custom()) {
     complaints.Conflict(path,
                         "must not be set with a custom model, whose clients "
-                        "train as they do");
+                        "compute their own loss");
   } else if (model.has_exported()) {
     complaints.Conflict(
         path,
-        "must not be set with an exported model, whose loss "
-        "is its own: give it the weights before it is exported");
+        "must not be set with an exported model, which includes its loss: add "
+        "the weights to the loss before exporting");
   } else if (TargetKindOf(model) == TargetKind::kReal) {
-    complaints.Conflict(path, "must not be set, as the model has no classes");
+    complaints.Conflict(path, "must not be set for a regression model");
   } else if (const int64_t classes = StatedFacts(model).classes;
              listed && classes > 0 && local.class_weights_size() != classes) {
     complaints.Conflict(
@@ -120,10 +115,10 @@ void CheckRising(const std::string& path, Complaints& complaints,
         !complaints.InRange(absl::StrCat(path, "[", i - 1, "]"))) {
       continue;
     }
-    complaints.Conflict(here,
-                        absl::StrCat("is ", decay.at_rounds(i),
-                                     ": must be > the one before, which is ",
-                                     decay.at_rounds(i - 1)));
+    complaints.Conflict(
+        here, absl::StrCat("is ", decay.at_rounds(i),
+                           ": must be > the previous entry, which is ",
+                           decay.at_rounds(i - 1)));
   }
 }
 
@@ -139,15 +134,16 @@ void CheckLocalRules(const v1::RunConfig& config, Complaints& complaints) {
   const v1::LocalAlgorithm& local = config.local();
   CheckClassWeights(config, complaints);
   if (local.has_adam_w() && local.momentum() != 0) {
-    complaints.Conflict("local.momentum",
-                        "must not be set with adam_w, which has its own");
+    complaints.Conflict(
+        "local.momentum",
+        "must not be set with adam_w: use adam_w.beta1 instead");
   }
   if (local.kind_case() == v1::LocalAlgorithm::KIND_NOT_SET) {
     complaints.Missing("local", absl::StrCat("must have one of ", KindNames()));
   }
   if (local.has_exact_prox()) return CheckExactProx(config, complaints);
   if (!local.has_step_size()) {
-    complaints.Missing("local.step_size", "must have at least initial");
+    complaints.Missing("local.step_size", "set local.step_size.initial");
   }
   if (local.step_size().has_step_decay()) {
     CheckRising("local.step_size.step_decay.at_rounds", complaints,

@@ -1,4 +1,4 @@
-// What a run's local algorithm demands of its other fields.
+// Validates a run's `local` section against its other fields.
 #ifndef PARLEY_COMMON_CONFIG_LOCAL_RULES_H_
 #define PARLEY_COMMON_CONFIG_LOCAL_RULES_H_
 
@@ -7,7 +7,7 @@
 
 namespace parley {
 
-// A part of CheckRules (rules.h).
+// Called by CheckRules (rules.h).
 void CheckLocalRules(const v1::RunConfig& config, Complaints& complaints);
 
 }  // namespace parley

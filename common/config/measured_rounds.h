@@ -1,4 +1,4 @@
-// The rounds at which a run is measured more closely than at all others.
+// Selects the logarithmically spaced rounds at which diagnostics run.
 #ifndef PARLEY_COMMON_CONFIG_MEASURED_ROUNDS_H_
 #define PARLEY_COMMON_CONFIG_MEASURED_ROUNDS_H_
 
@@ -6,9 +6,9 @@
 
 namespace parley {
 
-// Whether `round`, from 1, is ceil(10^(j/per_decade)) for some whole j >= 0:
-// every round at first, then `per_decade` in each factor of ten, the powers of
-// ten among them.
+// Returns whether `round` (1-based) is ceil(10^(j/per_decade)) for an integer j
+// >= 0. This selects every early round, then `per_decade` rounds per factor of
+// ten, including the powers of ten.
 bool IsMeasured(int64_t round, int32_t per_decade);
 
 }  // namespace parley

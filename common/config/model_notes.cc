@@ -53,15 +53,15 @@ v1::RunConfig ModelPart(const v1::RunConfig& config) {
 absl::StatusOr<v1::RunConfig> ModelOfNotes(const FileNotes& notes) {
   const auto model = notes.find(kModelNote);
   if (model == notes.end()) {
-    return absl::NotFoundError("the file does not say what model it has");
+    return absl::NotFoundError("the file's metadata has no model description");
   }
   v1::RunConfig part;
   google::protobuf::TextFormat::Parser parser;
   parser.AllowUnknownField(true);  // of a later release
   if (!parser.ParseFromString(model->second, &part)) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("what the file says of its model is malformed: ",
-                     model->second.substr(0, 100)));
+    return absl::InvalidArgumentError(absl::StrCat(
+        "the model description in the file's metadata is malformed: ",
+        model->second.substr(0, 100)));
   }
   return part;
 }

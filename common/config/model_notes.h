@@ -1,4 +1,4 @@
-// What a model's file says of the data that the model takes, and of itself.
+// Metadata in a saved model file that describes the model and its inputs.
 #ifndef PARLEY_COMMON_CONFIG_MODEL_NOTES_H_
 #define PARLEY_COMMON_CONFIG_MODEL_NOTES_H_
 
@@ -9,20 +9,20 @@
 namespace parley {
 
 inline constexpr char kModelNote[] = "model";
-// The round that the model is of, where a file tells it.
+// The optional metadata key for the round that produced the model.
 inline constexpr char kRoundNote[] = "parley_round";
 
-// Of a run whose facts are stated: "columns" and "class_names", as lists in
-// JSON, each where there are some; and "model", a run file with all that is
-// needed to use the model, unless that is custom.
+// Returns "columns" and "class_names" as JSON lists, unless they are empty, and
+// "model", which is ModelPart as text, unless the model is custom. StateFacts
+// must have been applied to `config`.
 FileNotes ModelNotes(const v1::RunConfig& config);
 
-// What "model" says: the model, its precision, and how data is prepared for it.
-// NotFound: the file does not say it, as those of Parley 0.1 and of custom
-// models. InvalidArgument: it is malformed.
+// Parses the "model" entry. Returns NotFound if it is absent, as for custom
+// models and files of Parley 0.1, and InvalidArgument if it is malformed.
 absl::StatusOr<v1::RunConfig> ModelOfNotes(const FileNotes& notes);
 
-// The part of a run's configuration that it is.
+// Returns the fields needed to use the model: its definition, its precision and
+// the preparation of its inputs.
 v1::RunConfig ModelPart(const v1::RunConfig& config);
 
 }  // namespace parley

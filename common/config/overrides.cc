@@ -44,21 +44,21 @@ std::string Takes(const FieldDescriptor& field) {
   switch (field.cpp_type()) {
     case FieldDescriptor::CPPTYPE_INT32:
     case FieldDescriptor::CPPTYPE_INT64:
-      return "a whole number";
+      return "an integer";
     case FieldDescriptor::CPPTYPE_UINT32:
     case FieldDescriptor::CPPTYPE_UINT64:
-      return "a whole number >= 0";
+      return "an integer >= 0";
     case FieldDescriptor::CPPTYPE_FLOAT:
     case FieldDescriptor::CPPTYPE_DOUBLE:
       return "a number";
     case FieldDescriptor::CPPTYPE_BOOL:
       return "true or false";
     case FieldDescriptor::CPPTYPE_ENUM:
-      return "a name";
+      return "an enum value name";
     case FieldDescriptor::CPPTYPE_STRING:
-      return "a text";
+      return "a string";
     case FieldDescriptor::CPPTYPE_MESSAGE:
-      return "fields in braces, or {}";
+      return "a block in braces, such as {}";
   }
   return "";
 }
@@ -78,9 +78,10 @@ std::string AsText(const FieldDescriptor& field, absl::string_view value) {
 absl::StatusOr<std::unique_ptr<Message>> ParseValue(
     const Message& like, const FieldDescriptor& field, const std::string& path,
     absl::string_view value) {
-  const absl::Status wrong = Invalid(absl::StrCat(
-      path, " takes ", field.is_repeated() ? "a list of, or one of: " : "",
-      Takes(field), ", not ", value.empty() ? "nothing" : value));
+  const absl::Status wrong = Invalid(
+      absl::StrCat(path, " must be ", Takes(field),
+                   field.is_repeated() ? ", or a list of such values" : "",
+                   ", got ", value.empty() ? "an empty value" : value));
   if (field.enum_type() != nullptr && !value.empty() &&
       absl::ascii_isalpha(value[0]) &&
       field.enum_type()->FindValueByName(std::string(value)) == nullptr) {
@@ -129,9 +130,9 @@ class Override {
 
   absl::Status Apply(Message* message) {
     if (!ParseFieldPath(path_, &segments_)) {
-      return Invalid(absl::StrCat(path_,
-                                  " is no field path, like data.train "
-                                  "or round_values[0].name"));
+      return Invalid(absl::StrCat(
+          "invalid field path \"", path_,
+          "\": expected a path such as data.train or round_values[0].name"));
     }
     return Descend(0, message);
   }
@@ -147,23 +148,27 @@ class Override {
     const Reflection& reflection = *message->GetReflection();
     if (segment.index >= 0) {
       if (!field->is_repeated() || field->is_map()) {
-        return Invalid(absl::StrCat(segment.name, " is no list"));
+        return Invalid(absl::StrCat(segment.name, " is not a list"));
       }
       const int size = reflection.FieldSize(*message, field);
       if (segment.index > size) {
-        return Invalid(absl::StrCat(segment.name, " has ", size, " elements"));
+        return Invalid(absl::StrCat(segment.name,
+                                    " index is out of range: the list has ",
+                                    size, " elements"));
       }
     }
     if (depth + 1 == segments_.size()) return Set(*field, segment, message);
     if (field->is_map()) return SetEntry(*field, depth + 1, message);
     if (field->cpp_type() != FieldDescriptor::CPPTYPE_MESSAGE) {
-      return Invalid(absl::StrCat(segment.name, " has no fields"));
+      return Invalid(absl::StrCat(segment.name,
+                                  " is a single value and has no subfields"));
     }
     if (!field->is_repeated()) {
       return Descend(depth + 1, reflection.MutableMessage(message, field));
     }
     if (segment.index < 0) {
-      return Invalid(absl::StrCat(segment.name, " is a list: say which, as ",
+      return Invalid(absl::StrCat(segment.name,
+                                  " is a list: specify an index, such as ",
                                   segment.name, "[0]"));
     }
     return Descend(
@@ -187,7 +192,8 @@ class Override {
       }
       message->MergeFrom(*parsed);
     } else if (reflection.FieldSize(*parsed, &field) != 1) {
-      return Invalid(absl::StrCat(path_, " takes one element"));
+      return Invalid(
+          absl::StrCat(path_, " must be a single element, not a list"));
     } else {
       ReplaceElement(*parsed, field, segment.index, message);
     }
@@ -198,7 +204,8 @@ class Override {
   absl::Status SetEntry(const FieldDescriptor& field, size_t depth,
                         Message* message) {
     if (depth + 1 != segments_.size() || segments_[depth].index >= 0) {
-      return Invalid(absl::StrCat(path_, " runs past a map's key"));
+      return Invalid(
+          absl::StrCat(path_, " is invalid: nothing may follow a map key"));
     }
     const FieldDescriptor* value =
         field.message_type()->FindFieldByName("value");
@@ -223,7 +230,7 @@ absl::StatusOr<std::string> ApplyOverride(absl::string_view text,
                                           Message* message) {
   const size_t equals = text.find('=');
   if (equals == absl::string_view::npos) {
-    return Invalid("must be field.path=value");
+    return Invalid("expected field.path=value");
   }
   const absl::string_view path =
       absl::StripAsciiWhitespace(text.substr(0, equals));

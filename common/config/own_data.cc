@@ -43,8 +43,7 @@ absl::Status Complete(const v1::RunConfig& config, Kind& kind) {
     const v1::Text& like = train ? data.train().text() : data.test().text();
     if (like.alphabet().empty()) {
       return absl::InvalidArgumentError(absl::StrCat(
-          "clients' own text needs an alphabet that is the same for all: set "
-          "data.",
+          "clients with their own text data need a shared alphabet: set data.",
           train ? "train" : "test", ".text.alphabet in the run file"));
     }
     text.alphabet = like.alphabet();
@@ -92,8 +91,7 @@ absl::StatusOr<RowSplit> SplitOwn(const v1::Data& data,
                                   const SourceTargets& targets, uint64_t seed) {
   if (!data.held_out_by_column().empty() && targets.groups.empty()) {
     return absl::InvalidArgumentError(
-        "the run holds rows out by a column (data.held_out_by_column), which "
-        "only CSV files have");
+        "the run sets data.held_out_by_column, which requires CSV data");
   }
   std::vector<int64_t> rows(targets.values.size());
   std::iota(rows.begin(), rows.end(), 0);
@@ -116,9 +114,9 @@ absl::StatusOr<TargetMap> MapOfOwn(const v1::RunConfig& config,
       return absl::InvalidArgumentError(absl::StrCat(
           "the labels are text, such as \"",
           absl::CEscape(told.labels[0].substr(0, 40)),
-          "\", which each client would number in its own way: write them as "
-          "whole numbers, the same on all clients, or list them in the run "
-          "file, as model { class_names: [\"",
+          "\", which each client could number differently: use the same "
+          "integer labels on all clients, or list them in the run file, as "
+          "model { class_names: [\"",
           absl::StrJoin(
               told.labels.begin(),
               told.labels.begin() + static_cast<int64_t>(std::min<size_t>(
@@ -139,7 +137,7 @@ absl::StatusOr<TargetMap> MapOfOwn(const v1::RunConfig& config,
   const auto refuse = [&](size_t row, const std::string& allowed) {
     return absl::InvalidArgumentError(absl::StrCat(
         "row ", row + 1, ": the label is ", FormatNumber(targets[row]),
-        ": a client's own labels must be ", allowed));
+        ", but labels must be ", allowed));
   };
   if (kind == TargetKind::kSign) {
     const bool zero =
@@ -157,8 +155,8 @@ absl::StatusOr<TargetMap> MapOfOwn(const v1::RunConfig& config,
     if (targets[row] != std::floor(targets[row]) || targets[row] < 0 ||
         targets[row] >= static_cast<double>(classes)) {
       return refuse(row,
-                    absl::StrCat("whole numbers from 0 to ", classes - 1,
-                                 ", as the run has ", classes, " classes"));
+                    absl::StrCat("integers from 0 to ", classes - 1,
+                                 " because the run has ", classes, " classes"));
     }
   }
   return TargetMap::Create(kind, {static_cast<double>(classes - 1)});
@@ -186,8 +184,8 @@ absl::StatusOr<PartData<T>> LoadOwn(const std::string& spec,
                                     const v1::RunConfig& config) {
   if (!config.model().has_features() && !config.model().has_custom()) {
     return absl::InvalidArgumentError(
-        "model.features is unknown: set it in the run file, so that data of "
-        "the clients' own can be checked against it");
+        "model.features is unknown: set it in the run file, so that each "
+        "client's data can be checked against it");
   }
   DataSource source;
   source.seed = config.seed();
@@ -198,7 +196,7 @@ absl::StatusOr<PartData<T>> LoadOwn(const std::string& spec,
   auto& [examples, targets] = loaded;
   if (MayBeShifted(config.data(), source, targets)) {
     targets.doubts.push_back(
-        "its indices are taken to start at 1, but those of the run's data "
+        "assuming that feature indices start at 1, but in the run's data they "
         "start at 0: add zero_based=yes or zero_based=no");
   }
   LogNotes(absl::StrCat("--data ", spec), targets);

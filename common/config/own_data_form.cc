@@ -222,7 +222,7 @@ absl::StatusOr<Kind> ReadOwnDataForm(absl::string_view spec) {
     if (std::optional<Kind> kind = form.read(parts.second)) return *kind;
   }
   return absl::InvalidArgumentError(absl::StrCat(
-      "\"", spec, "\" names no data: must be one of ", OwnDataForms()));
+      "invalid data source \"", spec, "\": expected one of ", OwnDataForms()));
 }
 
 absl::Status CheckOwnData(absl::string_view spec) {

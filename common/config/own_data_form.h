@@ -1,4 +1,4 @@
-// The word by which a client names data of its own, such as
+// Parses the --data value that specifies a client's own data, such as
 // csv:mine.csv,target=y.
 #ifndef PARLEY_COMMON_CONFIG_OWN_DATA_FORM_H_
 #define PARLEY_COMMON_CONFIG_OWN_DATA_FORM_H_
@@ -11,12 +11,12 @@
 
 namespace parley {
 
-// The forms of such a word, as people are told: "libsvm:PATH, ...".
+// Returns the accepted forms for use in messages: "libsvm:PATH, ...".
 std::string OwnDataForms();
 
-// Options stand behind the path in any order, spaces around them do not count,
-// and a path may begin with ~/. Paths and names of columns may have commas in
-// them. InvalidArgument: `spec` is of none of the forms; they are listed.
+// Options follow the path in any order, and surrounding spaces are ignored. A
+// path may begin with ~/. Paths and column names may contain commas. Returns
+// InvalidArgument, listing the accepted forms, if `spec` matches none of them.
 absl::StatusOr<decltype(DataSource::kind)> ReadOwnDataForm(
     absl::string_view spec);
 absl::Status CheckOwnData(absl::string_view spec);

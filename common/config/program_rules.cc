@@ -40,7 +40,7 @@ void CheckScaffold(const v1::RunConfig& config, Complaints& complaints) {
 void CheckFedBuff(const v1::RunConfig& config, Complaints& complaints) {
   const v1::Cohort& cohort = config.cohort();
   Exclusion exclude{complaints, "aggregation.fed_buff",
-                    ": a round waits for no particular client"};
+                    ": asynchronous rounds do not wait for specific clients"};
   exclude(cohort.over_selection() > 0, "cohort.over_selection");
   exclude(cohort.deadline_seconds() > 0, "cohort.deadline_seconds");
   exclude(cohort.quorum() < 1, "cohort.quorum");
@@ -69,7 +69,7 @@ void CheckEvaluationOnly(const v1::RunConfig& config, Complaints& complaints) {
   exclude(!config.evaluation().federated(), "evaluation.held_out: false");
   if (config.has_gossip()) {
     complaints.Conflict("evaluation.only",
-                        "must not be set with gossip, whose peers train");
+                        "must not be set with gossip, which always trains");
   }
   exclude(!config.has_gossip() && !config.aggregation().has_fed_avg(),
           "an aggregation strategy");

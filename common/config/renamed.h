@@ -1,5 +1,4 @@
-// Fields of a run file that go by two names: today's, and the one that programs
-// of Parley 0.1 know.
+// Run-file fields that have both a current name and a name from Parley 0.1.
 #ifndef PARLEY_COMMON_CONFIG_RENAMED_H_
 #define PARLEY_COMMON_CONFIG_RENAMED_H_
 
@@ -10,14 +9,14 @@
 
 namespace parley {
 
-// The path of the same field by its other name: "run.evaluation.central" of
-// "run.evaluation.test_set", and the other way round. Empty where it has one.
+// Maps "run.evaluation.test_set" to "run.evaluation.central" and vice versa.
+// Returns an empty string if the field has only one name.
 std::string OtherName(absl::string_view path);
 
-// What is set by its new name, from then on by its old one. Where both are set
-// and differ they stay: ValidateRun reports it.
+// Moves values from the new fields to the old ones. If both are set and differ,
+// leaves them for ValidateRun to report.
 void UseOldNames(v1::Evaluation* evaluation);
-// The other way round, for people to read.
+// Moves values from the old fields to the new ones, for display.
 void UseNewNames(v1::Evaluation* evaluation);
 
 }  // namespace parley

@@ -76,10 +76,9 @@ class Rules : private Complaints {
  private:
   void CheckName() {
     if (IsRunName(config_.name())) return;
-    Value("name",
-          absl::StrCat("is \"", config_.name(),
-                       "\": must be 1 to 64 of A-Z a-z 0-9 . _ -, the first no "
-                       "dot"));
+    Value("name", absl::StrCat("is \"", config_.name(),
+                               "\": must be 1 to 64 characters from A-Z a-z "
+                               "0-9 . _ - and not start with a dot"));
   }
 
   void CheckTags() {
@@ -90,8 +89,9 @@ class Rules : private Complaints {
     for (int i = 0; i < config_.tags_size(); ++i) {
       if (IsTag(config_.tags(i))) continue;
       Value(absl::StrCat("tags[", i, "]"),
-            absl::StrCat("is \"", config_.tags(i),
-                         "\": must be 1 to 64 of A-Z a-z 0-9 . _ -"));
+            absl::StrCat(
+                "is \"", config_.tags(i),
+                "\": must be 1 to 64 characters from A-Z a-z 0-9 . _ -"));
     }
   }
 
@@ -119,12 +119,12 @@ class Rules : private Complaints {
       NotEmpty("model.custom.name", custom.name());
       if (custom.spec().tensors().empty()) {
         Missing("model.custom.spec.tensors",
-                "must list the parameters of a custom model, or start.file be "
-                "a .safetensors or .npz with them");
+                "list the custom model's tensors, or set start.file to a "
+                ".safetensors or .npz file that contains them");
       } else if (custom.spec().dtype() != config_.precision()) {
         Conflict("model.custom.spec.dtype",
                  absl::StrCat("is ", v1::DType_Name(custom.spec().dtype()),
-                              ": must be as precision, which is ",
+                              ": must match precision, which is ",
                               v1::DType_Name(config_.precision())));
       }
       for (int i = 0; i < custom.merge_size(); ++i) {
@@ -138,19 +138,19 @@ class Rules : private Complaints {
     if (model.has_classes() && kind == TargetKind::kReal) {
       Conflict("model.classes",
                absl::StrCat("is ", model.classes(),
-                            ": must not be set, as the model has none"));
+                            ": must not be set for a regression model"));
     }
     if (model.has_classes() && kind == TargetKind::kSign &&
         model.classes() != 2 && InRange("model.classes")) {
       Conflict("model.classes",
-               absl::StrCat("is ", model.classes(), ": must be 2 with ",
+               absl::StrCat("is ", model.classes(), ": must be 2 for model.",
                             KindOf(model)));
     }
     if (model.has_cnn()) CheckCnn(model);
     // Of other models the clients' data tells, which is asked for it.
     const bool surveyed = !model.has_cnn() && !model.has_embedding_mlp();
     if (config_.data().has_train() || surveyed) return;
-    constexpr char kWhy[] = "must be set where there is no data.train";
+    constexpr char kWhy[] = "must be set if there is no data.train";
     if (!model.has_features() && !model.has_cnn()) {
       Missing("model.features", kWhy);
     }
@@ -162,8 +162,7 @@ class Rules : private Complaints {
   void CheckExported(const v1::Exported& exported) {
     NotEmpty("model.exported.path", exported.path());
     if (config_.precision() != v1::FLOAT32) {
-      Conflict("model.exported",
-               "must go with precision FLOAT32, in which it is computed");
+      Conflict("model.exported", "requires precision: FLOAT32");
     }
   }
 
@@ -185,8 +184,8 @@ class Rules : private Complaints {
     const bool some = cnn.has_channels() || cnn.has_height() || cnn.has_width();
     if (some || !config_.data().has_train()) {
       const char* const why =
-          some ? "must be set, as another one of channels, height, width is"
-               : "must be set where there is no data.train";
+          some ? "channels, height and width must be set together"
+               : "must be set if there is no data.train";
       if (!cnn.has_channels()) Missing("model.cnn.channels", why);
       if (!cnn.has_height()) Missing("model.cnn.height", why);
       if (!cnn.has_width()) Missing("model.cnn.width", why);
@@ -208,11 +207,11 @@ class Rules : private Complaints {
     NotEmpty("aggregation.custom.name", custom.name());
     if (custom.has_spec()) {
       Conflict("aggregation.custom.spec",
-               "must not be set, as only a custom model has one");
+               "must not be set: it applies only to model.custom");
     }
     if (custom.merge_size() > 0) {
       Conflict("aggregation.custom.merge",
-               "must not be set, as it is for a custom model");
+               "must not be set: it applies only to model.custom");
     }
   }
 
@@ -220,9 +219,9 @@ class Rules : private Complaints {
     const v1::Cohort& cohort = config_.cohort();
     if (!cohort.has_min()) {
       if (!config_.data().has_train()) {
-        Missing("cohort.min",
-                "must say how many clients a round waits for where there is no "
-                "data.train");
+        Missing(
+            "cohort.min",
+            "without data.train, set it to the number of clients to wait for");
       }
       return;
     }
@@ -272,9 +271,8 @@ class Rules : private Complaints {
   // Of a field that has the other value by its other name.
   void Contradiction(const std::string& path, bool value) {
     const auto name = [](bool x) { return x ? "true" : "false"; };
-    Conflict(path,
-             absl::StrCat("is ", name(value), ": must be as ", OtherName(path),
-                          ", its other name, which is ", name(!value)));
+    Conflict(path, absl::StrCat("is ", name(value), ": must match its alias ",
+                                OtherName(path), ", which is ", name(!value)));
   }
 
   void CheckStop() {
@@ -298,15 +296,17 @@ class Rules : private Complaints {
       Conflict(path, "needs evaluation.every >= 1");
     } else if (!kind.always && !Measures(config_) &&
                !config_.model().has_custom()) {
-      Conflict(path, "needs evaluation.measures");
+      Conflict(path, "needs evaluation.measures: true");
     }
     if (kind.of == MeasureKind::kClasses && !MayHaveAccuracy(config_.model())) {
-      Conflict(path, "must not be set, as the model has no classes");
+      Conflict(path,
+               "needs a classification model, but this is a regression model");
     } else if (kind.of == MeasureKind::kReals &&
                MayHaveAccuracy(config_.model()) &&
                !config_.model().has_custom() &&
                config_.model().kind_case() != v1::Model::KIND_NOT_SET) {
-      Conflict(path, "must not be set, as the model tells classes");
+      Conflict(path,
+               "needs a regression model, but this is a classification model");
     }
   }
 
@@ -316,7 +316,8 @@ class Rules : private Complaints {
     CheckMeasured("checkpoints.best_by", *by);
     if (config_.checkpoints().has_best() && !config_.checkpoints().best()) {
       Conflict("checkpoints.best_by",
-               "must not be set with best: false, which keeps none");
+               "must not be set with best: false, which disables saving the "
+               "best model");
     }
   }
 
@@ -330,8 +331,8 @@ class Rules : private Complaints {
       case v1::Start::kRandom:
         if (!config_.model().has_custom()) return;
         return Conflict("start.random",
-                        "must not be set with a custom model: zeros, file or "
-                        "run");
+                        "must not be set with a custom model: use start.zeros, "
+                        "start.file or start.run");
       case v1::Start::kZeros:
       case v1::Start::KIND_NOT_SET:
         return;
@@ -346,15 +347,16 @@ class Rules : private Complaints {
       if (!IsValueName(value.name())) {
         Value(path + ".name",
               absl::StrCat("is \"", value.name(),
-                           "\": must be lower-case letters, digits and _, the "
-                           "first a letter"));
+                           "\": must start with a lower-case letter and "
+                           "contain only a-z, 0-9 and _"));
       } else if (!names.insert(value.name()).second) {
-        Conflict(path + ".name", absl::StrCat("is \"", value.name(),
-                                              "\": must not be there twice"));
+        Conflict(path + ".name",
+                 absl::StrCat("is \"", value.name(),
+                              "\", which duplicates an earlier entry"));
       } else if (value.name() == "log_loss") {
         Conflict(path + ".name",
-                 "is \"log_loss\": must be another, as "
-                 "local.step_size.loss_normalised sends that");
+                 "is \"log_loss\": this name is reserved for "
+                 "local.step_size.loss_normalised");
       } else if (value.name() == "step_size" &&
                  config_.local().step_size().has_loss_normalised()) {
         Conflict(path + ".name",

@@ -29,7 +29,7 @@ void CheckAlgorithm(const v1::Gossip& gossip, const AlgorithmOptions& algorithm,
   if (traits.averages && gossip.has_topology()) {
     complaints.Conflict("gossip.topology",
                         absl::StrCat("must not be set with ", algorithm.kind,
-                                     ", which goes along a ring of all peers"));
+                                     ", which always uses a ring all-reduce"));
   }
   if (!traits.no_averages.empty() && gossip.average_every() > 0) {
     complaints.Conflict("gossip.average_every",
@@ -42,13 +42,13 @@ void CheckAlgorithm(const v1::Gossip& gossip, const AlgorithmOptions& algorithm,
     complaints.Conflict(
         "gossip.topology",
         absl::StrCat("is ", topology.directed ? "directed " : "", topology.kind,
-                     ": must have no directed edges with ", algorithm.kind,
-                     ", as ring and base have none"));
+                     ": must be undirected with ", algorithm.kind,
+                     " (for example, ring or base)"));
   } else if (traits.fixed && ChangesByRound(topology)) {
     complaints.Conflict("gossip.topology",
                         absl::StrCat("is ", topology.kind,
                                      ": must be the same in all rounds with ",
-                                     algorithm.kind, ", as ring is"));
+                                     algorithm.kind, " (for example, ring)"));
   }
 }
 
@@ -62,7 +62,7 @@ void CheckCohort(const v1::Cohort& cohort, Complaints& complaints) {
       continue;
     }
     Refuse(true, absl::StrCat("cohort.", field->name()),
-           ": all peers take part", complaints);
+           ": all peers take part in every round", complaints);
   }
 }
 
@@ -84,7 +84,7 @@ void CheckAdaptiveConsensus(const v1::RunConfig& config,
       !step_size.has_step_decay() && !step_size.has_over_rounds()) {
     complaints.Conflict(
         "gossip.d_sgd.adaptive_consensus",
-        "needs a local.step_size that falls: step_decay or over_rounds");
+        "needs a decaying local.step_size: step_decay or over_rounds");
   }
 }
 
@@ -138,26 +138,27 @@ void CheckGossipRules(const v1::RunConfig& config, Complaints& complaints) {
   CheckAlgorithm(gossip, AlgorithmOptionsOf(config), complaints);
   CheckAdaptiveConsensus(config, complaints);
 
-  Refuse(config.has_aggregation(), "aggregation", ": no coordinator aggregates",
-         complaints);
+  Refuse(config.has_aggregation(), "aggregation",
+         ": peers average their models without the coordinator", complaints);
   CheckCohort(config.cohort(), complaints);
-  Refuse(config.has_wire(), "wire", ": peers send what they compute with",
-         complaints);
+  Refuse(config.has_wire(), "wire",
+         ": peers send models in the run's precision", complaints);
   Refuse(config.has_checkpoints(), "checkpoints", "", complaints);
   Refuse(!config.round_values().empty(), "round_values",
-         ": no coordinator sends them", complaints);
+         ": the coordinator sends no per-round tasks", complaints);
   Refuse(config.local().step_size().has_loss_normalised(),
-         "local.step_size.loss_normalised", ": no peer knows the loss of all",
+         "local.step_size.loss_normalised", ": no peer knows the global loss",
          complaints);
   Refuse(config.stop().wall_seconds() > 0, "stop.wall_seconds",
-         ": no coordinator times its rounds", complaints);
+         ": the coordinator does not schedule the rounds", complaints);
   if (const int32_t peers = config.data().partition().parts();
       peers > config.limits().clients() &&
       complaints.InRange("limits.clients") &&
       complaints.InRange("data.partition.parts")) {
-    complaints.Conflict("limits.clients",
-                        absl::StrCat("is ", config.limits().clients(),
-                                     ": must be >= the ", peers, " peers"));
+    complaints.Conflict(
+        "limits.clients",
+        absl::StrCat("is ", config.limits().clients(),
+                     ": must be >= the number of peers (", peers, ")"));
   }
   const AlgorithmOptions algorithm = AlgorithmOptionsOf(config);
   for (const MeasureKind* const goal : GoalsOf(config.stop())) {
@@ -169,10 +170,10 @@ void CheckGossipRules(const v1::RunConfig& config, Complaints& complaints) {
   for (const v1::TensorSpec& tensor :
        config.model().custom().spec().tensors()) {
     if (tensor.merge() != v1::LOCAL) continue;
-    complaints.Conflict("model.custom.spec",
-                        absl::StrCat("has ", tensor.name(),
-                                     ", merged by LOCAL: must not be with "
-                                     "gossip, where all tensors are averaged"));
+    complaints.Conflict(
+        "model.custom.spec",
+        absl::StrCat("has the tensor ", tensor.name(),
+                     " with merge: LOCAL, but gossip averages all tensors"));
     break;
   }
 }

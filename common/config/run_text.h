@@ -1,4 +1,4 @@
-// Run files as people wrote them, changed in places.
+// Edits run files while preserving their layout and comments.
 #ifndef PARLEY_COMMON_CONFIG_RUN_TEXT_H_
 #define PARLEY_COMMON_CONFIG_RUN_TEXT_H_
 
@@ -10,15 +10,15 @@
 
 namespace parley {
 
-// `text`, a run file, with what has to change for it to say `config`; the rest
-// stays as it is, comments too.
+// Returns the run file `text`, minimally edited so that it parses as `config`.
+// Falls back to PrintRun(config) if it cannot be edited in place.
 std::string ChangeRunText(absl::string_view text, const v1::RunConfig& config);
 
-// Where a run's folder keeps what PrintWritten says.
+// The file in a run folder that holds the output of PrintWritten.
 inline constexpr char kWrittenFile[] = "written.textproto";
 
-// The run file that says what somebody wrote, with the overrides in their
-// places, without defaults, and of use in any folder.
+// Returns the user's run file with overrides applied and paths made absolute,
+// but without defaults.
 inline std::string PrintWritten(const WrittenRun& run) {
   return ChangeRunText(run.text, run.written);
 }

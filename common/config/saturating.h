@@ -1,4 +1,4 @@
-// Sums and products of numbers >= 0 that stay at the highest there is.
+// Addition and multiplication of non-negative values, saturating at INT64_MAX.
 #ifndef PARLEY_COMMON_CONFIG_SATURATING_H_
 #define PARLEY_COMMON_CONFIG_SATURATING_H_
 

@@ -50,8 +50,9 @@ absl::StatusOr<ParameterVector> StartOf(const v1::RunConfig& config) {
       [[fallthrough]];
     case v1::Start::kRun:
       return absl::FailedPreconditionError(
-          "start.run, and start.file with a checkpoint, are for a coordinator; "
-          "`parley model export` makes a .safetensors file of either");
+          "only a coordinator can start from start.run or a checkpoint: "
+          "convert it with `parley model export` and set start.file to the "
+          ".safetensors file");
     case v1::Start::kRandom:
     case v1::Start::kZeros:
     case v1::Start::KIND_NOT_SET:

@@ -237,14 +237,14 @@ absl::Status StateClasses(const std::vector<ClientSummary>& clients,
       labels.push_back(LabelsOf(client));
     }
     return absl::InvalidArgumentError(absl::StrCat(
-        "the clients' labels do not go together: ", absl::StrJoin(labels, "; "),
-        "; a client may call them as others do by --data ...,replace=",
+        "the clients' labels are incompatible: ", absl::StrJoin(labels, "; "),
+        "; a client can map its labels with --data ...,replace=",
         "COLUMN:THEIRS=OURS (", map.status().message(), ")"));
   }
   if (model->has_classes() && map->classes() > model->classes()) {
     return absl::InvalidArgumentError(absl::StrCat(
         "the clients have ", map->classes(),
-        " classes together, but model.classes is ", model->classes()));
+        " classes in total, but model.classes is ", model->classes()));
   }
   if (!names.empty()) {
     model->mutable_class_names()->Assign(names.begin(), names.end());
@@ -271,17 +271,18 @@ absl::StatusOr<std::map<std::string, std::vector<ClientColumn>>> ColumnsOf(
     for (const auto& [name, told] : columns) {
       if (has.contains(name)) continue;
       lacks.push_back(absl::StrCat(client.client, " has no column ", name,
-                                   ", as ", told[0].client, " has"));
+                                   ", but ", told[0].client, " does"));
     }
   }
   if (lacks.empty()) return columns;
   constexpr size_t kFew = 10;
   const bool more = lacks.size() > kFew;
   lacks.resize(std::min(lacks.size(), kFew));
-  return absl::InvalidArgumentError(absl::StrCat(
-      absl::StrJoin(lacks, "; "), more ? "; ..." : "",
-      ". A client may call a column as others do by --data ...,rename=THEIRS="
-      "OURS; data { columns: [...] } in the run file says which to take"));
+  return absl::InvalidArgumentError(
+      absl::StrCat(absl::StrJoin(lacks, "; "), more ? "; ..." : "",
+                   ". Rename a client's column with --data "
+                   "...,rename=THEIRS=OURS, or select the columns to use with "
+                   "data { columns: [...] } in the run file"));
 }
 
 absl::StatusOr<std::vector<std::string>> StateColumns(
@@ -326,7 +327,7 @@ absl::StatusOr<std::vector<std::string>> StateColumns(
   }
   if (data->columns().empty()) {
     return absl::InvalidArgumentError(
-        absl::StrCat("no column is left for the features",
+        absl::StrCat("no usable feature columns remain",
                      notes.empty() ? "" : ": ", absl::StrJoin(notes, "; ")));
   }
   return notes;
@@ -424,11 +425,11 @@ absl::StatusOr<v1::DataSummary> SummarizeOwn(const std::string& spec,
     PARLEY_ASSIGN_OR_RETURN(summary, SummarizeCsv(*csv, config));
   } else if (config.data().has_prepare()) {
     return absl::InvalidArgumentError(
-        "the run prepares columns (data.prepare), which only CSV files have");
+        "the run sets data.prepare, which requires CSV data");
   } else if (std::holds_alternative<TextOptions>(source.kind)) {
     return absl::InvalidArgumentError(
-        "the run file has to say model.features and model.classes where "
-        "clients bring text");
+        "the run file must set model.features and model.classes if clients use "
+        "their own text data");
   } else {
     PARLEY_ASSIGN_OR_RETURN(const SourceTargets targets, LoadTargets(source));
     summary.set_rows(static_cast<int64_t>(targets.values.size()));
@@ -439,10 +440,11 @@ absl::StatusOr<v1::DataSummary> SummarizeOwn(const std::string& spec,
   }
   if (summary.ByteSizeLong() > kMaxControlBytes - kEnvelope) {
     return absl::InvalidArgumentError(absl::StrCat(
-        "what the run wants to know of this data takes ",
-        summary.ByteSizeLong(), " bytes, and ", kMaxControlBytes - kEnvelope,
-        " can be sent: leave out columns whose texts are many by ignore=, or "
-        "have the run file name those that it takes (data.columns)"));
+        "the summary of this data for the coordinator is ",
+        summary.ByteSizeLong(), " bytes, but the maximum is ",
+        kMaxControlBytes - kEnvelope,
+        ": exclude columns with many distinct values with --data "
+        "...,ignore=COLUMN, or list the columns to use in data.columns"));
   }
   return summary;
 }
@@ -467,7 +469,8 @@ absl::StatusOr<std::vector<std::string>> ApplySurvey(
       if (named(client)) continue;
       return absl::InvalidArgumentError(
           absl::StrCat("the data of ", client.client,
-                       " has no columns with names, as that of others has"));
+                       " has no named columns, but other clients use CSV files "
+                       "with named columns"));
     }
     PARLEY_ASSIGN_OR_RETURN(notes, StateColumns(clients, config));
     const v1::Data& data = config->data();

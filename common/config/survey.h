@@ -1,6 +1,5 @@
-// What a run finds out about the data of its clients before it begins: how
-// columns are prepared, and the size of the model where the run file leaves it
-// open.
+// The survey: before the first round, clients report statistics that determine
+// how columns are prepared and any model sizes that the run file omits.
 #ifndef PARLEY_COMMON_CONFIG_SURVEY_H_
 #define PARLEY_COMMON_CONFIG_SURVEY_H_
 
@@ -13,21 +12,21 @@
 
 namespace parley {
 
-// Whether clients have to be asked: they bring their own data, and `config`,
-// filled and checked, says too little of it.
+// Returns whether clients use their own data and `config`, which must be filled
+// and validated, omits a model size or the fitted preparation.
 bool NeedsSurvey(const v1::RunConfig& config);
-// Whether clients bring their own data to a run that knows the size of its
-// model but not the names of its columns. The coordinator then surveys the
-// names alone. `config` has its facts stated.
+// Returns whether clients use their own data in a run that knows its model size
+// but not its column names. The coordinator then surveys only the names.
+// StateFacts must have been applied to `config`.
 bool ComparesColumns(const v1::RunConfig& config);
-// The columns that a run has to read of a CSV file; empty means all of them.
+// Returns the CSV columns that the run reads. An empty list means all of them.
 std::vector<std::string> ColumnsToRead(const v1::Data& data);
-// How many clients a run with a survey begins with.
+// Returns the number of clients that the survey waits for.
 int SurveyedClients(const v1::RunConfig& config);
 
-// A client's answer about its own data, `spec` as in own_data_form.h: about its
-// training rows alone. InvalidArgument: the data does not go with the run, or
-// there is too much to tell; others as LoadOwn.
+// Summarizes the training rows of the data that `spec` names (own_data_form.h).
+// Returns InvalidArgument if the data does not match the run or the summary is
+// too large to send. Other errors are as for LoadOwn.
 absl::StatusOr<v1::DataSummary> SummarizeOwn(const std::string& spec,
                                              const v1::RunConfig& config);
 
@@ -36,13 +35,12 @@ struct ClientSummary {
   v1::DataSummary summary;
 };
 
-// States in *config what all answers together say, and returns what people
-// should know of it. The order of the answers does not matter. InvalidArgument:
-// they do not go together, with the clients' names.
+// Combines the summaries, in any order, into *config and returns warnings for
+// the user. Returns InvalidArgument, naming the clients, if they conflict.
 absl::StatusOr<std::vector<std::string>> ApplySurvey(
     std::vector<ClientSummary> clients, v1::RunConfig* config);
 
-// The same of data.train, of whose columns the parts' training rows decide.
+// Like ApplySurvey, but fits data.prepare to the training rows of data.train.
 absl::StatusOr<std::vector<std::string>> PrepareTrain(v1::RunConfig* config);
 
 }  // namespace parley

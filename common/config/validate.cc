@@ -102,8 +102,8 @@ class Walker {
     const Range* range = FindRange(field);
     if (range == nullptr) {
       Add(path, absl::StrCat("is ", number.text,
-                             ": no range is known for it, which is a fault of "
-                             "this program"));
+                             ": the field has no valid range defined (this is "
+                             "a bug in Parley)"));
     } else if (!range->Holds(number.value)) {
       Add(path, absl::StrCat("is ", number.text, ": ", range->ToString()));
     }

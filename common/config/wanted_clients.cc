@@ -70,18 +70,18 @@ void CheckNames(const v1::RunConfig& config, Complaints& complaints) {
   if (cohort.clients_size() > kMaxPatterns) {
     complaints.Value(
         "cohort.clients",
-        absl::StrCat("has ", cohort.clients_size(),
-                     " entries: must have at most ", kMaxPatterns,
-                     "; * stands for any characters, and clients can be "
-                     "chosen by cohort.label"));
+        absl::StrCat(
+            "has ", cohort.clients_size(), " entries: must have at most ",
+            kMaxPatterns,
+            "; use * as a wildcard, or select clients with cohort.label"));
   }
   for (int i = 0; i < cohort.clients_size(); ++i) {
     if (IsNamePattern(cohort.clients(i))) continue;
-    complaints.Value(absl::StrCat("cohort.clients[", i, "]"),
-                     absl::StrCat("is \"", cohort.clients(i),
-                                  "\": must be 1 to ", kMaxClientName,
-                                  " of A-Z a-z 0-9 . _ - as clients' names "
-                                  "are, or * and ?"));
+    complaints.Value(
+        absl::StrCat("cohort.clients[", i, "]"),
+        absl::StrCat(
+            "is \"", cohort.clients(i), "\": must be 1 to ", kMaxClientName,
+            " characters from A-Z a-z 0-9 . _ - and the wildcards * and ?"));
   }
   const int64_t most = MostNamed(cohort);
   const bool gossip = config.has_gossip();
@@ -102,7 +102,7 @@ void CheckLabels(const v1::Cohort& cohort, Complaints& complaints) {
     complaints.Value("cohort.label",
                      absl::StrCat("has ", cohort.label_size(),
                                   " entries: must have at most ", kMaxLabels,
-                                  ", as a client has no more"));
+                                  ", the maximum number of labels per client"));
   }
   for (const auto& [key, value] : LabelsOf(cohort)) {
     if (!IsLabelText(key)) {
@@ -111,11 +111,12 @@ void CheckLabels(const v1::Cohort& cohort, Complaints& complaints) {
                                     "\": must be 1 to ", kMaxLabelBytes,
                                     " bytes without control characters"));
     } else if (!IsLabelText(value)) {
-      complaints.Value(absl::StrCat("cohort.label.", key),
-                       absl::StrCat("is \"", absl::CEscape(value),
-                                    "\": must be 1 to ", kMaxLabelBytes,
-                                    " bytes without control characters; * "
-                                    "stands for any value"));
+      complaints.Value(
+          absl::StrCat("cohort.label.", key),
+          absl::StrCat(
+              "is \"", absl::CEscape(value), "\": must be 1 to ",
+              kMaxLabelBytes,
+              " bytes without control characters; use * to match any value"));
     }
   }
 }
@@ -140,7 +141,7 @@ absl::Status CheckWanted(
                      return MatchesPattern(name, pattern);
                    })) {
     return absl::FailedPreconditionError(
-        "the run asks for clients of other names (cohort.clients)");
+        "the client's name does not match the run's cohort.clients");
   }
   const auto has = [&labels](const auto& wanted) {
     const auto label = labels.find(wanted.first);
@@ -154,8 +155,8 @@ absl::Status CheckWanted(
   const auto& [key, value] =
       *std::find_if_not(wanted.begin(), wanted.end(), has);
   return absl::FailedPreconditionError(
-      absl::StrCat("the run asks for clients labelled ", key, "=", value,
-                   " (parley-client --label)"));
+      absl::StrCat("the run accepts only clients labelled ", key, "=", value,
+                   " (set with parley-client --label)"));
 }
 
 std::string WantedText(const v1::Cohort& cohort) {

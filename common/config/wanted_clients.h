@@ -1,4 +1,4 @@
-// Whom a run asks to take part: cohort.clients and cohort.label.
+// Selects the clients that may join a run, by cohort.clients and cohort.label.
 #ifndef PARLEY_COMMON_CONFIG_WANTED_CLIENTS_H_
 #define PARLEY_COMMON_CONFIG_WANTED_CLIENTS_H_
 
@@ -14,28 +14,28 @@
 
 namespace parley {
 
-// What a client may tell of itself.
+// Limits on the name and labels with which a client registers.
 inline constexpr size_t kMaxClientName = 128;
 inline constexpr int kMaxLabels = 1000;
 inline constexpr size_t kMaxLabelBytes = 256;  // of a key, and of a value
 
-// 1 to 128 of A-Z a-z 0-9 . _ -.
+// Returns whether `name` has 1 to 128 characters from A-Z a-z 0-9 . _ -.
 bool IsClientName(absl::string_view name);
 
-// Whether any client will do.
+// Returns whether the cohort accepts every client.
 bool WantsAnybody(const v1::Cohort& cohort);
 
-// FailedPrecondition: the run does not ask for a client that is named and
-// labelled so. The text names no other clients: it may be told to that one.
+// Returns FailedPrecondition if the cohort excludes a client with this name and
+// these labels. The message names no other client, so it is safe to send.
 absl::Status CheckWanted(
     const v1::Cohort& cohort, absl::string_view name,
     const google::protobuf::Map<std::string, std::string>& labels);
 
-// To follow "clients": " named north-* or west-1, labelled country=de". Empty:
-// any will do.
+// Returns a suffix for the word "clients", such as " named north-* or west-1,
+// labelled country=de", or an empty string if every client is accepted.
 std::string WantedText(const v1::Cohort& cohort);
 
-// A part of CheckRules (rules.h).
+// Called by CheckRules (rules.h).
 void CheckWantedRules(const v1::RunConfig& config, Complaints& complaints);
 
 }  // namespace parley

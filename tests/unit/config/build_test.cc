@@ -318,7 +318,7 @@ TEST(BuildTest, LabelsMeanTheSameInEachPart) {
   EXPECT_EQ(test.features(), 3);
   EXPECT_THAT(test.targets(), ::testing::ElementsAre(1, -1));
   EXPECT_THAT(LoadPart<float>(config, 2),
-              StatusIs(absl::StatusCode::kOutOfRange, "0..1"));
+              StatusIs(absl::StatusCode::kOutOfRange, "from 0 to 1"));
 }
 
 TEST(BuildTest, AllPartsAreThePartsOneByOne) {
@@ -419,8 +419,7 @@ TEST(BuildTest, AColumnOfACsvFileTellsTheParts) {
   ASSERT_OK(wrong);
   EXPECT_THAT(LoadPart<float>(*wrong, 0),
               StatusIs(absl::StatusCode::kInvalidArgument,
-                       "data.train has 2 parts, but the run's "
-                       "data.partition.parts is 3"));
+                       "2 partitions, but data.partition.parts is 3"));
   EXPECT_THAT(LoadRunText(text, "x", {"data.partition.by_column.column=wart"}),
               StatusIs(absl::StatusCode::kInvalidArgument,
                        "data.partition.by_column.column cannot be used: "));

@@ -72,7 +72,7 @@ TEST(ClientFeaturesTest, EachOptionRequiresItsOwnFeature) {
     ASSERT_EQ(std::erase(others, feature), 1u);
     EXPECT_THAT(Check(run, others),
                 StatusIs(StatusCode::kFailedPrecondition,
-                         absl::StrCat("the run has ", feature, ",")));
+                         absl::StrCat("the run uses ", feature, ",")));
     EXPECT_OK(Check(run, {feature}));
     // As parley-client 0.2 announces itself.
     EXPECT_OK(Check(run, {"survey", "measures", "peer_models"}));

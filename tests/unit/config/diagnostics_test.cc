@@ -51,26 +51,24 @@ TEST(DiagnosticsRulesTest, DefaultsAreFilledIn) {
 TEST(DiagnosticsRulesTest, SaysWhyItIsRefusedAndWhatToDo) {
   EXPECT_EQ(ErrorsSetting({}), "");
   EXPECT_THAT(ErrorsSetting({"model.logistic.bias=true"}),
-              HasSubstr("diagnostics.direction_gap must go with model { "
-                        "logistic { bias: false } }"));
-  EXPECT_THAT(ErrorsSetting({"precision=FLOAT32"}),
-              HasSubstr("diagnostics.direction_gap must go with precision: "
-                        "FLOAT64"));
-  EXPECT_THAT(ErrorsAdding("diagnostics { direction_gap {} }"),
-              HasSubstr("must go with model { logistic"));
-  // Clients with data of their own.
+              HasSubstr("diagnostics.direction_gap requires model { logistic { "
+                        "bias: false } }"));
   EXPECT_THAT(
-      ErrorsOf(R"(model { logistic { bias: false } features: 30 }
+      ErrorsSetting({"precision=FLOAT32"}),
+      HasSubstr("diagnostics.direction_gap requires precision: FLOAT64"));
+  EXPECT_THAT(ErrorsAdding("diagnostics { direction_gap {} }"),
+              HasSubstr("requires model { logistic"));
+  // Clients with data of their own.
+  EXPECT_THAT(ErrorsOf(R"(model { logistic { bias: false } features: 30 }
                   local { gd {} step_size { initial: 0.1 } }
                   cohort { min: 2 } stop { rounds: 2 } precision: FLOAT64
                   diagnostics { direction_gap {} })"),
-      HasSubstr("no data leaves a client for a diagnostic. Use a run with "
-                "local.gd.steps 1"));
+              HasSubstr("use a run with local.gd.steps 1"));
   EXPECT_THAT(ErrorsOf(R"(model { custom { name: "x" spec { dtype: FLOAT64
                     tensors { name: "w" shape: 3 } } } }
                   cohort { min: 2 } stop { rounds: 2 } precision: FLOAT64
                   diagnostics { direction_gap {} })"),
-              HasSubstr("must go with model { logistic"));
+              HasSubstr("requires model { logistic"));
   EXPECT_THAT(ErrorsOf(std::string(kMeasured) + "gossip {}"),
               HasSubstr("direction_gap must not be set with gossip"));
   EXPECT_THAT(ErrorsSetting({"diagnostics.direction_gap.per_decade=0"}),
@@ -104,7 +102,7 @@ local { gd {} step_size { initial: 0.1 } }
 stop { rounds: 3 }
 diagnostics { average_direction {} }
 )";
-  EXPECT_THAT(ErrorsOf(run), HasSubstr("must go with gossip"));
+  EXPECT_THAT(ErrorsOf(run), HasSubstr("requires gossip"));
   EXPECT_THAT(ErrorsOf(run + "gossip {}"),
               HasSubstr("needs data.test or a probe"));
   const std::string at = "diagnostics.average_direction.";
@@ -120,7 +118,8 @@ diagnostics { average_direction {} }
   EXPECT_THAT(errors(at + "probe.mixture.features=4"),
               HasSubstr("probe has 4 features"));
   EXPECT_THAT(errors("model.custom.name=x"),
-              HasSubstr("must not be set with model.custom: it takes"));
+              HasSubstr("must not be set with model.custom: it needs exact "
+                        "second derivatives"));
   EXPECT_THAT(ErrorsOf(run + "gossip { topology { ring {} } ad_psgd {} }"),
               HasSubstr("average_direction must not be set with ad_psgd"));
 }

@@ -163,8 +163,8 @@ TEST(ExplainTest, TheTextIsARunFile) {
   const std::string text = Explain(config, costs);
   EXPECT_THAT(text,
               ::testing::HasSubstr("#   parameters                  754\n"));
-  EXPECT_THAT(text, ::testing::HasSubstr("5 of 10 asked, 3 needed"));
-  EXPECT_THAT(text, ::testing::HasSubstr("not counted: what the model's"));
+  EXPECT_THAT(text, ::testing::HasSubstr("5 of 10 selected, 3 needed"));
+  EXPECT_THAT(text, ::testing::HasSubstr("excludes activations"));
   EXPECT_TRUE(
       google::protobuf::util::MessageDifferencer::Equals(Load(text), config));
   EXPECT_THAT(ToJson(costs).ToString(),
@@ -231,8 +231,8 @@ TEST(ExplainTest, GossipCostsPeers) {
   ASSERT_OK_AND_ASSIGN(const RunCosts pga, ComputeCosts(config));
   EXPECT_EQ(pga.bytes_per_peer, (7 * model / 4 + 3 * model) / 4);
   const std::string text = Explain(config, pga);
-  EXPECT_THAT(text, ::testing::HasSubstr("6 models and its rows"));
-  EXPECT_THAT(text, ::testing::HasSubstr("more, an edge in doubt    80 B"));
+  EXPECT_THAT(text, ::testing::HasSubstr("6 model copies"));
+  EXPECT_THAT(text, ::testing::HasSubstr("per unresolved exchange 80 B"));
   EXPECT_TRUE(
       google::protobuf::util::MessageDifferencer::Equals(Load(text), config));
 }

@@ -66,13 +66,15 @@ TEST(ExportedRunTest, WhatDoesNotGoWithItIsSaid) {
               HasSubstr("model.exported.path cannot be used: cannot read"));
   EXPECT_THAT(errors("picture.safetensors", {}), HasSubstr("no ONNX file"));
   EXPECT_THAT(errors("picture.onnx", {"model.exported.hash=12"}),
-              HasSubstr("not 12 (model.exported.hash)"));
-  EXPECT_THAT(errors("picture.onnx", {"model.classes=4"}),
-              HasSubstr("has 3 classes, but the run file says 64 and 4"));
+              HasSubstr("expected 12 (model.exported.hash)"));
+  EXPECT_THAT(
+      errors("picture.onnx", {"model.classes=4"}),
+      HasSubstr(
+          "has 3 classes, but model.features and model.classes are 64 and 4"));
   EXPECT_THAT(errors("picture.onnx", {"precision=FLOAT64"}),
-              HasSubstr("must go with precision FLOAT32"));
+              HasSubstr("requires precision: FLOAT32"));
   EXPECT_THAT(errors("picture.onnx", {"local.class_weight=BALANCED"}),
-              HasSubstr("whose loss is its own"));
+              HasSubstr("must not be set with an exported model"));
   EXPECT_THAT(errors("picture.onnx", {"local.adam_w={}", "local.momentum=0.9"}),
               HasSubstr("must not be set with adam_w"));
 }

@@ -112,15 +112,14 @@ TEST(LoadTest, FilledTextReadsBackTheSame) {
 }
 
 TEST(LoadTest, AnEmptyFileLacksAllThatIsRequired) {
-  EXPECT_EQ(ErrorsOf(""),
-            "x.textproto: model is missing: must have one of "
-            "linear_regression, logistic, softmax, mlp, cnn, embedding_mlp, "
-            "exported, custom\n"
-            "x.textproto: local is missing: must have gd or sgd, and "
-            "step_size\n"
-            "x.textproto: cohort.min is missing: must say how many clients a "
-            "round waits for where there is no data.train\n"
-            "x.textproto: stop.rounds is missing: must be >= 1");
+  EXPECT_EQ(
+      ErrorsOf(""),
+      "x.textproto: model is missing: must have one of linear_regression, "
+      "logistic, softmax, mlp, cnn, embedding_mlp, exported, custom\n"
+      "x.textproto: local is missing: must have gd or sgd, and step_size\n"
+      "x.textproto: cohort.min is missing: without data.train, set it to the "
+      "number of clients to wait for\n"
+      "x.textproto: stop.rounds is missing: must be >= 1");
 }
 
 TEST(LoadTest, NamesTheLineOfAValueOutOfRange) {
@@ -141,8 +140,8 @@ TEST(LoadTest, NamesTheLineOfAValueOutOfRange) {
   EXPECT_EQ(ErrorsAdding("precision: 7"),
             "x.textproto:8: precision is 7: must be one of FLOAT32, FLOAT64");
   EXPECT_EQ(ErrorsAdding("name: \"a/b\""),
-            "x.textproto:8: name is \"a/b\": must be 1 to 64 of A-Z a-z 0-9 . "
-            "_ -, the first no dot");
+            "x.textproto:8: name is \"a/b\": must be 1 to 64 characters from "
+            "A-Z a-z 0-9 . _ - and not start with a dot");
   EXPECT_NE(ErrorsAdding("name: \"..\""), "");
 }
 
@@ -156,17 +155,17 @@ TEST(LoadTest, NamesTheElementOfAList) {
   EXPECT_EQ(ErrorsAdding("round_values { name: \"a\" }\n"
                          "round_values { name: \"B\" }\n"
                          "round_values {\n name: \"a\" }\n"),
-            "x.textproto:9: round_values[1].name is \"B\": must be lower-case "
-            "letters, digits and _, the first a letter\n"
-            "x.textproto:11: round_values[2].name is \"a\": must not be there "
-            "twice");
+            "x.textproto:9: round_values[1].name is \"B\": must start with a "
+            "lower-case letter and contain only a-z, 0-9 and _\n"
+            "x.textproto:11: round_values[2].name is \"a\", which duplicates "
+            "an earlier entry");
 }
 
 TEST(LoadTest, ChecksTags) {
   EXPECT_EQ(ErrorsAdding("tags: \"sweep-1.a_B\""), "");
   EXPECT_EQ(ErrorsAdding("tags: [\"a\", \"b c\"]"),
-            "x.textproto:8: tags[1] is \"b c\": must be 1 to 64 of A-Z a-z 0-9 "
-            ". _ -");
+            "x.textproto:8: tags[1] is \"b c\": must be 1 to 64 characters "
+            "from A-Z a-z 0-9 . _ -");
   EXPECT_NE(ErrorsAdding("tags: \"\""), "");
   EXPECT_NE(ErrorsAdding(absl::StrCat("tags: \"", std::string(65, 'x'), "\"")),
             "");
@@ -196,12 +195,10 @@ TEST(LoadTest, MissingFieldsHaveTheLineOfTheMessageAroundThem) {
       ErrorsWith("sgd {} ", ""),
       "x.textproto:6: local is missing: must have one of gd, sgd, exact_prox");
   EXPECT_EQ(ErrorsWith("mixture { rows: 100 features: 5 }", "libsvm {}"),
-            "x.textproto:3: data.train.libsvm.path is missing: must not be "
-            "empty");
+            "x.textproto:3: data.train.libsvm.path is missing or empty");
   EXPECT_EQ(
       ErrorsWith("mixture { rows: 100 features: 5 }", "idx { images: \"a\" }"),
-      "x.textproto:3: data.train.idx.labels is missing: must not be "
-      "empty");
+      "x.textproto:3: data.train.idx.labels is missing or empty");
   EXPECT_EQ(ErrorsWith("parts: 4", "dirichlet {}"),
             "x.textproto:4: data.partition.dirichlet.alpha is missing: must be "
             ">= 1e-06 and <= 1000000000");
@@ -209,9 +206,9 @@ TEST(LoadTest, MissingFieldsHaveTheLineOfTheMessageAroundThem) {
             "x.textproto:6: local.step_size.step_decay.at_rounds is missing: "
             "must list at least one round");
   EXPECT_EQ(ErrorsWith("softmax {}", "custom { name: \"m\" }"),
-            "x.textproto:1: model.custom.spec.tensors is missing: must list "
-            "the parameters of a custom model, or start.file be a "
-            ".safetensors or .npz with them");
+            "x.textproto:1: model.custom.spec.tensors is missing: list the "
+            "custom model's tensors, or set start.file to a .safetensors or "
+            ".npz file that contains them");
 }
 
 TEST(LoadTest, UnknownNamesAreErrorsWithASuggestion) {
@@ -265,9 +262,9 @@ TEST(LoadTest, BrokenTextIsAnErrorWithItsLine) {
   EXPECT_EQ(ErrorsOf("model {\n  softmax {}\n").substr(0, 14),
             "x.textproto:3:");
   EXPECT_EQ(ErrorsOf(std::string(1000, '{')),
-            "x.textproto:1: too many brackets are open");
+            "x.textproto:1: brackets are nested too deeply");
   EXPECT_THAT(LoadRunText(std::string(17 << 20, ' '), "x"),
-              StatusIs(absl::StatusCode::kInvalidArgument, "no run file"));
+              StatusIs(absl::StatusCode::kInvalidArgument, "too large"));
 }
 
 TEST(LoadTest, PathsStartAtTheirFolder) {

@@ -27,18 +27,18 @@ TEST(MeasureRulesTest, TheyAreThoseOfTheModel) {
                       "checkpoints { best_by: F1 }"),
             "");
   EXPECT_EQ(with_test("stop { rounds: 3 rmse: 1 }"),
-            "x.textproto:8: stop.rmse must not be set, as the model tells "
-            "classes");
+            "x.textproto:8: stop.rmse needs a regression model, but this is a "
+            "classification model");
   EXPECT_EQ(with_test("evaluation { measures: false }\n"
                       "stop { rounds: 3 f1: 0.5 accuracy: 0.5 }"),
-            "x.textproto:9: stop.f1 needs evaluation.measures");
+            "x.textproto:9: stop.f1 needs evaluation.measures: true");
   EXPECT_EQ(ErrorsAdding("checkpoints { best_by: AUC }"),
             "x.textproto:8: checkpoints.best_by needs an evaluation: set "
             "data.test, or data.held_out > 0");
   EXPECT_EQ(with_test("checkpoints { best: false best_by: AUC }\n"
                       "stop { rounds: 3 }"),
             "x.textproto:8: checkpoints.best_by must not be set with best: "
-            "false, which keeps none");
+            "false, which disables saving the best model");
 }
 
 TEST(MeasureRulesTest, ClassWeightsGoWithClasses) {
@@ -62,8 +62,8 @@ TEST(MeasureRulesTest, ClassWeightsGoWithClasses) {
                 kGood, {{"softmax", "linear_regression"},
                         {"mixture", "regression"},
                         {"sgd {} ", "sgd {} class_weight: BALANCED "}})),
-            "x.textproto:6: local.class_weight must not be set, as the model "
-            "has no classes");
+            "x.textproto:6: local.class_weight must not be set for a "
+            "regression model");
 }
 
 TEST(MeasureRulesTest, RowsAreHeldOutByWhatTheDataHas) {
@@ -75,8 +75,7 @@ TEST(MeasureRulesTest, RowsAreHeldOutByWhatTheDataHas) {
             "");
   EXPECT_EQ(ErrorsWith("parts: 4 }",
                        "parts: 4 } held_out: 0.2 held_out_by_column: \"id\""),
-            "x.textproto:4: data.held_out_by_column must go with "
-            "data.train.csv");
+            "x.textproto:4: data.held_out_by_column requires data.train.csv");
 }
 
 TEST(ClassWeightsTest, BalancedOnesAreScikitLearns) {

@@ -56,9 +56,10 @@ TEST_F(OverridesTest, ReplacesLists) {
   Set("model.mlp.hidden[1]=7");
   Set("model.mlp.hidden[2]=8");
   EXPECT_THAT(config_.model().mlp().hidden(), ::testing::ElementsAre(20, 7, 8));
-  EXPECT_EQ(ErrorOf("model.mlp.hidden[4]=1"), "hidden has 3 elements");
+  EXPECT_EQ(ErrorOf("model.mlp.hidden[4]=1"),
+            "hidden index is out of range: the list has 3 elements");
   EXPECT_EQ(ErrorOf("model.mlp.hidden[0]=[1,2]"),
-            "model.mlp.hidden[0] takes one element");
+            "model.mlp.hidden[0] must be a single element, not a list");
   Set("model.mlp.hidden=5");
   EXPECT_THAT(config_.model().mlp().hidden(), ::testing::ElementsAre(5));
   Set("model.mlp.hidden=[]");
@@ -71,8 +72,9 @@ TEST_F(OverridesTest, ReachesElementsAndMaps) {
   Set("round_values[0].initial=3");
   EXPECT_EQ(config_.round_values(0).initial(), 3);
   EXPECT_EQ(config_.round_values(1).name(), "b");
-  EXPECT_EQ(ErrorOf("round_values.name=a"),
-            "round_values is a list: say which, as round_values[0]");
+  EXPECT_EQ(
+      ErrorOf("round_values.name=a"),
+      "round_values is a list: specify an index, such as round_values[0]");
   Set("model.custom.params.depth=3");
   Set("model.custom.params.width=\"4\"");
   Set("model.custom.params.depth=5");
@@ -104,32 +106,35 @@ TEST_F(OverridesTest, ErrorsSayWhatIsAllowed) {
   EXPECT_EQ(ErrorOf("data.partition.iid.x=1"),
             "Iid has no field x; it has none");
   EXPECT_EQ(ErrorOf("stop.rounds=many"),
-            "stop.rounds takes a whole number, not many");
+            "stop.rounds must be an integer, got many");
   EXPECT_EQ(ErrorOf("stop.rounds=1.5"),
-            "stop.rounds takes a whole number, not 1.5");
+            "stop.rounds must be an integer, got 1.5");
   EXPECT_EQ(ErrorOf("stop.rounds="),
-            "stop.rounds takes a whole number, not nothing");
-  EXPECT_EQ(ErrorOf("seed=-1"), "seed takes a whole number >= 0, not -1");
-  EXPECT_EQ(ErrorOf("stop.loss=x"), "stop.loss takes a number, not x");
+            "stop.rounds must be an integer, got an empty value");
+  EXPECT_EQ(ErrorOf("seed=-1"), "seed must be an integer >= 0, got -1");
+  EXPECT_EQ(ErrorOf("stop.loss=x"), "stop.loss must be a number, got x");
   EXPECT_EQ(ErrorOf("evaluation.central=maybe"),
-            "evaluation.central takes true or false, not maybe");
+            "evaluation.central must be true or false, got maybe");
   EXPECT_EQ(ErrorOf("precision=FLOAT16"),
             "DType has no value FLOAT16; did you mean FLOAT32? It has FLOAT32, "
             "FLOAT64");
   EXPECT_EQ(ErrorOf("data.partition.iid=1"),
-            "data.partition.iid takes fields in braces, or {}, not 1");
+            "data.partition.iid must be a block in braces, such as {}, got 1");
   EXPECT_EQ(ErrorOf("stop.rounds=1 loss: 2"),
-            "stop.rounds takes a whole number, not 1 loss: 2");
-  EXPECT_EQ(ErrorOf("model.mlp.hidden=[a]"),
-            "model.mlp.hidden takes a list of, or one of: a whole number, not "
-            "[a]");
-  EXPECT_EQ(ErrorOf("stop.rounds.x=1"), "rounds has no fields");
-  EXPECT_EQ(ErrorOf("stop[0].rounds=1"), "stop is no list");
-  EXPECT_EQ(ErrorOf("stop"), "must be field.path=value");
+            "stop.rounds must be an integer, got 1 loss: 2");
+  EXPECT_EQ(
+      ErrorOf("model.mlp.hidden=[a]"),
+      "model.mlp.hidden must be an integer, or a list of such values, got [a]");
+  EXPECT_EQ(ErrorOf("stop.rounds.x=1"),
+            "rounds is a single value and has no subfields");
+  EXPECT_EQ(ErrorOf("stop[0].rounds=1"), "stop is not a list");
+  EXPECT_EQ(ErrorOf("stop"), "expected field.path=value");
   EXPECT_EQ(ErrorOf("=1"),
-            " is no field path, like data.train or round_values[0].name");
+            "invalid field path \"\": expected a path such as data.train or "
+            "round_values[0].name");
   EXPECT_EQ(ErrorOf("a[x]=1"),
-            "a[x] is no field path, like data.train or round_values[0].name");
+            "invalid field path \"a[x]\": expected a path such as data.train "
+            "or round_values[0].name");
 }
 
 }  // namespace

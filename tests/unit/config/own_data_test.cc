@@ -49,11 +49,12 @@ TEST_F(OwnDataTest, SaysWhichFormsThereAre) {
         "libsvm:a,zero_based=2", "cifar10:", "cifar10:a,", "text:"}) {
     EXPECT_THAT(
         CheckOwnData(spec),
-        StatusIs(kInvalid, absl::StrCat("\"", spec,
-                                        "\" names no data: must be one of "
-                                        "libsvm:PATH[,zero_based=yes|no], "
-                                        "idx:IMAGES,LABELS, csv:PATH,target="
-                                        "COLUMN[,ignore=COLUMN]...")))
+        StatusIs(
+            kInvalid,
+            absl::StrCat("\"", spec,
+                         "\": expected one of libsvm:PATH[,zero_based=yes|no], "
+                         "idx:IMAGES,LABELS, "
+                         "csv:PATH,target=COLUMN[,ignore=COLUMN]...")))
         << spec;
     EXPECT_EQ(LoadOwn<float>(spec, Run("logistic {} features: 1")).status(),
               CheckOwnData(spec));
@@ -199,9 +200,9 @@ TEST_F(OwnDataTest, Libsvm) {
   EXPECT_THAT(
       LoadOwn<float>("libsvm:" + files_.Write("bad.svm", "1 1:1\n3 2:1\n"),
                      config),
-      StatusIs(kInvalid,
-               "row 2: the label is 3: a client's own labels must be whole "
-               "numbers from 0 to 2, as the run has 3 classes"));
+      StatusIs(
+          kInvalid,
+          "row 2: the label is 3, but labels must be integers from 0 to 2"));
   EXPECT_THAT(
       LoadOwn<float>("libsvm:" + files_.Write("wide.svm", "1 6:1\n"), config),
       StatusIs(kInvalid, "6"));
@@ -219,9 +220,9 @@ TEST_F(OwnDataTest, Signs) {
   EXPECT_THAT(
       LoadOwn<double>("libsvm:" + files_.Write("sign.svm", "1 1:1\n2 1:1\n"),
                       config),
-      StatusIs(kInvalid,
-               "row 2: the label is 2: a client's own labels must be -1 and "
-               "+1, or 0 and 1"));
+      StatusIs(
+          kInvalid,
+          "row 2: the label is 2, but labels must be -1 and +1, or 0 and 1"));
 }
 
 TEST_F(OwnDataTest, Csv) {
@@ -252,9 +253,8 @@ TEST_F(OwnDataTest, TextLabelsOfClientsWouldDisagree) {
     EXPECT_THAT(
         LoadOwn<float>(absl::StrCat("csv:", path, ",target=y"), Run(model)),
         StatusIs(kInvalid,
-                 "the labels are text, such as \"ill\", which each "
-                 "client would number in its own way: write them as "
-                 "whole numbers, the same on all clients"));
+                 "the labels are text, such as \"ill\", which each client "
+                 "could number differently"));
   }
   // The coordinator's test set likewise, where clients bring all data.
   EXPECT_THAT(
@@ -287,9 +287,7 @@ TEST_F(OwnDataTest, TextNeedsAnAlphabetThatAllShare) {
   const std::string spec = "text:" + files_.Write("a.txt", "cacbaa");
   constexpr char kModel[] = "softmax {} features: 2 classes: 4";
   EXPECT_THAT(LoadOwn<float>(spec, Run(kModel)),
-              StatusIs(kInvalid,
-                       "clients' own text needs an alphabet that is the same "
-                       "for all: set data.test.text.alphabet in the run file"));
+              StatusIs(kInvalid, "set data.test.text.alphabet"));
   // It stands with data.test, whose file only the coordinator needs.
   const auto with_test = [](const std::string& alphabet,
                             const std::string& more = "") {

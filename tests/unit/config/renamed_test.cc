@@ -68,11 +68,11 @@ TEST(RenamedTest, AConfigurationThatIsMadeMayHaveEitherName) {
 
 TEST(RenamedTest, BothNamesMustSayTheSame) {
   EXPECT_EQ(EvaluationOf("test_set: false central: true"),
-            "x.textproto:9: evaluation.test_set is false: must be as "
-            "evaluation.central, its other name, which is true");
+            "x.textproto:9: evaluation.test_set is false: must match its alias "
+            "evaluation.central, which is true");
   EXPECT_EQ(EvaluationOf("held_out: true federated: false"),
-            "x.textproto:9: evaluation.held_out is true: must be as "
-            "evaluation.federated, its other name, which is false");
+            "x.textproto:9: evaluation.held_out is true: must match its alias "
+            "evaluation.federated, which is false");
 }
 
 TEST(RenamedTest, ErrorsHaveTheNameThatWasWritten) {

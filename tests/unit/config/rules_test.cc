@@ -44,33 +44,30 @@ TEST(RulesTest, FieldsMustGoTogether) {
                 .substr(0, 11),
             "");
   EXPECT_EQ(ErrorsWith("softmax {}", "logistic {} classes: 3"),
-            "x.textproto:1: model.classes is 3: must be 2 with logistic");
-  EXPECT_EQ(ErrorsWith("softmax {}", "softmax {} features: 6"),
-            "x.textproto:3: data.train has 5 features: must be as "
-            "model.features, which is 6");
+            "x.textproto:1: model.classes is 3: must be 2 for model.logistic");
+  EXPECT_EQ(
+      ErrorsWith("softmax {}", "softmax {} features: 6"),
+      "x.textproto:3: data.train has 5 features, but model.features is 6");
   EXPECT_EQ(ErrorsWith("  partition",
                        "  test { mixture { rows: 9 features: 4 classes: 3 } }\n"
                        "  partition"),
-            "x.textproto:4: data.test has 4 features: must be as data.train, "
-            "which has 5\n"
-            "x.textproto:4: data.test has 3 classes: must be as data.train, "
-            "which has 2");
+            "x.textproto:4: data.test has 4 features, but data.train has 5\n"
+            "x.textproto:4: data.test has 3 classes, but data.train has 2");
   EXPECT_EQ(ErrorsWith("mixture", "regression"),
-            "x.textproto:3: data.train.regression must go with "
-            "linear_regression or an mlp with loss SQUARED, as its targets are "
-            "real numbers");
+            "x.textproto:3: data.train.regression has real-valued targets and "
+            "requires linear_regression or an mlp with loss SQUARED");
   EXPECT_EQ(
       ErrorsWith("initial: 0.1", "initial: 1 step_decay { at_rounds: [5, 5] }"),
-      "x.textproto:6: local.step_size.step_decay.at_rounds[1] is 5: must "
-      "be > the one before, which is 5");
+      "x.textproto:6: local.step_size.step_decay.at_rounds[1] is 5: must be > "
+      "the previous entry, which is 5");
   EXPECT_EQ(ErrorsAdding("round_values { name: \"step_size\" factor: 0.9 }"),
             "x.textproto:8: round_values[0].initial is 0: must be > 0 for "
             "step_size");
   EXPECT_EQ(ErrorsAdding("aggregation { custom { name: \"x\" spec {} } }"),
-            "x.textproto:8: aggregation.custom.spec must not be set, as only a "
-            "custom model has one");
+            "x.textproto:8: aggregation.custom.spec must not be set: it "
+            "applies only to model.custom");
   EXPECT_EQ(ErrorsAdding("start { file: \"\" }"),
-            "x.textproto:8: start.file is missing: must not be empty");
+            "x.textproto:8: start.file is missing or empty");
 }
 
 TEST(RulesTest, CnnsSayWhatTheyLack) {
@@ -81,20 +78,19 @@ TEST(RulesTest, CnnsSayWhatTheyLack) {
   EXPECT_EQ(ErrorsWith("softmax {}", "cnn {}"),
             "x.textproto:1: model.cnn.conv is missing: must list at least one "
             "convolution");
+  EXPECT_EQ(ErrorsWith("softmax {}",
+                       "cnn { conv { channels: 2 padding: 3 } height: 5 }"),
+            "x.textproto:1: model.cnn.conv[0].padding is 3: must be < kernel, "
+            "which is 3\n"
+            "x.textproto:1: model.cnn.channels is missing: channels, height "
+            "and width must be set together\n"
+            "x.textproto:1: model.cnn.width is missing: channels, height and "
+            "width must be set together");
   EXPECT_EQ(
       ErrorsWith("softmax {}",
-                 "cnn { conv { channels: 2 padding: 3 } height: 5 }"),
-      "x.textproto:1: model.cnn.conv[0].padding is 3: must be < kernel, "
-      "which is 3\n"
-      "x.textproto:1: model.cnn.channels is missing: must be set, as "
-      "another one of channels, height, width is\n"
-      "x.textproto:1: model.cnn.width is missing: must be set, as another "
-      "one of channels, height, width is");
-  EXPECT_EQ(ErrorsWith("softmax {}",
-                       "cnn { conv { channels: 2 kernel: 1 } channels: 1 "
-                       "height: 5 width: 3 }"),
-            "x.textproto:3: data.train has 5 features: must be as "
-            "model.features, which is 15");
+                 "cnn { conv { channels: 2 kernel: 1 } channels: 1 "
+                 "height: 5 width: 3 }"),
+      "x.textproto:3: data.train has 5 features, but model.features is 15");
   EXPECT_EQ(ErrorsWith("softmax {}",
                        "features: 5 cnn { conv { channels: 2 } channels: 1 "
                        "height: 5 width: 3 }"),
@@ -105,8 +101,7 @@ local { gd {} step_size { initial: 0.1 } }
 cohort { min: 2 }
 stop { rounds: 3 }
 )";
-  const std::string why =
-      " is missing: must be set where there is no data.train";
+  const std::string why = " is missing: must be set if there is no data.train";
   EXPECT_EQ(ErrorsOf(kOwn),
             absl::StrCat("x.textproto:1: model.cnn.channels", why,
                          "\nx.textproto:1: "
@@ -131,21 +126,18 @@ TEST(RulesTest, SourcesOfFilesMustBeWhole) {
             "idx, separable, mixture, regression, csv, cifar10, text, "
             "arrays");
   EXPECT_EQ(with("csv {}"),
-            "x.textproto:3: data.train.csv.path is missing: must not be empty\n"
-            "x.textproto:3: data.train.csv.target is missing: must not be "
-            "empty");
+            "x.textproto:3: data.train.csv.path is missing or empty\n"
+            "x.textproto:3: data.train.csv.target is missing or empty");
   EXPECT_EQ(with("csv { path: \"a\" target: \"y\" ignore: [\"x\", \"y\"] }"),
-            "x.textproto:3: data.train.csv.ignore[1] is \"y\": must not be the "
-            "target as well");
+            "x.textproto:3: data.train.csv.ignore[1] is \"y\": the target "
+            "column cannot be ignored");
   EXPECT_EQ(with("cifar10 {}"),
             "x.textproto:3: data.train.cifar10.paths is missing: must list at "
             "least one file");
   EXPECT_EQ(with("cifar10 { paths: [\"a\", \"\"] }"),
-            "x.textproto:3: data.train.cifar10.paths[1] is missing: must not "
-            "be empty");
+            "x.textproto:3: data.train.cifar10.paths[1] is missing or empty");
   EXPECT_EQ(with("text {}"),
-            "x.textproto:3: data.train.text.path is missing: must not be "
-            "empty");
+            "x.textproto:3: data.train.text.path is missing or empty");
   EXPECT_EQ(with("text { path: \"a\" context: 0 stride: 0 }"),
             "x.textproto:3: data.train.text.context is 0: must be >= 1 and <= "
             "65536\n"
@@ -197,37 +189,35 @@ TEST(RulesTest, SourcesOfFilesMustGoTogether) {
   EXPECT_EQ(data(absl::StrCat("train ", text, " test ", text), "softmax {}"),
             "");
   EXPECT_EQ(data(absl::StrCat("train ", csv, " test ", text), "softmax {}"),
-            "x.textproto:2: data.test.text must go with data.train.text");
+            "x.textproto:2: data.test.text requires data.train.text");
   EXPECT_EQ(
       data(absl::StrCat("train ", text,
                         " test { text { path: \"a\" alphabet: \"ab\" } }"),
            "softmax {}"),
-      "x.textproto:2: data.test.text.alphabet must not be set, as it is that "
-      "of data.train.text");
+      "x.textproto:2: data.test.text.alphabet must not be set: the alphabet of "
+      "data.train.text is used");
   EXPECT_EQ(
       data(absl::StrCat("test ", text), "softmax {} features: 16 classes: 2"),
-      "x.textproto:2: data.test.text.alphabet is missing: must be set "
-      "where there is no data.train, whose it would be");
+      "x.textproto:2: data.test.text.alphabet is missing: must be set if there "
+      "is no data.train");
   EXPECT_EQ(data(absl::StrCat("train ", text,
                               " test { text { path: \"a\" context: 8 } }"),
                  "softmax {}"),
-            "x.textproto:2: data.test has 8 features: must be as data.train, "
-            "which has 16");
-  EXPECT_EQ(data(absl::StrCat("train ", cifar), "softmax {} features: 784"),
-            "x.textproto:2: data.train has 3072 features: must be as "
-            "model.features, which is 784");
+            "x.textproto:2: data.test has 8 features, but data.train has 16");
+  EXPECT_EQ(
+      data(absl::StrCat("train ", cifar), "softmax {} features: 784"),
+      "x.textproto:2: data.train has 3072 features, but model.features is 784");
   EXPECT_EQ(data(absl::StrCat("train ", cifar), "logistic {}"),
-            "x.textproto:2: data.train has 10 classes: must have 2 with "
-            "logistic");
+            "x.textproto:2: data.train has 10 classes, but exactly 2 are "
+            "required by model.logistic");
   EXPECT_EQ(data(absl::StrCat("train ", cifar,
                               " partition { by_column { column: \"a\" } }"),
                  "softmax {}"),
-            "x.textproto:2: data.partition.by_column must go with "
-            "data.train.csv");
-  EXPECT_EQ(data(absl::StrCat("train ", csv, " partition { by_column {} }"),
-                 "softmax {}"),
-            "x.textproto:2: data.partition.by_column.column is missing: must "
-            "not be empty");
+            "x.textproto:2: data.partition.by_column requires data.train.csv");
+  EXPECT_EQ(
+      data(absl::StrCat("train ", csv, " partition { by_column {} }"),
+           "softmax {}"),
+      "x.textproto:2: data.partition.by_column.column is missing or empty");
 }
 
 TEST(RulesTest, ModelsWithoutClassesHaveNoAccuracy) {
@@ -243,13 +233,13 @@ evaluation { every: 0 }
 stop { rounds: 3 accuracy: 0.5 loss: 0.1 }
 )";
   EXPECT_EQ(ErrorsOf(kText),
-            "x.textproto:2: model.classes is 2: must not be set, as the model "
-            "has none\n"
+            "x.textproto:2: model.classes is 2: must not be set for a "
+            "regression model\n"
             "x.textproto:6: data.partition.shards must not be set with "
             "data.train.regression, which has no labels\n"
             "x.textproto:10: stop.accuracy needs evaluation.every >= 1\n"
-            "x.textproto:10: stop.accuracy must not be set, as the model has "
-            "no classes\n"
+            "x.textproto:10: stop.accuracy needs a classification model, but "
+            "this is a regression model\n"
             "x.textproto:10: stop.loss needs evaluation.every >= 1");
 }
 
@@ -260,12 +250,12 @@ local { gd {} step_size { initial: 0.1 } }
 stop { rounds: 3 }
 )";
   EXPECT_EQ(ErrorsOf(kText),
-            "x.textproto: cohort.min is missing: must say how many clients a "
-            "round waits for where there is no data.train\n"
-            "x.textproto:1: model.features is missing: must be set where there "
-            "is no data.train\n"
-            "x.textproto:1: model.classes is missing: must be set where there "
-            "is no data.train\n"
+            "x.textproto: cohort.min is missing: without data.train, set it to "
+            "the number of clients to wait for\n"
+            "x.textproto:1: model.features is missing: must be set if there is "
+            "no data.train\n"
+            "x.textproto:1: model.classes is missing: must be set if there is "
+            "no data.train\n"
             "x.textproto:2: data.partition must not be set without data.train");
   // Of others the clients' data tells.
   EXPECT_EQ(ErrorsOf("model { softmax {} }\n"
@@ -275,12 +265,12 @@ stop { rounds: 3 }
 }
 
 TEST(RulesTest, ANameStandsForOneThing) {
-  EXPECT_EQ(
-      ErrorsWith("softmax {}", "softmax {} class_names: ['a', 'b', 'a']"),
-      "x.textproto:1: model.class_names[2] is \"a\", as one before it is");
+  EXPECT_EQ(ErrorsWith("softmax {}", "softmax {} class_names: ['a', 'b', 'a']"),
+            "x.textproto:1: model.class_names[2] is \"a\", which duplicates an "
+            "earlier entry");
   EXPECT_EQ(ErrorsWith("  partition",
                        "  columns: ['a', 'b', '', 'd', 'e']\n  partition"),
-            "x.textproto:4: data.columns[2] is missing: must not be empty");
+            "x.textproto:4: data.columns[2] is missing or empty");
 }
 
 TEST(RulesTest, CustomModels) {
@@ -304,11 +294,11 @@ stop { rounds: 3 }
                                   "precision: FLOAT64\n"),
                      {"model.custom.spec.dtype=FLOAT32"}),
             "x.textproto:10: start.random must not be set with a custom model: "
-            "zeros, file or run\n"
+            "use start.zeros, start.file or start.run\n"
             "x.textproto:11: evaluation.central is true: must be false with a "
             "custom model, which the coordinator cannot evaluate\n"
             "--set model.custom.spec.dtype=FLOAT32: model.custom.spec.dtype is "
-            "FLOAT32: must be as precision, which is FLOAT64");
+            "FLOAT32: must match precision, which is FLOAT64");
 }
 
 TEST(RulesTest, CustomModelsTakeTheirTensorsFromTheStartFile) {
@@ -370,28 +360,28 @@ stop { rounds: 3 }
   EXPECT_EQ(errors("bias: false", "loss: EXPONENTIAL bias: false"), "");
   EXPECT_EQ(errors("uniform", "fed_avg"), "");
   EXPECT_EQ(errors("bias: false", ""),
-            here + "must go with model { logistic { bias: false } }");
+            here + "requires model { logistic { bias: false } }");
   EXPECT_EQ(errors("precision: FLOAT64", ""),
-            here + "must go with precision FLOAT64");
+            here + "requires precision: FLOAT64");
   for (const char* local : {"gd {} momentum: 0.5", "gd {} weight_decay: 0.1",
                             "gd {} proximal: 0.1", "sgd {}"}) {
     EXPECT_EQ(errors("gd { steps: 3 }", local),
               here +
-                  "must go with local.gd, without momentum, weight_decay, "
-                  "proximal, clip_norm and adam_w");
+                  "requires local.gd without momentum, weight_decay, proximal, "
+                  "clip_norm or adam_w");
   }
   EXPECT_EQ(errors("uniform", "median"),
             here +
-                "must go with aggregation fed_avg or uniform, by whose weights "
-                "it makes the clients' losses one");
+                "requires aggregation fed_avg or uniform, whose weights are "
+                "used to average the clients' losses");
   EXPECT_EQ(errors("precision",
                    "round_values { name: \"step_size\" initial: 1 } precision"),
             "x.textproto:5: round_values[0].name is \"step_size\": must not be "
             "set with local.step_size.loss_normalised, which it would replace");
   EXPECT_EQ(errors("precision",
                    "round_values { name: \"log_loss\" initial: 1 } precision"),
-            "x.textproto:5: round_values[0].name is \"log_loss\": must be "
-            "another, as local.step_size.loss_normalised sends that");
+            "x.textproto:5: round_values[0].name is \"log_loss\": this name is "
+            "reserved for local.step_size.loss_normalised");
 }
 
 TEST(RulesTest, RowsMayBeDealtByTheirPlaces) {
@@ -425,15 +415,14 @@ stop { rounds: 3 }
     return std::string(loaded.status().message());
   };
   EXPECT_EQ(errors("bias: false", ""),
-            "x.textproto:4: local.exact_prox must go with model { logistic { "
-            "loss: EXPONENTIAL bias: false } }");
+            "x.textproto:4: local.exact_prox requires model { logistic { loss: "
+            "EXPONENTIAL bias: false } }");
   EXPECT_EQ(errors("precision: FLOAT64", ""),
-            "x.textproto:4: local.exact_prox must go with precision FLOAT64");
-  EXPECT_EQ(
-      errors("exact_prox {}", "exact_prox {} momentum: 0.5"),
-      "x.textproto:4: local.exact_prox must go without step_size, "
-      "momentum, weight_decay, proximal, clip_norm and adam_w: it takes no "
-      "steps");
+            "x.textproto:4: local.exact_prox requires precision: FLOAT64");
+  EXPECT_EQ(errors("exact_prox {}", "exact_prox {} momentum: 0.5"),
+            "x.textproto:4: local.exact_prox cannot be combined with "
+            "step_size, momentum, weight_decay, proximal, clip_norm or adam_w: "
+            "it takes no gradient steps");
   EXPECT_EQ(errors("exact_prox {}", "exact_prox { log_lambda: 0 }"),
             "x.textproto:4: local.exact_prox.log_lambda is 0: must be >= "
             "-1000000000000 and < 0");

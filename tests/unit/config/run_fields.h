@@ -1,5 +1,5 @@
-// All fields that a run file can hold, for tests that a new one fails until it
-// is known in every place.
+// Enumerates all run-file fields, so that tests fail until a new field is
+// handled everywhere.
 #ifndef PARLEY_TESTS_UNIT_CONFIG_RUN_FIELDS_H_
 #define PARLEY_TESTS_UNIT_CONFIG_RUN_FIELDS_H_
 
@@ -36,8 +36,8 @@ inline void CollectFields(const Descriptor* message, FieldPath* path,
   }
 }
 
-// From a RunConfig to every field, messages too, through every arm of every
-// oneof.
+// Returns the path from RunConfig to every field except maps, including message
+// fields and every arm of every oneof.
 inline std::vector<FieldPath> AllFields() {
   std::vector<FieldPath> paths;
   FieldPath path;
@@ -45,7 +45,7 @@ inline std::vector<FieldPath> AllFields() {
   return paths;
 }
 
-// "round_values[0].name"
+// Returns a name such as "round_values[0].name".
 inline std::string NameOf(const FieldPath& path) {
   std::string name;
   for (const FieldDescriptor* field : path) {
@@ -55,8 +55,8 @@ inline std::string NameOf(const FieldPath& path) {
   return name;
 }
 
-// The message that has the path's last field. What is not there on the way to
-// it is added.
+// Returns the message that contains the path's last field, creating any missing
+// parents.
 inline Message* HolderOf(const FieldPath& path, v1::RunConfig* config) {
   Message* message = config;
   for (size_t i = 0; i + 1 < path.size(); ++i) {
@@ -72,7 +72,7 @@ inline Message* HolderOf(const FieldPath& path, v1::RunConfig* config) {
   return message;
 }
 
-// Of the path's last field. "{…}" of a message; empty: it is not there.
+// Returns the last field's value as text, or an empty string if it is unset.
 inline std::string ValueAt(const FieldPath& path, v1::RunConfig* config) {
   const Message& message = *HolderOf(path, config);
   const FieldDescriptor* const field = path.back();

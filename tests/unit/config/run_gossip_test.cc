@@ -83,11 +83,10 @@ TEST(RunGossipTest, CompressedSizes) {
 
 TEST(RunGossipTest, CombinationsThatDoNotGo) {
   EXPECT_THAT(ErrorsOfGossip("decent_lam {}"),
-              HasSubstr("gossip.topology is one_peer_exponential: must have no "
-                        "directed edges with decent_lam"));
-  EXPECT_THAT(
-      ErrorsOfGossip("d2 {} topology { ring { directed: true } }"),
-      HasSubstr("is directed ring: must have no directed edges with d2"));
+              HasSubstr("gossip.topology is one_peer_exponential: must be "
+                        "undirected with decent_lam"));
+  EXPECT_THAT(ErrorsOfGossip("d2 {} topology { ring { directed: true } }"),
+              HasSubstr("is directed ring: must be undirected with d2"));
   EXPECT_THAT(ErrorsOfGossip("d2 {} topology { base {} }"),
               HasSubstr("must be the same in all rounds with d2"));
   EXPECT_THAT(ErrorsOfGossip("exact_average {} topology { ring {} }"),
@@ -101,8 +100,8 @@ TEST(RunGossipTest, CombinationsThatDoNotGo) {
   EXPECT_THAT(ErrorsOfGossip("choco { top { share: 0 } } topology { ring {} }"),
               HasSubstr("gossip.choco.top.share is 0: must be > 0 and <= 1"));
   EXPECT_THAT(ErrorsOfGossip("ad_psgd {}"),
-              HasSubstr("gossip.topology is one_peer_exponential: must have no "
-                        "directed edges with ad_psgd"));
+              HasSubstr("gossip.topology is one_peer_exponential: must be "
+                        "undirected with ad_psgd"));
   EXPECT_THAT(ErrorsOfGossip("ad_psgd {} topology { random_matching {} }"),
               HasSubstr("must be the same in all rounds with ad_psgd"));
   EXPECT_THAT(
@@ -127,12 +126,10 @@ TEST(RunGossipTest, WhatOnlyAServerDoes) {
                         "stop.wall_seconds=5"}),
               testing::AllOf(HasSubstr("stop.wall_seconds must not"),
                              testing::Not(HasSubstr("stop.accuracy"))));
-  EXPECT_THAT(
-      ErrorsOf(
-          absl::StrCat(kGood, "gossip { ad_psgd {} topology { ring {} } }"),
-          {"stop.accuracy=0.9", "data.held_out=0.1"}),
-      HasSubstr("stop.accuracy must not be set with ad_psgd, whose peers have "
-                "no rounds in common"));
+  EXPECT_THAT(ErrorsOf(absl::StrCat(
+                           kGood, "gossip { ad_psgd {} topology { ring {} } }"),
+                       {"stop.accuracy=0.9", "data.held_out=0.1"}),
+              HasSubstr("stop.accuracy must not be set with ad_psgd"));
 }
 
 TEST(RunGossipTest, AllTensorsAreAveraged) {
@@ -141,8 +138,7 @@ TEST(RunGossipTest, AllTensorsAreAveraged) {
       tensors { name: "b" shape: 2 merge: LOCAL } } } }
     gossip {}
     stop { rounds: 3 })";
-  EXPECT_THAT(ErrorsOf(kCustom), HasSubstr("has b, merged by LOCAL: must not "
-                                           "be with gossip"));
+  EXPECT_THAT(ErrorsOf(kCustom), HasSubstr("tensor b with merge: LOCAL"));
   // Counters and running means are numbers like others here.
   for (const char* rule : {"COPY", "BUFFER"}) {
     EXPECT_EQ(ErrorsOf(absl::StrReplaceAll(

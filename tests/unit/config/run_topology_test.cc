@@ -98,24 +98,24 @@ TEST(RunTopologyTest, RangesAreThoseOfTheFile) {
 
 TEST(RunTopologyTest, ThePeersMustBeAbleToFormIt) {
   EXPECT_EQ(ErrorsOfTopology("grid { rows: 3 }"),
-            "x.textproto:8: gossip.topology.grid.rows is 3: must divide the 4 "
-            "peers");
+            "x.textproto:8: gossip.topology.grid.rows is 3: must divide the "
+            "number of peers (4)");
   EXPECT_EQ(ErrorsOfTopology("random_regular { degree: 4 }"),
             "x.textproto:8: gossip.topology.random_regular.degree is 4: must "
-            "be less than the 4 peers");
+            "be less than the number of peers (4)");
   EXPECT_EQ(ErrorsOfTopology("small_world { neighbours: 3 }"),
             "x.textproto:8: gossip.topology.small_world.neighbours is 3: must "
-            "be even, and 2 or more");
+            "be even and at least 2");
   EXPECT_EQ(ErrorsOfTopology("edges { edge { b: 1 } edge { a: 2 b: 4 } }"),
-            "x.textproto:8: gossip.topology.edges.edge[1] is 2-4: must join "
-            "peers of 0..3");
+            "x.textproto:8: gossip.topology.edges.edge[1] is 2-4: peer numbers "
+            "must be from 0 to 3");
   EXPECT_EQ(ErrorsOfTopology("edges { edge { b: 1 } edge { a: 2 b: 3 } }"),
-            "x.textproto:8: gossip.topology.edges must connect all of 4 peers");
+            "x.textproto:8: gossip.topology.edges must connect all 4 peers");
   EXPECT_EQ(ErrorsOf(absl::StrCat(
                 absl::StrReplaceAll(kGood, {{"parts: 4", "parts: 12"}}),
                 "gossip { topology { hypercube {} } }")),
-            "x.textproto:8: gossip.topology.hypercube needs a power of two of "
-            "peers, not 12");
+            "x.textproto:8: gossip.topology.hypercube requires the number of "
+            "peers to be a power of two, got 12");
 }
 
 // Where each peer brings its own data, nobody knows yet how many they are.
@@ -128,7 +128,7 @@ TEST(RunTopologyTest, UnknownPeersMayFormAnything) {
   EXPECT_EQ(ErrorsOf(absl::StrCat(kOwn, "grid { rows: 3 } } }")), "");
   EXPECT_EQ(ErrorsOf(absl::StrCat(kOwn, "edges { edge { a: 1 b: 1 } } } }")),
             "x.textproto:2: gossip.topology.edges.edge[0] is 1-1: must join "
-            "two peers");
+            "two different peers");
 }
 
 }  // namespace

@@ -122,14 +122,14 @@ TEST_F(SurveyTest, NamesWhoDiffers) {
                         Csv("b.csv", "Alter,sex,y\n1,f,1\n")})
                   .status(),
               StatusIs(kInvalid,
-                       "a has no column Alter, as b has; b has no column age, "
-                       "as a has. A client may call a column"));
-  EXPECT_THAT(Ask(run, {Csv("a.csv", "x,y\n1,ill\n2,well\n"),
-                        Csv("b.csv", "x,y\n1,krank\n")})
-                  .status(),
-              StatusIs(kInvalid,
-                       "the clients' labels do not go together: a has ill, "
-                       "well; b has krank"));
+                       "a has no column Alter, but b does; b has no column "
+                       "age, but a does. Rename"));
+  EXPECT_THAT(
+      Ask(run, {Csv("a.csv", "x,y\n1,ill\n2,well\n"),
+                Csv("b.csv", "x,y\n1,krank\n")})
+          .status(),
+      StatusIs(kInvalid,
+               "labels are incompatible: a has ill, well; b has krank"));
   EXPECT_THAT(
       Ask(Run("model { logistic {} } data { prepare { column { name: 'x' "
               "number {} } min_rows: 1 } }"),
@@ -137,7 +137,7 @@ TEST_F(SurveyTest, NamesWhoDiffers) {
           .status(),
       StatusIs(kInvalid, "column x: 'tall' is not a number"));
   EXPECT_THAT(Ask(run, {"idx:a,b"}).status(),
-              StatusIs(kInvalid, "which only CSV files have"));
+              StatusIs(kInvalid, "data.prepare, which requires CSV"));
 }
 
 TEST_F(SurveyTest, HeldOutRowsAreNotLookedAt) {

@@ -36,9 +36,9 @@ TEST(WantedClientsTest, AsksForOneOfTheNamesAndAllLabels) {
   EXPECT_FALSE(WantsAnybody(named));
   EXPECT_OK(Check(named, "north-12"));
   EXPECT_OK(Check(named, "west-1"));
-  EXPECT_THAT(Check(named, "west-12"),
-              StatusIs(absl::StatusCode::kFailedPrecondition,
-                       "clients of other names"));
+  EXPECT_THAT(
+      Check(named, "west-12"),
+      StatusIs(absl::StatusCode::kFailedPrecondition, "cohort.clients"));
   const v1::Cohort labelled = Cohort(
       "label { key: 'country' value: 'de' } label { key: 'kind' value: 'h*' }");
   EXPECT_OK(
@@ -73,7 +73,7 @@ TEST(WantedClientsTest, WhatNoClientFitsIsRefused) {
   };
   EXPECT_THAT(errors("clients: ['a*', 'north 1']"),
               HasSubstr("x.textproto:8: cohort.clients[1] is \"north 1\": must "
-                        "be 1 to 128 of A-Z a-z 0-9 . _ -"));
+                        "be 1 to 128 characters"));
   EXPECT_THAT(errors("clients: ''"), HasSubstr("cohort.clients[0] is \"\""));
   EXPECT_THAT(errors(absl::StrCat("clients: '", std::string(129, 'x'), "'")),
               HasSubstr("cohort.clients[0] is"));
@@ -106,7 +106,7 @@ TEST(WantedClientsTest, GossipAsksForItsPeersLikewise) {
               HasSubstr("as many as data.partition.parts, which is 4"));
   EXPECT_EQ(ErrorsOf(gossip + "cohort { clients: 'n*' max: 3 }"),
             "x.textproto:9: cohort.max must not be set with gossip: all peers "
-            "take part");
+            "take part in every round");
 }
 
 }  // namespace
