@@ -78,8 +78,8 @@ absl::StatusOr<Spectrum> SpectrumOf(const Schedule& schedule) {
   const int64_t peers = schedule.peers();
   if (peers > kMostSpectrumPeers) {
     return absl::InvalidArgumentError(
-        absl::StrCat("spectra are computed for at most ", kMostSpectrumPeers,
-                     " peers, not ", peers));
+        absl::StrCat("the topology's spectrum can be computed for at most ",
+                     kMostSpectrumPeers, " peers, got ", peers));
   }
   Spectrum spectrum;
   const bool drawn = schedule.period() == 0;

@@ -80,7 +80,7 @@ Fault FindTopologyFault(const TopologyOptions& options, int64_t peers) {
   const Entry& entry = Get(options);
   if (peers < 1 || peers > kMostPeers) {
     return TopologyFault{
-        "", absl::StrCat("has 1 to ", kMostPeers, " peers, not ", peers)};
+        "", absl::StrCat("supports 1 to ", kMostPeers, " peers, got ", peers)};
   }
   return entry.check(options, peers);
 }
@@ -88,7 +88,7 @@ Fault FindTopologyFault(const TopologyOptions& options, int64_t peers) {
 absl::Status CheckTopology(const TopologyOptions& options, int64_t peers) {
   if (Find(options.kind) == nullptr) {
     return absl::InvalidArgumentError(
-        absl::StrCat("unknown topology '", options.kind, "'; known are ",
+        absl::StrCat("unknown topology '", options.kind, "': expected one of ",
                      absl::StrJoin(TopologyKinds(), ", ")));
   }
   const Fault fault = FindTopologyFault(options, peers);

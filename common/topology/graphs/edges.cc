@@ -19,16 +19,15 @@ Fault CheckEdges(const TopologyOptions& options, int64_t peers) {
     };
     const auto [low, high] = std::minmax(edge.a, edge.b);
     if (low < 0 || high >= peers) {
-      return fault("must join peers of 0..", peers - 1);
+      return fault("peer numbers must be from 0 to ", peers - 1);
     }
-    if (low == high) return fault("must join two peers");
+    if (low == high) return fault("must join two different peers");
     if (!present.insert(low * peers + high).second) {
-      return fault("must be there once");
+      return fault("duplicates an earlier edge");
     }
   }
   if (Connected(peers, options.edges)) return std::nullopt;
-  return TopologyFault{"",
-                       absl::StrCat("must connect all of ", peers, " peers")};
+  return TopologyFault{"", absl::StrCat("must connect all ", peers, " peers")};
 }
 
 ScheduleOr MakeEdges(const TopologyOptions& options, const ScheduleKey& key) {

@@ -36,8 +36,8 @@ ScheduleOr MakeErdosRenyi(const TopologyOptions& options,
   }
   return absl::InvalidArgumentError(
       absl::StrCat("none of ", kDraws, " random graphs of ", key.peers,
-                   " peers with probability ", options.probability,
-                   " of an edge is connected: it must be larger"));
+                   " peers with edge probability ", options.probability,
+                   " is connected: increase erdos_renyi.probability"));
 }
 
 }  // namespace parley

@@ -45,11 +45,12 @@ Fault CheckGrid(const TopologyOptions& options, int64_t peers) {
   const int64_t rows = options.rows;
   if (rows < 0) {
     return TopologyFault{
-        "rows", absl::StrCat("is ", rows, ": must be 1 or more, or not said")};
+        "rows", absl::StrCat("is ", rows, ": must be 1 or more, or unset")};
   }
   if (peers > 1 && rows > 0 && peers % rows != 0) {
-    return TopologyFault{"rows", absl::StrCat("is ", rows, ": must divide the ",
-                                              peers, " peers")};
+    return TopologyFault{
+        "rows", absl::StrCat("is ", rows, ": must divide the number of peers (",
+                             peers, ")")};
   }
   return std::nullopt;
 }
@@ -57,7 +58,9 @@ Fault CheckGrid(const TopologyOptions& options, int64_t peers) {
 Fault CheckHypercube(const TopologyOptions&, int64_t peers) {
   if ((peers & (peers - 1)) == 0) return std::nullopt;
   return TopologyFault{
-      "", absl::StrCat("needs a power of two of peers, not ", peers)};
+      "",
+      absl::StrCat("requires the number of peers to be a power of two, got ",
+                   peers)};
 }
 
 ScheduleOr MakeRing(const TopologyOptions& options, const ScheduleKey& key) {

@@ -79,9 +79,11 @@ Fault CheckRandomRegular(const TopologyOptions& options, int64_t peers) {
   };
   if (degree < 1) return fault("1 or more");
   if (peers == 1) return std::nullopt;
-  if (degree >= peers) return fault("less than the ", peers, " peers");
+  if (degree >= peers) {
+    return fault("less than the number of peers (", peers, ")");
+  }
   if (degree % 2 == 1 && peers % 2 == 1) {
-    return fault("even, as ", peers, " peers are an odd number");
+    return fault("even, because the number of peers (", peers, ") is odd");
   }
   if (degree == 1 && peers > 2) {
     return fault("2 or more to connect ", peers, " peers");
@@ -103,7 +105,8 @@ ScheduleOr MakeRandomRegular(const TopologyOptions& options,
   }
   return absl::InvalidArgumentError(
       absl::StrCat("none of ", kDraws, " random graphs of ", key.peers,
-                   " peers with degree ", options.degree, " is connected"));
+                   " peers with degree ", options.degree,
+                   " is connected: increase random_regular.degree"));
 }
 
 }  // namespace parley

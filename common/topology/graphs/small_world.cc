@@ -51,16 +51,17 @@ Fault CheckSmallWorld(const TopologyOptions& options, int64_t peers) {
   if (neighbours < 2 || neighbours % 2 != 0) {
     return TopologyFault{
         "neighbours",
-        absl::StrCat("is ", neighbours, ": must be even, and 2 or more")};
+        absl::StrCat("is ", neighbours, ": must be even and at least 2")};
   }
   if (!(options.rewire >= 0 && options.rewire <= 1)) {
     return TopologyFault{"rewire", absl::StrCat("is ", options.rewire,
                                                 ": must be >= 0 and <= 1")};
   }
   if (peers > 1 && neighbours >= peers) {
-    return TopologyFault{"neighbours", absl::StrCat("is ", neighbours,
-                                                    ": must be less than the ",
-                                                    peers, " peers")};
+    return TopologyFault{
+        "neighbours",
+        absl::StrCat("is ", neighbours,
+                     ": must be less than the number of peers (", peers, ")")};
   }
   return std::nullopt;
 }
@@ -75,9 +76,9 @@ ScheduleOr MakeSmallWorld(const TopologyOptions& options,
     }
   }
   return absl::InvalidArgumentError(absl::StrCat(
-      "none of ", kDraws, " small worlds of ", key.peers, " peers with ",
-      options.neighbours, " neighbours and rewire ", options.rewire,
-      " is connected: more neighbours connect"));
+      "none of ", kDraws, " random small-world graphs of ", key.peers,
+      " peers with ", options.neighbours, " neighbours and rewire ",
+      options.rewire, " is connected: increase small_world.neighbours"));
 }
 
 }  // namespace parley
