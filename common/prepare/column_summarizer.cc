@@ -16,8 +16,8 @@ namespace {
 constexpr double kMost = 1e120;
 
 constexpr char kUnclearDate[] =
-    "is a date, but nothing says whether its day or its month stands first: "
-    "set dates to day_first or month_first";
+    "is a date, but the order of day and month is unknown: set dates to "
+    "day_first or month_first";
 
 bool MayBeNumber(absl::string_view field) {
   return !field.empty() && field.find_first_of("0123456789") != field.npos;
@@ -56,7 +56,9 @@ const char* ReadPrepared(absl::string_view field, FieldForm form, bool log,
   }
   if (std::fabs(x) > kMost) return "is too large";
   if (!log) return nullptr;
-  if (x <= -1) return "must be above -1, as the column's logarithm is taken";
+  if (x <= -1) {
+    return "must be greater than -1 with log: true, which computes log(1 + x)";
+  }
   x = std::log1p(x);
   return nullptr;
 }

@@ -1,4 +1,4 @@
-// What a client finds out about a column of its own, to tell before a run.
+// Computes the statistics of one column that a client reports in the survey.
 #ifndef PARLEY_COMMON_PREPARE_COLUMN_SUMMARIZER_H_
 #define PARLEY_COMMON_PREPARE_COLUMN_SUMMARIZER_H_
 
@@ -19,31 +19,31 @@
 
 namespace parley {
 
-// A field of a CSV file as a text: the same one for 1, 1.0 and 1,0.
+// Returns the canonical text of a CSV field: 1, 1.0 and 1,0 all yield "1".
 std::string FieldText(absl::string_view field, FieldForm form);
 
-// A field that is a number, after PrepareNumber.log; what is wrong with it, or
-// null.
+// Parses a number or date into `x`, applying log1p if `log` is set. Returns
+// null on success, or else a static description of the error.
 const char* ReadPrepared(absl::string_view field, FieldForm form, bool log,
                          double& x);
 
 // Not thread-safe.
 class ColumnSummarizer {
  public:
-  // So many texts of a column are told, the most frequent ones, and so many are
-  // looked at.
+  // The maximum numbers of distinct values that are reported (most frequent
+  // first) and that are counted.
   static constexpr size_t kMostTold = 2000;
   static constexpr size_t kMostTexts = 100'000;
 
-  // `as` says how the column is to be prepared, `min_rows` is Prepare's.
+  // `as` specifies the preparation, and `min_rows` is Prepare.min_rows.
   ColumnSummarizer(v1::PrepareColumn as, int64_t min_rows);
 
   void Add(absl::string_view field, FieldForm form);
 
-  // The first value that is not a number, for the site's own eyes; or empty.
+  // Returns the first non-numeric value, if any. It must not leave the site.
   const std::string& first_text() const { return first_text_; }
 
-  // InvalidArgument: a value that cannot be prepared as `as` says.
+  // Returns InvalidArgument if a value cannot be prepared as `as` specifies.
   absl::StatusOr<v1::ColumnSummary> Finish() &&;
 
  private:
@@ -58,7 +58,7 @@ class ColumnSummarizer {
 
   int64_t numbers_ = 0, others_ = 0, missing_ = 0;
   ExactSum sum_, square_sum_;
-  // The lowest numbers, so many as may not be told apart, and the highest ones.
+  // The min_rows_ lowest and the min_rows_ highest values.
   std::priority_queue<double> low_;
   std::priority_queue<double, std::vector<double>, std::greater<>> high_;
   Quantiles quantiles_;

@@ -35,9 +35,10 @@ absl::Status CheckRows(const ClientColumn& column) {
   add(told.other_texts());
   for (const v1::TextCount& text : told.text()) add(text.rows());
   if (possible) return absl::OkStatus();
-  return absl::InvalidArgumentError(
-      absl::StrCat(column.client, " tells of less than no rows in column ",
-                   told.name(), ", or of more than there can be"));
+  return absl::InvalidArgumentError(absl::StrCat(
+      column.client,
+      " reported a negative or impossibly large row count for column ",
+      told.name()));
 }
 
 // The numbers of all clients that tell of theirs.
@@ -53,7 +54,9 @@ struct Numbers {
     missing += column.missing();
     if (!column.has_sum()) return absl::OkStatus();
     if (column.numbers() < 1) {
-      return absl::InvalidArgumentError("a column has less than no rows");
+      return absl::InvalidArgumentError(absl::StrCat(
+          "a client reported a sum without a positive row count for column ",
+          column.name()));
     }
     rows += column.numbers();
     PARLEY_ASSIGN_OR_RETURN(const ExactSum one,
@@ -108,9 +111,9 @@ absl::StatusOr<FittedColumn> FitNumber(const v1::PrepareColumn& as,
   Numbers numbers;
   for (const ClientColumn& column : told) {
     if (column.summary->texts() > 0) {
-      return absl::InvalidArgumentError(
-          absl::StrCat("column ", as.name(), " is text at ", column.client,
-                       ", and cannot be prepared as number {}"));
+      return absl::InvalidArgumentError(absl::StrCat(
+          "column ", as.name(), " contains text at ", column.client,
+          ", so it cannot be prepared as number {}"));
     }
     PARLEY_RETURN_IF_ERROR(numbers.Add(*column.summary));
   }
@@ -118,10 +121,10 @@ absl::StatusOr<FittedColumn> FitNumber(const v1::PrepareColumn& as,
   const bool quantiles =
       number.scale() == Number::ROBUST || number.missing() == Number::MEDIAN;
   if (numbers.rows == 0 || (quantiles && numbers.quantiles.rows() == 0)) {
-    fitted.note = absl::StrCat(
-        "column ", as.name(),
-        " is left out: no client has enough numbers in it to tell of them "
-        "(data.prepare.min_rows)");
+    fitted.note =
+        absl::StrCat("column ", as.name(),
+                     " is dropped: no client has enough numeric values to "
+                     "report statistics (see data.prepare.min_rows)");
     return fitted;
   }
   v1::PreparedNumber& out = *fitted.prepared.mutable_number();
@@ -149,12 +152,13 @@ absl::StatusOr<FittedColumn> FitNumber(const v1::PrepareColumn& as,
   if (!(scale > std::fabs(offset) * 1e-15)) {
     scale = 1;
     fitted.note =
-        absl::StrCat("column ", as.name(), " has the same number in all rows");
+        absl::StrCat("column ", as.name(), " has the same value in all rows");
   }
   if (!std::isfinite(out.fill()) || !std::isfinite(offset) ||
       !std::isfinite(scale)) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        "what clients tell of column ", as.name(), " makes no finite numbers"));
+    return absl::InvalidArgumentError(
+        absl::StrCat("the statistics that clients reported for column ",
+                     as.name(), " are not finite"));
   }
   out.set_offset(offset);
   out.set_scale(scale);
@@ -185,8 +189,8 @@ FittedColumn FitText(const v1::PrepareColumn& as,
   if (order.empty()) {
     fitted.note =
         absl::StrCat("column ", as.name(),
-                     " is left out: none of its texts stands in enough rows of "
-                     "a client to be told (data.prepare.min_rows)");
+                     " is dropped: no value occurs often enough at any client "
+                     "to be reported (see data.prepare.min_rows)");
     return fitted;
   }
   v1::PreparedText& out = *fitted.prepared.mutable_text();

@@ -1,4 +1,4 @@
-// From what clients tell of their columns to how all of them prepare theirs.
+// Fits a column's preparation to the statistics that the clients report.
 #ifndef PARLEY_COMMON_PREPARE_FIT_H_
 #define PARLEY_COMMON_PREPARE_FIT_H_
 
@@ -11,7 +11,7 @@
 
 namespace parley {
 
-// One client's column: whose it is, for messages.
+// One client's summary of a column. The client's name is used in messages.
 struct ClientColumn {
   std::string client;
   const v1::ColumnSummary* summary = nullptr;
@@ -21,14 +21,13 @@ struct ClientColumn {
 inline constexpr int kMostTexts = 50;
 
 struct FittedColumn {
-  // Without number and text: the column says nothing, and is left out.
+  // Has neither `number` nor `text` if the column is dropped.
   v1::PreparedColumn prepared;
-  std::string note;  // for people, where there is something to say
+  std::string note;  // a warning for the user, or empty
 };
 
-// All of one column, in any order: the result is the same to the bit.
-// InvalidArgument: they do not go together, or do not go with `as`, with the
-// clients' names; or a summary that no client of ours makes.
+// Fits one column. The result is bit-identical for any order of `told`. Returns
+// InvalidArgument if a summary is malformed or conflicts with another or `as`.
 absl::StatusOr<FittedColumn> FitColumn(const v1::PrepareColumn& as,
                                        const std::vector<ClientColumn>& told);
 

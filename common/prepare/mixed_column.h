@@ -11,7 +11,7 @@
 
 namespace parley {
 
-// Checks a column that has text at one client at least. Returns an empty string
+// Checks a column that has text at one or more clients. Returns an empty string
 // if it holds ordinary categories, and a warning if they may be numbers.
 // Returns InvalidArgument if most of its values, or all at some client, are
 // numbers that vary too much to be codes. The row counts must be valid.

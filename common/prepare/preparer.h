@@ -1,4 +1,4 @@
-// Applies what a run has found out of its columns to rows of CSV files.
+// Converts CSV fields to features with a run's fitted preparation.
 #ifndef PARLEY_COMMON_PREPARE_PREPARER_H_
 #define PARLEY_COMMON_PREPARE_PREPARER_H_
 
@@ -26,14 +26,14 @@ class Preparer final : public FeatureMaker {
   const char* Make(size_t column, absl::string_view field, FieldForm form,
                    double* row) const override;
 
-  // As people know them: "age", "age is missing", "sex = f", "sex = others".
+  // Returns names such as "age", "age is missing", "sex = f", "sex = others".
   const std::vector<std::string>& feature_names() const { return features_; }
 
  private:
   struct Column {
     v1::PreparedColumn as;
-    size_t first;                                    // of its features
-    std::unordered_map<std::string, size_t> places;  // of texts
+    size_t first;                                    // its first feature
+    std::unordered_map<std::string, size_t> places;  // feature by category
   };
 
   std::vector<std::string> names_;

@@ -59,7 +59,8 @@ v1::Quantiles Quantiles::ToProto(int64_t min_rows) const {
 
 absl::Status Quantiles::Add(const v1::Quantiles& other) {
   const auto wrong = [] {
-    return absl::InvalidArgumentError("the counts of a column are malformed");
+    return absl::InvalidArgumentError(
+        "a client reported a malformed histogram for a column");
   };
   if (other.level_size() > kLevels + 1) return wrong();
   int64_t sum = rows_;

@@ -1,4 +1,4 @@
-// Where the numbers of a column lie, by counts that add up.
+// A mergeable histogram that estimates the quantiles of a column.
 #ifndef PARLEY_COMMON_PREPARE_QUANTILES_H_
 #define PARLEY_COMMON_PREPARE_QUANTILES_H_
 
@@ -12,27 +12,26 @@
 
 namespace parley {
 
-// Counts numbers by their sign, exponent and first 8 bits behind the point: a
-// quantile is off by 1/256 of itself at most. Such a place lies within one that
-// has a bit less, and so on. Not thread-safe.
+// Bins values by sign, exponent and the top 8 mantissa bits, so a quantile has
+// a relative error of at most 1/256. Each coarser level drops one more bit and
+// thus merges pairs of bins. Not thread-safe.
 class Quantiles {
  public:
-  void Add(double x, int64_t rows = 1);  // finite
+  void Add(double x, int64_t rows = 1);  // x must be finite
 
-  // Places of fewer than `min_rows` are told together with their neighbours, as
-  // one that is so much wider; what is left at the end is not told.
+  // Merges bins with fewer than `min_rows` rows into coarser ones. Rows that
+  // are still in such a bin at the coarsest level are omitted.
   v1::Quantiles ToProto(int64_t min_rows) const;
-  // Both may be added to what there is. InvalidArgument: ToProto did not write
-  // it.
+  // Merges the output of ToProto. Returns InvalidArgument if it is malformed.
   absl::Status Add(const v1::Quantiles& other);
 
   int64_t rows() const { return rows_; }
-  // The number below which `share` of all lie, 0..1, as numpy's quantile has
-  // it. Needs rows.
+  // Returns the quantile at `share` (0 to 1), defined as in numpy.quantile.
+  // Requires rows() > 0.
   double At(double share) const;
 
  private:
-  // By the bits that its places lack, and the place.
+  // The level (number of dropped bits) and the index of a bin.
   using Place = std::pair<int, int64_t>;
 
   absl::flat_hash_map<int64_t, int64_t> finest_;

@@ -125,13 +125,13 @@ TEST(PrepareTest, ScalesByRangeAndQuartilesAndClips) {
   EXPECT_THAT(Row(*log, "1.5"), ElementsAre(std::log1p(1.5)));
   EXPECT_THAT(Fit(Way("number { log: true }"), {{"3", "-1"}}).status(),
               StatusIs(absl::StatusCode::kInvalidArgument,
-                       "column x: '-1' must be above -1"));
+                       "column x: '-1' must be greater than -1"));
 
   // One number everywhere is no feature, but breaks nothing.
   const auto same = Fit(Way("number { scale: STANDARDIZE }"), {{"0.1", "0.1"}});
   ASSERT_OK(same);
   EXPECT_EQ(same->prepared.number().scale(), 1);
-  EXPECT_THAT(same->note, HasSubstr("the same number in all rows"));
+  EXPECT_THAT(same->note, HasSubstr("the same value in all rows"));
 }
 
 TEST(PrepareTest, TextsOfAllSitesBecomeFeatures) {
@@ -223,7 +223,8 @@ TEST(PrepareTest, RowsThatCannotBeAreRefused) {
       told.set_name("x");
       EXPECT_THAT(FitColumn(Way(""), {{"a", &told}, {"b", &told}}),
                   StatusIs(absl::StatusCode::kInvalidArgument,
-                           "a tells of less than no rows in column x"));
+                           "a reported a negative or impossibly large row "
+                           "count for column x"));
     }
   }
 }
