@@ -34,7 +34,7 @@ absl::Status Access::Rules::Check(const Caller& caller, Action action) const {
       return absl::Status(
           valid.code(),
           absl::StrCat("'", absl::Utf8SafeCHexEscape(caller.name),
-                       "' is not let in any more: ", valid.message()));
+                       "' is no longer admitted: ", valid.message()));
     }
   }
   return policy ? policy->Check(caller.name, action) : absl::OkStatus();
@@ -147,7 +147,7 @@ bool Access::RecordRefusal(const Caller& caller, absl::string_view run,
 void Access::RecordOmittedRefusals(absl::Time now) {
   for (const auto& [source, count] : refusals_.TakeOmitted(now)) {
     Record("refused", {.name = source.name, .address = source.host}, "",
-           absl::StrCat(count, " more times, which were left out"));
+           absl::StrCat(count, " more refusals were not logged individually"));
   }
 }
 

@@ -1,4 +1,4 @@
-// Who may what at a coordinator: the one place that decides it.
+// Makes all authorization decisions of a coordinator.
 #ifndef PARLEY_SERVER_ACCESS_ACCESS_H_
 #define PARLEY_SERVER_ACCESS_ACCESS_H_
 
@@ -24,15 +24,15 @@ namespace parley {
 
 class TrustStore;
 
-// As far as the transport can tell.
+// The identity of a caller, as reported by the transport.
 struct Caller {
-  std::string name = {};         // in its certificate; empty: it has none
+  std::string name = {};         // from its certificate; empty if it has none
   std::string certificate = {};  // PEM
-  std::string address = {};      // for people
-  bool is_owner = false;         // of the coordinator's folder: may do all
+  std::string address = {};      // for logs
+  bool is_owner = false;         // owns the coordinator's folder; unrestricted
 };
 
-// A call that goes on for long. Its caller may lose the right to it meanwhile.
+// A long-lived call, whose caller may lose authorization while it is open.
 class OpenCall {
  public:
   OpenCall(Caller caller, Action action)
@@ -45,9 +45,9 @@ class OpenCall {
   // The run that the call takes part in, for the audit log. May be empty.
   virtual std::string run() { return ""; }
 
-  // Ends it. May come from any thread, at any time, and more than once.
+  // Ends the call. May be called repeatedly, from any thread, at any time.
   virtual void Expel(const absl::Status& why) = 0;
-  // Breaks it off, for the caller to come again. The same holds.
+  // Like Expel, but the caller is expected to reconnect.
   virtual void Interrupt(const absl::Status& why) { Expel(why); }
 
  private:
@@ -58,8 +58,8 @@ class OpenCall {
   std::atomic<bool> ended_ = false;  // by Access
 };
 
-// Without a policy everybody may do everything, provided that their certificate
-// chain verifies. Thread-safe.
+// Without a policy, every caller whose certificate chain verifies may do
+// everything. Thread-safe.
 class Access {
  public:
   // If `tls` has an authority, callers are verified against the current
@@ -68,22 +68,22 @@ class Access {
       : audit_(std::move(audit)), tls_(std::move(tls)) {}
   ~Access() { RecordOmittedRefusals(absl::InfiniteFuture()); }
 
-  // Of a coordinator without policy, revocations and audit log.
+  // Returns a shared instance without policy, revocations or audit log.
   static Access* Unrestricted();
 
-  // From now on. Calls that are open and not allowed any more are expelled.
+  // Replaces the policy and expels the open calls that it does not allow.
   void SetPolicy(Policy policy);
 
   // Returns PermissionDenied if the caller lacks the role or is revoked, and
   // Unauthenticated if its chain fails for a reason that new files may repair.
   absl::Status Decide(const Caller& caller, Action action);
-  // As Decide, but also logs a refusal, with the `run` that it was about.
+  // Like Decide, but also logs a refusal, with the `run` that it concerns.
   absl::Status Check(const Caller& caller, Action action,
                      absl::string_view run = "");
-  // Of this very run, which may be the caller's.
+  // Like Check, for stopping `run`, which the caller may have submitted.
   absl::Status CheckStop(const Caller& caller, const v1::RunStatus& run);
 
-  // For the live view.
+  // Returns whether the certificate name `name` may view the live page.
   bool MayView(absl::string_view name);
 
   // Decides again on each open call. Expels those that are denied, and
@@ -91,10 +91,10 @@ class Access {
   // renewed files.
   void ReviewOpenCalls();
 
-  // Has an open call, which was let in, expelled once it is not allowed.
+  // Tracks an admitted call, and expels it once it is no longer allowed.
   void Follow(const std::shared_ptr<OpenCall>& call);
 
-  // For the audit log.
+  // Writes the event `what` to the audit log, if there is one.
   void Record(absl::string_view what, const Caller& caller,
               absl::string_view run, absl::string_view reason);
 
@@ -116,13 +116,13 @@ class Access {
   Rules rules();
   void End(OpenCall& call, const absl::Status& why);
 
-  const std::unique_ptr<AuditLog> audit_;  // null: nobody wants one
+  const std::unique_ptr<AuditLog> audit_;  // may be null
   const TlsFiles tls_;
   Mutex mu_;
   std::shared_ptr<const Policy> policy_ GUARDED_BY(mu_);
   std::vector<std::weak_ptr<OpenCall>> open_ GUARDED_BY(mu_);
   RefusalCount refusals_;
-  size_t tidy_at_ GUARDED_BY(mu_) = 0;  // so many, of which some are over
+  size_t tidy_at_ GUARDED_BY(mu_) = 0;  // size at which open_ is pruned
 };
 
 }  // namespace parley

@@ -76,9 +76,9 @@ void AccessFiles::Look() {
   access_->ReviewOpenCalls();
   if (policy_.HasChanged()) {
     if (const absl::Status taken = TakePolicy(); taken.ok()) {
-      LogInfo("the policy is that of the changed ", policy_.path());
+      LogInfo("reloaded the access policy from ", policy_.path());
     } else if (policy_.Retry(taken)) {
-      LogWarning("the policy stays as it was: ", taken.message());
+      LogWarning("keeping the previous access policy: ", taken.message());
     }
   }
 }

@@ -1,5 +1,4 @@
-// The files that say who may what at a coordinator. They may change while it
-// runs.
+// Loads a coordinator's access-control files, and reloads them on change.
 #ifndef PARLEY_SERVER_ACCESS_ACCESS_FILES_H_
 #define PARLEY_SERVER_ACCESS_ACCESS_FILES_H_
 
@@ -14,44 +13,43 @@
 
 namespace parley {
 
-// Notices that a file has become another.
+// Detects that a file was modified or replaced.
 class ChangingFile {
  public:
-  explicit ChangingFile(std::string path);  // empty: never does
+  explicit ChangingFile(std::string path);  // an empty path never changes
   const std::string& path() const { return path_; }
 
-  // True once for each change, at the second look after it: at the first one
-  // somebody may still be writing.
+  // Returns true once per change, on the second call after the change, because
+  // the file may still be incomplete on the first.
   bool HasChanged();
-  // It could not be used: HasChanged says so again, as it may have been the
-  // disk. True: `why` is new.
+  // Makes HasChanged report the change again, after a failure that may be
+  // transient. Returns true if `why` differs from the previous failure.
   bool Retry(const absl::Status& why);
 
  private:
-  std::string Stamp() const;  // empty: it is gone
+  std::string Stamp() const;  // empty if the file is missing
 
   const std::string path_;
   std::string seen_, taken_;
-  std::string told_;  // why it could not be used
+  std::string told_;  // the last failure passed to Retry
 };
 
-// Open and Look come from one thread at a time.
+// Thread-compatible.
 class AccessFiles {
  public:
   struct Paths {
-    // Empty: there is none.
+    // An empty path disables the feature.
     std::string policy = {}, audit = {};
     TlsFiles tls = {};
   };
-  // InvalidArgument: all that is wrong with one of them. Any code of the file
-  // system.
+  // Returns InvalidArgument, listing every problem, if a file is invalid, or a
+  // file system error if it cannot be opened.
   static absl::StatusOr<std::unique_ptr<AccessFiles>> Open(const Paths& paths);
 
   Access* access() { return access_.get(); }
 
-  // Takes up what has changed, and ends the open calls that are no
-  // longer allowed. What cannot be read, or is wrong, is warned of, and
-  // the earlier rules stay.
+  // Reloads changed files and ends the open calls that are no longer allowed.
+  // If a file is unreadable or invalid, warns and keeps the previous rules.
   void Look();
 
  private:
@@ -62,11 +60,11 @@ class AccessFiles {
   absl::Status TakePolicy();
 
   ChangingFile policy_;
-  AuditLog* const audit_;  // the access's; null: there is none
+  AuditLog* const audit_;  // owned by access_; may be null
   const std::unique_ptr<Access> access_;
 };
 
-// Has the files looked at every second, on a thread of its own, while it lives.
+// Calls AccessFiles::Look every second on its own thread, until destroyed.
 class AccessWatch {
  public:
   explicit AccessWatch(AccessFiles* files);
@@ -78,7 +76,7 @@ class AccessWatch {
   Mutex mu_;
   CondVar over_changed_;
   bool over_ GUARDED_BY(mu_) = false;
-  ThreadPool thread_{1};  // goes first
+  ThreadPool thread_{1};  // destroyed first
 };
 
 }  // namespace parley

@@ -49,7 +49,7 @@ void AuditLog::FollowLocked() {
   }
   const absl::Status opened = Reopen();
   if (!opened.ok() && !astray_) {
-    LogWarning("the audit log goes on in the file that was moved away: ",
+    LogWarning("cannot reopen the audit log; still writing to the moved file: ",
                opened.message());
   }
   astray_ = !opened.ok();
@@ -66,16 +66,16 @@ void AuditLog::Write(const AuditEvent& event) {
   std::string lines;
   if (missing_ > 0) {
     lines = LineOf({.what = "missing",
-                    .reason = absl::StrCat(missing_,
-                                           " lines before this one "
-                                           "could not be written")});
+                    .reason = absl::StrCat(
+                        missing_, " earlier events could not be written")});
   }
   const absl::Status written =
       file_->Append(absl::StrCat(lines, LineOf(event)));
   if (written.ok()) {
     missing_ = 0;
   } else if (missing_++ == 0) {
-    LogWarning("the audit log misses what happens: ", written.message());
+    LogWarning("cannot write to the audit log; events are being lost: ",
+               written.message());
   }
 }
 

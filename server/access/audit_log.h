@@ -1,4 +1,4 @@
-// A file that says who did what, for those who were not there.
+// The audit log: a record of who did what on a coordinator.
 #ifndef PARLEY_SERVER_ACCESS_AUDIT_LOG_H_
 #define PARLEY_SERVER_ACCESS_AUDIT_LOG_H_
 
@@ -23,19 +23,18 @@ struct AuditEvent {
   std::string reason = {};
 };
 
-// JSON objects, one a line, at the end of a file. Thread-safe.
+// Appends one JSON object per line to a file. Thread-safe.
 class AuditLog {
  public:
-  // Any code of the file system.
+  // Returns a file system error if the file cannot be opened.
   static absl::StatusOr<std::unique_ptr<AuditLog>> Open(
       const std::string& path);
 
-  // The line is in the file when it returns. Where that fails, the program's
-  // log warns, and the next line that succeeds says how many are missing.
+  // Appends the event before returning. On failure, logs a warning; the next
+  // successful write records how many events were lost.
   void Write(const AuditEvent& event);
 
-  // Begins the file anew where somebody has moved it away (logrotate), as Write
-  // does.
+  // Reopens the file if it was moved or truncated (logrotate). Write does too.
   void Follow();
 
  private:
@@ -47,8 +46,8 @@ class AuditLog {
   Mutex mu_;
   std::unique_ptr<FileAppender> file_ GUARDED_BY(mu_);
   struct stat opened_ GUARDED_BY(mu_) = {};
-  bool astray_ GUARDED_BY(mu_) = false;  // it cannot be opened anew
-  int64_t missing_ GUARDED_BY(mu_) = 0;  // lines
+  bool astray_ GUARDED_BY(mu_) = false;  // the last reopen failed
+  int64_t missing_ GUARDED_BY(mu_) = 0;  // events not written
 };
 
 }  // namespace parley

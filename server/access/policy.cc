@@ -37,7 +37,7 @@ Demand DemandOf(Action action) {
     case Action::kFetchModel:
       return {"fetch the model of a run", v1::CLIENT, kClients | kViewers};
     case Action::kView:
-      return {"see runs", v1::VIEWER, kViewers};
+      return {"view runs", v1::VIEWER, kViewers};
     case Action::kSubmit:
       return {"submit runs", v1::RESEARCHER, kResearchers};
     case Action::kStopOwn:
@@ -65,24 +65,26 @@ std::vector<Problem> ProblemsOf(const v1::AccessPolicy& policy) {
   };
   // As of a file that somebody is about to write.
   if (policy.rule().empty()) {
-    missing("rule", "without one nobody could do anything");
+    missing("rule", "a policy needs at least one rule");
   }
   for (int i = 0; i < policy.rule_size(); ++i) {
     const std::string path = absl::StrCat("rule[", i, "]");
     const v1::AccessRule& rule = policy.rule(i);
     if (rule.name().empty()) {
-      missing(path + ".name",
-              "it says whom the rule is for; \"*\" is everybody");
+      missing(
+          path + ".name",
+          "expected a certificate name or pattern (\"*\" matches every name)");
     }
     if (rule.role().empty()) {
-      missing(path + ".role", "CLIENT, VIEWER, RESEARCHER or OPERATOR");
+      missing(path + ".role",
+              "expected CLIENT, VIEWER, RESEARCHER or OPERATOR");
     }
     for (int k = 0; k < rule.role_size(); ++k) {
       if (rule.role(k) != v1::ROLE_UNSPECIFIED) continue;
       problems.push_back({Problem::Kind::kValue,
                           absl::StrCat(path, ".role[", k, "]"),
-                          "is ROLE_UNSPECIFIED: must be one that says what "
-                          "may be done"});
+                          "is ROLE_UNSPECIFIED: must be CLIENT, VIEWER, "
+                          "RESEARCHER or OPERATOR"});
     }
   }
   return problems;
@@ -129,13 +131,13 @@ absl::Status Policy::Check(absl::string_view name, Action action) const {
     return absl::OkStatus();
   }
   const std::string who =
-      name.empty() ? "who has no certificate"
+      name.empty() ? "a caller without a certificate"
                    : absl::StrCat("'", absl::Utf8SafeCHexEscape(name), "'");
   return absl::PermissionDeniedError(absl::StrCat(
-      who, " may not ", demand.what, ": that takes the role ",
-      v1::Role_Name(demand.least), ", and the coordinator's policy ",
-      rule == nullptr ? "has no rule for them"
-                      : absl::StrCat("gives ", RolesText(rule->roles))));
+      who, " may not ", demand.what, ": this requires the role ",
+      v1::Role_Name(demand.least), ", but the coordinator's policy ",
+      rule == nullptr ? "has no rule for this caller"
+                      : absl::StrCat("grants only ", RolesText(rule->roles))));
 }
 
 }  // namespace parley

@@ -1,4 +1,4 @@
-// What a policy file lets whom do.
+// The access policy, which maps certificate names to permitted actions.
 #ifndef PARLEY_SERVER_ACCESS_POLICY_H_
 #define PARLEY_SERVER_ACCESS_POLICY_H_
 
@@ -13,23 +13,23 @@ namespace parley {
 
 enum class Action {
   kTakePart,    // in runs, as a client
-  kFetchModel,  // the exported one that a run's clients train
+  kFetchModel,  // the exported model that a run's clients train
   kView,
   kSubmit,
   kStopOwn,
   kStopAny,
 };
 
-// A v1::AccessPolicy without faults. Constant once parsed.
+// A validated v1::AccessPolicy. Immutable once parsed.
 class Policy {
  public:
-  // InvalidArgument: all that is wrong with the text, a line each. `path` names
-  // it there.
+  // Returns InvalidArgument, with one line per problem, if `text` is invalid.
+  // `path` is used only in error messages.
   static absl::StatusOr<Policy> Parse(absl::string_view text,
                                       const std::string& path);
 
-  // `name` is the one in a certificate; empty: there is none. PermissionDenied
-  // says who was refused what, and which role it takes.
+  // Returns PermissionDenied, with the required role, unless `name` may perform
+  // `action`. `name` is from a certificate, or empty if the caller has none.
   absl::Status Check(absl::string_view name, Action action) const;
 
  private:

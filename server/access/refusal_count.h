@@ -1,4 +1,4 @@
-// Keeps whoever is refused again and again from filling logs.
+// Rate-limits the logging of repeated refusals.
 #ifndef PARLEY_SERVER_ACCESS_REFUSAL_COUNT_H_
 #define PARLEY_SERVER_ACCESS_REFUSAL_COUNT_H_
 

@@ -141,7 +141,7 @@ void BoundedServer::Serve() {
     if (errno == EAGAIN || errno == ECONNABORTED || errno == EINTR) continue;
     if (const auto now = SteadyClock::now();
         !warned || now - *warned >= kWarnEvery) {
-      LogWarning("the live view cannot take a connection and tries again: ",
+      LogWarning("cannot accept a connection to the live page, retrying: ",
                  std::strerror(errno));
       warned = now;
     }

@@ -1,4 +1,4 @@
-// An accepted socket, with TLS or without, whose peer gets so much time.
+// An accepted socket, with or without TLS, whose operations have deadlines.
 #ifndef PARLEY_SERVER_HTTP_CONNECTION_H_
 #define PARLEY_SERVER_HTTP_CONNECTION_H_
 
@@ -12,36 +12,36 @@
 
 namespace parley {
 
-// Borrows a socket that does not block. Thread-compatible.
+// Borrows a non-blocking socket. Thread-compatible.
 class Connection {
  public:
   using Deadline = std::chrono::steady_clock::time_point;
 
   explicit Connection(int socket) : socket_(socket) {}
 
-  // Speaks TLS from now on, if the peer does: tls() says so. False: it does
-  // not come to an understanding in time.
+  // Performs a TLS handshake if the peer starts one; tls() is then non-null.
+  // Returns false if the handshake fails or times out.
   bool Secure(SSL_CTX* context, Deadline deadline);
   const SSL* tls() const { return tls_.get(); }
 
-  // Waits for something and reads at most `size` bytes of it. 0: the peer has
-  // ended; -1: it is late, or the connection is broken.
+  // Waits for data and reads at most `size` bytes. Returns their number, 0 at
+  // the end of the stream, or -1 on a timeout or a broken connection.
   ssize_t Read(char* out, size_t size, Deadline deadline);
-  // Writes all of it. False: as -1 above.
+  // Writes all bytes. Returns false on a timeout or a broken connection.
   bool Write(const char* data, size_t size, Deadline deadline);
 
-  // True while the peer is there: none closes its sending side only.
+  // Returns false once the peer has closed or half-closed the connection.
   bool IsOpen() const;
-  // Says that all has been sent and lets the peer read it: closing at once
-  // would take it away from one that has sent more than was read.
+  // Ends the output and gives the peer time to read it. Closing immediately
+  // could discard the response if some of the request is still unread.
   void Linger();
 
   int socket() const { return socket_; }
   std::string PeerHost() const;  // its address, without a port
 
  private:
-  // Repeats what OpenSSL could not do yet, as long as it wants more of the
-  // socket. Returns as Read.
+  // Retries an OpenSSL operation while it waits for the socket. The result is
+  // as for Read.
   template <typename Operation>
   int Drive(Operation operation, Deadline deadline);
 

@@ -1,4 +1,4 @@
-// Bounds how often one can guess.
+// Rate-limits failed logins.
 #ifndef PARLEY_SERVER_HTTP_GUESS_LIMIT_H_
 #define PARLEY_SERVER_HTTP_GUESS_LIMIT_H_
 
@@ -9,16 +9,16 @@
 
 namespace parley {
 
-// An address that was wrong kMostGuesses times within kWindow is not listened
-// to until that is over. Of IPv6 a whole /64 is one address: whoever has one
-// address there has them all. Thread-compatible.
+// Blocks an address after kMostGuesses failures within kWindow, until that
+// window ends. An IPv6 /64 counts as one address, because a host usually
+// controls all of it. Thread-compatible.
 class GuessLimit {
  public:
   static constexpr int kMostGuesses = 10;
   static constexpr absl::Duration kWindow = absl::Minutes(1);
-  static constexpr size_t kMostAddresses = 1000;  // that it remembers
+  static constexpr size_t kMostAddresses = 1000;  // tracked at once
 
-  // How long `address` has to wait; zero: it may guess.
+  // Returns how long `address` must wait, or zero if it may try now.
   absl::Duration WaitOf(const std::string& address, absl::Time now) const;
   void AddWrong(const std::string& address, absl::Time now);
 

@@ -147,7 +147,7 @@ class HttpServer::Impl {
         });
     server_.set_error_handler([](const Request&, Response& response) {
       if (response.body.empty()) {
-        Say(response, response.status, "this is no request that can be read");
+        Say(response, response.status, "malformed HTTP request");
       }
     });
     // Every response passes here.
@@ -179,9 +179,10 @@ class HttpServer::Impl {
             : server_.bind_to_port(host, port) ? port
                                                : -1;
     if (port_ < 0) {
-      return absl::UnavailableError(absl::StrCat(
-          "cannot serve HTTP at ", address, ": ",
-          errno == 0 ? "no such address here" : std::strerror(errno)));
+      return absl::UnavailableError(
+          absl::StrCat("cannot serve HTTP at ", address, ": ",
+                       errno == 0 ? "address not found on this machine"
+                                  : std::strerror(errno)));
     }
     listener_.Post([this] { server_.Serve(); });
     return absl::OkStatus();
@@ -222,7 +223,7 @@ class HttpServer::Impl {
   void ReportRefusal(const std::string& name, const std::string& host,
                      absl::string_view reason) const {
     if (on_refusal_) {
-      on_refusal_(name, host, absl::StrCat("live view: ", reason));
+      on_refusal_(name, host, absl::StrCat("live page: ", reason));
     }
   }
 
@@ -373,8 +374,8 @@ HttpServer::Impl::Gate HttpServer::Impl::GateFor(const Request& request) {
     return [ours] {
       return ours ? absl::OkStatus()
                   : absl::PermissionDeniedError(
-                        "refused: ask under this machine's address, localhost, "
-                        "or the name that --http was given");
+                        "unrecognized Host header: use this machine's IP "
+                        "address, localhost, or the host name given to --http");
     };
   }
   const PeerCertificate certificate =
@@ -404,10 +405,10 @@ HttpServer::Impl::Gate HttpServer::Impl::ReportingGateFor(
 }
 
 void HttpServer::Impl::Answer(const Request& request, Response& response) {
-  if (stopping()) return Say(response, 503, "the coordinator is ending");
+  if (stopping()) return Say(response, 503, "the coordinator is shutting down");
   if (tls_ != nullptr && request.ssl == nullptr) {
     return Say(response, 400,
-               "this port speaks HTTPS: ask for https:// in place of http://");
+               "this port requires HTTPS: use https:// instead of http://");
   }
   const bool for_all = login_ != nullptr && request.path == "/healthz";
   if (!for_all) {
@@ -416,7 +417,8 @@ void HttpServer::Impl::Answer(const Request& request, Response& response) {
   }
   if (request.method != "GET" && request.method != "HEAD") {
     response.set_header("Allow", "GET, HEAD");
-    return Say(response, 405, "only GET and HEAD: the live view is read-only");
+    return Say(response, 405,
+               "only GET and HEAD are allowed: the live page is read-only");
   }
   absl::string_view path = request.path;
   if (path == "/")
@@ -439,8 +441,7 @@ void HttpServer::Impl::Answer(const Request& request, Response& response) {
     return AnswerAboutRun(request, path.substr(0, slash),
                           absl::StrCat(folder, path.substr(slash)), response);
   }
-  Say(response, 404,
-      "there is no such page; try /, /api/runs, /metrics or /healthz");
+  Say(response, 404, "page not found; try /, /api/runs, /metrics or /healthz");
 }
 
 void HttpServer::Impl::AnswerAboutRun(const Request& request,
@@ -450,8 +451,7 @@ void HttpServer::Impl::AnswerAboutRun(const Request& request,
   const std::vector<v1::RunStatus> runs = Runs();
   const v1::RunStatus* run = Find(runs, name);
   if (run == nullptr) {
-    return Say(response, 404,
-               "there is no run of that name here; / lists those there are");
+    return Say(response, 404, "run not found; / lists this coordinator's runs");
   }
   if (what == "/run/") {
     response.set_content(page_, "text/html; charset=utf-8");
@@ -463,8 +463,8 @@ void HttpServer::Impl::AnswerAboutRun(const Request& request,
     SendRounds(request, *run, response);
   } else {
     Say(response, 404,
-        "there is no such page; of a run there are /run/NAME, /api/runs/NAME "
-        "and /api/runs/NAME/rounds");
+        "page not found; try /run/NAME, /api/runs/NAME or "
+        "/api/runs/NAME/rounds");
   }
 }
 
@@ -475,7 +475,8 @@ void HttpServer::Impl::SendRounds(const Request& request,
   if (request.has_param("after") &&
       (!absl::SimpleAtoi(request.get_param_value("after"), &after) ||
        after < 0)) {
-    return Say(response, 400, "after must be the number of a round, or 0");
+    return Say(response, 400,
+               "the query parameter 'after' must be a round number or 0");
   }
   const absl::StatusOr<RunFeed::Lines> lines = FeedOf(run)->LinesAfter(after);
   if (!lines.ok()) return SayWhy(response, lines.status());
@@ -503,9 +504,8 @@ void HttpServer::Impl::SendEvents(std::string run, Gate gate,
     if (viewers_ >= max_viewers_) {
       response.set_header("Retry-After", "5");
       return Say(response, 503,
-                 absl::StrCat("there are ", max_viewers_,
-                              " viewers already, which is as many as there may "
-                              "be; close a page and try again"));
+                 absl::StrCat("too many live pages are open (maximum ",
+                              max_viewers_, "); close one and try again"));
     }
     ++viewers_;
   }
@@ -540,20 +540,22 @@ absl::StatusOr<std::unique_ptr<HttpServer>> HttpServer::Start(
   const bool here = IsLoopback(options.address);
   const bool has_tokens = !options.token_file.empty();
   if (!here && files.empty() && !options.security.allow_insecure) {
-    return absl::FailedPreconditionError(absl::StrCat(
-        "refusing to serve HTTP at ", options.address,
-        ", which is not a loopback address: give --tls-cert and --tls-key for "
-        "HTTPS, or listen at 127.0.0.1 and reach it through ssh -L, or give "
-        "--insecure"));
+    return absl::FailedPreconditionError(
+        absl::StrCat("refusing to serve HTTP at ", options.address,
+                     ", which is not a loopback address: pass --tls-cert and "
+                     "--tls-key for HTTPS, listen on 127.0.0.1 and connect "
+                     "through ssh -L, or pass --insecure"));
   }
   std::unique_ptr<ServerTls> tls;
   std::unique_ptr<Login> login;
   const bool for_all = !has_tokens && (here || options.security.allow_insecure);
   if (!for_all) {
     if (!has_tokens && files.ca.empty()) {
-      return absl::FailedPreconditionError(absl::StrCat(
-          "nobody could log in to the live view at ", options.address,
-          ": give --http-token FILE, or --tls-ca for those with certificates"));
+      return absl::FailedPreconditionError(
+          absl::StrCat("no login method is configured for the live page at ",
+                       options.address,
+                       ": pass --http-token FILE, or --tls-ca to accept client "
+                       "certificates"));
     }
     PARLEY_ASSIGN_OR_RETURN(login,
                             Login::Make(options.token_file, options.may_view));

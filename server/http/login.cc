@@ -65,7 +65,7 @@ absl::StatusOr<std::vector<std::string>> ReadTokens(const std::string& path) {
         absl::StrCat("--http-token ", path, ": ", why...));
   };
   const int file = open(path.c_str(), O_RDONLY | O_CLOEXEC);
-  if (file < 0) return complain("cannot be read: ", std::strerror(errno));
+  if (file < 0) return complain("cannot read the file: ", std::strerror(errno));
   struct stat info;
   std::string text(kMostBytes, '\0');
   const bool looked = fstat(file, &info) == 0;
@@ -73,10 +73,11 @@ absl::StatusOr<std::vector<std::string>> ReadTokens(const std::string& path) {
   const int error = errno;
   close(file);
   if (!looked || size < 0) {
-    return complain("cannot be read: ", std::strerror(error));
+    return complain("cannot read the file: ", std::strerror(error));
   }
   if ((info.st_mode & kForOthers) != 0) {
-    return complain("others can read or change it: chmod 600 ", path);
+    return complain("other users can read or change the file; run chmod 600 ",
+                    path);
   }
   text.resize(size);
   std::vector<std::string> tokens;
@@ -84,14 +85,15 @@ absl::StatusOr<std::vector<std::string>> ReadTokens(const std::string& path) {
     line = absl::StripAsciiWhitespace(line);
     if (line.empty() || line[0] == '#') continue;
     if (line.size() < kLeastToken) {
-      return complain("a token needs ", kLeastToken,
-                      " characters, as `openssl rand -hex 16` makes them");
+      return complain("a token must have at least ", kLeastToken,
+                      " characters; generate one with `openssl rand -hex 16`");
     }
     tokens.emplace_back(line);
   }
   if (tokens.empty()) {
-    return complain("has no token: one a line, as `openssl rand -hex 16` ",
-                    "makes them");
+    return complain(
+        "the file has no token; expected one per line, such as the output of "
+        "`openssl rand -hex 16`");
   }
   return tokens;
 }
@@ -114,14 +116,15 @@ absl::Status Login::Check(const Visitor& visitor) {
     return absl::PermissionDeniedError(
         visitor.has_certificate
             ? absl::StrCat("the certificate of ", visitor.certificate_name,
-                           " does not allow to see this")
-            : "show a certificate that the coordinator's authority has signed");
+                           " is not authorized to view the live page")
+            : "a client certificate signed by the coordinator's authority is "
+              "required");
   }
   const std::optional<std::string> given = TokenOf(visitor.authorization);
   if (!given.has_value()) {
     return absl::UnauthenticatedError(
-        "who are you? Give a token, as the password or by \"Authorization: "
-        "Bearer TOKEN\"");
+        "authentication required: send a token as the password or as "
+        "\"Authorization: Bearer TOKEN\"");
   }
   PARLEY_ASSIGN_OR_RETURN(const std::vector<std::string> tokens,
                           ReadTokens(token_file_));
@@ -130,14 +133,14 @@ absl::Status Login::Check(const Visitor& visitor) {
   if (const absl::Duration wait = limit_.WaitOf(visitor.address, now);
       wait > absl::ZeroDuration()) {
     return absl::ResourceExhaustedError(absl::StrCat(
-        "there were too many wrong tokens from ", visitor.address,
-        "; try again in ", absl::ToInt64Seconds(wait) + 1, " seconds"));
+        "too many invalid tokens from ", visitor.address, "; try again in ",
+        absl::ToInt64Seconds(wait) + 1, " seconds"));
   }
   bool right = false;
   for (const std::string& token : tokens) right |= IsSame(token, *given);
   if (right) return absl::OkStatus();
   limit_.AddWrong(visitor.address, now);
-  return absl::UnauthenticatedError("this is no token of this coordinator");
+  return absl::UnauthenticatedError("invalid token");
 }
 
 }  // namespace parley

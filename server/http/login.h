@@ -1,4 +1,4 @@
-// Who may see the live view, where not everybody may.
+// Authentication of visitors to the live page.
 #ifndef PARLEY_SERVER_HTTP_LOGIN_H_
 #define PARLEY_SERVER_HTTP_LOGIN_H_
 
@@ -15,31 +15,31 @@
 
 namespace parley {
 
-// The tokens of a file, one a line; blank lines and those that begin with # are
-// none. InvalidArgument: it cannot be read, others may read it too, it has no
-// token, or one that can be guessed.
+// Returns the file's tokens, one per line, skipping blank lines and # comments.
+// Returns InvalidArgument if the file is unreadable, is accessible to other
+// users, has no token, or has one that is too short.
 absl::StatusOr<std::vector<std::string>> ReadTokens(const std::string& path);
 
-// Lets in who has a token of the file, as it is at the moment, or a verified
-// certificate with a name that `may_view`. Thread-safe.
+// Admits visitors who have a token that is currently in the file, or a verified
+// certificate whose name `may_view` accepts. Thread-safe.
 class Login {
  public:
   using MayView = std::function<bool(const std::string& name)>;
 
-  // `token_file` may be empty: certificates only. Null `may_view`: any.
-  // Errors as ReadTokens.
+  // If `token_file` is empty, only certificates are accepted. A null `may_view`
+  // accepts every name. Fails like ReadTokens.
   static absl::StatusOr<std::unique_ptr<Login>> Make(std::string token_file,
                                                      MayView may_view);
 
   struct Visitor {
-    std::string authorization = "";  // the header of that name; empty: none
+    std::string authorization = "";  // the HTTP header; empty if absent
     bool has_certificate = false;
     std::string certificate_name = "";
     std::string address = "";
   };
-  // Unauthenticated: has to say who it is. PermissionDenied: may not see it.
-  // ResourceExhausted: has given wrong tokens too often, and waits. Else the
-  // file is not what ReadTokens wants.
+  // Returns Unauthenticated for a missing or invalid token, PermissionDenied if
+  // a required certificate is missing or not authorized, ResourceExhausted
+  // after too many invalid tokens, or an error of ReadTokens.
   absl::Status Check(const Visitor& visitor);
 
  private:

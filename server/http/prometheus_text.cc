@@ -44,8 +44,7 @@ std::optional<double> If(bool has, double value) {
 }
 
 constexpr Number kNumbers[] = {
-    {"parley_rounds_total", "Rounds that have been committed.",
-     MetricType::Counter,
+    {"parley_rounds_total", "Number of completed rounds.", MetricType::Counter,
      [](const v1::RunStatus& s) -> std::optional<double> {
        // While one runs, that is the one that the status names.
        return s.state() == v1::RUNNING ? s.round() - 1 : s.round();
@@ -62,75 +61,89 @@ constexpr Number kNumbers[] = {
      [](const v1::RunStatus& s) -> std::optional<double> {
        return s.bytes_down();
      }},
-    {"parley_round", "The round being run, or the last one.", MetricType::Gauge,
+    {"parley_round", "Number of the current round, or of the last one.",
+     MetricType::Gauge,
      [](const v1::RunStatus& s) -> std::optional<double> { return s.round(); }},
-    {"parley_planned_rounds", "stop.rounds of the run file.", MetricType::Gauge,
+    {"parley_planned_rounds",
+     "Number of planned rounds (stop.rounds in the run file).",
+     MetricType::Gauge,
      [](const v1::RunStatus& s) -> std::optional<double> {
        return s.rounds();
      }},
     {"parley_loss",
-     "The latest loss: on the test set, else on the clients' held-out rows.",
+     "Latest loss on the test set or, without one, on the clients' held-out "
+     "rows.",
      MetricType::Gauge,
      [](const v1::RunStatus& s) { return If(s.has_loss(), s.loss()); }},
     {"parley_accuracy",
-     "The latest accuracy: on the test set, else on the clients' held-out "
-     "rows.",
+     "Latest accuracy on the test set or, without one, on the clients' "
+     "held-out rows.",
      MetricType::Gauge,
      [](const v1::RunStatus& s) { return If(s.has_accuracy(), s.accuracy()); }},
     {"parley_direction_gap",
-     "The latest gap of diagnostics.direction_gap to its reference.",
+     "Latest distance between the model's direction and the reference "
+     "direction (diagnostics.direction_gap).",
      MetricType::Gauge,
      [](const v1::RunStatus& s) {
        return If(s.has_direction_gap(), s.direction_gap());
      }},
     {"parley_log_loss",
-     "The logarithm of the loss, where diagnostics.direction_gap measures it.",
+     "Logarithm of the loss, if diagnostics.direction_gap is set.",
      MetricType::Gauge,
      [](const v1::RunStatus& s) { return If(s.has_log_loss(), s.log_loss()); }},
     {"parley_consensus_distance",
-     "Of a gossip run: the peers' mean squared distance from their average.",
+     "Mean squared distance of the peers' models from their average (gossip "
+     "runs).",
      MetricType::Gauge,
      [](const v1::RunStatus& s) {
        return If(s.has_consensus_distance(), s.consensus_distance());
      }},
     {"parley_contraction",
-     "Of a gossip run: by how much a round's mixing shrinks the peers' "
-     "distance, on average.",
+     "Mean factor by which one round of mixing shrinks the distance between "
+     "the peers' models (gossip runs).",
      MetricType::Gauge,
      [](const v1::RunStatus& s) {
        return If(s.has_contraction(), s.contraction());
      }},
     {"parley_expected_contraction",
-     "Of a gossip run: by how much it has to shrink it, as the graph is.",
+     "Factor by which the topology predicts that one round of mixing shrinks "
+     "the distance between the peers' models (gossip runs).",
      MetricType::Gauge,
      [](const v1::RunStatus& s) {
        return If(s.has_expected_contraction(), s.expected_contraction());
      }},
     {"parley_models",
-     "Of a gossip run that is over: the different models that its peers ended "
-     "with, where these are several.",
+     "Number of different final models, if the peers of a gossip run ended "
+     "with more than one.",
      MetricType::Gauge,
      [](const v1::RunStatus& s) { return If(s.models() > 0, s.models()); }},
     {"parley_awaited",
-     "Clients that have to come, or to come back, before the run goes on.",
+     "Number of clients that must connect or reconnect before the run "
+     "continues.",
      MetricType::Gauge,
      [](const v1::RunStatus& s) -> std::optional<double> {
        return s.awaited();
      }},
-    {"parley_clients", "Clients with a lease.", MetricType::Gauge,
+    {"parley_clients",
+     "Number of registered clients whose lease has not expired.",
+     MetricType::Gauge,
      [](const v1::RunStatus& s) -> std::optional<double> {
        return s.clients();
      }},
-    {"parley_asked", "Clients asked in this phase of the round.",
+    {"parley_asked",
+     "Number of clients given a task in the current phase of the round.",
      MetricType::Gauge,
      [](const v1::RunStatus& s) -> std::optional<double> { return s.asked(); }},
-    {"parley_done", "Those of them that have answered.", MetricType::Gauge,
+    {"parley_done",
+     "Number of clients that have responded in the current phase of the round.",
+     MetricType::Gauge,
      [](const v1::RunStatus& s) -> std::optional<double> { return s.done(); }},
-    {"parley_run_seconds", "Seconds that the run has taken.", MetricType::Gauge,
+    {"parley_run_seconds", "Elapsed time of the run, in seconds.",
+     MetricType::Gauge,
      [](const v1::RunStatus& s) -> std::optional<double> {
        return s.seconds();
      }},
-    {"parley_eta_seconds", "Seconds that it will still take, as it seems.",
+    {"parley_eta_seconds", "Estimated remaining time of the run, in seconds.",
      MetricType::Gauge,
      [](const v1::RunStatus& s) {
        return If(s.has_eta_seconds(), s.eta_seconds());
@@ -165,7 +178,9 @@ std::string PrometheusText(absl::Span<const ScrapedRun> runs) {
     return families.emplace_back(
         MetricFamily{.name = name, .help = help, .type = type, .metric = {}});
   };
-  AddTo(family("parley_build_info", "1, with the version.", MetricType::Gauge),
+  AddTo(family("parley_build_info",
+               "Always 1; the version label holds Parley's version.",
+               MetricType::Gauge),
         {{"version", kVersion}}, 1);
   for (const Number& number : kNumbers) {
     MetricFamily& made = family(number.name, number.help, number.type);
@@ -174,19 +189,19 @@ std::string PrometheusText(absl::Span<const ScrapedRun> runs) {
       if (value.has_value()) AddTo(made, {{"run", run.status.run()}}, *value);
     }
   }
-  MetricFamily& ends = family(
-      "parley_certificate_end_seconds",
-      "When a certificate ends, in seconds since 1970: the coordinator's own, "
-      "and with the label client that of a client.",
-      MetricType::Gauge);
+  MetricFamily& ends =
+      family("parley_certificate_end_seconds",
+             "Certificate expiry as a Unix time: a client's if the client "
+             "label is set, otherwise the coordinator's.",
+             MetricType::Gauge);
   for (const ScrapedRun& run : runs) {
     AddCertificateEnds(run.status, ends);
   }
-  MetricFamily& measures = family("parley_measure",
-                                  "What else the latest evaluation measured: "
-                                  "auc, f1, rmse, ... on the test "
-                                  "set, else on the clients' held-out rows.",
-                                  MetricType::Gauge);
+  MetricFamily& measures =
+      family("parley_measure",
+             "Other measures of the latest evaluation (auc, f1, rmse, ...), on "
+             "the test set or, without one, on the clients' held-out rows.",
+             MetricType::Gauge);
   for (const ScrapedRun& run : runs) {
     const std::map<std::string, double> sorted(run.status.measures().begin(),
                                                run.status.measures().end());
@@ -195,7 +210,8 @@ std::string PrometheusText(absl::Span<const ScrapedRun> runs) {
     }
   }
   MetricFamily& states =
-      family("parley_run_state", "1 for the state that the run is in, else 0.",
+      family("parley_run_state",
+             "1 for the run's current state, 0 for the other states.",
              MetricType::Gauge);
   for (const ScrapedRun& run : runs) {
     for (int i = v1::WAITING; v1::RunState_IsValid(i); ++i) {
@@ -208,7 +224,8 @@ std::string PrometheusText(absl::Span<const ScrapedRun> runs) {
   }
   MetricFamily& clients = family(
       "parley_clients_by_state",
-      "Clients by what they do in this phase of the round.", MetricType::Gauge);
+      "Number of clients in each state in the current phase of the round.",
+      MetricType::Gauge);
   for (const ScrapedRun& run : runs) {
     std::map<std::string, int> counts;
     for (const v1::ClientStatus& client : run.status.client()) {
@@ -220,7 +237,7 @@ std::string PrometheusText(absl::Span<const ScrapedRun> runs) {
   }
   MetricFamily& seconds =
       family("parley_last_round_seconds",
-             "Seconds that each phase of the last whole round took.",
+             "Duration of each phase of the last completed round, in seconds.",
              MetricType::Gauge);
   for (const ScrapedRun& run : runs) {
     for (const auto& [phase, value] : run.last_seconds) {

@@ -53,8 +53,8 @@ absl::StatusOr<std::shared_ptr<SSL_CTX>> MakeContext(const KeyMaterial& keys) {
   if (!good) {
     const char* const why = ERR_reason_error_string(ERR_get_error());
     return absl::InvalidArgumentError(
-        absl::StrCat("HTTPS cannot use --tls-cert with --tls-key: ",
-                     why == nullptr ? "they are not read" : why));
+        absl::StrCat("cannot use --tls-cert and --tls-key for HTTPS: ",
+                     why == nullptr ? "invalid certificate or key" : why));
   }
   if (keys.ca.empty()) return context;
   X509_STORE* const authorities = SSL_CTX_get_cert_store(tls);

@@ -1,4 +1,4 @@
-// TLS of a server, by its certificate files as they are at the moment.
+// The TLS configuration of the HTTPS server.
 #ifndef PARLEY_SERVER_HTTP_SERVER_TLS_H_
 #define PARLEY_SERVER_HTTP_SERVER_TLS_H_
 
@@ -13,14 +13,14 @@
 
 namespace parley {
 
-// Takes renewed files up by itself, as LoadKeys has them. Thread-safe.
+// Reloads renewed certificate files automatically. Thread-safe.
 class ServerTls {
  public:
-  // Errors are those of LoadKeys.
+  // Fails like LoadKeys.
   static absl::StatusOr<std::unique_ptr<ServerTls>> Make(const TlsFiles& files);
 
-  // For the next connection. Clients may show a certificate, which then is one
-  // of `files.ca` that is valid.
+  // Returns the context for the next connection. A client certificate is
+  // optional, but must be valid and signed by `files.ca` if presented.
   std::shared_ptr<SSL_CTX> Context();
 
   // Returns PermissionDenied unless the client's chain verifies now.
@@ -34,11 +34,11 @@ class ServerTls {
   const TlsFiles files_;
   Mutex mu_;
   std::shared_ptr<const KeyMaterial> keys_ GUARDED_BY(mu_);
-  std::shared_ptr<SSL_CTX> context_ GUARDED_BY(mu_);  // made of keys_
+  std::shared_ptr<SSL_CTX> context_ GUARDED_BY(mu_);  // built from keys_
 };
 
-// The certificate that the client has shown, named as in credentials.h. Without
-// a name and a text: none.
+// Returns the client's certificate, named as in credentials.h. Its name and PEM
+// text are empty if the client presented none.
 PeerCertificate CertificateOf(const SSL* tls);
 
 }  // namespace parley

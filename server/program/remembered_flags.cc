@@ -96,8 +96,8 @@ absl::Status InheritFlags(ServerSettings* settings) {
     }
     return absl::InvalidArgumentError(absl::StrCat(
         before.status().message(),
-        "; the previous coordinator's guards are unknown: restore the file, or "
-        "give --forget all and every flag that you need"));
+        "; cannot recover the previous coordinator's security settings: "
+        "restore the file, or pass --forget all and every flag that you need"));
   }
   const auto is_forgotten = [&](absl::string_view flag) {
     return absl::c_any_of(
@@ -109,7 +109,7 @@ absl::Status InheritFlags(ServerSettings* settings) {
       !before->tls_cert.empty() && !is_forgotten("tls-cert")) {
     return absl::InvalidArgumentError(
         "--insecure: the previous coordinator in this folder required TLS; add "
-        "--forget tls to remove that guard");
+        "--forget tls to turn TLS off");
   }
   if (settings->resume && settings->rpc.address.empty() &&
       !before->listen.empty()) {
@@ -135,7 +135,7 @@ absl::Status InheritFlags(ServerSettings* settings) {
   }
   if (!kept.empty()) {
     LogInfo("keeping the previous coordinator's ", absl::StrJoin(kept, " "),
-            " (--forget removes a guard)");
+            " (use --forget to remove a setting)");
   }
   return absl::OkStatus();
 }

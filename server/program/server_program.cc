@@ -52,49 +52,47 @@ namespace parley {
 namespace {
 
 constexpr char kAbout[] =
-    "Coordinates a run: registers clients, gives them tasks, averages what "
-    "they\n"
-    "send, evaluates and keeps the model. Ends when the run is over. With "
-    "--queue:\n"
-    "the runs that `parley submit` hands in, one after another, until it is "
-    "stopped.\n";
+    "Coordinate a run: register clients, send them tasks, aggregate their "
+    "updates,\n"
+    "evaluate the model and save it. Exits when the run ends. With --queue, "
+    "execute\n"
+    "the runs submitted by `parley submit`, in order, until stopped.\n";
 constexpr char kNotes[] =
-    "In its folder it writes written.textproto (the run file as you wrote it,\n"
-    "with --set), run.textproto (with every default filled in), endpoint.json\n"
-    "(where it listens), address, http-address and admin.socket (while it\n"
-    "runs), journal, metrics.jsonl, checkpoint-*, and at\n"
-    "the end model.safetensors, "
-    "status.json\n"
-    "and report.html; best.safetensors whenever a round is better, and log,\n"
-    "what it says of the run. With --queue each run has such a folder below "
-    "--dir,\n"
-    "NAME-N.\n"
+    "Files in the run folder (with --queue, in NAME-N under --dir):\n"
+    "  written.textproto    the run file as written, with --set applied\n"
+    "  run.textproto        the run file with all defaults filled in\n"
+    "  endpoint.json        the coordinator's addresses and security settings\n"
+    "  best.safetensors     the best model so far\n"
+    "  model.safetensors    the final model\n"
+    "The folder also holds journal, metrics.jsonl, checkpoint-* and log; "
+    "address,\n"
+    "http-address and admin.socket while the coordinator runs; and status.json "
+    "and\n"
+    "report.html once the run has ended.\n"
     "\n"
     "Examples:\n"
     "  $ PROGRAM --run examples/fashion_fedavg.textproto\n"
-    "  $ PROGRAM --run my.textproto --set stop.rounds=50 --dir /data/run "
-    "\\\n"
+    "  $ PROGRAM --run my.textproto --set stop.rounds=50 --dir /data/run \\\n"
     "  >   --resume --listen 0.0.0.0:7070 --tls-cert server.pem --tls-key "
     "key.pem\n"
     "  $ PROGRAM --resume --dir /data/run\n"
     "  $ PROGRAM --queue --dir runs --at-once 2\n"
     "\n"
-    "The first Ctrl-C ends the run and writes its files, the second one ends\n"
-    "the program at once. SIGTERM does the same, but tells the clients to\n"
-    "look for the next coordinator, which goes on with them: --resume, in the\n"
-    "same folder. Where clients have lost their connection when the run ends,\n"
-    "and where a finished run is resumed, it stays for up to 20 s to tell\n"
-    "them.\n"
-    "With --queue the first signal leaves the runs as they are; the next "
-    "start\n"
-    "in the same folder goes on with them from their last checkpoints, and\n"
-    "with those that are queued.\n"
-    "Exit codes: 0 the run finished, or the queue's coordinator was told to "
-    "end;\n"
-    "1 it failed, or the peers of a gossip run ended with different models; 2 "
-    "wrong\n"
-    "usage or run file; 3 the run was stopped, by a signal or by `parley "
-    "stop`.\n";
+    "The first Ctrl-C stops the run and writes its files; a second exits\n"
+    "immediately. SIGTERM does the same, but tells the clients to wait for a\n"
+    "coordinator that is restarted with --resume in the same folder. If "
+    "clients are\n"
+    "disconnected when the run ends, or if a finished run is resumed, the\n"
+    "coordinator waits up to 20 s to tell them that the run is over.\n"
+    "With --queue, the first signal suspends the runs. The next start in the "
+    "same\n"
+    "folder resumes them from their last checkpoints and keeps the queued "
+    "runs.\n"
+    "Exit codes: 0 the run finished, or the queue was shut down; 1 the run "
+    "failed,\n"
+    "or the peers of a gossip run ended with different models; 2 invalid usage "
+    "or\n"
+    "run file; 3 the run was stopped by a signal or by `parley stop`.\n";
 
 constexpr int kExitStopped = 3;
 // For calls to end that are open when the run is over.
@@ -163,7 +161,7 @@ void WaitForEnd(const std::atomic<bool>& over, StopSignals& signals,
       continue;
     }
     if (std::exchange(stopping, true)) {
-      LogWarning("ends at once: ", strsignal(signal));
+      LogWarning("exiting immediately on a second signal: ", strsignal(signal));
       std::_Exit(kExitStopped);
     }
     beat.TellStopping();
@@ -192,8 +190,8 @@ absl::StatusOr<int> Run(ServerSettings settings, std::optional<WrittenRun> run,
     config = std::move(resumed.config);
     written = std::move(resumed.text);
     absl::StatusOr<DataFacts> facts;
-    manager.TellStatus("reads the data");
-    PrepareUnlessStopped(signals, "reads the data", kExitStopped, [&] {
+    manager.TellStatus("reading the data");
+    PrepareUnlessStopped(signals, "reading the data", kExitStopped, [&] {
       const absl::Status matched = HasBegun(settings.folder)
                                        ? absl::OkStatus()
                                        : MatchStartModel(&*config);
@@ -241,7 +239,7 @@ absl::StatusOr<int> Run(ServerSettings settings, std::optional<WrittenRun> run,
     PARLEY_RETURN_IF_ERROR(WriteWhenThereIsRoom(
         [&] {
           absl::Status hosted;
-          PrepareUnlessStopped(signals, "loads the run", kExitStopped, [&] {
+          PrepareUnlessStopped(signals, "loading the run", kExitStopped, [&] {
             hosted = host->Host(*config, settings.folder, settings.resume);
           });
           return hosted;
@@ -263,18 +261,18 @@ absl::StatusOr<int> Run(ServerSettings settings, std::optional<WrittenRun> run,
   if (const int min = config ? config->cohort().min() : 0;
       server->room() < min) {
     return absl::FailedPreconditionError(absl::StrCat(
-        "the limit of open files (ulimit -n) leaves room for about ",
-        server->room(), " connections, but the run begins with ", min,
-        " clients (cohort.min): raise it"));
+        "the open-file limit allows only about ", server->room(),
+        " connections, but the run needs ", min,
+        " clients to start (cohort.min); raise the limit with ulimit -n"));
   }
   const absl::StatusOr<std::unique_ptr<AdminSocket>> admin =
       AdminSocket::Open(settings.folder, host.get(),
                         settings.rpc.max_connections, access.access());
   if (!admin.ok()) {  // on a file system without sockets
-    LogWarning(
-        "parley watch and stop need the address and the flags that "
-        "clients do, as there is no socket in ",
-        settings.folder, ": ", admin.status().message());
+    LogWarning("cannot create the admin socket in ", settings.folder, ": ",
+               admin.status().message(),
+               "; `parley watch` and `parley stop` will need the same address "
+               "and TLS flags as clients");
   }
   std::optional<AddressFile> address_file;
   if (!config) {  // a run's own is the host's
@@ -283,7 +281,7 @@ absl::StatusOr<int> Run(ServerSettings settings, std::optional<WrittenRun> run,
         [&] { return address_file->Write(address); }, wait));
   }
   LogInfo(config ? absl::StrCat("run ", config->name()) : "the queue",
-          " listens on ", address, ", folder ", settings.folder);
+          " is listening on ", address, ", folder ", settings.folder);
   PARLEY_ASSIGN_OR_RETURN(const LiveView live,
                           StartLiveView(settings, host.get(), access.access()));
   PARLEY_RETURN_IF_ERROR(
@@ -301,9 +299,10 @@ absl::StatusOr<int> Run(ServerSettings settings, std::optional<WrittenRun> run,
     } else if (config) {
       (void)host->Stop("", absl::StrCat("stopped: ", reason));  // is there
     } else {
-      LogInfo("ends: ", reason, "; the runs can be taken up again");
+      LogInfo("shutting down: ", reason,
+              "; restart in the same folder to resume the runs");
       // Data may be being read, for long.
-      host->Shutdown(absl::StrCat("the coordinator ends: ", reason), [&] {
+      host->Shutdown(absl::StrCat("coordinator shutdown: ", reason), [&] {
         over = true;
         signals.Wake();
       });
@@ -321,18 +320,18 @@ absl::StatusOr<std::unique_ptr<AccessFiles>> OpenAccess(
   const TlsFiles& tls = settings.rpc.security.tls;
   if (!tls.crl.empty() && tls.ca.empty()) {
     return absl::InvalidArgumentError(
-        "--tls-crl goes with --tls-ca: without it clients show no "
+        "--tls-crl requires --tls-ca, without which clients present no "
         "certificates");
   }
   if (!settings.policy.empty() && tls.ca.empty()) {
     LogWarning(
-        "--policy goes by the names in certificates, and without --tls-ca "
-        "nobody shows one: whoever connects is \"\"");
+        "--policy matches certificate names, but without --tls-ca clients "
+        "present no certificates: every caller has the empty name \"\"");
   }
   if (!settings.policy.empty() && settings.queue &&
       settings.data_root.empty()) {
     LogWarning(
-        "there is no --data-root: who may submit runs may have the "
+        "--data-root is not set: anyone who may submit runs can make the "
         "coordinator read any of its files as data");
   }
   return AccessFiles::Open(

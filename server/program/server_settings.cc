@@ -23,72 +23,91 @@ ServerSettings::ServerSettings() : threads(UsableCores()) {
 }
 
 void ServerSettings::AddTo(Flags* flags) {
+  flags->Section("Run");
   flags->Add("run", &run_file, "FILE",
-             "The run file. Required, but for --queue; for --resume it is by\n"
-             "default the one in the folder.");
-  flags->Add("queue", &queue, "",
-             "Takes runs that `parley submit` hands in, until it is stopped.");
-  flags->Add("at-once", &at_once, "N",
-             "Of a queue: so many runs side by side. Default: 1.");
-  flags->Add("max-clients", &max_clients, "N",
-             "Of a queue: so many may wait for a run. Default: 10000.");
+             "The run file. Required, except with --queue or --resume.\n"
+             "With --resume, the default is the one in the run folder.");
   flags->Add("set", &sets, "PATH=VALUE",
-             "Overrides a field of the run file. Repeated.");
-  flags->Add(
-      "listen", &rpc.address, "HOST:PORT",
-      "Where clients reach it; port 0: any free one. 0.0.0.0:PORT is all\n"
-      "of IPv4, [::]:PORT that and IPv6; unix:PATH is a socket file.\n"
-      "Default: 127.0.0.1:7070; for --resume where the run's coordinator\n"
-      "listened before, with its live view.");
+             "Override a field of the run file. May be repeated.");
   flags->Add("dir", &folder, "DIR",
-             "The run's folder. Default: runs/NAME, the run's name; for\n"
-             "--queue: runs, where each run has a folder NAME-N.");
-  flags->Add("data-root", &data_root, "DIR",
-             "Open no data outside of this folder, whatever a run file names.\n"
-             "Default: any.");
+             "The run folder. Default: runs/NAME, after the run's name.\n"
+             "With --queue, the parent of the run folders NAME-N.\n"
+             "Default: runs.");
   flags->Add("resume", &resume, "",
-             "Goes on with the run in the folder from its last checkpoint;\n"
-             "begins where there is none.");
-  flags->Add("forget", &forget, "GUARD",
-             "--resume and --queue keep the previous coordinator's guards.\n"
-             "This removes one: tls-ca, tls-crl, policy, audit, data-root,\n"
-             "http-token, tls (all TLS files) or all. Repeated.");
-  flags->Add("ready-fd", &ready_fd, "FD",
-             "Writes \"HOST:PORT\" and a newline there once it listens.");
-  flags->Add(
-      "http", &http, "HOST:PORT",
-      "Shows the run live there: pages with its charts, JSON below\n"
-      "/api/runs, /metrics for Prometheus. Read-only. Beyond this machine\n"
-      "by HTTPS with the files of --tls-cert, for those who have a token\n"
-      "or a certificate. Port 0: any free one. Default: nowhere.");
-  flags->Add("http-token", &http_token, "FILE",
-             "Who knows a token of this file may see the live view: as the\n"
-             "password in a browser, or as a bearer token. One a line, of 16\n"
-             "characters or more; for the owner's eyes alone.");
+             "Resume the run in the folder from its last checkpoint, or\n"
+             "start it if there is none.");
+
+  flags->Section("Queue");
+  flags->Add("queue", &queue, "",
+             "Accept runs from `parley submit` until stopped.");
+  flags->Add("at-once", &at_once, "N",
+             "Maximum number of concurrent runs. Requires --queue.\n"
+             "Default: 1.");
+  flags->Add("max-clients", &max_clients, "N",
+             "Maximum number of clients waiting for a run. Requires\n"
+             "--queue. Default: 10000.");
+
+  flags->Section("Network");
+  flags->Add("listen", &rpc.address, "HOST:PORT",
+             "Address on which to accept clients. Port 0 picks a free\n"
+             "port; 0.0.0.0:PORT is every IPv4 address, [::]:PORT also\n"
+             "every IPv6 address, and unix:PATH a Unix socket. Default:\n"
+             "127.0.0.1:7070. With --resume, the previous --listen and\n"
+             "--http addresses.");
+  flags->Add("http", &http, "HOST:PORT",
+             "Serve the read-only live page at this address, with JSON\n"
+             "under /api/runs and Prometheus metrics at /metrics. Other\n"
+             "machines need HTTPS (--tls-cert) and a token or client\n"
+             "certificate. Port 0 picks a free port. Default: off.");
+
+  flags->Section("TLS");
   flags->Add("tls-ca", &rpc.security.tls.ca, "FILE",
-             "Certificates that those of clients must descend from (PEM).");
+             "Authority certificates with which to verify client\n"
+             "certificates (PEM).");
   flags->Add("tls-cert", &rpc.security.tls.cert, "FILE",
              "The coordinator's certificate (PEM).");
-  flags->Add("tls-key", &rpc.security.tls.key, "FILE", "Its key (PEM).");
-  flags->Add(
-      "tls-crl", &rpc.security.tls.crl, "FILE",
-      "Certificates that --tls-ca has taken back: revocation lists (PEM).\n"
-      "Who has one is sent away within seconds of the file's change.");
-  flags->Add(
-      "policy", &policy, "FILE",
-      "Who may take part, see, submit and stop: rules by the names in\n"
-      "certificates, such as  rule { name: \"site-*\" role: CLIENT } , with\n"
-      "the roles CLIENT, VIEWER, RESEARCHER and OPERATOR. A changed file\n"
-      "counts within seconds. Default: everybody may do all.");
-  flags->Add("audit", &audit, "FILE",
-             "Appends who joined, submitted, stopped and was refused, as JSON\n"
-             "lines. SIGHUP opens it anew.");
+  flags->Add("tls-key", &rpc.security.tls.key, "FILE",
+             "The private key of --tls-cert (PEM).");
+  flags->Add("tls-crl", &rpc.security.tls.crl, "FILE",
+             "Revocation lists for --tls-ca (PEM). Revoked clients are\n"
+             "disconnected within seconds of a change to the file.");
   flags->Add("insecure", &rpc.security.allow_insecure, "",
-             "Go without encryption beyond this machine, too.");
+             "Allow unencrypted connections from other machines.");
+
+  flags->Section("Access control");
+  flags->Add("policy", &policy, "FILE",
+             "Access policy, which gives certificate names the roles\n"
+             "CLIENT, VIEWER, RESEARCHER or OPERATOR, for example:\n"
+             "rule { name: \"site-*\" role: CLIENT }\n"
+             "Changes take effect within seconds. Default: every caller\n"
+             "may do everything.");
+  flags->Add("http-token", &http_token, "FILE",
+             "File of tokens that grant access to the live page, as a\n"
+             "browser password or a bearer token: one per line, at least\n"
+             "16 characters each. Keep it private (chmod 600).");
+  flags->Add("data-root", &data_root, "DIR",
+             "Refuse data files outside this folder, whatever a run file\n"
+             "specifies. Default: no restriction.");
+  flags->Add("audit", &audit, "FILE",
+             "Append an audit log of joins, submissions, stops and\n"
+             "refusals to this file, as JSON lines. Reopened after log\n"
+             "rotation.");
+  flags->Add("forget", &forget, "GUARD",
+             "Remove a security setting that --resume or --queue would\n"
+             "inherit from the previous coordinator: tls-ca, tls-crl,\n"
+             "policy, audit, data-root, http-token, tls (all TLS files)\n"
+             "or all. May be repeated.");
+
+  flags->Section("Process");
   flags->Add("threads", &threads, "N",
-             "Threads that fold and evaluate. Default: one a processor.");
+             "Number of threads for aggregation and evaluation. Default:\n"
+             "one per processor.");
   flags->Add("log", &log, "FILE",
-             "Log there, not to standard error. SIGHUP opens it anew.");
+             "Log to this file instead of standard error. SIGHUP reopens\n"
+             "it.");
+  flags->Add("ready-fd", &ready_fd, "FD",
+             "Write \"HOST:PORT\" and a newline to this file descriptor\n"
+             "once the coordinator is listening.");
 }
 
 absl::Status ServerSettings::Check() const {
@@ -99,40 +118,39 @@ absl::Status ServerSettings::Check() const {
         absl::StrCat("--listen: ", status.message()));
   }
   if (threads < 1 || threads > 1024) {
-    return absl::InvalidArgumentError("--threads must be 1 to 1024");
+    return absl::InvalidArgumentError("--threads must be from 1 to 1024");
   }
   if (!http_token.empty() && http.empty() && !resume) {
-    return absl::InvalidArgumentError(
-        "--http-token goes with --http, which says where the live view is");
+    return absl::InvalidArgumentError("--http-token requires --http");
   }
   if (!forget.empty() && !resume && !queue) {
-    return absl::InvalidArgumentError("--forget needs --resume or --queue");
+    return absl::InvalidArgumentError("--forget requires --resume or --queue");
   }
   if (queue) {
     if (!run_file.empty() || !sets.empty() || resume) {
       return absl::InvalidArgumentError(
-          "--queue goes without --run, --set and --resume: runs come by "
-          "`parley submit`, and are always resumed");
+          "--queue cannot be combined with --run, --set or --resume: add runs "
+          "with `parley submit`; a queue resumes its runs automatically");
     }
     if (at_once.value_or(1) < 1 || at_once.value_or(1) > kMaxAtOnce) {
       return absl::InvalidArgumentError(
-          absl::StrCat("--at-once must be 1 to ", kMaxAtOnce));
+          absl::StrCat("--at-once must be from 1 to ", kMaxAtOnce));
     }
     if (max_clients.value_or(1) < 1 || max_clients.value_or(1) > kMaxClients) {
       return absl::InvalidArgumentError(
-          absl::StrCat("--max-clients must be 1 to ", kMaxClients));
+          absl::StrCat("--max-clients must be from 1 to ", kMaxClients));
     }
     return absl::OkStatus();
   }
   if (at_once || max_clients) {
     return absl::InvalidArgumentError(
-        "--at-once and --max-clients go with --queue");
+        "--at-once and --max-clients require --queue");
   }
   if (run_file.empty()) {
     return absl::InvalidArgumentError(
-        resume ? "--dir DIR is missing: the folder of the run to go on with"
-               : "--run FILE is missing (or --queue, for runs that are "
-                 "submitted)");
+        resume ? "--dir DIR is missing: --resume needs the folder of the run"
+               : "--run FILE is missing (or use --queue to accept submitted "
+                 "runs)");
   }
   return absl::OkStatus();
 }

@@ -1,4 +1,4 @@
-// What a coordinator was told on its command line, and by the one before it.
+// A coordinator's settings, from its command line and from its predecessor.
 #ifndef PARLEY_SERVER_PROGRAM_SERVER_SETTINGS_H_
 #define PARLEY_SERVER_PROGRAM_SERVER_SETTINGS_H_
 
@@ -19,12 +19,12 @@ struct ServerSettings {
 
   void AddTo(Flags* flags);
 
-  // Errors are wrong usage.
+  // Returns InvalidArgument if the flags are invalid or conflict.
   absl::Status Check() const;
 
   // Inherits flags (remembered_flags.h), and fills in the default address.
   absl::Status TakeUpEndpoint();
-  // For those who look for it in its folder.
+  // Writes `address` and the guards to endpoint.json in the folder.
   absl::Status TellEndpoint(const std::string& address) const;
 
   std::string run_file;
@@ -36,11 +36,11 @@ struct ServerSettings {
   std::optional<int64_t> at_once;
   std::optional<int64_t> max_clients;
   std::vector<CustomStrategy> strategies;
-  RpcServer::Options rpc;     // no address: TakeUpEndpoint has the default
+  RpcServer::Options rpc;     // TakeUpEndpoint sets the default address
   std::string policy, audit;  // files; empty: none
-  std::string http;           // HOST:PORT of the live view; empty: none
+  std::string http;           // HOST:PORT of the live page; empty: none
   std::string http_token;     // a file
-  std::string data_root;      // a folder; empty: the whole machine
+  std::string data_root;      // a folder; empty: unrestricted
   int64_t ready_fd = -1;
   int64_t threads;
   std::string log;  // a file

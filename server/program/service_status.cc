@@ -9,7 +9,7 @@ namespace {
 
 std::string DoingOf(const v1::RunStatus& run) {
   if (!run.detail().empty()) return run.detail();
-  if (run.state() != v1::RUNNING) return "begins";
+  if (run.state() != v1::RUNNING) return "starting";
   std::string text = absl::StrCat("round ", run.round(), " of ", run.rounds());
   if (run.asked() > 0) {
     absl::StrAppend(&text, ", ", run.done(), " of ", run.asked(),
@@ -31,7 +31,7 @@ std::string ServiceStatus(const std::vector<v1::RunStatus>& runs, bool queue) {
     }
   }
   if (queued > 0) parts.push_back(absl::StrCat(queued, " queued"));
-  return parts.empty() ? "waits for a run" : absl::StrJoin(parts, "; ");
+  return parts.empty() ? "waiting for a run" : absl::StrJoin(parts, "; ");
 }
 
 }  // namespace parley

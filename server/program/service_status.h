@@ -1,4 +1,4 @@
-// What a coordinator does or waits for, as `systemctl status` shows it.
+// A coordinator's status, as `systemctl status` shows it.
 #ifndef PARLEY_SERVER_PROGRAM_SERVICE_STATUS_H_
 #define PARLEY_SERVER_PROGRAM_SERVICE_STATUS_H_
 
@@ -9,7 +9,7 @@
 
 namespace parley {
 
-// In one line. Of the runs of a `queue` those that are over are left out.
+// Returns one line about `runs`. If `queue` is true, omits ended runs.
 std::string ServiceStatus(const std::vector<v1::RunStatus>& runs, bool queue);
 
 }  // namespace parley

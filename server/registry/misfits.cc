@@ -36,8 +36,8 @@ absl::Time Misfits::gives_up_at() const {
 }
 
 std::string Misfits::Text() const {
-  return absl::StrCat("no client that came fits this run",
-                      wanted_.empty() ? "" : ", which asks for clients",
+  return absl::StrCat("no client so far can take part in this run",
+                      wanted_.empty() ? "" : ", which requires clients",
                       wanted_, ": ", List(reasons_));
 }
 

@@ -1,5 +1,5 @@
-// Clients that a run does not go with: what people are told, and when the run
-// is given up, while nobody is there that it goes with.
+// Tracks the clients that cannot take part in a run, and decides when the run
+// fails for lack of a compatible client.
 #ifndef PARLEY_SERVER_REGISTRY_MISFITS_H_
 #define PARLEY_SERVER_REGISTRY_MISFITS_H_
 
@@ -16,29 +16,29 @@ namespace parley {
 // Not thread-safe.
 class Misfits {
  public:
-  // The run fails when for so long nobody was there that it goes with.
-  // `wanted`: whom it asks for, as WantedText says it.
+  // The run fails after `patience` without a compatible client. `wanted`
+  // describes the clients that the run requires (see WantedText).
   explicit Misfits(absl::Duration patience, std::string wanted = "")
       : patience_(patience), wanted_(std::move(wanted)) {}
 
-  // That client cannot take part, and goes. One that is not `asked` for is no
-  // reason to give up: others may come at any time.
+  // Records why `client` cannot take part. A client that the run has not
+  // `asked` for does not start the timeout, because others may still connect.
   void Add(const std::string& client, absl::string_view reason,
            bool asked = true);
-  // A client goes that has not said so: the time begins anew.
+  // Restarts the timeout, after a client has left for another reason.
   void Restart() { since_ = absl::InfiniteFuture(); }
-  // A client has worked: the run goes with somebody.
+  // Forgets the reasons, after a client has proved compatible.
   void Clear();
   void OnAdmitted(const std::string& client) { refusals_.erase(client); }
-  // To be called after all that, with the number of clients that are there.
+  // Updates the state. Call it after the methods above.
   void Look(size_t registered, absl::Time now);
 
   absl::Duration patience() const { return patience_; }
-  // Nobody is there, and of those who were some could not take part.
+  // Returns true if no client is registered and some could not take part.
   bool nobody_fits() const { return nobody_fits_; }
-  // Infinite where it is none.
+  // Returns when the run fails, or InfiniteFuture if no timeout is running.
   absl::Time gives_up_at() const;
-  // "no client that came fits this run: a: its data has 4 features"
+  // Returns a message for users that lists the first few reasons.
   std::string Text() const;
   // The reasons of the clients that the run asks for, but that refused it or
   // were refused and have not been admitted since.
@@ -53,7 +53,7 @@ class Misfits {
   const std::string wanted_;
   std::map<std::string, std::string> reasons_;  // the latest, by client
   std::map<std::string, std::string> refusals_;
-  bool asked_ = false;  // any of them
+  bool asked_ = false;  // whether the run asked for any of them
   absl::Time since_ = absl::InfiniteFuture();
   bool nobody_fits_ = false;
 };

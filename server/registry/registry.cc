@@ -33,17 +33,17 @@ absl::Status CheckAbilities(const v1::Register& request,
   for (const v1::Encoding needed : options.encodings) {
     if (std::find(request.encodings().begin(), request.encodings().end(),
                   needed) == request.encodings().end()) {
-      return absl::FailedPreconditionError(
-          absl::StrCat("this run needs ", v1::Encoding_Name(needed),
-                       ", which the client does not list among its encodings"));
+      return absl::FailedPreconditionError(absl::StrCat(
+          "this run requires the encoding ", v1::Encoding_Name(needed),
+          ", which the client does not support"));
     }
   }
   if (options.admits) {
     PARLEY_RETURN_IF_ERROR(options.admits(request));
   } else if (!absl::c_linear_search(request.kinds(), v1::TRAIN)) {
     return absl::FailedPreconditionError(
-        "this run needs clients that can do TRAIN, which the client does not "
-        "list among its kinds");
+        "this run requires clients that support TRAIN tasks, and this client "
+        "does not");
   }
   return CheckFeatures(options.required_features, request);
 }
@@ -53,15 +53,15 @@ absl::Status CheckAbilities(const v1::Register& request,
 absl::Status CheckIdentity(const v1::Register& request,
                            absl::string_view certificate_name) {
   if (request.protocol_version() != kProtocolVersion) {
-    return absl::FailedPreconditionError(
-        absl::StrCat("protocol version ", request.protocol_version(),
-                     " is not spoken here, version ", kProtocolVersion,
-                     " is: install the same release of Parley on both sides"));
+    return absl::FailedPreconditionError(absl::StrCat(
+        "the client uses protocol version ", request.protocol_version(),
+        ", but the coordinator uses version ", kProtocolVersion,
+        ": install the same release of Parley on both sides"));
   }
   if (!IsClientName(request.name())) {
     return absl::InvalidArgumentError(
-        "a client's name is 1 to 128 characters out of A-Z, a-z, 0-9, '.', "
-        "'_' and '-'");
+        "invalid client name: expected 1 to 128 characters from A-Z, a-z, 0-9, "
+        "'.', '_' and '-'");
   }
   if (!certificate_name.empty() && certificate_name != request.name()) {
     return absl::PermissionDeniedError(absl::StrCat(
@@ -70,30 +70,33 @@ absl::Status CheckIdentity(const v1::Register& request,
   }
   if (request.incarnation() == 0) {
     return absl::InvalidArgumentError(
-        "incarnation is 0: draw a number at each process start");
+        "Register.incarnation must not be 0: choose a random number at each "
+        "process start");
   }
   if (request.labels_size() > kMaxLabels) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        request.labels_size(), " labels; at most ", kMaxLabels, " are taken"));
+    return absl::InvalidArgumentError(
+        absl::StrCat("the client has ", request.labels_size(),
+                     " labels; at most ", kMaxLabels, " are allowed"));
   }
   size_t bytes = 0;
   for (const auto& [key, value] : request.labels()) {
     bytes += key.size() + value.size();
     if (std::max(key.size(), value.size()) > kMaxLabelBytes) {
-      return absl::InvalidArgumentError(absl::StrCat(
-          "a label has ", std::max(key.size(), value.size()),
-          " bytes; its key and its value may have ", kMaxLabelBytes, " each"));
+      return absl::InvalidArgumentError(
+          absl::StrCat("a client label's key or value has ",
+                       std::max(key.size(), value.size()), " bytes; at most ",
+                       kMaxLabelBytes, " are allowed"));
     }
   }
   if (bytes > kMaxLabelsBytes) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("the labels have ", bytes, " bytes together; at most ",
-                     kMaxLabelsBytes, " are taken"));
+    return absl::InvalidArgumentError(absl::StrCat(
+        "the client's labels have ", bytes, " bytes in total; at most ",
+        kMaxLabelsBytes, " are allowed"));
   }
   if (request.except_runs_size() > kMaxExceptRuns) {
     return absl::InvalidArgumentError(
-        absl::StrCat(request.except_runs_size(), " except_runs; at most ",
-                     kMaxExceptRuns, " are taken"));
+        absl::StrCat("Register.except_runs has ", request.except_runs_size(),
+                     " entries; at most ", kMaxExceptRuns, " are allowed"));
   }
   return absl::OkStatus();
 }
@@ -101,16 +104,17 @@ absl::Status CheckIdentity(const v1::Register& request,
 absl::StatusOr<std::string> NewTokenKey() {
   std::string key(32, '\0');
   if (getentropy(key.data(), key.size()) != 0) {
-    return absl::ErrnoToStatus(errno, "no random numbers for the tokens");
+    return absl::ErrnoToStatus(
+        errno, "cannot generate a random key for session tokens");
   }
   return key;
 }
 
 absl::Status NameTaken(absl::string_view name) {
-  return absl::UnavailableError(absl::StrCat(
-      "another process is connected as '", name,
-      "': give this one another name, or end that one; it is let in once that "
-      "one is gone"));
+  return absl::UnavailableError(
+      absl::StrCat("another process is connected as '", name,
+                   "': use a different name, or stop the other process; this "
+                   "client is admitted once the name is free"));
 }
 
 Registry::Registry(RegistryOptions options)
@@ -138,8 +142,8 @@ absl::StatusOr<Admission> Registry::Admit(uint64_t session,
   if (known == nullptr &&
       clients_.size() >= static_cast<size_t>(options_.max_clients)) {
     return absl::ResourceExhaustedError(
-        absl::StrCat("limits.clients: ", options_.max_clients,
-                     " clients are registered already"));
+        absl::StrCat("the run already has its maximum of ",
+                     options_.max_clients, " clients (limits.clients)"));
   }
   Admission admission;
   const auto before = part_of_.find(request.name());
@@ -186,8 +190,8 @@ absl::StatusOr<std::optional<int32_t>> Registry::LeasePart(
   if (!request.wants_part()) return std::nullopt;
   if (options_.parts == 0) {
     return absl::FailedPreconditionError(
-        "the run has no data.train to take a part of: give the client data of "
-        "its own with --data");
+        "the run has no data.train to partition: give the client its own data "
+        "with --data");
   }
   const auto own = part_of_.find(request.name());
   int32_t part;
@@ -195,10 +199,10 @@ absl::StatusOr<std::optional<int32_t>> Registry::LeasePart(
     part = own->second;
     if (request.has_part() && request.part() != part) {
       return absl::FailedPreconditionError(
-          absl::StrCat("part ", request.part(), " was asked for, but '",
-                       request.name(), "' has had part ", part,
-                       " since it first registered: ask for that, "
-                       "or take another name"));
+          absl::StrCat("partition ", request.part(), " was requested, but '",
+                       request.name(), "' has had partition ", part,
+                       " since it first registered: request that partition, or "
+                       "use a different name"));
     }
     yielded_.erase(part);
     return part;
@@ -206,9 +210,9 @@ absl::StatusOr<std::optional<int32_t>> Registry::LeasePart(
   if (request.has_part()) {
     part = request.part();
     if (part < 0 || part >= options_.parts) {
-      return absl::InvalidArgumentError(
-          absl::StrCat("part ", part, " is not one of the run's ",
-                       options_.parts, " parts, 0 to ", options_.parts - 1));
+      return absl::InvalidArgumentError(absl::StrCat(
+          "partition ", part, " does not exist: the run has ", options_.parts,
+          " partitions, 0 to ", options_.parts - 1));
     }
     const auto yielded = yielded_.find(part);
     const bool free = yielded == yielded_.end() ? !owner_of_.contains(part)
@@ -257,10 +261,10 @@ std::vector<Client*> Registry::SortParts() {
 
 absl::Status Registry::PartsTaken(std::optional<int32_t> part, absl::Time now) {
   const std::string taken =
-      part
-          ? absl::StrCat("part ", *part, " belongs to '", owner_of_[*part], "'")
-          : absl::StrCat("all ", options_.parts,
-                         " parts belong to clients already");
+      part ? absl::StrCat("partition ", *part, " belongs to '",
+                          owner_of_[*part], "'")
+           : absl::StrCat("all ", options_.parts,
+                          " partitions are already assigned");
   const auto wanted = [part](int32_t other) { return !part || *part == other; };
   const std::pair<const int32_t, absl::Time>* first = nullptr;
   for (const auto& entry : yielded_) {
@@ -270,9 +274,9 @@ absl::Status Registry::PartsTaken(std::optional<int32_t> part, absl::Time now) {
   if (first != nullptr) {
     return absl::UnavailableError(absl::StrCat(
         taken, "; '", owner_of_[first->first],
-        "' is gone, and its part is free ",
+        "' has left, and its partition becomes free in ",
         absl::FormatDuration(absl::Ceil(first->second - now, absl::Seconds(1))),
-        " from now, unless it is back before"));
+        " unless it reconnects"));
   }
   for (const auto& [name, client] : clients_) {
     if (client->session == 0 && client->part && wanted(*client->part)) {
@@ -281,7 +285,7 @@ absl::Status Registry::PartsTaken(std::optional<int32_t> part, absl::Time now) {
     }
   }
   return absl::FailedPreconditionError(absl::StrCat(
-      taken, part ? ": ask for another one, or for part:auto"
+      taken, part ? ": request another partition, or use --data part:auto"
                   : ": raise data.partition.parts, or start fewer clients"));
 }
 

@@ -27,8 +27,8 @@ absl::Status CanHavePeers(const v1::RunConfig& config, int64_t epoch,
                           int peers) {
   const AlgorithmOptions algorithm = AlgorithmOptionsOf(config);
   if (TraitsOf(algorithm).pairs) {
-    return absl::FailedPreconditionError(
-        absl::StrCat(algorithm.kind, " keeps the peers that it began with"));
+    return absl::FailedPreconditionError(absl::StrCat(
+        algorithm.kind, " does not support adding or removing peers"));
   }
   PARLEY_ASSIGN_OR_RETURN(const auto schedule,
                           ScheduleFor(config, epoch, peers));
@@ -38,7 +38,7 @@ absl::Status CanHavePeers(const v1::RunConfig& config, int64_t epoch,
       ScheduleFor(config, 0, config.data().partition().parts()));
   if (schedule->symmetric() != first->symmetric()) {
     return absl::InvalidArgumentError(
-        "the run began with edges of another kind");
+        "the topology would switch between directed and undirected edges");
   }
   return absl::OkStatus();
 }
@@ -94,8 +94,8 @@ std::optional<EpochKeeper::Next> EpochKeeper::Decide(int64_t latest,
   }
   if (!peers_.AnyHasModel()) {
     stays_ =
-        "all peers with the model are lost: the membership stays, and waits "
-        "for one of them";
+        "all peers with the model are lost; waiting for one of them to "
+        "reconnect";
     return std::nullopt;
   }
   // Those that wait for a lost one do so in the round after the latest.
@@ -126,20 +126,20 @@ void EpochKeeper::StayWith(int staying, int wanted) {
   }
   if (wanted > staying) {
     absl::StrAppend(&why, why.empty() ? "" : ", ", wanted - staying,
-                    " would join");
+                    " waiting to join");
   }
   const absl::Status& fits = Fits(wanted);
-  stays_ = absl::StrCat("the membership stays epoch ", peers_.epoch(), " with ",
-                        peers_.peers(), " peers, though ", why);
+  stays_ = absl::StrCat("cannot change the membership (epoch ", peers_.epoch(),
+                        ", ", peers_.peers(), " peers): ", why);
   if (fits.ok()) {  // but there is no round left for those that join
-    absl::StrAppend(&stays_, ": it waits for the end of the run");
+    absl::StrAppend(&stays_, "; no rounds remain for new peers");
     return;
   }
-  absl::StrAppend(&stays_, ": with ", wanted, " peers ", fits.message());
+  absl::StrAppend(&stays_, "; with ", wanted, " peers, ", fits.message());
   const int most = std::max(2 * wanted, peers_.peers());
   for (int more = 1; wanted + more <= most; ++more) {
     if (!Fits(wanted + more).ok()) continue;
-    absl::StrAppend(&stays_, "; it waits for ", more, " more to join");
+    absl::StrAppend(&stays_, "; waiting for ", more, " more to join");
     return;
   }
 }
@@ -179,7 +179,7 @@ EpochKeeper::Next EpochKeeper::Make(const std::vector<PeerEntry>& joiners,
     const bool back = own >= 0 || peers_.gone().contains(entry.name);
     if (back) ++known.times;
     known.admitted = now;
-    say(entry.name, back ? " joins again" : " joins");
+    say(entry.name, back ? " rejoins" : " joins");
     const auto place =
         own >= 0 ? places.begin() + own
                  : std::find_if(places.begin(), places.end(),

@@ -25,11 +25,11 @@ std::string SayWhose(const PeerTable& peers) {
       averaged = entry.name;
     }
   }
-  if (averaged.empty()) return "the exact average at the end failed";
-  if (alone == 0) return "though each says that its own is the average of all";
-  return absl::StrCat("that of ", averaged,
-                      " is the exact average of all, and the one to take; ",
-                      alone, alone == 1 ? " has its own" : " have their own");
+  if (averaged.empty()) return "the final exact averaging failed";
+  if (alone == 0) return "yet each peer reports having the exact average";
+  return absl::StrCat(
+      "use the model of ", averaged, ", which is the exact average; ", alone,
+      alone == 1 ? " peer kept its own model" : " peers kept their own models");
 }
 
 }  // namespace
@@ -71,7 +71,7 @@ std::optional<RunEnd> EndOf(const PeerTable& peers) {
       lost.empty() ? "all rounds are done"
                    : absl::StrCat(peers.done(), " of ",
                                   peers.peers() + peers.gone().size(),
-                                  " peers have done all rounds: ", lost);
+                                  " peers completed all rounds: ", lost);
   const int models = ModelsOf(peers);
   if (models == 1) return RunEnd(v1::FINISHED, rounds);
   // What the run is for is one.

@@ -28,8 +28,8 @@ std::string SpreadOf(const RoundReport& report) {
   };
   const auto accuracies = range(&ClientEvaluation::accuracy);
   if (accuracies.size() > 1) {
-    return absl::StrFormat("peers %.1f to %.1f %%", 100 * accuracies.front(),
-                           100 * accuracies.back());
+    return absl::StrFormat("peers' accuracy %.1f to %.1f %%",
+                           100 * accuracies.front(), 100 * accuracies.back());
   }
   const auto losses = range(&ClientEvaluation::loss);
   if (losses.size() < 2) return "";

@@ -1,4 +1,4 @@
-// What the peers of a gossip run found of their own models, together.
+// Combines the gossip peers' evaluations of their own models.
 #ifndef PARLEY_SERVER_RENDEZVOUS_PEER_EVALUATIONS_H_
 #define PARLEY_SERVER_RENDEZVOUS_PEER_EVALUATIONS_H_
 
@@ -17,12 +17,13 @@ class PeerEvaluations {
  public:
   using Numbers = google::protobuf::Map<std::string, double>;
 
-  // On data.test, and on so many held-out rows of its own; empty: on none.
+  // Adds a peer's results on data.test and on its `rows` held-out rows. An
+  // empty map means that the peer did not evaluate on that data.
   void Add(const std::string& peer, const Numbers& test_set,
            const Numbers& held_out, double rows);
 
-  // RoundReport::peers, held_out and evaluations, where there are any.
-  // `measures`: of all held-out rows.
+  // Sets the report's peers, held_out and evaluations, unless nothing was
+  // added. `measures` covers the held-out rows of all peers.
   void WriteTo(const HeldOutMeasures& measures, RoundReport* report) &&;
 
  private:

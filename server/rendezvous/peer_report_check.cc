@@ -24,15 +24,18 @@ template <typename Scalars>
 absl::Status CheckScalars(const Scalars& scalars, int most = kMaxPeerScalars) {
   if (scalars.size() > static_cast<size_t>(most)) {
     return absl::InvalidArgumentError(
-        absl::StrCat(scalars.size(), " scalars; at most ", most, " are taken"));
+        absl::StrCat("peer report has ", scalars.size(), " metrics; at most ",
+                     most, " are allowed"));
   }
   for (const auto& [name, value] : scalars) {
     if (name.empty() || name.size() > kMaxScalarName) {
       return absl::InvalidArgumentError(
-          absl::StrCat("a scalar's name has 1 to ", kMaxScalarName, " bytes"));
+          absl::StrCat("a metric name in a peer report must have 1 to ",
+                       kMaxScalarName, " bytes"));
     }
     if (!std::isfinite(value)) {
-      return absl::InvalidArgumentError("a scalar is infinite or no number");
+      return absl::InvalidArgumentError(
+          "peer report has a metric that is not finite");
     }
   }
   return absl::OkStatus();
@@ -41,15 +44,15 @@ absl::Status CheckScalars(const Scalars& scalars, int most = kMaxPeerScalars) {
 absl::Status CheckMeasured(const v1::MeasuredPeers& measured) {
   for (const auto* const parts : {&measured.layers(), &measured.peers()}) {
     if (parts->size() > kMaxMeasuredParts) {
-      return absl::InvalidArgumentError(
-          absl::StrCat(parts->size(), " measured layers or peers; at most ",
-                       kMaxMeasuredParts, " are taken"));
+      return absl::InvalidArgumentError(absl::StrCat(
+          "peer report has measurements of ", parts->size(),
+          " layers or peers; at most ", kMaxMeasuredParts, " are allowed"));
     }
     for (const v1::MeasuredPeers::Part& part : *parts) {
       if (part.name().size() > kMaxScalarName) {
-        return absl::InvalidArgumentError(
-            absl::StrCat("the name of a layer or peer has at most ",
-                         kMaxScalarName, " bytes"));
+        return absl::InvalidArgumentError(absl::StrCat(
+            "a layer or peer name in a peer report must have at most ",
+            kMaxScalarName, " bytes"));
       }
       PARLEY_RETURN_IF_ERROR(CheckScalars(part.numbers(), kMaxMeasuredNumbers));
     }
@@ -76,8 +79,9 @@ absl::Status CheckAddress(absl::string_view address) {
       !std::all_of(address.begin(), address.end(), [](char c) {
         return absl::ascii_isgraph(static_cast<unsigned char>(c));
       })) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        "peer_address must be HOST:PORT of at most ", kMaxAddress, " bytes"));
+    return absl::InvalidArgumentError(
+        absl::StrCat("peer_address must be HOST:PORT and have at most ",
+                     kMaxAddress, " bytes"));
   }
   return absl::OkStatus();
 }
@@ -88,12 +92,13 @@ absl::Status CheckPeerReport(const v1::PeerReport& report, int peers,
                              int64_t rounds, int64_t epoch) {
   if (report.round() < 1 || report.round() > rounds + 1) {
     return absl::InvalidArgumentError(
-        absl::StrCat("a report of round ", report.round(), " of ", rounds));
+        absl::StrCat("peer report is for round ", report.round(),
+                     ", but the run has rounds 1 to ", rounds));
   }
   if (report.epoch() < 0 || report.epoch() > epoch) {
     return absl::InvalidArgumentError(
-        absl::StrCat("a report of membership epoch ", report.epoch(),
-                     "; the latest is ", epoch));
+        absl::StrCat("peer report is for membership epoch ", report.epoch(),
+                     ", but the latest epoch is ", epoch));
   }
   if (absl::Status status = CheckScalars(report.scalars()); !status.ok()) {
     return status;
@@ -101,31 +106,33 @@ absl::Status CheckPeerReport(const v1::PeerReport& report, int peers,
   if (!IsSize(report.examples()) || !IsSize(report.neighbour_distance()) ||
       !IsSize(report.seconds())) {
     return absl::InvalidArgumentError(
-        "examples, neighbour_distance and seconds must be finite and >= 0");
+        "examples, neighbour_distance and seconds in a peer report must be "
+        "finite and >= 0");
   }
   if (std::min(report.used_edges(), report.lost_edges()) < 0 ||
       std::max(report.used_edges(), report.lost_edges()) > peers) {
-    return absl::InvalidArgumentError(absl::StrCat("more edges than the ",
-                                                   peers,
-                                                   " peers have, or fewer "
-                                                   "than none"));
+    return absl::InvalidArgumentError(absl::StrCat(
+        "used_edges and lost_edges in a peer report must be from 0 to ",
+        peers));
   }
   if (std::max(report.bytes_sent(), report.bytes_received()) > kMaxBytes) {
-    return absl::InvalidArgumentError("more bytes than a round can have");
+    return absl::InvalidArgumentError(
+        "bytes_sent or bytes_received in a peer report exceeds 2^53");
   }
   std::set<int32_t> receivers;
   for (const v1::PeerReport::EdgeTraffic& edge : report.sent()) {
     if (edge.peer() < 0 || edge.peer() >= peers || edge.bytes() > kMaxBytes ||
         !receivers.insert(edge.peer()).second) {
       return absl::InvalidArgumentError(
-          "traffic to a peer that is not there or named twice, or too much");
+          "peer report lists traffic to an unknown or duplicate peer, or more "
+          "than 2^53 bytes of traffic");
     }
     if (!IsBalance(edge.flow()) || !IsBalance(edge.flow_omega()) ||
         !IsBalance(edge.doubt()) || !IsBalance(edge.doubt_omega()) ||
         edge.doubt() < 0 || edge.doubt_omega() < 0) {
       return absl::InvalidArgumentError(
-          "a flow, or what is in doubt of it, that is no number, or more than "
-          "there can be");
+          "peer report has an edge whose flow or doubt field is not finite or "
+          "out of range");
     }
   }
   if (!IsSize(report.omega()) || report.omega() > kMostBalance ||
@@ -133,30 +140,32 @@ absl::Status CheckPeerReport(const v1::PeerReport& report, int peers,
       !IsBalance(report.added_omega()) || !IsBalance(report.gone_flow()) ||
       !IsBalance(report.gone_flow_omega())) {
     return absl::InvalidArgumentError(
-        "omega must be >= 0, and it, sum and what made them not too large");
+        "peer report has a negative omega, or an omega, sum, added or "
+        "gone_flow field that is not finite or too large");
   }
   for (const auto* const found : {&report.evaluation(), &report.held_out()}) {
     if (absl::Status status = CheckScalars(*found); !status.ok()) return status;
   }
   if (!IsSize(report.held_out_rows())) {
-    return absl::InvalidArgumentError("held_out_rows must be finite and >= 0");
+    return absl::InvalidArgumentError(
+        "held_out_rows in a peer report must be finite and >= 0");
   }
   if (report.sent_sketch_size() != report.mixed_sketch_size() ||
       report.sent_sketch_size() > kMaxSketchNumbers) {
     return absl::InvalidArgumentError(absl::StrCat(
-        "sketches of ", report.sent_sketch_size(), " and ",
-        report.mixed_sketch_size(), " numbers; equally many, at most ",
-        kMaxSketchNumbers, ", are taken"));
+        "sent_sketch and mixed_sketch in a peer report have ",
+        report.sent_sketch_size(), " and ", report.mixed_sketch_size(),
+        " values; expected equal lengths of at most ", kMaxSketchNumbers));
   }
   if (report.model_sketch_size() > kMaxSketchNumbers) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("a model's sketch of ", report.model_sketch_size(),
-                     " numbers; at most ", kMaxSketchNumbers, " are taken"));
+    return absl::InvalidArgumentError(absl::StrCat(
+        "model_sketch in a peer report has ", report.model_sketch_size(),
+        " values; at most ", kMaxSketchNumbers, " are allowed"));
   }
   if (!AllFinite(report.sent_sketch()) || !AllFinite(report.mixed_sketch()) ||
       !AllFinite(report.model_sketch())) {
     return absl::InvalidArgumentError(
-        "a sketch has numbers that are infinite or none");
+        "peer report has a model sketch with a value that is not finite");
   }
   return CheckMeasured(report.average_direction());
 }
@@ -167,7 +176,8 @@ absl::Status CheckPeerDone(const v1::PeerDone& done) {
     if (absl::Status status = CheckScalars(*found); !status.ok()) return status;
   }
   if (!IsSize(done.held_out_rows())) {
-    return absl::InvalidArgumentError("held_out_rows must be finite and >= 0");
+    return absl::InvalidArgumentError(
+        "held_out_rows in a peer report must be finite and >= 0");
   }
   return absl::OkStatus();
 }
@@ -182,21 +192,20 @@ absl::Status CheckPeer(const v1::Register& request, const v1::RunConfig& config,
   if (!lists(kGossipFeature)) {
     return absl::FailedPreconditionError(absl::StrCat(
         "run ", config.name(),
-        " is gossip between peers, which this client cannot do (it does not "
-        "list \"",
+        " is a gossip run, but this client lacks the feature \"",
         kGossipFeature,
-        "\" among its features): use the parley-client of this release"));
+        "\": use parley-client from the same release as the coordinator"));
   }
   if (config.data().has_train() && !request.wants_part()) {
-    return absl::FailedPreconditionError(absl::StrCat(
-        "run ", config.name(),
-        " deals its data.train out to the peers: start the client with --data "
-        "part:auto"));
+    return absl::FailedPreconditionError(
+        absl::StrCat("run ", config.name(),
+                     " partitions data.train among the peers: start the client "
+                     "with --data part:auto"));
   }
   if (!peers.Takes(request.name())) {
     return absl::FailedPreconditionError(
-        absl::StrCat("run ", config.name(), " has its ", peers.peers(),
-                     " peers, and no place for '", request.name(), "'"));
+        absl::StrCat("run ", config.name(), " already has ", peers.peers(),
+                     " peers and cannot admit '", request.name(), "'"));
   }
   if (request.peer_address().empty()) return absl::OkStatus();
   return CheckAddress(request.peer_address());

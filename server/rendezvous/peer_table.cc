@@ -73,7 +73,7 @@ PeerTable::Change PeerTable::Register(const v1::Register& request,
     if (!entry.done) {
       // What the earlier process had is gone with it.
       entry.lost = true;
-      entry.reason = "was started anew";
+      entry.reason = "was restarted";
       entry.process = std::max(entry.process, PeerEntry::kReplaced);
     }
   }

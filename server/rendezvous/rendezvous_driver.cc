@@ -42,14 +42,15 @@ absl::StatusOr<std::unique_ptr<RendezvousDriver>> RendezvousDriver::Create(
     RendezvousDriverOptions options) {
   if (options.config.data().partition().parts() < 1) {
     return absl::InvalidArgumentError(
-        "data.partition.parts is not set: where gossip's peers bring data of "
-        "their own it has to say how many there are");
+        "data.partition.parts is not set: if gossip peers bring their own "
+        "data, set it to the number of peers");
   }
   RendezvousMachineOptions machine;
   PARLEY_ASSIGN_OR_RETURN(machine.spec, ModelSpecOf(options.config));
   if (TravellingSpec(machine.spec).elements() != machine.spec.elements()) {
     return absl::InvalidArgumentError(
-        "gossip mixes all tensors of a model, and this one has LOCAL ones");
+        "gossip does not support models with LOCAL tensors, because peers "
+        "average all tensors");
   }
   PARLEY_ASSIGN_OR_RETURN(const GossipFacts facts,
                           GossipFactsOf(options.config));
@@ -154,7 +155,7 @@ void RendezvousDriver::Perform(effect::TellRound& e) {
 // `parley run` has its peers keep their models in the run's folder.
 void RendezvousDriver::Perform(effect::OfferAverage&) {
   advice_ =
-      absl::StrCat("; to make one of them: ",
+      absl::StrCat("; to merge them into one model, run: ",
                    AverageCommand(absl::StrCat(folder(), "/", kModelFile)));
 }
 

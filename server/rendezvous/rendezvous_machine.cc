@@ -122,9 +122,8 @@ void RendezvousMachine::Impl::On(event::MessageReceived& e) {
     case v1::ClientMessage::kLeave:
       return OnLeave(e.session, std::string(client->name), message.leave());
     default:
-      return reception_.Strike(
-          e.session, *session,
-          "a message of a kind that a gossip run does not have");
+      return reception_.Strike(e.session, *session,
+                               "unexpected message type for a gossip run");
   }
 }
 
@@ -139,7 +138,8 @@ void RendezvousMachine::Impl::OnRegister(SessionId id, Session& session,
       back_by_ != absl::InfiniteFuture()) {
     // Only its peers know who has which part by now.
     fits = absl::UnavailableError(
-        "this coordinator was started anew, and waits for its peers first");
+        "the coordinator has restarted, and admits new peers only after the "
+        "previous ones have had time to reconnect");
   }
   const auto admission = reception_.Admit(id, session, request, fits);
   if (!admission) return;
@@ -153,10 +153,11 @@ void RendezvousMachine::Impl::OnRegister(SessionId id, Session& session,
   switch (change) {
     case PeerTable::Change::kMoved:
       out_.Say(
-          absl::StrCat(client.name, " is at ", request.peer_address(), " now"));
+          absl::StrCat(client.name, " is now at ", request.peer_address()));
       return TellMembership();
     case PeerTable::Change::kWaits:
-      out_.Say(absl::StrCat(client.name, " waits to join with the next epoch"));
+      out_.Say(absl::StrCat(
+          client.name, " is waiting to join at the next membership change"));
       break;
     case PeerTable::Change::kNone:
       break;
@@ -183,7 +184,7 @@ void RendezvousMachine::Impl::BeginIfReady() {
   if (!peers_.Begin()) return;
   ledger_ = MakeLedger(0);
   begun_at_ = out_.now;
-  out_.Say(absl::StrCat("all ", peers_.peers(), " peers are there"));
+  out_.Say(absl::StrCat("all ", peers_.peers(), " peers are ready"));
   TellMembership();
 }
 
@@ -223,8 +224,8 @@ void RendezvousMachine::Impl::EndIfModelIsGone() {
   model_gone_at_ = std::min(model_gone_at_,
                             out_.now + std::max(reception_.lease(), kComeBack));
   if (best == PeerEntry::kReplaced && out_.now < model_gone_at_) return;
-  end_ = {v1::FAILED, absl::StrCat("no peer is left that has the model: ",
-                                   SayLost(peers_))};
+  end_ = {v1::FAILED,
+          absl::StrCat("no remaining peer has the model: ", SayLost(peers_))};
 }
 
 void RendezvousMachine::Impl::Lose(const std::string& name,
@@ -245,7 +246,7 @@ void RendezvousMachine::Impl::Expire() {
     for (const PeerEntry& entry : peers_.entries()) {
       if (registry_.Find(entry.name) == nullptr && !entry.lost) {
         registry_.Yield(entry.name);
-        peers_.Lose(entry.name, "has not come back");
+        peers_.Lose(entry.name, "did not reconnect");
       }
     }
   }

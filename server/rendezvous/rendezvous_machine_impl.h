@@ -91,7 +91,8 @@ class RendezvousMachine::Impl {
   absl::Time begun_at_;  // by this process, with the rounds that were told then
   // What the run ends for before its rounds are done; of one that was resumed
   // since it is not known what.
-  std::string reached_ = "a measure of stop was reached";
+  std::string reached_ =
+      "a target set in the run file's stop section was reached";
   std::optional<RunEnd> end_;
   bool ended_ = false;
   bool resumes_ = false;  // it was stopped to be taken up again

@@ -31,14 +31,14 @@ constexpr double kHearSeconds = 2;
 void RendezvousMachine::Impl::OnReports(SessionId id, Session& session,
                                         const v1::PeerReports& reports) {
   if (!peers_.begun()) {
-    return reception_.Strike(id, session,
-                             "reports of a run that has not begun");
+    return reception_.Strike(
+        id, session, "received peer reports, but the run has not started");
   }
   if (reports.report_size() == 0 || reports.report_size() > kMaxPeerReports) {
-    return reception_.Strike(
-        id, session,
-        absl::StrCat(reports.report_size(), " reports at once; 1 to ",
-                     kMaxPeerReports, " are taken"));
+    return reception_.Strike(id, session,
+                             absl::StrCat("expected 1 to ", kMaxPeerReports,
+                                          " peer reports in a message, got ",
+                                          reports.report_size()));
   }
   for (const v1::PeerReport& report : reports.report()) {
     const auto* const names = peers_.NamesIn(report.epoch());
@@ -67,8 +67,9 @@ void RendezvousMachine::Impl::OnReports(SessionId id, Session& session,
 void RendezvousMachine::Impl::OnDone(SessionId id, Session& session,
                                      const v1::PeerDone& done) {
   if (!peers_.begun()) {
-    return reception_.Strike(id, session,
-                             "the end of a run that has not begun");
+    return reception_.Strike(
+        id, session,
+        "received a peer's final report, but the run has not started");
   }
   const absl::Status fits = CheckPeerDone(done);
   if (!fits.ok()) {
@@ -78,7 +79,7 @@ void RendezvousMachine::Impl::OnDone(SessionId id, Session& session,
   const int peer = peers_.IndexOf(session.client);
   if (peer < 0 || peers_.entries()[peer].lost) return;
   if (!peers_.entries()[peer].has_model()) {
-    Lose(session.client, "ended without any of the model");
+    Lose(session.client, "finished without ever receiving the model");
     return reception_.End(id, absl::OkStatus());
   }
   peers_.entries()[peer].done = done;
@@ -117,7 +118,7 @@ void RendezvousMachine::Impl::Tell(RoundReport report) {
   }
   for (const std::string& name : report.asked) {
     if (counted(name)) continue;
-    std::string reason = "has told nothing of it";
+    std::string reason = "sent no report for this round";
     if (const int index = peers_.IndexOf(name); index >= 0) {
       if (peers_.entries()[index].lost) reason = peers_.entries()[index].reason;
     } else if (const auto gone = peers_.gone().find(name);
@@ -138,7 +139,8 @@ void RendezvousMachine::Impl::Tell(RoundReport report) {
   if (report.average_direction.empty() &&
       MeasuresAverageDirection(options_.config, report.round, rounds_)) {
     out_.Say(absl::StrCat("round ", report.round,
-                          " was not measured: the first peer's log says why"),
+                          " was not measured by diagnostics.average_direction; "
+                          "see the first peer's log for the reason"),
              LogLevel::kWarning);
   }
   progress_.Take(report);
@@ -161,7 +163,7 @@ void RendezvousMachine::Impl::EndEarlyIfReached(const RoundReport& report) {
   if (last >= rounds_) return;  // they end by themselves
   reached_ =
       absl::StrCat("stop.", goal->name, " was reached in round ", report.round);
-  out_.Say(absl::StrCat(reached_, ": the peers end after round ", last));
+  out_.Say(absl::StrCat(reached_, ": the peers will stop after round ", last));
   peers_.EndAfter(last);
   epochs_.EndAfter(last);
   ledger_.EndAfter(last);
@@ -214,7 +216,7 @@ void RendezvousMachine::Impl::ChangeEpochIfDue() {
     }
     peers_.Advance(std::move(next->members), next->first_round);
     NoteContraction(next->first_round);
-    out_.Say(absl::StrCat("epoch ", peers_.epoch(), " from round ",
+    out_.Say(absl::StrCat("membership epoch ", peers_.epoch(), " from round ",
                           next->first_round, ": ", peers_.peers(), " peer",
                           peers_.peers() == 1 ? "" : "s", "; ", next->what));
     TellMembership();

@@ -1,4 +1,4 @@
-// The Admin service for whoever owns a coordinator's folder.
+// The Admin service for the owner of a coordinator's folder.
 #ifndef PARLEY_SERVER_RPC_ADMIN_SOCKET_H_
 #define PARLEY_SERVER_RPC_ADMIN_SOCKET_H_
 
@@ -14,12 +14,12 @@
 
 namespace parley {
 
-// Serves at kAdminSocket in a folder, without TLS: the system lets nobody else
-// in. Until Shutdown or destruction. Thread-compatible.
+// Serves on the socket kAdminSocket in a folder, until Shutdown or destruction.
+// File permissions replace TLS and keep other users out. Thread-compatible.
 class AdminSocket {
  public:
-  // `admin` and `access` must outlive it. About `max_connections` of the whole
-  // program's. Any code of the file system, and the errors of GrpcServer.
+  // `admin` and `access` must outlive the socket. `max_connections` is an
+  // approximate, process-wide limit. Returns file system or GrpcServer errors.
   static absl::StatusOr<std::unique_ptr<AdminSocket>> Open(
       const std::string& folder, RunAdmin* admin, int max_connections,
       Access* access = Access::Unrestricted());
@@ -27,7 +27,7 @@ class AdminSocket {
   AdminSocket(const AdminSocket&) = delete;
   AdminSocket& operator=(const AdminSocket&) = delete;
 
-  // As GrpcServer's.
+  // See GrpcServer::Shutdown.
   void Shutdown(absl::Duration grace) { server_->Shutdown(grace); }
 
  private:

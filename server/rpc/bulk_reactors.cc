@@ -31,7 +31,8 @@ DownloadReactor* DownloadReactor::Open(grpc::CallbackServerContext* context,
           if (const auto live = weak.lock()) live->BreakOff(why);
         });
   } else {
-    reactor->Ready(absl::InvalidArgumentError("this is no DownloadRequest"));
+    reactor->Ready(
+        absl::InvalidArgumentError("cannot parse the DownloadRequest message"));
   }
   return reactor.get();
 }
@@ -59,7 +60,7 @@ void DownloadReactor::WriteNext() {
 
 void DownloadReactor::OnWriteDone(bool ok) {
   if (ok) return WriteNext();
-  End(absl::CancelledError("the client went away"));
+  End(absl::CancelledError("the client disconnected"));
 }
 
 void DownloadReactor::BreakOff(const absl::Status& why) {
@@ -83,7 +84,7 @@ void DownloadReactor::End(const absl::Status& status) {
 
 void DownloadReactor::OnCancel() {
   // Once chunks are under way, their failing ends the call.
-  if (EndWaiting()) End(absl::CancelledError("the client went away"));
+  if (EndWaiting()) End(absl::CancelledError("the client disconnected"));
 }
 
 void DownloadReactor::OnDone() {
@@ -158,8 +159,9 @@ void UploadReactor::OnReadDone(bool ok) {
     return Refuse(s);
   }
   if (chunk_.transfer.has_value() != first) {
-    return Refuse(absl::InvalidArgumentError(
-        "the first chunk of an upload has a header, and only the first"));
+    return Refuse(
+        absl::InvalidArgumentError("an upload must have a transfer header in "
+                                   "its first chunk and in no other"));
   }
   if (!first) return Consume();
   {
@@ -193,9 +195,9 @@ void UploadReactor::Consume() {
 }
 
 void UploadReactor::OnSendInitialMetadataDone(bool ok) {
-  if (!ok) return Refuse(absl::CancelledError("the client went away"));
+  if (!ok) return Refuse(absl::CancelledError("the client disconnected"));
   if (sink_ == nullptr) {
-    return Refuse(absl::InvalidArgumentError("an upload without a chunk"));
+    return Refuse(absl::InvalidArgumentError("the upload has no chunks"));
   }
   FinishUpload();
 }

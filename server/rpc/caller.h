@@ -1,4 +1,4 @@
-// Whom a call comes from.
+// Identifies the caller of an RPC.
 #ifndef PARLEY_SERVER_RPC_CALLER_H_
 #define PARLEY_SERVER_RPC_CALLER_H_
 

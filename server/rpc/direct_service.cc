@@ -44,7 +44,8 @@ absl::Status DirectService::AskCoordinator(absl::string_view request) {
   if (state_ == State::kDownload) {
     v1::DownloadRequest download;
     if (!download.ParseFromArray(request.data(), size)) {
-      return absl::InvalidArgumentError("this is no DownloadRequest");
+      return absl::InvalidArgumentError(
+          "cannot parse the DownloadRequest message");
     }
     coordinator_->OpenDownload(
         download,
@@ -57,7 +58,8 @@ absl::Status DirectService::AskCoordinator(absl::string_view request) {
   }
   v1::TransferHeader header;
   if (!header.ParseFromArray(request.data(), size)) {
-    return absl::InvalidArgumentError("this is no TransferHeader");
+    return absl::InvalidArgumentError(
+        "cannot parse the TransferHeader message");
   }
   coordinator_->OpenUpload(
       header,

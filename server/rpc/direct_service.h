@@ -26,7 +26,7 @@ class DirectService final : public DirectConnection {
 
  private:
   enum class State { kIdle, kDownload, kUpload, kUploadRefused };
-  // Of the coordinator: one of the three.
+  // The coordinator's answer. Exactly one member is set.
   struct Answer {
     absl::Status refusal = {};
     std::unique_ptr<ChunkSource> source = {};
@@ -39,18 +39,18 @@ class DirectService final : public DirectConnection {
   void OnClosed(const absl::Status& why) override;
 
   absl::Status OnRequest(const IncomingFrame& frame);
-  // Errors refuse the transfer.
+  // Starts the transfer. Returns an error to refuse it.
   absl::Status AskCoordinator(absl::string_view request);
   void OnAnswer(Answer answer);  // on any thread
   void TakeAnswer();
-  void BreakOff(uint64_t transfer, const absl::Status& why);  // likewise
+  void BreakOff(uint64_t transfer, const absl::Status& why);  // any thread
   void End(const absl::Status& status);
 
   Coordinator* const coordinator_;
   const TransferGate gate_;
 
   State state_ = State::kIdle;
-  uint64_t transfer_ = 0;  // counts them
+  uint64_t transfer_ = 0;  // incremented when a transfer ends
   std::unique_ptr<ChunkSource> source_;
   std::unique_ptr<ChunkSink> sink_;
   std::optional<absl::Status> end_;  // to be sent

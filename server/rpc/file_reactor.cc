@@ -22,8 +22,8 @@ void FileReactor::Begin(absl::StatusOr<std::string> folder,
                         const v1::ReadFileRequest& request) {
   if (++sending_->files > FileSending::kMost && folder.ok()) {
     folder = absl::ResourceExhaustedError(
-        absl::StrCat("the coordinator sends ", FileSending::kMost,
-                     " files already: ask again later"));
+        absl::StrCat("the coordinator is already sending ", FileSending::kMost,
+                     " files; try again later"));
   }
   if (!folder.ok()) {
     End(folder.status());
@@ -55,7 +55,7 @@ void FileReactor::SendNext() {
 
 void FileReactor::OnWriteDone(bool ok) {
   sending_->clock->Cancel(timer_);
-  if (!ok) return End(absl::CancelledError("the reader went away"));
+  if (!ok) return End(absl::CancelledError("the caller disconnected"));
   sending_->disk.Post([this] { SendNext(); });
 }
 

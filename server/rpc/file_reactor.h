@@ -1,4 +1,4 @@
-// Sends a run's file to whoever reads it.
+// Streams a file of a run to a caller.
 #ifndef PARLEY_SERVER_RPC_FILE_REACTOR_H_
 #define PARLEY_SERVER_RPC_FILE_REACTOR_H_
 
@@ -22,23 +22,24 @@
 
 namespace parley {
 
-// What all that are being sent share. The disk has a thread of its own, as no
-// thread that rounds need may wait for it.
+// State shared by all file transfers. Disk reads have their own thread, so that
+// they never block a thread that rounds need.
 struct FileSending {
-  static constexpr int kMost = 32;  // at once; each takes two pieces of memory
+  static constexpr int kMost = 32;  // concurrent; each buffers two pieces
 
-  const absl::Duration patience;  // with who takes nothing
+  const absl::Duration patience;  // timeout for a caller that does not read
   std::atomic<int> files = 0;
   ThreadPool disk{1};
   const std::unique_ptr<Clock> clock = MakeRealClock();
 };
 
-// Reads a piece once the one before is on its way. Lives until OnDone, or until
-// it is expelled where that is later.
+// Reads the next piece once the previous one is written. Lives until OnDone or
+// until a concurrent Expel returns, whichever is later.
 class FileReactor final : public grpc::ServerWriteReactor<v1::FileBytes>,
                           public OpenCall {
  public:
-  // To be returned to gRPC. `folder` is the run's, or why there is none.
+  // Returns the reactor to give to gRPC. If `folder` is an error, the call ends
+  // with that error.
   static std::shared_ptr<FileReactor> Open(grpc::CallbackServerContext* context,
                                            Caller caller, Action action,
                                            FileSending* sending,
@@ -50,7 +51,7 @@ class FileReactor final : public grpc::ServerWriteReactor<v1::FileBytes>,
   void OnDone() override {
     const std::shared_ptr<FileReactor> self = std::move(self_);
   }
-  // Before the next piece.
+  // Takes effect before the next piece is sent.
   void Expel(const absl::Status& why) override {
     MutexLock lock(mu_);
     expelled_ = why;
@@ -74,7 +75,7 @@ class FileReactor final : public grpc::ServerWriteReactor<v1::FileBytes>,
   FileSending* const sending_;
   std::unique_ptr<RunFileReader> file_;
   v1::FileBytes out_;  // being written
-  TimerId timer_ = 0;  // until it is
+  TimerId timer_ = 0;  // timeout of the current write
   Mutex mu_;
   absl::Status expelled_ GUARDED_BY(mu_);
   std::shared_ptr<FileReactor> self_;  // until OnDone

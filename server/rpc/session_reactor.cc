@@ -76,7 +76,7 @@ void SessionReactor::RecordRefusal(absl::string_view reason) {
     MutexLock lock(mu_);
     run = run_.empty() ? asked_run_ : run_;
     if (!client_.empty() && client_ != caller().name) {
-      absl::StrAppend(&text, " (calls itself ", client_, ")");
+      absl::StrAppend(&text, " (self-reported name ", client_, ")");
     }
   }
   access_->RecordRefusal(caller(), run, text);
@@ -90,7 +90,9 @@ void SessionReactor::OnJoined(const v1::ServerMessage& welcome) {
     run_ = welcome.run();
     term_ = welcome.term();
     // Nothing else tells of a client without a certificate.
-    if (caller().name.empty()) who = absl::StrCat("calls itself ", client_);
+    if (caller().name.empty()) {
+      who = absl::StrCat("self-reported name ", client_);
+    }
   }
   access_->Record("joined", caller(), welcome.run(), who);
 }
@@ -188,9 +190,10 @@ void SessionReactor::OnReadDone(bool ok) {
       MutexLock lock(mu_);
       too_slow = too_slow_;
     }
-    return Break(too_slow ? absl::ResourceExhaustedError(
-                                "the client reads too slowly: too much waits")
-                          : absl::CancelledError("the stream ended"));
+    return Break(
+        too_slow ? absl::ResourceExhaustedError(
+                       "the client reads too slowly: its send queue is full")
+                 : absl::CancelledError("the stream ended"));
   }
   v1::ClientMessage message;
   const absl::Status read = DecodeSessionMessage(&in_, &message);
@@ -206,7 +209,7 @@ void SessionReactor::OnReadDone(bool ok) {
   }
   if (message.leave().unfit() || message.surveyed().has_failure()) {
     RecordRefusal(
-        absl::StrCat("the client declines: ", message.leave().reason(),
+        absl::StrCat("the client declined the run: ", message.leave().reason(),
                      message.surveyed().failure()));
   }
   coordinator_->Receive(id_, std::move(message));

@@ -32,7 +32,7 @@ uint64_t HeadChecksum(uint32_t length, absl::string_view head) {
 
 absl::Status Damaged(const FileReader& file, absl::string_view what) {
   return absl::DataLossError(absl::StrCat(
-      file.path(), " is damaged: the checksum of ", what, " differs"));
+      file.path(), " is damaged: the checksum of ", what, " does not match"));
 }
 
 }  // namespace
@@ -83,27 +83,31 @@ absl::StatusOr<std::unique_ptr<CheckpointReader>> CheckpointReader::Open(
   std::memcpy(&checksum, fixed.data() + kMagic.size() + sizeof(length),
               sizeof(checksum));
   if (length > kMaxHead || length > file->size() - kFixed) {
-    return file->Invalid("is cut short, or no checkpoint");
+    return file->Invalid("is truncated or not a checkpoint");
   }
   PARLEY_ASSIGN_OR_RETURN(const std::string text, file->Read(kFixed, length));
-  if (HeadChecksum(length, text) != checksum) return Damaged(*file, "its head");
-  v1::Checkpoint head;
-  if (!head.ParseFromString(text)) return file->Invalid("has no valid head");
-  if (head.version() != kCheckpointVersion) {
-    return absl::FailedPreconditionError(
-        absl::StrCat(file->path(), " is of version ", head.version(),
-                     "; this program reads version ", kCheckpointVersion));
+  if (HeadChecksum(length, text) != checksum) {
+    return Damaged(*file, "its header");
   }
-  if (head.round() < 0) return file->Invalid("is of a round below 0");
+  v1::Checkpoint head;
+  if (!head.ParseFromString(text)) {
+    return file->Invalid("has an invalid checkpoint header");
+  }
+  if (head.version() != kCheckpointVersion) {
+    return absl::FailedPreconditionError(absl::StrCat(
+        file->path(), " has checkpoint format version ", head.version(),
+        "; this program reads version ", kCheckpointVersion));
+  }
+  if (head.round() < 0) return file->Invalid("has a negative round number");
   absl::StatusOr<ParameterSpec> spec = SpecFromProto(head.spec());
   if (!spec.ok()) return file->Invalid(spec.status().message());
   uint64_t left = file->size() - kFixed - length;
   // Who reads it takes memory for the model first.
   if (static_cast<uint64_t>(spec->bytes()) > left) {
-    return file->Invalid("is cut short");
+    return file->Invalid("is truncated");
   }
   for (const v1::Checkpoint::Section& section : head.sections()) {
-    if (section.bytes() > left) return file->Invalid("is cut short");
+    if (section.bytes() > left) return file->Invalid("is truncated");
     left -= section.bytes();
   }
   if (left > 0) return file->Invalid("has bytes after its last section");
@@ -171,8 +175,8 @@ absl::Status CheckpointReader::Read(absl::string_view name,
     }
     if (section.bytes() != static_cast<uint64_t>(values.bytes())) {
       return file_->Invalid(absl::StrCat("section \"", name, "\" has ",
-                                         section.bytes(), " bytes where ",
-                                         values.bytes(), " are expected"));
+                                         section.bytes(), " bytes, expected ",
+                                         values.bytes()));
     }
     PARLEY_RETURN_IF_ERROR(file_->Read(begin, values.data(), values.bytes()));
     if (values.Hash() != section.checksum()) {

@@ -130,7 +130,7 @@ absl::StatusOr<JournalHealth> ScanJournal(
       return file->Invalid("is not a journal of this version of Parley");
     }
     return absl::DataLossError(absl::StrCat(
-        path, " is damaged, or not a journal: no record is whole"));
+        path, " is damaged or not a journal: it has no intact record"));
   }
   health.torn_bytes = file->size() - health.whole_bytes;
   return health;

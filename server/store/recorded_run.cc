@@ -32,8 +32,8 @@ absl::StatusOr<RecordedRun> RecordedRunOf(
         const auto it = run.rounds.find(record.round_committed().round());
         if (it == run.rounds.end()) {
           return absl::InvalidArgumentError(absl::StrCat(
-              "the journal commits round ", record.round_committed().round(),
-              ", which it has not opened"));
+              "the journal records the end of round ",
+              record.round_committed().round(), " but not its start"));
         }
         it->second.committed = record.round_committed();
         for (const auto& outcome : record.round_committed().outcomes()) {
@@ -62,7 +62,8 @@ absl::StatusOr<RecordedRun> RecordedRunOf(
     }
   }
   if (!opened) {
-    return absl::InvalidArgumentError("the journal has no run: it never began");
+    return absl::InvalidArgumentError(
+        "the journal records no run: the run never started");
   }
   return run;
 }

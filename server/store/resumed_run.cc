@@ -37,8 +37,10 @@ absl::StatusOr<v1::RunConfig> ConfigToResume(const std::string& folder,
     absl::Status read = then.status();
     read.Update(filled.status());
     if (!read.ok()) {
-      LogWarning("what the run file leaves to defaults is by those of today, ",
-                 "for this cannot be read: ", read.message());
+      LogWarning(
+          "cannot read the run's original settings, so unset fields get this "
+          "release's defaults: ",
+          read.message());
       return config;
     }
     KeepDefaults(then->written, filled->written, written, &config);
@@ -69,7 +71,8 @@ absl::StatusOr<ResumedRun> Resume(const std::string& folder,
   if (overrides.empty()) return ResumedRun{run.config, ""};
   const absl::StatusOr<WrittenRun> written = ReadWrittenRun(kept, overrides);
   if (written.ok()) return ResumedRun{run.config, PrintWritten(*written)};
-  LogWarning("without what --set changes: ", written.status().message());
+  LogWarning("cannot record the --set overrides in ", kept, ": ",
+             written.status().message());
   return ResumedRun{run.config, ""};
 }
 

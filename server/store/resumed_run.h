@@ -1,4 +1,4 @@
-// Run files of runs that have begun already, perhaps by an earlier release.
+// The configuration of a resumed run, which an earlier release may have begun.
 #ifndef PARLEY_SERVER_STORE_RESUMED_RUN_H_
 #define PARLEY_SERVER_STORE_RESUMED_RUN_H_
 
@@ -11,25 +11,25 @@
 
 namespace parley {
 
-// `config`, which is `written` with its defaults filled in. Where the run in
-// `folder` has begun they are those of then, in all that was left to them then
-// and is now. Whether the rest may differ RunStore::Open says. InvalidArgument:
-// it does not go together.
+// `config` is `written` with today's defaults. If the run in `folder` has
+// begun, returns it with the original defaults in the fields that were unset
+// then and are unset now; otherwise unchanged. Returns InvalidArgument if the
+// result is invalid. RunStore::Open checks whether other fields may differ.
 absl::StatusOr<v1::RunConfig> ConfigToResume(const std::string& folder,
                                              const v1::RunConfig& written,
                                              v1::RunConfig config);
 
-// Whether the folder has rounds of a run, or peers of a gossip run.
+// Returns whether the folder records rounds, or the peers of a gossip run.
 bool HasBegun(const std::string& folder);
 
 struct ResumedRun {
-  v1::RunConfig config;  // to go on with
-  std::string text;      // for written.textproto; empty: it stays as it is
+  v1::RunConfig config;  // to resume with
+  std::string text;      // new written.textproto; empty: keep the file
 };
 
-// Of `run`, which was read from `path` with `overrides`. That may be
-// run.textproto in the folder, which says what ran, and nobody wrote it: the
-// run goes on with just that. Errors as ConfigToResume.
+// Resolves `run`, which was read from `path` with `overrides`. If `path` is the
+// folder's generated run.textproto, its defaults are used as they are. Fails
+// like ConfigToResume.
 absl::StatusOr<ResumedRun> ResumeRun(const std::string& folder,
                                      const std::string& path,
                                      absl::Span<const std::string> overrides,

@@ -63,7 +63,7 @@ void Remove(const std::string& path) {
 absl::Status PutAway(const std::string& path, absl::string_view why) {
   PARLEY_ASSIGN_OR_RETURN(const std::string aside, SetAside(path));
   Remove(path);
-  LogWarning(why, "; it is kept as ", aside);
+  LogWarning(why, "; moved the file to ", aside);
   return absl::OkStatus();
 }
 
@@ -105,8 +105,10 @@ absl::StatusOr<std::unique_ptr<RunStore>> RunStore::Open(Options options) {
   absl::StatusOr<std::unique_ptr<FolderLock>> lock = FolderLock::Take(folder);
   if (absl::IsFailedPrecondition(lock.status())) {
     return absl::FailedPreconditionError(absl::StrCat(
-        "another coordinator runs in ", folder, " (", lock.status().message(),
-        "): name another folder, or end it by parley stop ", folder));
+        "another coordinator is running in ", folder, " (",
+        lock.status().message(),
+        "): use another folder, or stop that coordinator with: parley stop ",
+        folder));
   }
   PARLEY_RETURN_IF_ERROR(lock.status());
   auto store =
@@ -147,7 +149,7 @@ absl::Status RunStore::TakeUp() {
   }
   while (run_id_ == 0) {
     if (getentropy(&run_id_, sizeof(run_id_)) != 0) {
-      return absl::ErrnoToStatus(errno, "no random numbers for the run's id");
+      return absl::ErrnoToStatus(errno, "cannot generate a random run ID");
     }
   }
   if (begun && run.ok()) {
@@ -175,8 +177,7 @@ absl::Status RunStore::TakeUp() {
       begun && (!damaged.empty() || !run.ok() || run->health.damaged_bytes > 0);
   if (begun && absl::IsNotFound(run.status())) {
     LogWarning(Path(kJournalFile),
-               " is gone, and with it what the rounds so far "
-               "were made of");
+               " is missing: the record of the earlier rounds is lost");
   }
   // What needs room comes first: if there is none, the next try finds the same.
   PARLEY_RETURN_IF_ERROR(CutMetrics(lost));
@@ -188,13 +189,13 @@ absl::Status RunStore::TakeUp() {
   if (lost) {
     LogWarning("the run in ", options_.folder,
                committed_rounds_ == 0
-                   ? " begins anew: there is no whole checkpoint"
-                   : absl::StrCat(" goes on after round ", committed_rounds_));
+                   ? " restarts from round 1: there is no intact checkpoint"
+                   : absl::StrCat(" resumes after round ", committed_rounds_));
   }
   if (begun && opened == nullptr) {
     LogWarning(
-        "its id is lost with the journal: its clients begin their LOCAL "
-        "tensors, if it has any, anew");
+        "the run's ID was lost with the journal: clients will reinitialize any "
+        "LOCAL tensors");
   }
   return SyncFolder(options_.folder);
 }
@@ -204,8 +205,8 @@ absl::Status RunStore::MayGoOn(const v1::RunOpened* opened) const {
   if (!options_.resume) {
     return absl::AlreadyExistsError(
         absl::StrCat(folder,
-                     " has a run already: go on with it by --resume, or name "
-                     "another folder"));
+                     " already contains a run: continue it with --resume, or "
+                     "use another folder"));
   }
   if (opened == nullptr) return absl::OkStatus();  // nothing says what it was
   google::protobuf::util::MessageDifferencer differencer;
@@ -217,8 +218,8 @@ absl::Status RunStore::MayGoOn(const v1::RunOpened* opened) const {
   }
   return absl::FailedPreconditionError(
       absl::StrCat("the run in ", folder,
-                   " was made from another run file, so it "
-                   "cannot be resumed with this one. What differs:\n",
+                   " was started with a different run file and cannot be "
+                   "resumed with this one. Differences:\n",
                    difference));
 }
 
@@ -241,9 +242,9 @@ absl::Status RunStore::FindCheckpoint(
       next_values_ = ValuesAfter(head.round(), Path(kJournalFile));
       if (next_values_.empty() &&
           options_.config.local().step_size().has_loss_normalised()) {
-        LogWarning("passed over ", path,
-                   ": what its round left to the next one is lost with the "
-                   "journal");
+        LogWarning(
+            "skipping ", path,
+            ": the step-size state that it needs was lost with the journal");
         continue;
       }
     }
@@ -263,13 +264,14 @@ absl::Status RunStore::OpenJournal(const absl::StatusOr<RunOutline>& run) {
     PARLEY_RETURN_IF_ERROR(PutAway(path, run.status().message()));
   }
   if (health.torn_bytes > 0) {
-    LogWarning("cut ", health.torn_bytes, " bytes of a torn record off ", path);
+    LogWarning("removed ", health.torn_bytes,
+               " bytes of an incomplete record from the end of ", path);
   }
   if (health.damaged_bytes > 0) {
     PARLEY_ASSIGN_OR_RETURN(const std::string aside, MendJournal(path));
     LogWarning(path, " is damaged: ", health.damaged_bytes,
-               " bytes in it are of no whole record. It is kept as ", aside,
-               ", and the whole records are in its place");
+               " bytes belong to no intact record; saved the original as ",
+               aside, " and rewrote the journal from the intact records");
     health = {.whole_bytes = std::filesystem::file_size(path)};
   }
   PARLEY_ASSIGN_OR_RETURN(journal_, Journal::Open(path, health));
@@ -316,8 +318,8 @@ absl::Status RunStore::CutMetrics(bool lost) {
   }
   PARLEY_ASSIGN_OR_RETURN(const std::string aside, SetAside(path));
   PARLEY_RETURN_IF_ERROR(file->Commit());
-  LogWarning(path, " now ends with round ", committed_rounds_,
-             "; as it was it is kept as ", aside);
+  LogWarning(path, " was truncated after round ", committed_rounds_,
+             "; saved the original as ", aside);
   return absl::OkStatus();
 }
 

@@ -51,9 +51,9 @@ StrategyOr MakeStrategy(const v1::Aggregation& config,
   }
   return absl::InvalidArgumentError(absl::StrCat(
       "aggregation.custom.name: \"", config.custom().name(),
-      "\" is not a strategy of this coordinator; it has ",
-      names.empty() ? "none of its own" : absl::StrJoin(names, ", "),
-      ". Those of Parley are fields of aggregation: ",
+      "\" is not a custom strategy of this coordinator, which has ",
+      names.empty() ? "none" : absl::StrJoin(names, ", "),
+      "; the built-in strategies are fields of aggregation: ",
       absl::StrJoin(StrategyNames(), ", ")));
 }
 

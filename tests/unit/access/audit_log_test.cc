@@ -60,10 +60,10 @@ TEST(AuditLogTest, SaysHowManyLinesAFullDiskSwallowed) {
   log->Write({.what = "joined", .name = "c"});
   disk.MakeRoom();
   log->Write({.what = "joined", .name = "d"});
-  EXPECT_EQ(LinesOf(folder + "/audit"),
-            (Lines{"joined a ",
-                   "missing  2 lines before this one could not be written",
-                   "joined d "}));
+  EXPECT_EQ(
+      LinesOf(folder + "/audit"),
+      (Lines{"joined a ", "missing  2 earlier events could not be written",
+             "joined d "}));
 }
 
 }  // namespace

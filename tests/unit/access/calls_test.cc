@@ -143,7 +143,7 @@ TEST_F(CallsTest, EachCallTakesARole) {
         site->Watch("", go_on),
         site->ReadFile("", v1::RUN_FILE_MODEL, 0, take)}) {
     EXPECT_THAT(refused, StatusIs(StatusCode::kPermissionDenied,
-                                  "'site' may not see runs"));
+                                  "'site' may not view runs"));
   }
   // Which it trains.
   EXPECT_THAT(site->ReadFile("", v1::RUN_FILE_EXPORTED, 0, take),

@@ -46,11 +46,11 @@ TEST(PolicyTest, ARefusalSaysWhoWasRefusedWhatAndWhichRoleItTakes) {
       const Policy policy,
       Policy::Parse("rule { name: 'bob' role: [VIEWER, CLIENT] }", "policy"));
   EXPECT_EQ(policy.Check("bob", Action::kSubmit).message(),
-            "'bob' may not submit runs: that takes the role RESEARCHER, and "
-            "the coordinator's policy gives CLIENT, VIEWER");
+            "'bob' may not submit runs: this requires the role RESEARCHER, but "
+            "the coordinator's policy grants only CLIENT, VIEWER");
   EXPECT_EQ(policy.Check("eve\n", Action::kTakePart).message(),
-            "'eve\\n' may not take part in runs: that takes the role CLIENT, "
-            "and the coordinator's policy has no rule for them");
+            "'eve\\n' may not take part in runs: this requires the role "
+            "CLIENT, but the coordinator's policy has no rule for this caller");
 }
 
 TEST(PolicyTest, AllErrorsAreToldWithTheirLines) {
@@ -66,15 +66,14 @@ TEST(PolicyTest, AllErrorsAreToldWithTheirLines) {
   EXPECT_EQ(errors("rule {\n  name: 'a'\n}\n"
                    "rule { role: CLIENT }\n"
                    "rule { name: 'a' role: ROLE_UNSPECIFIED }\n"),
-            "p:1: rule[0].role is missing: CLIENT, VIEWER, RESEARCHER or "
-            "OPERATOR\n"
-            "p:4: rule[1].name is missing: it says whom the rule is for; \"*\" "
-            "is everybody\n"
-            "p:5: rule[2].role[0] is ROLE_UNSPECIFIED: must be one that says "
-            "what may be done");
+            "p:1: rule[0].role is missing: expected CLIENT, VIEWER, RESEARCHER "
+            "or OPERATOR\n"
+            "p:4: rule[1].name is missing: expected a certificate name or "
+            "pattern (\"*\" matches every name)\n"
+            "p:5: rule[2].role[0] is ROLE_UNSPECIFIED: must be CLIENT, VIEWER, "
+            "RESEARCHER or OPERATOR");
   // As while somebody writes it.
-  EXPECT_EQ(errors(""),
-            "p: rule is missing: without one nobody could do anything");
+  EXPECT_EQ(errors(""), "p: rule is missing: a policy needs at least one rule");
 }
 
 }  // namespace

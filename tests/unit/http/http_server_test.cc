@@ -248,7 +248,7 @@ TEST_F(HttpServerTest, OtherPathsAreNotThere) {
         "/run/%00mine"}) {
     const httplib::Response response = Get(path);
     EXPECT_EQ(response.status, 404) << path;
-    EXPECT_THAT(response.body, HasSubstr("there is no")) << path;
+    EXPECT_THAT(response.body, HasSubstr("not found")) << path;
   }
 }
 
@@ -388,7 +388,8 @@ TEST_F(HttpServerTest, ViewersAreCounted) {
     first.Next("runs");
     const httplib::Response refused = Get("/run/mine/events");
     EXPECT_EQ(refused.status, 503);
-    EXPECT_THAT(refused.body, StartsWith("there are 1 viewers already"));
+    EXPECT_THAT(refused.body,
+                StartsWith("too many live pages are open (maximum 1)"));
     EXPECT_EQ(Get("/healthz").status, 200);
   }
   // Its place is free once the server has seen that it left.

@@ -94,7 +94,7 @@ TEST_F(LoginTest, CertificatesLetInWhomThePolicyNames) {
       login->Check({.has_certificate = true, .certificate_name = "robot-1"}),
       StatusIs(StatusCode::kPermissionDenied, "robot-1"));
   EXPECT_THAT(login->Check({.certificate_name = "alice"}),
-              StatusIs(StatusCode::kPermissionDenied, "show a certificate"));
+              StatusIs(StatusCode::kPermissionDenied, "client certificate"));
 }
 
 TEST(GuessLimitTest, ForgetsAfterAWhile) {

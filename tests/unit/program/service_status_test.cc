@@ -15,10 +15,10 @@ v1::RunStatus StatusOf(const char* name, v1::RunState state,
 }
 
 TEST(ServiceStatusTest, TellsOfEveryRunThatIsNotOver) {
-  EXPECT_EQ(ServiceStatus({}, true), "waits for a run");
+  EXPECT_EQ(ServiceStatus({}, true), "waiting for a run");
   EXPECT_EQ(
       ServiceStatus({StatusOf("a", v1::FINISHED, "all rounds are done")}, true),
-      "waits for a run");
+      "waiting for a run");
   EXPECT_EQ(ServiceStatus({StatusOf("a", v1::FINISHED, "all rounds are done")},
                           false),
             "run a: all rounds are done");
@@ -36,7 +36,7 @@ TEST(ServiceStatusTest, TellsOfEveryRunThatIsNotOver) {
            StatusOf("f", v1::QUEUED, "queued")},
           true),
       "run b: round 3 of 50, 1 of 4 clients done; run c: waiting for 1 more "
-      "client; run d: begins; 2 queued");
+      "client; run d: starting; 2 queued");
 }
 
 }  // namespace

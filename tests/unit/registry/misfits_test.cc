@@ -34,8 +34,8 @@ TEST(Misfits, SaysWhomTheRunAsksFor) {
   Misfits misfits(kDay, " named north-*");
   misfits.Add("a", "other names");
   EXPECT_EQ(misfits.Text(),
-            "no client that came fits this run, which asks for clients named "
-            "north-*: a: other names");
+            "no client so far can take part in this run, which requires "
+            "clients named north-*: a: other names");
 }
 
 TEST(Misfits, DoesNotGiveUpForThoseThatItDoesNotAskFor) {

@@ -154,14 +154,14 @@ TEST(Registry, PartsStayWithTheirNames) {
   EXPECT_EQ(part(WithPart("b")), 0);  // the lowest that is free
   EXPECT_EQ(part(WithPart("b")), 0);
   registry.Remove("a");
-  EXPECT_THAT(
-      registry.Admit(1, WithPart("c", 1), "", kStart),
-      StatusIs(absl::StatusCode::kFailedPrecondition, "part 1 belongs to 'a'"));
+  EXPECT_THAT(registry.Admit(1, WithPart("c", 1), "", kStart),
+              StatusIs(absl::StatusCode::kFailedPrecondition,
+                       "partition 1 belongs to 'a'"));
   EXPECT_EQ(part(WithPart("c")), 2);
   EXPECT_EQ(part(WithPart("a")), 1);
   EXPECT_THAT(
       registry.Admit(1, WithPart("a", 2), "", kStart),
-      StatusIs(absl::StatusCode::kFailedPrecondition, "has had part 1"));
+      StatusIs(absl::StatusCode::kFailedPrecondition, "has had partition 1"));
   EXPECT_THAT(
       registry.Admit(1, WithPart("d"), "", kStart),
       StatusIs(absl::StatusCode::kFailedPrecondition, "data.partition.parts"));
@@ -207,10 +207,10 @@ TEST(Registry, WhoIsGoneHasTheFirstClaimOnItsPartForAWhile) {
   registry.Yield("b", kStart + kPartClaim);
   const absl::Time before = kStart + kPartClaim - absl::Seconds(1);
   EXPECT_THAT(admit(WithPart("d"), before),
-              StatusIs(absl::StatusCode::kUnavailable, "is free 1s from now"));
+              StatusIs(absl::StatusCode::kUnavailable, "free in 1s"));
   EXPECT_THAT(
       admit(WithPart("d", 1), before),
-      StatusIs(absl::StatusCode::kUnavailable, "part 1 belongs to 'b'"));
+      StatusIs(absl::StatusCode::kUnavailable, "partition 1 belongs to 'b'"));
   ASSERT_OK_AND_ASSIGN(const Admission back, admit(WithPart("b"), before));
   EXPECT_EQ(back.client->part, 1);
   EXPECT_FALSE(back.part_is_new);
@@ -220,8 +220,9 @@ TEST(Registry, WhoIsGoneHasTheFirstClaimOnItsPartForAWhile) {
   ASSERT_OK_AND_ASSIGN(const Admission other,
                        admit(WithPart("d"), kStart + kPartClaim));
   EXPECT_EQ(other.client->part, 1);
-  EXPECT_THAT(admit(WithPart("b"), kStart + kPartClaim),
-              StatusIs(absl::StatusCode::kFailedPrecondition, "all 3 parts"));
+  EXPECT_THAT(
+      admit(WithPart("b"), kStart + kPartClaim),
+      StatusIs(absl::StatusCode::kFailedPrecondition, "all 3 partitions"));
 }
 
 TEST(Registry, SortsOnlyThePartsThatMayChange) {

@@ -154,11 +154,12 @@ TEST_F(RendezvousDriverTest, SeveralModelsAreToldWithWhatMakesOneOfThem) {
   EXPECT_EQ(end_->state(), v1::FAILED);
   EXPECT_EQ(end_->models(), 2);
   const std::string reason = end_->detail();
-  EXPECT_THAT(reason, testing::EndsWith(absl::StrCat(
-                          "2 different models: the exact average at the end "
-                          "failed; to make one of them: parley model average ",
-                          folder_, "/model.*.safetensors --out ", folder_,
-                          "/model.safetensors")));
+  EXPECT_THAT(reason,
+              testing::EndsWith(absl::StrCat(
+                  "2 different models: the final exact averaging failed; to "
+                  "merge them into one model, run: parley model average ",
+                  folder_, "/model.*.safetensors --out ", folder_,
+                  "/model.safetensors")));
   EXPECT_EQ(StateOfFile(), "failed");
   EXPECT_THAT(ReadAll(absl::StrCat(folder_, "/", kStatusFile)),
               testing::HasSubstr("\"models\":2"));

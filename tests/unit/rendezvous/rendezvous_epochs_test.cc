@@ -61,7 +61,7 @@ TEST_F(RendezvousEpochsTest, ALostPeerIsDroppedByANewEpoch) {
   for (const char* name : {"a", "c", "d"}) world.Done(name);
   ASSERT_TRUE(world.end);
   EXPECT_THAT(world.end->reason,
-              HasSubstr("3 of 4 peers have done all rounds: b is lost"));
+              HasSubstr("3 of 4 peers completed all rounds: b is lost"));
 }
 
 TEST_F(RendezvousEpochsTest, EachRoundHasTheContractionOfItsGraph) {
@@ -97,7 +97,7 @@ TEST_F(RendezvousEpochsTest, APeerThatLeavesIsDroppedSooner) {
   Pass(absl::Seconds(3), {});
   EXPECT_TRUE(world.end);
   EXPECT_TRUE(
-      world.Said("no peer is left that has the model: a left: Terminated"));
+      world.Said("no remaining peer has the model: a left: Terminated"));
 }
 
 TEST_F(RendezvousEpochsTest, SilentPeersAreWaitedForUntilOthersHaveTheirNames) {
@@ -110,8 +110,7 @@ TEST_F(RendezvousEpochsTest, SilentPeersAreWaitedForUntilOthersHaveTheirNames) {
   EXPECT_FALSE(world.end);
   Pass(absl::Minutes(2), {"a", "b"});
   EXPECT_TRUE(world.end);
-  EXPECT_TRUE(
-      world.Said("no peer is left that has the model: a was started anew"));
+  EXPECT_TRUE(world.Said("no remaining peer has the model: a was restarted"));
 }
 
 // Alone it would go on from the start, or with nothing, and end well.
@@ -135,8 +134,9 @@ TEST_F(RendezvousEpochsTest, WhoeverHasJoinedWithoutAModelYetIsNoRun) {
     EXPECT_EQ(world.records.size(), has ? 3u : 2u);
     world.Done("new");
     EXPECT_TRUE(world.end);
-    EXPECT_EQ(world.Said("no peer is left that has the model"), !has);
-    EXPECT_EQ(world.Said("new ended without any of the model"), !has);
+    EXPECT_EQ(world.Said("no remaining peer has the model"), !has);
+    EXPECT_EQ(world.Said("new finished without ever receiving the model"),
+              !has);
   }
 }
 
@@ -156,7 +156,7 @@ TEST_F(RendezvousEpochsTest, AClientThatComesLateTakesTheDataOfALostPeer) {
   Reports(11, {"new"}, 1);
   EXPECT_THAT(world.reports.back().counted, ElementsAre("a", "c", "new"));
   world.Join("b", "h:2");
-  EXPECT_THAT(world.peer("b").goodbye->reason(), HasSubstr("all 3 parts"));
+  EXPECT_THAT(world.peer("b").goodbye->reason(), HasSubstr("all 3 partitions"));
 }
 
 TEST_F(RendezvousEpochsTest, ClientsWithDataOfTheirOwnMakeTheRunGrow) {
@@ -181,7 +181,7 @@ TEST_F(RendezvousEpochsTest, AProcessThatWasStartedAnewComesInAgain) {
   EXPECT_EQ(world.Told("b"),
             "epoch 1 from 11: 0=a@h:1 1=b@h:22 since 1 2=c@h:3");
   EXPECT_EQ(world.peer("b").memberships.back().member(1).incarnation(), 2u);
-  EXPECT_TRUE(world.Said("b was started anew; b joins again"));
+  EXPECT_TRUE(world.Said("b was restarted; b rejoins"));
 }
 
 TEST_F(RendezvousEpochsTest, AProcessThatIsBackKeepsItsPlaceFromAnother) {
@@ -270,9 +270,10 @@ TEST_F(RendezvousEpochsTest, AGraphThatCannotShrinkKeepsItsMembership) {
   world.Leave("b", "Terminated");
   Pass(absl::Seconds(30), {"a", "c", "d"});
   EXPECT_EQ(world.records.size(), 1u);
-  EXPECT_EQ(world.TimesSaid("the membership stays epoch 0 with 4 peers"), 1);
+  EXPECT_EQ(world.TimesSaid("cannot change the membership (epoch 0, 4 peers)"),
+            1);
   EXPECT_TRUE(world.Said("b left: Terminated")) << world.said.back();
-  EXPECT_TRUE(world.Said("it waits for 1 more to join"));
+  EXPECT_TRUE(world.Said("waiting for 1 more to join"));
   Reports(11, {"a", "c", "d"});  // and nobody waits for it
   EXPECT_EQ(world.reports.back().round, 11);
   world.Join("new", "h:9");
@@ -288,7 +289,8 @@ TEST_F(RendezvousEpochsTest, AnAlgorithmThatCannotKeepsItsMembership) {
   world.Leave("b", "Terminated");
   Pass(absl::Seconds(30), {"a", "c", "d"});
   EXPECT_EQ(world.records.size(), 1u);
-  EXPECT_EQ(world.TimesSaid("ad_psgd keeps the peers that it began with"), 1);
+  EXPECT_EQ(
+      world.TimesSaid("ad_psgd does not support adding or removing peers"), 1);
 }
 
 // What is left then is the exact average, of those that are there.
@@ -320,11 +322,12 @@ TEST_F(RendezvousEpochsTest, WhereTheMembershipStaysAnewProcessTakesItsPlace) {
   RendezvousWorld& world = Begin(config);
   world.Break("b");
   Pass(absl::Seconds(18), {"a", "c"});
-  EXPECT_EQ(world.TimesSaid("ad_psgd keeps the peers that it began with"), 1);
+  EXPECT_EQ(
+      world.TimesSaid("ad_psgd does not support adding or removing peers"), 1);
   world.Restart("b", "h:22");
   EXPECT_EQ(world.Told("a"), "epoch 0 from 1: 0=a@h:1 1=b@h:22 2=c@h:3");
   EXPECT_EQ(world.Told("b"), world.Told("a"));
-  EXPECT_TRUE(world.Said("b is at h:22 now"));
+  EXPECT_TRUE(world.Said("b is now at h:22"));
   // It counts, and is waited for.
   Reports(20, {"a", "c"});
   EXPECT_EQ(world.reports.back().round, 10);
@@ -345,7 +348,7 @@ TEST_F(RendezvousEpochsTest, AProcessThatComesWhenOthersAreDoneIsNotWaitedFor) {
   world.Done("c");
   ASSERT_TRUE(world.end.has_value());
   EXPECT_THAT(world.end->reason,
-              HasSubstr("2 of 3 peers have done all rounds: b was started"));
+              HasSubstr("2 of 3 peers completed all rounds: b was restarted"));
 }
 
 TEST_F(RendezvousEpochsTest, AResumedOneGoesOnWithTheLatestEpoch) {
@@ -383,7 +386,7 @@ TEST_F(RendezvousEpochsTest, WhoDoesNotComeBackToAResumedOneIsDropped) {
   world.Join("b", "h:2");
   Pass(RendezvousMachine::kComeBack + absl::Seconds(3), {"a", "b"});
   EXPECT_EQ(world.Told("a"), "epoch 1 from 11: 0=a@h:1 1=b@h:2");
-  EXPECT_TRUE(world.Said("c has not come back"));
+  EXPECT_TRUE(world.Said("c did not reconnect"));
 }
 
 TEST_F(RendezvousEpochsTest, OneThatSaysTooMuchDoesNotPutTheEpochOff) {
@@ -401,7 +404,7 @@ TEST_F(RendezvousEpochsTest, AtTheEndOnlyTheLostStillCount) {
   world.Join("late", "h:9");
   Pass(absl::Seconds(3), {"a", "b", "c", "late"});
   EXPECT_EQ(world.records.size(), 1u);
-  EXPECT_EQ(world.TimesSaid("it waits for the end of the run"), 1);
+  EXPECT_EQ(world.TimesSaid("no rounds remain"), 1);
   // The exact average is over those that are left.
   world.Leave("b", "Terminated");
   Pass(absl::Seconds(3), {"a", "c", "late"});

@@ -122,7 +122,7 @@ TEST(RendezvousMachineTest, WhoCannotBeAPeerIsToldWhy) {
   hello.clear_features();
   world.Join("old", hello);
   EXPECT_THAT(world.peer("old").goodbye->reason(),
-              HasSubstr("use the parley-client of this release"));
+              HasSubstr("lacks the feature \"gossip\""));
   EXPECT_FALSE(world.peer("old").goodbye->retry());
   hello = world.Hello("own");
   hello.set_wants_part(false);
@@ -142,11 +142,11 @@ TEST(RendezvousMachineTest, WhoCannotBeAPeerIsToldWhy) {
   world.Join("b", world.Hello("b"));
   world.Join("third", "h:9");
   EXPECT_THAT(world.peer("third").goodbye->reason(),
-              HasSubstr("no place for 'third'"));
+              HasSubstr("cannot admit 'third'"));
   world.Join("b", "h:2");
   world.Join("late", "h:9");
   EXPECT_THAT(world.peer("late").goodbye->reason(),
-              HasSubstr("all 2 parts belong to clients already"));
+              HasSubstr("all 2 partitions are already assigned"));
   EXPECT_FALSE(world.end);
 }
 
@@ -286,11 +286,11 @@ TEST(RendezvousMachineTest, ARunThatEndsWithSeveralModelsHasFailed) {
   };
   for (const Case& c :
        {Case{true, false, false,
-             "that of a is the exact average of all, and the one to take; 2 "
-             "have their own"},
+             "use the model of a, which is the exact average; 2 peers kept "
+             "their own models"},
         Case{true, true, true,
-             "though each says that its own is the average of all"},
-        Case{false, false, false, "the exact average at the end failed"}}) {
+             "yet each peer reports having the exact average"},
+        Case{false, false, false, "the final exact averaging failed"}}) {
     SCOPED_TRACE(c.reason);
     RendezvousWorld world(GossipRun(3, 1));
     JoinAll(world, 3);
@@ -357,7 +357,7 @@ TEST(RendezvousMachineTest, ADeadPeerIsNotedAndTheOthersEndTheRun) {
   ASSERT_TRUE(world.end);
   EXPECT_EQ(world.end->state, v1::FINISHED);
   EXPECT_THAT(world.end->reason,
-              HasSubstr("2 of 3 peers have done all rounds: c is lost"));
+              HasSubstr("2 of 3 peers completed all rounds: c is lost"));
 }
 
 TEST(RendezvousMachineTest, APeerThatIsElsewhereIsToldToAll) {
@@ -410,7 +410,7 @@ TEST(RendezvousMachineTest, WhoDoesNotComeBackIsNotWaitedForForEver) {
   EXPECT_FALSE(world.end);
   world.AdvanceWith(RendezvousMachine::kComeBack + absl::Seconds(1), {"a"});
   ASSERT_TRUE(world.end);
-  EXPECT_THAT(world.end->reason, HasSubstr("b has not come back"));
+  EXPECT_THAT(world.end->reason, HasSubstr("b did not reconnect"));
 }
 
 TEST(RendezvousMachineTest, StopEndsItForAll) {
@@ -449,7 +449,7 @@ TEST(RendezvousMachineTest, NonsenseCostsThePeerItsSessionAndNobodyElse) {
   RendezvousWorld world(GossipRun(2, 4));
   world.Join("a", "h:1");
   world.Report("a", 1);  // before the beginning
-  EXPECT_TRUE(world.Said("has not begun"));
+  EXPECT_TRUE(world.Said("has not started"));
   world.Join("b", "h:2");
   for (int i = 0; i < 10; ++i) world.Report("b", 99);
   ASSERT_TRUE(world.peer("b").goodbye);
@@ -459,7 +459,7 @@ TEST(RendezvousMachineTest, NonsenseCostsThePeerItsSessionAndNobodyElse) {
   v1::ClientMessage message;
   message.mutable_update_ready();
   world.Say("a", std::move(message));
-  EXPECT_TRUE(world.Said("a gossip run does not have"));
+  EXPECT_TRUE(world.Said("unexpected message type"));
   EXPECT_FALSE(world.end);
 }
 

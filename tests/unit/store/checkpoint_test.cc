@@ -61,7 +61,7 @@ TEST(Checkpoint, ReadsBackWhatWasWritten) {
               StatusIs(StatusCode::kNotFound, "adam.m"));
   ParameterVector small(DType::kFloat32, 7);
   EXPECT_THAT(reader->Read("model", small),
-              StatusIs(StatusCode::kInvalidArgument, "28 are expected"));
+              StatusIs(StatusCode::kInvalidArgument, "expected 28"));
 }
 
 TEST(Checkpoint, AnyTruncationIsRefused) {
@@ -95,7 +95,7 @@ TEST(Checkpoint, RefusesAModelThatItHasNoRoomFor) {
   head.mutable_spec()->mutable_tensors(0)->set_shape(0, int64_t{1} << 38);
   ASSERT_OK(WriteCheckpoint(path, head, {{"model", &model}}));
   EXPECT_THAT(CheckpointReader::Open(path),
-              StatusIs(StatusCode::kInvalidArgument, "is cut short"));
+              StatusIs(StatusCode::kInvalidArgument, "is truncated"));
 }
 
 TEST(Checkpoint, RefusesNumbersThatAreNotFinite) {

@@ -99,7 +99,7 @@ TEST(RecordedRun, KnowsWhoHadWhichPartLast) {
 TEST(RecordedRun, RefusesAJournalThatMakesNoSense) {
   records.clear();
   EXPECT_THAT(RecordedRunOf(records),
-              StatusIs(absl::StatusCode::kInvalidArgument, "never began"));
+              StatusIs(absl::StatusCode::kInvalidArgument, "never started"));
   OpenRun(1);
   Commit(7, {});
   EXPECT_THAT(RecordedRunOf(records),

@@ -111,7 +111,7 @@ TEST(RunStore, OneCoordinatorAFolder) {
   EXPECT_EQ(store->term(), 1);
   EXPECT_EQ(store->committed_rounds(), 0);
   EXPECT_THAT(Open(folder), StatusIs(StatusCode::kFailedPrecondition,
-                                     "another coordinator runs"));
+                                     "another coordinator is running"));
   store.reset();
   EXPECT_OK(Open(folder));
 }
