@@ -64,21 +64,23 @@ std::string SayQuality(const Found& found) {
   if (own.empty() || !found.numbers.contains("loss")) return "";
   const auto [least, most] = std::minmax_element(own.begin(), own.end());
   return absl::StrCat(
-      absl::StrFormat(
-          "On %.0f rows the average of %d peers' models has a loss of %.4g",
-          NumberIn(found, "rows"), found.peers.size(), NumberIn(found, "loss")),
-      classes ? absl::StrFormat(" and gets %.1f %% right, while each alone "
-                                "gets %.1f to %.1f %% right",
+      absl::StrFormat("On %.0f rows, the average of the %d peers' models has a "
+                      "loss of %.4g",
+                      NumberIn(found, "rows"), found.peers.size(),
+                      NumberIn(found, "loss")),
+      classes ? absl::StrFormat(" and an accuracy of %.1f %%; the individual "
+                                "models have accuracies of %.1f to %.1f %%",
                                 100 * NumberIn(found, name), 100 * *least,
                                 100 * *most)
-              : absl::StrFormat(", while each alone has %.4g to %.4g", *least,
-                                *most));
+              : absl::StrFormat(
+                    "; the individual models have losses of %.4g to %.4g",
+                    *least, *most));
 }
 
 std::string SayDisagreement(const Found& found) {
   if (AllAgree(found)) {
-    return "All peers have practically the same model, so disagreement does "
-           "nothing to training";
+    return "All peers have practically the same model, so disagreement has no "
+           "effect on training";
   }
   const double whole = NumberIn(found, "consensus");
   if (!(whole > 0) || found.layers.empty()) return "";
@@ -88,10 +90,11 @@ std::string SayDisagreement(const Found& found) {
         return NumberIn(a, "consensus") < NumberIn(b, "consensus");
       });
   return absl::StrCat(
-      Clause("A peer's parameters are typically # away from the average",
+      Clause("A peer's parameters are typically at a distance of # from the "
+             "average model",
              std::sqrt(whole)),
-      Clause(" (# % of its length)", 100 * RelativeSpread(found)),
-      ", most of all in ", most.name,
+      Clause(" (# % of that model's norm)", 100 * RelativeSpread(found)),
+      "; they differ most in ", most.name,
       Clause(" (# % of the squared distance)",
              100 * NumberIn(most, "consensus") / whole));
 }
@@ -101,19 +104,21 @@ std::string SayGap(const Found& found) {
                curved = NumberIn(found, "gap_hessian");
   if (AllAgree(found) || !std::isfinite(gap + curved)) return "";
   return absl::StrCat(
-      Clause(gap >= 0 ? "The peers' loss is # above that of their average"
-                      : "The peers' loss is # below that of their average",
-             std::abs(gap)),
+      Clause(
+          gap >= 0
+              ? "The peers' mean loss is # above the loss of the average model"
+              : "The peers' mean loss is # below the loss of the average model",
+          std::abs(gap)),
       Drawn(found,
-            "; shaking the average at random, the way the peers differ, "
-            "changes its loss by ",
+            "; perturbing the average model with noise that matches the peers' "
+            "spread changes its loss by ",
             "gap_sampled", ""),
-      Clause("; and the curvature at the average predicts #, which ", curved),
+      Clause("; the curvature at the average model predicts #, which ", curved),
       std::abs(gap - curved) <= 0.2 * std::abs(gap)
-          ? "is close: what disagreement adds to the loss is a penalty on "
-            "curvature"
-          : "is off by more than a fifth: the peers are too far apart for "
-            "that, or the loss has kinks between them");
+          ? "is close: the loss that disagreement adds acts as a curvature "
+            "penalty"
+          : "is off by more than 20 %: the peers are too far apart for a "
+            "quadratic approximation, or the loss is not smooth between them");
 }
 
 std::string SayTheorem(const Found& found) {
@@ -121,57 +126,62 @@ std::string SayTheorem(const Found& found) {
                share = shift / NumberIn(found, "gradient_norm");
   if (AllAgree(found) || !std::isfinite(share)) return "";
   if (share < 1e-9) {
-    return "Together the peers pull the way that their average alone would: "
-           "disagreement does not change where training goes";
+    return "The peers' mean gradient equals the gradient at the average model: "
+           "disagreement does not change the direction of training";
   }
   const double left = NumberIn(found, "gradient_residual") / shift;
   return absl::StrCat(
-      Clause("Disagreement changes the gradient that the average follows by # "
-             "% of its length",
+      Clause("Disagreement changes the gradient that the average model follows "
+             "by # % of its norm",
              100 * share),
-      Clause(left <= 0.5 ? ", much as training on a randomly shaken model "
-                           "would (to within # % of the change)"
-                         : ", and training on a randomly shaken model is a "
-                           "poor picture of that (off by # % of the change)",
+      Clause(left <= 0.5
+                 ? ", much as training on a randomly perturbed model would (to "
+                   "within # % of the change)"
+                 : ", and training on a randomly perturbed model is a poor "
+                   "approximation of this (off by # % of the change)",
              100 * left),
-      Clause("; with half the disagreement the difference is # times smaller, "
-             "where theory expects about 8, or more, once peers are close",
-             std::exp2(NumberIn(found, "residual_order"))));
+      Clause(
+          "; with half the disagreement the approximation error is # times "
+          "smaller (theory predicts about 8 or more once the peers are close)",
+          std::exp2(NumberIn(found, "residual_order"))));
 }
 
 std::string SaySharpness(const Found& found) {
   std::vector<std::string> clauses = {
-      Drawn(found, "", "largest_eigenvalue", " in its sharpest direction"),
-      Drawn(found, "", "hessian_trace", " in all directions together"),
+      Drawn(found, "", "largest_eigenvalue", " in the sharpest direction"),
+      Drawn(found, "", "hessian_trace", " summed over all directions"),
       Drawn(found, "", "scale_free_sharpness",
-            " when each layer is measured by its own size")};
+            " with each layer scaled by its norm")};
   std::erase(clauses, "");
   if (clauses.empty()) return "";
   return absl::StrCat(
-      "Around the average the loss curves by ", absl::StrJoin(clauses, ", by "),
-      ": the lower, the less a small change of the parameters hurts");
+      "The curvature of the loss at the average model is ",
+      absl::StrJoin(clauses, ", "),
+      ". Lower values mean that small parameter changes hurt less");
 }
 
 std::string SayPath(const Found& found) {
   const double change = NumberIn(found, "gradient_change");
   if (!std::isfinite(change)) return "";
-  return absl::StrCat(Clause("Since the measurement before, for each unit that "
-                             "the average moved, its gradient changed by #",
-                             change),
-                      Clause(" and that of the peers together by #",
-                             NumberIn(found, "peers_gradient_change")),
-                      ": the lower, the smoother the way");
+  return absl::StrCat(
+      Clause("Since the previous measurement, per unit of distance that the "
+             "average model moved, its gradient changed by #",
+             change),
+      Clause(" and the peers' mean gradient by #",
+             NumberIn(found, "peers_gradient_change")),
+      ". Lower values mean a smoother training path");
 }
 
 }  // namespace
 
 std::vector<Finding> FindingsOf(const AverageDirectionReport& report) {
-  std::vector<Finding> findings = {{"The average", SayQuality(report)},
-                                   {"Disagreement", SayDisagreement(report)},
-                                   {"What it costs", SayGap(report)},
-                                   {"How it steers", SayTheorem(report)},
-                                   {"Sharpness", SaySharpness(report)},
-                                   {"Smoothness", SayPath(report)}};
+  std::vector<Finding> findings = {
+      {"Average model", SayQuality(report)},
+      {"Disagreement", SayDisagreement(report)},
+      {"Effect on the loss", SayGap(report)},
+      {"Effect on the gradient", SayTheorem(report)},
+      {"Sharpness", SaySharpness(report)},
+      {"Smoothness", SayPath(report)}};
   std::erase_if(findings, [](const Finding& f) { return f.sentence.empty(); });
   for (Finding& finding : findings) finding.sentence += ".";
   return findings;

@@ -1,5 +1,4 @@
-// What diagnostics.average_direction found, for those who do not know the
-// paper.
+// Explains the results of diagnostics.average_direction in plain sentences.
 #ifndef PARLEY_COMMON_REPORT_AVERAGE_DIRECTION_WORDS_H_
 #define PARLEY_COMMON_REPORT_AVERAGE_DIRECTION_WORDS_H_
 
@@ -15,7 +14,7 @@ struct Finding {
   std::string sentence;
 };
 
-// One for each topic whose numbers are there.
+// Returns one finding for each topic that was measured.
 std::vector<Finding> FindingsOf(const AverageDirectionReport& report);
 
 }  // namespace parley

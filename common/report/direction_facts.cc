@@ -23,8 +23,9 @@ std::string Spread(const DirectionFacts& facts) {
   std::string text;
   if (facts.heterogeneity_mean.has_value()) {
     text = absl::StrFormat(
-        "The clients' own max-margin directions are %.3g from that of all rows "
-        "on average, %.3g at most (2 would be opposite).",
+        "The gap between a client's own max-margin direction and that of all "
+        "rows is %.3g on average and %.3g at most (2 means opposite "
+        "directions).",
         *facts.heterogeneity_mean, *facts.heterogeneity_max);
   }
   std::vector<std::string> left_out;
@@ -34,12 +35,13 @@ std::string Spread(const DirectionFacts& facts) {
                      " whose own rows are not separable"));
   }
   if (facts.clients_undecided > 0) {
-    left_out.push_back(absl::StrCat(Count(facts.clients_undecided, "client"),
-                                    " of which that was not found out"));
+    left_out.push_back(
+        absl::StrCat(Count(facts.clients_undecided, "client"),
+                     " whose separability could not be determined"));
   }
   if (left_out.empty()) return text;
   return absl::StrCat(text, text.empty() ? "" : " ",
-                      "Left out: ", absl::StrJoin(left_out, ", "), ".");
+                      "Excluded: ", absl::StrJoin(left_out, ", "), ".");
 }
 
 }  // namespace
@@ -60,35 +62,37 @@ std::vector<std::string> SentencesOf(const DirectionFacts& facts) {
       Count(facts.clients, "client"), " are ", facts.verdict, "."));
   if (facts.reference == "max-margin") {
     words.push_back(absl::StrFormat(
-        "The gap is to the direction of the largest margin, where centralized "
-        "gradient descent goes too (hard-margin SVM without bias). It is known "
-        "to within %.1e.",
+        "The reference is the max-margin direction (hard-margin SVM without "
+        "bias), to which centralized gradient descent converges. It is "
+        "accurate to within %.1e.",
         ReferenceError(facts)));
   } else if (facts.reference == "minimum") {
-    words.push_back("The gap is to the direction of the minimum of the loss.");
+    words.push_back(
+        "The reference is the direction of the model that minimizes the loss.");
   } else if (facts.reference == "interpolator" ||
              facts.reference == "least-squares") {
     words.push_back(absl::StrCat(
-        "Distance and gap are to the ",
+        "The reference for distance and gap is the ",
         facts.reference == "interpolator" ? "interpolator"
                                           : "least-squares solution",
-        " nearest to the start (from zeros: that of least norm), where "
-        "centralized gradient descent ends."));
+        " nearest to the initial model (the one of minimum norm if that model "
+        "is zero), to which centralized gradient descent converges."));
   } else {
     words.push_back(absl::StrCat(
         "There is no reference to measure against: ", facts.without,
-        "; numbers that need one are left out."));
+        "; metrics that need a reference are omitted."));
   }
   if (std::string spread = Spread(facts); !spread.empty()) {
     words.push_back(std::move(spread));
   }
   if (facts.centralized) {
     words.push_back(
-        absl::StrCat("Beside it runs centralized descent on all rows, ",
-                     facts.clients_alike ? "each client weighing the same"
-                                         : "each row weighing the same",
-                     ", with the step sizes of the run: one step a round, and ",
-                     facts.local_steps, " as each client."));
+        absl::StrCat("For comparison, centralized descent runs on all rows, ",
+                     facts.clients_alike ? "weighting clients equally"
+                                         : "weighting rows equally",
+                     ", with the run's step sizes: once with one step per "
+                     "round, and once with ",
+                     facts.local_steps, " per round, like each client."));
   }
   return words;
 }
@@ -180,14 +184,14 @@ absl::StatusOr<DirectionFacts> DirectionFactsFromJson(const std::string& text) {
   }
   if (wrong != nullptr) {
     return absl::InvalidArgumentError(absl::StrCat(
-        kDirectionFile, " is damaged: \"", wrong, "\" is missing or wrong"));
+        kDirectionFile, " is damaged: \"", wrong, "\" is missing or invalid"));
   }
   return facts;
 }
 
 absl::StatusOr<DirectionFacts> ReadDirection(const std::string& path) {
   std::ifstream file(path, std::ios::binary);
-  if (!file) return absl::NotFoundError(absl::StrCat("there is no ", path));
+  if (!file) return absl::NotFoundError(absl::StrCat("cannot open ", path));
   std::stringstream text;
   text << file.rdbuf();
   return DirectionFactsFromJson(text.str());

@@ -1,4 +1,4 @@
-// What a page shows of diagnostics.average_direction (page/data.js).
+// Prepares the results of diagnostics.average_direction for page/data.js.
 #ifndef PARLEY_COMMON_REPORT_DISAGREEMENT_VIEW_H_
 #define PARLEY_COMMON_REPORT_DISAGREEMENT_VIEW_H_
 
@@ -16,13 +16,13 @@ namespace parley {
 // Thread-compatible.
 class DisagreementView {
  public:
-  // Over all rounds, whatever a peer calls its numbers and layers.
+  // Limits the distinct series over all rounds, because peers choose the names.
   static constexpr size_t kMostNames = 64;
 
-  // Returns the round's numbers for charts; none of an empty report.
+  // Returns the round's values to chart; none if `found` is empty.
   std::map<std::string, double> Add(int64_t round,
                                     const AverageDirectionReport& found);
-  // The latest findings.
+  // Returns the latest findings as a JSON object.
   std::string ToJsonText() const;
 
  private:

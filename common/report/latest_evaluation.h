@@ -1,5 +1,4 @@
-// What a report shows of a run's latest evaluations alone: by class, and by
-// client.
+// The per-class and per-client results of a run's latest evaluations.
 #ifndef PARLEY_COMMON_REPORT_LATEST_EVALUATION_H_
 #define PARLEY_COMMON_REPORT_LATEST_EVALUATION_H_
 
@@ -12,7 +11,7 @@
 
 namespace parley {
 
-// The evaluations that a round may have, by the names that pages know.
+// A kind of evaluation in a round, with the name that the pages use for it.
 struct EvaluationKind {
   const char* name;
   EvaluationReport RoundReport::*of;
@@ -22,13 +21,12 @@ inline constexpr std::array<EvaluationKind, 3> kEvaluationKinds = {
      {"held_out", &RoundReport::held_out},
      {"peers", &RoundReport::peers}}};
 
-// Takes rounds one by one. Thread-compatible.
+// Takes a run's rounds in order. Thread-compatible.
 class LatestEvaluation {
  public:
   void Add(const RoundReport& report);
 
-  // The members "confusion" and "sites" of a JSON object; page/data.js says
-  // what they mean.
+  // Returns the JSON members "confusion" and "sites" (see page/data.js).
   std::string ToJsonMembers() const;
 
  private:

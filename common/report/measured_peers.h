@@ -1,4 +1,4 @@
-// An AverageDirectionReport on its way from the first peer to a coordinator.
+// Converts an AverageDirectionReport to and from its wire message.
 #ifndef PARLEY_COMMON_REPORT_MEASURED_PEERS_H_
 #define PARLEY_COMMON_REPORT_MEASURED_PEERS_H_
 
@@ -7,9 +7,9 @@
 
 namespace parley {
 
-// Of layers, and of peers; further ones are left out.
+// Maximum number of layers, and of peers; further ones are omitted.
 inline constexpr int kMaxMeasuredParts = 1000;
-// Numbers of the whole, and of a part.
+// Maximum number of values for the whole model, and for each layer or peer.
 inline constexpr int kMaxMeasuredNumbers = 64;
 
 v1::MeasuredPeers ToMessage(const AverageDirectionReport& report);

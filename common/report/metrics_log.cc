@@ -191,7 +191,7 @@ class ObjectReader {
   void Member(const char* key, T& out) {
     known_.insert(key);
     const Json* value = object_.Find(key);
-    if (value == nullptr) return Wrong(key, "there");
+    if (value == nullptr) return Wrong(key, "present");
     Read(key, *value, out);
   }
   template <typename T>
@@ -231,7 +231,7 @@ class ObjectReader {
     if constexpr (std::is_integral_v<T>) {
       const std::optional<int64_t> number = value.AsInt64();
       if (!number.has_value() || !std::in_range<T>(*number)) {
-        return Wrong(key, "a whole number in range");
+        return Wrong(key, "an integer in the valid range");
       }
       out = static_cast<T>(*number);
     } else {
@@ -252,7 +252,7 @@ class ObjectReader {
     if (!out.has_value() && !value.is_null()) Wrong(key, "a number");
   }
   void Read(const char* key, const Json& value, std::string& out) {
-    if (value.AsString() == nullptr) return Wrong(key, "text");
+    if (value.AsString() == nullptr) return Wrong(key, "a string");
     out = *value.AsString();
   }
   template <typename T>
@@ -282,18 +282,20 @@ class ObjectReader {
     Read(key, items[0], from);
     Read(key, items[1], to);
     Read(key, items[2], bytes);
-    if (from < 0 || to < 0) Wrong(key, "between peers");
+    if (from < 0 || to < 0) Wrong(key, "a list with valid peer indices");
   }
   void Read(const char* key, const Json& value, EdgeFlow& out) {
     auto& [peer, sum, omega, in_doubt, doubt, doubt_omega] = out;
     const std::vector<Json>& items = value.items();
     if (items.size() != 3 && items.size() != 5) {
-      return Wrong(key, "a list of [peer, sum, omega] and doubts");
+      return Wrong(key,
+                   "a list of [peer, sum, omega] or [peer, sum, omega, doubt, "
+                   "doubt_omega]");
     }
     Read(key, items[0], peer);
     Read(key, items[1], sum);
     Read(key, items[2], omega);
-    if (peer < 0) Wrong(key, "with a peer");
+    if (peer < 0) Wrong(key, "a list with valid peer indices");
     in_doubt = items.size() == 5;
     if (!in_doubt) return;
     Read(key, items[3], doubt);

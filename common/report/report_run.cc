@@ -19,8 +19,7 @@ namespace {
 void CountLabelsInto(const v1::RunConfig& config, ReportRun* run) {
   if (!config.data().has_train()) {
     run->labels_why =
-        "The clients brought data of their own. They do not tell what labels "
-        "it has.";
+        "The clients use their own data and do not report its labels.";
     return;
   }
   absl::StatusOr<LabelHistogram> labels = CountLabelsOf(config);
@@ -30,7 +29,8 @@ void CountLabelsInto(const v1::RunConfig& config, ReportRun* run) {
     return;
   }
   if (labels->labels.empty()) {
-    run->labels_why = "The training data has real targets, not labels.";
+    run->labels_why =
+        "The training data has continuous targets, not class labels.";
     return;
   }
   run->labels = *std::move(labels);

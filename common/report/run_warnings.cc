@@ -46,8 +46,8 @@ std::string CompareWithShares(const EvaluationReport& found, double accuracy,
   // Rows of a single class cannot show that a model is useless.
   if (majority == 1 || accuracy > majority + kRoundingError) return "";
   std::string text = absl::StrFormat(
-      "its accuracy is %.1f %%, and the most frequent class alone gives %.1f "
-      "%%",
+      "its accuracy is %.1f %%, but always predicting the most frequent class "
+      "gives %.1f %%",
       100 * accuracy, 100 * majority);
   const std::optional<double> brier = MeasureNamed(found, "brier");
   if (!brier) return accuracy < majority - kRoundingError ? text : "";
@@ -55,8 +55,9 @@ std::string CompareWithShares(const EvaluationReport& found, double accuracy,
   for (const double p : shares) constant += p * (1 - p);
   if (shares.size() == 2) constant /= 2;
   if (*brier <= constant + kRoundingError) return "";
-  absl::StrAppendFormat(&text, "; its Brier score is %.4g against %.4g", *brier,
-                        constant);
+  absl::StrAppendFormat(
+      &text, "; its Brier score is %.4g against %.4g for the constant", *brier,
+      constant);
   return text;
 }
 
@@ -92,7 +93,7 @@ void RunWarnings::Add(const RoundReport& report) {
 std::string RunWarnings::CompareWithConstant() const {
   if (const std::optional<double> r2 = MeasureNamed(last_, "r2")) {
     if (*r2 >= -kRoundingError) return "";
-    return absl::StrFormat("its R² is %.3g, and predicting the mean gives 0",
+    return absl::StrFormat("its R² is %.3g, but predicting the mean gives 0",
                            *r2);
   }
   const std::vector<double> shares = ClassShares(last_.confusion);
@@ -102,7 +103,8 @@ std::string RunWarnings::CompareWithConstant() const {
         MeasureNamed(last_, "balanced_accuracy");
     if (!balanced || classes_ < 2 || *balanced >= 1 / classes) return "";
     return absl::StrFormat(
-        "its balanced accuracy is %.1f %%, and any one class gives %.1f %%",
+        "its balanced accuracy is %.1f %%, but always predicting one class "
+        "gives %.1f %%",
         100 * *balanced, 100 / classes);
   }
   if (last_.accuracy && !shares.empty()) {
@@ -113,8 +115,8 @@ std::string RunWarnings::CompareWithConstant() const {
   if (last_.accuracy) {
     if (*last_.accuracy >= 1 / classes) return "";
     return absl::StrFormat(
-        "its accuracy is %.1f %%, and the most frequent class alone gives "
-        "%.1f %% or more",
+        "its accuracy is %.1f %%, but always predicting the most frequent "
+        "class gives %.1f %% or more",
         100 * *last_.accuracy, 100 / classes);
   }
   // The first round's training loss is mostly that of the initial model.
@@ -123,7 +125,7 @@ std::string RunWarnings::CompareWithConstant() const {
     return "";
   }
   return absl::StrFormat(
-      "its training loss is %.4g, and equal probabilities give %.4g",
+      "its training loss is %.4g, but equal class probabilities give %.4g",
       *train_loss_, std::log(classes));
 }
 

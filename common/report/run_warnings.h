@@ -1,4 +1,4 @@
-// What a user must know about the result of a run that ended without an error.
+// Warnings about the result of a run that ended without an error.
 #ifndef PARLEY_COMMON_REPORT_RUN_WARNINGS_H_
 #define PARLEY_COMMON_REPORT_RUN_WARNINGS_H_
 
@@ -30,7 +30,7 @@ class RunWarnings {
   std::string CompareWithConstant() const;
 
   int64_t classes_;      // 0 if there are none or they are unknown
-  bool weighs_classes_;  // the training loss does
+  bool weighs_classes_;  // the training loss has class weights
   bool has_cross_entropy_;
   // The measures that have not arrived yet, by the settings that name them.
   std::map<std::string, std::string> awaited_;

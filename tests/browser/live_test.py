@@ -51,10 +51,10 @@ LINES = ["Loss", "Accuracy",
          *(f"{title}: {place}" for place in PLACES
            for title in ("Balanced accuracy, F1, AUC, average precision",
                          "Calibration error and Brier score")),
-         "Accuracy by client", "Seconds a round, by phase", "Bytes since the start", "Clients",
+         "Accuracy by client", "Time per round, by phase", "Total bytes transferred", "Clients",
          "first_loss, mean over the clients"]
-MATRICES = [*(f"Confusion matrix: {place}" for place in PLACES), "Rows by label and part",
-            "Who counted", "Accuracy of each client on its held-out rows"]
+MATRICES = [*(f"Confusion matrix: {place}" for place in PLACES), "Rows by label and partition",
+            "Participation", "Accuracy of each client on its held-out rows"]
 LIVE = "JSON.parse(document.documentElement.dataset.live)"
 CHECK = "JSON.parse(document.documentElement.dataset.check)"
 
@@ -196,7 +196,7 @@ class LiveTest(unittest.TestCase):
                              (LINES + MATRICES, [], False))
             ends = page.evaluate("document.getElementById('certificates').innerText")
             for whose in ("The coordinator's", "client-2's"):
-                self.assertIn(f"{whose} certificate ends in 12 days", ends)
+                self.assertIn(f"{whose} certificate expires in 12 days", ends)
 
     def test_metrics_are_what_prometheus_reads(self):
         status = json.loads(get(f"{self.server.url}/api/runs/watched"))
@@ -218,7 +218,7 @@ class LiveTest(unittest.TestCase):
             with running(folder, run_file, 5) as server:
                 page = self.browser.open(f"{server.url}/run/measured?check")
                 page.wait_for(f"{LIVE}.rounds >= 5")
-                page.wait_for(f"{CHECK}.charts.includes('Gap of the model')")
+                page.wait_for(f"{CHECK}.charts.includes('Direction gap of the model')")
                 self.assertIn("are separable with margin",
                               page.evaluate("document.getElementById('direction').innerText"))
                 check = page.evaluate(CHECK)

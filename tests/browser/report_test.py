@@ -179,14 +179,14 @@ def measures(*places):
 
 PLACES = ("test set", "held-out rows")
 ALL_LINES = ["Loss", "Accuracy", *measures(*PLACES), "Accuracy by client",
-             "Seconds a round, by phase", "Bytes since the start", "Clients",
+             "Time per round, by phase", "Total bytes transferred", "Clients",
              "first_loss, mean over the clients"]
-DIRECTION_LINES = ["Gap of the model", "Gap to the reference",
-                   "Margin, as a share of the largest", "Logarithm of the loss",
-                   "Norm of the model", "Client drift, as a share of the mean change",
-                   "Gap of the clients' own models to the reference"]
-ALL_MATRICES = [*(f"Confusion matrix: {place}" for place in PLACES), "Rows by label and part",
-                "Who counted", "Accuracy of each client on its held-out rows"]
+DIRECTION_LINES = ["Direction gap of the model", "Direction gap to the reference",
+                   "Margin, relative to the maximum margin", "Logarithm of the loss",
+                   "Norm of the model", "Client drift, relative to the mean update",
+                   "Direction gap of the clients' models to the reference"]
+ALL_MATRICES = [*(f"Confusion matrix: {place}" for place in PLACES), "Rows by label and partition",
+                "Participation", "Accuracy of each client on its held-out rows"]
 BLIND = ("ccuracy", "Brier", "Confusion")  # in the titles of what an evaluation brings
 
 
@@ -235,17 +235,19 @@ class ReportTest(unittest.TestCase):
         self.opens(page, [
             "Loss", "Accuracy", *measures("test set", "the peers' own models on the test set"),
             "Consensus distance, (1/m) Σ ‖x − x̄‖²",
-            "Contraction of ‖x − x̄‖ by a round's mixing", "Ends of edges",
+            "Contraction of ‖x − x̄‖ per round of mixing",
+            "Exchanges with neighbours, counted at both ends",
             "Conservation error, relative", "Sum Σx of the peers' models", "Accuracy by peer",
-            "Seconds a round, by phase", "Bytes since the start", "Clients",
+            "Time per round, by phase", "Total bytes transferred", "Clients",
             "first_loss, mean over the clients", "Confusion matrix: test set",
             "Bytes from peer to peer",
-            "Rows by label and part", "Who counted",
+            "Rows by label and partition", "Participation",
             "Accuracy of each peer's own model on the test set"], "gossip")
         dom = self.browser.dom(page)
-        self.assertIn('aria-label="Who exchanges with whom"', dom)
-        self.assertIn("the peers' own, mean, on the test set", dom)
-        self.assertRegex(dom, r"Σ over the peers conserved (exactly|to \de-\d+); nothing written off\.")
+        self.assertIn('aria-label="Topology"', dom)
+        self.assertIn("mean of the peers' models, test set", dom)
+        self.assertRegex(
+            dom, r"The sum over the peers was conserved (exactly|to \de-\d+); nothing written off\.")
         self.shows_how_far_apart_peers_are(pathlib.Path(page))
 
     def shows_how_far_apart_peers_are(self, page):
@@ -253,7 +255,7 @@ class ReportTest(unittest.TestCase):
         seen = self.browser.told(page, attribute="seen")
         rounds = [json.loads(line)
                   for line in page.with_name("metrics.jsonl").read_text().splitlines()]
-        self.assertEqual(seen["keys"], ["measured", "ρ^2k, were there mixing alone"])
+        self.assertEqual(seen["keys"], ["measured", "ρ^2k, predicted for mixing alone"])
         measured, alone = map(dict, seen["lines"])
         apart = {r["round"]: r["metrics"]["consensus"] for r in rounds
                  if r["metrics"]["consensus"] > 0}
@@ -282,7 +284,7 @@ class ReportTest(unittest.TestCase):
             self.simulate(f"run{seed}", f"seed={seed}", f"local.step_size.initial=0.0{seed}")
         out = parley("report", "run1", "run2", "run3/", cwd=self.cwd)
         self.assertEqual(out, "report.html\n")
-        charts = [c.replace("Seconds a round, by phase", "Seconds a round") for c in ALL_LINES]
+        charts = [c.replace("Time per round, by phase", "Time per round") for c in ALL_LINES]
         self.opens(f"{self.cwd}/report.html", charts + ALL_MATRICES, "three")
         dom = self.browser.dom(f"{self.cwd}/report.html")
         for seed in (1, 2, 3):
@@ -301,7 +303,7 @@ class ReportTest(unittest.TestCase):
         self.opens(page, charts + ALL_MATRICES[2:4], "direction")
         dom = self.browser.dom(page)
         self.assertIn("60 rows × 100 features of 5 clients are separable with margin", dom)
-        self.assertIn("<span>Gap</span>", dom)
+        self.assertIn("<span>Direction gap</span>", dom)
         pressed = pathlib.Path(self.cwd, "pressed.html")
         pressed.write_text(pathlib.Path(page).read_text().replace("</body>", PRESS + "</body>"))
         seen = self.browser.told(pressed, attribute="seen")
@@ -323,7 +325,7 @@ class ReportTest(unittest.TestCase):
     def test_a_run_that_failed_in_its_first_round(self):
         page = self.simulate("failed", "cohort.deadline_seconds=0.000001", "cohort.too_few=FAIL",
                              code=1)
-        self.opens(page, ["Rows by label and part"], "failed")
+        self.opens(page, ["Rows by label and partition"], "failed")
         dom = self.browser.dom(page)
         self.assertIn("too few clients answered", dom)
         self.assertIn("No round was completed", dom)
@@ -367,8 +369,8 @@ class ReportTest(unittest.TestCase):
         self.assertEqual(len(seen["tips"]), len(ALL_LINES + ALL_MATRICES))
         for tip in seen["tips"][:len(ALL_LINES)]:
             self.assertRegex(tip, r"^round 2  ·  0:0\d  ·  [\d.]+ kB, .*\d")
-        self.assertRegex(seen["tips"][-3], r"^part 0, label 0: \d+ of \d+ rows$")
-        self.assertRegex(seen["tips"][-2], r"^client-0001, round 1: counted")
+        self.assertRegex(seen["tips"][-3], r"^partition 0, label 0: \d+ of \d+ rows$")
+        self.assertRegex(seen["tips"][-2], r"^client-0001, round 1: aggregated")
         self.assertRegex(seen["tips"][-1], r"^client-0001, round 1: [\d.]+ %$")
         # Every series has been switched off but where there is only one.
         self.assertEqual([bool(count) for count in seen["visible"]],

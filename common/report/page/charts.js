@@ -24,9 +24,9 @@ function span(seconds) {
 // What the x axis can be.
 const AXES = {
   rounds: {title: "round", whole: true, format: FORMATS.count, of: (run, i) => run.round[i]},
-  bytes: {title: "bytes, up and down", format: FORMATS.bytes,
+  bytes: {title: "bytes transferred", format: FORMATS.bytes,
           of: (run, i) => run.bytes_up[i] + run.bytes_down[i]},
-  time: {title: "time since the start", format: FORMATS.seconds, of: (run, i) => run.elapsed[i]},
+  time: {title: "elapsed time", format: FORMATS.seconds, of: (run, i) => run.elapsed[i]},
 };
 
 // A colour of report.css. Asking the browser makes it lay out the page, so each
@@ -248,7 +248,7 @@ function lineChart(into, spec, view) {
   });
 
   const log = element("button", {className: "toggle", textContent: "log",
-                                 title: "A logarithmic axis"});
+                                 title: "Use a logarithmic y axis"});
   log.setAttribute("aria-pressed", logY);
   log.onclick = () => {
     if (!view.logY.delete(spec.id)) view.logY.add(spec.id);

@@ -3,20 +3,20 @@
 // Title, format, axes that are logarithmic, lines: [key, name of the number].
 const DISAGREEMENT_CHARTS = [
   ["loss", "Loss on the measured rows", "number", "x", [
-    ["the peers' average", "loss"], ["the peers' own, mean", "peers_loss"]]],
+    ["average model", "loss"], ["mean over the peers' models", "peers_loss"]]],
   ["accuracy", "Accuracy on the measured rows", "percent", "x", [
-    ["the peers' average", "accuracy"], ["the peers' own, mean", "peers_accuracy"]]],
-  ["gap", "Loss that disagreement adds", "number", "x", [
-    ["at the peers", "gap_peers"], ["shaken at random", "gap_sampled"],
-    ["by curvature, ½ Tr(HΞ)", "gap_hessian"]]],
-  ["gradient", "What disagreement does to the gradient", "number", "xy", [
-    ["its length", "gradient_norm"], ["change by disagreement", "gradient_shift"],
-    ["not explained by shaking", "gradient_residual"]]],
-  ["sharpness", "Sharpness at the average", "number", "xy", [
+    ["average model", "accuracy"], ["mean over the peers' models", "peers_accuracy"]]],
+  ["gap", "Loss added by the peers' disagreement", "number", "x", [
+    ["measured at the peers", "gap_peers"], ["with random perturbations", "gap_sampled"],
+    ["predicted by curvature, ½ Tr(HΞ)", "gap_hessian"]]],
+  ["gradient", "Effect of disagreement on the gradient", "number", "xy", [
+    ["gradient norm", "gradient_norm"], ["change due to disagreement", "gradient_shift"],
+    ["not explained by random perturbations", "gradient_residual"]]],
+  ["sharpness", "Sharpness at the average model", "number", "xy", [
     ["sharpest direction, λ₁", "largest_eigenvalue"], ["all directions, Tr H", "hessian_trace"],
-    ["by the layers' sizes", "scale_free_sharpness"]]],
+    ["scaled by layer norms", "scale_free_sharpness"]]],
   ["path", "Change of the gradient, per distance moved", "number", "xy", [
-    ["at the average", "gradient_change"], ["of the peers together", "peers_gradient_change"]]],
+    ["at the average model", "gradient_change"], ["mean over the peers", "peers_gradient_change"]]],
 ];
 
 // Specs for lineChart; `lines` makes lines of kinds [key, run -> column].
@@ -39,7 +39,7 @@ function disagreementSpecs(lines, runs) {
 function showDisagreement(runs) {
   const cards = runs.filter((run) => run.disagreement.findings.length > 0).map((run) => {
     const {round, findings} = run.disagreement;
-    const title = `What the peers' disagreement does, after round ${FORMATS.count(round)}`;
+    const title = `Effects of the peers' disagreement after round ${FORMATS.count(round)}`;
     return element("article", {className: "card"},
         element("h2", {textContent: runs.length > 1 ? `${run.name}: ${title}` : title}),
         ...findings.map(([topic, sentence]) =>

@@ -68,7 +68,7 @@ function start(data) {
     draw(data);
   } catch (error) {
     errors.push(`${error}\n${error.stack}`);
-    byId("notes").textContent = `The charts cannot be drawn: ${error}`;
+    byId("notes").textContent = `Cannot draw the charts: ${error}`;
   }
   const milliseconds = performance.now();  // since the page was asked for
   if (query.has("check")) check(milliseconds);

@@ -45,26 +45,26 @@ function gossipSpecs(lines) {
   const ofGossip = (column) => (run) => isGossip(run) ? column(run) : undefined;
   return [
     {id: "consensus", title: "Consensus distance, (1/m) Σ ‖x − x̄‖²", format: "number", log: "y",
-     note: "Of the models after the round. A coordinator estimates it, with a standard deviation of up to 4.4 %.",
+     note: "Measured after each round. In runs with a coordinator it is an estimate, with a standard deviation of up to 4.4 %.",
      lines: lines([["measured", metric("consensus")],
-                   ["ρ^2k, were there mixing alone", ofGossip(mixedAlone)]])},
-    {id: "contraction", title: "Contraction of ‖x − x̄‖ by a round's mixing", format: "number",
+                   ["ρ^2k, predicted for mixing alone", ofGossip(mixedAlone)]])},
+    {id: "contraction", title: "Contraction of ‖x − x̄‖ per round of mixing", format: "number",
      zero: true, lines: lines([
        ["measured", metric("contraction")],
-       ["ρ, the most", ofGossip(rhosOf)]])},
-    {id: "edges", title: "Ends of edges", format: "count", zero: true, lines: lines([
-      ["used", metric("used_edges")], ["given up", metric("lost_edges")],
-      ["edges in doubt", metricThatMoves("in_doubt")]])},
+       ["ρ, upper bound", ofGossip(rhosOf)]])},
+    {id: "edges", title: "Exchanges with neighbours, counted at both ends", format: "count", zero: true, lines: lines([
+      ["used", metric("used_edges")], ["abandoned", metric("lost_edges")],
+      ["unconfirmed", metricThatMoves("in_doubt")]])},
     {id: "conservation", title: "Conservation error, relative", format: "number",
-     log: "y", lines: lines([["over edges", metricThatMoves("conservation_error")],
-                             ["of the balance", metricThatMoves("balance_error")]])},
+     log: "y", lines: lines([["per edge", metricThatMoves("conservation_error")],
+                             ["total balance", metricThatMoves("balance_error")]])},
     {id: "mass", title: "Mass Σω of the peers", format: "number", zero: true, lines: lines([
-      ["of those that told of the round", metricThatMoves("mass")],
-      ["written off with peers that were lost", metricThatMoves("written_off")]])},
+      ["peers that reported the round", metricThatMoves("mass")],
+      ["written off with lost peers", metricThatMoves("written_off")]])},
     {id: "sum", title: "Sum Σx of the peers' models", format: "number", lines: lines([
-      ["of those that told of the round", metric("sum")],
-      ["written off with peers that were lost", metricThatMoves("sum_written_off")],
-      ["begun with and added", metric("sum_added")]])},
+      ["peers that reported the round", metric("sum")],
+      ["written off with lost peers", metricThatMoves("sum_written_off")],
+      ["initial sum plus local changes", metric("sum_added")]])},
   ];
 }
 
@@ -86,8 +86,8 @@ function conservation(run) {
   const lastOf = (name) => own(run.metrics, name)?.filter((value) => value !== null).at(-1) ?? 0;
   const most = errors.reduce((most, value) => Math.max(most, value ?? 0), 0);
   const doubts = lastOf("in_doubt"), off = lastOf("written_off");
-  const parts = ["Σ over the peers conserved " + (most > 0 ? `to ${most.toExponential(0)}` : "exactly")];
-  if (doubts > 0) parts.push(`${doubts} ${doubts === 1 ? "edge" : "edges"} in doubt at the end`);
+  const parts = ["The sum over the peers was conserved " + (most > 0 ? `to ${most.toExponential(0)}` : "exactly")];
+  if (doubts > 0) parts.push(`${doubts} ${doubts === 1 ? "exchange" : "exchanges"} unconfirmed at the end`);
   if (own(run.metrics, "written_off") !== undefined) {  // else one peer tells for itself
     parts.push(off > 0 ? `written off with lost peers: ω ${FORMATS.number(off)}, ` +
         `Σx ${FORMATS.number(lastOf("sum_written_off"))}` : "nothing written off");
@@ -122,8 +122,8 @@ function showGraph(run) {
   const others = otherGraphs(run);
   const words = [
     others.length === 0 || run.gossip.graph === "" ? ""
-        : `This was the graph at first; peers that were lost or joined made others, from round ${
-            others.slice(0, 5).join(", ")}${others.length > 5 ? ", …" : ""} on.`,
+        : `This is the initial topology. It changed as peers left or joined, in round ${
+            others.slice(0, 5).join(", ")}${others.length > 5 ? ", …" : ""}.`,
     conservation(run),
   ].filter((text) => text !== "").join(" ");
   const note = words === "" ? [] : [element("p", {className: "quiet", textContent: words})];
@@ -138,8 +138,8 @@ function showGraph(run) {
   const bare = run.gossip.graph.replace(/<style>.*?<\/style>/gs, "");
   const svg = new DOMParser().parseFromString(bare, "image/svg+xml").documentElement;
   svg.setAttribute("role", "img");
-  svg.setAttribute("aria-label", "Who exchanges with whom");
+  svg.setAttribute("aria-label", "Topology");
   place.append(element("article", {className: "card"},
-      element("header", {}, element("h2", {textContent: "Who exchanges with whom"})),
+      element("header", {}, element("h2", {textContent: "Topology"})),
       element("div", {className: "scroll"}, document.importNode(svg, true)), ...note));
 }

@@ -20,7 +20,7 @@ function doing(status) {
                (status.phase === "aggregate" ? "" : ` ${status.done}/${status.asked}`));
   }
   if (status.eta_seconds !== undefined && !hasEnded(status)) {
-    parts.push(`${span(status.eta_seconds)} to go`);
+    parts.push(`${span(status.eta_seconds)} remaining`);
   }
   return parts.join("  ·  ");
 }
@@ -51,9 +51,9 @@ function clientTable(title, status, run) {
   rows.sort((a, b) => order.compare(a.name, b.name));
 
   const table = element("table"), head = table.insertRow();
-  const columns = ["Client", "Now", "What went wrong last", ...run === null ? [] : ["Asked", "Counted"]];
+  const columns = ["Client", "State", "Last problem", ...run === null ? [] : ["Selected", "Aggregated"]];
   for (const name of columns) {
-    const number = name === "Asked" || name === "Counted";
+    const number = name === "Selected" || name === "Aggregated";
     head.append(element("th", {textContent: name, className: number ? "number" : ""}));
   }
   for (const {name, state, reason} of rows.slice(0, MOST_CLIENTS)) {
@@ -89,8 +89,8 @@ function certificateWarnings(statuses, now) {
   const count = (number, unit) => `${number} ${unit}${number === 1 ? "" : "s"}`;
   const said = [...ends].sort((a, b) => a[1] - b[1]).map(([whose, end]) => {
     const left = end - now;
-    return `${whose} certificate ` + (left <= 0 ? "has ended"
-        : `ends in ${left >= DAY ? count(Math.floor(left / DAY), "day") : count(Math.ceil(left / 3600), "hour")}`);
+    return `${whose} certificate ` + (left <= 0 ? "has expired"
+        : `expires in ${left >= DAY ? count(Math.floor(left / DAY), "day") : count(Math.ceil(left / 3600), "hour")}`);
   });
   const more = said.length - MOST_CERTIFICATES;
   return [...said.slice(0, MOST_CERTIFICATES), ...more > 0 ? [`and ${more} more`] : []];
@@ -104,7 +104,7 @@ function showCertificates(statuses) {
 function showRuns(statuses) {
   byId("title").textContent = statuses.length === 1 ? "1 run" : `${statuses.length} runs`;
   const table = element("table"), head = table.insertRow();
-  for (const name of ["Run", "State", "", "Round", "Loss", "Accuracy", "Clients", "Up", "Down", "Time"]) {
+  for (const name of ["Run", "State", "", "Round", "Loss", "Accuracy", "Clients", "Uploaded", "Downloaded", "Time"]) {
     const number = name !== "Run" && name !== "State" && name !== "";
     head.append(element("th", {textContent: name, className: number ? "number" : ""}));
   }
@@ -206,8 +206,8 @@ function connect() {
   });
   source.onerror = () => {
     const ended = live.runs.length > 0 && live.runs.every(hasEnded);
-    byId("connection").textContent = ended ? "" : "The coordinator does not answer, or has no room for " +
-        "another viewer. What stands here may be old; trying again …";
+    byId("connection").textContent = ended ? "" : "The coordinator is not responding, or has too many " +
+        "viewers. This page may be out of date. Retrying …";
     // After an error status the browser does not try again by itself.
     if (source.readyState === EventSource.CLOSED) setTimeout(connect, 3000);
   };

@@ -35,7 +35,7 @@ function measureSpecs(lines, runs) {
     // What clients of a custom model tell; errors of bins are for people who read
     // the numbers.
     ...[...known].filter((name) => !own(MEASURES, name) && !name.endsWith("_error"))
-        .map((name) => [`measure/${name}`, `${shorten(name, 40)}, evaluated`, [name]]),
+        .map((name) => [`measure/${name}`, `${shorten(name, 40)} (custom measure)`, [name]]),
   ];
   // A chart for each place, or there would be too many lines.
   return EVALUATIONS.flatMap(([kind, place, columns]) => charts.map(([id, title, names]) => ({
@@ -60,10 +60,10 @@ function confusionMatrices(run) {
     return [{
       title: `Confusion matrix: ${place}`, merge: "mean",
       values: values.map((row, c) => row.map((count) => rows[c] === 0 ? null : count / rows[c])),
-      rowNames: all.map((c) => `is ${name(c)}`), columnNames: all.map(name),
-      xTitle: `said to be, round ${latest.round}`,
+      rowNames: all.map((c) => `true ${name(c)}`), columnNames: all.map(name),
+      xTitle: `predicted class, round ${latest.round}`,
       color, write: (share, c, said) => String(values[c][said]),
-      tell: (c, said) => `${values[c][said]} of ${rows[c]} rows that are ${name(c)} are said to be ` +
+      tell: (c, said) => `${values[c][said]} of ${rows[c]} rows of class ${name(c)} are predicted as ` +
           `${name(said)}: ${rows[c] === 0 ? "none" : FORMATS.percent(values[c][said] / rows[c])}`,
       keys: [rampKey("0 %", "100 % of a class")],
     }];
@@ -97,7 +97,7 @@ function showSites(run) {
   };
   const sorted = columns.map(({at}) => rows.map((row) => row[at]).filter((value) => value !== null)
       .sort((a, b) => a - b));
-  for (const [name, share] of [["least", 0], ["median", 0.5], ["most", 1]]) {
+  for (const [name, share] of [["min", 0], ["median", 0.5], ["max", 1]]) {
     add(name, "", columns.map(({format}, i) =>
         format(sorted[i][Math.round(share * (sorted[i].length - 1))])), "all");
   }
@@ -106,8 +106,8 @@ function showSites(run) {
     add(row[0], FORMATS.count(row[1]), columns.map(({format, at}) =>
         row[at] === null ? "–" : format(row[at])), "");
   }
-  const where = has(run.peers_loss) ? "each peer's own model on the test set" : "held-out rows";
+  const where = has(run.peers_loss) ? "the test set" : "held-out rows";
   box.append(element("article", {className: "card"},
-      element("h2", {textContent: `By ${isGossip(run) ? "peer" : "client"}, on ${where}, round ${round}`}),
+      element("h2", {textContent: `Results by ${isGossip(run) ? "peer" : "client"} on ${where}, round ${round}`}),
       element("div", {className: "scroll"}, table)));
 }

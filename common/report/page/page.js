@@ -31,13 +31,13 @@ function outcome(run, runs) {
     ...Object.fromEntries(["auc", "r2"].filter((name) => runs.some((one) => latestOf(one, name) !== null))
         .map((name) => [measureOf(name).title, text(latestOf(run, name), FORMATS[measureOf(name).format])])),
     ...runs.some(({measured}) => own(measured.numbers, "gap"))
-        ? {Gap: text(last(own(run.measured.numbers, "gap") ?? []), FORMATS.number)} : {},
+        ? {"Direction gap": text(last(own(run.measured.numbers, "gap") ?? []), FORMATS.number)} : {},
     // Of a gossip run, where its peers ended with several.
     ...runs.some(({metrics}) => own(metrics, "models"))
         ? {Models: text(last(own(run.metrics, "models") ?? []), FORMATS.count)} : {},
     Time: text(last(run.elapsed), span),
-    Up: text(last(run.bytes_up), FORMATS.bytes),
-    Down: text(last(run.bytes_down), FORMATS.bytes),
+    Uploaded: text(last(run.bytes_up), FORMATS.bytes),
+    Downloaded: text(last(run.bytes_down), FORMATS.bytes),
     Clients: `${run.clients.length.toLocaleString("en")}${run.more_clients ? "+" : ""}`,
   };
 }
@@ -97,14 +97,14 @@ function lineSpecs(runs) {
 
   // Peers evaluate their own models, and at the end their average.
   const gossip = shown.length > 0 && shown.every(({run}) => isGossip(run));
-  const model = gossip ? "the peers' average, on the test set" : "test set";
-  const peers = "the peers' own, mean, on the test set";
+  const model = gossip ? "average model, test set" : "test set";
+  const peers = "mean of the peers' models, test set";
   const specs = [
     {id: "loss", title: "Loss", format: "number", lines: lines([
-      [model, (run) => run.test_set_loss], ["held out", (run) => run.held_out_loss],
+      [model, (run) => run.test_set_loss], ["held-out rows", (run) => run.held_out_loss],
       [peers, (run) => run.peers_loss], ["training", (run) => run.train_loss]])},
     {id: "accuracy", title: "Accuracy", format: "percent", lines: lines([
-      [model, (run) => run.test_set_accuracy], ["held out", (run) => run.held_out_accuracy],
+      [model, (run) => run.test_set_accuracy], ["held-out rows", (run) => run.held_out_accuracy],
       [peers, (run) => run.peers_accuracy]])},
     ...measureSpecs(lines, shown.map(({run}) => run)),
     ...directionSpecs(lines),
@@ -112,16 +112,16 @@ function lineSpecs(runs) {
     ...gossipSpecs(lines),
     spreadSpec(shown, several),
     several
-        ? {id: "seconds", title: "Seconds a round", format: "seconds", zero: true,
+        ? {id: "seconds", title: "Time per round", format: "seconds", zero: true,
            lines: lines([["all phases", totalSeconds]])}
-        : {id: "seconds", title: "Seconds a round, by phase", format: "seconds", zero: true,
+        : {id: "seconds", title: "Time per round, by phase", format: "seconds", zero: true,
            stacked: true, always: true, lines: lines(names("seconds").map((name) =>
                [name, (run) => own(run.seconds, name)?.map((value) => value ?? 0)]))},
-    {id: "bytes", title: "Bytes since the start", format: "bytes", zero: true, lines: lines([
-      ["up", (run) => run.bytes_up], ["down", (run) => run.bytes_down]])},
+    {id: "bytes", title: "Total bytes transferred", format: "bytes", zero: true, lines: lines([
+      ["uploaded", (run) => run.bytes_up], ["downloaded", (run) => run.bytes_down]])},
     {id: "clients", title: "Clients", format: "count", zero: true, stepped: true, lines: lines([
-      ["connected", (run) => run.connected], ["asked", (run) => run.asked],
-      ["counted", (run) => run.counted]])},
+      ["connected", (run) => run.connected], ["selected", (run) => run.asked],
+      ["aggregated", (run) => run.counted]])},
     ...names("metrics").filter((name) =>
       !(GOSSIP_METRICS.includes(name) && shown.some(({run}) => isGossip(run)))).map((name) => (
       {id: `metric/${name}`, title: `${shorten(name, 40)}, mean over the clients`, format: "number",
@@ -157,8 +157,8 @@ function spreadSpec(shown, several) {
     } else {
       add("10 % to 90 %", run.spread_10, {faint: 0.4, fill: "+1", label: name("10 %")});
       add("10 % to 90 %", run.spread_90, {faint: 0.4, label: name("90 %")});
-      add("least to most", run.spread_0, {faint: 0.2, fill: "+1", label: name("least")});
-      add("least to most", run.spread_100, {faint: 0.2, label: name("most")});
+      add("min to max", run.spread_0, {faint: 0.2, fill: "+1", label: name("min")});
+      add("min to max", run.spread_100, {faint: 0.2, label: name("max")});
     }
   }
   return {id: "spread", title: quality === "accuracy" ? `Accuracy by ${who}` : `Loss by ${who}`,
@@ -170,18 +170,18 @@ function participation(run, order) {
   const colors = [null, rgb(css("--counted")), rgb(css("--unheard")), rgb(css("--refused"))];
   const states = cellsOf(run, 1, 0);
   return [{
-    title: "Who counted", values: order.map((i) => states[i]), merge: "most",
+    title: "Participation", values: order.map((i) => states[i]), merge: "most",
     rowNames: order.map((i) => run.clients[i].name), columnNames: run.round.map(String),
     xTitle: "round", color: (state) => colors[Math.min(3, Math.ceil(state))],
     tell: (row, column) => {
       const client = run.clients[order[row]], state = states[order[row]][column];
-      const what = state === null ? "not asked" : state === 1 ? "counted"
-          : state === 2 ? "asked, did not count" : `did not count: ${run.refusals[state - 3].reason}`;
+      const what = state === null ? "not selected" : state === 1 ? "aggregated"
+          : state === 2 ? "selected, not aggregated" : `not aggregated: ${run.refusals[state - 3].reason}`;
       return `${client.name}, round ${run.round[column]}: ${what}\n` +
-          `in all asked ${client.asked} times, counted ${client.counted}`;
+          `in total: selected ${client.asked} times, aggregated ${client.counted} times`;
     },
-    keys: [colorKey(css("--counted"), "counted"), colorKey(css("--refused"), "did not count"),
-           colorKey(css("--unheard"), "asked only"), colorKey(css("--absent"), "not asked")],
+    keys: [colorKey(css("--counted"), "aggregated"), colorKey(css("--refused"), "failed or refused"),
+           colorKey(css("--unheard"), "selected only"), colorKey(css("--absent"), "not selected")],
   }];
 }
 
@@ -225,14 +225,14 @@ function labelHistogram(run) {
   const most = counts.reduce((a, row) => row.reduce((b, c) => Math.max(b, c), a), 1);
   const color = ramp();
   const total = counts.map((row) => row.reduce((a, b) => a + b, 0));
-  const of_all = parts > counts.length ? `, the first ${counts.length} of ${parts} parts` : "";
+  const of_all = parts > counts.length ? `, the first ${counts.length} of ${parts} partitions` : "";
   return [{
-    title: `Rows by label and part${of_all}`,
+    title: `Rows by label and partition${of_all}`,
     values: names.map((_, label) => counts.map((row) => row[label] || null)), merge: "mean",
     rowNames: names.map((name) => `label ${name}`),
-    columnNames: counts.map((_, part) => String(part)), xTitle: "part of the training data",
+    columnNames: counts.map((_, part) => String(part)), xTitle: "partition of the training data",
     color: (count) => color(count / most), write: (count) => String(count),
-    tell: (row, column) => `part ${column}, label ${names[row]}: ${counts[column][row]} of ` +
+    tell: (row, column) => `partition ${column}, label ${names[row]}: ${counts[column][row]} of ` +
         `${total[column]} rows`,
     keys: [rampKey("1", FORMATS.count(most)), colorKey(css("--absent"), "none")],
   }];
@@ -264,7 +264,7 @@ function showRefusals(run) {
         Object.assign(row.insertCell(), {className, textContent}));
   }
   box.append(element("article", {className: "card"},
-      element("h2", {textContent: "Why clients did not count"}),
+      element("h2", {textContent: "Why updates were not aggregated"}),
       element("div", {className: "scroll"}, table)));
 }
 
@@ -278,10 +278,10 @@ function notesOf(runs) {
                  `${run.rounds_run.toLocaleString("en")} rounds, and the last.`);
     }
     if (run.more_clients) {
-      notes.push(`${whose}Clients by name are the first ${run.clients.length} that were asked; ` +
-                 "counts and spreads are over all.");
+      notes.push(`${whose}Only the first ${run.clients.length} selected clients are listed by name; ` +
+                 "counts and ranges cover all clients.");
     }
-    if (run.metrics_left_out) notes.push(`${whose}Some of the clients' numbers are left out.`);
+    if (run.metrics_left_out) notes.push(`${whose}Some client metrics are omitted because there are too many.`);
   }
   return notes.join(" ");
 }
@@ -301,7 +301,7 @@ function draw(data) {
   choose(byId("theme"), [["auto", "auto"], ["light", "light"], ["dark", "dark"]], view.theme,
          (theme) => { view.theme = theme; });
   byId("log-x").setAttribute("aria-pressed", view.logX);
-  byId("log-x").title = `A logarithmic axis of ${view.axis}`;
+  byId("log-x").title = `Use a logarithmic x axis (${view.axis})`;
   byId("log-x").onclick = () => {
     view.logX = !view.logX;
     view.redraw();
@@ -313,7 +313,7 @@ function draw(data) {
   charts = lineSpecs(runs).map((spec) => lineChart(byId("charts"), spec, view));
   if (run.labels.why !== "") {
     byId("run-charts").append(element("article", {className: "card"},
-        element("header", {}, element("h2", {textContent: "Rows by label and part"})),
+        element("header", {}, element("h2", {textContent: "Rows by label and partition"})),
         element("p", {className: "quiet", textContent: run.labels.why})));
   }
   charts.push(...matrixSpecs(run).map((spec) => matrixChart(byId("run-charts"), spec)));

@@ -42,15 +42,16 @@ std::string WordsWith(const std::map<std::string, double>& numbers) {
 TEST(AverageDirectionWordsTest, TellWhatWasMeasuredAndNothingElse) {
   EXPECT_THAT(
       WordsWith({}),
-      testing::AllOf(
-          HasSubstr("90.0 % right, while each alone gets 70.0 to 80.0 %"),
-          HasSubstr("typically 2 away from the average (20 % of its length), "
-                    "most of all in b (75 %"),
-          HasSubstr("by 25 % of its length."), Not(HasSubstr("nan")),
-          Not(HasSubstr("shak")), Not(HasSubstr("curves"))));
+      testing::AllOf(HasSubstr("90.0 %; the individual models have accuracies "
+                               "of 70.0 to 80.0 %"),
+                     HasSubstr("distance of 2 from the average model (20 %"),
+                     HasSubstr("most in b (75 %"),
+                     HasSubstr("by 25 % of its norm."), Not(HasSubstr("nan")),
+                     Not(HasSubstr("perturb")),
+                     Not(HasSubstr("curvature of the loss"))));
   EXPECT_THAT(
       WordsWith({{"hessian_trace", 1234.4}, {"hessian_trace_error", 7}}),
-      HasSubstr("curves by 1234 ± 7 in all directions together:"));
+      HasSubstr("1234 ± 7 summed over all directions."));
   EXPECT_TRUE(FindingsOf({}).empty());
 }
 
@@ -58,13 +59,14 @@ TEST(AverageDirectionWordsTest, SayWhereTheTheoryHoldsAndWhereItDoesNot) {
   EXPECT_THAT(WordsWith({}), HasSubstr("which is close"));
   EXPECT_THAT(WordsWith({{"gap_hessian", 0.07}}), HasSubstr("which is off"));
   EXPECT_THAT(WordsWith({{"gap_peers", -0.1}}), HasSubstr("is 0.1 below"));
-  EXPECT_THAT(WordsWith({{"gradient_residual", 0.05}, {"residual_order", 2}}),
-              HasSubstr("to within 10 % of the change); with half the "
-                        "disagreement the difference is 4 times smaller"));
+  EXPECT_THAT(
+      WordsWith({{"gradient_residual", 0.05}, {"residual_order", 2}}),
+      HasSubstr("to within 10 % of the change); with half the disagreement the "
+                "approximation error is 4 times smaller"));
   EXPECT_THAT(WordsWith({{"gradient_residual", 0.4}}),
-              HasSubstr("poor picture"));
+              HasSubstr("poor approximation"));
   EXPECT_THAT(WordsWith({{"gradient_shift", 1e-15}}),
-              HasSubstr("does not change where"));
+              HasSubstr("does not change the direction"));
   EXPECT_THAT(
       WordsWith({{"consensus", 1e-14}}),
       testing::AllOf(HasSubstr("the same model"), Not(HasSubstr("curvature"))));

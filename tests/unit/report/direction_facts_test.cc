@@ -88,16 +88,14 @@ TEST(DirectionFactsTest, SaysInWordsWhatIsHeldAgainstWhat) {
   const std::string words = Words(Separable());
   EXPECT_THAT(words, HasSubstr("60 rows × 100 features of 5 clients are "
                                "separable with margin 0.25."));
-  EXPECT_THAT(words, HasSubstr("largest margin"));
+  EXPECT_THAT(words, HasSubstr("reference is the max-margin"));
   // √(2·(1 − 0.25/0.2500001))
-  EXPECT_THAT(words, HasSubstr("It is known to within 8.9e-04."));
-  EXPECT_THAT(words, HasSubstr("0.5 from that of all rows on average, 1.25 at "
-                               "most"));
-  EXPECT_THAT(words,
-              HasSubstr("(2 would be opposite). Left out: 1 client whose own "
-                        "rows are not separable, 1 client of which that was "
-                        "not found out."));
-  EXPECT_THAT(words, HasSubstr("each client weighing the same"));
+  EXPECT_THAT(words, HasSubstr("to within 8.9e-04."));
+  EXPECT_THAT(words, HasSubstr("0.5 on average and 1.25 at most"));
+  EXPECT_THAT(
+      words, HasSubstr("Excluded: 1 client whose own rows are not separable, 1 "
+                       "client whose separability could not be determined."));
+  EXPECT_THAT(words, HasSubstr("weighting clients equally"));
 
   DirectionFacts none = Separable();
   none.reference = "none";
@@ -105,10 +103,11 @@ TEST(DirectionFactsTest, SaysInWordsWhatIsHeldAgainstWhat) {
   none.heterogeneity_mean = none.heterogeneity_max = std::nullopt;
   none.clients_not_separable = none.clients_undecided = 0;
   none.centralized = false;
-  EXPECT_THAT(Words(none),
-              HasSubstr("There is no reference to measure against: the loss "
-                        "has no minimum; numbers that need one are left out."));
-  EXPECT_THAT(Words(none), Not(HasSubstr("largest margin")));
+  EXPECT_THAT(
+      Words(none),
+      HasSubstr("There is no reference to measure against: the loss has no "
+                "minimum; metrics that need a reference are omitted."));
+  EXPECT_THAT(Words(none), Not(HasSubstr("reference is the max-margin")));
   EXPECT_THAT(Words(none), Not(HasSubstr("centralized descent")));
 }
 
