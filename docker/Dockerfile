@@ -1,6 +1,6 @@
-# Parley's images, made from the top of the repository. No BuildKit features.
+# Parley's images, built from the repository root. BuildKit is not required.
 #   docker build -f docker/Dockerfile -t parley .                          all programs
-#   docker build -f docker/Dockerfile -t parley-client --target client .   clients alone
+#   docker build -f docker/Dockerfile -t parley-client --target client .   the client only
 FROM debian:bookworm-slim AS build
 COPY docker/packages.txt docker/install-packages.sh /src/docker/
 RUN sh /src/docker/install-packages.sh --without-tests

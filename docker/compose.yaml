@@ -1,11 +1,11 @@
-# A coordinator with a queue of runs, and two clients, on this host. In a folder
-# of its own, where it makes runs/, data/ and certificates/:
+# A coordinator with a queue of runs, and two clients, on this host. Run it in its
+# own folder, where it creates runs/, data/ and certificates/:
 #
 #   docker-compose up -d
 #   docker-compose exec coordinator parley submit --to . --watch \
 #     /usr/share/parley/examples/mixture_quick.textproto --set data.partition.parts=2
 #
-# Clients on other hosts have site.yaml. docs/containers.md says what to change.
+# Clients on other hosts use site.yaml. See docs/containers.md for what to change.
 
 x-client: &client
   image: parley-client
@@ -16,7 +16,7 @@ x-client: &client
     coordinator: {condition: service_started}
 
 services:
-  prepare:  # makes what is missing, and ends
+  prepare:  # creates missing folders and certificates, then exits
     image: parley
     entrypoint: [sh, /usr/share/parley/prepare.sh]
     command: ["coordinator,localhost,${NAMES:-}", client-1, client-2]
@@ -33,7 +33,7 @@ services:
     working_dir: /runs
     volumes: ["./runs:/runs", "./certificates/coordinator:/certificates:ro"]
     ports: ["${LISTEN:-127.0.0.1:7070}:7070", "${LIVE:-127.0.0.1:8080}:8080"]
-    labels: {names: "${NAMES:-}"}  # started anew with its new certificate
+    labels: {names: "${NAMES:-}"}  # restarts the container if NAMES changes
     restart: unless-stopped
     stop_grace_period: 1m
     depends_on:

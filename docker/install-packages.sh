@@ -18,17 +18,17 @@ done
 [ -n "$missing" ] || exit 0
 
 by_hand() {
-  echo "$1 Install by hand, then run this again:" >&2
+  echo "$1 Install these packages manually, then run this again:" >&2
   echo "  apt-get install --no-install-recommends$missing" >&2
   exit 1
 }
-command -v apt-get >/dev/null 2>&1 || by_hand "There is no apt-get here; Parley is built on Debian 12."
+command -v apt-get >/dev/null 2>&1 || by_hand "apt-get was not found; Parley builds on Debian 12."
 as_root=
 if [ "$(id -u)" -ne 0 ]; then
-  command -v sudo >/dev/null 2>&1 || by_hand "This needs root, and there is no sudo."
+  command -v sudo >/dev/null 2>&1 || by_hand "Installing packages requires root, and sudo was not found."
   as_root=sudo
 fi
-echo "Installing by apt:$missing"
+echo "Installing with apt:$missing"
 export DEBIAN_FRONTEND=noninteractive
 log=$(mktemp)
 trap 'rm -f "$log"' EXIT

@@ -1,5 +1,5 @@
-# A coordinator with a queue of runs, and two clients. They prove themselves by
-# secrets, made of what docker/prepare.sh makes:
+# A coordinator with a queue of runs, and two clients. They authenticate with
+# secrets that hold the certificates from docker/prepare.sh:
 #
 #   docker/prepare.sh coordinator client-0 client-1
 #   cd certificates
@@ -38,7 +38,7 @@ spec:
             - --dir=.
             - --listen=0.0.0.0:7070
             - --http=0.0.0.0:8080
-            - --insecure  # the live view, which has no TLS
+            - --insecure  # serves the live page without TLS
             - --tls-ca=/certificates/ca.pem
             - --tls-cert=/certificates/cert.pem
             - --tls-key=/certificates/key.pem

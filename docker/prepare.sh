@@ -1,10 +1,10 @@
 #!/bin/sh
-# prepare.sh NAME[,NAME]...: makes certificates/NAME for each argument, with what
-# its container proves itself by: ca.pem, cert.pem and key.pem. Further names and
-# IP addresses are those by which others reach it, too. Their authority is made
-# first, in certificates/authority. What is there already stays, but for a
-# certificate of this script whose names have changed. FOLDERS are made, too. All
-# of it belongs to the owner of the working folder.
+# prepare.sh NAME[,NAME]...: creates certificates/NAME for each argument, with
+# ca.pem, cert.pem and key.pem for that container. Names after a comma are further
+# host names or IP addresses for its certificate. The authority is created first,
+# in certificates/authority. Existing files are kept, but a certificate from this
+# script is reissued if its names have changed. Also creates the folders listed in
+# FOLDERS. Everything belongs to the owner of the working folder.
 set -eu
 
 # Docker would make those that it mounts, as root's.
@@ -28,7 +28,7 @@ new_key="-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
 for names; do
   name=${names%%,*}
   case $name in
-    '' | *[!A-Za-z0-9._-]*) echo "\"$name\" is no name: it has letters, digits and . _ -" >&2; exit 2 ;;
+    '' | *[!A-Za-z0-9._-]*) echo "invalid name \"$name\": use only letters, digits and . _ -" >&2; exit 2 ;;
   esac
   # As openssl wants them: DNS:a.example,IP:10.1.2.3
   wanted=$(echo "$names" | tr ', ' '\n\n' |
@@ -37,7 +37,7 @@ for names; do
     made_for=$(cat "$name/names" 2>/dev/null || echo "$wanted")
     [ "$made_for" != "$wanted" ] || continue
   fi
-  echo "makes a certificate for $wanted in certificates/$name"
+  echo "creating a certificate for $wanted in certificates/$name"
   mkdir -p "$name"
   cp authority/ca.pem "$name"
   echo "$wanted" >"$name/names"

@@ -1,12 +1,12 @@
-# One client, of a coordinator on another host. Beside it lie certificates/, which
-# comes from there, and .env with four lines:
+# One client for a coordinator on another host. Next to this file, put the
+# certificates/ folder from that host and a .env file with four lines:
 #
 #   COORDINATOR=coordinator.example:7070
 #   NAME=site-1
 #   FOLDER=/srv/visits
 #   DATA=csv:/data/visits.csv,target=outcome
 #
-# FOLDER is what the container sees as /data, and cannot change.
+# FOLDER is mounted read-only at /data in the container.
 services:
   client:
     image: parley-client

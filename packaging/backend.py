@@ -1,6 +1,6 @@
-"""What pip calls to install Parley from its source (PEP 517): it builds the
-programs where Debian's packages for that are there, and else says how to get
-them. PARLEY_CLIENT_ONLY=1 builds the Python part alone.
+"""The PEP 517 backend with which pip installs Parley from source. It builds the
+programs if the required Debian packages are installed, and otherwise lists the
+missing ones. PARLEY_CLIENT_ONLY=1 builds only the Python part.
 """
 
 from __future__ import annotations
@@ -37,11 +37,11 @@ def missing_packages() -> list[str]:
 
 def build_programs() -> None:
     if missing := missing_packages():
-        sys.exit("Parley's programs cannot be built yet. On Debian 12 install what they need, then "
-                 "do this again:\n"
+        sys.exit("Cannot build Parley's programs: packages are missing. On Debian 12, install them "
+                 "and try again:\n"
                  f"  apt-get install --no-install-recommends {' '.join(missing)}\n"
-                 "PARLEY_CLIENT_ONLY=1 pip install ... goes without them: as a client of "
-                 "coordinators elsewhere.")
+                 "To install only the Python client, without the programs, run: "
+                 "PARLEY_CLIENT_ONLY=1 pip install ...")
     if not (BUILD / "build.ninja").exists():
         subprocess.run(["cmake", "--preset", "release", "-DPARLEY_TESTS=OFF", "-DPARLEY_BENCH=OFF"],
                        cwd=TOP, check=True)

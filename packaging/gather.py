@@ -1,11 +1,11 @@
 #!/usr/bin/python3
-"""Gathers what programs need beside a bare Linux, and says what that is.
+"""Collects the shared libraries that a program needs, with their licences.
 
     gather.py PROGRAM FOLDER
 
-writes the shared libraries of PROGRAM to FOLDER/lib, and to FOLDER/licenses the
-list bundled.json (CycloneDX) with Debian's copyright file of each package. Prints
-the tag of the platforms that it all runs on, such as manylinux_2_35_x86_64.
+Copies the shared libraries of PROGRAM to FOLDER/lib. Writes their list, bundled.json
+(CycloneDX), and each Debian package's copyright file to FOLDER/licenses. Prints
+the wheel's platform tag, such as manylinux_2_35_x86_64.
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ def packages_of(libraries: list[pathlib.Path]) -> set[str]:
                (line.partition(": ") for line in found.splitlines())}
     for path, older in names.items():
         if path not in package and older not in package:
-            sys.exit(f"{path} belongs to no Debian package, which would tell its licence")
+            sys.exit(f"{path} belongs to no Debian package, so its licence is unknown")
     return set(package.values())
 
 

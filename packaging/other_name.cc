@@ -15,7 +15,7 @@ int main(int, char** argv) {
   const int folder = static_cast<int>(strrchr(self, '/') - self);
   if (snprintf(parley, sizeof(parley), "%.*s/parley", folder, self) >=
       PATH_MAX) {
-    fprintf(stderr, "%s lies in a folder with too long a name\n", self);
+    fprintf(stderr, "%s: the folder's path is too long\n", self);
     return 1;
   }
   argv[0] = self;
