@@ -80,10 +80,11 @@ absl::StatusOr<std::vector<std::unique_ptr<TensorFile>>> OpenFiles(
                                absl::StrCat("cannot read ", path));
   }
   if (arrays.empty() == others.empty()) {
-    return Wrong(path, arrays.empty()
-                           ? "holds no .npy, .npz or .safetensors files"
-                           : "holds .npy files, an array each, beside .npz or "
-                             ".safetensors files: keep them apart");
+    return Wrong(path,
+                 arrays.empty()
+                     ? "the folder contains no .npy, .npz or .safetensors files"
+                     : "the folder mixes .npy files with .npz or .safetensors "
+                       "files; move them to separate folders");
   }
   *one_array_each = others.empty();
   for (const std::string& file : *one_array_each ? arrays : others) {
@@ -110,13 +111,16 @@ absl::StatusOr<Array> Find(const Arrays& set, const std::string& path,
         continue;
       }
       if (tensor.shape.empty()) {
-        return Wrong(path, absl::StrCat(name, " is a single number"));
+        return Wrong(
+            path, absl::StrCat("array ", name, " is a scalar and has no rows"));
       }
       std::vector<int64_t> shape(tensor.shape.begin() + 1, tensor.shape.end());
       if (!array.pieces.empty() && shape != array.shape) {
-        return Wrong(path, absl::StrCat(name, " has rows of different shapes: ",
-                                        absl::StrJoin(shape, "×"), " and ",
-                                        absl::StrJoin(array.shape, "×")));
+        return Wrong(
+            path, absl::StrCat("array ", name,
+                               " has different row shapes in different files: ",
+                               absl::StrJoin(shape, "×"), " and ",
+                               absl::StrJoin(array.shape, "×")));
       }
       array.shape = std::move(shape);
       array.pieces.emplace_back(file.get(), i);
@@ -125,14 +129,15 @@ absl::StatusOr<Array> Find(const Arrays& set, const std::string& path,
   }
   if (array.pieces.empty() ||
       (!one_array_each && array.pieces.size() != set.files.size())) {
-    return Wrong(path, absl::StrCat("has no array ", name, "; there are ",
+    return Wrong(path, absl::StrCat("array ", name, " is missing; found ",
                                     absl::StrJoin(there, ", ")));
   }
   if (rows->empty()) *rows = lengths;
   if (*rows != lengths) {
-    return Wrong(path,
-                 absl::StrCat(name, " has ", absl::StrJoin(lengths, "+"),
-                              " rows, others ", absl::StrJoin(*rows, "+")));
+    return Wrong(
+        path, absl::StrCat("array ", name, " has ", absl::StrJoin(lengths, "+"),
+                           " rows, but the other arrays have ",
+                           absl::StrJoin(*rows, "+")));
   }
   PARLEY_ASSIGN_OR_RETURN(array.width, ElementsOf(array.shape));
   return array;
@@ -165,11 +170,14 @@ absl::StatusOr<Arrays> Open(const ArraysOptions& options) {
   for (const int64_t n : rows) set.rows += n;
   set.features += set.target.width - 1;
   if (set.inputs.empty() || set.target.width < 1 || set.rows == 0) {
-    return Wrong(options.path, "has no rows of features and targets");
+    return Wrong(options.path,
+                 "expected a target array and at least one feature array, with "
+                 "at least one row");
   }
   if (set.features > std::numeric_limits<int32_t>::max()) {
-    return Wrong(options.path, absl::StrCat("has ", set.features,
-                                            " features, more than 2^31 − 1"));
+    return Wrong(
+        options.path,
+        absl::StrCat("expected at most 2^31 − 1 features, got ", set.features));
   }
   return set;
 }

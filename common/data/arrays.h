@@ -1,6 +1,6 @@
-// Arrays as NumPy and PyTorch save them: a .npz or .safetensors file, a folder
-// of .npy files, or one of several .npz or .safetensors files whose rows follow
-// each other in the order of their names.
+// Loads arrays saved by NumPy or PyTorch: a .npz or .safetensors file, a folder
+// of .npy files, or a folder of .npz or .safetensors shards, whose rows are
+// concatenated in name order.
 #ifndef PARLEY_COMMON_DATA_ARRAYS_H_
 #define PARLEY_COMMON_DATA_ARRAYS_H_
 
@@ -19,17 +19,17 @@ namespace parley {
 
 struct ArraysOptions {
   std::string path;
-  // The array with the targets. Of several in a row the first is the target,
-  // the others follow the features.
+  // The target array. If it has several values per row, the first is the target
+  // and the others are appended to the features.
   std::string target = "y";
-  // The features, side by side; empty: all others, in the order of their names.
-  // A single one may have another name.
+  // The feature arrays, concatenated per row. If empty, all other arrays in
+  // name order. A single name matches a file's only feature array.
   std::vector<std::string> inputs = {};
 };
 
-// Numbers are taken as they are. InvalidArgument: no such files; an array that
-// is missing; arrays of different lengths. ResourceExhausted: too large. Others
-// as the files' readers.
+// Loads the values without scaling. Returns InvalidArgument if there are no
+// such files, an array is missing or the arrays differ in length, and
+// ResourceExhausted if the data is too large. Passes on file errors.
 template <typename T>
 absl::StatusOr<Examples<T>> LoadArrays(const ArraysOptions& options,
                                        RowFilter filter = RowFilter());
@@ -38,7 +38,7 @@ absl::StatusOr<SourceTargets> LoadArraysTargets(const ArraysOptions& options);
 // Reads only the arrays' headers.
 absl::StatusOr<RowShapes> ArraysRowShapes(const ArraysOptions& options);
 
-// Of a single array of images: rows × height × width, or with channels before.
+// Returns nullopt unless the only input is rows × [channels ×] height × width.
 absl::StatusOr<std::optional<ImageShape>> ArraysImageShape(
     const ArraysOptions& options);
 

@@ -26,7 +26,7 @@ absl::Status ReadFile(const std::string& path, RowFilter& filter,
   PARLEY_ASSIGN_OR_RETURN(const auto file, InputFile::Open(path));
   const auto bad = [&](int64_t record, absl::string_view what) {
     return absl::InvalidArgumentError(
-        absl::StrCat(path, ": record ", record, " (from 1) ", what));
+        absl::StrCat(path, ": record ", record, " (counting from 1): ", what));
   };
   std::vector<uint8_t> bytes(kRecord);
   for (int64_t record = 1;; ++record) {
@@ -35,12 +35,15 @@ absl::Status ReadFile(const std::string& path, RowFilter& filter,
         file->Read(reinterpret_cast<char*>(bytes.data()), kRecord));
     if (got == 0 && record > 1) return absl::OkStatus();
     if (got < kRecord) {
-      return bad(record, absl::StrCat("has ", got, " bytes, not ", kRecord,
-                                      ": no CIFAR-10 file, or cut off?"));
+      return bad(
+          record,
+          absl::StrCat(
+              "expected ", kRecord, " bytes, got ", got,
+              "; the file is truncated or not in CIFAR-10's binary format"));
     }
     if (bytes[0] >= kCifar10Classes) {
-      return bad(record, absl::StrCat("has label ", bytes[0],
-                                      "; allowed: 0 to ", kCifar10Classes - 1));
+      return bad(record, absl::StrCat("expected a label from 0 to ",
+                                      kCifar10Classes - 1, ", got ", bytes[0]));
     }
     const auto row = static_cast<int64_t>(records.labels.size());
     records.labels.push_back(bytes[0]);
@@ -54,7 +57,7 @@ absl::Status ReadFile(const std::string& path, RowFilter& filter,
 
 absl::StatusOr<Records> Read(const Cifar10Options& options, RowFilter filter) {
   if (options.paths.empty()) {
-    return absl::InvalidArgumentError("no CIFAR-10 files are named");
+    return absl::InvalidArgumentError("no CIFAR-10 files are specified");
   }
   Records records;
   for (const std::string& path : options.paths) {

@@ -83,12 +83,14 @@ class Targets {
       const auto found =
           std::lower_bound(labels_->begin(), labels_->end(), text);
       if (found == labels_->end() || *found != text) {
-        return "is a label that the training set does not have";
+        return "is not a label of the training set";
       }
       values_.push_back(static_cast<double>(found - labels_->begin()));
       return nullptr;
     }
-    if (IsNumeral(text)) return "is a number, but the first target is text";
+    if (IsNumeral(text)) {
+      return "is a number, but the first row's target is text";
+    }
     texts_.Add(text);
     return nullptr;
   }
@@ -126,7 +128,7 @@ absl::Status BadValue(const CsvRows& rows, const std::string& column,
                       absl::string_view text, absl::string_view wrong) {
   if (text.empty()) {
     return rows.Error(absl::StrCat("column ", column,
-                                   " is empty, but no value may be missing"));
+                                   ": expected a value, got an empty field"));
   }
   return rows.Error(
       absl::StrCat("column ", column, ": '", text.substr(0, 40), "' ", wrong));
@@ -274,7 +276,7 @@ class Parser {
   absl::StatusOr<Parsed<T>> Finish() {
     if (targets_.rows() == 0) {
       return absl::InvalidArgumentError(
-          absl::StrCat(options_.path, ": holds no rows",
+          absl::StrCat(options_.path, ": the file has no rows",
                        skipped_ > 0 ? " without a missing value" : ""));
     }
     PARLEY_RETURN_IF_ERROR(filter_.Check(targets_.rows()));
@@ -291,7 +293,7 @@ class Parser {
     all.doubts = layout_.doubts;
     if (skipped_ > 0) {
       all.notes.push_back(
-          absl::StrCat(skipped_, " rows with missing values are passed over"));
+          absl::StrCat("skipped ", skipped_, " rows with missing values"));
     }
     kept.rows = static_cast<int64_t>(kept_rows_.size());
     for (const int64_t at : kept_rows_) {

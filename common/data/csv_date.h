@@ -1,4 +1,4 @@
-// Dates as tables hold them: 2026-12-23, 2026-12-23 14:05, 23.12.2026.
+// Parses dates in tables: 2026-12-23, 2026-12-23 14:05, 23.12.2026.
 #ifndef PARLEY_COMMON_DATA_CSV_DATE_H_
 #define PARLEY_COMMON_DATA_CSV_DATE_H_
 
@@ -6,13 +6,13 @@
 
 namespace parley {
 
-// What stands first in a date that does not begin with its year.
+// The first component of a date that does not start with the year.
 enum class DateOrder { kUnknown, kDay, kMonth };
 
 enum class DateKind {
-  kNone,     // it is no date
-  kDate,     // it is `days` after the 1st of January 1970, in its own time zone
-  kUnclear,  // it is one, but nobody says what stands first
+  kNone,     // Not a date.
+  kDate,     // `days` is set to the days since 1970-01-01, ignoring the zone.
+  kUnclear,  // A date whose order of day and month is unknown.
 };
 
 DateKind ReadDate(absl::string_view text, DateOrder order, double& days);

@@ -22,8 +22,10 @@ constexpr size_t kFewNames = 20;
 constexpr struct {
   char separator;
   const char* name;
-} kSeparators[] = {
-    {',', "commas"}, {';', "semicolons"}, {'\t', "tabs"}, {'|', "bars"}};
+} kSeparators[] = {{',', "commas"},
+                   {';', "semicolons"},
+                   {'\t', "tabs"},
+                   {'|', "vertical bars"}};
 
 bool Same(absl::string_view a, absl::string_view b, bool exactly) {
   return exactly ? a == b : absl::EqualsIgnoreCase(a, b);
@@ -41,10 +43,12 @@ class Finder {
     PARLEY_RETURN_IF_ERROR(FindDecimal());
     if (layout_.separator != ',') {
       for (const auto& [separator, name] : kSeparators) {
-        if (separator == layout_.separator) Note(name, " separate its fields");
+        if (separator == layout_.separator) {
+          Note("fields are separated by ", name);
+        }
       }
     }
-    if (sample_.utf16) Note("it is UTF-16");
+    if (sample_.utf16) Note("the file is encoded in UTF-16");
     return std::move(layout_);
   }
 
@@ -119,21 +123,23 @@ class Finder {
         options_.header ? CsvRowSeems::kNames : LookAtCsvRow(sample_.rows, at);
     if (seems == CsvRowSeems::kData) return Error(header.line, IsData(header));
     if (seems == CsvRowSeems::kPerhaps) {
-      layout_.doubts.push_back(absl::StrCat(
-          "line ", header.line, " (", First(header),
-          ") is taken for the names of the columns, though it could be data: "
-          "set header to true or false"));
+      layout_.doubts.push_back(
+          absl::StrCat("using line ", header.line, " (", First(header),
+                       ") as the header, but it could be data; set header to "
+                       "true or false"));
     }
     if (at > 0) {
-      Note("line ", header.line, " names the columns; what is above it is ",
-           "passed over");
+      Note("using line ", header.line,
+           " as the header and skipping the lines above it");
     }
     layout_.header = header.line;
     for (const std::string& name : header.fields) {
       layout_.names.push_back(AsUtf8(name));
       if (!IsUtf8(name) && !latin_) {
         latin_ = true;
-        Note("it is no UTF-8, and read as Windows-1252 (Latin-1)");
+        Note(
+            "the file is not valid UTF-8; reading it as Windows-1252 "
+            "(Latin-1)");
       }
     }
     sample_.rows.erase(sample_.rows.begin(),
@@ -168,10 +174,9 @@ class Finder {
   }
   static std::string IsData(const CsvRow& row) {
     return absl::StrCat(
-        "this line (", First(row),
-        ", ...) seems to be data, not the names of the columns: where the file "
-        "has no such line, set header to false, and columns are called 1, 2, "
-        "...; where it is that line, set header to true");
+        "expected a header, got a line that looks like data (", First(row),
+        ", ...); set header to false if the file has none (the columns are "
+        "then named 1, 2, ...), or to true if this line is the header");
   }
 
   // No row has the target's name. Says it of the separator that finds most.
@@ -189,13 +194,14 @@ class Finder {
     }
     if (best == nullptr) {
       return absl::InvalidArgumentError(absl::StrCat(
-          options_.path, ": is empty; its first line must name the columns"));
+          options_.path,
+          ": expected a header with column names, got an empty file"));
     }
     const CsvRow& first = best->rows[0];
     if (!options_.header &&
         LookAtCsvRow(best->rows, 0) != CsvRowSeems::kNames) {
-      return Error(first.line, absl::StrCat("no column is called ", Anchor(),
-                                            ", and ", IsData(first)));
+      return Error(first.line, absl::StrCat("cannot find column ", Anchor(),
+                                            ": ", IsData(first)));
     }
     std::vector<std::string> names;
     for (const std::string& name : first.fields) names.push_back(AsUtf8(name));
@@ -222,7 +228,8 @@ class Finder {
         PARLEY_RETURN_IF_ERROR(sample.wrong);
       }
       return absl::InvalidArgumentError(absl::StrCat(
-          options_.path, ": has no rows, or none that agree in their fields"));
+          options_.path,
+          ": the file is empty, or its rows have different numbers of fields"));
     }
     for (size_t i = 1; i <= most; ++i) {
       layout_.names.push_back(absl::StrCat(i));
@@ -246,7 +253,7 @@ class Finder {
     } else if (every) {
       layout_.names.emplace(layout_.names.begin());
       row_names_ = true;
-      Note("the first field of a row is its name, and passed over");
+      Note("skipping the first field of each row, which is a row name");
     }
     return absl::OkStatus();
   }
@@ -260,7 +267,10 @@ class Finder {
         found = i;
       }
       if (!found) continue;
-      if (!exactly) Note("its column ", layout_.names[*found], " is ", name);
+      if (!exactly) {
+        Note("using column ", layout_.names[*found], " as ", name,
+             " (the names differ only in case)");
+      }
       return *found;
     }
     return Error(layout_.header,
@@ -286,13 +296,13 @@ class Finder {
         return Error(layout_.header, Twice(name));
       }
       if (name.empty() && !row_names_ && HoldsAny(i)) {
-        Note("column ", i + 1, " has no name, and is passed over");
+        Note("skipping column ", i + 1, ", which has no name");
       }
       if (absl::StartsWith(name, "Unnamed: ")) {
-        layout_.doubts.push_back(absl::StrCat(
-            "column ", name,
-            " is a feature, but looks like an index that pandas wrote: leave "
-            "it out with ignore"));
+        layout_.doubts.push_back(
+            absl::StrCat("column ", name,
+                         " is used as a feature, but looks like a pandas "
+                         "index; list it in ignore to exclude it"));
       }
     }
     std::set<size_t> taken;
@@ -326,23 +336,26 @@ class Finder {
         PARLEY_ASSIGN_OR_RETURN(feature, Column(name));
       }
       if (taken.contains(feature)) {
-        return Error(
-            layout_.header,
-            absl::StrCat("column ", name,
-                         " is a feature of the set that this one goes with, "
-                         "but here it is the target or ignored"));
+        return Error(layout_.header,
+                     absl::StrCat("column ", name,
+                                  " is required as a feature, but in this file "
+                                  "it is the target or is ignored"));
       }
       layout_.features.push_back(feature);
     }
     if (Features().empty()) TakeOthers(taken);
     if (layout_.features.empty()) {
-      return Error(layout_.header, "no column is left for the features");
+      return Error(layout_.header,
+                   "expected at least one feature column besides the target "
+                   "and the ignored columns");
     }
     return absl::OkStatus();
   }
 
   absl::StatusOr<size_t> FindTarget() {
-    if (options_.target.empty()) return absl::NotFoundError("none is named");
+    if (options_.target.empty()) {
+      return absl::NotFoundError("no target column is specified");
+    }
     return Column(FileName(options_.target));
   }
 
@@ -378,10 +391,11 @@ class Finder {
     for (size_t i = 0; i < told; ++i) {
       names.push_back(layout_.names[layout_.features[i]]);
     }
-    Note("its features are, in this order, ", absl::StrJoin(names, ", "),
+    Note("using these feature columns, in this order: ",
+         absl::StrJoin(names, ", "),
          told < layout_.features.size() ? ", ..." : "",
-         "; all clients need the same, which data.columns in the run file "
-         "makes sure of");
+         "; all clients must use the same columns (set data.columns in the run "
+         "file to enforce this)");
   }
 
   struct Seen {
@@ -423,21 +437,22 @@ class Finder {
     if (point.line > 0 && comma.line > 0) {
       return Error(
           std::max(point.line, comma.line),
-          absl::StrCat("numbers are written both as ", point.text, " (line ",
-                       point.line, ") and as ", comma.text, " (line ",
-                       comma.line, "): set decimal_comma to true or false"));
+          absl::StrCat("expected one kind of decimal separator, got both ",
+                       point.text, " (line ", point.line, ") and ", comma.text,
+                       " (line ", comma.line,
+                       "); set decimal_comma to true or false"));
     }
     if (comma.line > 0) {
       layout_.decimal = Decimal::kComma;
-      Note("its numbers have a decimal comma, as in ", comma.text);
+      Note("numbers use a decimal comma, as in ", comma.text);
     } else if (point.line > 0) {
       layout_.decimal = Decimal::kPoint;
     } else if (either.line > 0) {
-      return Error(either.line,
-                   absl::StrCat("'", either.text,
-                                "' may be a little over one or over a "
-                                "thousand: set decimal_comma to true or "
-                                "false"));
+      return Error(
+          either.line,
+          absl::StrCat("'", either.text,
+                       "' is ambiguous (decimal or thousands separator); set "
+                       "decimal_comma to true or false"));
     } else {
       layout_.decimal = commas ? Decimal::kPerhapsPoint : Decimal::kUnknown;
     }

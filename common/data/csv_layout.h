@@ -1,4 +1,4 @@
-// How a CSV file is written and where its columns are, by its first rows.
+// Detects a CSV file's dialect and columns from its first rows.
 #ifndef PARLEY_COMMON_DATA_CSV_LAYOUT_H_
 #define PARLEY_COMMON_DATA_CSV_LAYOUT_H_
 
@@ -18,24 +18,23 @@ struct CsvLayout {
   Decimal decimal = Decimal::kPoint;
   DateOrder dates = DateOrder::kUnknown;
   FieldForm form() const { return {decimal, dates}; }
-  int64_t header = 0;  // the line that names the columns; 0: none does
-  // Of each field of a row; empty: a column that is passed over.
+  int64_t header = 0;  // The header's line number, or 0 without a header.
+  // One name per field. A column with an empty name is skipped.
   std::vector<std::string> names = {};
-  std::optional<size_t> target = {};  // none: with CsvOptions::without_target
+  std::optional<size_t> target = {};  // May be unset with without_target.
   std::optional<size_t> group = {};
   std::vector<size_t> features = {};
-  // What was recognised, for whoever reads the file to log; and what may be
-  // wrong about it.
+  // Messages for the caller to log: what was detected, and warnings.
   std::vector<std::string> notes = {};
   std::vector<std::string> doubts = {};
 };
 
-// The header is the first row that has the target's name in it, and more fields
-// than those above it; the separator is the one that shows it. Names that are
-// found nowhere as they are may differ in small and capital letters.
-// InvalidArgument: there is no such row, or it seems to be data; columns that
-// are not there or twice; numbers that can be read in two ways. The message
-// names the line and what to set. Others as InputFile.
+// The header is the first row that contains the target's name and has more
+// fields than the rows above it; the separator is the one that yields such a
+// row. Names without an exact match are matched ignoring case. Returns
+// InvalidArgument, with the line and the option to set, if the header is
+// missing or looks like data, a column is missing or duplicated, or the decimal
+// separator is ambiguous. Passes on InputFile's errors.
 absl::StatusOr<CsvLayout> FindCsvLayout(const CsvOptions& options);
 
 }  // namespace parley

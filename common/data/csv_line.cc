@@ -57,19 +57,19 @@ std::string SplitCsvLine(absl::string_view line,
       at = TakeQuoted(line, at + 1, field);
       if (at == line.npos) {
         if (goes_on != nullptr) *goes_on = true;
-        return absl::StrCat("the quote of field ", count, " is not closed");
+        return absl::StrCat("expected a closing quote in field ", count);
       }
       at = SkipSpaces(line, at, separator);
       if (at < line.size() && line[at] != separator) {
-        return absl::StrCat("field ", count,
-                            " goes on after its closing quote; a quote within "
-                            "quotes is written twice");
+        return absl::StrCat(
+            "expected a separator after the closing quote of field ", count,
+            "; write a quote inside a quoted field as \"\"");
       }
     } else {
       at = TakePlain(line, at, separator, field);
       if (field.find('"') != field.npos) {
         return absl::StrCat("field ", count,
-                            " has a quote in it, but does not begin with one");
+                            " contains a quote, but does not start with one");
       }
     }
     if (at == line.size()) break;

@@ -1,4 +1,4 @@
-// Numbers as tables hold them: 0.5, 0,5, 1.234,5, 1 234.5, yes.
+// Parses numbers as they appear in tables: 0.5, 0,5, 1.234,5, 1 234.5, yes.
 #ifndef PARLEY_COMMON_DATA_CSV_NUMBER_H_
 #define PARLEY_COMMON_DATA_CSV_NUMBER_H_
 
@@ -11,13 +11,13 @@
 
 namespace parley {
 
-// Which mark stands before a file's decimals. The other one, a space or an
-// apostrophe may set thousands apart.
+// A file's decimal separator. The other mark, a space or an apostrophe may
+// separate thousands.
 enum class Decimal {
   kUnknown,
   kPoint,
   kComma,
-  // A point; but that 1,234 would be over a thousand, nothing shows.
+  // A point, but 1,234 is refused as ambiguous.
   kPerhapsPoint,
 };
 
@@ -30,24 +30,24 @@ struct FieldForm {
   DateOrder dates;
 };
 
-// What a number's own marks say of the file's. kEither: 1.234 and 1,234.
+// The decimal separator that one number implies. kEither is 1.234 or 1,234.
 enum class Marks { kNoNumber, kNone, kPoint, kComma, kEither };
 Marks MarksOf(absl::string_view text);
 
-// Empty, ?, NA, n/a, NaN, null, none, as pandas, R and others write it.
+// Returns whether `text` marks a missing value: empty, ?, NA, NaN, null, etc.
 bool IsMissing(absl::string_view text);
 
-// true and yes, false and no, in any letters.
+// Parses true, yes, false and no, ignoring case.
 std::optional<bool> TruthOf(absl::string_view text);
 
-// `text` as ParseNumber takes it, which refuses what it gets for no number.
-// Null: it may be two numbers.
+// Converts `text` to the form that ParseNumber takes, which then rejects it if
+// it is not a number. Returns nullopt if its separator is ambiguous.
 std::optional<std::string> PlainNumber(absl::string_view text, Decimal decimal);
 
-// What is wrong with `text` as a finite number of type T, or null.
+// Parses a finite T. Returns null, or an error such as "is not a number".
 template <typename T>
 const char* ReadNumber(absl::string_view text, Decimal decimal, T& out) {
-  // Most numbers have one mark or none, which takes no memory to see.
+  // Numbers without thousands separators need no allocation.
   if (decimal == Decimal::kPoint || decimal == Decimal::kPerhapsPoint) {
     if (ParseNumber(text, out) == nullptr) return nullptr;
   } else if (char pointed[32]; text.size() <= sizeof pointed) {
@@ -64,8 +64,8 @@ const char* ReadNumber(absl::string_view text, Decimal decimal, T& out) {
   }
   const std::optional<std::string> plain = PlainNumber(text, decimal);
   if (!plain) {
-    return "may be a little over one or over a thousand: set decimal_comma to "
-           "true or false";
+    return "is ambiguous (decimal or thousands separator); set decimal_comma "
+           "to true or false";
   }
   return ParseNumber(*plain, out);
 }

@@ -1,4 +1,4 @@
-// The rows of a CSV file as texts, whatever lines they go over.
+// Splits a CSV file into rows of text fields. A row may span several lines.
 #ifndef PARLEY_COMMON_DATA_CSV_RECORDS_H_
 #define PARLEY_COMMON_DATA_CSV_RECORDS_H_
 
@@ -18,17 +18,17 @@ class CsvRecords {
   static absl::StatusOr<CsvRecords> Open(const std::string& path,
                                          char separator);
 
-  // Goes to the next row, over blank lines; false after the last.
-  // InvalidArgument: its quotes are wrong, and the next call goes on behind it;
-  // otherwise as LineReader.
+  // Advances to the next non-blank row, or returns false at the end. Returns
+  // InvalidArgument for malformed quotes, after which the next call continues
+  // with the following row. Passes on LineReader's errors.
   absl::StatusOr<bool> Next();
   // Valid until the next call of Next().
   const std::vector<absl::string_view>& fields() const { return fields_; }
-  int64_t line() const { return line_; }  // the first of the row
+  int64_t line() const { return line_; }  // The row's first line.
   bool utf16() const { return lines_.utf16(); }
-  double share() const { return lines_.share(); }  // as LineReader
+  double share() const { return lines_.share(); }  // See LineReader.
 
-  // InvalidArgument "path:line: what".
+  // Returns InvalidArgument with the message "path:line: what".
   absl::Status Error(absl::string_view what) const;
 
  private:
@@ -42,7 +42,7 @@ class CsvRecords {
   LineReader lines_;
   int64_t line_ = 0;
   std::vector<absl::string_view> fields_;
-  std::vector<std::string> unquoted_;  // what they show of a row with quotes
+  std::vector<std::string> unquoted_;  // Backs fields_ if the row has quotes.
 };
 
 }  // namespace parley

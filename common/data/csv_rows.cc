@@ -35,8 +35,8 @@ absl::StatusOr<CsvRows> CsvRows::Open(const CsvOptions& options) {
     const auto column = std::find(names.begin(), names.end(), replaced.column);
     if (column == names.end()) {
       return absl::InvalidArgumentError(
-          absl::StrCat(options.path, ": has no column ", replaced.column,
-                       " in which to replace ", replaced.from));
+          absl::StrCat(options.path, ": cannot replace ", replaced.from,
+                       " in column ", replaced.column, ": no such column"));
     }
     rows.replacements_.resize(names.size());
     rows.replacements_[column - names.begin()][replaced.from] = replaced.to;
@@ -63,9 +63,8 @@ absl::StatusOr<bool> CsvRows::Next() {
     const std::vector<absl::string_view>& fields = records_.fields();
     if (AreEmpty(fields)) continue;
     if (!Fits(fields, layout_.names)) {
-      return Error(absl::StrCat("has ", fields.size(),
-                                " fields, but the header names ",
-                                layout_.names.size(), " columns"));
+      return Error(absl::StrCat("expected ", layout_.names.size(),
+                                " fields, got ", fields.size()));
     }
     if (!replacements_.empty()) Replace();
     return true;

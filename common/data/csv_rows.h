@@ -1,4 +1,4 @@
-// The rows of a CSV file, in the words of the run that it is for.
+// Reads a CSV file's data rows, applying column renames and value replacements.
 #ifndef PARLEY_COMMON_DATA_CSV_ROWS_H_
 #define PARLEY_COMMON_DATA_CSV_ROWS_H_
 
@@ -18,37 +18,37 @@ namespace parley {
 // Thread-compatible.
 class CsvRows {
  public:
-  // Errors as FindCsvLayout; InvalidArgument also: CsvOptions::replaced names a
-  // column that is not there.
+  // Fails like FindCsvLayout, or with InvalidArgument if CsvOptions::replaced
+  // names a missing column.
   static absl::StatusOr<CsvRows> Open(const CsvOptions& options);
 
   const CsvLayout& layout() const { return layout_; }
   std::vector<std::string> FeatureColumns() const;
 
-  // Goes to the next row, over what is above the header, and over rows whose
-  // fields are all empty; false after the last. InvalidArgument: its quotes are
-  // wrong, or it has too many fields or too few.
+  // Advances to the next data row that has a non-empty field, or returns false
+  // at the end. Returns InvalidArgument if the row has malformed quotes or the
+  // wrong number of fields.
   absl::StatusOr<bool> Next();
-  // As many as layout().names, but that unnamed last ones may be missing; with
-  // what is replaced. Valid until the next call of Next().
+  // Returns one field per layout().names, after replacements. Trailing unnamed
+  // columns may be absent. Valid until the next call of Next().
   const std::vector<absl::string_view>& fields() const {
     return replacements_.empty() ? records_.fields() : replaced_;
   }
-  // Whether the row has a missing value in a feature's column.
+  // Returns whether a feature of the row is missing.
   bool LacksFeature() const;
-  // As they stand in the file.
+  // Returns the fields before replacements.
   const std::vector<absl::string_view>& written() const {
     return records_.fields();
   }
   int64_t line() const { return records_.line(); }
-  double share() const { return records_.share(); }  // as LineReader
-  // InvalidArgument "path:line: what".
+  double share() const { return records_.share(); }  // See LineReader.
+  // Returns InvalidArgument with the message "path:line: what".
   absl::Status Error(absl::string_view what) const {
     return records_.Error(what);
   }
 
  private:
-  // By column: what a site calls otherwise.
+  // For each column, maps the site's values to the run's.
   using Replacements =
       std::vector<std::unordered_map<std::string, std::string>>;
 

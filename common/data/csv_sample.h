@@ -1,4 +1,4 @@
-// The first rows of a CSV file, and whether one of them names the columns.
+// Samples the first rows of a CSV file and finds the header among them.
 #ifndef PARLEY_COMMON_DATA_CSV_SAMPLE_H_
 #define PARLEY_COMMON_DATA_CSV_SAMPLE_H_
 
@@ -17,31 +17,29 @@ struct CsvRow {
   std::vector<std::string> fields;
 };
 
-// Split at this separator.
 struct CsvSample {
-  static constexpr size_t kRows = 1000;  // at most
+  static constexpr size_t kRows = 1000;  // The maximum.
 
   char separator;
   std::vector<CsvRow> rows = {};
-  absl::Status wrong = {};  // what ended them
+  absl::Status wrong = {};  // The parse error that ended the sample, if any.
   bool utf16 = false;
 };
 
-// Errors as InputFile.
+// Passes on InputFile's errors.
 absl::StatusOr<CsvSample> ReadCsvSample(const std::string& path,
                                         char separator);
 
-// The place of the row that has `column` among its names; their number where
-// there is none. `exactly`: in small and capital letters, too.
+// Returns the index of the header row that contains `column`, or rows.size() if
+// there is none. The match is case-sensitive if `exactly` is true.
 size_t FindCsvHeader(const std::vector<CsvRow>& rows, const std::string& column,
                      bool exactly);
 
-// The same where no column is known: the first row that has most.
+// Returns the index of the first row with about the most non-empty fields.
 size_t GuessCsvHeader(const std::vector<CsvRow>& rows);
 
-// Whether a row seems to be data, not names: it has numbers wherever the row
-// behind it does. kPerhaps: they are whole, and no two are the same, as pixels
-// and years are that somebody calls columns.
+// A row looks like data if it has a number wherever the next row does. It is
+// kPerhaps if those are distinct integers, such as years used as column names.
 enum class CsvRowSeems { kNames, kPerhaps, kData };
 CsvRowSeems LookAtCsvRow(const std::vector<CsvRow>& rows, size_t at);
 

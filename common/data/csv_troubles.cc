@@ -34,10 +34,10 @@ absl::Status CsvTroubles::ToStatus() const {
   if (first.wrong != nullptr) {
     absl::StrAppend(&text, ": '", first.value, "' ", first.wrong);
   } else if (first.value.empty()) {
-    absl::StrAppend(&text, " is empty, but no value may be missing");
+    absl::StrAppend(&text, ": expected a value, got an empty field");
   } else {
-    absl::StrAppend(&text, ": '", first.value,
-                    "' is a missing value, but none may be missing");
+    absl::StrAppend(&text, ": expected a number, got the missing value '",
+                    first.value, "'");
   }
   for (const bool missing : {false, true}) {
     size_t listed = 0;
@@ -48,8 +48,9 @@ absl::Status CsvTroubles::ToStatus() const {
         absl::StrAppend(&text, ", ...");
         break;
       }
-      const char* const intro =
-          missing ? ". Values are missing in " : ". No numbers either: ";
+      const char* const intro = missing
+                                    ? ". Other columns with missing values: "
+                                    : ". Other non-numeric columns: ";
       absl::StrAppend(&text, listed++ == 0 ? intro : ", ", column.name);
       if (missing) {
         absl::StrAppend(&text, " (line ", column.line, ")");
@@ -66,16 +67,15 @@ absl::Status CsvTroubles::ToStatus() const {
                   [](const Column& c) { return c.wrong == nullptr; });
   if (any_text) {
     absl::StrAppend(&text,
-                    ". Leave such columns out with ignore, write them as "
-                    "numbers, or have data { prepare { auto {} } } in the run "
-                    "file make a column of 0 and 1 of each of their values "
-                    "(one-hot)");
+                    ". List non-numeric columns in ignore, convert them to "
+                    "numbers, or one-hot encode them with data { prepare { "
+                    "auto {} } } in the run file");
   }
   if (any_missing) {
-    absl::StrAppend(&text,
-                    ". Leave the column out with ignore, or the rows with "
-                    "skip_missing, or have data { prepare { auto {} } } fill "
-                    "in what is missing");
+    absl::StrAppend(
+        &text,
+        ". For missing values, list the column in ignore, drop the rows with "
+        "skip_missing, or impute them with data { prepare { auto {} } }");
   }
   return absl::InvalidArgumentError(text);
 }

@@ -1,5 +1,5 @@
-// The values of a CSV file that are no numbers though they should be, gathered
-// so that one message names all columns that have some.
+// Collects a CSV file's non-numeric and missing feature values, so that one
+// error can name all affected columns.
 #ifndef PARLEY_COMMON_DATA_CSV_TROUBLES_H_
 #define PARLEY_COMMON_DATA_CSV_TROUBLES_H_
 
@@ -17,22 +17,22 @@ class CsvTroubles {
  public:
   explicit CsvTroubles(std::string path) : path_(std::move(path)) {}
 
-  // `wrong` is what is wrong with the value; null: it is missing.
+  // `wrong` describes the problem, or is null if the value is missing.
   void Add(int64_t line, absl::string_view column, absl::string_view value,
            const char* wrong);
   bool any() const { return !columns_.empty(); }
-  // Whether further rows would hardly show more.
+  // Returns whether so many values are bad that reading can stop.
   bool enough() const { return values_ > kMostValues; }
 
-  // Ok where there are none. InvalidArgument: the first one by its line, the
-  // other columns, and what can be done about them.
+  // Returns OK if nothing was added. Otherwise returns InvalidArgument with the
+  // first bad value and its line, the other affected columns, and the fixes.
   absl::Status ToStatus() const;
 
  private:
   static constexpr int64_t kMostValues = 10'000;
 
   struct Column {
-    int64_t line;  // of the first value, as the others
+    int64_t line;  // All fields describe the column's first bad value.
     std::string name;
     std::string value;
     const char* wrong;
@@ -40,7 +40,7 @@ class CsvTroubles {
 
   std::string path_;
   int64_t values_ = 0;
-  std::vector<Column> columns_;  // as they come
+  std::vector<Column> columns_;  // In order of discovery.
 };
 
 }  // namespace parley

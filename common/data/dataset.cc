@@ -79,12 +79,13 @@ absl::Status CheckDenseSize(int64_t rows, int64_t features) {
   }
   if (rows <= kMaxDenseElements / features) {
     return absl::ResourceExhaustedError(absl::StrCat(
-        rows, " rows of ", features, " features do not go into the ", memory,
-        " bytes of memory that this machine has for them"));
+        rows, " rows of ", features, " features do not fit in the ", memory,
+        " bytes of usable memory on this machine"));
   }
   return absl::ResourceExhaustedError(
-      absl::StrCat(rows, " rows of ", features, " features are over ",
-                   kMaxDenseElements, " numbers, too many for a dense array"));
+      absl::StrCat(rows, " rows of ", features,
+                   " features are too many for a dense array; the maximum is ",
+                   kMaxDenseElements, " values"));
 }
 
 template <typename T>

@@ -1,4 +1,4 @@
-// From the encodings that spreadsheets save text in to UTF-8.
+// Converts the text encodings that spreadsheets use to UTF-8.
 #ifndef PARLEY_COMMON_DATA_ENCODING_H_
 #define PARLEY_COMMON_DATA_ENCODING_H_
 
@@ -9,12 +9,11 @@
 
 namespace parley {
 
-// What some programs begin a UTF-8 file with.
 inline constexpr char kByteOrderMark[] = "\xEF\xBB\xBF";
 
-// Appends `bytes` to *text; returns how many of them it took, which are all but
-// a character that is not complete. With `whole` nothing comes behind them, and
-// that one too is taken. What is no character becomes U+FFFD.
+// Appends `bytes` to *text as UTF-8 and returns how many were consumed. An
+// incomplete last character is left over unless `whole` marks the end of the
+// input. Invalid sequences become U+FFFD.
 size_t Utf16ToUtf8(absl::string_view bytes, bool big_endian, bool whole,
                    std::string* text);
 
@@ -25,8 +24,8 @@ std::string DecodeMarkedText(std::string bytes);
 // Returns whether `bytes` begin with a byte order mark of UTF-32.
 bool IsUtf32(absl::string_view bytes);
 
-// `text` itself where it is UTF-8, else read as Windows-1252, which has Latin-1
-// in it.
+// Returns `text` if it is valid UTF-8, and otherwise decodes it as
+// Windows-1252, a superset of Latin-1.
 std::string AsUtf8(absl::string_view text);
 
 }  // namespace parley

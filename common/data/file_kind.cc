@@ -32,39 +32,42 @@ constexpr struct {
 constexpr size_t kTarMark = 257;
 
 constexpr char kExcel[] =
-    "is an Excel workbook: save the sheet as CSV UTF-8, or name the pipe "
-    "<(duckdb -csv -c \"select * from read_xlsx('FILE')\")";
+    "cannot read an Excel workbook; save the sheet as CSV UTF-8, or replace "
+    "the path with <(duckdb -csv -c \"select * from read_xlsx('FILE')\")";
 constexpr char kNumpy[] =
-    "is a NumPy file: write it as text, with numpy.savetxt(NAME, array, "
-    "delimiter=\",\"), and read that with header: false";
+    "cannot read a NumPy file in this data format; convert it to CSV with "
+    "numpy.savetxt(NAME, array, delimiter=\",\") and set header: false";
 constexpr char kR[] =
-    "is an R data file: write it with write.csv(data, NAME, row.names=FALSE)";
+    "cannot read an R data file; convert it with write.csv(data, NAME, "
+    "row.names=FALSE)";
 constexpr char kPickle[] =
-    "is a Python pickle (as CIFAR-10's Python version is, which has a binary "
-    "version beside it): write a pandas table with to_csv(NAME, index=False)";
+    "cannot read a Python pickle; save a pandas table with to_csv(NAME, "
+    "index=False), or for CIFAR-10, download the binary version";
 
 constexpr Kind kKinds[] = {
     {"PAR1",
-     "is a Parquet file: name the pipe <(duckdb -csv -c \"select * from "
-     "'FILE'\"), or write it with pandas' to_csv(NAME, index=False)"},
-    {Bytes("ARROW1\0\0"),
-     "is an Arrow or Feather file: write it with pandas' to_csv(NAME, "
+     "cannot read a Parquet file; replace the path with <(duckdb -csv -c "
+     "\"select * from 'FILE'\"), or convert it with pandas' to_csv(NAME, "
      "index=False)"},
+    {Bytes("ARROW1\0\0"),
+     "cannot read an Arrow or Feather file; convert it with pandas' "
+     "to_csv(NAME, index=False)"},
     {Bytes("SQLite format 3\0"),
-     "is an SQLite database: name the pipe <(sqlite3 -csv -header FILE "
-     "\"select * from TABLE\")"},
+     "cannot read an SQLite database; replace the path with <(sqlite3 -csv "
+     "-header FILE \"select * from TABLE\")"},
     {"\x93NUMPY", kNumpy},
     {"\x80\x02", kPickle},
     {"\x80\x03", kPickle},
     {"\x80\x04\x95", kPickle},
     {"\x80\x05\x95", kPickle},
     {"\xD0\xCF\x11\xE0\xA1\xB1\x1A\xE1", kExcel},
-    {"\x89HDF\r\n\x1A\n", "is an HDF5 file: write the table as CSV"},
-    {"MATLAB 5.0 MAT-file", "is a MATLAB file: write it with writematrix"},
+    {"\x89HDF\r\n\x1A\n", "cannot read an HDF5 file; export the table as CSV"},
+    {"MATLAB 5.0 MAT-file",
+     "cannot read a MATLAB file; convert it to CSV with writematrix"},
     {Bytes("X\n\0\0\0"), kR},
     {"RDX2\n", kR},
     {"RDX3\n", kR},
-    {"%PDF-", "is a PDF: write the table as CSV"},
+    {"%PDF-", "cannot read a PDF; export the table as CSV"},
 };
 
 std::string WhatIsZip(absl::string_view bytes) {
@@ -74,7 +77,8 @@ std::string WhatIsZip(absl::string_view bytes) {
     return kExcel;
   }
   if (absl::StrContains(bytes, ".npy")) return kNumpy;
-  return "is a zip archive: unpack it, or name the pipe <(unzip -p FILE)";
+  return "cannot read a zip archive; extract it, or replace the path with "
+         "<(unzip -p FILE)";
 }
 
 }  // namespace
@@ -101,9 +105,9 @@ std::string WhyNotRead(absl::string_view bytes) {
   if (bytes.size() > kTarMark && bytes[kTarMark - 1] == '\0' &&
       absl::StartsWith(bytes.substr(kTarMark), "ustar")) {
     return absl::StartsWith(bytes, "cifar-10-batches-py")
-               ? "has CIFAR-10's Python version: get the binary version, "
-                 "cifar-10-binary.tar.gz, and unpack it with `tar xf`"
-               : "is a tar archive: unpack it with `tar xf FILE`";
+               ? "cannot read CIFAR-10's Python version; download the binary "
+                 "version, cifar-10-binary.tar.gz, and extract it with `tar xf`"
+               : "cannot read a tar archive; extract it with `tar xf FILE`";
   }
   return "";
 }

@@ -1,4 +1,4 @@
-// Tells files that are not read here by their first bytes, with the way out.
+// Recognizes compressed and unsupported files by their first bytes.
 #ifndef PARLEY_COMMON_DATA_FILE_KIND_H_
 #define PARLEY_COMMON_DATA_FILE_KIND_H_
 
@@ -11,13 +11,12 @@ namespace parley {
 
 constexpr size_t kFileKindBytes = 512;
 
-// The program that unpacks a file that begins so; null: it is not packed, or
-// with gzip.
+// Returns the program that decompresses a file that starts with `bytes`, or
+// null if the file is uncompressed or gzip.
 const char* PackedWith(absl::string_view bytes);
 
-// What a file is that begins with `bytes` (kFileKindBytes of them, or all), and
-// what to type instead: "is a Parquet file: ...". Empty: nothing is known
-// against it.
+// Returns an error with a remedy, such as "cannot read a Parquet file; ...", if
+// the file's first kFileKindBytes show an unsupported format, and otherwise "".
 std::string WhyNotRead(absl::string_view bytes);
 
 }  // namespace parley

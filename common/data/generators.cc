@@ -38,7 +38,7 @@ absl::Status CheckRange(absl::string_view name, double value, double low,
                         double high) {
   if (value >= low && value <= high) return absl::OkStatus();
   return absl::InvalidArgumentError(
-      absl::StrCat(name, " is ", value, "; allowed: ", low, " to ", high));
+      absl::StrCat(name, " must be from ", low, " to ", high, ", got ", value));
 }
 
 absl::Status CheckShape(int64_t rows, int64_t features) {

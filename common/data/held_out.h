@@ -1,5 +1,5 @@
-// Which rows are held out where that goes by class or by group. Rows that are
-// drawn one by one: SplitHeldOut of partition.h.
+// Selects held-out rows by class or by group. For independent rows, see
+// SplitHeldOut in partition.h.
 #ifndef PARLEY_COMMON_DATA_HELD_OUT_H_
 #define PARLEY_COMMON_DATA_HELD_OUT_H_
 
@@ -12,21 +12,21 @@
 
 namespace parley {
 
-// (training rows, held-out rows), both rising.
+// The training rows and the held-out rows, both in ascending order.
 using RowSplit = std::pair<std::vector<int64_t>, std::vector<int64_t>>;
 
 struct HeldOutRule {
-  double share = 0;  // 0 <= share < 1 of each part's rows, to the nearest
-  // And of its rows of each class, as far as whole rows or groups allow.
+  double share = 0;  // The fraction of each partition, in [0, 1).
+  // Whether to stratify by class, as far as whole rows or groups allow.
   bool by_class = false;
-  // Of each row. One group is on one side, in whatever parts it has rows, so
-  // that a part's share may be another one. Empty: each row goes by itself.
+  // The group of each row, or empty for no groups. A group stays on one side in
+  // all partitions, so a partition's held-out fraction may differ from `share`.
   std::vector<int64_t> groups = {};
   uint64_t seed = 1;
 };
 
-// Of each part; one row at least is left to train on. A function of its
-// arguments alone.
+// Returns one split per partition, each with at least one training row. The
+// result depends only on the arguments.
 std::vector<RowSplit> SplitParts(const Partition& partition,
                                  absl::Span<const double> targets,
                                  const HeldOutRule& rule);

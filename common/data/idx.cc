@@ -41,34 +41,39 @@ absl::StatusOr<IdxFile> OpenIdx(const std::string& path, int dimensions,
                           idx.file->Read(reinterpret_cast<char*>(magic), 4));
   if (got < 4 || magic[0] != 0 || magic[1] != 0 || magic[3] == 0) {
     return Bad(path,
-               "is no IDX file: it must begin with 00 00 08 and the "
-               "number of dimensions");
+               "not an IDX file: expected the bytes 00 00 08 and the number of "
+               "dimensions at the start");
   }
   if (magic[2] != kUnsignedByte) {
-    return Bad(path, absl::StrCat("holds IDX type ", magic[2],
-                                  "; only unsigned bytes (8) are read"));
+    return Bad(path,
+               absl::StrCat("expected IDX type 8 (unsigned bytes), got type ",
+                            magic[2]));
   }
   const int given = magic[3];
   if (exactly ? given != dimensions : given < dimensions) {
-    return Bad(path, absl::StrCat("has ", given, " dimensions, not ",
-                                  dimensions, exactly ? "" : " or more",
-                                  ": images and labels swapped?"));
+    return Bad(path,
+               absl::StrCat("the number of dimensions must be ", dimensions,
+                            exactly ? "" : " or more", ", got ", given,
+                            "; are the images and labels files swapped?"));
   }
   std::vector<uint8_t> sizes(4 * given);
   PARLEY_ASSIGN_OR_RETURN(
       got, idx.file->Read(reinterpret_cast<char*>(sizes.data()), sizes.size()));
   if (got < static_cast<int64_t>(sizes.size())) {
-    return Bad(path, "ends within its header");
+    return Bad(path, "the IDX header is truncated");
   }
   uint64_t total = 1;
   for (int d = 0; d < given; ++d) {
     const uint8_t* const b = &sizes[4 * d];
     const uint64_t extent =
         uint64_t{b[0]} << 24 | b[1] << 16 | b[2] << 8 | b[3];
-    if (extent == 0) return Bad(path, "has a dimension of size 0");
+    if (extent == 0) {
+      return Bad(path, "the IDX header declares a dimension of size 0");
+    }
     if (extent > kMaxBytes / total) {
-      return Bad(
-          path, absl::StrCat("its header promises over ", kMaxBytes, " bytes"));
+      return Bad(path, absl::StrCat(
+                           "the IDX header declares more than the maximum of ",
+                           kMaxBytes, " bytes"));
     }
     total *= extent;
     idx.extents.push_back(static_cast<int64_t>(extent));
@@ -87,14 +92,14 @@ absl::Status ExpectEnd(InputFile& file) {
   char more;
   PARLEY_ASSIGN_OR_RETURN(const int64_t got, file.Read(&more, 1));
   if (got == 0) return absl::OkStatus();
-  return Bad(file.path(), "is longer than its header says");
+  return Bad(file.path(), "the file is longer than its header declares");
 }
 
 absl::Status ReadExactly(InputFile& file, uint8_t* out, int64_t n) {
   PARLEY_ASSIGN_OR_RETURN(const int64_t got,
                           file.Read(reinterpret_cast<char*>(out), n));
   if (got == n) return absl::OkStatus();
-  return Bad(file.path(), "is shorter than its header says");
+  return Bad(file.path(), "the file is shorter than its header declares");
 }
 
 struct Labels {
@@ -107,9 +112,10 @@ absl::StatusOr<Labels> ReadLabels(const IdxOptions& options,
                                   const IdxFile& images) {
   PARLEY_ASSIGN_OR_RETURN(const IdxFile idx, OpenIdx(options.labels, 1, true));
   if (idx.rows != images.rows) {
-    return Bad(options.labels,
-               absl::StrCat("has ", idx.rows, " labels for the ", images.rows,
-                            " rows of ", options.images));
+    return Bad(
+        options.labels,
+        absl::StrCat("expected ", images.rows, " labels, one per image in ",
+                     options.images, ", got ", idx.rows));
   }
   Labels labels;
   labels.of_file.resize(idx.rows);
@@ -122,7 +128,7 @@ absl::StatusOr<Labels> ReadLabels(const IdxOptions& options,
     if (labels.is_row[label]) labels.of_rows.push_back(label);
   }
   if (labels.of_rows.empty()) {
-    return Bad(options.labels, "has no row with any of the labels wanted");
+    return Bad(options.labels, "no row has any of the selected labels");
   }
   return labels;
 }

@@ -42,8 +42,8 @@ absl::StatusOr<std::unique_ptr<InputFile>> InputFile::Open(
     const std::string text =
         absl::StrCat(path, ": ", std::strerror(errno),
                      absl::StartsWith(path, "/dev/fd/")
-                         ? "; a pipe is there for the program alone that was "
-                           "started with it, and once"
+                         ? "; a shell pipe can be read only once, and only by "
+                           "the program that was started with it"
                          : "");
     return errno == ENOENT ? absl::NotFoundError(text)
                            : absl::FailedPreconditionError(text);
@@ -57,7 +57,7 @@ absl::StatusOr<std::unique_ptr<InputFile>> InputFile::Open(
   if (file == nullptr) {
     close(fd);
     return absl::ResourceExhaustedError(
-        absl::StrCat(path, ": no memory to open it"));
+        absl::StrCat(path, ": not enough memory to open the file"));
   }
   gzbuffer(file, 256 << 10);
   std::unique_ptr<InputFile> input(new InputFile(path, file, info.st_size));
@@ -89,7 +89,7 @@ absl::StatusOr<std::unique_ptr<InputFile>> InputFile::Unpack(
   if (file == nullptr) {
     close(fd);
     return absl::ResourceExhaustedError(
-        absl::StrCat(path, ": no memory to open it"));
+        absl::StrCat(path, ": not enough memory to open the file"));
   }
   gzbuffer(file, 256 << 10);
   return std::unique_ptr<InputFile>(
@@ -124,7 +124,7 @@ absl::StatusOr<int64_t> InputFile::Read(char* out, int64_t n) {
       if (end.ok()) break;
       return absl::DataLossError(absl::StrCat(path_, ": ", end.message()));
     }
-    if (code == Z_BUF_ERROR) text = "the gzip data is cut off";
+    if (code == Z_BUF_ERROR) text = "the gzip data is truncated";
     if (code == Z_ERRNO) text = std::strerror(errno);
     return absl::DataLossError(absl::StrCat(path_, ": ", text));
   }
@@ -148,8 +148,9 @@ absl::Status InputFile::CheckHolds(uint64_t bytes) const {
     }
   }
   if (held < bytes) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        path_, ": its header promises ", bytes, " bytes, but it holds ", held));
+    return absl::InvalidArgumentError(
+        absl::StrCat(path_, ": the header declares ", bytes,
+                     " bytes, but the file has only ", held));
   }
   return absl::OkStatus();
 }

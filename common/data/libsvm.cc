@@ -73,7 +73,7 @@ absl::StatusOr<Examples<T>> Parse(const LibsvmOptions& options,
   PARLEY_ASSIGN_OR_RETURN(LineReader reader, LineReader::Open(options.path));
   if (options.features < 0 || options.features > kMaxIndex) {
     return absl::InvalidArgumentError(absl::StrCat(
-        "features is ", options.features, "; allowed: 0 to ", kMaxIndex));
+        "features must be from 0 to ", kMaxIndex, ", got ", options.features));
   }
   const int64_t limit = options.features > 0 ? options.features : kMaxIndex;
   Base base(options);
@@ -98,8 +98,8 @@ absl::StatusOr<Examples<T>> Parse(const LibsvmOptions& options,
     absl::string_view word = TakeWord(line);
     if (word.empty()) continue;
     if (word.find(':') != word.npos) {
-      return reader.Error(
-          absl::StrCat("the label is missing before '", word, "'"));
+      return reader.Error(absl::StrCat(
+          "expected a label at the start of the line, got '", word, "'"));
     }
     double target;
     if (const char* wrong = ParseNumber(word, target)) {
@@ -115,26 +115,29 @@ absl::StatusOr<Examples<T>> Parse(const LibsvmOptions& options,
       const auto parsed = std::from_chars(word.data(), end, index);
       if (parsed.ec == std::errc::invalid_argument || parsed.ptr == end ||
           *parsed.ptr != ':') {
-        return reader.Error(absl::StrCat("'", word, "' is not index:value"));
+        return reader.Error(
+            absl::StrCat("expected index:value, got '", word, "'"));
       }
       const bool beyond = index > limit - (base.zero() ? 1 : 0);
       if (parsed.ec != std::errc() || index < base.least() ||
           (beyond && !options.skip_others)) {
         return reader.Error(absl::StrCat(
-            "the index of '", word, "' is not within ", base.zero() ? 0 : 1,
-            " to ", limit - (base.zero() ? 1 : 0),
-            beyond ? ": set features to as many as there are" : ""));
+            "expected a feature index from ", base.zero() ? 0 : 1, " to ",
+            limit - (base.zero() ? 1 : 0), ", got '", word, "'",
+            beyond ? "; set features to the number of features" : ""));
       }
       if (index <= last) {
-        return reader.Error(absl::StrCat("index ", index, " follows ", last,
-                                         ", but indices must rise"));
+        return reader.Error(
+            absl::StrCat("expected increasing feature indices, got ", index,
+                         " after ", last));
       }
       last = index;
       if (index == 0) base.SeeZero();
       T value;
       if (const char* wrong =
               ParseNumber(word.substr(parsed.ptr + 1 - word.data()), value)) {
-        return reader.Error(absl::StrCat("the value of '", word, "' ", wrong));
+        return reader.Error(absl::StrCat("expected index:value, got '", word,
+                                         "', whose value ", wrong));
       }
       if (keep && !beyond) {
         kept.column.push_back(static_cast<int32_t>(index - 1));
@@ -154,18 +157,19 @@ absl::StatusOr<Examples<T>> Parse(const LibsvmOptions& options,
   }
   if (rows == 0) {
     return absl::InvalidArgumentError(
-        absl::StrCat(options.path, ": holds no rows"));
+        absl::StrCat(options.path, ": the file has no rows"));
   }
   if (options.features == 0 && highest < 0) {
     return absl::InvalidArgumentError(absl::StrCat(
-        options.path, ": no row has a feature; say how many there are"));
+        options.path,
+        ": no row has a feature; set features to the number of features"));
   }
   PARLEY_RETURN_IF_ERROR(filter.Check(rows));
   if (base.zero()) {
     if (highest >= limit && !(options.skip_others && options.zero_based)) {
       return absl::InvalidArgumentError(
-          absl::StrCat(options.path, ": its indices go from 0 to ", highest,
-                       ", which are ", highest + 1, " features, not ", limit));
+          absl::StrCat(options.path, ": expected ", limit, " features, got ",
+                       highest + 1, " (indices 0 to ", highest, ")"));
     }
     for (int32_t& column : kept.column) ++column;
   }
@@ -213,7 +217,9 @@ absl::StatusOr<SourceTargets> LoadLibsvmTargets(const LibsvmOptions& options) {
                           Parse<double>(options, none, &told));
   targets.features = parsed.features;
   targets.zero_based = told.zero_based;
-  if (told.zero_based) targets.notes.push_back("its first column is 0, not 1");
+  if (told.zero_based) {
+    targets.notes.push_back("feature indices start at 0, not 1");
+  }
   return targets;
 }
 

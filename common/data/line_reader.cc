@@ -38,7 +38,8 @@ absl::Status LineReader::Begin() {
   absl::string_view text(buffer_.data(), filled_);
   if (IsUtf32(text)) {
     return absl::InvalidArgumentError(absl::StrCat(
-        file_->path(), ": is encoded in UTF-32; save it as UTF-8 or UTF-16"));
+        file_->path(),
+        ": the file is encoded in UTF-32; save it as UTF-8 or UTF-16"));
   }
   const bool little = absl::StartsWith(text, "\xFF\xFE");
   if (little || absl::StartsWith(text, "\xFE\xFF")) {
@@ -121,7 +122,7 @@ absl::StatusOr<bool> LineReader::Next() {
     if (filled_ == buffer_.size()) {
       if (filled_ >= kLongestLine) {
         ++number_;
-        return Error("a line of over 256 MiB: not a text file?");
+        return Error("the line exceeds 256 MiB; is this a text file?");
       }
       buffer_.resize(2 * filled_);
     }

@@ -1,4 +1,4 @@
-// The lines of a text file.
+// Reads a text file line by line.
 #ifndef PARLEY_COMMON_DATA_LINE_READER_H_
 #define PARLEY_COMMON_DATA_LINE_READER_H_
 
@@ -12,25 +12,25 @@
 
 namespace parley {
 
-// Numbered from 1, without their ends (LF, CRLF or, where there is no LF, CR)
-// and without a byte order mark. UTF-16 that has one becomes UTF-8; other bytes
-// stay as they are. Thread-compatible.
+// Lines are numbered from 1 and exclude the byte order mark and line ending
+// (LF, CRLF, or CR if there is no LF). UTF-16 with a byte order mark is
+// converted to UTF-8; other bytes are unchanged. Thread-compatible.
 class LineReader {
  public:
-  // Statuses as InputFile::Open and Read.
+  // Passes on InputFile's errors. Returns InvalidArgument for UTF-32.
   static absl::StatusOr<LineReader> Open(const std::string& path);
 
-  // Goes to the next line; false after the last. InvalidArgument: a line over
-  // 256 MiB; otherwise as InputFile::Read.
+  // Advances to the next line, or returns false at the end. Returns
+  // InvalidArgument if a line exceeds 256 MiB. Passes on InputFile's errors.
   absl::StatusOr<bool> Next();
   // Valid until the next call of Next().
   absl::string_view line() const { return line_; }
   int64_t number() const { return number_; }
   bool utf16() const { return utf16_ != kNo; }
-  // How much of the file is behind the line, 0..1; 0: not known.
+  // Returns the fraction of the file read so far, or 0 if it is unknown.
   double share() const;
 
-  // InvalidArgument "path:line: what".
+  // Returns InvalidArgument with the message "path:line: what".
   absl::Status Error(absl::string_view what) const;
 
  private:
@@ -38,20 +38,20 @@ class LineReader {
 
   explicit LineReader(std::unique_ptr<InputFile> file);
   absl::Status Begin();
-  // Reads on behind what the buffer holds, and tells whether that is the end.
+  // Appends more of the file to the buffer and updates at_end_.
   absl::Status Fill();
-  // Appends to the buffer what it can of raw_, and leaves the rest there.
+  // Moves the complete characters of raw_ to the buffer, as UTF-8.
   void Decode();
 
   std::unique_ptr<InputFile> file_;
   std::string buffer_;
-  size_t position_ = 0;  // of the next line in the buffer
-  size_t filled_ = 0;    // bytes of the buffer that hold text
-  uint64_t read_ = 0;    // from the file
-  bool at_end_ = false;  // nothing is left in the file
-  char end_ = '\n';      // of a line
+  size_t position_ = 0;  // The next line's offset in the buffer.
+  size_t filled_ = 0;    // Bytes of text in the buffer.
+  uint64_t read_ = 0;    // Bytes read from the file.
+  bool at_end_ = false;  // Whether the whole file has been read.
+  char end_ = '\n';      // The line terminator.
   Utf16 utf16_ = kNo;
-  std::string raw_;  // UTF-16 that is not in the buffer yet
+  std::string raw_;  // UTF-16 that is not yet decoded.
   absl::string_view line_;
   int64_t number_ = 0;
 };

@@ -98,20 +98,20 @@ absl::StatusOr<Partition> Make(const DirichletPartition& options, int64_t parts,
                                absl::Span<const double> targets, Rng& rng) {
   if (!(options.alpha >= 1e-6 && options.alpha <= 1e9)) {
     return absl::InvalidArgumentError(absl::StrCat(
-        "dirichlet.alpha is ", options.alpha, "; allowed: 1e-6 to 1e9"));
+        "dirichlet.alpha must be from 1e-6 to 1e9, got ", options.alpha));
   }
   const int64_t rows = static_cast<int64_t>(targets.size());
   if (options.min_rows < 1 || options.min_rows > rows / parts) {
     return absl::InvalidArgumentError(absl::StrCat(
-        "dirichlet.min_rows is ", options.min_rows, "; with ", rows,
-        " rows for ", parts, " parts, allowed: 1 to ", rows / parts));
+        "dirichlet.min_rows must be from 1 to ", rows / parts, " for ", rows,
+        " rows in ", parts, " partitions, got ", options.min_rows));
   }
   std::map<double, std::vector<int64_t>> by_label;
   for (int64_t row = 0; row < rows; ++row) {
     if (targets[row] != std::floor(targets[row])) {
       return absl::InvalidArgumentError(absl::StrCat(
           "a Dirichlet partition needs class labels, but the target of row ",
-          row, " (from 0) is ", targets[row]));
+          row, " (counting from 0) is ", targets[row]));
     }
     by_label[targets[row]].push_back(row);
   }
@@ -139,8 +139,8 @@ absl::StatusOr<Partition> Make(const ShardPartition& options, int64_t parts,
   const int64_t rows = static_cast<int64_t>(targets.size());
   if (options.per_part < 1 || options.per_part > rows / parts) {
     return absl::InvalidArgumentError(absl::StrCat(
-        "shards.per_part is ", options.per_part, "; with ", rows, " rows for ",
-        parts, " parts, allowed: 1 to ", rows / parts));
+        "shards.per_part must be from 1 to ", rows / parts, " for ", rows,
+        " rows in ", parts, " partitions, got ", options.per_part));
   }
   std::vector<int64_t> order = Shuffled(rows, rng);
   std::stable_sort(order.begin(), order.end(), [&](int64_t a, int64_t b) {
@@ -194,7 +194,7 @@ absl::StatusOr<Partition> Make(const PowerLawPartition& options, int64_t parts,
                                absl::Span<const double> targets, Rng& rng) {
   if (!(options.exponent >= 0 && options.exponent <= 1000)) {
     return absl::InvalidArgumentError(absl::StrCat(
-        "power_law.exponent is ", options.exponent, "; allowed: 0 to 1000"));
+        "power_law.exponent must be from 0 to 1000, got ", options.exponent));
   }
   const int64_t rows = static_cast<int64_t>(targets.size());
   return Deal(Shuffled(rows, rng),
@@ -206,8 +206,8 @@ absl::Status CheckNoneEmpty(absl::string_view where,
   for (size_t i = 0; i < partition.size(); ++i) {
     if (partition[i].empty()) {
       return absl::InvalidArgumentError(absl::StrCat(
-          where, ": part ", i, " has no row, though there is a part ",
-          partition.size() - 1));
+          where, ": partition ", i, " is empty; every partition from 0 to ",
+          partition.size() - 1, " needs at least one row"));
     }
   }
   return absl::OkStatus();
@@ -229,18 +229,21 @@ absl::StatusOr<Partition> Make(const IndexFilePartition& options, int64_t,
     const char* const end = line.data() + line.size();
     const auto parsed = std::from_chars(line.data(), end, part);
     if (parsed.ec != std::errc() || parsed.ptr != end || part < 0) {
-      return reader.Error(absl::StrCat("'", line.substr(0, 40),
-                                       "' is no part number from 0 on"));
+      return reader.Error(absl::StrCat(
+          "expected a partition number from 0 to ",
+          std::min(rows, kMaxParts) - 1, ", got ",
+          line.empty() ? "an empty line"
+                       : absl::StrCat("'", line.substr(0, 40), "'")));
     }
     if (part >= std::min(rows, kMaxParts)) {
-      return reader.Error(
-          absl::StrCat("part ", part, " cannot be: at most ", kMaxParts,
-                       " parts are allowed, none may be empty, and there are ",
-                       rows, " rows"));
+      return reader.Error(absl::StrCat(
+          "expected a partition number from 0 to ",
+          std::min(rows, kMaxParts) - 1, ", got ", part, " (the data has ",
+          rows, " rows, and no partition may be empty)"));
     }
     if (row == rows) {
-      return reader.Error(
-          absl::StrCat("more lines than the ", rows, " rows of the data"));
+      return reader.Error(absl::StrCat("expected ", rows,
+                                       " lines, one per data row, got more"));
     }
     if (part >= static_cast<int64_t>(partition.size())) {
       partition.resize(part + 1);
@@ -249,7 +252,7 @@ absl::StatusOr<Partition> Make(const IndexFilePartition& options, int64_t,
   }
   if (row < rows) {
     return absl::InvalidArgumentError(absl::StrCat(
-        path, ": has ", row, " lines for the ", rows, " rows of the data"));
+        path, ": expected ", rows, " lines, one per data row, got ", row));
   }
   PARLEY_RETURN_IF_ERROR(CheckNoneEmpty(path, partition));
   return partition;
@@ -274,7 +277,7 @@ absl::StatusOr<Partition> Make(const FeatureShiftPartition& options,
                                Rng& rng) {
   if (!(options.strength >= 0 && options.strength <= 1)) {
     return absl::InvalidArgumentError(absl::StrCat(
-        "feature_shift.strength is ", options.strength, "; allowed: 0 to 1"));
+        "feature_shift.strength must be from 0 to 1, got ", options.strength));
   }
   PARLEY_CHECK(options.places.size() == targets.size());
   const int64_t rows = static_cast<int64_t>(targets.size());
@@ -302,21 +305,22 @@ absl::StatusOr<Partition> Make(const GroupPartition& options, int64_t,
                                absl::Span<const double> targets, Rng&) {
   const std::vector<int64_t>& groups = options.groups;
   if (groups.size() != targets.size()) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        groups.size(), " rows are told their part, of ", targets.size()));
+    return absl::InvalidArgumentError(
+        absl::StrCat("expected a partition for each of the ", targets.size(),
+                     " rows, got ", groups.size()));
   }
   const int64_t highest = *std::max_element(groups.begin(), groups.end());
   if (highest >= kMaxParts) {
     return absl::InvalidArgumentError(
-        absl::StrCat("the rows are told ", highest + 1, " parts; at most ",
-                     kMaxParts, " are allowed"));
+        absl::StrCat("partitioning by column gives ", highest + 1,
+                     " partitions; the maximum is ", kMaxParts));
   }
   Partition partition(highest + 1);
   for (size_t row = 0; row < groups.size(); ++row) {
     PARLEY_CHECK(groups[row] >= 0);
     partition[groups[row]].push_back(static_cast<int64_t>(row));
   }
-  PARLEY_RETURN_IF_ERROR(CheckNoneEmpty("the rows' groups", partition));
+  PARLEY_RETURN_IF_ERROR(CheckNoneEmpty("partitioning by column", partition));
   return partition;
 }
 
@@ -326,14 +330,14 @@ absl::StatusOr<Partition> MakePartition(const PartitionOptions& options,
                                         absl::Span<const double> targets,
                                         uint64_t seed) {
   const int64_t rows = static_cast<int64_t>(targets.size());
-  if (rows == 0) return absl::InvalidArgumentError("there are no rows");
+  if (rows == 0) return absl::InvalidArgumentError("the data set has no rows");
   const int64_t most = std::min(rows, kMaxParts);
   const bool told = std::holds_alternative<IndexFilePartition>(options.kind) ||
                     std::holds_alternative<GroupPartition>(options.kind);
   if (!told && (options.parts < 1 || options.parts > most)) {
     return absl::InvalidArgumentError(
-        absl::StrCat("data.partition.parts is ", options.parts, "; with ", rows,
-                     " rows, allowed: 1 to ", most));
+        absl::StrCat("data.partition.parts must be from 1 to ", most, " for ",
+                     rows, " rows, got ", options.parts));
   }
   Rng rng(seed, "partition");
   PARLEY_ASSIGN_OR_RETURN(Partition partition,

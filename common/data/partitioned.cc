@@ -29,7 +29,7 @@ absl::StatusOr<std::vector<int64_t>> LoadGroups(const DataPlan& plan) {
   auto* const csv = std::get_if<CsvOptions>(&source.kind);
   if (csv == nullptr) {
     return absl::InvalidArgumentError(
-        "only CSV files have a column to hold rows out by");
+        "data.held_out_by_column requires a CSV file");
   }
   if (!csv->group.empty()) csv->ignore.push_back(csv->group);
   csv->group = plan.held_out_column;
@@ -106,7 +106,7 @@ Dataset<T> Partitioned<T>::Training() const {
 absl::StatusOr<PlannedData> PlanData(const DataPlan& plan, TargetKind kind) {
   if (!(plan.held_out >= 0 && plan.held_out < 1)) {
     return absl::InvalidArgumentError(absl::StrCat(
-        "held_out is ", plan.held_out, "; allowed: at least 0 and under 1"));
+        "held_out must be at least 0 and less than 1, got ", plan.held_out));
   }
   PARLEY_ASSIGN_OR_RETURN(SourceTargets targets, LoadTargets(plan.source));
   PARLEY_ASSIGN_OR_RETURN(
@@ -146,7 +146,7 @@ absl::StatusOr<PartData<T>> LoadPart(const DataPlan& plan,
   const auto parts = static_cast<int64_t>(planned.partition.size());
   if (part < 0 || part >= parts) {
     return absl::InvalidArgumentError(absl::StrCat(
-        "part ", part, " is wanted, but the parts are 0 to ", parts - 1));
+        "expected a partition number from 0 to ", parts - 1, ", got ", part));
   }
   const std::vector<int64_t>& rows = planned.partition[part];
   PARLEY_ASSIGN_OR_RETURN(Examples<T> examples,

@@ -42,8 +42,9 @@ class RowFilter {
     if (every_ || rows_.empty() || rows_.back() < total) {
       return absl::OkStatus();
     }
-    return absl::InvalidArgumentError(
-        absl::StrCat("row ", rows_.back(), " is wanted of ", total, " rows"));
+    return absl::InvalidArgumentError(absl::StrCat(
+        "cannot load row ", rows_.back(),
+        " (counting from 0): the data set has only ", total, " rows"));
   }
 
  private:

@@ -108,12 +108,12 @@ absl::StatusOr<Dataset<T>> LoadTestSet(DataSource source,
   if (examples.features != train.features) {
     return absl::InvalidArgumentError(
         absl::StrCat("the test set has ", examples.features,
-                     " features, the training set ", train.features));
+                     " features, but the training set has ", train.features));
   }
   if (absl::Status s = classes.Apply(absl::MakeSpan(examples.target));
       !s.ok()) {
     return absl::InvalidArgumentError(
-        absl::StrCat("the test set: ", s.message()));
+        absl::StrCat("invalid test set: ", s.message()));
   }
   return Dataset<T>(std::move(examples));
 }

@@ -57,9 +57,9 @@ absl::Status Copy(int from, const std::string& path, int to) {
     if (got == 0 && !any) {
       return absl::FailedPreconditionError(absl::StrCat(
           path,
-          ": nothing came through this pipe: the command before it failed, or "
-          "another program has read it. Where several are to read it, as a "
-          "run's clients do, save it as a file"));
+          ": the pipe is empty: the command that writes to it failed, or "
+          "another program has already read it. If several programs need the "
+          "data, such as a run's clients, save it to a file"));
     }
     if (got == 0) return absl::OkStatus();
     any = true;
@@ -67,8 +67,9 @@ absl::Status Copy(int from, const std::string& path, int to) {
       const ssize_t put = write(to, block.data() + done, got - done);
       if (put < 0 && errno == EINTR) continue;
       if (put < 0) {
-        return Wrong(absl::StatusCode::kResourceExhausted,
-                     absl::StrCat(path, " cannot be kept in $TMPDIR"));
+        return Wrong(
+            absl::StatusCode::kResourceExhausted,
+            absl::StrCat("cannot copy the pipe ", path, " to $TMPDIR"));
       }
       done += put;
     }

@@ -1,5 +1,4 @@
-// Pipes as files: what comes through one is kept, so that it can be read as
-// often as a file.
+// Copies a pipe to a temporary file, so that it can be read repeatedly.
 #ifndef PARLEY_COMMON_DATA_SPOOLED_PIPE_H_
 #define PARLEY_COMMON_DATA_SPOOLED_PIPE_H_
 
@@ -10,10 +9,11 @@
 
 namespace parley {
 
-// `info` is what stat says of `pipe`. Reads it to its end, once in this
-// process' life, into a file of $TMPDIR that has no name. Returns a descriptor
-// of its own at the beginning of that file, which the caller closes.
-// FailedPrecondition: it cannot be read; ResourceExhausted: nor kept.
+// Returns a new descriptor, which the caller closes, at the start of a copy of
+// `pipe`. `info` is the pipe's stat. The first call per pipe in a process reads
+// it to its end into an unlinked file in $TMPDIR. Returns FailedPrecondition if
+// the pipe is empty or unreadable, and ResourceExhausted if it cannot be
+// stored.
 absl::StatusOr<int> OpenPipe(const DataPath& pipe, const struct stat& info);
 
 }  // namespace parley

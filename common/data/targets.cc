@@ -18,8 +18,8 @@ namespace parley {
 namespace {
 
 absl::Status BadTarget(double value, int64_t row, absl::string_view what) {
-  return absl::InvalidArgumentError(
-      absl::StrCat("the target ", value, " of row ", row, " (from 0) ", what));
+  return absl::InvalidArgumentError(absl::StrCat(
+      "the target ", value, " of row ", row, " (counting from 0) ", what));
 }
 
 constexpr double kWholeDoubles = 9007199254740992.0;
@@ -44,7 +44,7 @@ std::string Listed(absl::Span<const std::string> names) {
 absl::StatusOr<TargetMap> TargetMap::Create(TargetKind kind,
                                             absl::Span<const double> targets) {
   if (targets.empty()) {
-    return absl::InvalidArgumentError("there are no rows");
+    return absl::InvalidArgumentError("the data set has no rows");
   }
   TargetMap map;
   map.kind_ = kind;
@@ -55,17 +55,18 @@ absl::StatusOr<TargetMap> TargetMap::Create(TargetKind kind,
     if (!std::isfinite(y)) return BadTarget(y, row, "is not finite");
     if (kind == TargetKind::kReal) continue;
     if (kind == TargetKind::kClass && y != std::floor(y)) {
-      return BadTarget(y, row, "is no integer, as a class label must be");
+      return BadTarget(y, row, "is not an integer class label");
     }
     if (y < 0 || y > kMaxClass) as_they_are = false;
     labels.insert(y);
     if (kind == TargetKind::kSign && labels.size() > 2) {
-      return BadTarget(y, row, "is a third label, but the model is binary");
+      return BadTarget(y, row,
+                       "is a third distinct label, but the model is binary");
     }
     if (labels.size() > kMaxClass) {
       return BadTarget(y, row,
-                       absl::StrCat("is label number ", labels.size(),
-                                    "; at most ", kMaxClass, " are allowed"));
+                       absl::StrCat("exceeds the maximum of ", kMaxClass,
+                                    " distinct labels"));
     }
   }
   if (kind == TargetKind::kReal) return map;
@@ -77,7 +78,8 @@ absl::StatusOr<TargetMap> TargetMap::Create(TargetKind kind,
     const double only = *labels.begin();
     if (only != -1 && only != 0 && only != 1) {
       return BadTarget(only, 0,
-                       "is the only label there is, and not -1, 0 or 1");
+                       "is the only label in the data, so a binary model "
+                       "requires it to be -1, 0 or 1");
     }
     labels.insert(only == 1 ? -1 : 1);
   }
@@ -96,7 +98,7 @@ absl::StatusOr<TargetMap> TargetMap::CreateFor(
     return absl::InvalidArgumentError(
         absl::StrCat("the targets are text, such as \"",
                      absl::CEscape(source.labels[0].substr(0, 40)),
-                     "\", but the model wants numbers"));
+                     "\", but the model expects numbers"));
   }
   PARLEY_ASSIGN_OR_RETURN(TargetMap map, Create(kind, source.values));
   if (kind == TargetKind::kClass && map.labels_.empty()) {
@@ -109,11 +111,11 @@ absl::StatusOr<TargetMap> TargetMap::CreateNamed(
     TargetKind kind, const SourceTargets& source,
     absl::Span<const std::string> names) {
   if (source.values.empty()) {
-    return absl::InvalidArgumentError("there are no rows");
+    return absl::InvalidArgumentError("the data set has no rows");
   }
   if (kind == TargetKind::kSign && names.size() != 2) {
     return absl::InvalidArgumentError(absl::StrCat(
-        names.size(), " classes are named, but the model is binary"));
+        "expected 2 class names for a binary model, got ", names.size()));
   }
   std::map<std::string, int64_t> by_text, by_letters;
   std::map<double, int64_t> by_value;
@@ -153,9 +155,9 @@ absl::StatusOr<TargetMap> TargetMap::CreateNamed(
     } else if (IsLabelNumber(label, value) && by_value.contains(value)) {
       add(static_cast<double>(i), by_value[value]);
     } else {
-      return absl::InvalidArgumentError(absl::StrCat(
-          "the label \"", absl::CEscape(label.substr(0, 40)),
-          "\" is none of the run's classes, which are ", Listed(names)));
+      return absl::InvalidArgumentError(
+          absl::StrCat("the label \"", absl::CEscape(label.substr(0, 40)),
+                       "\" is not one of the run's classes: ", Listed(names)));
     }
   }
   return map;
@@ -203,7 +205,7 @@ absl::Status TargetMap::Apply(absl::Span<T> targets) const {
     if (labels_.empty()) {
       if (y != std::floor(y) || y < 0 || y >= static_cast<double>(classes_)) {
         return BadTarget(
-            y, row, absl::StrCat("is none of the classes 0 to ", classes_ - 1));
+            y, row, absl::StrCat("is not a class from 0 to ", classes_ - 1));
       }
       continue;
     }
@@ -212,12 +214,13 @@ absl::Status TargetMap::Apply(absl::Span<T> targets) const {
         labels_.begin(), labels_.end(), y,
         [](double label, double y) { return static_cast<T>(label) < y; });
     if (found == labels_.end() || static_cast<T>(*found) != targets[row]) {
-      return BadTarget(y, row,
-                       "is a label that the training set does not have");
+      return BadTarget(y, row, "is not a label of the training set");
     }
     if (found + 1 != labels_.end() &&
         static_cast<T>(found[1]) == targets[row]) {
-      return BadTarget(y, row, "is two labels in this precision");
+      return BadTarget(y, row,
+                       "matches two labels after rounding to the model's "
+                       "floating-point precision");
     }
     const int64_t place = found - labels_.begin();
     const auto index =

@@ -54,7 +54,9 @@ bool OnlySeemsUtf16(absl::string_view bytes) {
 
 std::string Decoded(const std::string& path, std::string bytes) {
   if (!OnlySeemsUtf16(bytes)) return DecodeMarkedText(std::move(bytes));
-  LogWarning(path, ": begins like UTF-16 but is not, and is read as bytes");
+  LogWarning(path,
+             ": the file has a UTF-16 byte order mark but is not valid UTF-16; "
+             "reading it as bytes");
   return bytes;
 }
 
@@ -76,11 +78,11 @@ absl::StatusOr<std::string> ReadWhole(const std::string& path) {
 absl::Status CheckOptions(const TextOptions& options) {
   if (options.context < 1 || options.context > kMaxContext) {
     return absl::InvalidArgumentError(absl::StrCat(
-        "context is ", options.context, "; allowed: 1 to ", kMaxContext));
+        "context must be from 1 to ", kMaxContext, ", got ", options.context));
   }
   if (options.stride < 1) {
     return absl::InvalidArgumentError(
-        absl::StrCat("stride is ", options.stride, "; allowed: 1 or more"));
+        absl::StrCat("stride must be at least 1, got ", options.stride));
   }
   return absl::OkStatus();
 }
@@ -90,9 +92,9 @@ absl::StatusOr<Characters> Read(const TextOptions& options) {
   PARLEY_ASSIGN_OR_RETURN(const std::string text, ReadWhole(options.path));
   const auto length = static_cast<int64_t>(text.size());
   if (length <= options.context) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        options.path, ": has ", length, " bytes, but the first example takes ",
-        options.context + 1));
+    return absl::InvalidArgumentError(
+        absl::StrCat(options.path, ": expected at least ", options.context + 1,
+                     " bytes of text (context + 1), got ", length));
   }
   Characters characters;
   characters.rows = (length - options.context - 1) / options.stride + 1;
@@ -109,11 +111,11 @@ absl::StatusOr<Characters> Read(const TextOptions& options) {
     if (i < 0) {
       const auto line = std::count(
           text.begin(), text.begin() + characters.index.size(), '\n');
-      return absl::InvalidArgumentError(
-          absl::StrCat(options.path, ":", line + 1, ": the character \"",
-                       absl::CEscape(absl::string_view(&c, 1)), "\" (byte ",
-                       static_cast<uint8_t>(c), ") is none of the ",
-                       characters.alphabet.size(), " of the alphabet"));
+      return absl::InvalidArgumentError(absl::StrCat(
+          options.path, ":", line + 1, ": expected one of the ",
+          characters.alphabet.size(), " characters of the alphabet, got \"",
+          absl::CEscape(absl::string_view(&c, 1)), "\" (byte ",
+          static_cast<uint8_t>(c), ")"));
     }
     characters.index.push_back(static_cast<uint8_t>(i));
   }

@@ -19,7 +19,8 @@ absl::StatusOr<std::unique_ptr<Unpacker>> Unpacker::Start(
     const std::string& program, int input) {
   int ends[2];
   if (pipe2(ends, O_CLOEXEC) != 0) {
-    return absl::ErrnoToStatus(errno, "no pipe to unpack a file by");
+    return absl::ErrnoToStatus(errno,
+                               "cannot create a pipe to decompress the file");
   }
   posix_spawn_file_actions_t actions;
   posix_spawn_file_actions_init(&actions);
@@ -40,8 +41,8 @@ absl::StatusOr<std::unique_ptr<Unpacker>> Unpacker::Start(
   }
   close(ends[0]);
   return absl::FailedPreconditionError(absl::StrCat(
-      "is packed with ", program, ", and that program cannot be run (",
-      std::strerror(wrong), "): install it, or unpack the file elsewhere"));
+      "cannot run ", program, " to decompress the file (", std::strerror(wrong),
+      "); install it, or decompress the file on another machine"));
 }
 
 Unpacker::~Unpacker() {
@@ -59,7 +60,7 @@ absl::Status Unpacker::Finish() {
   process_ = 0;
   if (status != 0) {
     end_ = absl::DataLossError(absl::StrCat(
-        "the ", program_, " data is cut off, damaged or not to be read"));
+        "the ", program_, " data is truncated, corrupt or unreadable"));
   }
   return end_;
 }

@@ -1,4 +1,4 @@
-// A program that unpacks a file, at its other end.
+// A child process that decompresses a file into a pipe.
 #ifndef PARLEY_COMMON_DATA_UNPACKER_H_
 #define PARLEY_COMMON_DATA_UNPACKER_H_
 
@@ -15,18 +15,18 @@ namespace parley {
 // Thread-compatible.
 class Unpacker {
  public:
-  // Runs `program -dc`, which reads `input` from its present place on; borrowed
-  // for the call. FailedPrecondition: it is not installed.
+  // Runs `program -dc` on the descriptor `input`, from its current offset. The
+  // caller keeps `input`. Returns FailedPrecondition if `program` cannot run.
   static absl::StatusOr<std::unique_ptr<Unpacker>> Start(
       const std::string& program, int input);
-  // Ends the program where it has not ended.
+  // Kills the program if it is still running.
   ~Unpacker();
   Unpacker(const Unpacker&) = delete;
   Unpacker& operator=(const Unpacker&) = delete;
 
-  // What it writes; whoever takes it closes it.
+  // Returns the descriptor of the program's output, which the caller closes.
   int TakeOutput() { return std::exchange(output_, -1); }
-  // After the last byte: DataLoss where that was not all.
+  // Call after reading all output. Returns DataLoss if the program failed.
   absl::Status Finish();
 
  private:
@@ -34,8 +34,8 @@ class Unpacker {
       : program_(std::move(program)), process_(process), output_(output) {}
 
   const std::string program_;
-  pid_t process_;  // 0: it has ended
-  int output_;     // -1: taken
+  pid_t process_;  // 0 after it has ended.
+  int output_;     // -1 after TakeOutput.
   absl::Status end_;
 };
 

@@ -91,12 +91,12 @@ TEST(ArraysTest, AFolderHoldsAnArrayOrSomeRowsInEachFile) {
   EXPECT_THAT(e.dense, ElementsAre(1, 2, 3, 4));
   EXPECT_THAT(e.target, ElementsAre(7, 8));
   EXPECT_THAT(LoadArrays<float>({.path = folder, .inputs = {"a", "b"}}),
-              StatusIs(kInvalid, "has no array a; there are x, y"));
+              StatusIs(kInvalid, "array a is missing; found x, y"));
   EXPECT_THAT(LoadArrays<float>({.path = folder, .target = "label"}),
-              StatusIs(kInvalid, "has no array label; there are x, y"));
+              StatusIs(kInvalid, "array label is missing; found x, y"));
   SaveNpy(folder + "/z.npy", "3,", {7, 8, 9});
   EXPECT_THAT(LoadArrays<float>({.path = folder}),
-              StatusIs(kInvalid, "z has 3 rows, others 2"));
+              StatusIs(kInvalid, "z has 3 rows, but the other arrays have 2"));
 
   const std::string shards = NewPath("shards");
   std::filesystem::create_directory(shards);
@@ -108,7 +108,7 @@ TEST(ArraysTest, AFolderHoldsAnArrayOrSomeRowsInEachFile) {
   EXPECT_THAT(e.target, ElementsAre(1, 1));
   std::filesystem::copy(folder + "/y.npy", shards + "/y.npy");
   EXPECT_THAT(LoadArrays<float>({.path = shards}),
-              StatusIs(kInvalid, "keep them apart"));
+              StatusIs(kInvalid, "mixes .npy files"));
 }
 
 TEST(ArraysTest, ImagesTellTheirShape) {

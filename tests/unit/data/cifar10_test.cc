@@ -74,7 +74,7 @@ TEST_F(Cifar10Test, KeepsTheRowsAskedForAcrossFiles) {
   EXPECT_THAT(none.dense, IsEmpty());
   const std::vector<int64_t> beyond = {3};
   EXPECT_THAT(LoadCifar10<float>(options, RowFilter(beyond)),
-              StatusIs(kInvalid, "row 3 is wanted of 3"));
+              StatusIs(kInvalid, "cannot load row 3"));
 }
 
 TEST_F(Cifar10Test, NamesTheRecordThatIsWrong) {
@@ -86,16 +86,22 @@ TEST_F(Cifar10Test, NamesTheRecordThatIsWrong) {
               LoadCifar10<float>(options).status());
     return LoadCifar10<float>(options);
   };
-  EXPECT_THAT(
-      load(two_ + Record(10, 0)),
-      StatusIs(kInvalid, "2: record 2 (from 1) has label 10; allowed: 0 to 9"));
+  EXPECT_THAT(load(two_ + Record(10, 0)),
+              StatusIs(kInvalid,
+                       "2: record 2 (counting from 1): expected a label from 0 "
+                       "to 9, got 10"));
   EXPECT_THAT(load(Record('\xff', 0)),
-              StatusIs(kInvalid, "2: record 1 (from 1) has label 255"));
+              StatusIs(kInvalid,
+                       "2: record 1 (counting from 1): expected a label from 0 "
+                       "to 9, got 255"));
   EXPECT_THAT(
       load(two_ + std::string(3072, '\0')),
-      StatusIs(kInvalid, "2: record 2 (from 1) has 3072 bytes, not 3073"));
-  EXPECT_THAT(load(""),
-              StatusIs(kInvalid, "2: record 1 (from 1) has 0 bytes, not 3073"));
+      StatusIs(kInvalid,
+               "2: record 2 (counting from 1): expected 3073 bytes, got 3072"));
+  EXPECT_THAT(
+      load(""),
+      StatusIs(kInvalid,
+               "2: record 1 (counting from 1): expected 3073 bytes, got 0"));
   EXPECT_THAT(LoadCifar10<float>({}), StatusIs(kInvalid, "no CIFAR-10 files"));
   EXPECT_THAT(LoadCifar10<float>({{files_.Path("none")}}),
               StatusIs(absl::StatusCode::kNotFound, "none"));
@@ -108,7 +114,7 @@ TEST_F(Cifar10Test, ReportsGzipThatIsCutOff) {
   std::string cut = files_.Read("whole");
   cut.resize(cut.size() / 2);
   EXPECT_THAT(LoadCifar10<float>({{files_.Write("cut", cut)}}),
-              StatusIs(absl::StatusCode::kDataLoss, "cut off"));
+              StatusIs(absl::StatusCode::kDataLoss, "truncated"));
 }
 
 TEST_F(Cifar10Test, TellsTheShapeOfItsImages) {

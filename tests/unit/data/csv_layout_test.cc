@@ -93,7 +93,7 @@ TEST_F(CsvLayoutTest, QuotedTextMayGoOverLines) {
              options);
   EXPECT_THAT(
       Load("n,a,y\n\"fine\nday,1,1\nx,1,0\n", options),
-      StatusIs(kInvalid, "t.csv:2: the quote of field 1 is not closed"));
+      StatusIs(kInvalid, "t.csv:2: expected a closing quote in field 1"));
 }
 
 TEST_F(CsvLayoutTest, YesAndTrueAreNumbers) {
@@ -115,35 +115,33 @@ TEST_F(CsvLayoutTest, TextBecomesUtf8) {
                                                    "€"));
   EXPECT_THAT(t.columns, ElementsAre("größe"));
   EXPECT_THAT(t.labels, ElementsAre("müde", "wach"));
-  EXPECT_THAT(t.notes, Contains(HasSubstr("read as Windows-1252")));
+  EXPECT_THAT(t.notes, Contains(HasSubstr("Windows-1252")));
 }
 
 TEST_F(CsvLayoutTest, SaysWhatItRecognised) {
   EXPECT_THAT(Notes("a,b,y\n0.5,-2,1\n"), IsEmpty());
-  EXPECT_THAT(
-      Notes("t\n\na;b;y\n0,5;-2;1\n"),
-      ElementsAre("line 3 names the columns; what is above it is passed "
-                  "over",
-                  "its numbers have a decimal comma, as in 0,5",
-                  "semicolons separate its fields"));
+  EXPECT_THAT(Notes("t\n\na;b;y\n0,5;-2;1\n"),
+              ElementsAre(HasSubstr("line 3 as the header"),
+                          HasSubstr("decimal comma, as in 0,5"),
+                          HasSubstr("semicolons")));
   EXPECT_THAT(Notes(",a,y\n0,0.5,1\n"),
-              ElementsAre("column 1 has no name, and is passed over"));
-  EXPECT_THAT(Notes("a,Y\n0.5,1\n"), ElementsAre("its column Y is y"));
+              ElementsAre(HasSubstr("skipping column 1")));
+  EXPECT_THAT(Notes("a,Y\n0.5,1\n"), ElementsAre(HasSubstr("column Y as y")));
   EXPECT_THAT(Notes("Unnamed: 0,a,y\n0,0.5,1\n"),
-              ElementsAre(HasSubstr("looks like an index that pandas wrote")));
+              ElementsAre(HasSubstr("pandas index")));
 }
 
 TEST_F(CsvLayoutTest, AFileWithoutAHeaderIsRefusedOrDoubted) {
   const std::string iris = "5.1,3.5,setosa\n7.0,3.2,versicolor\n";
   EXPECT_THAT(Load(iris, {.target = "setosa"}),
               StatusIs(kInvalid,
-                       "t.csv:1: this line (5.1, 3.5, setosa, ...) seems to be "
-                       "data, not the names of the columns: where the file has "
-                       "no such line, set header to false"));
-  EXPECT_THAT(Load(iris, {.target = "class"}),
-              StatusIs(kInvalid,
-                       "t.csv:1: no column is called class, and this "
-                       "line (5.1, 3.5, setosa, ...) seems to be"));
+                       "t.csv:1: expected a header, got a line that looks like "
+                       "data (5.1, 3.5, setosa, ...); set header to false"));
+  EXPECT_THAT(
+      Load(iris, {.target = "class"}),
+      StatusIs(kInvalid,
+               "t.csv:1: cannot find column class: expected a header, got a "
+               "line that looks like data (5.1, 3.5, setosa, ...)"));
   ASSERT_OK_AND_ASSIGN(const auto e,
                        Load(iris, {.target = "3", .header = false}));
   EXPECT_EQ(e.rows, 2);
@@ -151,8 +149,7 @@ TEST_F(CsvLayoutTest, AFileWithoutAHeaderIsRefusedOrDoubted) {
               StatusIs(kInvalid, "has no column 4; it has 1, 2, 3"));
   // Somebody may call columns so; pixels are called so by everybody.
   EXPECT_THAT(Notes("39,50,ill\n41,52,well\n", "ill"),
-              ElementsAre(HasSubstr("line 1 (39, 50, ill) is taken for the "
-                                    "names of the columns, though")));
+              ElementsAre(HasSubstr("line 1 (39, 50, ill) as the header")));
   EXPECT_THAT(Notes("0,1,2,y\n0.5,0,0,1\n"), IsEmpty());
   ASSERT_OK(Load("0.25,0.75,y\n1,2,1\n", {.header = true}));
 }
@@ -165,15 +162,16 @@ TEST_F(CsvLayoutTest, ATargetAmongTheDataIsNoHeader) {
 
 TEST_F(CsvLayoutTest, AsksWhereANumberMayBeTwo) {
   constexpr char kAsk[] =
-      "may be a little over one or over a thousand: set decimal_comma";
+      "is ambiguous (decimal or thousands separator); set decimal_comma";
   EXPECT_THAT(Load("a;y\n1.234;0\n2.500;1\n"),
               StatusIs(kInvalid, absl::StrCat("t.csv:2: '1.234' ", kAsk)));
   EXPECT_THAT(Load("a;y\n1,234;0\n"),
               StatusIs(kInvalid, absl::StrCat("t.csv:2: '1,234' ", kAsk)));
-  EXPECT_THAT(Load("a;b;y\n1.5;2;0\n1;2,5;1\n"),
-              StatusIs(kInvalid,
-                       "t.csv:3: numbers are written both as 1.5 (line 2) and "
-                       "as 2,5 (line 3): set decimal_comma"));
+  EXPECT_THAT(
+      Load("a;b;y\n1.5;2;0\n1;2,5;1\n"),
+      StatusIs(kInvalid,
+               "t.csv:3: expected one kind of decimal separator, got both 1.5 "
+               "(line 2) and 2,5 (line 3); set decimal_comma"));
   // Behind the rows that are looked at first.
   std::string late = "a;y\n";
   for (int i = 0; i < 2000; ++i) late += "1;0\n";
@@ -198,14 +196,12 @@ TEST_F(CsvLayoutTest, ListsAllColumnsThatAreNoNumbers) {
       Load(people, {.target = "pay"}),
       StatusIs(
           kInvalid,
-          "t.csv:2: column work: 'State' is not a number. No numbers "
-          "either: edu ('BSc'), hours ('x'). Values are missing in age "
-          "(line 3). Leave such columns out with ignore, write them as "
-          "numbers, or have data { prepare { auto {} } } in the run file "
-          "make a column of 0 and 1 of each of their values (one-hot). "
-          "Leave the column out with ignore, or the rows with "
-          "skip_missing, or have data { prepare { auto {} } } fill in what "
-          "is missing"));
+          "t.csv:2: column work: 'State' is not a number. Other non-numeric "
+          "columns: edu ('BSc'), hours ('x'). Other columns with missing "
+          "values: age (line 3). List non-numeric columns in ignore, convert "
+          "them to numbers, or one-hot encode them with data { prepare { auto "
+          "{} } } in the run file. For missing values, list the column in "
+          "ignore, drop the rows with skip_missing"));
 }
 
 TEST_F(CsvLayoutTest, PassesOverRowsThatLackAValueWhenAsked) {
@@ -216,14 +212,13 @@ TEST_F(CsvLayoutTest, PassesOverRowsThatLackAValueWhenAsked) {
   EXPECT_THAT(e.target, ElementsAre(0, 1));
   options.path = files_.Path("t.csv");
   ASSERT_OK_AND_ASSIGN(const auto t, LoadCsvTargets(options));
-  EXPECT_THAT(t.notes,
-              ElementsAre("3 rows with missing values are passed over"));
+  EXPECT_THAT(t.notes, ElementsAre(HasSubstr("skipped 3 rows")));
   const std::vector<int64_t> second = {1};
   ASSERT_OK_AND_ASSIGN(const auto part,
                        LoadCsv<double>(options, RowFilter(second)));
   EXPECT_THAT(part.dense, ElementsAre(6, 7));
   EXPECT_THAT(Load("a,y\n?,1\n", options),
-              StatusIs(kInvalid, "holds no rows without a missing value"));
+              StatusIs(kInvalid, "no rows without a missing value"));
 }
 
 TEST_F(CsvLayoutTest, SortsFeaturesByNameWhenAsked) {

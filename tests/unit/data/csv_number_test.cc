@@ -30,8 +30,8 @@ TEST(CsvNumberTest, ReadsMarksAsTheFileHasThem) {
       {"12", "12", "12", "12"},
       {"-0.5", "-0.5", "is not", "-0.5"},
       {"-0,5", "is not", "-0.5", "-0.5"},
-      {"1.234", "1.234", "1234", "may be"},
-      {"1,234", "1234", "1.234", "may be"},
+      {"1.234", "1.234", "1234", "is amb"},
+      {"1,234", "1234", "1.234", "is amb"},
       {"1.234,5", "is not", "1234.5", "1234.5"},
       {"1,234.5", "1234.5", "is not", "1234.5"},
       {"1.234.567", "is not", "1.23457e+06", "1.23457e+06"},
@@ -59,7 +59,7 @@ TEST(CsvNumberTest, ReadsMarksAsTheFileHasThem) {
   }
   // Of a file whose commas separate fields.
   EXPECT_EQ(Read("1.234", Decimal::kPerhapsPoint), "1.234");
-  EXPECT_EQ(Read("1,234", Decimal::kPerhapsPoint), "may be");
+  EXPECT_EQ(Read("1,234", Decimal::kPerhapsPoint), "is amb");
 }
 
 // Whatever the bytes are: a number is the same by its marks and by the file's.

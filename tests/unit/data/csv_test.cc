@@ -46,13 +46,13 @@ TEST(CsvLineTest, SaysWhatIsWrong) {
   const auto wrong = [&](absl::string_view line) {
     return SplitCsvLine(line, &fields);
   };
-  EXPECT_EQ(wrong("a,\"b"), "the quote of field 2 is not closed");
-  EXPECT_EQ(wrong("\"a\"\""), "the quote of field 1 is not closed");
+  EXPECT_EQ(wrong("a,\"b"), "expected a closing quote in field 2");
+  EXPECT_EQ(wrong("\"a\"\""), "expected a closing quote in field 1");
   EXPECT_EQ(wrong("\"a\"b,c"),
-            "field 1 goes on after its closing quote; a quote within quotes is "
-            "written twice");
+            "expected a separator after the closing quote of field 1; write a "
+            "quote inside a quoted field as \"\"");
   EXPECT_EQ(wrong("1,a\"b\""),
-            "field 2 has a quote in it, but does not begin with one");
+            "field 2 contains a quote, but does not start with one");
 }
 
 // A byte order mark, quotes, CRLF, empty lines, spaces, no end of the last
@@ -108,7 +108,7 @@ TEST(CsvTest, KeepsTheRowsAskedForAndChecksTheOthers) {
   EXPECT_THAT(e.target, ElementsAre(1, 1));
   const std::vector<int64_t> beyond = {0, 3};
   EXPECT_THAT(LoadCsv<float>(Good(path), RowFilter(beyond)),
-              StatusIs(kInvalid, "row 3 is wanted of 3"));
+              StatusIs(kInvalid, "cannot load row 3"));
 
   const std::string bad = files.Write("b", "x,y\n1,0\nx,1\n");
   const std::vector<int64_t> first = {0};
@@ -151,9 +151,7 @@ TEST(CsvTest, GoesWithAnotherSetByNameOfColumnsAndLabels) {
 
   options.labels = {"o", "p"};
   EXPECT_THAT(LoadCsv<float>(options),
-              StatusIs(kInvalid,
-                       "a:2: column kind: 'q' is a label that the training set "
-                       "does not have"));
+              StatusIs(kInvalid, "a:2: column kind: 'q' is not a label"));
   options.labels.emplace();
   EXPECT_THAT(LoadCsv<float>(options),
               StatusIs(kInvalid, "a:2: column kind: 'q' is not a number"));
@@ -163,7 +161,7 @@ TEST(CsvTest, GoesWithAnotherSetByNameOfColumnsAndLabels) {
   options.columns = {"a", "c"};
   options.ignore = {"c"};
   EXPECT_THAT(LoadCsv<float>(options),
-              StatusIs(kInvalid, "a:1: column c is a feature of the set that"));
+              StatusIs(kInvalid, "a:1: column c is required as a feature"));
 }
 
 TEST(CsvTest, OrdersGroupsByNumberWhereAllAreNumbers) {
@@ -204,21 +202,22 @@ struct Wrong {
 TEST(CsvTest, NamesWhatIsWrongWithALine) {
   TempFiles files;
   for (const Wrong& wrong : std::vector<Wrong>{
-           {"1,2,g", "has 3 fields, but the header names 4 columns"},
-           {"1,2,g,0,", "has 5 fields, but the header names 4 columns"},
-           {",2,g,0", "column a is empty, but no value may be missing"},
-           {"1,\"\",g,0", "column b is empty, but no value may be missing"},
-           {"1,2, ,0", "column g is empty, but no value may be missing"},
-           {"1,2,g,", "column y is empty, but no value may be missing"},
-           {"NA,2,g,0", "column a: 'NA' is a missing value, but none may be"},
-           {"1,?,g,0", "column b: '?' is a missing value, but none may be"},
+           {"1,2,g", "expected 4 fields, got 3"},
+           {"1,2,g,0,", "expected 4 fields, got 5"},
+           {",2,g,0", "column a: expected a value, got an empty field"},
+           {"1,\"\",g,0", "column b: expected a value, got an empty field"},
+           {"1,2, ,0", "column g: expected a value, got an empty field"},
+           {"1,2,g,", "column y: expected a value, got an empty field"},
+           {"NA,2,g,0",
+            "column a: expected a number, got the missing value 'NA'"},
+           {"1,?,g,0",
+            "column b: expected a number, got the missing value '?'"},
            {"1,0x10,g,0", "column b: '0x10' is not a number"},
            {"1,1 2,g,0", "column b: '1 2' is not a number"},
-           {"1,NaN,g,0", "column b: 'NaN' is a missing value, but none may be"},
+           {"1,NaN,g,0",
+            "column b: expected a number, got the missing value 'NaN'"},
            {"1,2 345 6,g,0", "column b: '2 345 6' is not a number"},
-           {"1,\"1,234\",g,0",
-            "'1,234' may be a little over one or over a thousand: set "
-            "decimal_comma to true or false"},
+           {"1,\"1,234\",g,0", "'1,234' is ambiguous"},
            {"1,+-2,g,0", "column b: '+-2' is not a number"},
            {"1,-inf,g,0", "column b: '-inf' is not finite"},
            {"1,1e39,g,0", "column b: '1e39' is out of range"},
@@ -226,8 +225,8 @@ TEST(CsvTest, NamesWhatIsWrongWithALine) {
            {"1,2,g,x", "column y: 'x' is not a number"},
            {"1,2,g,nan", "column y: 'nan' is not finite"},
            {"1,2,g,1e39", "column y: '1e39' is out of range"},
-           {"1,2,\"g,0", "the quote of field 3 is not closed"},
-           {"1,2\",g,0", "field 2 has a quote in it"},
+           {"1,2,\"g,0", "expected a closing quote in field 3"},
+           {"1,2\",g,0", "field 2 contains a quote"},
            {absl::StrCat(std::string(500, 'x'), ",2,g,0"),
             absl::StrCat("column a: '", std::string(40, 'x'),
                          "' is not a number")}}) {
@@ -252,8 +251,7 @@ TEST(CsvTest, TextLabelsMustAllBeText) {
                             "a", absl::StrCat("x,y\n1,ill\n2,", number, "\n")),
                         .target = "y"}),
         StatusIs(kInvalid, absl::StrCat("a:3: column y: '", number,
-                                        "' is a number, but the first target "
-                                        "is text")));
+                                        "' is a number, but")));
   }
 }
 
@@ -280,16 +278,17 @@ TEST(CsvTest, NamesWhatIsWrongWithTheHeader) {
   EXPECT_THAT(load("age,bmi,age,ill\n1,2,1,0\n", "ill"),
               StatusIs(kInvalid, "a:1: two columns are named age"));
   EXPECT_THAT(load("\n\n\"age,ill\n1,2\n", "ill"),
-              StatusIs(kInvalid, "a:3: the quote of field 1 is not closed"));
+              StatusIs(kInvalid, "a:3: expected a closing quote in field 1"));
   EXPECT_THAT(load("age,ill\n1,2\n", "ill", {"age"}),
-              StatusIs(kInvalid, "a:1: no column is left for the features"));
+              StatusIs(kInvalid, "a:1: expected at least one feature column"));
   for (const char* empty : {"", "\n", " \r\n\n"}) {
-    EXPECT_THAT(load(empty, "ill"), StatusIs(kInvalid,
-                                             "a: is empty; its first "
-                                             "line must name"));
+    EXPECT_THAT(
+        load(empty, "ill"),
+        StatusIs(kInvalid,
+                 "a: expected a header with column names, got an empty file"));
   }
   EXPECT_THAT(load("age,ill\n\n", "ill"),
-              StatusIs(kInvalid, "a: holds no rows"));
+              StatusIs(kInvalid, "a: the file has no rows"));
   EXPECT_THAT(LoadCsv<float>({.path = files.Path("none"), .target = "y"}),
               StatusIs(absl::StatusCode::kNotFound, "none"));
 }

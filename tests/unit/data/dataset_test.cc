@@ -166,8 +166,9 @@ TEST(NormalizeTargetsTest, StandsByItself) {
   EXPECT_THAT(
       NormalizeTargets(TargetKind::kClass, e),
       StatusIs(absl::StatusCode::kInvalidArgument, "the target 1.5 of row 2"));
-  EXPECT_THAT(NormalizeTargets(TargetKind::kSign, e),
-              StatusIs(absl::StatusCode::kInvalidArgument, "third label"));
+  EXPECT_THAT(
+      NormalizeTargets(TargetKind::kSign, e),
+      StatusIs(absl::StatusCode::kInvalidArgument, "third distinct label"));
   ASSERT_OK_AND_ASSIGN(const TargetInfo real,
                        NormalizeTargets(TargetKind::kReal, e));
   EXPECT_EQ(real.classes, 0);

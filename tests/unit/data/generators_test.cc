@@ -167,10 +167,12 @@ TYPED_TEST(GeneratorsTest, RefuseShapesOutOfRange) {
     TypeParam o = this->Options();
     o.rows = rows;
     o.features = features;
-    EXPECT_THAT(Generate<float>(o, 1, "train"),
-                StatusIs(absl::StatusCode::kInvalidArgument, "allowed: 1 to"));
-    EXPECT_THAT(GenerateTargets(o, 1, "train"),
-                StatusIs(absl::StatusCode::kInvalidArgument, "allowed: 1 to"));
+    EXPECT_THAT(
+        Generate<float>(o, 1, "train"),
+        StatusIs(absl::StatusCode::kInvalidArgument, "must be from 1 to"));
+    EXPECT_THAT(
+        GenerateTargets(o, 1, "train"),
+        StatusIs(absl::StatusCode::kInvalidArgument, "must be from 1 to"));
   }
   TypeParam o = this->Options();
   o.rows = o.features = int64_t{1} << 17;
@@ -181,17 +183,21 @@ TYPED_TEST(GeneratorsTest, RefuseShapesOutOfRange) {
 TEST(GeneratorOptionsTest, RefuseParametersOutOfRange) {
   const double nan = std::nan("");
   EXPECT_THAT(Generate<float>(SeparableOptions{10, 2, 0}, 1, ""),
-              StatusIs(absl::StatusCode::kInvalidArgument, "margin is 0"));
+              StatusIs(absl::StatusCode::kInvalidArgument, "margin must be"));
   EXPECT_THAT(Generate<float>(SeparableOptions{10, 2, nan}, 1, ""),
-              StatusIs(absl::StatusCode::kInvalidArgument, "margin is nan"));
+              StatusIs(absl::StatusCode::kInvalidArgument, "1e+09, got nan"));
   EXPECT_THAT(Generate<float>(MixtureOptions{10, 2, 1}, 1, ""),
-              StatusIs(absl::StatusCode::kInvalidArgument, "classes is 1"));
+              StatusIs(absl::StatusCode::kInvalidArgument,
+                       "classes must be from 2 to 65536, got 1"));
   EXPECT_THAT(Generate<float>(MixtureOptions{10, 2, 2, -1}, 1, ""),
-              StatusIs(absl::StatusCode::kInvalidArgument, "separation is -1"));
+              StatusIs(absl::StatusCode::kInvalidArgument,
+                       "separation must be from 0 to 1e+09, got -1"));
   EXPECT_THAT(Generate<float>(MixtureOptions{10, 2, 2, 1, -1}, 1, ""),
-              StatusIs(absl::StatusCode::kInvalidArgument, "noise is -1"));
+              StatusIs(absl::StatusCode::kInvalidArgument,
+                       "noise must be from 0 to 1e+09, got -1"));
   EXPECT_THAT(Generate<float>(RegressionOptions{10, 2, -1}, 1, ""),
-              StatusIs(absl::StatusCode::kInvalidArgument, "noise is -1"));
+              StatusIs(absl::StatusCode::kInvalidArgument,
+                       "noise must be from 0 to 1e+09, got -1"));
 }
 
 }  // namespace

@@ -83,7 +83,7 @@ TEST_F(IdxTest, TellsTheShapeOfItsImages) {
   }
   files_.Write("images", "P5 2 2");
   EXPECT_THAT(ImageShapeOf(source),
-              StatusIs(absl::StatusCode::kInvalidArgument, "no IDX file"));
+              StatusIs(absl::StatusCode::kInvalidArgument, "not an IDX file"));
   source.kind = MixtureOptions{.rows = 2, .features = 6};
   ASSERT_OK_AND_ASSIGN(shape, ImageShapeOf(source));
   EXPECT_EQ(shape, std::nullopt);
@@ -128,28 +128,28 @@ TEST_F(IdxTest, TakesOnlyTheRowsWithTheLabelsWanted) {
   EXPECT_THAT(one.target, ElementsAre(9));
   options.only = {1};
   EXPECT_THAT(LoadIdx<double>(options),
-              StatusIs(absl::StatusCode::kInvalidArgument, "no row with any"));
+              StatusIs(absl::StatusCode::kInvalidArgument, "selected labels"));
 }
 
 TEST_F(IdxTest, RefusesWhatIsNoIdxFile) {
-  ExpectRefused("", labels_, "no IDX file");
-  ExpectRefused("P5 2 2", labels_, "no IDX file");
-  ExpectRefused(images_, std::string(8, '\0'), "no IDX file");
+  ExpectRefused("", labels_, "not an IDX file");
+  ExpectRefused("P5 2 2", labels_, "not an IDX file");
+  ExpectRefused(images_, std::string(8, '\0'), "not an IDX file");
   std::string floats = images_;
   floats[2] = 0x0d;
-  ExpectRefused(floats, labels_, "IDX type 13");
-  ExpectRefused(images_.substr(0, 9), labels_, "ends within its header");
+  ExpectRefused(floats, labels_, "got type 13");
+  ExpectRefused(images_.substr(0, 9), labels_, "header is truncated");
 }
 
 TEST_F(IdxTest, RefusesWrongDimensions) {
-  ExpectRefused(labels_, labels_, "has 1 dimensions, not 2 or more");
-  ExpectRefused(images_, images_, "has 3 dimensions, not 1");
+  ExpectRefused(labels_, labels_, "dimensions must be 2 or more, got 1");
+  ExpectRefused(images_, images_, "dimensions must be 1, got 3");
   ExpectRefused(IdxHeader({3, 0, 2}), labels_, "dimension of size 0");
   ExpectRefused(IdxHeader({0, 2, 2}), IdxHeader({0}), "dimension of size 0");
 }
 
 TEST_F(IdxTest, RefusesCountsThatDiffer) {
-  ExpectRefused(images_, IdxHeader({2}) + "\1\2", "has 2 labels for the 3");
+  ExpectRefused(images_, IdxHeader({2}) + "\1\2", "expected 3 labels");
 }
 
 TEST_F(IdxTest, RefusesLengthsThatDifferFromTheHeader) {
@@ -163,14 +163,15 @@ TEST_F(IdxTest, RefusesLengthsThatDifferFromTheHeader) {
 // AddressSanitizer such an allocation aborts.
 TEST_F(IdxTest, RefusesHostileHeadersBeforeAllocating) {
   const uint32_t max = 0xffffffff;
-  ExpectRefused(IdxHeader({max, 2, 2}) + pixels_, labels_, "it holds 28");
-  ExpectRefused(IdxHeader({max, 28, 28}) + pixels_, labels_, "promises over");
-  ExpectRefused(IdxHeader({3, max}) + pixels_, labels_, "it holds 24");
+  ExpectRefused(IdxHeader({max, 2, 2}) + pixels_, labels_, "has only 28");
+  ExpectRefused(IdxHeader({max, 28, 28}) + pixels_, labels_,
+                "more than the maximum");
+  ExpectRefused(IdxHeader({3, max}) + pixels_, labels_, "has only 24");
   ExpectRefused(IdxHeader({max, max, max, max}) + pixels_, labels_,
-                "promises over");
+                "more than the maximum");
   ExpectRefused(IdxHeader(std::vector<uint32_t>(255, max)), labels_,
-                "promises over");
-  ExpectRefused(images_, IdxHeader({max}) + "\1\2\3", "it holds 11");
+                "more than the maximum");
+  ExpectRefused(images_, IdxHeader({max}) + "\1\2\3", "has only 11");
 }
 
 TEST_F(IdxTest, ReportsGzipThatIsCutOff) {
@@ -179,7 +180,7 @@ TEST_F(IdxTest, ReportsGzipThatIsCutOff) {
   std::string cut = files_.Read("images.gz");
   cut.resize(cut.size() - 10);
   EXPECT_THAT(LoadIdx<float>({files_.Write("images.gz", cut), labels}),
-              StatusIs(absl::StatusCode::kDataLoss, "cut off"));
+              StatusIs(absl::StatusCode::kDataLoss, "truncated"));
 }
 
 TEST_F(IdxTest, NamesAMissingFile) {

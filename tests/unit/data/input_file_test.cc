@@ -61,7 +61,7 @@ TEST(InputFileTest, ReportsGzipThatIsCutOffAnywhere) {
                               whole.size() - 9, whole.size() - 1}) {
     const std::string path = files.Write("cut", whole.substr(0, length));
     EXPECT_THAT(ReadAll(path, 65536),
-                StatusIs(absl::StatusCode::kDataLoss, "cut off"))
+                StatusIs(absl::StatusCode::kDataLoss, "truncated"))
         << length;
   }
 }
@@ -82,7 +82,7 @@ TEST(InputFileTest, CheckHoldsMeasuresPlainFiles) {
   EXPECT_OK(file->CheckHolds(5));
   EXPECT_THAT(file->CheckHolds(6),
               StatusIs(absl::StatusCode::kInvalidArgument,
-                       "promises 6 bytes, but it holds 5"));
+                       "declares 6 bytes, but the file has only 5"));
 }
 
 TEST(InputFileTest, CheckHoldsCountsWhatGzipHardlyHolds) {
@@ -95,7 +95,7 @@ TEST(InputFileTest, CheckHoldsCountsWhatGzipHardlyHolds) {
   EXPECT_EQ(got, 3);
   EXPECT_OK(file->CheckHolds(zeros));
   EXPECT_THAT(file->CheckHolds(zeros + 1),
-              StatusIs(absl::StatusCode::kInvalidArgument, "it holds 2000000"));
+              StatusIs(absl::StatusCode::kInvalidArgument, "has only 2000000"));
   // The read position is where it was.
   std::string rest(zeros, 'x');
   ASSERT_OK_AND_ASSIGN(const int64_t left, file->Read(rest.data(), zeros));
@@ -145,7 +145,7 @@ TEST(InputFileTest, APipeThatNothingCameThroughIsNoEmptyFile) {
   const auto file = InputFile::Open(pipe);
   writer.join();
   EXPECT_THAT(file, StatusIs(absl::StatusCode::kFailedPrecondition,
-                             "pipe: nothing came through this pipe"));
+                             "pipe: the pipe is empty"));
 }
 
 TEST(InputFileTest, APipeThatNobodyWritesToIsGivenUp) {
@@ -154,7 +154,7 @@ TEST(InputFileTest, APipeThatNobodyWritesToIsGivenUp) {
   ASSERT_EQ(mkfifo(pipe.c_str(), 0600), 0);
   EXPECT_THAT(InputFile::Open(pipe),
               StatusIs(absl::StatusCode::kFailedPrecondition,
-                       "pipe: nothing came through this pipe"));
+                       "pipe: the pipe is empty"));
 }
 
 TEST(InputFileTest, HasOtherProgramsUnpackWhatTheyPacked) {
@@ -190,14 +190,14 @@ TEST(InputFileTest, NamesWhatIsNotReadAndWhatToTypeInstead) {
   };
   std::string tar = "cifar-10-batches-py/" + std::string(237, '\0') + "ustar";
   const std::pair<std::string, std::string> kinds[] = {
-      {zip("[Content_Types].xml"), "is an Excel workbook: save the sheet as"},
-      {zip("x.npy"), "is a NumPy file: write it as text"},
-      {zip("data.csv"), "is a zip archive"},
-      {"PAR1\x15", "is a Parquet file: name the pipe <(duckdb"},
-      {"\x93NUMPY\x01", "is a NumPy file"},
-      {"\x80\x04\x95", "is a Python pickle (as CIFAR-10's Python version"},
+      {zip("[Content_Types].xml"), "an Excel workbook; save the sheet as"},
+      {zip("x.npy"), "numpy.savetxt"},
+      {zip("data.csv"), "a zip archive"},
+      {"PAR1\x15", "a Parquet file; replace the path with <(duckdb"},
+      {"\x93NUMPY\x01", "a NumPy file"},
+      {"\x80\x04\x95", "a Python pickle"},
       {std::string("SQLite format 3\0", 16), "<(sqlite3 -csv -header FILE"},
-      {tar, "has CIFAR-10's Python version: get the binary version"}};
+      {tar, "CIFAR-10's Python version; download the binary version"}};
   for (const auto& [bytes, message] : kinds) {
     for (const std::string& path :
          {files.Write("plain", bytes), files.WriteGzip("packed", bytes)}) {

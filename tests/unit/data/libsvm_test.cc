@@ -86,32 +86,32 @@ struct BadLine {
 TEST(LibsvmTest, NamesMalformedLines) {
   TempFiles files;
   const BadLine lines[] = {
-      {"1 -3:1", "the index of '-3:1' is not within"},
-      {"1 2:1 2:1", "index 2 follows 2, but indices must rise"},
-      {"1 3:1 2:1", "index 2 follows 3"},
-      {"1 2147483647:1", "is not within 1 to 2147483646"},
-      {"1 99999999999999999999:1", "is not within 1 to 2147483646"},
-      {"1 2", "'2' is not index:value"},
-      {"1 a:1", "'a:1' is not index:value"},
-      {"1 1:1 qid:3", "'qid:3' is not index:value"},
-      {"1 :1", "':1' is not index:value"},
-      {"1 1.5:1", "'1.5:1' is not index:value"},
-      {"1 1:", "the value of '1:' is not a number"},
-      {"1 1:x", "the value of '1:x' is not a number"},
-      {"1 1:2x", "the value of '1:2x' is not a number"},
-      {"1 1:2:3", "the value of '1:2:3' is not a number"},
-      {"1 1:+-2", "the value of '1:+-2' is not a number"},
-      {"1 1:0x10", "the value of '1:0x10' is not a number"},
-      {"1 1:nan", "the value of '1:nan' is not finite"},
-      {"1 1:-inf", "the value of '1:-inf' is not finite"},
-      {"1 1:1e999", "the value of '1:1e999' is out of range"},
-      {"1 1:1e39", "the value of '1:1e39' is out of range"},
+      {"1 -3:1", "index from 1 to 2147483646, got '-3:1'"},
+      {"1 2:1 2:1", "increasing feature indices, got 2 after 2"},
+      {"1 3:1 2:1", "got 2 after 3"},
+      {"1 2147483647:1", "index from 1 to 2147483646"},
+      {"1 99999999999999999999:1", "index from 1 to 2147483646"},
+      {"1 2", "expected index:value, got '2'"},
+      {"1 a:1", "expected index:value, got 'a:1'"},
+      {"1 1:1 qid:3", "expected index:value, got 'qid:3'"},
+      {"1 :1", "expected index:value, got ':1'"},
+      {"1 1.5:1", "expected index:value, got '1.5:1'"},
+      {"1 1:", "got '1:', whose value is not a number"},
+      {"1 1:x", "got '1:x', whose value is not a number"},
+      {"1 1:2x", "got '1:2x', whose value is not a number"},
+      {"1 1:2:3", "got '1:2:3', whose value is not a number"},
+      {"1 1:+-2", "got '1:+-2', whose value is not a number"},
+      {"1 1:0x10", "got '1:0x10', whose value is not a number"},
+      {"1 1:nan", "got '1:nan', whose value is not finite"},
+      {"1 1:-inf", "got '1:-inf', whose value is not finite"},
+      {"1 1:1e999", "got '1:1e999', whose value is out of range"},
+      {"1 1:1e39", "got '1:1e39', whose value is out of range"},
       {"1e39 1:1", "the label 1e+39 is out of range"},
       {"nan 1:1", "the label 'nan' is not finite"},
       {"one 1:1", "the label 'one' is not a number"},
       {"1,2 1:1", "the label '1,2' is not a number"},
       {"+ 1:1", "the label '+' is not a number"},
-      {"1:1 2:1", "the label is missing before '1:1'"},
+      {"1:1 2:1", "a label at the start of the line, got '1:1'"},
       {std::string("1 1:1\0", 6), "is not a number"},
   };
   for (const BadLine& bad : lines) {
@@ -155,16 +155,15 @@ TEST(LibsvmTest, CountsFromZeroWhereTheFileDoes) {
     ASSERT_OK_AND_ASSIGN(const SourceTargets t, LoadLibsvmTargets(options));
     EXPECT_EQ(t.features, 3);
     EXPECT_TRUE(t.zero_based);
-    EXPECT_THAT(t.notes, ElementsAre("its first column is 0, not 1"));
+    EXPECT_THAT(t.notes, ElementsAre("feature indices start at 0, not 1"));
   }
   const std::string zero = files.Write("d", "1 1:1 3:1\n1 0:1\n");
-  EXPECT_THAT(
-      LoadLibsvm<float>({.path = zero, .features = 3}),
-      StatusIs(absl::StatusCode::kInvalidArgument,
-               "its indices go from 0 to 3, which are 4 features, not 3"));
+  EXPECT_THAT(LoadLibsvm<float>({.path = zero, .features = 3}),
+              StatusIs(absl::StatusCode::kInvalidArgument,
+                       "expected 3 features, got 4 (indices 0 to 3)"));
   EXPECT_THAT(LoadLibsvm<float>({.path = zero, .zero_based = false}),
               StatusIs(absl::StatusCode::kInvalidArgument,
-                       "d:2: the index of '0:1' is not within 1 to"));
+                       "d:2: expected a feature index from 1 to"));
 }
 
 // Whatever is in a file, and whichever number its first column has.
@@ -225,9 +224,10 @@ TEST(LibsvmTest, HoldsToTheNumberOfFeaturesGiven) {
   const std::string path = files.Write("a", "1 1:1 4:1\n");
   EXPECT_THAT(LoadLibsvm<float>({.path = path, .features = 3}),
               StatusIs(absl::StatusCode::kInvalidArgument,
-                       ":1: the index of '4:1' is not within 1 to 3"));
+                       ":1: expected a feature index from 1 to 3, got '4:1'"));
   EXPECT_THAT(LoadLibsvm<float>({.path = path, .features = -1}),
-              StatusIs(absl::StatusCode::kInvalidArgument, "features is -1"));
+              StatusIs(absl::StatusCode::kInvalidArgument,
+                       "features must be from 0 to 2147483646, got -1"));
 }
 
 TEST(LibsvmTest, RefusesFilesWithoutRowsOrFeatures) {
@@ -259,7 +259,7 @@ TEST(LibsvmTest, ReportsGzipThatIsCutOff) {
   std::string cut = files.Read("whole");
   cut.resize(cut.size() / 2);
   EXPECT_THAT(LoadLibsvm<float>({.path = files.Write("cut", cut)}),
-              StatusIs(absl::StatusCode::kDataLoss, "cut off"));
+              StatusIs(absl::StatusCode::kDataLoss, "truncated"));
 }
 
 TEST(LibsvmTest, NumbersComeBackExactly) {

@@ -109,8 +109,9 @@ TEST(PartitionTest, RefusesPartsOutOfRange) {
   for (const int64_t parts : {-1, 0, 51}) {
     EXPECT_THAT(
         MakePartition({parts, IidPartition{}}, labels, 1),
-        StatusIs(kInvalid, absl::StrCat("parts is ", parts,
-                                        "; with 50 rows, allowed: 1 to 50")));
+        StatusIs(kInvalid,
+                 absl::StrCat("parts must be from 1 to 50 for 50 rows, got ",
+                              parts)));
   }
   EXPECT_THAT(MakePartition({}, {}, 1), StatusIs(kInvalid, "no rows"));
 }
@@ -198,15 +199,18 @@ TEST(DirichletPartitionTest, RefusesTheImpossible) {
     return MakePartition({100, DirichletPartition{alpha, min_rows}}, labels, 1);
   };
   EXPECT_THAT(make(1, 11), StatusIs(kInvalid,
-                                    "min_rows is 11; with 1000 rows for 100 "
-                                    "parts, allowed: 1 to 10"));
-  EXPECT_THAT(make(1, 0), StatusIs(kInvalid, "min_rows is 0"));
-  EXPECT_THAT(make(0, 1), StatusIs(kInvalid, "alpha is 0"));
-  EXPECT_THAT(make(-1, 1), StatusIs(kInvalid, "alpha is -1"));
-  EXPECT_THAT(make(std::nan(""), 1), StatusIs(kInvalid, "alpha is nan"));
+                                    "min_rows must be from 1 to 10 for 1000 "
+                                    "rows in 100 partitions, got 11"));
+  EXPECT_THAT(make(1, 0), StatusIs(kInvalid, "min_rows must be"));
+  EXPECT_THAT(make(0, 1),
+              StatusIs(kInvalid, "alpha must be from 1e-6 to 1e9, got 0"));
+  EXPECT_THAT(make(-1, 1),
+              StatusIs(kInvalid, "alpha must be from 1e-6 to 1e9, got -1"));
+  EXPECT_THAT(make(std::nan(""), 1),
+              StatusIs(kInvalid, "alpha must be from 1e-6 to 1e9, got nan"));
   EXPECT_THAT(
       MakePartition({2, DirichletPartition{.alpha = 1}}, {0, 1, 0.5, 2}, 1),
-      StatusIs(kInvalid, "the target of row 2 (from 0) is 0.5"));
+      StatusIs(kInvalid, "the target of row 2 (counting from 0) is 0.5"));
 }
 
 TEST(FeatureShiftPartitionTest, StrengthSortsTheRowsByTheirPlaces) {
@@ -254,7 +258,7 @@ TEST(FeatureShiftPartitionTest, StrengthSortsTheRowsByTheirPlaces) {
   for (const double strength : {-0.1, 1.1, std::nan("")}) {
     EXPECT_THAT(MakePartition({kParts, FeatureShiftPartition{strength, places}},
                               std::vector<double>(kRows), 1),
-                StatusIs(kInvalid, "feature_shift.strength is"));
+                StatusIs(kInvalid, "feature_shift.strength must be"));
   }
 }
 
@@ -295,14 +299,15 @@ TEST(ShardPartitionTest, PartsSeeFewLabels) {
 }
 
 TEST(ShardPartitionTest, RefusesMoreShardsThanRows) {
-  EXPECT_THAT(MakePartition({10, ShardPartition{.per_part = 6}},
-                            std::vector<double>(50), 1),
-              StatusIs(kInvalid,
-                       "per_part is 6; with 50 rows for 10 parts, "
-                       "allowed: 1 to 5"));
+  EXPECT_THAT(
+      MakePartition({10, ShardPartition{.per_part = 6}},
+                    std::vector<double>(50), 1),
+      StatusIs(
+          kInvalid,
+          "per_part must be from 1 to 5 for 50 rows in 10 partitions, got 6"));
   EXPECT_THAT(MakePartition({10, ShardPartition{.per_part = 0}},
                             std::vector<double>(50), 1),
-              StatusIs(kInvalid, "per_part is 0"));
+              StatusIs(kInvalid, "per_part must be"));
 }
 
 std::vector<int64_t> PowerLawSizesOf(int64_t rows, int64_t parts,
@@ -331,7 +336,7 @@ TEST(PowerLawPartitionTest, SizesFollowTheLaw) {
 TEST(PowerLawPartitionTest, RefusesABadExponent) {
   for (const double exponent : {-1.0, 1001.0, std::nan("")}) {
     EXPECT_THAT(MakePartition({2, PowerLawPartition{exponent}}, {0, 1}, 1),
-                StatusIs(kInvalid, "exponent is"));
+                StatusIs(kInvalid, "exponent must be"));
   }
 }
 
@@ -355,20 +360,26 @@ TEST_F(IndexFilePartitionTest, DealsAsTheFileSays) {
 }
 
 TEST_F(IndexFilePartitionTest, NamesWhatIsWrong) {
-  EXPECT_THAT(Make("0\n-1\n", 2), StatusIs(kInvalid, "parts:2: '-1' is no"));
-  EXPECT_THAT(Make("0\n1.5\n", 2), StatusIs(kInvalid, "parts:2: '1.5' is no"));
-  EXPECT_THAT(Make("0\n\n1\n", 3), StatusIs(kInvalid, "parts:2: '' is no"));
-  EXPECT_THAT(Make("0 1\n", 1), StatusIs(kInvalid, "parts:1: '0 1' is no"));
-  EXPECT_THAT(Make("0\n99999999999999999999\n", 2),
-              StatusIs(kInvalid, "parts:2: '999"));
-  EXPECT_THAT(Make("0\n2147483648\n", 2),
-              StatusIs(kInvalid, "parts:2: part 2147483648 cannot be"));
   EXPECT_THAT(
-      Make("0\n2\n2\n", 3),
-      StatusIs(kInvalid, "part 1 has no row, though there is a part 2"));
-  EXPECT_THAT(Make("0\n0\n0\n", 2), StatusIs(kInvalid, "parts:3: more lines"));
-  EXPECT_THAT(Make("0\n0\n", 3), StatusIs(kInvalid, "2 lines for the 3 rows"));
-  EXPECT_THAT(Make("", 3), StatusIs(kInvalid, "0 lines for the 3 rows"));
+      Make("0\n-1\n", 2),
+      StatusIs(kInvalid,
+               "parts:2: expected a partition number from 0 to 1, got '-1'"));
+  EXPECT_THAT(Make("0\n1.5\n", 2), StatusIs(kInvalid, "got '1.5'"));
+  EXPECT_THAT(Make("0\n\n1\n", 3),
+              StatusIs(kInvalid,
+                       "parts:2: expected a partition number from 0 to 2, got "
+                       "an empty line"));
+  EXPECT_THAT(Make("0 1\n", 1), StatusIs(kInvalid, "got '0 1'"));
+  EXPECT_THAT(Make("0\n99999999999999999999\n", 2),
+              StatusIs(kInvalid, "got '999"));
+  EXPECT_THAT(Make("0\n2147483648\n", 2), StatusIs(kInvalid, "got 2147483648"));
+  EXPECT_THAT(Make("0\n2\n2\n", 3), StatusIs(kInvalid, "partition 1 is empty"));
+  EXPECT_THAT(Make("0\n0\n0\n", 2),
+              StatusIs(kInvalid, "parts:3: expected 2 lines"));
+  EXPECT_THAT(Make("0\n0\n", 3),
+              StatusIs(kInvalid, "3 lines, one per data row, got 2"));
+  EXPECT_THAT(Make("", 3),
+              StatusIs(kInvalid, "3 lines, one per data row, got 0"));
   EXPECT_THAT(
       MakePartition({1, IndexFilePartition{files_.Path("none")}}, {1}, 1),
       StatusIs(absl::StatusCode::kNotFound, "none"));
@@ -381,11 +392,9 @@ TEST(GroupPartitionTest, DealsAsTheGroupsSay) {
   };
   const Partition expected = {{1, 3}, {4}, {0, 2}};
   EXPECT_EQ(*make({2, 0, 2, 0, 1}, 5), expected);
-  EXPECT_THAT(
-      make({0, 2, 2}, 3),
-      StatusIs(kInvalid, "part 1 has no row, though there is a part 2"));
-  EXPECT_THAT(make({}, 3), StatusIs(kInvalid, "0 rows are told their part"));
-  EXPECT_THAT(make({0, 1000000}, 2), StatusIs(kInvalid, "told 1000001 parts"));
+  EXPECT_THAT(make({0, 2, 2}, 3), StatusIs(kInvalid, "partition 1 is empty"));
+  EXPECT_THAT(make({}, 3), StatusIs(kInvalid, "each of the 3 rows, got 0"));
+  EXPECT_THAT(make({0, 1000000}, 2), StatusIs(kInvalid, "1000001 partitions"));
 }
 
 TEST(SplitHeldOutTest, SplitsBySeedAndPart) {

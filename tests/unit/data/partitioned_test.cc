@@ -180,18 +180,19 @@ TEST_F(PartitionedTest, RefusesBadPlans) {
   plan.source.kind = RegressionOptions{.rows = 100, .features = 3};
   for (const double share : {-0.1, 1.0, std::nan("")}) {
     plan.held_out = share;
-    EXPECT_THAT(PlanData(plan, TargetKind::kReal),
-                StatusIs(absl::StatusCode::kInvalidArgument, "held_out is"));
+    EXPECT_THAT(
+        PlanData(plan, TargetKind::kReal),
+        StatusIs(absl::StatusCode::kInvalidArgument, "held_out must be"));
   }
   plan.held_out = 0;
   EXPECT_THAT(PlanData(plan, TargetKind::kClass),
-              StatusIs(absl::StatusCode::kInvalidArgument, "no integer"));
+              StatusIs(absl::StatusCode::kInvalidArgument, "not an integer"));
   ASSERT_OK_AND_ASSIGN(const PlannedData planned,
                        PlanData(plan, TargetKind::kReal));
   for (const int64_t part : {-1, 10}) {
-    EXPECT_THAT(
-        LoadPart<float>(plan, planned, part),
-        StatusIs(absl::StatusCode::kInvalidArgument, "the parts are 0 to 9"));
+    EXPECT_THAT(LoadPart<float>(plan, planned, part),
+                StatusIs(absl::StatusCode::kInvalidArgument,
+                         "partition number from 0 to 9"));
   }
 }
 
@@ -228,7 +229,7 @@ TEST_F(PartitionedTest, TheColumnOfACsvFileTellsTheParts) {
   EXPECT_THAT(PlanData(plan, TargetKind::kReal),
               StatusIs(absl::StatusCode::kInvalidArgument,
                        "the targets are text, such as \"ill\", but the model "
-                       "wants numbers"));
+                       "expects numbers"));
 }
 
 TEST_F(PartitionedTest, TestSetsTakeTheTrainingSetsShapeAndClasses) {
@@ -240,18 +241,19 @@ TEST_F(PartitionedTest, TestSetsTakeTheTrainingSetsShapeAndClasses) {
   ASSERT_OK_AND_ASSIGN(const auto set, LoadTestSet<float>(source, train, map));
   EXPECT_EQ(set.features(), 9);
   EXPECT_THAT(set.targets(), testing::ElementsAre(1, 1));
-  EXPECT_THAT(LoadTestSet<float>(source, {.features = 2}, map),
-              StatusIs(absl::StatusCode::kInvalidArgument, "within 1 to 2"));
+  EXPECT_THAT(
+      LoadTestSet<float>(source, {.features = 2}, map),
+      StatusIs(absl::StatusCode::kInvalidArgument, "index from 1 to 2"));
 
   source.kind = LibsvmOptions{.path = files_.Write("t", "3 1:1\n")};
   EXPECT_THAT(LoadTestSet<float>(source, train, map),
               StatusIs(absl::StatusCode::kInvalidArgument,
-                       "the test set: the target 3 of row 0"));
+                       "test set: the target 3 of row 0"));
 
   source.kind = SeparableOptions{.rows = 10, .features = 4};
   EXPECT_THAT(LoadTestSet<float>(source, train, map),
               StatusIs(absl::StatusCode::kInvalidArgument,
-                       "has 4 features, the training set 9"));
+                       "has 4 features, but the training set has 9"));
 }
 
 TEST_F(PartitionedTest, TestSetsTakeTheTrainingSetsColumnsLabelsAndAlphabet) {
@@ -272,11 +274,11 @@ TEST_F(PartitionedTest, TestSetsTakeTheTrainingSetsColumnsLabelsAndAlphabet) {
   files_.Write("test.csv", "kind,b,a\ns,2,1\n");
   EXPECT_THAT(LoadTestSet<float>(test, told, map),
               StatusIs(absl::StatusCode::kInvalidArgument,
-                       "test.csv:2: column kind: 's' is a label that the "
-                       "training set does not have"));
+                       "test.csv:2: column kind: 's' is not a label"));
   files_.Write("test.csv", "kind,b,a\n1,2,1\n");
-  EXPECT_THAT(LoadTestSet<float>(test, told, map),
-              StatusIs(absl::StatusCode::kInvalidArgument, "'1' is a label"));
+  EXPECT_THAT(
+      LoadTestSet<float>(test, told, map),
+      StatusIs(absl::StatusCode::kInvalidArgument, "'1' is not a label"));
   // Text labels mean nothing next to a training set that has numbers.
   files_.Write("train.csv", "a,b,kind\n1,2,0\n3,4,1\n");
   files_.Write("test.csv", "kind,b,a\np,2,1\n");
@@ -297,7 +299,7 @@ TEST_F(PartitionedTest, TestSetsTakeTheTrainingSetsColumnsLabelsAndAlphabet) {
   files_.Write("test.txt", "gib");
   EXPECT_THAT(LoadTestSet<float>(test, told, map),
               StatusIs(absl::StatusCode::kInvalidArgument,
-                       "test.txt:1: the character \"b\""));
+                       "characters of the alphabet, got \"b\""));
 }
 
 }  // namespace

@@ -48,9 +48,11 @@ TEST(TargetMapTest, ASingleSignMustBeOfTheUsualOnes) {
 }
 
 TEST(TargetMapTest, SignRefusesAThirdLabel) {
-  EXPECT_THAT(TargetMap::Create(TargetKind::kSign, {1, -1, 1, 3}),
-              StatusIs(absl::StatusCode::kInvalidArgument,
-                       "the target 3 of row 3 (from 0) is a third label"));
+  EXPECT_THAT(
+      TargetMap::Create(TargetKind::kSign, {1, -1, 1, 3}),
+      StatusIs(
+          absl::StatusCode::kInvalidArgument,
+          "the target 3 of row 3 (counting from 0) is a third distinct label"));
 }
 
 TEST(TargetMapTest, ClassesStayOrAreRanked) {
@@ -69,16 +71,15 @@ TEST(TargetMapTest, ClassesStayOrAreRanked) {
 }
 
 TEST(TargetMapTest, ApplyRefusesLabelsThatItDoesNotKnow) {
-  EXPECT_THAT(
-      Mapped(TargetKind::kClass, {0, 2}, std::vector<float>{1, 3}),
-      StatusIs(absl::StatusCode::kInvalidArgument,
-               "the target 3 of row 1 (from 0) is none of the classes 0 to 2"));
-  EXPECT_THAT(
-      Mapped(TargetKind::kClass, {0, 2}, std::vector<float>{0.5}),
-      StatusIs(absl::StatusCode::kInvalidArgument, "none of the classes"));
+  EXPECT_THAT(Mapped(TargetKind::kClass, {0, 2}, std::vector<float>{1, 3}),
+              StatusIs(absl::StatusCode::kInvalidArgument,
+                       "the target 3 of row 1 (counting from 0) is not a class "
+                       "from 0 to 2"));
+  EXPECT_THAT(Mapped(TargetKind::kClass, {0, 2}, std::vector<float>{0.5}),
+              StatusIs(absl::StatusCode::kInvalidArgument, "not a class from"));
   EXPECT_THAT(Mapped(TargetKind::kClass, {-1, 2}, std::vector<float>{0}),
               StatusIs(absl::StatusCode::kInvalidArgument,
-                       "the training set does not have"));
+                       "not a label of the training set"));
   EXPECT_THAT(Mapped(TargetKind::kSign, {1, 2}, std::vector<float>{3}),
               StatusIs(absl::StatusCode::kInvalidArgument, "of row 0"));
 }
@@ -93,9 +94,10 @@ TEST(TargetMapTest, RefusesLabelsThatFallTogetherInThePrecision) {
 TEST(TargetMapTest, RefusesWhatIsNoLabel) {
   const double nan = std::numeric_limits<double>::quiet_NaN();
   const double inf = std::numeric_limits<double>::infinity();
-  EXPECT_THAT(TargetMap::Create(TargetKind::kClass, {0, 1.5}),
-              StatusIs(absl::StatusCode::kInvalidArgument,
-                       "the target 1.5 of row 1 (from 0) is no integer"));
+  EXPECT_THAT(
+      TargetMap::Create(TargetKind::kClass, {0, 1.5}),
+      StatusIs(absl::StatusCode::kInvalidArgument,
+               "the target 1.5 of row 1 (counting from 0) is not an integer"));
   for (const TargetKind kind :
        {TargetKind::kReal, TargetKind::kSign, TargetKind::kClass}) {
     EXPECT_THAT(TargetMap::Create(kind, {0, nan}),

@@ -81,7 +81,7 @@ TEST(TextTest, KeepsTheRowsAskedFor) {
   EXPECT_THAT(e.target, ElementsAre(1, 3));
   const std::vector<int64_t> beyond = {3};
   EXPECT_THAT(LoadText<float>(options, RowFilter(beyond)),
-              StatusIs(kInvalid, "row 3 is wanted of 3"));
+              StatusIs(kInvalid, "cannot load row 3"));
 }
 
 TEST(TextTest, TakesAnAlphabet) {
@@ -123,12 +123,15 @@ TEST(TextTest, NamesTheCharacterThatIsNotInTheAlphabet) {
   EXPECT_OK(load("abab\nba"));
   EXPECT_THAT(load("abab\nba\naXb\nY"),
               StatusIs(kInvalid,
-                       "a:3: the character \"X\" (byte 88) is none of the 3 of "
-                       "the alphabet"));
-  EXPECT_THAT(load("ab\t"),
-              StatusIs(kInvalid, "a:1: the character \"\\t\" (byte 9)"));
+                       "a:3: expected one of the 3 characters of the alphabet, "
+                       "got \"X\" (byte 88)"));
+  EXPECT_THAT(load("ab\t"), StatusIs(kInvalid,
+                                     "a:1: expected one of the 3 characters of "
+                                     "the alphabet, got \"\\t\" (byte 9)"));
   EXPECT_THAT(load("ab\n\xff"),
-              StatusIs(kInvalid, "a:2: the character \"\\377\" (byte 255)"));
+              StatusIs(kInvalid,
+                       "a:2: expected one of the 3 characters of the alphabet, "
+                       "got \"\\377\" (byte 255)"));
 }
 
 TEST(TextTest, RefusesWhatDoesNotDo) {
@@ -136,16 +139,17 @@ TEST(TextTest, RefusesWhatDoesNotDo) {
   const std::string path = files.Write("a", "abc");
   EXPECT_THAT(
       LoadText<float>({path, 3}),
-      StatusIs(kInvalid, "a: has 3 bytes, but the first example takes 4"));
+      StatusIs(kInvalid,
+               "a: expected at least 4 bytes of text (context + 1), got 3"));
   EXPECT_THAT(LoadText<float>({files.Write("b", ""), 1}),
-              StatusIs(kInvalid, "has 0 bytes"));
+              StatusIs(kInvalid, "(context + 1), got 0"));
   for (const int64_t context : {-1, 0, 65537}) {
     EXPECT_THAT(LoadText<float>({path, context}),
-                StatusIs(kInvalid, "context is "));
+                StatusIs(kInvalid, "context must be"));
   }
   for (const int64_t stride : {-1, 0}) {
     EXPECT_THAT(LoadText<float>({path, 1, stride}),
-                StatusIs(kInvalid, "stride is "));
+                StatusIs(kInvalid, "stride must be"));
   }
   EXPECT_THAT(LoadText<float>({files.Path("none"), 1}),
               StatusIs(absl::StatusCode::kNotFound, "none"));
