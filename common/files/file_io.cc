@@ -55,9 +55,9 @@ absl::Status WriteAll(int fd, const std::string& path,
 // For people: who wrote the lock file last.
 std::string OwnerOf(const std::string& folder) {
   const auto file = FileReader::Open(folder + kLockFile);
-  if (!file.ok() || (*file)->size() > 1000) return "it does not say who";
+  if (!file.ok() || (*file)->size() > 1000) return "unknown process";
   const auto text = (*file)->Read(0, (*file)->size());
-  if (!text.ok() || text->empty()) return "it does not say who";
+  if (!text.ok() || text->empty()) return "unknown process";
   return std::string(absl::StripAsciiWhitespace(*text));
 }
 
@@ -99,7 +99,7 @@ absl::Status WriteWhenThereIsRoom(absl::FunctionRef<absl::Status()> write,
     absl::Status status = write();
     if (!IsDiskFull(status)) return status;
     if (!told) {
-      LogWarning("waiting for room on the disk: ", status.message());
+      LogWarning("waiting for free disk space: ", status.message());
     }
     if (!wait()) return status;
   }
@@ -114,10 +114,10 @@ absl::Status MakeFolders(const std::string& path) {
       MakeFolders(std::filesystem::path(path).parent_path()));
   if (mkdir(path.c_str(), 0755) != 0) {
     // Somebody else may have made it meanwhile.
-    if (errno != EEXIST) return FileError("make the folder", path);
+    if (errno != EEXIST) return FileError("create the folder", path);
     if (std::filesystem::is_directory(path, error)) return absl::OkStatus();
     errno = ENOTDIR;
-    return FileError("make the folder", path);
+    return FileError("create the folder", path);
   }
   return SyncFolder(FolderOf(path));
 }
@@ -187,7 +187,7 @@ absl::StatusOr<std::unique_ptr<FileReader>> FileReader::Open(
   const int fd = open(path.c_str(), kReading | (follow_link ? 0 : O_NOFOLLOW));
   if (fd < 0 && errno == ELOOP && !follow_link) {
     return absl::InvalidArgumentError(
-        absl::StrCat(path, ": is a symbolic link, which is not followed"));
+        absl::StrCat(path, ": refusing to follow a symbolic link"));
   }
   return Of(path, fd);
 }
@@ -208,7 +208,7 @@ absl::StatusOr<std::unique_ptr<FileReader>> FileReader::Of(
     return status;
   }
   auto reader = absl::WrapUnique(new FileReader(path, fd, info.st_size));
-  if (!S_ISREG(info.st_mode)) return reader->Invalid("is not a file");
+  if (!S_ISREG(info.st_mode)) return reader->Invalid("not a regular file");
   return reader;
 }
 
@@ -228,7 +228,7 @@ absl::Status FileReader::Read(uint64_t offset, char* out,
     }
     if (got < 0) return FileError("read", path_);
     if (got == 0) {
-      return absl::DataLossError(absl::StrCat(path_, " is cut short"));
+      return absl::DataLossError(absl::StrCat(path_, " is truncated"));
     }
     out += got;
     offset += got;

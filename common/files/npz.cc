@@ -107,7 +107,7 @@ absl::StatusOr<NpyHeader> ReadNpyHeader(const std::string& file, uint64_t size,
                                         Bytes read) {
   const auto wrong = [&](absl::string_view what) {
     return absl::InvalidArgumentError(
-        absl::StrCat("member \"", file, "\" ", what));
+        absl::StrCat("entry \"", file, "\" ", what));
   };
   NpyHeader header;
   absl::string_view name = file;
@@ -125,11 +125,11 @@ absl::StatusOr<NpyHeader> ReadNpyHeader(const std::string& file, uint64_t size,
   }
   const uint64_t length_bytes = version == 1 ? 2 : 4;
   uint32_t length = 0;
-  if (size < sizeof(start) + length_bytes) return wrong("is cut short");
+  if (size < sizeof(start) + length_bytes) return wrong("is truncated");
   PARLEY_RETURN_IF_ERROR(read(reinterpret_cast<char*>(&length), length_bytes));
   header.bytes = sizeof(start) + length_bytes + length;
   if (length > kMaxHeader || header.bytes > size) {
-    return wrong("has too long a header");
+    return wrong("has an .npy header that is truncated or too long");
   }
   std::string text(length, '\0');
   PARLEY_RETURN_IF_ERROR(read(text.data(), length));
@@ -137,21 +137,22 @@ absl::StatusOr<NpyHeader> ReadNpyHeader(const std::string& file, uint64_t size,
   std::string descr;
   FileTensor& tensor = header.tensor;
   if (!DictParser(text).Parse(&descr, &header.fortran_order, &tensor.shape)) {
-    return wrong("has a header that cannot be read");
+    return wrong("has a malformed or unsupported .npy header");
   }
   tensor.type = FindNpyType(descr);
   if (tensor.type == nullptr) {
-    return wrong(absl::StrCat("has dtype ", descr,
-                              "; only little-endian real numbers can be read"));
+    return wrong(absl::StrCat(
+        "has dtype ", descr,
+        "; only little-endian floats, integers and bool are supported"));
   }
   tensor.dtype = tensor.type->dtype;
   const absl::StatusOr<int64_t> elements = ElementsOf(tensor.shape);
   if (!elements.ok()) {
-    return wrong(absl::StrCat("is wrong: ", elements.status().message()));
+    return wrong(elements.status().message());
   }
   tensor.elements = *elements;
   if (size - header.bytes != tensor.elements * tensor.type->size) {
-    return wrong("has a shape that does not fit its bytes");
+    return wrong("has a shape that does not match its size in bytes");
   }
   return header;
 }

@@ -35,7 +35,7 @@ absl::Status CheckOutputFile(const std::string& path) {
   if (error == 0) return absl::OkStatus();
   return absl::ErrnoToStatus(
       error,
-      absl::StrCat("cannot write ", path, ": the folder ", folder.string()));
+      absl::StrCat("cannot write ", path, " in the folder ", folder.string()));
 }
 
 absl::Status CheckOutputFolder(const std::string& path) {
@@ -46,7 +46,8 @@ absl::Status CheckOutputFolder(const std::string& path) {
   }
   const int code = error ? error.value() : ErrorIn(folder);
   if (code == 0) return absl::OkStatus();
-  return absl::ErrnoToStatus(code, absl::StrCat("cannot write in ", path));
+  return absl::ErrnoToStatus(code,
+                             absl::StrCat("cannot write to the folder ", path));
 }
 
 }  // namespace parley

@@ -1,4 +1,4 @@
-// Whether a result can be written, asked before the work that makes it.
+// Checks that a result can be written before the work that produces it starts.
 #ifndef PARLEY_COMMON_FILES_OUTPUT_H_
 #define PARLEY_COMMON_FILES_OUTPUT_H_
 
@@ -8,12 +8,12 @@
 
 namespace parley {
 
-// Both leave everything as it is. The error is the one that writing would meet.
+// Neither function changes anything. Each returns the error that a write would.
 
-// The folder of the file is there and takes new files.
+// Succeeds if `path` is not a folder and its parent exists and is writable.
 absl::Status CheckOutputFile(const std::string& path);
 
-// The folder takes new files, or can be made.
+// Succeeds if the folder is writable or can be created.
 absl::Status CheckOutputFolder(const std::string& path);
 
 }  // namespace parley

@@ -41,7 +41,7 @@ absl::StatusOr<const Format*> FormatOf(absl::string_view path) {
     }
   }
   return absl::InvalidArgumentError(
-      absl::StrCat(path, ": the name must end in .safetensors or .npz"));
+      absl::StrCat(path, ": the file name must end in .safetensors or .npz"));
 }
 
 std::string ShapeText(const std::vector<int64_t>& shape) {
@@ -60,26 +60,27 @@ absl::StatusOr<std::vector<size_t>> Match(
   for (const TensorSpec& tensor : expected.tensors()) {
     const auto node = index.extract(tensor.name);
     if (node.empty()) {
-      wrong.push_back(absl::StrCat("\"", tensor.name, "\" ",
+      wrong.push_back(absl::StrCat("tensor \"", tensor.name, "\" ",
                                    ShapeText(tensor.shape), " is missing"));
       continue;
     }
     const std::vector<int64_t>& shape = tensors[node.mapped()].shape;
     if (shape != tensor.shape) {
-      wrong.push_back(absl::StrCat("\"", tensor.name, "\" is ",
-                                   ShapeText(shape), ", the model's is ",
+      wrong.push_back(absl::StrCat("tensor \"", tensor.name, "\" has shape ",
+                                   ShapeText(shape), ", expected ",
                                    ShapeText(tensor.shape)));
     }
     order.push_back(node.mapped());
   }
   for (const TensorSpec& tensor : passed_over) index.erase(tensor.name);
   for (const auto& [name, i] : index) {
-    wrong.push_back(absl::StrCat("\"", name, "\" ", ShapeText(tensors[i].shape),
-                                 " is not of the model"));
+    wrong.push_back(absl::StrCat("tensor \"", name, "\" ",
+                                 ShapeText(tensors[i].shape),
+                                 " is not in the model"));
   }
   if (wrong.empty()) return order;
-  return absl::InvalidArgumentError(
-      absl::StrCat("does not fit the model: ", absl::StrJoin(wrong, "; ")));
+  return absl::InvalidArgumentError(absl::StrCat(
+      "the file does not match the model: ", absl::StrJoin(wrong, "; ")));
 }
 
 template <typename T>
@@ -142,8 +143,8 @@ absl::StatusOr<ParameterVector> LoadParameters(
                             : AllFinite<double>(values.As<double>().subspan(
                                   offset, tensor.elements));
     if (!finite) {
-      return wrong(absl::StrCat("\"", tensor.name,
-                                "\" has numbers that are not finite as ",
+      return wrong(absl::StrCat("tensor \"", tensor.name,
+                                "\" has values that are not finite as ",
                                 Name(dtype)));
     }
   }

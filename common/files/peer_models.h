@@ -1,5 +1,5 @@
-// The files of the models that a gossip run's peers have each: as an ensemble,
-// or as the average of all failed; and what people make one model of them with.
+// Names the model files that individual gossip peers save, for an ensemble or
+// because the final average failed.
 #ifndef PARLEY_COMMON_FILES_PEER_MODELS_H_
 #define PARLEY_COMMON_FILES_PEER_MODELS_H_
 
@@ -9,17 +9,17 @@
 
 namespace parley {
 
-// Of gossip.keep_ensemble: FOLDER/ensemble/WHEN/PEER.safetensors.
+// gossip.keep_ensemble writes FOLDER/ensemble/WHEN/PEER.safetensors.
 inline constexpr char kEnsembleFolder[] = "ensemble";
 inline constexpr char kBeforeDecay[] = "before_decay";
 inline constexpr char kAtEnd[] = "end";
 
-// Where `peer` keeps its own model: beside the file that is for the average of
-// all. Of model.safetensors and a: model.a.safetensors.
+// Returns the path of `peer`'s own model, next to the averaged model's path.
+// For model.safetensors and peer a, it is model.a.safetensors.
 std::string PeerModelPath(absl::string_view average, absl::string_view peer);
 
-// The command that averages such files, to be typed into a shell: those beside
-// `average`, where there are several; else with a place for their names.
+// Returns a shell command that averages the peers' models next to `average`. If
+// fewer than two exist, the command has a placeholder for the files.
 std::string AverageCommand(const std::string& average);
 
 }  // namespace parley

@@ -75,8 +75,8 @@ absl::StatusOr<double> ReadWeight(const Json& metadata) {
   if (text->AsString() == nullptr ||
       !absl::SimpleAtod(*text->AsString(), &weight) || !std::isfinite(weight) ||
       weight <= 0) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("its ", kWeight, " is no number above 0"));
+    return absl::InvalidArgumentError(absl::StrCat(
+        "the metadata entry ", kWeight, " must be a positive number"));
   }
   return weight;
 }
@@ -92,19 +92,20 @@ absl::StatusOr<Placed> ReadEntry(const std::string& name, const Json& entry,
   if (dtype == nullptr || dtype->AsString() == nullptr || shape == nullptr ||
       !shape->is_array() || offsets == nullptr ||
       offsets->items().size() != 2) {
-    return absl::InvalidArgumentError("needs dtype, shape and data_offsets");
+    return absl::InvalidArgumentError(
+        "needs dtype, shape and data_offsets in the header");
   }
   placed.tensor.type = FindSafetensorsType(*dtype->AsString());
   if (placed.tensor.type == nullptr) {
     return absl::InvalidArgumentError(absl::StrCat(
         "has dtype ", *dtype->AsString(),
-        "; only F16, BF16, F32, F64 and whole numbers can be read"));
+        "; only F16, BF16, F32, F64, integers and BOOL are supported"));
   }
   placed.tensor.dtype = placed.tensor.type->dtype;
   for (const Json& extent : shape->items()) {
     if (!extent.AsInt64().has_value()) {
       return absl::InvalidArgumentError(
-          "has a shape that is not whole numbers");
+          "has a dimension that is not an integer");
     }
     placed.tensor.shape.push_back(*extent.AsInt64());
   }
@@ -113,11 +114,12 @@ absl::StatusOr<Placed> ReadEntry(const std::string& name, const Json& entry,
   const auto begin = offsets->items()[0].AsUint64();
   const auto end = offsets->items()[1].AsUint64();
   if (!begin.has_value() || !end.has_value() || *begin > *end || *end > bytes) {
-    return absl::InvalidArgumentError("lies outside of the file");
+    return absl::InvalidArgumentError(
+        "has data_offsets that are invalid or outside the file");
   }
   if (*end - *begin != placed.tensor.elements * placed.tensor.type->size) {
     return absl::InvalidArgumentError(
-        "has a shape that does not fit its bytes");
+        "has a shape that does not match its size in bytes");
   }
   placed.begin = *begin;
   placed.end = *end;
@@ -126,19 +128,21 @@ absl::StatusOr<Placed> ReadEntry(const std::string& name, const Json& entry,
 
 // Its JSON, an object of `length` bytes.
 absl::StatusOr<Json> ReadHeader(const FileReader& file, uint64_t& length) {
-  if (file.size() < kLengthBytes) return file.Invalid("too short a file");
+  if (file.size() < kLengthBytes) {
+    return file.Invalid("too short to be a safetensors file");
+  }
   PARLEY_RETURN_IF_ERROR(
       file.Read(0, reinterpret_cast<char*>(&length), kLengthBytes));
   if (length > kMaxHeader || length > file.size() - kLengthBytes) {
-    return file.Invalid("not a safetensors file, or cut short");
+    return file.Invalid("not a safetensors file, or truncated");
   }
   PARLEY_ASSIGN_OR_RETURN(const std::string header,
                           file.Read(kLengthBytes, length));
   absl::StatusOr<Json> json = Json::Parse(header);
   if (!json.ok() || !json->is_object()) {
-    return file.Invalid(
-        absl::StrCat("its header is wrong: ",
-                     json.ok() ? "not an object" : json.status().message()));
+    return file.Invalid(absl::StrCat(
+        "invalid safetensors header: ",
+        json.ok() ? "not a JSON object" : json.status().message()));
   }
   return json;
 }
@@ -179,13 +183,14 @@ absl::StatusOr<std::unique_ptr<TensorFile>> OpenSafetensors(
   uint64_t end = 0;
   for (const Placed& p : placed) {
     if (p.begin != end) {
-      return file->Invalid(absl::StrCat("tensor \"", p.tensor.name,
-                                        "\" leaves a gap or overlaps another"));
+      return file->Invalid(absl::StrCat(
+          "tensor \"", p.tensor.name,
+          "\" overlaps the previous tensor or leaves a gap after it"));
     }
     end = p.end;
   }
   if (data + end != file->size()) {
-    return file->Invalid("something follows the last tensor");
+    return file->Invalid("unexpected data after the last tensor");
   }
   return std::make_unique<SafetensorsFile>(std::move(file), data,
                                            std::move(placed), *weight);
@@ -218,7 +223,7 @@ absl::StatusOr<std::string> SafetensorsHead(const ParameterSpec& spec,
     if (tensor.name == kMetadata) {
       return absl::InvalidArgumentError(
           absl::StrCat("a tensor named ", kMetadata,
-                       " cannot be written as safetensors; write .npz"));
+                       " cannot be written as safetensors; use .npz instead"));
     }
     Json shape = Json::Array();
     for (const int64_t extent : tensor.shape) shape.Add(extent);

@@ -18,9 +18,11 @@ absl::StatusOr<int64_t> ElementsOf(const std::vector<int64_t>& shape) {
   // An extent of 0 must not hide absurd others.
   int64_t without_zeros = 1;
   for (const int64_t extent : shape) {
-    if (extent < 0) return absl::InvalidArgumentError("an extent is negative");
+    if (extent < 0) {
+      return absl::InvalidArgumentError("has a negative dimension");
+    }
     if (extent > kMaxElements / without_zeros) {
-      return absl::InvalidArgumentError("it has more than 2^40 elements");
+      return absl::InvalidArgumentError("has more than 2^40 elements");
     }
     elements *= extent;
     without_zeros *= std::max<int64_t>(extent, 1);

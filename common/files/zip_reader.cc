@@ -65,11 +65,11 @@ absl::Status ZipReader::ReadDirectory() {
     const uint64_t comment = fields.U16();
     if (!fields.ok() || at + zip::kEndBytes + comment != tail_bytes) continue;
     if (!one_volume || !all_here) {
-      return file_->Invalid("zip files of several volumes cannot be read");
+      return file_->Invalid("multi-volume zip files are not supported");
     }
     end = at;
   }
-  if (end == tail_bytes) return file_->Invalid("not a zip file, or cut short");
+  if (end == tail_bytes) return file_->Invalid("not a zip file, or truncated");
   uint64_t limit = file_->size() - tail_bytes + end;
 
   if (limit >= zip::kLocator64Bytes) {
@@ -82,13 +82,14 @@ absl::Status ZipReader::ReadDirectory() {
       const uint64_t end64 = fields.U64();
       if (limit < zip::kLocator64Bytes + zip::kEnd64Bytes ||
           end64 > limit - zip::kLocator64Bytes - zip::kEnd64Bytes) {
-        return file_->Invalid("its zip64 directory lies outside of the file");
+        return file_->Invalid(
+            "corrupt zip file: the zip64 directory is outside the file");
       }
       char record[zip::kEnd64Bytes];
       PARLEY_RETURN_IF_ERROR(file_->Read(end64, record, sizeof(record)));
       zip::Fields end_fields(absl::string_view(record, sizeof(record)));
       if (end_fields.U32() != zip::kEnd64Signature) {
-        return file_->Invalid("its zip64 directory is damaged");
+        return file_->Invalid("corrupt zip file: invalid zip64 directory");
       }
       end_fields.Bytes(20);  // its length, versions, volumes
       count = end_fields.U64();
@@ -99,7 +100,9 @@ absl::Status ZipReader::ReadDirectory() {
     }
   }
   if (bytes > kMaxDirectory || bytes > limit || begin > limit - bytes) {
-    return file_->Invalid("its directory lies outside of the file");
+    return file_->Invalid(
+        "corrupt zip file: the central directory is too large or outside the "
+        "file");
   }
   PARLEY_ASSIGN_OR_RETURN(const std::string directory,
                           file_->Read(begin, bytes));
@@ -130,26 +133,29 @@ absl::Status ZipReader::AddMembers(absl::string_view directory,
     const absl::string_view extra = fields.Bytes(extra_bytes);
     fields.Bytes(comment_bytes);
     if (!signature || !fields.ok() || !ReadZip64Extra(extra, member)) {
-      return file_->Invalid("its directory is damaged");
+      return file_->Invalid("corrupt zip file: invalid central directory");
     }
     const auto wrong = [&](absl::string_view what) {
       return file_->Invalid(
-          absl::StrCat("member \"", member.name, "\" ", what));
+          absl::StrCat("zip entry \"", member.name, "\" ", what));
     };
-    if (!names.insert(member.name).second) return wrong("is there twice");
+    if (!names.insert(member.name).second) return wrong("appears twice");
     if ((flags & zip::kEncrypted) != 0) return wrong("is encrypted");
     if (method != zip::kStored && method != zip::kDeflated) {
-      return wrong(absl::StrCat("is packed by method ", method,
-                                "; only stored and deflated can be read"));
+      return wrong(absl::StrCat("uses compression method ", method,
+                                "; only stored and deflate are supported"));
     }
     member.deflated = method == zip::kDeflated;
     if (member.deflated ? member.size / kMaxRatio > member.packed
                         : member.size != member.packed) {
-      return wrong("claims a size that its bytes cannot have");
+      return wrong(
+          "declares a size that is impossible for its compressed size");
     }
     members_.push_back(std::move(member));
   }
-  if (!fields.empty()) return file_->Invalid("its directory is damaged");
+  if (!fields.empty()) {
+    return file_->Invalid("corrupt zip file: invalid central directory");
+  }
   return absl::OkStatus();
 }
 
@@ -159,10 +165,10 @@ absl::Status ZipReader::CheckPlaces(uint64_t limit) {
   for (ZipMember& member : members_) {
     const auto wrong = [&](absl::string_view what) {
       return file_->Invalid(
-          absl::StrCat("member \"", member.name, "\" ", what));
+          absl::StrCat("zip entry \"", member.name, "\" ", what));
     };
     if (limit < zip::kLocalBytes || member.header > limit - zip::kLocalBytes) {
-      return wrong("lies outside of the file");
+      return wrong("is outside the file");
     }
     char header[zip::kLocalBytes];
     PARLEY_RETURN_IF_ERROR(file_->Read(member.header, header, sizeof(header)));
@@ -172,16 +178,16 @@ absl::Status ZipReader::CheckPlaces(uint64_t limit) {
     const uint64_t name_bytes = fields.U16();
     const uint64_t extra_bytes = fields.U16();
     member.data = member.header + zip::kLocalBytes + name_bytes + extra_bytes;
-    if (!signature) return wrong("has a damaged header");
+    if (!signature) return wrong("has a corrupt header");
     if (member.data > limit || member.packed > limit - member.data) {
-      return wrong("lies outside of the file");
+      return wrong("is outside the file");
     }
     places.emplace_back(member.header, member.data + member.packed);
   }
   std::sort(places.begin(), places.end());
   for (size_t i = 1; i < places.size(); ++i) {
     if (places[i].first < places[i - 1].second) {
-      return file_->Invalid("its members overlap");
+      return file_->Invalid("corrupt zip file: entries overlap");
     }
   }
   return absl::OkStatus();
@@ -204,8 +210,8 @@ ZipStream::ZipStream(const ZipReader& zip, size_t member)
 ZipStream::~ZipStream() = default;
 
 absl::Status ZipStream::Damaged() const {
-  return absl::DataLossError(
-      absl::StrCat(file_.path(), ": member \"", member_.name, "\" is damaged"));
+  return absl::DataLossError(absl::StrCat(file_.path(), ": zip entry \"",
+                                          member_.name, "\" is corrupt"));
 }
 
 absl::Status ZipStream::Read(char* out, uint64_t bytes) {
@@ -224,7 +230,10 @@ absl::Status ZipStream::Read(char* out, uint64_t bytes) {
 
 absl::Status ZipStream::Inflate(char* out, uint64_t bytes) {
   z_stream& z = inflater_->z;
-  if (!inflater_->ok) return absl::ResourceExhaustedError("zlib: no memory");
+  if (!inflater_->ok) {
+    return absl::ResourceExhaustedError(
+        "not enough memory to decompress a zip file");
+  }
   while (bytes > 0) {
     if (z.avail_in == 0) {
       const uint64_t more = std::min(kBlock, member_.packed - packed_read_);

@@ -49,7 +49,7 @@ std::string TakeZip64(uint64_t from, std::initializer_list<uint64_t*> values) {
 absl::Status ZipWriter::Add(absl::string_view name,
                             absl::Span<const absl::string_view> pieces) {
   if (name.size() > 0xFFFF) {
-    return absl::InvalidArgumentError("a name is too long for a zip file");
+    return absl::InvalidArgumentError("a zip entry's name exceeds 65535 bytes");
   }
   ZipMember member;
   member.name = std::string(name);

@@ -56,7 +56,8 @@ TEST_F(FileIoTest, ALinkIsFollowedUnlessItMustNotBe) {
   EXPECT_OK(FileReader::Open(Path("b")));
   EXPECT_OK(FileReader::Open(Path("a"), /*follow_link=*/false));
   EXPECT_THAT(FileReader::Open(Path("b"), /*follow_link=*/false),
-              StatusIs(StatusCode::kInvalidArgument, "b: is a symbolic link"));
+              StatusIs(StatusCode::kInvalidArgument,
+                       "b: refusing to follow a symbolic link"));
 }
 
 TEST_F(FileIoTest, AFullDiskLeavesEachFileAsItWas) {

@@ -69,8 +69,7 @@ TEST(NpzTest, RefusesHostileHeaders) {
         "{'descr': '<f4', 'fortran_order': False, 'shape': (1,)} x",
         "{'descr': '<f4', 'fortran_order': False, "
         "'shape': (99999999999999999999,)}"}) {
-    EXPECT_THAT(OpenArray(dict, 4), StatusIs(kInvalid, "cannot be read"))
-        << dict;
+    EXPECT_THAT(OpenArray(dict, 4), StatusIs(kInvalid, "malformed")) << dict;
   }
   const std::string rest = "'fortran_order': False, 'shape': ";
   EXPECT_THAT(OpenArray("{'descr': '>f4', " + rest + "(1,)}", 4),
@@ -78,7 +77,7 @@ TEST(NpzTest, RefusesHostileHeaders) {
   EXPECT_THAT(OpenArray("{'descr': '|O', " + rest + "(1,)}", 4),
               StatusIs(kInvalid, "dtype |O"));
   EXPECT_THAT(OpenArray("{'descr': '<f4', " + rest + "(2,)}", 4),
-              StatusIs(kInvalid, "fit"));
+              StatusIs(kInvalid, "does not match"));
   EXPECT_THAT(
       OpenArray("{'descr': '<f4', " + rest + "(4294967296,4294967297)}", 4),
       StatusIs(kInvalid, "2^40"));
@@ -88,7 +87,7 @@ TEST(NpzTest, RefusesHostileHeaders) {
               StatusIs(kInvalid, "version"));
   EXPECT_THAT(
       OpenMember("a.npy", std::string("\x93NUMPY\x02\x00\xff\xff\xff\xff", 12)),
-      StatusIs(kInvalid, "too long a header"));
+      StatusIs(kInvalid, "too long"));
 }
 
 }  // namespace

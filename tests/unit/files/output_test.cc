@@ -69,7 +69,7 @@ TEST_F(OutputTest, MakesFolders) {
   EXPECT_OK(MakeFolders(folder_ + "/a/b"));
   EXPECT_OK(MakeFolders(folder_ + "/a/b"));
   EXPECT_THAT(MakeFolders(folder_ + "/file/a"),
-              StatusIs(StatusCode::kFailedPrecondition, "cannot make"));
+              StatusIs(StatusCode::kFailedPrecondition, "cannot create"));
 }
 
 }  // namespace

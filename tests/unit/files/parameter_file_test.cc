@@ -88,7 +88,7 @@ TEST_P(ParameterFileTest, PassesOverWhatItIsTold) {
   const auto shared =
       *ParameterSpec::Create(DType::kFloat32, {{"shared", {2}}});
   EXPECT_THAT(LoadParameters(path, shared),
-              StatusIs(kInvalid, "\"own\" [3] is not of the model"));
+              StatusIs(kInvalid, "\"own\" [3] is not in the model"));
   ASSERT_OK_AND_ASSIGN(const ParameterVector loaded,
                        LoadParameters(path, shared, both.tensors()));
   EXPECT_EQ(loaded.As<float>()[1], ExampleValues(both).As<float>()[4]);
@@ -130,19 +130,19 @@ TEST_P(ParameterFileTest, TellsAllThatDoesNotFitAtOnce) {
                                                {"cube", {2, 3, 4}}});
   const auto loaded = LoadParameters(path, expected);
   EXPECT_THAT(loaded, StatusIs(kInvalid, path));
-  EXPECT_THAT(loaded, StatusIs(kInvalid,
-                               "\"layer0/weight\" is [3,5], the "
-                               "model's is [5,3]"));
+  EXPECT_THAT(
+      loaded,
+      StatusIs(kInvalid, "\"layer0/weight\" has shape [3,5], expected [5,3]"));
   EXPECT_THAT(loaded, StatusIs(kInvalid, "\"layer1/weight\" [5,2] is missing"));
   EXPECT_THAT(loaded,
-              StatusIs(kInvalid, "\"layer0/bias\" [5] is not of the model"));
+              StatusIs(kInvalid, "\"layer0/bias\" [5] is not in the model"));
 }
 
 TEST_P(ParameterFileTest, RefusesNumbersThatAreNotFinite) {
   const auto spec = *ParameterSpec::Create(DType::kFloat32, {{"w", {2}}});
   const double nan = std::numeric_limits<double>::quiet_NaN();
   EXPECT_THAT(LoadParameters(SaveTwo(DType::kFloat32, 1, nan), spec),
-              StatusIs(kInvalid, "\"w\" has numbers that are not finite"));
+              StatusIs(kInvalid, "\"w\" has values that are not finite"));
   EXPECT_THAT(LoadParameters(SaveTwo(DType::kFloat64, 1e39, 1), spec),
               StatusIs(kInvalid, "not finite as float32"));
 }

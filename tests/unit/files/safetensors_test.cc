@@ -112,15 +112,18 @@ TEST(SafetensorsTest, RefusesHostileHeaders) {
   EXPECT_THAT(one(Entry("a", "8", "0,8", "F8_E4M3"), 8),
               StatusIs(kInvalid, "F8_E4M3"));
   EXPECT_THAT(one(Entry("a", "2", "0,8"), 7), StatusIs(kInvalid, "outside"));
-  EXPECT_THAT(one(Entry("a", "2", "0,8"), 9), StatusIs(kInvalid, "follows"));
+  EXPECT_THAT(one(Entry("a", "2", "0,8"), 9),
+              StatusIs(kInvalid, "after the last tensor"));
   EXPECT_THAT(one(Entry("a", "2", "8,0"), 8), StatusIs(kInvalid, "outside"));
   EXPECT_THAT(one(Entry("a", "2", "-8,0"), 8), StatusIs(kInvalid, "outside"));
   EXPECT_THAT(one(Entry("a", "2", "0,18446744073709551615"), 8),
               StatusIs(kInvalid, "outside"));
-  EXPECT_THAT(one(Entry("a", "3", "0,8"), 8), StatusIs(kInvalid, "fit"));
+  EXPECT_THAT(one(Entry("a", "3", "0,8"), 8),
+              StatusIs(kInvalid, "does not match"));
   EXPECT_THAT(one(Entry("a", "-2,-1", "0,8"), 8),
               StatusIs(kInvalid, "negative"));
-  EXPECT_THAT(one(Entry("a", "2.0", "0,8"), 8), StatusIs(kInvalid, "whole"));
+  EXPECT_THAT(one(Entry("a", "2.0", "0,8"), 8),
+              StatusIs(kInvalid, "not an integer"));
   EXPECT_THAT(one(Entry("a", "4294967296,4294967296,2", "0,0"), 0),
               StatusIs(kInvalid, "2^40"));
   EXPECT_THAT(one(Entry("a", "0,4294967296,4294967296,2", "0,0"), 0),
@@ -142,7 +145,8 @@ TEST(SafetensorsTest, RefusesAnAbsurdHeaderLength) {
   }
   EXPECT_THAT(OpenSafetensors(WriteBytes(NewPath("y.safetensors"), "short")),
               StatusIs(kInvalid, "too short"));
-  EXPECT_THAT(OpenSafetensors("/dev/null"), StatusIs(kInvalid, "not a file"));
+  EXPECT_THAT(OpenSafetensors("/dev/null"),
+              StatusIs(kInvalid, "not a regular file"));
 }
 
 }  // namespace

@@ -75,13 +75,13 @@ TEST(ZipTest, RefusesImpossibleSizes) {
   EXPECT_OK(with(20, std::string("\x08\0\0\0", 4)));
   // Stored, with another size unpacked.
   EXPECT_THAT(with(24, std::string("\x09\0\0\0", 4)),
-              StatusIs(kInvalid, "cannot have"));
+              StatusIs(kInvalid, "impossible"));
   // Deflated 8 bytes that claim to hold 4 GB.
   std::string bytes = good;
   bytes.replace(entry + 10, 2, std::string("\x08\0", 2));
   bytes.replace(entry + 24, 4, "\xF0\xFF\xFF\xFF");
   EXPECT_THAT(ZipReader::Open(WriteBytes(NewPath("bomb"), bytes)),
-              StatusIs(kInvalid, "cannot have"));
+              StatusIs(kInvalid, "impossible"));
   // Both sizes beyond the file.
   EXPECT_THAT(with(20, "\xF0\xFF\xFF\x7F\xF0\xFF\xFF\x7F"),
               StatusIs(kInvalid, "outside"));
