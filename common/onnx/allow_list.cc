@@ -68,13 +68,13 @@ constexpr UndeclaredField kUndeclaredFields[] = {
     {"Value", 4, nullptr},       // metadata_props
     {"Type", 6, nullptr},        // denotation
     {"Dimension", 3, nullptr},   // denotation
-    {"Model", 25, "has functions of its own"},
-    {"Graph", 15, "has sparse initializers"},
-    {"Attribute", 6, "has a graph within a graph"},
-    {"Attribute", 11, "has a graph within a graph"},
-    {"Attribute", 22, "has a sparse tensor"},
-    {"Attribute", 23, "has a sparse tensor"},
-    {"Tensor", 13, "has numbers that lie in another file"},
+    {"Model", 25, "defines its own ONNX functions, which are not allowed"},
+    {"Graph", 15, "has sparse initializers, which are not allowed"},
+    {"Attribute", 6, "has a subgraph, which is not allowed"},
+    {"Attribute", 11, "has a subgraph, which is not allowed"},
+    {"Attribute", 22, "has a sparse tensor, which is not allowed"},
+    {"Attribute", 23, "has a sparse tensor, which is not allowed"},
+    {"Tensor", 13, "has a tensor with external data, which is not allowed"},
 };
 
 absl::Status CheckUndeclared(absl::string_view message, int number) {
@@ -83,8 +83,9 @@ absl::Status CheckUndeclared(absl::string_view message, int number) {
     return field.refusal == nullptr ? absl::OkStatus()
                                     : absl::InvalidArgumentError(field.refusal);
   }
-  return absl::InvalidArgumentError(absl::StrCat(
-      "has a field that is not allowed: number ", number, " of ", message));
+  return absl::InvalidArgumentError(
+      absl::StrCat("has an ONNX field that is not allowed: field ", number,
+                   " of ", message));
 }
 
 // The schema has no recursive message, which bounds the depth of this walk.
@@ -119,8 +120,9 @@ bool IsDefaultDomain(absl::string_view domain) {
 
 absl::Status CheckTensor(const onnx::Tensor& tensor) {
   if (tensor.data_location() == 0) return absl::OkStatus();
-  return absl::InvalidArgumentError(absl::StrCat(
-      "has numbers that lie in another file: ", Printable(tensor.name())));
+  return absl::InvalidArgumentError(
+      absl::StrCat("has a tensor with external data, which is not allowed: ",
+                   Printable(tensor.name())));
 }
 
 absl::Status CheckGraph(const onnx::Graph& graph) {
@@ -137,8 +139,8 @@ absl::Status CheckGraph(const onnx::Graph& graph) {
   for (const onnx::Node& node : graph.node()) {
     if (!IsDefaultDomain(node.domain())) {
       return absl::InvalidArgumentError(absl::StrCat(
-          "has an operator that is not ONNX's own: ", Printable(node.domain()),
-          ".", Printable(node.op_type())));
+          "has a non-standard ONNX operator, which is not allowed: ",
+          Printable(node.domain()), ".", Printable(node.op_type())));
     }
     if (!operators.contains(node.op_type())) {
       return absl::InvalidArgumentError(absl::StrCat(
@@ -159,8 +161,8 @@ absl::Status ApplyAllowList(onnx::Model* model) {
   for (const onnx::OperatorSet& set : model->opset_import()) {
     if (!IsDefaultDomain(set.domain())) {
       return absl::InvalidArgumentError(
-          absl::StrCat("uses operators of ", Printable(set.domain()),
-                       ", which are not ONNX's own"));
+          absl::StrCat("imports the operator set ", Printable(set.domain()),
+                       ", but only standard ONNX operators are allowed"));
     }
   }
   PARLEY_RETURN_IF_ERROR(CheckGraph(model->graph()));

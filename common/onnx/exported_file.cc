@@ -67,9 +67,9 @@ absl::StatusOr<OnnxValue> ReadValue(const onnx::Value& value, bool rows) {
   result.type = static_cast<OnnxType>(type.elem_type());
   if (result.type != OnnxType::kFloat && result.type != OnnxType::kInt64 &&
       result.type != OnnxType::kBool) {
-    return Wrong(absl::StrCat(value.name(), " has numbers of the type ",
-                              type.elem_type(),
-                              "; known are float, int64 and bool"));
+    return Wrong(absl::StrCat("has a tensor ", value.name(),
+                              " of ONNX element type ", type.elem_type(),
+                              "; only float, int64 and bool are supported"));
   }
   result.elements = 1;
   for (int i = 0; i < type.shape().dim_size(); ++i) {
@@ -77,19 +77,23 @@ absl::StatusOr<OnnxValue> ReadValue(const onnx::Value& value, bool rows) {
     const bool is_rows = rows && i == 0;
     if (is_rows == dim.has_dim_value() || dim.dim_value() < 0) {
       return Wrong(
-          absl::StrCat("the shape of ", value.name(), " is not known"));
+          absl::StrCat("has a tensor ", value.name(),
+                       " with an unsupported shape; the batch dimension must "
+                       "be dynamic and all others fixed"));
     }
     result.shape.push_back(is_rows ? 0 : dim.dim_value());
     if (is_rows) continue;
     // An extent of 0 must not hide absurd others.
     if (dim.dim_value() >
         kMostElements / std::max<int64_t>(result.elements, 1)) {
-      return Wrong(absl::StrCat(value.name(), " is too large"));
+      return Wrong(absl::StrCat("has a tensor ", value.name(),
+                                " with more than 2^40 elements"));
     }
     result.elements *= dim.dim_value();
   }
   if (rows && result.shape.empty()) {
-    return Wrong(absl::StrCat(value.name(), " has no rows"));
+    return Wrong(absl::StrCat("has a tensor ", value.name(),
+                              " without a batch dimension"));
   }
   return result;
 }
@@ -116,7 +120,7 @@ absl::StatusOr<std::unique_ptr<ExportedFile>> ExportedFile::Read(
   PARLEY_ASSIGN_OR_RETURN(std::ifstream file, Open(path));
   std::unique_ptr<ExportedFile> result(new ExportedFile());
   if (!result->model_->ParseFromIstream(&file)) {
-    return Wrong(absl::StrCat(path, " is no ONNX file, or damaged"));
+    return Wrong(absl::StrCat(path, " is not an ONNX file, or is corrupt"));
   }
   if (absl::Status status = result->Check(); !status.ok()) {
     return Wrong(absl::StrCat(path, " ", status.message()));
@@ -127,7 +131,7 @@ absl::StatusOr<std::unique_ptr<ExportedFile>> ExportedFile::Read(
 absl::Status ExportedFile::Check() {
   if (model_->training_info_size() != 2) {
     return Wrong(
-        "has no training step: write it with parley.export_model (Python)");
+        "has no training step; export it with parley.export_model (Python)");
   }
   PARLEY_RETURN_IF_ERROR(ApplyAllowList(model_.get()));
   PARLEY_RETURN_IF_ERROR(ReadNotes());
@@ -145,9 +149,9 @@ absl::Status ExportedFile::ReadNotes() {
     notes[note.key()] = note.value();
   }
   if (notes["parley.format"] != kFormat) {
-    return Wrong(absl::StrCat("is of the format \"", notes["parley.format"],
-                              "\"; known here is ", kFormat,
-                              ": export it with the same version of Parley"));
+    return Wrong(absl::StrCat("has export format \"", notes["parley.format"],
+                              "\", expected ", kFormat,
+                              "; export it again with this version of Parley"));
   }
   const std::string& kind = notes["parley.targets"];
   has_classes_ = kind == "classes";
@@ -156,7 +160,8 @@ absl::Status ExportedFile::ReadNotes() {
   }
   if (!absl::SimpleAtoi(notes["parley.fewest_rows"], &fewest_rows_) ||
       fewest_rows_ < 1 || fewest_rows_ > 2) {
-    return Wrong("does not say of how many rows a batch must be");
+    return Wrong(
+        "has a missing or invalid minimum batch size (parley.fewest_rows)");
   }
   return absl::OkStatus();
 }
@@ -180,13 +185,14 @@ absl::Status ExportedFile::ReadState() {
     const bool learned = absl::ConsumePrefix(&name, kGradient);
     if ((!learned && !absl::ConsumePrefix(&name, kNew)) ||
         (learned && learned_ < static_cast<int64_t>(state_.size()))) {
-      return Wrong(absl::StrCat("has a training step that gives ",
-                                step.output(i).name()));
+      return Wrong(
+          absl::StrCat("has a training step with an unexpected output: ",
+                       step.output(i).name()));
     }
     const auto input = inputs.find(name);
     const auto start = starts.find(name);
     if (input == inputs.end() || start == starts.end()) {
-      return Wrong(absl::StrCat("lacks the parameter ", name));
+      return Wrong(absl::StrCat("is missing the parameter ", name));
     }
     PARLEY_ASSIGN_OR_RETURN(OnnxValue value,
                             ReadValue(*input->second, /*rows=*/false));
@@ -196,11 +202,13 @@ absl::Status ExportedFile::ReadState() {
         from.data_type() != static_cast<int>(value.type) ||
         from.raw_data().size() != value.elements * SizeOf(value.type) ||
         (learned && value.type != OnnxType::kFloat)) {
-      return Wrong(absl::StrCat("has a parameter that does not fit: ", name));
+      return Wrong(absl::StrCat(
+          "has a parameter with an inconsistent shape or type: ", name));
     }
     if (!FitsInFloat(from)) {
-      return Wrong(absl::StrCat("has integers above 16,777,216 in the buffer ",
-                                name, ", which a run would round"));
+      return Wrong(
+          absl::StrCat("has integers above 16,777,216 in the buffer ", name,
+                       ", which would be rounded when stored as float32"));
     }
     tensors.push_back({.name = value.name,
                        .shape = value.shape,
@@ -239,8 +247,8 @@ absl::Status ExportedFile::ReadInputs() {
                 absl::StartsWith(value.name, "normal:"))) {
       draws_.push_back(std::move(value));
     } else {
-      return Wrong(
-          absl::StrCat("wants an input that is not known: ", value.name));
+      return Wrong(absl::StrCat(
+          "has a training step with an unexpected input: ", value.name));
     }
   }
   if (!targets || targets_.elements < 1 || inputs_.empty()) {
@@ -250,7 +258,8 @@ absl::Status ExportedFile::ReadInputs() {
   const onnx::Graph& evaluation = model_->training_info(1).algorithm();
   if (evaluation.output_size() != 2 || evaluation.output(0).name() != "loss" ||
       evaluation.output(1).name() != "said") {
-    return Wrong("has an evaluation that does not tell loss and predictions");
+    return Wrong(
+        "has an evaluation step that does not output the loss and predictions");
   }
   PARLEY_ASSIGN_OR_RETURN(said_,
                           ReadValue(evaluation.output(1), /*rows=*/true));
@@ -258,7 +267,8 @@ absl::Status ExportedFile::ReadInputs() {
       said_.type != OnnxType::kFloat || said_.elements < 1 ||
       (has_classes_ &&
        (said_.shape[1] != targets_.elements || classes() < 2))) {
-    return Wrong("has predictions that do not fit its targets");
+    return Wrong(
+        "has predictions whose shape or type does not match its targets");
   }
   return absl::OkStatus();
 }

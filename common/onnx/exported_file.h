@@ -1,6 +1,6 @@
-// An ONNX file with a model's training step, as parley.export_model writes it:
-// read and checked, with nothing run. python/parley/_onnx_file.py says what
-// lies where.
+// Reads and validates, without running it, an ONNX file with a training step as
+// written by parley.export_model. python/parley/_onnx_file.py describes the
+// layout.
 #ifndef PARLEY_COMMON_ONNX_EXPORTED_FILE_H_
 #define PARLEY_COMMON_ONNX_EXPORTED_FILE_H_
 
@@ -20,61 +20,60 @@ namespace onnx {
 class Model;
 }  // namespace onnx
 
-// By ONNX's numbers (TensorProto.DataType).
+// The values are those of ONNX's TensorProto.DataType.
 enum class OnnxType { kFloat = 1, kInt64 = 7, kBool = 9 };
 size_t SizeOf(OnnxType type);
 
 // Float32 holds every integer up to this magnitude exactly.
 inline constexpr int64_t kExactInFloat = int64_t{1} << 24;
 
-// An input or output of a step. The first dimension of what has rows is 0.
+// An input or output of a step. A batch dimension appears as 0 in `shape`.
 struct OnnxValue {
   std::string name;
   OnnxType type = OnnxType::kFloat;
   std::vector<int64_t> shape = {};
-  int64_t elements = 0;   // of a row; of what has no rows in all
-  bool is_index = false;  // it selects rows of a table, such as an embedding
+  int64_t elements = 0;   // Per row, or in total if it is not batched.
+  bool is_index = false;  // Whether it indexes a table, such as an embedding.
 };
 
 class ExportedFile {
  public:
-  // Any code of the file system. InvalidArgument: it is no such file, or holds
-  // what is not allowed (allow_list.h).
+  // Returns InvalidArgument if the file is not a valid export or violates
+  // allow_list.h. Passes on file system errors.
   static absl::StatusOr<std::unique_ptr<ExportedFile>> Read(
       const std::string& path);
   ~ExportedFile();
 
-  // Parameters that are learned, then buffers such as running means: those of
-  // whole numbers are merged by COPY. All are float32 here.
+  // Lists the learned parameters, then buffers such as running means, all as
+  // float32. Integer buffers are merged by COPY.
   const ParameterSpec& spec() const { return spec_; }
-  int64_t learned() const { return learned_; }  // elements, at the front
-  // By tensor of the spec: as the steps take them.
+  int64_t learned() const { return learned_; }  // Leading elements.
+  // Returns the type and shape in which the steps take each tensor of spec().
   const std::vector<OnnxValue>& state() const { return state_; }
 
-  // A row of a batch has those of `inputs` one after another, then all of
-  // `targets` but the first.
+  // A row's features are all inputs() concatenated, followed by all targets()
+  // except the first.
   const std::vector<OnnxValue>& inputs() const { return inputs_; }
   const OnnxValue& targets() const { return targets_; }
   int64_t features() const { return features_; }
-  // What the evaluation says of a row: numbers, or of each of its targets the
-  // probabilities of the classes.
+  // Describes the evaluation's predictions for a row: real values, or class
+  // probabilities for each target.
   const OnnxValue& said() const { return said_; }
-  int64_t classes() const;  // 0: targets are real numbers
+  int64_t classes() const;  // 0 for regression.
   const LossFacts& loss() const { return loss_; }
-  // Random numbers that a training step takes: "uniform:0", "normal:1", ...
+  // Returns the training step's random inputs: "uniform:0", "normal:1", ...
   const std::vector<OnnxValue>& draws() const { return draws_; }
   int64_t fewest_rows() const { return fewest_rows_; }
 
-  // The parameters as they were exported.
+  // Returns the parameters as they were exported.
   ParameterVector Start() const;
 
-  // The model with other parameters, of spec(), without its training: an
-  // ordinary ONNX file that predicts wherever ONNX Runtime is.
+  // Returns an ordinary inference-only ONNX file with the given parameters,
+  // which must match spec().
   std::string Predictor(const ParameterVector& parameters) const;
 
-  // Each step as an ONNX model of its own.
-  // Start, Predictor and the steps are for before DropNumbers, which frees what
-  // they are made of.
+  // Return each step as a standalone ONNX model. DropNumbers frees the parsed
+  // file; do not call Start, Predictor or these two after it.
   std::string TrainingStep() const { return Runnable(0); }
   std::string Evaluation() const { return Runnable(1); }
   void DropNumbers();
@@ -99,8 +98,8 @@ class ExportedFile {
   int64_t fewest_rows_ = 1;
 };
 
-// XXH3-128 of the file's bytes, 32 hexadecimal digits. Any code of the file
-// system.
+// Returns the file's XXH3-128 hash as 32 hexadecimal digits and sets *bytes to
+// its size. Passes on file system errors.
 absl::StatusOr<std::string> HashFile(const std::string& path, int64_t* bytes);
 
 }  // namespace parley

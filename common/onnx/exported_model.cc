@@ -107,8 +107,8 @@ class Exported final : public Model<float> {
       const float* const row = Dense(RowRange(batch, r, r + 1), workspace);
       const absl::Status status = CheckRow(*file_, row, batch.target[r]);
       if (status.ok()) continue;
-      return absl::InvalidArgumentError(
-          absl::StrCat("row ", r + 1, " (from 1), ", status.message()));
+      return absl::InvalidArgumentError(absl::StrCat(
+          "row ", r + 1, " (counting from 1): ", status.message()));
     }
     return absl::OkStatus();
   }

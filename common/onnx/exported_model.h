@@ -1,5 +1,5 @@
-// A PyTorch model that was exported with its training step: ONNX Runtime
-// computes it.
+// A PyTorch model that was exported with its training step and runs on ONNX
+// Runtime.
 #ifndef PARLEY_COMMON_ONNX_EXPORTED_MODEL_H_
 #define PARLEY_COMMON_ONNX_EXPORTED_MODEL_H_
 
@@ -11,8 +11,8 @@
 
 namespace parley {
 
-// Errors as ExportedFile::Read. CheckInputs opens ONNX Runtime, whose errors
-// are those of OnnxSession::Create; what fails later is told by Workspace.
+// Fails like ExportedFile::Read. The model's CheckInputs loads ONNX Runtime and
+// fails like OnnxSession::Create. Later errors are reported through Workspace.
 absl::StatusOr<std::unique_ptr<Model<float>>> MakeExportedModel(
     const std::string& path);
 

@@ -129,7 +129,8 @@ absl::StatusOr<LossFacts> ReadLossFacts(const onnx::Model& model,
       facts.first_class > 1 ||
       (!facts.class_weights.empty() &&
        std::ssize(facts.class_weights) != classes)) {
-    return absl::InvalidArgumentError("has a malformed record of its loss");
+    return absl::InvalidArgumentError(
+        "has malformed metadata about its loss function");
   }
   return facts;
 }

@@ -21,10 +21,9 @@ namespace parley {
 namespace {
 
 constexpr char kHowToGet[] =
-    "`pip install onnxruntime --upgrade` in the environment of this program "
-    "brings it (from 1.19 on); "
-    "or name its libonnxruntime.so in PARLEY_ONNXRUNTIME (parley-client also "
-    "takes --onnxruntime)";
+    "run `pip install onnxruntime --upgrade` (1.19 or later) in this program's "
+    "Python environment, or set PARLEY_ONNXRUNTIME to the path of "
+    "libonnxruntime.so (parley-client also accepts --onnxruntime)";
 
 // Of onnxruntime_c_api.h.
 constexpr int kErrors = 3;             // ORT_LOGGING_LEVEL_ERROR
@@ -85,10 +84,10 @@ class Runtime {
     const std::string text = api_->GetErrorMessage(status);
     api_->ReleaseStatus(status);
     if (absl::StrContains(text, "Available memory of")) {
-      return absl::ResourceExhaustedError(
-          absl::StrCat("a step takes more memory than there is: ", text));
+      return absl::ResourceExhaustedError(absl::StrCat(
+          "ONNX Runtime ran out of memory while running the model: ", text));
     }
-    return absl::Status(code, absl::StrCat("ONNX Runtime says: ", text));
+    return absl::Status(code, absl::StrCat("ONNX Runtime error: ", text));
   }
 
   const OrtApi& api() const { return *api_; }
@@ -134,7 +133,7 @@ absl::Status Runtime::Open(const OnnxRuntimeOptions& options) {
   std::string said = options.library;
   const char* const variable = std::getenv("PARLEY_ONNXRUNTIME");
   if (said.empty() && variable != nullptr) said = variable;
-  std::string why = "there is no libonnxruntime.so";
+  std::string why = "libonnxruntime.so not found";
   for (const std::string& place : Places(said)) {
     void* const library = dlopen(place.c_str(), RTLD_NOW | RTLD_LOCAL);
     if (library == nullptr) {
@@ -143,24 +142,22 @@ absl::Status Runtime::Open(const OnnxRuntimeOptions& options) {
     }
     void* const symbol = dlsym(library, "OrtGetApiBase");
     if (symbol == nullptr) {
-      why = absl::StrCat(place, " is no ONNX Runtime");
+      why = absl::StrCat(place, " is not an ONNX Runtime library");
       continue;
     }
     const OrtApiBase* const base =
         reinterpret_cast<const OrtApiBase* (*)()>(symbol)();
     api_ = base->GetApi(kOrtApiVersion);
     if (api_ != nullptr) {
-      LogInfo("exported models are computed by ONNX Runtime ",
-              base->GetVersionString(), ", ", place);
+      LogInfo("using ONNX Runtime ", base->GetVersionString(), " from ", place);
       return absl::OkStatus();
     }
     why = absl::StrCat(place, " is ONNX Runtime ", base->GetVersionString(),
-                       ", which is too old: 1.14 is needed");
+                       ", but 1.14 or later is required");
   }
-  return absl::FailedPreconditionError(
-      absl::StrCat("the run's model needs ONNX Runtime, which cannot be opened "
-                   "(",
-                   why, "): ", kHowToGet));
+  return absl::FailedPreconditionError(absl::StrCat(
+      "the run's model needs ONNX Runtime, which cannot be loaded (", why,
+      "); ", kHowToGet));
 }
 
 absl::Status Runtime::Begin() {

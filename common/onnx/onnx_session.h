@@ -1,5 +1,5 @@
-// ONNX Runtime, which trains and evaluates exported models: a library that is
-// opened when the first of them is used, and needed by nobody else.
+// Wraps ONNX Runtime, which trains and evaluates exported models. The library
+// is loaded when the first such model is used; nothing else needs it.
 #ifndef PARLEY_COMMON_ONNX_ONNX_SESSION_H_
 #define PARLEY_COMMON_ONNX_ONNX_SESSION_H_
 
@@ -16,15 +16,15 @@
 namespace parley {
 
 struct OnnxRuntimeOptions {
-  // The library, or a folder that has it. Empty: where PARLEY_ONNXRUNTIME says,
-  // else in the usual places and in the Python package beside this program.
+  // The library or its folder. If empty, PARLEY_ONNXRUNTIME is used, or else
+  // the system paths and the Python package next to this program.
   std::string library;
-  int64_t threads = 1;  // that compute a step
+  int64_t threads = 1;  // Per step.
 };
-// Of this process, before it uses the first model.
+// Sets the options for this process. Call before the first model is used.
 void SetOnnxRuntimeOptions(OnnxRuntimeOptions options);
 
-// Numbers that a step reads, or room for those that it gives.
+// A borrowed input tensor or output buffer of a step.
 struct OnnxArray {
   const char* name = nullptr;
   OnnxType type = OnnxType::kFloat;
@@ -35,14 +35,14 @@ struct OnnxArray {
 // One step of a model. Thread-safe.
 class OnnxSession {
  public:
-  // FailedPrecondition: there is no ONNX Runtime, or it is too old; says how to
-  // get it. InvalidArgument: it does not take the model.
+  // Returns FailedPrecondition, with installation advice, if ONNX Runtime is
+  // missing or too old, and InvalidArgument if it rejects the model.
   static absl::StatusOr<std::unique_ptr<OnnxSession>> Create(
       absl::string_view model);
   virtual ~OnnxSession() = default;
 
-  // Internal: what ONNX Runtime says. ResourceExhausted: it takes more than
-  // half of the memory that this process may use.
+  // Returns ResourceExhausted if the step needs more than half of the usable
+  // memory, and Internal for other ONNX Runtime errors.
   virtual absl::Status Run(absl::Span<const OnnxArray> inputs,
                            absl::Span<const OnnxArray> outputs) const = 0;
 };

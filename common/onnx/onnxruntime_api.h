@@ -1,11 +1,10 @@
-// ONNX Runtime's C interface, as far as it is used here.
+// The subset of ONNX Runtime's C API that Parley uses.
 //
-// A library gives out its table for each version of the interface up to its own
-// (OrtApiBase::GetApi), and a version's table is fixed: later ones add to its
-// end. Version 14 is asked for, that of ONNX Runtime 1.14, the first with the
-// operators of the exported files (opset 18); only the beginning of its table
-// is written down. What each function does is told in onnxruntime_c_api.h,
-// https://onnxruntime.ai/docs/api/c.
+// OrtApiBase::GetApi returns a function table for any API version up to the
+// library's own. Later versions only append to the table. Parley requests
+// version 14 (ONNX Runtime 1.14), the first that supports opset 18, and
+// declares only the start of its table. The functions are documented in
+// onnxruntime_c_api.h, https://onnxruntime.ai/docs/api/c.
 #ifndef PARLEY_COMMON_ONNX_ONNXRUNTIME_API_H_
 #define PARLEY_COMMON_ONNX_ONNXRUNTIME_API_H_
 
@@ -63,14 +62,14 @@ struct OrtApi {
 };
 // clang-format on
 
-// What OrtGetApiBase() returns.
+// The result of OrtGetApiBase().
 struct OrtApiBase {
-  const OrtApi* (*GetApi)(uint32_t version);  // null: the library is older
+  const OrtApi* (*GetApi)(uint32_t version);  // Null if the library is too old.
   const char* (*GetVersionString)();
 };
 
-// The ends of the tables of version 1 and 6, as onnxruntime_c_api.cc asserts
-// them: no place is missing before.
+// Checks that no entry is missing, using the ends of the version 1 and 6 tables
+// that onnxruntime_c_api.cc asserts.
 static_assert(offsetof(OrtApi, ReleaseCustomOpDomain) / sizeof(void*) == 101);
 static_assert(offsetof(OrtApi, ReleaseArenaCfg) / sizeof(void*) == 157);
 

@@ -20,9 +20,9 @@ const char* TypeRule(const OnnxValue& value, double number) {
   // Rows are float32, in which 2^24 may be a rounded 2^24 + 1.
   if (value.type == OnnxType::kInt64 &&
       !(std::abs(number) < kExactInFloat && number == std::rint(number))) {
-    return "whole numbers below 16,777,216";
+    return "integers below 16,777,216";
   }
-  if (value.is_index && number < 0) return "indices, which are not negative";
+  if (value.is_index && number < 0) return "non-negative indices";
   return nullptr;
 }
 
@@ -31,7 +31,7 @@ const char* TypeRule(const OnnxValue& value, double number) {
 absl::Status CheckTarget(const ExportedFile& file, double target) {
   const auto refuse = [target](absl::string_view rule) {
     return absl::InvalidArgumentError(absl::StrFormat(
-        "a target is %.9g: the model's loss takes %s", target, rule));
+        "a target is %.9g, but the model's loss expects %s", target, rule));
   };
   const LossFacts& loss = file.loss();
   const std::vector<double>& others = loss.other_targets;
@@ -49,8 +49,8 @@ absl::Status CheckTarget(const ExportedFile& file, double target) {
       first, " to ", last, loss.ignored.empty() ? "" : " and ignores ",
       absl::StrJoin(loss.ignored, ", "), ". Renumber the targets",
       file.targets().elements == 1 ? ", list them in model.class_names" : "",
-      ", or export the model again with a loss that accepts this one and an "
-      "example batch that has it"));
+      ", or export the model again with a loss that accepts this target and an "
+      "example batch that contains it"));
 }
 
 absl::Status CheckRow(const ExportedFile& file, const float* features,
@@ -61,9 +61,9 @@ absl::Status CheckRow(const ExportedFile& file, const float* features,
          ++i) {
       const float number = features[column + i];
       if (const char* rule = TypeRule(input, number)) {
-        return absl::InvalidArgumentError(
-            absl::StrFormat("feature %d is %.9g: %s takes %s", column + i + 1,
-                            number, input.name, rule));
+        return absl::InvalidArgumentError(absl::StrFormat(
+            "feature %d is %.9g, but the model's input %s expects %s",
+            column + i + 1, number, input.name, rule));
       }
     }
     column += input.elements;

@@ -153,16 +153,18 @@ TEST_F(ExportedTest, SeveralInputsOfSeveralTypesAndTargetsInARow) {
   Batch<float> batch = found.batch();
   batch.rows = 1;
   batch.dense = wrong.data();
-  EXPECT_THAT(model_->CheckInputs(batch),
-              StatusIs(absl::StatusCode::kInvalidArgument,
-                       "feature 1 is 0.5: symbols takes whole numbers"));
+  EXPECT_THAT(
+      model_->CheckInputs(batch),
+      StatusIs(
+          absl::StatusCode::kInvalidArgument,
+          "feature 1 is 0.5, but the model's input symbols expects integers"));
   // An index that the embedding lacks is ONNX Runtime's to find.
   std::fill(wrong.begin(), wrong.end(), 100.0F);
   std::vector<float> g(w_.size());
   EXPECT_TRUE(std::isnan(
       model_->LossAndGradient(w_, batch, absl::MakeSpan(g), workspace_)));
   EXPECT_THAT(workspace_.TakeFailure(),
-              StatusIs(absl::StatusCode::kInternal, "ONNX Runtime says"));
+              StatusIs(absl::StatusCode::kInternal, "ONNX Runtime error"));
   EXPECT_OK(workspace_.TakeFailure());
 }
 
@@ -229,7 +231,7 @@ TEST_F(ExportedTest, BuffersAreAssignedNotStepped) {
   // Batches of one row have no variance.
   EXPECT_THAT(Solve<float>(*model_, {.batch_size = 1, .steps = 1}, 0.1, source,
                            rng, absl::MakeSpan(w_), always),
-              StatusIs(absl::StatusCode::kInvalidArgument, "2 rows or more"));
+              StatusIs(absl::StatusCode::kInvalidArgument, "at least 2 rows"));
   // Six rows in batches of five leave one, which is passed over.
   source.asked.clear();
   ASSERT_OK(Solve<float>(*model_, {.batch_size = 5, .steps = 3}, 0.1, source,
@@ -287,15 +289,15 @@ TEST_F(ExportedTest, RefusesValuesThatWouldChange) {
     return StatusIs(absl::StatusCode::kInvalidArgument, why);
   };
   EXPECT_THAT(check(0, static_cast<float>(16'777'217)),
-              refused("whole numbers below 16,777,216"));
-  EXPECT_THAT(check(0, -1), refused("symbols takes indices"));
-  EXPECT_THAT(check(5, 2), refused("seen takes 0 or 1"));
+              refused("integers below 16,777,216"));
+  EXPECT_THAT(check(0, -1), refused("symbols expects non-negative"));
+  EXPECT_THAT(check(5, 2), refused("seen expects 0 or 1"));
   for (const int target : {14, 17, 18}) {
     EXPECT_OK(check(target, -100));
     EXPECT_OK(check(target, 6));
-    EXPECT_THAT(check(target, 7), refused("takes 0 to 6 and ignores -100"));
+    EXPECT_THAT(check(target, 7), refused("expects 0 to 6 and ignores -100"));
     EXPECT_THAT(check(target, -1), refused("a target is -1"));
-    EXPECT_THAT(check(target, 0.5F), refused("whole numbers"));
+    EXPECT_THAT(check(target, 0.5F), refused("integers"));
   }
 }
 
@@ -360,9 +362,9 @@ TEST_F(ExportedTest, AStepTakesNoMoreMemoryThanThereIs) {
     return status;
   };
   EXPECT_OK(run(1000));
-  EXPECT_THAT(run(int64_t{1} << 40),
-              StatusIs(absl::StatusCode::kResourceExhausted,
-                       "a step takes more memory than there is"));
+  EXPECT_THAT(
+      run(int64_t{1} << 40),
+      StatusIs(absl::StatusCode::kResourceExhausted, "ran out of memory"));
   EXPECT_OK(run(1000));
 }
 
@@ -397,27 +399,27 @@ TEST_F(RefusedTest, WhatCouldReachBeyondTheNumbers) {
   EXPECT_OK(Read([](onnx::Model&) {}));
   ExpectRefused(
       [](onnx::Model& m) { Step(m).mutable_node(0)->set_domain("com.evil"); },
-      "an operator that is not ONNX's own: com.evil.");
+      "non-standard ONNX operator, which is not allowed: com.evil.");
   ExpectRefused(
       [](onnx::Model& m) { m.add_opset_import()->set_domain("com.evil"); },
-      "uses operators of com.evil");
+      "operator set com.evil");
   ExpectRefused(
       [](onnx::Model& m) {
         m.mutable_graph()->mutable_initializer(0)->set_data_location(1);
       },
-      "numbers that lie in another file");
+      "external data");
   ExpectRefused(
       [](onnx::Model& m) {
         AddField(Step(m).mutable_node(0)->add_attribute()->mutable_t(), 13);
       },
-      "numbers that lie in another file");
+      "external data");
   ExpectRefused(
       [](onnx::Model& m) {
         AddField(Step(m).mutable_node(0)->add_attribute(), 6);
       },
-      "a graph within a graph");
+      "a subgraph");
   ExpectRefused([](onnx::Model& m) { AddField(&m, 25); },
-                "functions of its own");
+                "its own ONNX functions");
 }
 
 TEST_F(RefusedTest, SparseTensorsAndTensorLists) {
@@ -434,7 +436,7 @@ TEST_F(RefusedTest, SparseTensorsAndTensorLists) {
       [](onnx::Model& m) {
         AddField(Step(m).mutable_node(0)->add_attribute(), 10);
       },
-      "not allowed: number 10 of Attribute");
+      "not allowed: field 10 of Attribute");
 }
 
 TEST_F(RefusedTest, OperatorsThatAreNotListed) {
@@ -491,7 +493,7 @@ TEST_F(RefusedTest, AMalformedRecordOfTheLoss) {
         note.set_key("parley.measures");
         note.set_value("all");
       },
-      "a malformed record of its loss");
+      "malformed metadata about its loss");
 }
 
 TEST_F(RefusedTest, SizesThatNoNumberHolds) {
@@ -505,7 +507,7 @@ TEST_F(RefusedTest, SizesThatNoNumberHolds) {
           shape.add_dim()->set_dim_value(int64_t{1} << 24);
         }
       },
-      "input is too large");
+      "input with more than 2^40 elements");
 }
 
 TEST_F(RefusedTest, TwoTensorsOfOneName) {
@@ -520,25 +522,25 @@ TEST_F(RefusedTest, TwoTensorsOfOneName) {
 
 TEST_F(RefusedTest, WhatDoesNotFitTogether) {
   ExpectRefused([](onnx::Model& m) { m.clear_training_info(); },
-                "no training step: write it with parley.export_model");
+                "no training step; export it with parley.export_model");
   ExpectRefused([](onnx::Model& m) { m.clear_metadata_props(); },
-                "of the format \"\"; known here is 1");
+                "format \"\", expected 1");
   ExpectRefused(
       [](onnx::Model& m) { Step(m).mutable_output(1)->set_name("more"); },
-      "a training step that gives more");
+      "unexpected output: more");
   ExpectRefused([](onnx::Model& m) { m.mutable_graph()->clear_initializer(); },
-                "lacks the parameter 2.weight");
+                "missing the parameter 2.weight");
   ExpectRefused(
       [](onnx::Model& m) {
         for (onnx::Tensor& t : *m.mutable_graph()->mutable_initializer()) {
           t.mutable_raw_data()->resize(1);
         }
       },
-      "a parameter that does not fit: 2.weight");
+      "inconsistent shape or type: 2.weight");
   const std::string torn =
       WriteBytes(NewPath("torn.onnx"), "\x08\x08 no model");
   EXPECT_THAT(ExportedFile::Read(torn),
-              StatusIs(absl::StatusCode::kInvalidArgument, "no ONNX file"));
+              StatusIs(absl::StatusCode::kInvalidArgument, "not an ONNX file"));
   EXPECT_THAT(ExportedFile::Read(NewPath("none.onnx")),
               StatusIs(absl::StatusCode::kNotFound, "none.onnx"));
   EXPECT_FALSE(ExportedFile::Read("/").ok());
