@@ -148,8 +148,8 @@ absl::StatusOr<LocalResult> Solve(const Model<T>& model,
       options.full_batch ? rows : std::min(options.batch_size, rows);
   if (most < model.fewest_rows()) {
     return absl::InvalidArgumentError(
-        absl::StrCat("the model is trained on batches of ", model.fewest_rows(),
-                     " rows or more, and these have ", most));
+        absl::StrCat("the model needs batches of at least ",
+                     model.fewest_rows(), " rows, got ", most));
   }
   Workspace<T> workspace;
   ParameterVector gradients(DTypeOf<T>(), n);

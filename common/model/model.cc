@@ -42,13 +42,13 @@ absl::StatusOr<std::unique_ptr<Model<T>>> MakeModel(
     const ModelOptions& options) {
   if (options.features < 1) {
     return absl::InvalidArgumentError(absl::StrCat(
-        "a model needs at least 1 feature, not ", options.features));
+        "a model needs at least 1 feature, got ", options.features));
   }
   for (const Entry<T>& entry : kModels<T>) {
     if (options.kind == entry.kind) return entry.make(options);
   }
   return absl::InvalidArgumentError(
-      absl::StrCat("unknown model '", options.kind, "'; known are ",
+      absl::StrCat("unknown model '", options.kind, "'; expected one of ",
                    absl::StrJoin(ModelKinds(), ", ")));
 }
 

@@ -47,7 +47,8 @@ char* Allocate(size_t bytes, bool zeros) {
     if (block != nullptr && zeros) std::memset(block, 0, size);
   }
   if (block == nullptr) {
-    Fatal(__FILE__, __LINE__, absl::StrCat("no memory for ", size, " bytes"));
+    Fatal(__FILE__, __LINE__,
+          absl::StrCat("out of memory: cannot allocate ", size, " bytes"));
   }
   std::memcpy(block, &size, sizeof(size));
   return static_cast<char*>(block) + kAlignment;
@@ -88,7 +89,7 @@ absl::Status CheckName(const std::string& name) {
     if (!IsNameCharacter(c)) {
       return absl::InvalidArgumentError(
           absl::StrCat("tensor name '", absl::CHexEscape(name),
-                       "' may hold letters, digits and . _ - / : only"));
+                       "' may contain only letters, digits and . _ - / :"));
     }
   }
   return absl::OkStatus();
@@ -123,8 +124,8 @@ absl::StatusOr<ParameterSpec> ParameterSpec::Create(
     int64_t elements = 1;
     for (int64_t extent : tensor.shape) {
       if (extent < 0) {
-        return absl::InvalidArgumentError(
-            absl::StrCat("tensor '", tensor.name, "' has extent ", extent));
+        return absl::InvalidArgumentError(absl::StrCat(
+            "tensor '", tensor.name, "' has a negative dimension: ", extent));
       }
       if (extent > 0 && elements > kMaxElements / extent) {
         return absl::InvalidArgumentError(absl::StrCat(
@@ -136,7 +137,7 @@ absl::StatusOr<ParameterSpec> ParameterSpec::Create(
     spec.elements_ += elements;
     if (spec.elements_ > kMaxElements) {
       return absl::InvalidArgumentError(
-          "the tensors have more than 2^40 elements in all");
+          "the tensors have more than 2^40 elements in total");
     }
   }
   spec.tensors_ = std::move(tensors);

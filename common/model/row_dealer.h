@@ -1,4 +1,4 @@
-// The mini-batches of a client's steps.
+// Draws the mini-batches for a client's local steps.
 #ifndef PARLEY_COMMON_MODEL_ROW_DEALER_H_
 #define PARLEY_COMMON_MODEL_ROW_DEALER_H_
 
@@ -13,11 +13,11 @@
 
 namespace parley {
 
-// Deals out rows without replacement: each epoch a permutation anew, drawn as
-// far as it is used (Fisher and Yates).
+// Samples rows without replacement. Each epoch is a new Fisher-Yates shuffle,
+// computed only as far as it is used.
 class RowDealer {
  public:
-  // No batch has fewer rows than `fewest`, which are passed over.
+  // An epoch's last batch is skipped if it has fewer than `fewest` rows.
   RowDealer(int64_t rows, int64_t batch_size, int64_t fewest, Rng& rng)
       : batch_size_(std::min(rows, batch_size)),
         fewest_(fewest),

@@ -9,9 +9,8 @@ absl::Status CheckScratch(double bytes) {
   const double memory = static_cast<double>(UsableMemory());
   if (bytes <= memory / 2) return absl::OkStatus();
   return absl::ResourceExhaustedError(
-      absl::StrFormat("a step of the model takes %.3g bytes beside its "
-                      "parameters; this machine "
-                      "has %.3g for all",
+      absl::StrFormat("a training step needs %.3g bytes of working memory, "
+                      "more than half of this machine's usable %.3g bytes",
                       bytes, memory));
 }
 

@@ -1,4 +1,4 @@
-// The memory that a model's steps take beside its parameters.
+// Limits the working memory of a training step, excluding the parameters.
 #ifndef PARLEY_COMMON_MODEL_SCRATCH_H_
 #define PARLEY_COMMON_MODEL_SCRATCH_H_
 
@@ -6,9 +6,8 @@
 
 namespace parley {
 
-// Refuses a model whose steps keep so many bytes: ResourceExhausted where that
-// is more than half of what this machine has for a program. Few parameters can
-// take very many.
+// Returns ResourceExhausted if `bytes` exceeds half of the usable memory. Even
+// a model with few parameters can need that much.
 absl::Status CheckScratch(double bytes);
 
 }  // namespace parley

@@ -15,7 +15,7 @@ template <typename T>
 ModelOr<T> MakeCnn(const ModelOptions& options) {
   if (options.classes < 2) {
     return absl::InvalidArgumentError(
-        absl::StrCat("a cnn needs at least 2 classes, not ", options.classes));
+        absl::StrCat("a cnn needs at least 2 classes, got ", options.classes));
   }
   PARLEY_ASSIGN_OR_RETURN(auto convolutions, MakeConvolutionLayers<T>(options));
   NetworkOptions network = {.widths = {convolutions->shape().outputs}};

@@ -18,8 +18,8 @@ absl::Status CheckRange(size_t l, const char* what, int64_t high, int64_t x,
                         int64_t low) {
   if (x >= low && x <= high) return absl::OkStatus();
   return absl::InvalidArgumentError(
-      absl::StrCat("conv[", l, "] of the cnn: ", what, " is ", x,
-                   ": must be >= ", low, " and <= ", high));
+      absl::StrCat("conv[", l, "] of the cnn: ", what, " must be from ", low,
+                   " to ", high, ", got ", x));
 }
 
 absl::Status CheckOptions(size_t l, const ConvolutionOptions& o) {
@@ -41,9 +41,10 @@ absl::StatusOr<std::vector<ConvolutionPlan>> PlanConvolutions(
   if (!InRange(channels, kMaxChannels) || !InRange(height, kMaxSide) ||
       !InRange(width, kMaxSide) ||
       channels * height * width != options.features) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        "a cnn takes images, but ", channels, " channels of ", height, "×",
-        width, " are not the ", options.features, " features of a row"));
+    return absl::InvalidArgumentError(
+        absl::StrCat("the cnn's image shape ", channels, "×", height, "×",
+                     width, " (channels×height×width) is invalid for rows of ",
+                     options.features, " features"));
   }
   if (options.convolutions.empty()) {
     return absl::InvalidArgumentError("a cnn needs at least one convolution");
@@ -64,10 +65,10 @@ absl::StatusOr<std::vector<ConvolutionPlan>> PlanConvolutions(
     layer.rows = (layer.height - o.kernel + 1) / o.pool;
     layer.cols = (layer.width - o.kernel + 1) / o.pool;
     if (layer.rows < 1 || layer.cols < 1) {
-      return absl::InvalidArgumentError(
-          absl::StrCat("conv[", l, "] of the cnn has no room: of ", height, "×",
-                       width, " with padding ", o.padding, " a kernel of ",
-                       o.kernel, " and pools of ", o.pool, " leave nothing"));
+      return absl::InvalidArgumentError(absl::StrCat(
+          "conv[", l, "] of the cnn has an empty output: its ", height, "×",
+          width, " input with padding ", o.padding, " is too small for kernel ",
+          o.kernel, " and pool ", o.pool));
     }
     layer.weight = offset;
     layer.bias = offset + layer.out * layer.window();
@@ -76,8 +77,9 @@ absl::StatusOr<std::vector<ConvolutionPlan>> PlanConvolutions(
         layer.places() * layer.out > kMaxElements || offset > kMaxParameters) {
       return absl::InvalidArgumentError(absl::StrCat(
           "conv[", l, "] of the cnn is too large: ", layer.places(),
-          " places of a window of ", layer.window(), " numbers, for ",
-          layer.out, " channels; an image may make 2^32 numbers"));
+          " kernel positions with ", layer.window(), " inputs and ", layer.out,
+          " output channels each; the maximum is 2^32 values per image and "
+          "2^40 parameters"));
     }
     channels = layer.out;
     height = layer.rows;

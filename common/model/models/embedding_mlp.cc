@@ -69,8 +69,8 @@ class Embedding final : public InputLayers<T> {
         if (IsIndex(x) || !status.ok()) return;
         status = absl::InvalidArgumentError(absl::StrCat(
             "feature ", j + 1, " of a row is ", x,
-            ": embedding_mlp takes symbols, whole numbers from 0 to ",
-            vocabulary_ - 1, ", as its vocabulary is ", vocabulary_));
+            ", but embedding_mlp expects integer token ids from 0 to ",
+            vocabulary_ - 1, " (vocabulary is ", vocabulary_, ")"));
       });
       if (!status.ok()) return status;
     }
@@ -134,17 +134,17 @@ template <typename T>
 ModelOr<T> MakeEmbeddingMlp(const ModelOptions& options) {
   if (options.classes < 2) {
     return absl::InvalidArgumentError(absl::StrCat(
-        "embedding_mlp needs at least 2 classes, not ", options.classes));
+        "embedding_mlp needs at least 2 classes, got ", options.classes));
   }
   if (options.vocabulary < 1 || options.vocabulary > kMaxVocabulary) {
     return absl::InvalidArgumentError(
-        absl::StrCat("the vocabulary of embedding_mlp is 1 to ", kMaxVocabulary,
-                     " symbols, not ", options.vocabulary));
+        absl::StrCat("embedding_mlp.vocabulary must be from 1 to ",
+                     kMaxVocabulary, ", got ", options.vocabulary));
   }
   if (options.dimension < 1 || options.dimension > kMaxDimension) {
     return absl::InvalidArgumentError(
-        absl::StrCat("the dimension of embedding_mlp is 1 to ", kMaxDimension,
-                     ", not ", options.dimension));
+        absl::StrCat("embedding_mlp.dimension must be from 1 to ",
+                     kMaxDimension, ", got ", options.dimension));
   }
   auto embedding = std::make_unique<Embedding<T>>(
       options.features, options.vocabulary, options.dimension);

@@ -97,9 +97,9 @@ ModelOr<T> MakeLogistic(const ModelOptions& options) {
   } else if (options.loss == "exponential") {
     loss = std::make_unique<ExponentialLoss<T>>();
   } else {
-    return absl::InvalidArgumentError(
-        absl::StrCat("unknown loss '", options.loss,
-                     "' of a logistic model; known are logistic, exponential"));
+    return absl::InvalidArgumentError(absl::StrCat(
+        "unknown loss '", options.loss,
+        "' for a logistic model; expected logistic or exponential"));
   }
   return MakeScalarModel<T>(options.features, options.bias, std::move(loss));
 }

@@ -20,10 +20,10 @@ ModelOr<T> MakeMlp(const ModelOptions& options) {
   } else if (!options.loss.empty() && options.loss != "cross_entropy") {
     return absl::InvalidArgumentError(
         absl::StrCat("unknown loss '", options.loss,
-                     "' of an mlp; known are cross_entropy, squared"));
+                     "' for an mlp; expected cross_entropy or squared"));
   } else if (options.classes < 2) {
     return absl::InvalidArgumentError(
-        absl::StrCat("an mlp with cross-entropy needs at least 2 classes, not ",
+        absl::StrCat("an mlp with cross-entropy needs at least 2 classes, got ",
                      options.classes));
   }
   PARLEY_RETURN_IF_ERROR(

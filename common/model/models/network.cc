@@ -452,12 +452,12 @@ absl::Status AddLayers(const std::vector<int64_t>& hidden, int64_t outputs,
     options->activation = Activation::kTanh;
   } else if (!activation.empty() && activation != "relu") {
     return absl::InvalidArgumentError(absl::StrCat(
-        "unknown activation '", activation, "'; known are relu, tanh"));
+        "unknown activation '", activation, "'; expected relu or tanh"));
   }
   for (int64_t width : hidden) {
     if (width < 1 || width > kMaxWidth) {
       return absl::InvalidArgumentError(absl::StrCat(
-          "a hidden layer has 1 to ", kMaxWidth, " units, not ", width));
+          "a hidden layer must have 1 to ", kMaxWidth, " units, got ", width));
     }
     options->widths.push_back(width);
   }

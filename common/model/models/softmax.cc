@@ -10,7 +10,7 @@ template <typename T>
 ModelOr<T> MakeSoftmax(const ModelOptions& options) {
   if (options.classes < 2) {
     return absl::InvalidArgumentError(absl::StrCat(
-        "softmax needs at least 2 classes, not ", options.classes));
+        "softmax needs at least 2 classes, got ", options.classes));
   }
   return MakeNetwork<T>({.widths = {options.features, options.classes},
                          .prefixes = {""},

@@ -21,21 +21,21 @@ TEST(MakeModelTest, UnknownNamesListTheKnownOnes) {
               StatusIs(code, "at least 1 feature"));
   EXPECT_THAT(
       MakeModel<float>({.kind = "logistic", .features = 3, .loss = "hinge"}),
-      StatusIs(code, "known are logistic, exponential"));
+      StatusIs(code, "logistic or exponential"));
   EXPECT_THAT(
       MakeModel<float>({.kind = "softmax", .features = 3, .classes = 1}),
       StatusIs(code, "at least 2 classes"));
   ModelOptions mlp{.kind = "mlp", .features = 3, .classes = 2, .hidden = {4}};
   EXPECT_OK(MakeModel<float>(mlp));
   mlp.activation = "gelu";
-  EXPECT_THAT(MakeModel<float>(mlp), StatusIs(code, "known are relu, tanh"));
+  EXPECT_THAT(MakeModel<float>(mlp), StatusIs(code, "relu or tanh"));
   mlp.activation = "relu";
   mlp.hidden = {4, 0};
-  EXPECT_THAT(MakeModel<float>(mlp), StatusIs(code, "1 to 65536 units, not 0"));
+  EXPECT_THAT(MakeModel<float>(mlp), StatusIs(code, "1 to 65536 units, got 0"));
   mlp.hidden = {};
   mlp.loss = "hinge";
   EXPECT_THAT(MakeModel<float>(mlp),
-              StatusIs(code, "known are cross_entropy, squared"));
+              StatusIs(code, "cross_entropy or squared"));
   mlp.loss = "cross_entropy";
   mlp.classes = 0;
   EXPECT_THAT(MakeModel<float>(mlp), StatusIs(code, "at least 2 classes"));
@@ -55,20 +55,21 @@ TEST(MakeModelTest, CnnsSayWhatDoesNotFit) {
     cnn.convolutions.push_back(convolution);
     EXPECT_THAT(MakeModel<float>(cnn), StatusIs(code, why));
   };
-  refuse({.channels = 0}, "conv[1] of the cnn: channels is 0: must be >= 1");
-  refuse({.channels = 2, .kernel = 0}, "kernel is 0: must be >= 1 and <= 64");
-  refuse({.channels = 2, .kernel = 65}, "kernel is 65");
-  refuse({.channels = 2, .padding = 3}, "padding is 3: must be >= 0 and <= 2");
-  refuse({.channels = 2, .pool = 0}, "pool is 0");
+  refuse({.channels = 0}, "conv[1] of the cnn: channels must be from 1");
+  refuse({.channels = 2, .kernel = 0}, "kernel must be from 1 to 64, got 0");
+  refuse({.channels = 2, .kernel = 65}, "kernel must be from 1 to 64, got 65");
+  refuse({.channels = 2, .padding = 3}, "padding must be from 0 to 2, got 3");
+  refuse({.channels = 2, .pool = 0}, "pool must be from 1 to 64, got 0");
   refuse({.channels = 2},
-         "conv[1] of the cnn has no room: of 2×1 with padding 0 a kernel of 3 "
-         "and pools of 2 leave nothing");
-  refuse({.channels = 2, .kernel = 1, .pool = 2}, "has no room");
+         "conv[1] of the cnn has an empty output: its 2×1 input with padding 0 "
+         "is too small for kernel 3 and pool 2");
+  refuse({.channels = 2, .kernel = 1, .pool = 2}, "empty output");
   ModelOptions cnn = good;
   cnn.features = 31;
   EXPECT_THAT(
       MakeModel<float>(cnn),
-      StatusIs(code, "1 channels of 6×5 are not the 31 features of a row"));
+      StatusIs(code,
+               "1×6×5 (channels×height×width) is invalid for rows of 31"));
   cnn = good;
   cnn.convolutions.clear();
   EXPECT_THAT(MakeModel<float>(cnn), StatusIs(code, "at least one"));
@@ -77,7 +78,7 @@ TEST(MakeModelTest, CnnsSayWhatDoesNotFit) {
   EXPECT_THAT(MakeModel<float>(cnn), StatusIs(code, "at least 2 classes"));
   cnn = good;
   cnn.hidden = {0};
-  EXPECT_THAT(MakeModel<float>(cnn), StatusIs(code, "1 to 65536 units, not 0"));
+  EXPECT_THAT(MakeModel<float>(cnn), StatusIs(code, "1 to 65536 units, got 0"));
   // Each number in its range, and together more than any memory holds.
   const ConvolutionOptions wide{.channels = 65536, .kernel = 64, .pool = 1};
   EXPECT_THAT(MakeModel<float>(Cnn(1, 30000, 30000, {wide, wide}, {})),
@@ -98,18 +99,16 @@ TEST(MakeModelTest, EmbeddingsSayWhatDoesNotFit) {
   EXPECT_OK(MakeModel<float>(SmallEmbedding()));
   ModelOptions options = SmallEmbedding();
   options.vocabulary = 0;
-  EXPECT_THAT(MakeModel<float>(options),
-              StatusIs(code, "1 to 1048576 symbols, not 0"));
+  EXPECT_THAT(MakeModel<float>(options), StatusIs(code, "1 to 1048576, got 0"));
   options = SmallEmbedding();
   options.dimension = 65537;
-  EXPECT_THAT(MakeModel<float>(options), StatusIs(code, "1 to 65536, not 65"));
+  EXPECT_THAT(MakeModel<float>(options), StatusIs(code, "1 to 65536, got 65"));
   options = SmallEmbedding();
   options.classes = 0;
   EXPECT_THAT(MakeModel<float>(options), StatusIs(code, "at least 2 classes"));
   options = SmallEmbedding();
   options.activation = "gelu";
-  EXPECT_THAT(MakeModel<float>(options),
-              StatusIs(code, "known are relu, tanh"));
+  EXPECT_THAT(MakeModel<float>(options), StatusIs(code, "relu or tanh"));
 }
 
 TEST(CheckInputsTest, EmbeddingsTakeIndicesOfTheirVocabularyAlone) {
@@ -125,10 +124,11 @@ TEST(CheckInputsTest, EmbeddingsTakeIndicesOfTheirVocabularyAlone) {
                                      "feature 2 of a row is "))
         << bad;
   }
-  EXPECT_THAT(check(5),
-              StatusIs(absl::StatusCode::kInvalidArgument,
-                       "is 5: embedding_mlp takes symbols, whole "
-                       "numbers from 0 to 4, as its vocabulary is 5"));
+  EXPECT_THAT(
+      check(5),
+      StatusIs(
+          absl::StatusCode::kInvalidArgument,
+          "is 5, but embedding_mlp expects integer token ids from 0 to 4"));
   const std::vector<int64_t> row_begin = {0, 2};
   const std::vector<int32_t> column = {0, 2};
   const std::vector<float> value = {1, 7};

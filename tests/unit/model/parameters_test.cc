@@ -58,7 +58,8 @@ TEST(ParameterSpecTest, RefusesWhatMakesNoSense) {
   EXPECT_THAT(create({{"w", {1}}, {"w", {2}}}), StatusIs(code, "two tensors"));
   EXPECT_THAT(create({{"w;v[1]mean", {1}}}), StatusIs(code, "letters, digits"));
   EXPECT_THAT(create({{"w\n", {1}}}), StatusIs(code, "'w\\n'"));
-  EXPECT_THAT(create({{"w", {2, -1}}}), StatusIs(code, "extent -1"));
+  EXPECT_THAT(create({{"w", {2, -1}}}),
+              StatusIs(code, "negative dimension: -1"));
   const int64_t huge = std::numeric_limits<int64_t>::max();
   EXPECT_THAT(create({{"w", {huge, huge, 0}}}), StatusIs(code, "2^40"));
   EXPECT_THAT(create({{"w", {huge}}}), StatusIs(code, "2^40"));
