@@ -16,7 +16,7 @@ constexpr uint64_t kMostExamples = uint64_t{1} << 53;
 
 absl::Status Wrong(const char* what) {
   return absl::InvalidArgumentError(
-      absl::StrCat("measures of a classifier: ", what));
+      absl::StrCat("invalid classification measures: ", what));
 }
 
 double Ratio(int64_t part, int64_t whole) {
@@ -230,18 +230,18 @@ v1::ClassMeasures ClassMeasures::ToProto() const {
 absl::StatusOr<ClassMeasures> ClassMeasures::FromProto(
     const v1::ClassMeasures& message, int64_t classes) {
   if (message.classes() != classes || classes < 2) {
-    return Wrong("they are of another number of classes");
+    return Wrong("the number of classes differs from the model's");
   }
   const uint64_t examples = message.examples();
   if (examples > kMostExamples || message.correct() > examples) {
-    return Wrong("the numbers of rows cannot be");
+    return Wrong("the row counts are out of range");
   }
   ClassMeasures measures(classes);
   measures.examples_ = static_cast<int64_t>(examples);
   measures.correct_ = static_cast<int64_t>(message.correct());
   if (!measures.confusion_.empty()) {
     if (Read(message.confusion(), examples, measures.confusion_) != examples) {
-      return Wrong("the confusion matrix is not that of the rows");
+      return Wrong("the confusion matrix does not match the row count");
     }
     for (int64_t a = 0; a < classes; ++a) {
       for (int64_t p = 0; p < classes; ++p) {
@@ -256,7 +256,7 @@ absl::StatusOr<ClassMeasures> ClassMeasures::FromProto(
              Read(message.predicted(), examples, measures.predicted_) !=
                  (measures.actual_.empty() ? 0 : examples) ||
              !Read(message.hit(), examples, measures.hits_)) {
-    return Wrong("the classes' counts are not those of the rows");
+    return Wrong("the per-class counts do not match the row count");
   }
   measures.scored_ = !message.unscored();
   if (!measures.scored_) return measures;
@@ -264,14 +264,13 @@ absl::StatusOr<ClassMeasures> ClassMeasures::FromProto(
   if (message.confident_examples_size() != kSteps ||
       message.confident_hits_size() != kSteps ||
       message.confidence_size() != kSteps) {
-    return Wrong(
-        "there are not as many steps of confidence as there should be");
+    return Wrong("wrong number of calibration bins");
   }
   for (int i = 0; i < kSteps; ++i) {
     Step& step = measures.steps_[i];
     if (message.confident_examples(i) > examples ||
         message.confident_hits(i) > message.confident_examples(i)) {
-      return Wrong("the steps of confidence are not those of the rows");
+      return Wrong("the calibration bins do not match the row count");
     }
     step.examples = static_cast<int64_t>(message.confident_examples(i));
     step.hits = static_cast<int64_t>(message.confident_hits(i));

@@ -105,7 +105,8 @@ absl::StatusOr<ExactSum> ExactSum::FromProto(const v1::ExactSum& message) {
   sum.finite_ = !message.not_finite();
   if (message.first() > kDigits ||
       message.digit_size() > kDigits - static_cast<int>(message.first())) {
-    return absl::InvalidArgumentError("a sum has too many digits");
+    return absl::InvalidArgumentError(
+        "invalid measures: a sum has too many digits");
   }
   for (int i = 0; i < message.digit_size(); ++i) {
     const auto digit = static_cast<int64_t>(message.digit(i));

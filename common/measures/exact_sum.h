@@ -1,4 +1,4 @@
-// A sum without rounding, so that it is the same in whatever order it was made.
+// A sum without rounding, whose result is independent of the order of terms.
 #ifndef PARLEY_COMMON_MEASURES_EXACT_SUM_H_
 #define PARLEY_COMMON_MEASURES_EXACT_SUM_H_
 
@@ -10,32 +10,32 @@
 
 namespace parley {
 
-// Holds every bit that a double can have (Neal 2015, "Fast exact summation
-// using small and large superaccumulators"). For up to 2^30 merges and any
+// Keeps every bit of a double's range (Neal 2015, "Fast exact summation using
+// small and large superaccumulators"). Supports up to 2^30 merges and any
 // number of terms.
 class ExactSum {
  public:
   void Add(double x);
-  // a·b in full. What lies below 2^-1074 is lost.
+  // Adds a·b exactly, except for bits below 2^-1074.
   void AddProduct(double a, double b);
   void Merge(const ExactSum& other);
 
-  // To the nearest double, or the one beside it. NaN where a term was infinite
-  // or not a number.
+  // Returns the nearest double or its neighbour, or NaN if any term was not
+  // finite.
   double ToDouble() const;
 
   v1::ExactSum ToProto() const;
   static absl::StatusOr<ExactSum> FromProto(const v1::ExactSum& message);
 
  private:
-  // Value is Σ digits[i] · 2^(32·i − 1074). Doubles reach into the 66th; the
-  // others are for what many of them add up to.
+  // The value is Σ digits[i] · 2^(32·i − 1074). One double needs up to 66
+  // digits; the others absorb carries.
   static constexpr int kDigits = 70;
   using Digits = std::array<int64_t, kDigits>;
 
-  // All digits but the highest in 0..2^32 − 1.
+  // Brings all digits except the highest into 0..2^32 − 1.
   static void Carry(Digits& digits);
-  // Those of the magnitude; returns whether the sum is below 0.
+  // Sets `digits` to the absolute value. Returns whether the sum is negative.
   bool Magnitude(Digits& digits) const;
 
   Digits digits_ = {};

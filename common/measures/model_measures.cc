@@ -78,7 +78,8 @@ absl::StatusOr<ModelMeasures> ModelMeasures::FromBytes(absl::string_view bytes,
                                                        int64_t classes) {
   v1::Measures message;
   if (!message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
-    return absl::InvalidArgumentError("measures: not a message of that kind");
+    return absl::InvalidArgumentError(
+        "invalid measures: cannot parse the message");
   }
   ModelMeasures measures;
   if (message.has_of_classes() && classes > 0) {
@@ -92,7 +93,8 @@ absl::StatusOr<ModelMeasures> ModelMeasures::FromBytes(absl::string_view bytes,
     measures.measures_ = of_reals;
   } else if (message.kind_case() != v1::Measures::KIND_NOT_SET) {
     return absl::InvalidArgumentError(
-        "measures: of a model of another kind than the run's");
+        "invalid measures: their kind (classification or regression) does not "
+        "match the run's model");
   }
   return measures;
 }

@@ -1,5 +1,5 @@
-// What a model of Parley's does on some rows, beside its loss: measures of
-// classes or of real numbers, whichever it tells.
+// A model's measures other than its loss: classification or regression
+// measures, depending on what it predicts.
 #ifndef PARLEY_COMMON_MEASURES_MODEL_MEASURES_H_
 #define PARLEY_COMMON_MEASURES_MODEL_MEASURES_H_
 
@@ -17,28 +17,28 @@
 
 namespace parley {
 
-// By which an evaluation's answer has them (UpdateReady::blobs).
+// The key of the measures in an evaluation's UpdateReady::blobs.
 inline constexpr char kMeasuresBlob[] = "measures";
 
-// Of no rows at first. Thread-compatible.
+// Starts empty. Thread-compatible.
 class ModelMeasures {
  public:
   template <typename T>
   void Add(const Predictions<T>& predictions);
-  // Of a model with as many outputs.
+  // Requires that `other` is empty or has the same number of outputs.
   void Merge(const ModelMeasures& other);
 
   bool empty() const {
     return std::holds_alternative<std::monostate>(measures_);
   }
-  // As ClassMeasures and RealMeasures have them; none of no rows.
+  // See ClassMeasures and RealMeasures. Both are empty if there are no rows.
   std::map<std::string, double> Numbers() const;
   std::vector<int64_t> confusion() const;
 
-  // As the message Measures, for others to merge: as ClassMeasures::Blurred.
+  // Returns a serialized v1::Measures, blurred as by ClassMeasures::Blurred.
   std::string ToBytes() const;
-  // `classes` of the model, 0: it tells real numbers. InvalidArgument: not what
-  // ToBytes wrote, or of another model.
+  // `classes` is 0 for regression. Returns InvalidArgument if `bytes` is
+  // malformed or belongs to a different kind of model.
   static absl::StatusOr<ModelMeasures> FromBytes(absl::string_view bytes,
                                                  int64_t classes);
 
@@ -50,7 +50,7 @@ class ModelMeasures {
 std::map<std::string, double> LossAndAccuracy(const EvalSums& sums,
                                               TargetKind kind);
 
-// What Model::Evaluate hands its predictions to.
+// Accumulates measures from the predictions of Model::Evaluate.
 template <typename T>
 class MeasureSink final : public PredictionSink<T> {
  public:

@@ -1,5 +1,5 @@
-// What one or more models say of the same rows: their mean, and how far they
-// disagree.
+// The mean and the disagreement of one or more models' predictions for the same
+// rows.
 #ifndef PARLEY_COMMON_MEASURES_POOLED_PREDICTIONS_H_
 #define PARLEY_COMMON_MEASURES_POOLED_PREDICTIONS_H_
 
@@ -14,21 +14,20 @@ namespace parley {
 // grow with the number of models. Thread-compatible.
 class PooledPredictions {
  public:
-  // Further rows of the first model, before any Pool. T is float or double.
+  // Appends rows of the first model. Call before Pool. T is float or double.
   template <typename T>
   void Append(const Predictions<T>& predictions);
-  // `one` is a single model's, of the same rows unless there are none here yet.
+  // Adds a single model's predictions, for the same rows as any earlier model.
   void Pool(const PooledPredictions& one);
 
-  // The mean probabilities and the most probable class, or the mean number.
-  // Classes count from 0, also those of a model of ±1. Valid until this
-  // changes.
+  // Returns the mean probabilities and most probable class, or the mean value.
+  // Classes count from 0, even for ±1 labels. Valid until this object changes.
   Predictions<double> mean() const;
 
-  // H[p̄] in nats. Of classes only.
+  // Returns H[p̄] in nats. Requires a classifier.
   double Entropy(int64_t row) const;
-  // Of classes the mutual information H[p̄] − mean H[p_j] in nats, of numbers
-  // their standard deviation. Exactly 0 where all models say the same.
+  // Returns the mutual information H[p̄] − mean H[p_j] in nats, or for
+  // regression the standard deviation. It is exactly 0 if all models agree.
   double Disagreement(int64_t row) const;
 
   int64_t models() const { return models_; }
@@ -37,7 +36,7 @@ class PooledPredictions {
   int64_t models_ = 0;
   int64_t width_ = 0;
   std::vector<double> values_, said_, target_;
-  // Of each row, once there are two models: mean H[p_j], or Σ (y_j − ȳ)².
+  // Per row, with two or more models: mean H[p_j], or Σ (y_j − ȳ)².
   std::vector<double> spread_;
 };
 

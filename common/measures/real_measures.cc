@@ -72,7 +72,7 @@ absl::StatusOr<RealMeasures> RealMeasures::FromProto(
       message.absolute_error().negative() ||
       message.squared_error().negative()) {
     return absl::InvalidArgumentError(
-        "measures of real numbers: sums that cannot be");
+        "invalid regression measures: a negative error sum or too many rows");
   }
   RealMeasures measures;
   measures.examples_ = static_cast<int64_t>(message.examples());

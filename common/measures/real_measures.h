@@ -1,5 +1,4 @@
-// How well a model tells real numbers: RMSE, MAE and R², from parts that can be
-// added up.
+// Mergeable regression measures: RMSE, MAE and R².
 #ifndef PARLEY_COMMON_MEASURES_REAL_MEASURES_H_
 #define PARLEY_COMMON_MEASURES_REAL_MEASURES_H_
 
@@ -13,8 +12,8 @@
 
 namespace parley {
 
-// Takes rows, or what others made of theirs, in any order: the numbers are the
-// same to the last bit. Thread-compatible.
+// The results are bit-identical for any order of Add and Merge calls.
+// Thread-compatible.
 class RealMeasures {
  public:
   void Add(double prediction, double target);
@@ -22,14 +21,13 @@ class RealMeasures {
 
   int64_t examples() const { return examples_; }
 
-  // As scikit-learn has them: "rmse", the root of the mean squared error;
-  // "mae", the mean absolute error; "r2", 1 − Σ(error)² / Σ(target − mean)²,
-  // left out where all targets are the same. None where an error was not
-  // finite.
+  // Returns "rmse", "mae" and "r2" as scikit-learn defines them. Omits "r2" if
+  // all targets are equal. Returns an empty map if there are no rows or an
+  // error was not finite.
   std::map<std::string, double> Numbers() const;
 
   v1::RealMeasures ToProto() const;
-  // InvalidArgument: not what ToProto wrote.
+  // Returns InvalidArgument if `message` is malformed.
   static absl::StatusOr<RealMeasures> FromProto(
       const v1::RealMeasures& message);
 

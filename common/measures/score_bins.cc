@@ -141,7 +141,9 @@ absl::Status ScoreBins::ReadFrom(const v1::ClassMeasures& message,
   const int bins = message.bin_size();
   if (message.shift() >= kPlaceBits || bins > static_cast<int>(kMostBins) ||
       message.of_class_size() != bins || message.of_others_size() != bins) {
-    return absl::InvalidArgumentError("the bins of probabilities are none");
+    return absl::InvalidArgumentError(
+        "invalid classification measures: the probability histogram is "
+        "malformed");
   }
   shift_ = message.shift();
   const uint64_t highest = 2 * kHalf >> shift_;
@@ -158,7 +160,8 @@ absl::Status ScoreBins::ReadFrom(const v1::ClassMeasures& message,
         in > message.examples() || out > message.examples() ||
         (rows[of_class] += in + out) > message.examples()) {
       return absl::InvalidArgumentError(
-          "the bins of probabilities are not those of the rows");
+          "invalid classification measures: a bin of the probability histogram "
+          "is out of range");
     }
     bins_[key] = {static_cast<int64_t>(in), static_cast<int64_t>(out)};
   }
@@ -166,7 +169,8 @@ absl::Status ScoreBins::ReadFrom(const v1::ClassMeasures& message,
   for (const uint64_t sum : rows) {
     if (sum != 0 && sum != message.examples()) {
       return absl::InvalidArgumentError(
-          "the bins of probabilities lack some of the rows");
+          "invalid classification measures: the probability histogram is "
+          "missing rows");
     }
   }
   return absl::OkStatus();

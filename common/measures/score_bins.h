@@ -1,5 +1,5 @@
-// Rows in the order of the probability that a model gives them: what the areas
-// under ROC and precision-recall curves are made of.
+// A histogram of predicted probabilities, from which the areas under the ROC
+// and precision-recall curves are computed.
 #ifndef PARLEY_COMMON_MEASURES_SCORE_BINS_H_
 #define PARLEY_COMMON_MEASURES_SCORE_BINS_H_
 
@@ -15,34 +15,33 @@
 
 namespace parley {
 
-// Of several classes, each against all others. A probability goes into the bin
-// of its float32; where there are more than kMostBins, neighbours are put
-// together, two and two, as often as it takes. How often depends on which
-// probabilities there are alone, so the order in which they come is all one.
+// Each class is scored one-vs-rest. Initially each float32 value has its own
+// bin. While there are more than kMostBins, adjacent bins are merged in pairs.
+// The result depends only on the probabilities, not on their order.
 class ScoreBins {
  public:
-  static constexpr size_t kMostBins = 2048;  // of all classes together
+  static constexpr size_t kMostBins = 2048;  // For all classes together.
 
-  // 0 <= probability <= 1; `rest` is 1 − probability, which the caller may know
-  // better.
+  // Requires 0 <= probability <= 1. `rest` is 1 − probability, which the caller
+  // may know more precisely.
   void Add(int64_t of_class, double probability, double rest, bool is_of_class);
   void Merge(const ScoreBins& other);
-  // At least as coarse as this: 64 bins from a probability to its double.
+  // Coarsens to at most 64 bins per doubling of the probability.
   void Blur();
 
   struct Area {
     double value = 0;
-    double error = 0;  // it may be off by so much at most
+    double error = 0;  // An upper bound on the error of `value`.
   };
   struct Areas {
     Area roc;                // ties count half
-    Area average_precision;  // Σ (Rₙ − Rₙ₋₁)·Pₙ, a threshold a bin
+    Area average_precision;  // Σ (Rₙ − Rₙ₋₁)·Pₙ, one threshold per bin
   };
-  // Of each class that some of its rows are of, and some are not.
+  // Returns the areas of each class that has positive and negative rows.
   std::map<int64_t, Areas> Measure() const;
 
   void WriteTo(v1::ClassMeasures* message) const;
-  // InvalidArgument: bins that are none; then nothing is to be done with it.
+  // Returns InvalidArgument if the bins are malformed; then discard the object.
   absl::Status ReadFrom(const v1::ClassMeasures& message, int64_t classes);
 
  private:

@@ -1,5 +1,5 @@
-// How well a model or an ensemble knows when it is wrong, and when a row is
-// unlike those that it was trained on.
+// Measures how well the uncertainty of a model or an ensemble detects wrong
+// predictions and out-of-distribution ("unfamiliar") rows.
 #ifndef PARLEY_COMMON_MEASURES_UNCERTAINTY_MEASURES_H_
 #define PARLEY_COMMON_MEASURES_UNCERTAINTY_MEASURES_H_
 
@@ -12,27 +12,27 @@
 
 namespace parley {
 
-// Takes finite predictions, all of the same models, and keeps up to three
-// numbers a row. Thread-compatible.
+// Predictions must be finite and come from the same models. Stores up to three
+// numbers per row. Thread-compatible.
 class UncertaintyMeasures {
  public:
-  // For "nll": float32 rounds much smaller probabilities to 0.
+  // The floor for "nll", since float32 rounds much smaller probabilities to 0.
   static constexpr double kLeastProbability = 1e-30;
 
   void Add(const PooledPredictions& predictions);
-  // Their targets are not looked at.
+  // Adds out-of-distribution rows, ignoring their targets.
   void AddUnfamiliar(const PooledPredictions& predictions);
 
-  // Those of ModelMeasures, and what the rows define of these. SCORE is
-  // "entropy" (of classes) or "disagreement" (of several models).
+  // Returns ModelMeasures' numbers and those below that are defined. SCORE is
+  // "entropy" (for classifiers) or "disagreement" (for ensembles).
   //   "nll"                   mean −ln p(the row's class)
   //   "SCORE"                 its mean
   //   "SCORE_unfamiliar"      its mean on the unfamiliar rows
   //   "SCORE_auc_wrong"       the chance that a wrong answer scores higher than
-  //                           a right one, ties counting half. A number is
-  //                           wrong where its error is above the 90th
+  //                           a right one, ties counting half. A regression is
+  //                           wrong if its error is above the 90th
   //                           percentile.
-  //   "SCORE_auc_unfamiliar"  the same of an unfamiliar row and another one
+  //   "SCORE_auc_unfamiliar"  the same for unfamiliar against familiar rows
   std::map<std::string, double> Numbers() const;
 
  private:
@@ -43,7 +43,7 @@ class UncertaintyMeasures {
   ModelMeasures measures_;
   bool classes_ = false;
   double log_likelihood_ = 0;
-  std::vector<double> errors_;  // |said − target|
+  std::vector<double> errors_;  // |prediction − target|
   Scores scores_, unfamiliar_;
 };
 

@@ -16,7 +16,7 @@ struct Wide {
   double Round() const { return high + low; }
 };
 
-// An exact sum, to twice a double's precision.
+// Rounds an exact sum to twice a double's precision.
 inline Wide WideOf(const ExactSum& sum) {
   const double high = sum.ToDouble();
   ExactSum rest = sum;
@@ -24,14 +24,14 @@ inline Wide WideOf(const ExactSum& sum) {
   return {high, rest.ToDouble()};
 }
 
-// a + b, without error.
+// Returns a + b exactly.
 inline Wide ExactlyAdd(double a, double b) {
   const double sum = a + b;
   const double of_b = sum - a;
   return {sum, (a - (sum - of_b)) + (b - of_b)};
 }
 
-// a·b, without error unless it underflows.
+// Returns a·b exactly, unless it underflows.
 inline Wide ExactlyMultiply(double a, double b) {
   const double product = a * b;
   return {product, std::fma(a, b, -product)};
