@@ -28,14 +28,14 @@ const KernelTables& Choose() {
     }
     if (any) continue;
     std::fprintf(stderr,
-                 "PARLEY_ISA=%s: this CPU does not have it. Unset it to let "
-                 "the program choose.\n",
+                 "PARLEY_ISA=%s: this CPU does not support that instruction "
+                 "set; unset the variable to choose automatically\n",
                  wanted);
     std::exit(2);
   }
   std::fprintf(stderr,
-               "PARLEY_ISA=%s is unknown; it may be baseline, avx2 or avx512. "
-               "Unset it to let the program choose.\n",
+               "PARLEY_ISA must be baseline, avx2 or avx512, got %s; unset it "
+               "to choose automatically\n",
                wanted);
   std::exit(2);
 }
