@@ -84,7 +84,7 @@ absl::StatusOr<v1::RunStatus> EndOfCell(const std::string& folder,
   if (!google::protobuf::util::MessageDifferencer::Equals(run.written,
                                                           config)) {
     return absl::NotFoundError(
-        absl::StrCat(folder, " has the run of another file"));
+        absl::StrCat(folder, " contains a run with a different configuration"));
   }
   return ReadStatusJson(status);
 }
@@ -94,13 +94,15 @@ absl::Status PrepareCellFolder(const std::string& folder, const Cell& cell) {
   if (CanGoOn(folder, cell)) {
     // How it ended before is not how it ends now.
     std::filesystem::remove(absl::StrCat(folder, "/", kStatusFile), error);
-    return absl::ErrnoToStatus(error.value(), folder);
+    return absl::ErrnoToStatus(
+        error.value(),
+        absl::StrCat("cannot remove ", folder, "/", kStatusFile));
   }
   std::filesystem::remove_all(folder, error);
   if (!error) std::filesystem::create_directories(folder, error);
   if (error) {
-    return absl::ErrnoToStatus(error.value(),
-                               absl::StrCat("cannot make ", folder));
+    return absl::ErrnoToStatus(
+        error.value(), absl::StrCat("cannot create the folder ", folder));
   }
   PARLEY_RETURN_IF_ERROR(ReplaceFile(absl::StrCat(folder, "/", kWrittenFile),
                                      PrintRun(cell.written)));

@@ -99,7 +99,8 @@ class Expansion {
     if (result_.cells.empty()) CheckRunAlone();
     if (result_.cells.size() > kMaxCells) {
       Add(Problem::Kind::kConflict, "implicit_bias",
-          absl::StrCat("stands for more than ", kMaxCells, " cells"));
+          absl::StrCat("expands to more than the maximum of ", kMaxCells,
+                       " cells (runs)"));
     }
     return std::move(result_);
   }
@@ -113,35 +114,41 @@ class Expansion {
     if (!IsRunName(config_.name())) {
       Add(Problem::Kind::kValue, "name",
           absl::StrCat("is \"", config_.name(),
-                       "\": must be 1 to 64 of A-Z a-z 0-9 . _ -, the first "
-                       "no dot"));
+                       "\": must be 1 to 64 characters from A-Z a-z 0-9 . _ - "
+                       "and must not start with a dot"));
     }
     CheckRanges(sweep_, "implicit_bias.", &problems_);
     if (!config_.has_implicit_bias()) {
       Add(Problem::Kind::kMissing, "implicit_bias",
-          "is missing: it says what is studied");
+          "is missing: it lists the algorithms and settings that the study "
+          "compares");
       return;
     }
     const v1::RunConfig& run = config_.run();
     if (!run.data().has_train()) {
       Add(Problem::Kind::kMissing, "run.data.train",
-          "is missing: the clients are given parts of it");
+          "is missing: the study partitions this data set among the clients");
     }
-    Unset(!run.name().empty(), "run.name", "every cell has a name of its own");
-    Unset(run.has_local(), "run.local", "the study sweeps over it");
+    Unset(!run.name().empty(), "run.name", "the study names each run itself");
+    Unset(run.has_local(), "run.local",
+          "the study sets it from implicit_bias.algorithm, local_steps and "
+          "step_size");
     Unset(run.aggregation().optimizer_case() !=
               v1::Aggregation::OPTIMIZER_NOT_SET,
           "run.aggregation",
-          "but for its strategy: the algorithms say what follows the mean");
+          "the study sets the server optimizer from implicit_bias.algorithm, "
+          "so only a strategy is allowed here");
     Unset(sweep_.seed_size() > 0 && run.has_seed(), "run.seed",
-          "the study sweeps over it");
+          "implicit_bias.seed already lists the seeds");
     Unset(sweep_.seed_size() > 0 && sweep_.has_repeats(),
-          "implicit_bias.repeats", "implicit_bias.seed lists the seeds");
+          "implicit_bias.repeats",
+          "implicit_bias.seed already lists the seeds");
     Unset(sweep_.partition_size() > 0 && run.data().has_partition(),
-          "run.data.partition", "the study sweeps over it");
+          "run.data.partition",
+          "implicit_bias.partition already lists the partitions");
     if (sweep_.algorithm().empty()) {
       Add(Problem::Kind::kMissing, "implicit_bias.algorithm",
-          "is missing: at least one");
+          "is missing: add at least one algorithm");
     }
     for (int i = 0; i < sweep_.algorithm_size(); ++i) CheckAlgorithm(i);
     for (int i = 0; i < sweep_.step_size_size(); ++i) {
@@ -157,12 +164,13 @@ class Expansion {
       if (!IsRunName(label) || label.size() > kMaxLabel) {
         Add(Problem::Kind::kValue, path + ".label",
             absl::StrCat("is \"", label, "\": must be 1 to ", kMaxLabel,
-                         " of A-Z a-z 0-9 . _ -, the first no dot"));
+                         " characters from A-Z a-z 0-9 . _ - and must not "
+                         "start with a dot"));
       }
       if (!labels.insert(label).second) {
         Add(Problem::Kind::kConflict, path,
-            absl::StrCat("is called ", label,
-                         " as another one is: give it a label of its own"));
+            absl::StrCat("has the duplicate label \"", label,
+                         "\": give each partition a unique label"));
       }
     }
   }
@@ -196,21 +204,21 @@ class Expansion {
     if (algorithm.has_loss_normalised() &&
         algorithm.loss_normalised().step_size().empty()) {
       Add(Problem::Kind::kMissing, path + ".loss_normalised.step_size",
-          "is missing: at least one");
+          "is missing: add at least one value");
     }
     if (algorithm.has_fed_prox() && algorithm.fed_prox().mu().empty()) {
       Add(Problem::Kind::kMissing, path + ".fed_prox.mu",
-          "is missing: at least one");
+          "is missing: add at least one value");
     }
     if (algorithm.has_one_shot() && algorithm.has_rounds()) {
       Add(Problem::Kind::kConflict, path + ".rounds",
-          "must not be set with one_shot, which takes one");
+          "must not be set with one_shot, which always runs one round");
     }
     if ((algorithm.has_local_gd() || algorithm.has_local_sgd() ||
          algorithm.has_fed_prox() || algorithm.has_anchored_local_gd()) &&
         sweep_.step_size().empty()) {
       Add(Problem::Kind::kMissing, "implicit_bias.step_size",
-          "is missing: at least one, fixed or over_steps");
+          "is missing: add at least one, such as step_size { fixed: 0.1 }");
     }
   }
 
@@ -300,7 +308,7 @@ class Expansion {
         if (other.cell == point.cell && other.rule == point.rule) {
           return Add(Problem::Kind::kConflict,
                      absl::StrCat("implicit_bias.algorithm[", algorithm, "]"),
-                     absl::StrCat("stands for ", name, " twice"));
+                     absl::StrCat("produces the duplicate cell ", name));
         }
       }
       result_.points.push_back(std::move(point));
@@ -323,7 +331,7 @@ class Expansion {
       // numbers and labels that are wrong, which was said.
       if (sweep_is_wrong_ && problem.kind == Problem::Kind::kValue) return;
       if (!told_.emplace(algorithm, problem.path + problem.text).second) return;
-      problem.text = absl::StrCat("makes a cell ", name, " whose ",
+      problem.text = absl::StrCat("produces the invalid cell ", name, ": ",
                                   problem.path, " ", problem.text);
       problem.path = absl::StrCat("implicit_bias.algorithm[", algorithm, "]");
     } else if (split >= 0 && IsWithin(problem.path, "data.partition")) {

@@ -1,4 +1,4 @@
-// A picture of a study: small panels side by side, as SVG.
+// A study's figure: a grid of small panels, rendered as SVG.
 #ifndef PARLEY_TOOLS_STUDY_FIGURE_H_
 #define PARLEY_TOOLS_STUDY_FIGURE_H_
 
@@ -15,12 +15,12 @@ struct Figure {
   struct Axis {
     std::string label = "";
     bool log = false;
-    // Of x alone: the names of 0, 1, 2, ... Series stand side by side there.
+    // For x only: the names of 0, 1, 2, ... Series are drawn side by side.
     std::vector<std::string> categories = {};
   };
 
-  // One that is not finite, or not positive on a logarithmic axis, is left out
-  // and breaks its line.
+  // A point that is not finite, or not positive on a logarithmic axis, is
+  // omitted and breaks its line.
   struct Point {
     Point(double at, double value) : x(at), y{1, value} {}
     Point(double at, const Interval& value) : x(at), y(value) {}
@@ -36,8 +36,8 @@ struct Figure {
     kJoined,  // points with error bars, and a line through them
   };
 
-  // Series of one label have one colour and marker in all panels, and one entry
-  // in the legend, that of the first. Without a label: grey, and no entry.
+  // Series with the same label share a colour, a marker and a legend entry (the
+  // first one's) across panels. Unlabelled series are grey and have no entry.
   struct Series {
     std::string label = "";
     Style style = Style::kLine;
@@ -49,23 +49,22 @@ struct Figure {
     Axis x = {}, y = {};
     std::vector<Series> series = {};
     std::optional<double> level = {};  // a grey line at this y
-    bool equal_units = false;          // on both axes: circles are round
+    bool equal_units = false;          // use the same scale on both axes
   };
 
-  std::string name = "";  // of its file, without the ending: [a-z0-9-]
-  // For the page: a paper sets its own.
+  std::string name = "";  // file name without the extension: [a-z0-9-]
+  // Shown on the report page, but not drawn in the SVG.
   std::string title = "", caption = "";
   std::vector<Panel> panels = {};
-  int columns = 3;       // panels in a row, at most
-  bool share_y = false;  // all panels have one range of y
+  int columns = 3;       // maximum panels per row
+  bool share_y = false;  // all panels use the same y range
 };
 
-// A document that needs no style sheet, script or font file: dark on white. In
-// a page, style sheets reach it by the classes "paper" (fill), "ink" and "c0"
-// to "c7" (color).
+// Returns a self-contained SVG document, dark on white. A page can restyle it
+// through the classes "paper" (fill), "ink" and "c0" to "c7" (color).
 std::string FigureSvg(const Figure& figure);
 
-// Text as XML and HTML may hold it, in attributes too.
+// Escapes text for XML and HTML, including attribute values.
 std::string EscapeMarkup(absl::string_view text);
 
 }  // namespace parley

@@ -1,4 +1,4 @@
-// Where numbers lie along an axis of a figure, and its ticks.
+// Maps values to positions along a figure's axis, and chooses its ticks.
 #ifndef PARLEY_TOOLS_STUDY_FIGURE_SCALE_H_
 #define PARLEY_TOOLS_STUDY_FIGURE_SCALE_H_
 
@@ -10,7 +10,7 @@
 
 namespace parley {
 
-// Whether the axis has a place for the value.
+// Returns true if `value` can be plotted on `axis`.
 bool HasPlace(const Figure::Axis& axis, double value);
 
 // Thread-compatible.
@@ -19,26 +19,26 @@ class FigureScale {
   struct Tick {
     double value;
     std::string text;
-    std::string exponent = "";  // raised, after the text
+    std::string exponent = "";  // a superscript after the text
   };
 
-  // Holds all `values` that have a place, with some room. `axis` is borrowed.
+  // Covers all plottable `values`, with some padding. `axis` is borrowed.
   FigureScale(const Figure::Axis& axis, absl::Span<const double> values);
 
-  // From 0 to 1; what lies beyond an end is put there.
+  // Returns the position of `value` along the axis, clamped to [0, 1].
   double Share(double value) const;
   std::vector<Tick> Ticks() const;
 
-  // From end to end; of a logarithmic axis in factors of ten.
+  // Returns the length of the range, in decades if the axis is logarithmic.
   double length() const { return high_ - low_; }
-  // To at least that, about its middle.
+  // Widens the range around its centre to at least `length`.
   void Widen(double length);
 
  private:
   std::vector<Tick> LogTicks() const;
 
   const Figure::Axis& axis_;
-  double low_ = 0, high_ = 1;  // of a logarithmic axis the logarithms
+  double low_ = 0, high_ = 1;  // logarithms if the axis is logarithmic
 };
 
 }  // namespace parley

@@ -114,7 +114,8 @@ absl::Status RemoveFiguresOf(const std::string& html,
       break;
     }
   }
-  return absl::ErrnoToStatus(error.value(), folder);
+  return absl::ErrnoToStatus(error.value(),
+                             "cannot remove old figures from " + folder);
 }
 
 }  // namespace

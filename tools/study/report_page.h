@@ -1,5 +1,5 @@
-// A study's report: one page without scripts that needs no other file, light or
-// dark as the reader's system is. All texts are plain, and escaped here.
+// A study's report: one self-contained page without scripts, which follows the
+// system's light or dark theme. All strings are plain text and are escaped.
 #ifndef PARLEY_TOOLS_STUDY_REPORT_PAGE_H_
 #define PARLEY_TOOLS_STUDY_REPORT_PAGE_H_
 
@@ -12,7 +12,7 @@
 
 namespace parley {
 
-// In a study's folder.
+// Names within a study's folder.
 inline constexpr char kStudyReportFile[] = "report.html";
 inline constexpr char kStudyJsonFile[] = "study.json";
 inline constexpr char kStudyCsvFile[] = "study.csv";
@@ -22,31 +22,31 @@ struct ReportPage {
   struct Table {
     std::string title = "", caption = "";
     std::vector<std::string> head = {};
-    std::vector<std::vector<std::string>> rows = {};  // none: it is left out
+    std::vector<std::vector<std::string>> rows = {};  // no rows: not shown
   };
-  // Shown in the order of its members; not at all where it has a title alone.
+  // Members are shown in order. A section with only a title is omitted.
   struct Section {
     std::string title = "";
     std::vector<std::string> paragraphs = {};
     std::vector<Table> tables = {};
-    std::vector<Figure> figures = {};  // names differ over the page
+    std::vector<Figure> figures = {};  // names must be unique on the page
     std::string listing = "";          // such as the study file
     bool folded = false;               // until the reader opens it
   };
 
   std::string title = "", subtitle = "";
-  std::vector<std::string> lead = {};  // a few plain sentences, first of all
+  std::vector<std::string> lead = {};  // summary sentences, shown first
   std::vector<Section> sections = {};
   std::vector<std::string> notes = {};  // small, right below the lead
 };
 
 std::string ReportHtml(const ReportPage& page);
 
-// Writes report.html, and figures/NAME.svg of each figure; those that only the
-// report before had are removed. Any code of the file system.
+// Writes report.html and figures/NAME.svg for each figure, and removes the
+// previous report's stale figures. Returns any file system error.
 absl::Status WriteReportPage(const ReportPage& page, const std::string& folder);
 
-// The same, and study.json and study.csv.
+// Like WriteReportPage, but also writes study.json and study.csv.
 absl::Status WriteReportFiles(const ReportPage& page, const Json& json,
                               const std::string& csv,
                               const std::string& folder);

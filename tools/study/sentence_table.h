@@ -1,5 +1,5 @@
-// What a study says, as a table: for each claim the conditions under which one
-// thing or another may be said of the evidence, and the words for it.
+// Chooses a study's conclusions from a table, which lists for each claim the
+// possible conditions on the evidence and the sentence for each.
 #ifndef PARLEY_TOOLS_STUDY_SENTENCE_TABLE_H_
 #define PARLEY_TOOLS_STUDY_SENTENCE_TABLE_H_
 
@@ -20,16 +20,16 @@ struct Sentence {
   std::string words;
 };
 
-// A row of a table. Lambdas that capture nothing will do for the functions.
+// A row of a table. The functions may be lambdas without captures.
 template <typename Evidence>
 struct SentenceRule {
   const char* claim;
   const char* condition;
-  bool (*holds)(const Evidence&);  // null: always
+  bool (*holds)(const Evidence&);  // null means that it always holds
   std::string (*words)(const Evidence&);
 };
 
-// Of each claim the first row that holds, if any; in the order of the table.
+// Returns the first row that holds for each claim, if any, in table order.
 template <typename Evidence>
 std::vector<Sentence> Conclude(absl::Span<const SentenceRule<Evidence>> table,
                                const Evidence& evidence) {
@@ -44,10 +44,10 @@ std::vector<Sentence> Conclude(absl::Span<const SentenceRule<Evidence>> table,
   return sentences;
 }
 
-// Three digits: "0.142", "1230", "2.5e-13"; "–" where it is not finite.
+// Formats three significant digits ("0.142", "2.5e-13"), or "–" if not finite.
 std::string InWords(double x);
-// "0.142 [0.12, 0.164]", with more digits where three do not tell the ends
-// from the mean; without ends the mean alone.
+// Formats "0.142 [0.12, 0.164]", with more digits if the ends would otherwise
+// equal the mean. Formats only the mean if the interval has no ends.
 std::string InWords(const Interval& interval);
 
 Json ToJson(const Interval& interval);  // {count, mean, low, high}

@@ -24,7 +24,8 @@ absl::StatusOr<std::string> OutputOf(const std::vector<std::string>& words) {
     absl::StrAppend(&command, ShellWord(word), " ");
   }
   std::FILE* const pipe = popen(absl::StrCat(command, "2>&1").c_str(), "re");
-  if (pipe == nullptr) return absl::ErrnoToStatus(errno, words[0]);
+  if (pipe == nullptr)
+    return absl::ErrnoToStatus(errno, "cannot run " + words[0]);
   std::string said;
   char part[4096];
   while (const size_t size = std::fread(part, 1, sizeof(part), pipe)) {
@@ -34,9 +35,9 @@ absl::StatusOr<std::string> OutputOf(const std::vector<std::string>& words) {
   if (status == 0) return said;
   constexpr int kNotFound = 127;
   if (WIFEXITED(status) && WEXITSTATUS(status) == kNotFound) {
-    return absl::NotFoundError(
-        absl::StrCat("there is no program ", words[0],
-                     " here: --slurm is for machines that submit to Slurm"));
+    return absl::NotFoundError(absl::StrCat(
+        "cannot find ", words[0],
+        " in PATH; use --slurm on a machine that can submit Slurm jobs"));
   }
   return absl::UnavailableError(
       absl::StrCat(words[0], ": ", absl::StripAsciiWhitespace(said)));

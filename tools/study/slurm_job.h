@@ -1,5 +1,4 @@
-// An array of tasks that a cluster's Slurm runs, by its own commands: sbatch,
-// squeue and scancel.
+// A Slurm job array, controlled through sbatch, squeue and scancel.
 #ifndef PARLEY_TOOLS_STUDY_SLURM_JOB_H_
 #define PARLEY_TOOLS_STUDY_SLURM_JOB_H_
 
@@ -13,22 +12,21 @@ namespace parley {
 
 class SlurmJob {
  public:
-  // What `sbatch` is told; `script` is its last word. Errors: what it said.
+  // Runs sbatch with `options` and `script`. An error includes sbatch's output.
   static absl::StatusOr<SlurmJob> Submit(
       const std::vector<std::string>& options, const std::string& script);
 
-  // As Submit's job was called.
+  // Refers to an existing job by the id() that Submit gave it.
   explicit SlurmJob(std::string id) : id_(std::move(id)) {}
   const std::string& id() const { return id_; }
 
-  // How many of its tasks are not over. Unavailable: Slurm does not say.
+  // Returns the number of unfinished tasks, or Unavailable if squeue fails.
   absl::StatusOr<int> OpenTasks() const;
-  // Ends them all.
+  // Cancels all tasks.
   absl::Status Cancel() const;
 
  private:
-  std::string
-      id_;  // "123", and behind a semicolon the cluster where it has one
+  std::string id_;  // "123" or "123;CLUSTER"
 };
 
 }  // namespace parley

@@ -48,10 +48,10 @@ absl::StatusOr<SlurmJob> JobIn(const std::string& folder) {
   const absl::StatusOr<int> open = job.OpenTasks();
   if (!open.ok()) {
     return absl::UnavailableError(absl::StrCat(
-        "does Slurm's job ", job.id(), " still run cells there? ",
-        open.status().message(), "; if it does not, remove ", path));
+        "cannot check whether Slurm job ", job.id(), " is still running: ",
+        open.status().message(), "; if the job has ended, remove ", path));
   }
-  if (*open == 0) return absl::NotFoundError("it is over");
+  if (*open == 0) return absl::NotFoundError("the Slurm job has ended");
   return job;
 }
 
@@ -88,7 +88,7 @@ absl::StatusOr<SlurmJob> SubmitCells(const std::vector<Cell>& cells,
       const std::string end =
           absl::StrCat(CellFolder(folder, cells[cell]), "/", kStatusFile);
       if (unlink(end.c_str()) != 0 && errno != ENOENT && errno != ENOTDIR) {
-        return absl::ErrnoToStatus(errno, end);
+        return absl::ErrnoToStatus(errno, "cannot remove " + end);
       }
     }
   }
@@ -98,7 +98,8 @@ absl::StatusOr<SlurmJob> SubmitCells(const std::vector<Cell>& cells,
                    ShellWord(folder), " --threads 1",
                    options.processes ? " --processes" : "");
   const std::string script = absl::StrCat(
-      "#!/bin/sh\n# A task of the study's job: runs the cells in its line.\n"
+      "#!/bin/sh\n# Runs the cells listed on this array task's line of the "
+      "tasks file.\n"
       "exec ",
       words, " --cells \"$(sed -n \"${SLURM_ARRAY_TASK_ID}p\" ",
       ShellWord(absl::StrCat(folder, "/", kTasksFile)), ")\"\n");
@@ -106,7 +107,8 @@ absl::StatusOr<SlurmJob> SubmitCells(const std::vector<Cell>& cells,
   const std::string job_folder = absl::StrCat(folder, "/", kJobFolder);
   std::error_code error;
   fs::remove_all(job_folder, error);
-  if (error) return absl::ErrnoToStatus(error.value(), job_folder);
+  if (error)
+    return absl::ErrnoToStatus(error.value(), "cannot remove " + job_folder);
   PARLEY_RETURN_IF_ERROR(MakeFolders(job_folder));
   const std::pair<const char*, std::string> kFiles[] = {
       {kJobStudy, PrintStudy(options.config)},
@@ -147,14 +149,14 @@ std::string LastWords(const std::string& folder, const std::string& cell) {
     const std::string log =
         absl::StrCat(folder, "/", kJobFolder, "/", task, ".log");
     const auto said = ReadWhole(log);
-    if (!said.ok()) return "its task never began";
+    if (!said.ok()) return "the Slurm task never started";
     const std::vector<std::string> lines =
         absl::StrSplit(absl::StripAsciiWhitespace(*said), '\n');
     return absl::StrCat(
-        "its task ended without a result; ", log,
-        lines.back().empty() ? " is empty" : " ends: " + lines.back());
+        "the Slurm task ended without a result; ", log,
+        lines.back().empty() ? " is empty" : " ends with: " + lines.back());
   }
-  return "no task has run it";
+  return "no Slurm task ran this cell";
 }
 
 // Follows a job to its end.
@@ -214,9 +216,9 @@ absl::Status CheckNoSlurmJob(const std::string& folder) {
   const absl::StatusOr<SlurmJob> job = JobIn(folder);
   if (absl::IsNotFound(job.status())) return absl::OkStatus();
   PARLEY_RETURN_IF_ERROR(job.status());
-  return absl::FailedPreconditionError(
-      absl::StrCat("Slurm's job ", job->id(), " runs the cells in ", folder,
-                   ": --slurm waits for it, scancel ", job->id(), " ends it"));
+  return absl::FailedPreconditionError(absl::StrCat(
+      "Slurm job ", job->id(), " is still running the study in ", folder,
+      "; add --slurm to wait for it, or cancel it with scancel ", job->id()));
 }
 
 absl::StatusOr<CellsEnd> RunOnSlurm(const std::vector<Cell>& cells,
@@ -234,9 +236,10 @@ absl::StatusOr<CellsEnd> RunOnSlurm(const std::vector<Cell>& cells,
   if (job.ok()) {
     if (ReadWhole(absl::StrCat(folder, "/", kJobStudy)).value_or("") !=
         PrintStudy(options.config)) {
-      return absl::FailedPreconditionError(absl::StrCat(
-          "Slurm's job ", job->id(), " runs the cells of an earlier file in ",
-          folder, ": scancel ", job->id(), " ends it"));
+      return absl::FailedPreconditionError(
+          absl::StrCat("Slurm job ", job->id(),
+                       " is still running an earlier version of the study in ",
+                       folder, "; cancel it with scancel ", job->id()));
     }
   } else if (open > 0) {
     job = SubmitCells(cells, options, states);
@@ -245,7 +248,7 @@ absl::StatusOr<CellsEnd> RunOnSlurm(const std::vector<Cell>& cells,
   progress->Say(absl::StrCat(
       cells.size(), " cells in ", folder, ", of which ", cells.size() - open,
       " are finished already",
-      job.ok() ? "; Slurm's job " + job->id() + " runs the others" : ""));
+      job.ok() ? "; Slurm job " + job->id() + " is running the rest" : ""));
   Follower follower(cells, folder, std::move(states), progress);
   if (!job.ok()) return follower.End(false);
 
@@ -256,18 +259,20 @@ absl::StatusOr<CellsEnd> RunOnSlurm(const std::vector<Cell>& cells,
     const int signal = signals->Wait(pause);
     if (signal == SIGINT && !cancelled) {
       PARLEY_RETURN_IF_ERROR(job->Cancel());
-      progress->Say("stopping; the same command goes on where it stopped");
+      progress->Say("stopping; repeat the command to resume");
       cancelled = true;
       pause = kAskFirst;
     } else if (signal != 0) {
-      progress->Say(absl::StrCat("Slurm's job ", job->id(),
-                                 " goes on; the same command waits for it"));
+      progress->Say(
+          absl::StrCat("Slurm job ", job->id(),
+                       " keeps running; repeat the command to wait for it"));
       return follower.End(true);
     }
     const absl::StatusOr<int> tasks = job->OpenTasks();
     const std::string said(tasks.status().message());
     if (std::exchange(trouble, said) != said && !said.empty()) {
-      progress->Say(absl::StrCat("asks again: ", said));
+      progress->Say(
+          absl::StrCat("cannot query the Slurm job, retrying: ", said));
     }
     if (tasks.ok() && *tasks == 0) break;
     follower.Look();

@@ -1,5 +1,5 @@
-// A study whose cells a cluster runs: submitted to Slurm as the tasks of one
-// job, and waited for. What it leaves is what StudyRunner does.
+// Runs a study's cells as the tasks of one Slurm job and waits for them. The
+// resulting files are the same as StudyRunner's.
 #ifndef PARLEY_TOOLS_STUDY_SLURM_STUDY_H_
 #define PARLEY_TOOLS_STUDY_SLURM_STUDY_H_
 
@@ -16,23 +16,24 @@
 namespace parley {
 
 struct SlurmStudyOptions {
-  std::string folder;   // of the study; all nodes have it under this path
-  std::string program;  // parley, likewise
-  std::string command;  // of `parley study`
+  std::string folder;   // the study's folder; the same path on all nodes
+  std::string program;  // the parley program; the same path on all nodes
+  std::string command;  // the subcommand of `parley study`
   v1::StudyConfig config;
   CellRules rules;
   bool processes = false;
-  std::vector<std::string> sbatch;  // further options of it
+  std::vector<std::string> sbatch;  // extra options for sbatch
 };
 
-// FailedPrecondition: a job runs the cells that are in the folder. Unavailable:
-// Slurm does not say whether one does.
+// Returns FailedPrecondition if a Slurm job is running the cells in `folder`,
+// and Unavailable if Slurm cannot be queried.
 absl::Status CheckNoSlurmJob(const std::string& folder);
 
-// Submits what is not finished, facts stated, or takes up the job that runs it
-// already, and returns when that is over. Ctrl-C ends the job, another signal
-// leaves it to whoever comes next. Errors: of files; FailedPrecondition: a job
-// runs other cells in the folder; what sbatch says.
+// Submits the unfinished cells, which must include their data facts, or
+// attaches to the job already running them, and blocks until it ends. Ctrl-C
+// cancels the job; other signals leave it running. Returns FailedPrecondition
+// if a job is running a different study in the folder, or a file or sbatch
+// error.
 absl::StatusOr<CellsEnd> RunOnSlurm(const std::vector<Cell>& cells,
                                     const SlurmStudyOptions& options,
                                     StopSignals* signals,

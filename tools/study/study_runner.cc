@@ -161,7 +161,7 @@ void StudyRunner::RunCell(size_t index) {
     state.reason = std::string((ran.ok() ? end.status() : ran).message());
   }
   if (state.kind == CellState::kFailed && !warning.empty()) {
-    absl::StrAppend(&state.reason, "; first of all: ", warning);
+    absl::StrAppend(&state.reason, "; first warning: ", warning);
   }
   state.seconds = absl::ToDoubleSeconds(absl::Now() - begin);
   // Whoever stopped it did so to the study, too.

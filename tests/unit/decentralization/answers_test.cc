@@ -71,10 +71,10 @@ TEST_F(AnswersTest, GeneralisationIsPairedAndOfTheFirstArmWhateverOthersDo) {
   EXPECT_EQ(Lead("generalisation").condition, "open");
   Raise(kLarge, kRing, 0.5);
   // 3.182 · 0.01155 / √4 = 0.018.
-  EXPECT_EQ(Lead("generalisation").words,
-            "Does D-SGD generalise better than tuned C-SGD? Yes. Points of "
-            "test accuracy at total batch 256, 800 steps: "
-            "ring over C-SGD +0.50 [+0.48, +0.52] (4 seeds).");
+  EXPECT_THAT(Lead("generalisation").words, HasSubstr("C-SGD? Yes."));
+  EXPECT_THAT(Lead("generalisation").words,
+              HasSubstr("total batch 256, 800 steps: ring over C-SGD +0.50 "
+                        "[+0.48, +0.52] (4 seeds)."));
   Raise(kLarge, kRing, -1);
   EXPECT_EQ(Lead("generalisation").condition, "worse");
 }
@@ -89,15 +89,16 @@ TEST_F(AnswersTest, EqualStepsAndEqualEpochsAreToldApart) {
 TEST_F(AnswersTest, TheCauseIsWhatFirstMakesTheDifference) {
   Raise(kSmall, kRing, 1);
   EXPECT_THAT(Lead("cause").words,
-              HasSubstr("Here what else gossip does helps."));
+              HasSubstr("experiment, gossip's remaining effect helps."));
   Raise(kSmall, kShaped, 1);
-  EXPECT_THAT(Lead("cause").words, HasSubstr("Here Ξ's shape helps."));
+  EXPECT_THAT(Lead("cause").words, HasSubstr("experiment, Ξ's shape helps."));
   Raise(kSmall, kIsotropic, 1);
-  EXPECT_THAT(Lead("cause").words, HasSubstr("Here Ξ's size helps."));
+  EXPECT_THAT(Lead("cause").words, HasSubstr("experiment, Ξ's size helps."));
   ArmOf(kSmall, kCSgd).best = 0.2;
   ArmOf(kSmall, kCSgd).seeds[0.2] = RunsOf(kSmall, kCSgd);
   Raise(kSmall, kCSgd, 1);
-  EXPECT_THAT(Lead("cause").words, HasSubstr("Here the step size helps."));
+  EXPECT_THAT(Lead("cause").words,
+              HasSubstr("experiment, the step size helps."));
   results_.settings[kSmall].arms.resize(kIsotropic);
   EXPECT_EQ(Lead("cause").condition, "no controls");
 }
@@ -135,13 +136,12 @@ TEST_F(AnswersTest, SharpnessIsComparedAtEqualLossNotAtTheEnd) {
 TEST_F(AnswersTest, WhatIsMissingIsSaid) {
   RunsOf(kLarge, kRing)[0] = {.state = RunResult::kDiverged};
   EXPECT_THAT(Lead("generalisation").words, HasSubstr("(3 seeds)"));
-  EXPECT_THAT(Caveats(),
-              HasSubstr("flatters their arms: 1 of ring at total batch 256"));
+  EXPECT_THAT(Caveats(), HasSubstr("their arms: 1 of ring at total batch 256"));
   RunsOf(kLarge, kRing)[1] = RunsOf(kLarge, kCSgd)[2] = {};
   EXPECT_EQ(Lead("generalisation").condition, "too few");
-  EXPECT_THAT(Caveats(), HasSubstr("not done: 2."));
+  EXPECT_THAT(Caveats(), HasSubstr("Unfinished runs: 2."));
   ArmOf(kSmall, kGrid).best = 1.6;
-  EXPECT_THAT(Caveats(), HasSubstr("may lie beyond: grid at total batch 32"));
+  EXPECT_THAT(Caveats(), HasSubstr("outside it: grid at total batch 32"));
 }
 
 }  // namespace

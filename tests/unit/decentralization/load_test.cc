@@ -41,17 +41,18 @@ TEST(LoadTest, SaysWhatIsWrongByTheStudysOwnFields) {
   for (const auto& [set, said] :
        std::vector<std::pair<std::string, std::string>>{
            {"run.data.partition.parts=5",
-            "has 32: must be a multiple of the 5 peers"},
+            "32: must be a multiple of the number of peers (5)"},
            {"run.data.partition.parts=0", "run.data.partition.parts is 0"},
-           {"run.local.momentum=0.9", "run.local may have weight_decay alone"},
-           {"run.stop.accuracy=0.9", "run.stop may have rounds alone"},
+           {"run.local.momentum=0.9", "run.local may set only weight_decay"},
+           {"run.stop.accuracy=0.9", "run.stop may set only rounds"},
            {"run.model={linear_regression {}}",
-            "must be a built-in model with classes"},
-           {"decentralization.step_size=[0.2, 0.1]", "step_size must rise"},
+            "must be a built-in classifier"},
+           {"decentralization.step_size=[0.2, 0.1]",
+            "step_size must be strictly increasing"},
            {"decentralization.repeats=1", "repeats is 1"},
-           {"decentralization.total_batch=[64]", "arm[2].total_batch has 32"},
-           {"decentralization.arm[1].label=ring",
-            "is called ring as another one is"},
+           {"decentralization.total_batch=[64]",
+            "arm[2].total_batch contains 32"},
+           {"decentralization.arm[1].label=ring", "duplicate label \"ring\""},
            {"decentralization.arm[1].label=\"a/b\"", "arm[1].label is \"a/b\""},
            {"decentralization.arm[1].topology.grid.rows=5",
             "decentralization.arm[1].topology.grid.rows is 5"}}) {
@@ -66,7 +67,7 @@ TEST(LoadTest, RefusesBatchesThatTheRowsDoNotFill) {
       CheckBatchesFit(
           SmallStudy({"decentralization.total_batch=[32, 320]"}).value()),
       StatusIs(absl::StatusCode::kInvalidArgument,
-               "20 rows a peer, but one has only 18"));
+               "20 rows per peer, but one peer has only 18"));
 }
 
 }  // namespace

@@ -279,10 +279,11 @@ TEST(StudyCellsTest, WhatTheRunCannotDoIsSaidOfTheCellThatWouldDoIt) {
   const auto study = LoadStudyText(
       absl::StrCat(kRun, "implicit_bias { algorithm { ppm {} } }"),
       "s.textproto", {"run.precision=FLOAT32"});
-  EXPECT_THAT(study.status().message(),
-              HasSubstr("implicit_bias.algorithm[0] makes a cell "
-                        "ppm-lnlambda-100 whose local.exact_prox must go with "
-                        "precision FLOAT64"));
+  EXPECT_THAT(
+      study.status().message(),
+      HasSubstr(
+          "implicit_bias.algorithm[0] produces the invalid cell "
+          "ppm-lnlambda-100: local.exact_prox must go with precision FLOAT64"));
   EXPECT_THAT(
       LoadStudyText(absl::StrCat(kRun,
                                  "implicit_bias { algorithm { ppm {} } "
@@ -290,7 +291,7 @@ TEST(StudyCellsTest, WhatTheRunCannotDoIsSaidOfTheCellThatWouldDoIt) {
                     "s.textproto")
           .status()
           .message(),
-      HasSubstr("stands for ppm-lnlambda-100 twice"));
+      HasSubstr("duplicate cell ppm-lnlambda-100"));
 }
 
 }  // namespace

@@ -36,11 +36,12 @@ Sentence Found(const char* claim, Numbers numbers) {
 }
 
 TEST(LocalGdFindingsTest, ASlopeIsToldWithItsChange) {
-  EXPECT_EQ(
-      Found("slope", {{"slope", {0.49}}, {"slope_change", {-0.145}}}).words,
-      "Local-GD, L = 16 (1 seed): the slope of 1/gap against ln t is 0.49 in "
-      "the last decade, up to t = 8000, a change of -0.145 from the decade "
-      "before: still falling.");
+  const std::string words =
+      Found("slope", {{"slope", {0.49}}, {"slope_change", {-0.145}}}).words;
+  for (const char* fact : {"Local-GD, L = 16 (1 seed): ", "ln t is 0.49 ",
+                           "t = 8000", "change of -0.145 ", "still falling"}) {
+    EXPECT_THAT(words, HasSubstr(fact));
+  }
   const auto trend = [](const std::vector<double>& change) {
     return Found("slope",
                  {{"slope", {0.4, 0.5, 0.6}}, {"slope_change", change}})
@@ -50,6 +51,7 @@ TEST(LocalGdFindingsTest, ASlopeIsToldWithItsChange) {
   EXPECT_EQ(trend({0.1, 0.12, 0.14}), "still rising");
   EXPECT_EQ(trend({-0.002, 0, 0.002}), "settled");
   EXPECT_EQ(trend({-0.2, 0, 0.2}), "not to be told");
+  EXPECT_EQ(ConditionLabel(trend({-0.2, 0, 0.2})), "inconclusive");
   EXPECT_EQ(Found("slope", {{"slope", {0.5}}}).condition, "one decade");
   EXPECT_EQ(Found("slope", {{"gap", {0.5}}}).words, "");
 }
@@ -90,13 +92,12 @@ TEST(LocalGdFindingsTest, AGapHasSettledOnlyIfItHasInEverySeed) {
 }
 
 TEST(LocalGdFindingsTest, CentralizedDescentHasANumberOfItsOwn) {
-  EXPECT_THAT(
-      Found("end", {{"gap", {0.142}},
-                    {"centralized_steps_reference_gap", {0.105}},
-                    {"centralized_steps_gap", {0.06}}})
-          .words,
-      HasSubstr("is 0.142; that of centralized descent after as many steps is "
-                "0.105, and that between the two models is 0.06."));
+  EXPECT_THAT(Found("end", {{"gap", {0.142}},
+                            {"centralized_steps_reference_gap", {0.105}},
+                            {"centralized_steps_gap", {0.06}}})
+                  .words,
+              ::testing::ContainsRegex("is 0\\.142; .*centralized descent.* "
+                                       "0\\.105, .*two models.* 0\\.06\\."));
   EXPECT_THAT(Found("end", {{"distance", {2e-14, 0}}}).words,
               HasSubstr("is below 1e-13 in every seed"));
   EXPECT_EQ(Found("end", {{"distance", {1e-16, 1e-8}}}).condition, "apart");

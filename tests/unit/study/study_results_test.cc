@@ -143,7 +143,7 @@ TEST(StudyResultsTest, AnAlgorithmIsHeldAgainstItsOwnClock) {
   for (const implicit_bias::Arm& arm : ran->arms) {
     EXPECT_NEAR(arm.Least("loss_product"), 1, 0.05) << arm.name();
   }
-  EXPECT_THAT(ran.verdict(), HasSubstr("that of centralized SGD"));
+  EXPECT_THAT(ran.verdict(), HasSubstr("for centralized SGD"));
 }
 
 // What w has across the max-margin direction is the same whatever L is, while
@@ -210,7 +210,7 @@ TEST(StudyResultsTest, ExactnessDoesNotHoldWhereNothingSeparates) {
     EXPECT_NEAR(bias(steps).measured / bias(steps).predicted, 1, 0.1);
     EXPECT_GT(bias(steps).cosine, 0.99);
   }
-  EXPECT_THAT(ran.verdict(), HasSubstr("the formula holds to 10 %"));
+  EXPECT_THAT(ran.verdict(), HasSubstr("the formula holds to within 10 %"));
   EXPECT_THAT(ran.verdict(), HasSubstr("not separable"));
   EXPECT_THAT(ran.verdict(), Not(HasSubstr("gap to the max-margin")));
 }
@@ -262,7 +262,8 @@ TEST(StudyResultsTest, SaysOfExactSolutionsThatNothingSeparatesTheRows) {
                 "algorithm { modified_local_gd { log_lambda: [-4, -100] } } "
                 "algorithm { ppm { log_lambda: -100 } } "
                 "algorithm { local_gd {} } step_size { fixed: 0.1 }");
-  EXPECT_THAT(ran.verdict(), HasSubstr("after 20 rounds ln f is -0.0"));
+  EXPECT_THAT(ran.verdict(),
+              HasSubstr("after 20 rounds the log of the loss, ln f, is -0.0"));
   EXPECT_THAT(ran.verdict(), HasSubstr("no limit was computed"));
   // Though local_gd's loss has a minimum that is known.
   EXPECT_THAT(ran.verdict(), HasSubstr("distance to the minimum of the loss"));
@@ -270,7 +271,7 @@ TEST(StudyResultsTest, SaysOfExactSolutionsThatNothingSeparatesTheRows) {
   EXPECT_THAT(ran->verdict[0],
               HasSubstr("Failed: modified_local_gd-lnlambda-100, "
                         "ppm-lnlambda-100 (round 1: too few clients answered"));
-  EXPECT_THAT(ran->verdict[0], HasSubstr("a log_lambda nearer to 0"));
+  EXPECT_THAT(ran->verdict[0], HasSubstr("log_lambda closer to 0"));
   EXPECT_THAT(ran->verdict[0], Not(HasSubstr("0.0e")));
 }
 
@@ -288,7 +289,7 @@ TEST(StudyResultsTest, DividesByNoGapThatIsNone) {
                 "algorithm { local_gd {} } algorithm { modified_local_gd {} } "
                 "local_steps: [1, 4] step_size { fixed: 0.1 }");
   EXPECT_THAT(ran.verdict(), HasSubstr("of 1 client are separable"));
-  EXPECT_THAT(ran.verdict(), HasSubstr("within what the limit is known to"));
+  EXPECT_THAT(ran.verdict(), HasSubstr("within the numerical accuracy"));
   EXPECT_THAT(ran.verdict(), Not(HasSubstr("nan")));
   EXPECT_THAT(ran.verdict(), Not(HasSubstr("inf ")));
   EXPECT_THAT(ran.verdict(), Not(HasSubstr(" 0 times")));
@@ -305,7 +306,7 @@ TEST(StudyResultsTest, TellsStepsThatAreTooLargeFromTooFew) {
                "0.1 }")
         .verdict();
   };
-  EXPECT_THAT(verdict("huge", "2"), HasSubstr("steps are too large and leap"));
+  EXPECT_THAT(verdict("huge", "2"), HasSubstr("steps are too large"));
   const std::string tiny = verdict("tiny", "-6");
   EXPECT_THAT(tiny, HasSubstr("not yet within 10 %"));
 }

@@ -25,14 +25,21 @@ struct Evidence {
 using E = const Evidence&;
 using Rule = SentenceRule<Evidence>;
 
+// The names of numbers are keys in study.json; sentences use LabelOf(name).
+constexpr char kRestOfGossip[] = "what else gossip does";
+std::string LabelOf(const std::string& name) {
+  return name == kRestOfGossip ? "gossip's remaining effect" : name;
+}
+
 // The question, the verdict, and all numbers.
 std::string Say(E e, absl::string_view verdict) {
   std::vector<std::string> parts;
   int64_t seeds = e.first().count;
   bool same_seeds = true;
   for (const auto& [name, interval] : e.numbers) {
-    parts.push_back(absl::StrCat(
-        name, " ", e.ratios ? InWords(interval) : PointsInWords(interval)));
+    parts.push_back(
+        absl::StrCat(LabelOf(name), " ",
+                     e.ratios ? InWords(interval) : PointsInWords(interval)));
     same_seeds &= interval.count == seeds;
     seeds = std::min(seeds, interval.count);
   }
@@ -46,10 +53,10 @@ bool TooFew(E e) {
       e.numbers, [](const NamedInterval& n) { return !n.second.has_ends(); });
 }
 std::string SayTooFew(E e) {
-  return absl::StrCat(e.question, " Not to be told from this. ", e.subject,
+  return absl::StrCat(e.question, " Inconclusive. ", e.subject,
                       ": fewer than two seeds can be compared.");
 }
-std::string SayOpen(E e) { return Say(e, "Not to be told from this"); }
+std::string SayOpen(E e) { return Say(e, "Inconclusive"); }
 std::string SayYes(E e) { return Say(e, "Yes"); }
 bool Positive(E e) { return e.first().Above(0); }
 bool Negative(E e) { return e.first().Below(0); }
@@ -58,8 +65,8 @@ bool Negative(E e) { return e.first().Below(0); }
 std::vector<std::string> Effects(E e) {
   std::vector<std::string> effects;
   for (const auto& [name, interval] : e.numbers) {
-    if (interval.Above(0)) effects.push_back(name + " helps");
-    if (interval.Below(0)) effects.push_back(name + " hurts");
+    if (interval.Above(0)) effects.push_back(LabelOf(name) + " helps");
+    if (interval.Below(0)) effects.push_back(LabelOf(name) + " hurts");
   }
   return effects;
 }
@@ -83,10 +90,10 @@ constexpr Rule kGeneralisation[] = {
     {"generalisation", "too few", TooFew, SayTooFew},
     {"generalisation", "better", Positive, SayYes},
     {"generalisation", "worse", Negative,
-     [](E e) { return Say(e, "No, worse"); }},
+     [](E e) { return Say(e, "No, it is worse"); }},
     {"generalisation", "open", nullptr, SayOpen},
 };
-std::string SayLoses(E e) { return Say(e, "No, it loses"); }
+std::string SayLoses(E e) { return Say(e, "No, it loses ground"); }
 constexpr Rule kBatch[] = {
     {"batch", "too few", TooFew, SayTooFew},
     {"batch", "gains", Positive, SayYes},
@@ -103,42 +110,52 @@ constexpr Rule kCause[] = {
     {"cause", "no controls", [](E e) { return e.numbers.empty(); },
      [](E e) {
        return e.question +
-              " Not to be told from this: no arm has a control beside it.";
+              " Inconclusive: no D-SGD arm has a noise control to compare "
+              "with.";
      }},
     {"cause", "too few", TooFew, SayTooFew},
     {"cause", "open", [](E e) { return Effects(e).empty(); }, SayOpen},
     {"cause", "found", nullptr,
-     [](E e) { return Say(e, "Here " + absl::StrJoin(Effects(e), ", and ")); }},
+     [](E e) {
+       return Say(e,
+                  "In this experiment, " + absl::StrJoin(Effects(e), ", and "));
+     }},
 };
 constexpr Rule kAmount[] = {
     {"amount", "one amount", [](E e) { return e.numbers.size() < 2; },
      [](E e) {
        return e.question +
-              " Not to be told from this: it takes two arms of D-SGD.";
+              " Inconclusive: the comparison needs at least two D-SGD arms.";
      }},
     {"amount", "too few", TooFew, SayTooFew},
     {"amount", "open", [](E e) { return Course(e).empty(); }, SayOpen},
     {"amount", "more helps",
      [](E e) { return Course(e) == "+" && e.last().Above(0); },
      [](E e) {
-       return Say(e, "Arms with more do better, up to the most that was tried");
+       return Say(e,
+                  "Arms with more disagreement do better, up to the largest "
+                  "amount tested");
      }},
     {"amount", "some helps", [](E e) { return Course(e) == "+"; },
      [](E e) {
        return Say(e,
-                  "An arm with some does better; whether more helps is not to "
-                  "be told from this");
+                  "An arm with some disagreement does better, but the results "
+                  "do not show whether more helps");
      }},
     {"amount", "only so much", [](E e) { return Course(e) == "+-"; },
-     [](E e) { return Say(e, "Only so much"); }},
+     [](E e) { return Say(e, "Only up to a point"); }},
     {"amount", "hurts", [](E e) { return Course(e) == "-"; },
      [](E e) {
-       return Say(
-           e,
-           "No amount that was tried is seen to help, and at least one hurts");
+       return Say(e,
+                  "No tested amount of disagreement measurably helps, and at "
+                  "least one hurts");
      }},
     {"amount", "no order", nullptr,
-     [](E e) { return Say(e, "Accuracy does not follow the amount"); }},
+     [](E e) {
+       return Say(e,
+                  "Accuracy does not vary consistently with the amount of "
+                  "disagreement");
+     }},
 };
 constexpr Rule kSharpness[] = {
     {"sharpness", "too few", [](E e) { return !e.first().has_ends(); },
@@ -147,14 +164,12 @@ constexpr Rule kSharpness[] = {
      [](E e) {
        return AnyRatio(e, &Interval::Below) && AnyRatio(e, &Interval::Above);
      },
-     [](E e) { return Say(e, "That depends on the measure"); }},
+     [](E e) { return Say(e, "That depends on the sharpness measure"); }},
     {"sharpness", "flatter", [](E e) { return e.first().Below(1); }, SayYes},
     {"sharpness", "sharper", [](E e) { return e.first().Above(1); },
-     [](E e) { return Say(e, "No, sharper"); }},
+     [](E e) { return Say(e, "No, it is sharper"); }},
     {"sharpness", "open", nullptr,
-     [](E e) {
-       return Say(e, "Not to be told from this by the scale-free measure");
-     }},
+     [](E e) { return Say(e, "Inconclusive for scale-free sharpness"); }},
 };
 
 // An arm of D-SGD in a setting.
@@ -196,25 +211,29 @@ std::vector<Subject> SubjectsOf(const Results& results) {
 }
 
 Evidence OfGeneralisation(const Subject& s) {
-  return {"Does D-SGD generalise better than tuned C-SGD?",
-          absl::StrCat("Points of test accuracy at ", s.setting->Name()),
+  return {"Does D-SGD generalize better than tuned C-SGD?",
+          absl::StrCat("Difference in test accuracy, in percentage points, at ",
+                       s.setting->Name()),
           {{s.label() + " over C-SGD", MeanInterval(s.Advantage())}}};
 }
 
 Evidence OfGrowth(const Subject& small, const Subject& large,
                   const char* equal) {
-  return {absl::StrCat("Does D-SGD gain on C-SGD as the batch grows, at equal ",
-                       equal, "?"),
-          absl::StrCat("Points of ", small.label(),
-                       " over C-SGD, from total batch ",
-                       small.setting->setting.batch, " to ",
-                       large.setting->setting.batch),
-          {{"a change of",
-            MeanInterval(Differences(large.Advantage(), small.Advantage()))}}};
+  return {
+      absl::StrCat(
+          "Does D-SGD gain ground on C-SGD as the batch size grows, at equal ",
+          equal, "?"),
+      absl::StrCat("Accuracy advantage of ", small.label(),
+                   " over C-SGD, in percentage points, from total batch ",
+                   small.setting->setting.batch, " to ",
+                   large.setting->setting.batch),
+      {{"a change of",
+        MeanInterval(Differences(large.Advantage(), small.Advantage()))}}};
 }
 
 constexpr char kCauseQuestion[] =
-    "Is it the step size, the size of the peers' disagreement Ξ, or its shape?";
+    "Does a difference in accuracy come from the step size, the size of the "
+    "peers' disagreement Ξ, or its shape?";
 
 // From tuned C-SGD to D-SGD, one thing at a time: the parts add up to the
 // whole.
@@ -225,8 +244,9 @@ Evidence OfCause(const Subject& s) {
     (control.arm.noise() == Arm::SHAPED ? shaped : isotropic) = &control;
   }
   Evidence e = {kCauseQuestion,
-                absl::StrCat("Points on the way from C-SGD to ", s.label(),
-                             " at ", s.setting->Name()),
+                absl::StrCat("Contributions, in percentage points, to the "
+                             "change in accuracy from C-SGD to ",
+                             s.label(), " at ", s.setting->Name()),
                 {}};
   if (isotropic == nullptr && shaped == nullptr) return e;
   const ArmResult& centralized = s.setting->centralized();
@@ -244,7 +264,7 @@ Evidence OfCause(const Subject& s) {
   }
   step("Ξ's size", isotropic);
   step(isotropic != nullptr ? "Ξ's shape" : "Ξ's size with its shape", shaped);
-  step("what else gossip does", s.arm);
+  step(kRestOfGossip, s.arm);
   return e;
 }
 
@@ -256,11 +276,11 @@ Evidence OfAmount(const SettingResult& setting) {
     if (IsGossip(arm.arm)) order.emplace_back(std::fmax(trace, 0), &arm);
   }
   absl::c_sort(order);
-  Evidence e = {
-      "Does more disagreement help, or only so much?",
-      absl::StrCat("Points from C-SGD on, each arm over the one before, at ",
-                   setting.Name()),
-      {}};
+  Evidence e = {"Does more disagreement help, or only up to a point?",
+                absl::StrCat("Accuracy gain of each arm over the previous one, "
+                             "starting from C-SGD, in percentage points, at ",
+                             setting.Name()),
+                {}};
   const ArmResult* before = &setting.centralized();
   for (const auto& [trace, arm] : order) {
     e.numbers.emplace_back(
@@ -279,8 +299,8 @@ Evidence OfSharpness(const Subject& s) {
                             measure);
   };
   return {"Is D-SGD's solution flatter at equal training loss?",
-          absl::StrCat("Sharpness of ", s.label(), " over C-SGD's at ",
-                       s.setting->Name()),
+          absl::StrCat("Sharpness of ", s.label(),
+                       " divided by that of C-SGD, at ", s.setting->Name()),
           {{"scale-free", ratio(&Measured::scale_free_sharpness)},
            {"Tr H", ratio(&Measured::hessian_trace)},
            {"λ₁", ratio(&Measured::largest_eigenvalue)}},
@@ -329,9 +349,9 @@ std::vector<std::string> CaveatsOf(const Results& results) {
     caveats.push_back(absl::StrCat(
         "--quick shows that the study works, and little else: after ",
         results.study.run().stop().rounds(),
-        " steps arms differ by how fast they train, ", sweep.step_size_size(),
-        " step sizes tune them coarsely, and ", sweep.repeats(),
-        " seeds give wide intervals."));
+        " steps, differences between arms reflect training speed; ",
+        sweep.step_size_size(), " step sizes give only coarse tuning; and ",
+        sweep.repeats(), " seeds give wide confidence intervals."));
   }
   int64_t open = 0;
   const auto count = [](const Runs& runs, RunResult::State state) {
@@ -368,18 +388,24 @@ std::vector<std::string> CaveatsOf(const Results& results) {
       model.mlp().activation() != v1::Mlp::TANH &&
       model.embedding_mlp().activation() != v1::Mlp::TANH) {
     caveats.emplace_back(
-        "With ReLU the Hessian H misses the kinks of the loss, and the paper's "
-        "theory assumes that there are none.");
+        "With ReLU the Hessian H does not capture the kinks of the loss, and "
+        "the paper's theory assumes a loss without kinks.");
   }
   if (open > 0)
-    caveats.push_back(absl::StrCat("Runs that are not done: ", open,
-                                   ". The same command goes on."));
-  list("All step sizes of the grid diverge, so it needs smaller ones", untuned);
+    caveats.push_back(
+        absl::StrCat("Unfinished runs: ", open,
+                     ". Repeat the command to resume the study."));
   list(
-      "The best step size is at an end of the grid, and a better one may lie "
-      "beyond",
+      "These arms diverge at every step size in the grid and need smaller ones",
+      untuned);
+  list(
+      "For these arms, the best step size is at the edge of the grid, so a "
+      "better one may lie outside it",
       at_edge);
-  list("Seeds that diverged are left out, which flatters their arms", diverged);
+  list(
+      "Seeds that diverged are excluded, which biases the results in favour of "
+      "their arms",
+      diverged);
   return caveats;
 }
 

@@ -1,4 +1,4 @@
-// The study's questions, answered from its numbers by tables of sentences.
+// Answers the study's questions from its results, using tables of sentences.
 #ifndef PARLEY_TOOLS_STUDY_DECENTRALIZATION_ANSWERS_H_
 #define PARLEY_TOOLS_STUDY_DECENTRALIZATION_ANSWERS_H_
 
@@ -13,22 +13,22 @@ namespace parley::decentralization {
 
 using NamedInterval = std::pair<std::string, Interval>;
 
-// Claims are "generalisation", "batch", "epochs", "cause", "amount" and
-// "sharpness".
+// The answer to one claim: "generalisation", "batch", "epochs", "cause",
+// "amount" or "sharpness".
 struct Answer {
   Sentence sentence;
   std::vector<NamedInterval> evidence = {};
-  // The first of its claim. Which one that is follows from the study's file,
-  // not from the numbers: its first arm, at its largest batch.
+  // True for the first answer to a claim. The study file, not the outcome,
+  // decides which that is: the first arm at its largest batch size.
   bool leads = false;
 };
 
 std::vector<Answer> AnswersOf(const Results& results);
 
-// What a reader has to know before believing them.
+// Returns the caveats that a reader needs to interpret the answers.
 std::vector<std::string> CaveatsOf(const Results& results);
 
-// A difference of accuracies: "+0.31 [−0.02, +0.64]".
+// Formats a difference in accuracy, such as "+0.31 [−0.02, +0.64]".
 std::string PointsInWords(const Interval& interval);
 
 }  // namespace parley::decentralization

@@ -88,36 +88,39 @@ std::vector<Figure> FiguresOf(const Results& results) {
   };
   return {
       Draw(results,
-           {"advantage", "Test accuracy against tuned C-SGD",
-            "Each arm at its own best step size, by how far its peers are "
-            "apart; a control by its twin's."},
+           {"advantage", "Test accuracy relative to tuned C-SGD",
+            "Each arm uses its own best step size and is plotted against the "
+            "disagreement between its peers. A control is plotted against the "
+            "disagreement of the D-SGD run that supplies its noise."},
            {.x = {"Tr Ξ, mean over the run", true},
-            .y = {"points over C-SGD"},
+            .y = {"accuracy over C-SGD, % points"},
             .level = 0},
            kPoints, AdvantagePoint),
       Draw(results,
-           {"sharpness", "Sharpness by training loss",
-            "Σ Tr H_layer · ‖w_layer‖² at the peers' mean. Training goes from "
-            "right to left; lower is flatter."},
+           {"sharpness", "Sharpness against training loss",
+            "Σ Tr H_layer · ‖w_layer‖² at the peers' mean model. Training "
+            "proceeds from right to left; lower is flatter."},
            {.x = {"training loss"}, .y = {"scale-free sharpness"}}, kLine,
            SharpnessPoints),
       Draw(results,
            {.name = "disagreement",
-            .title = "How far the peers are apart",
-            .caption = "Tr Ξ, their mean squared distance to their mean.",
+            .title = "Disagreement between peers",
+            .caption = "Tr Ξ is the mean squared distance of the peers' models "
+                       "from their mean.",
             .share_y = true},
            {.x = {"step"}, .y = {"Tr Ξ", true}}, kLine, ConsensusPoints),
       Draw(results,
            {.name = "gap",
-            .title = "What that adds to the loss",
-            .caption = "The peers' mean training loss less that of their mean: "
-                       "the penalty on sharpness, about ½ Tr(HΞ).",
+            .title = "Extra loss caused by disagreement",
+            .caption =
+                "The peers' mean training loss minus the loss of their mean "
+                "model. This is the penalty on sharpness, about ½ Tr(HΞ).",
             .share_y = true},
            {.x = {"step"}, .y = {"AD-SAM gap", true}}, kLine, GapPoints),
       Draw(results,
            {"tuning", "How step sizes were chosen",
-            "One seed, on rows kept apart from training and test. A run that "
-            "diverged has no point."},
+            "One seed, evaluated on validation rows that are used for neither "
+            "training nor testing. Runs that diverged are not plotted."},
            {.x = {"step size", true}, .y = {"validation error, %", true}},
            kJoined,
            [&](const SettingResult&, const ArmResult& arm) {
@@ -127,8 +130,9 @@ std::vector<Figure> FiguresOf(const Results& results) {
       Draw(results,
            {.name = "disagreement-by-step-size",
             .title = "Disagreement by step size",
-            .caption = "The same runs: at one step size the panels show what "
-                       "the batch does to it.",
+            .caption =
+                "From the step-size tuning runs. Compare the panels at one "
+                "step size to see how the batch size affects disagreement.",
             .share_y = true},
            {.x = {"step size", true}, .y = {"Tr Ξ, mean over the run", true}},
            kJoined,

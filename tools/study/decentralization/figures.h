@@ -1,4 +1,4 @@
-// The pictures of a study of decentralization, a panel for each setting.
+// The figures of the decentralization study, with one panel per setting.
 #ifndef PARLEY_TOOLS_STUDY_DECENTRALIZATION_FIGURES_H_
 #define PARLEY_TOOLS_STUDY_DECENTRALIZATION_FIGURES_H_
 

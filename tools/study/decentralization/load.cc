@@ -72,36 +72,41 @@ void CheckShared(const v1::RunConfig& run, Complaints& complaints) {
     if (there) complaints.Conflict(absl::StrCat("run.", path), text);
   };
   refuse(local.ByteSizeLong() > 0, "local",
-         "may have weight_decay alone: the study takes plain SGD");
+         "may set only weight_decay: the study uses plain SGD");
   refuse(stop.ByteSizeLong() > 0, "stop",
-         "may have rounds alone: all runs are of full length");
-  refuse(run.has_gossip(), "gossip", "must not be set: the arms say it");
+         "may set only rounds: the study does not stop runs early");
+  refuse(
+      run.has_gossip(), "gossip",
+      "must not be set: each decentralization.arm configures its own gossip");
   refuse(run.has_evaluation(), "evaluation",
-         "must not be set: runs are evaluated at their end");
+         "must not be set: the study evaluates each run after its last round");
   refuse(run.data().held_out() != 0, "data.held_out",
-         "must not be set: decentralization.validation says it");
+         "must not be set: use decentralization.validation instead");
   refuse(run.diagnostics().average_direction().has_probe(),
          "diagnostics.average_direction.probe",
-         "must not be set: the study measures on training rows");
+         "must not be set: the study always measures on the training rows");
   if (run.model().kind_case() != v1::Model::KIND_NOT_SET) {
     refuse(run.model().has_custom() || run.model().has_exported() ||
                TargetKindOf(run.model()) == TargetKind::kReal,
            "model",
-           "must be a built-in model with classes: arms are compared by "
-           "accuracy and by the Hessian");
+           "must be a built-in classifier: the study compares accuracy and "
+           "Hessian-based sharpness");
   }
   if (!run.data().has_train())
-    complaints.Missing("run.data.train", "the peers take parts of it");
+    complaints.Missing("run.data.train",
+                       "the study partitions this data set among the peers");
   if (!run.data().has_test())
-    complaints.Missing("run.data.test", "arms are compared on it");
+    complaints.Missing("run.data.test",
+                       "the study compares its arms on the test set");
   if (!run.has_stop())
-    complaints.Missing("run.stop.rounds", "the steps of a run");
+    complaints.Missing("run.stop.rounds",
+                       "set it to the number of SGD steps per run");
 }
 
 void CheckArms(const v1::Decentralization& sweep, Complaints& complaints) {
   if (absl::c_none_of(sweep.arm(), IsGossip)) {
     complaints.Missing("decentralization.arm",
-                       "at least one with a topology and without noise");
+                       "add at least one arm that has a topology and no noise");
   }
   std::set<std::string> labels = {kCentralized};
   for (int i = 0; i < sweep.arm_size(); ++i) {
@@ -113,23 +118,25 @@ void CheckArms(const v1::Decentralization& sweep, Complaints& complaints) {
       complaints.Value(
           path + ".label",
           absl::StrCat("is \"", arm.label(), "\": must be 1 to ", kLongestLabel,
-                       " of A-Z a-z 0-9 . _ -, the first no dot"));
+                       " characters from A-Z a-z 0-9 . _ - and must not start "
+                       "with a dot"));
     } else if (!labels.insert(arm.label()).second) {
       complaints.Conflict(
-          path, absl::StrCat("is called ", arm.label(),
-                             " as another one is: give it a label of its own"));
+          path, absl::StrCat("has the duplicate label \"", arm.label(),
+                             "\": give each arm a unique label"));
     }
     if (arm.d_sgd().momentum() != 0) {
       complaints.Conflict(
           path + ".d_sgd.momentum",
-          "must not be set: C-SGD, which it is held against, has none");
+          "must not be set: the centralized SGD baseline uses no momentum");
     }
     for (const int64_t batch : arm.total_batch()) {
       if (absl::c_linear_search(sweep.total_batch(), batch)) continue;
       complaints.Conflict(
           path + ".total_batch",
-          absl::StrCat("has ", batch,
-                       ": must be one of decentralization.total_batch"));
+          absl::StrCat(
+              "contains ", batch,
+              ", which is not listed in decentralization.total_batch"));
     }
   }
 }
@@ -139,29 +146,32 @@ void CheckSweep(const v1::Decentralization& sweep, int peers,
   const auto rising = [&](const char* field, const auto& values) {
     if (absl::c_adjacent_find(values, std::greater_equal<>()) == values.end())
       return;
-    complaints.Value(absl::StrCat("decentralization.", field), "must rise");
+    complaints.Value(absl::StrCat("decentralization.", field),
+                     "must be strictly increasing");
   };
   rising("total_batch", sweep.total_batch());
   rising("step_size", sweep.step_size());
   rising("decay_at", sweep.decay_at());
   if (peers == 1)
     complaints.Value("run.data.partition.parts",
-                     "is 1: gossip takes two peers or more");
+                     "is 1: gossip needs at least two peers");
   for (const int64_t batch : sweep.total_batch()) {
     if (peers < 1 || batch % peers == 0) continue;
     complaints.Conflict(
         "decentralization.total_batch",
-        absl::StrCat("has ", batch, ": must be a multiple of the ", peers,
-                     " peers"));
+        absl::StrCat("contains ", batch,
+                     ": must be a multiple of the number of peers (", peers,
+                     ")"));
   }
   const double cells =
       (sweep.equal_epochs() ? 2.0 * sweep.total_batch_size() - 1
                             : sweep.total_batch_size()) *
       (sweep.arm_size() + 1) * (1.0 * sweep.step_size_size() + sweep.repeats());
   if (cells > kMaxCells) {
-    complaints.Conflict("decentralization",
-                        absl::StrCat("makes up to ", cells,
-                                     " cells: must be at most ", kMaxCells));
+    complaints.Conflict(
+        "decentralization",
+        absl::StrCat("expands to as many as ", cells,
+                     " cells (runs), but the maximum is ", kMaxCells));
   }
 }
 
@@ -181,7 +191,7 @@ void CheckRunsOf(const v1::StudyConfig& study, int index,
         problem.path.replace(0, std::string("gossip").size(), ArmPath(index));
       } else if (problem.path == "name") {
         problem.path = ArmPath(index) + ".label";
-        problem.text = "makes a cell whose name " + problem.text;
+        problem.text = "produces a cell whose name " + problem.text;
       } else {
         problem.path = "run." + problem.path;
       }
@@ -202,7 +212,9 @@ std::vector<Problem> Complete(v1::StudyConfig* study) {
   Complaints complaints(&problems);
   if (!IsRunName(study->name())) {
     complaints.Value("name",
-                     "must be 1 to 64 of A-Z a-z 0-9 . _ -, the first no dot");
+                     absl::StrCat("is \"", study->name(),
+                                  "\": must be 1 to 64 characters from A-Z a-z "
+                                  "0-9 . _ - and must not start with a dot"));
   }
   const v1::Decentralization& sweep = study->decentralization();
   CheckShared(study->run(), complaints);
@@ -246,10 +258,11 @@ absl::Status CheckBatchesFit(const v1::StudyConfig& study) {
   for (int64_t part = 0; part < all.parts(); ++part) {
     const int64_t rows = all.train(part).rows();
     if (rows >= run.local().sgd().batch_size()) continue;
-    return absl::InvalidArgumentError(absl::StrCat(
-        "decentralization.total_batch has ", largest.batch, ", which is ",
-        run.local().sgd().batch_size(), " rows a peer, but one has only ", rows,
-        " to train on: scale the batches to the data"));
+    return absl::InvalidArgumentError(
+        absl::StrCat("decentralization.total_batch contains ", largest.batch,
+                     ", which needs ", run.local().sgd().batch_size(),
+                     " rows per peer, but one peer has only ", rows,
+                     " training rows; use a smaller total_batch"));
   }
   return absl::OkStatus();
 }

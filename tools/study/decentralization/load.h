@@ -1,4 +1,4 @@
-// Reads the file of a study of decentralization.
+// Loads and validates the file of a decentralization study.
 #ifndef PARLEY_TOOLS_STUDY_DECENTRALIZATION_LOAD_H_
 #define PARLEY_TOOLS_STUDY_DECENTRALIZATION_LOAD_H_
 
@@ -11,17 +11,17 @@
 
 namespace parley::decentralization {
 
-// As LoadStudyConfig, with the defaults and rules of decentralization.proto.
+// Like LoadStudyConfig, with the defaults and rules of decentralization.proto.
 absl::StatusOr<v1::StudyConfig> Load(
     absl::string_view text, const std::string& path,
     absl::Span<const std::string> overrides = {});
 
-// What --quick leaves of it: a tenth of the steps, three seeds, three step
-// sizes, and another name.
+// Applies --quick: keeps a tenth of the steps and at most three seeds and three
+// step sizes, and appends "-quick" to the name.
 void MakeQuick(v1::StudyConfig* study);
 
-// InvalidArgument: a peer has fewer rows than its share of a batch, which would
-// be smaller than the report says. Others: as ProbeData.
+// Returns InvalidArgument if a peer has fewer rows than its share of a batch.
+// Also returns the errors of ProbeData.
 absl::Status CheckBatchesFit(const v1::StudyConfig& study);
 
 }  // namespace parley::decentralization

@@ -1,5 +1,5 @@
-// The peers of a gossip run in which nothing fails, without the protocol: the
-// same arithmetic in the same order, and so the same models bit for bit.
+// Simulates the peers of a failure-free gossip run without the protocol. The
+// arithmetic and its order are the same, so the models are bit-identical.
 #ifndef PARLEY_TOOLS_STUDY_DECENTRALIZATION_LOCKSTEP_PEERS_H_
 #define PARLEY_TOOLS_STUDY_DECENTRALIZATION_LOCKSTEP_PEERS_H_
 
@@ -22,25 +22,25 @@ namespace parley::decentralization {
 // Thread-compatible.
 class LockstepPeers {
  public:
-  // Moves the point that a peer's local steps begin at. What they change is
-  // added to its model as it was.
+  // Perturbs the point at which a peer starts its local steps. The resulting
+  // update is added to the unperturbed model.
   using Displace = std::function<void(int peer, ParameterVector* point)>;
 
-  // `config` is checked, its facts stated; its gossip is d_sgd or
-  // exact_average, without average_every. Errors: as `make_trainer` and
-  // Schedule::Create.
+  // `config` must be validated, include its data facts, and use d_sgd or
+  // exact_average without average_every. Returns the errors of `make_trainer`
+  // and Schedule::Create.
   static absl::StatusOr<LockstepPeers> Create(const v1::RunConfig& config,
                                               const ParameterVector& start,
                                               const MakeTrainer& make_trainer);
 
-  // Rounds are taken in order, from 1. Returns the mean loss of the peers'
-  // batches. Errors: what a trainer said.
+  // Runs one round. Rounds must be run in order, starting at 1. Returns the
+  // mean loss of the peers' batches, or a trainer's error.
   absl::StatusOr<double> Round(int64_t round,
                                const Displace& displace = nullptr);
 
   const std::vector<std::string>& names() const { return names_; }
   const std::vector<ParameterVector>& models() const { return models_; }
-  // As the peers make it at the end of a run.
+  // Returns the exact average that peers compute at the end of a run.
   ParameterVector Average() const;
 
  private:
@@ -53,10 +53,10 @@ class LockstepPeers {
   LockstepPeers() = default;
   absl::StatusOr<double> Train(int64_t round, int peer,
                                const Displace& displace);
-  // What the peer's edges add to what it has sent, into scratch_.
+  // Sets scratch_ to the change that mixing makes to the peer's sent model.
   void FoldEdges(int64_t round, int peer);
 
-  std::unique_ptr<EdgePlan> plan_;  // null: they average exactly
+  std::unique_ptr<EdgePlan> plan_;  // null if the peers average exactly
   std::vector<Peer> peers_;
   std::vector<std::string> names_;
   std::vector<ParameterVector> models_, sent_;

@@ -58,7 +58,9 @@ class LockstepRun {
     status_.set_state(ran.ok() ? v1::FINISHED : v1::FAILED);
     status_.set_detail(absl::StrCat(
         ran.ok() ? "all rounds are done" : ran.message(),
-        twin_ ? "; C-SGD with noise, whose twin the run file describes" : ""));
+        twin_ ? "; this is a control (centralized SGD with noise), and its run "
+                "file describes the gossip run that supplies the noise"
+              : ""));
     return ReplaceFile(PathOf(kStatusFile), StatusJson(status_));
   }
 

@@ -8,17 +8,17 @@
 
 namespace parley::decentralization {
 
-// Of a run that RunOf has made; of `options` it takes config, folder, on_round
-// and keep_going. Leaves status.json, model.safetensors and, of the rounds that
-// curves and diagnostics have, metrics.jsonl. A run that diverges has failed by
-// its status, and is no error. A control's "consensus" is that of its twin.
-// Errors: of the data and the file system; Cancelled.
+// Simulates a run that RunOf created, using only config, folder, on_round and
+// keep_going of `options`. Writes status.json, model.safetensors and, for
+// measured rounds, metrics.jsonl. A run that diverges is recorded as failed but
+// returns OK. A control reports its twin's "consensus". Returns Cancelled if
+// interrupted, or a data or file system error.
 absl::Status RunInLockstep(const SimulatorOptions& options);
 
-// As trainers and peers say it, here and in processes.
+// Returns true if a trainer's or peer's failure `reason` reports divergence.
 bool SaysDiverged(absl::string_view reason);
 
-// Cells are simulated so, controls always; one that diverges is a result.
+// Returns rules that simulate in lockstep and accept divergence as a result.
 CellRules Rules();
 
 }  // namespace parley::decentralization

@@ -1,4 +1,4 @@
-// The runs that a study of decentralization stands for.
+// Expands a decentralization study into its runs.
 #ifndef PARLEY_TOOLS_STUDY_DECENTRALIZATION_PLAN_H_
 #define PARLEY_TOOLS_STUDY_DECENTRALIZATION_PLAN_H_
 
@@ -14,37 +14,37 @@ namespace parley::decentralization {
 
 using Arm = v1::Decentralization::Arm;
 
-// The label of the arm that all others are held against. It has no topology.
+// The label of the baseline arm, which has no topology.
 inline constexpr char kCentralized[] = "c_sgd";
 
-// What arms are compared in.
+// A batch size and a number of steps at which arms are compared.
 struct Setting {
   int64_t batch = 0;  // of all peers together
   int64_t steps = 0;
   std::vector<Arm> arms = {};  // C-SGD first
 };
 
-// All of these take a study whose defaults are filled in, and that is checked.
+// The functions below require a validated study with its defaults filled in.
 
-// By rising batch with equal steps; then those with the first one's epochs.
+// Returns equal-step settings by increasing batch size, then equal-epoch ones.
 std::vector<Setting> SettingsOf(const v1::StudyConfig& study);
 
-// C-SGD is neither.
+// Both return false for C-SGD.
 bool IsControl(const Arm& arm);
 bool IsGossip(const Arm& arm);
-// Whether `arm` is the D-SGD that `control` has its noise from.
+// Returns true if `arm` is the D-SGD arm that supplies the noise of `control`.
 bool IsTwinOf(const Arm& arm, const Arm& control);
 
-// The run of an arm; of a control that of its twin, with a tag for the noise.
-// `repeat` 0 is of the grid: it keeps rows apart, and knows no test set. Its
-// name is such as "ring-B1024-T6000-eta0.4-seed2", or "...-grid".
+// Returns an arm's run; for a control, its twin's run with a tag for the noise.
+// `repeat` 0 is the tuning run, which holds out rows and has no test set. Names
+// look like "ring-B1024-T6000-eta0.4-seed2" or "...-grid".
 v1::RunConfig RunOf(const v1::StudyConfig& study, const Setting& setting,
                     const Arm& arm, double step_size, int repeat);
 Cell CellOf(v1::RunConfig run);
-// What RunOf has put there.
+// Returns the kind of noise with which RunOf tagged `run`.
 Arm::Noise NoiseOf(const v1::RunConfig& run);
 
-// Whether a run's curves have a point at that round: about a hundred do.
+// Returns true for the 100 or so rounds at which a run's curves have a point.
 bool IsCurveRound(const v1::RunConfig& run, int64_t round);
 
 }  // namespace parley::decentralization

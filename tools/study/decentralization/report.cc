@@ -18,8 +18,9 @@ ReportPage::Table TableOf(const SettingResult& setting) {
   ReportPage::Table table = {
       .title = setting.Name(),
       .head = {"arm", "step size", "seeds", "test accuracy, %",
-               "points over C-SGD", "test loss", "training loss", "Tr Ξ",
-               "scale-free sharpness over C-SGD's, at equal loss"}};
+               "accuracy minus C-SGD's, percentage points", "test loss",
+               "training loss", "Tr Ξ",
+               "scale-free sharpness divided by C-SGD's, at equal loss"}};
   const Runs& baseline = setting.centralized().Tuned();
   for (const ArmResult& arm : setting.arms) {
     for (const auto& [step_size, runs] : arm.seeds) {
@@ -32,7 +33,8 @@ ReportPage::Table TableOf(const SettingResult& setting) {
       const bool compared = &runs != &baseline;
       table.rows.push_back(
           {arm.arm.label(),
-           absl::StrCat(step_size, step_size == arm.best ? "" : " (D-SGD's)"),
+           absl::StrCat(step_size,
+                        step_size == arm.best ? "" : " (D-SGD's best)"),
            absl::StrCat(accuracy.count), InWords(accuracy),
            compared ? PointsInWords(MeanInterval(Gains(runs, baseline))) : "",
            InWords(MeanInterval(Column(runs, &RunResult::loss))),
@@ -51,46 +53,49 @@ std::vector<std::string> MethodOf(const v1::StudyConfig& study) {
   return {
       absl::StrCat(
           study.run().data().partition().parts(),
-          " peers take steps of plain SGD. With C-SGD they average exactly "
-          "after each; with D-SGD each mixes with its neighbours only, and Ξ "
-          "is the covariance of their models. A control is C-SGD whose "
-          "gradients are taken at the mean plus fresh normal noise: shaped, "
-          "with the covariance Ξ that D-SGD has at that step with the same "
-          "seed and step size, or isotropic, with the same trace. It counts as "
-          "diverged when that D-SGD has. What is evaluated is the peers' "
-          "mean."),
+          " peers take steps of plain SGD. With C-SGD, they average their "
+          "models exactly after every step. With D-SGD, each peer averages "
+          "only with its neighbours, and Ξ is the covariance of their models. "
+          "A control is C-SGD whose gradients are computed at the mean model "
+          "plus fresh Gaussian noise. Shaped noise has the covariance Ξ that "
+          "D-SGD has at that step with the same seed and step size; isotropic "
+          "noise has the same trace. A control counts as diverged if that "
+          "D-SGD run diverged. Evaluation uses the mean of the peers' models."),
       absl::StrCat(
           "Each arm's step size is the most accurate of ",
           absl::StrJoin(sweep.step_size(), ", "),
-          " in one run of full length, on ", 100 * sweep.validation(),
-          " % of the training rows that were kept apart. Then it trains on all "
-          "rows with ",
+          " in one full-length run, validated on a held-out ",
+          100 * sweep.validation(),
+          " % of the training rows. The arm then trains on all rows with ",
           sweep.repeats(),
-          " other seeds; with one seed all arms have the same start and the "
-          "same batches. Training loss and sharpness are of a sample of the "
-          "training rows. Equal loss is the lowest that both runs of a pair "
-          "reach, with sharpness interpolated between measurements; the runs "
-          "may be at different points of their schedules there. A pair is left "
-          "out where one run is below that loss at its first measurement."),
-      "Brackets, bars and bands are 95 % intervals by Student's t over seeds, "
-      "paired where arms are compared. They hold for this test set and these "
-      "step sizes, each interval by itself: where nothing differs, one in "
-      "twenty still leaves out zero. Which comparisons stand on top follows "
-      "from the study's file, not from their outcome."};
+          " other seeds. For a given seed, all arms have the same initial "
+          "model and the same batches. Training loss and sharpness are "
+          "measured on a sample of the training rows. Comparisons at equal "
+          "loss use the lowest loss that both runs of a pair reach, with "
+          "sharpness interpolated between measurements; the runs may be at "
+          "different points of their schedules there. A pair is excluded if "
+          "one run is already below that loss at its first measurement."),
+      "Brackets, bars and bands are 95 % confidence intervals (Student's t) "
+      "over seeds, paired by seed in comparisons between arms. They apply to "
+      "this test set and these step sizes, and to each interval individually: "
+      "even if there is no real difference, one interval in twenty excludes "
+      "zero. The study file, not the outcome, determines which comparisons "
+      "appear at the top of this page."};
 }
 
 ReportPage PageOf(const Results& results) {
-  ReportPage page = {
-      .title = "What does gossip do to the solution?",
-      .subtitle = absl::StrCat(
-          results.study.name(),
-          ": decentralized SGD (D-SGD) against centralized SGD (C-SGD), after "
-          "arXiv 2306.02913. All answers are measured, with 95 % intervals "
-          "that are not corrected for their number."),
-      .notes = CaveatsOf(results)};
-  ReportPage::Section numbers = {.title = "Numbers"};
+  ReportPage page = {.title = "What does gossip do to the solution?",
+                     .subtitle = absl::StrCat(
+                         results.study.name(),
+                         ": decentralized SGD (D-SGD) against centralized SGD "
+                         "(C-SGD), following arXiv 2306.02913. All answers are "
+                         "measured, with 95 % confidence intervals that are "
+                         "not corrected for multiple comparisons."),
+                     .notes = CaveatsOf(results)};
+  ReportPage::Section numbers = {.title = "Results"};
   ReportPage::Section others = {
-      .title = "The same questions of other arms and batches", .folded = true};
+      .title = "The same questions for other arms and batch sizes",
+      .folded = true};
   for (const Answer& answer : AnswersOf(results)) {
     (answer.leads ? page.lead : others.paragraphs)
         .push_back(answer.sentence.words);
@@ -101,7 +106,7 @@ ReportPage PageOf(const Results& results) {
                    {.title = "Figures", .figures = FiguresOf(results)},
                    {.title = "Method", .paragraphs = MethodOf(results.study)},
                    others,
-                   {.title = "The study's file",
+                   {.title = "Study file",
                     .listing = PrintStudy(results.study),
                     .folded = true}};
   return page;

@@ -1,4 +1,4 @@
-// Writes what a study of decentralization found: a page, SVG, JSON and CSV.
+// Writes the results of a decentralization study as HTML, SVG, JSON and CSV.
 #ifndef PARLEY_TOOLS_STUDY_DECENTRALIZATION_REPORT_H_
 #define PARLEY_TOOLS_STUDY_DECENTRALIZATION_REPORT_H_
 
@@ -13,8 +13,8 @@ namespace parley::decentralization {
 // {name, answers: [{claim, condition, words, leads, evidence}], caveats}.
 Json SummaryOf(const Results& results);
 
-// report.html and figures/; study.csv, a line a run; study.json, the summary
-// and `runs`, those lines with their curves. Any code of the file system.
+// Writes report.html, figures/, study.csv (one line per run) and study.json
+// (the summary, and `runs` with curves). Returns any file system error.
 absl::Status WriteResults(const Results& results, const std::string& folder);
 
 }  // namespace parley::decentralization

@@ -1,4 +1,4 @@
-// What came out of a study of decentralization, and the numbers made of it.
+// The results of a decentralization study, and statistics computed from them.
 #ifndef PARLEY_TOOLS_STUDY_DECENTRALIZATION_RESULTS_H_
 #define PARLEY_TOOLS_STUDY_DECENTRALIZATION_RESULTS_H_
 
@@ -13,7 +13,7 @@
 
 namespace parley::decentralization {
 
-// Of the peers' mean w̄ after a round, on training rows. NaN: not measured.
+// Values at the peers' mean model w̄, on training rows; NaN if not measured.
 struct Measured {
   double round = 0;
   double loss = kNoNumber;
@@ -23,14 +23,14 @@ struct Measured {
   double gap = kNoNumber;  // mean_j L(w_j) − L(w̄)
 };
 
-// Numbers are NaN unless it is finished.
+// Numbers are NaN unless the run has finished.
 struct RunResult {
   enum State { kOpen, kFinished, kDiverged };
 
   std::string cell = {};
   State state = kOpen;
   uint64_t hash = 0;  // of the last model
-  // Of that model: on the test set, of the grid on the rows kept apart.
+  // The last model's scores on the test set (tuning runs: the held-out rows).
   double accuracy = kNoNumber;  // in percent
   double loss = kNoNumber;
   // Tr Ξ by round, and its mean.
@@ -43,12 +43,12 @@ using Runs = std::vector<RunResult>;
 struct ArmResult {
   Arm arm;
   Runs grid = {};  // by step size
-  // None while the grid is not done, and where all of it has diverged.
+  // The best step size. Unset if tuning is incomplete or every run diverged.
   std::optional<double> best = {};
-  // By step size: the best one, and that of a D-SGD that it is to explain.
+  // Runs by step size: the arm's best, and that of any D-SGD arm it explains.
   std::map<double, Runs> seeds = {};
 
-  // Empty where there are none.
+  // Returns an empty list if there are no runs at `step_size`.
   const Runs& At(std::optional<double> step_size) const;
   const Runs& Tuned() const { return At(best); }
 };
@@ -58,7 +58,7 @@ struct SettingResult {
   std::vector<ArmResult> arms = {};  // as setting.arms
 
   const ArmResult& centralized() const { return arms.front(); }
-  // "total batch 1024, 6000 steps".
+  // Returns a name such as "total batch 1024, 6000 steps".
   std::string Name() const;
 };
 
@@ -68,18 +68,18 @@ struct Results {
   std::vector<SettingResult> settings = {};  // as SettingsOf
 };
 
-// A number of each run.
+// Returns one field of each run.
 std::vector<double> Column(const Runs& runs, double RunResult::*number);
-// a − b, seed by seed; empty where one is.
+// Returns a − b for each seed; empty if either input is empty.
 std::vector<double> Differences(const std::vector<double>& a,
                                 const std::vector<double>& b);
-// Those of the accuracy, in points.
+// Returns the Differences in accuracy, in percentage points.
 std::vector<double> Gains(const Runs& a, const Runs& b);
 
-// Of a measure of sharpness, a's over b's where both first come down to the
-// lowest training loss that both reach, between measurements along a straight
-// line; the geometric mean over seeds. Those are left out in which one is below
-// that loss from its first measurement on.
+// Returns the geometric mean over seeds of a's `measure` divided by b's, each
+// linearly interpolated to where the run first reaches the lowest training loss
+// that both reach. Skips seeds in which a run is already below that loss at its
+// first measurement.
 Interval RatioAtEqualLoss(const Runs& a, const Runs& b,
                           double Measured::*measure);
 

@@ -70,7 +70,7 @@ class Stage {
       if (const absl::Status read = Read(path, cells_[i].config, results_[i]);
           !read.ok()) {
         return {read.code(), absl::StrCat(read.message(), "; remove ", path,
-                                          " to have it run again")};
+                                          " to rerun this cell")};
       }
     }
     return absl::OkStatus();
@@ -94,10 +94,11 @@ class Stage {
       return absl::OkStatus();
     }
     if (disturbed)
-      return absl::AbortedError("a run has lost edges between its peers");
+      return absl::AbortedError(
+          "some model exchanges between peers failed during the run");
     if (!run->consensus_curve.contains(config.stop().rounds())) {
       return absl::DataLossError(
-          absl::StrCat(kMetricsFile, " lacks the last round"));
+          absl::StrCat(kMetricsFile, " has no record of the last round"));
     }
     std::vector<double> curve;
     curve.reserve(run->consensus_curve.size());

@@ -1,4 +1,4 @@
-// A study's course: the grid of step sizes, then seeds at the best of them.
+// Runs a study's two stages: a step-size grid, then seeds at the best values.
 #ifndef PARLEY_TOOLS_STUDY_DECENTRALIZATION_STAGES_H_
 #define PARLEY_TOOLS_STUDY_DECENTRALIZATION_STAGES_H_
 
@@ -12,17 +12,17 @@
 
 namespace parley::decentralization {
 
-// States the facts of the cells' data, and runs them: StudySession::Run.
+// Fills in the cells' data facts and runs them, as StudySession::Run does.
 using RunCells =
     absl::FunctionRef<absl::StatusOr<CellsEnd>(std::vector<Cell>*)>;
 
-// Of results->study, in `folder`; fills in results->settings with what there
-// is. Returns how the cells of both stages ended. Errors: those of `run`, and
-// of reading what finished cells have left.
+// Runs results->study in `folder` and stores the available results in
+// results->settings. Returns the final states of both stages' cells. Fails if
+// `run` fails or a finished cell's output cannot be read.
 absl::StatusOr<CellsEnd> RunStages(const std::string& folder, RunCells run,
                                    Results* results);
 
-// Those that have one of these names, of all that the grid may lead to.
+// Returns the cells with these names, among all that either stage could run.
 std::vector<Cell> CellsNamed(const v1::StudyConfig& study,
                              const std::vector<std::string>& names);
 

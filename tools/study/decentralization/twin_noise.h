@@ -1,4 +1,4 @@
-// The noise of a control: normal, with a covariance from a twin's peers.
+// A control's Gaussian noise, whose covariance comes from its twin's peers.
 #ifndef PARLEY_TOOLS_STUDY_DECENTRALIZATION_TWIN_NOISE_H_
 #define PARLEY_TOOLS_STUDY_DECENTRALIZATION_TWIN_NOISE_H_
 
@@ -9,17 +9,17 @@
 
 namespace parley::decentralization {
 
-// With Ξ = (1/m) Σ (w_j − w̄)(w_j − w̄)ᵀ of m models of n numbers (arXiv
-// 2306.02913), and z standard normal: ε = m^−½ Σ z_j (w_j − w̄) has the
-// covariance Ξ, and the isotropic ε = (Tr Ξ/n)^½ z the same trace.
+// Let Ξ = (1/m) Σ (w_j − w̄)(w_j − w̄)ᵀ for m models of n parameters (arXiv
+// 2306.02913), and let z be standard normal. Then ε = m^−½ Σ z_j (w_j − w̄) has
+// covariance Ξ, and the isotropic ε = (Tr Ξ/n)^½ z has the same trace.
 // Thread-compatible.
 class TwinNoise {
  public:
   explicit TwinNoise(bool isotropic) : isotropic_(isotropic) {}
 
-  // Draws m of them, independently. `models` have the same size each time.
+  // Draws m independent ε. `models` must have the same size in every call.
   void Draw(const std::vector<ParameterVector>& models, Rng& rng);
-  // point += ε_j of the last Draw.
+  // Adds ε_j from the last Draw to `point`.
   void Add(int j, ParameterVector* point) const;
 
  private:

@@ -1,4 +1,4 @@
-// The cells of a study that differ in their seed alone, taken together.
+// Groups the cells of a study that differ only in their seed into arms.
 #ifndef PARLEY_TOOLS_STUDY_IMPLICIT_BIAS_ARMS_H_
 #define PARLEY_TOOLS_STUDY_IMPLICIT_BIAS_ARMS_H_
 
@@ -18,57 +18,57 @@ namespace parley::implicit_bias {
 
 using Algorithm = v1::ImplicitBias::Algorithm;
 
-// A gap or relative distance up to this is rounding.
+// A gap or relative distance up to this value counts as rounding error.
 inline constexpr double kExact = 1e-10;
 
-// Where centralized training on the rows goes.
+// The point or direction to which centralized training converges.
 enum class Limit { kNone, kMaxMargin, kMinimum, kInterpolator, kLeastSquares };
 
-// Seeds whose rows have another kind of limit are an arm of their own.
-// Partitions are chosen levels, no sample: nothing is averaged over them.
+// Seeds whose data has a different kind of limit form a separate arm.
+// Partitions are chosen rather than sampled, so they are never averaged.
 struct Arm {
   StudyPoint point;  // of its first seed
   Limit limit = Limit::kNone;
-  std::string sweep;  // "Local-GD, η = 0.5": its name but for the level
+  std::string sweep;  // "Local-GD, η = 0.5": the name without the level
   std::string level;  // "L = 16", "ln λ = -100"
-  std::vector<int> cells = {};  // that have finished
-  // At the end, by the names in docs/local-gd.md: one for each seed of the
-  // study, so that arms can be paired; NaN: none.
+  std::vector<int> cells = {};  // the finished cells
+  // Final values, under the names in docs/local-gd.md. Each has one entry per
+  // seed of the study, so that arms can be paired; NaN if it is missing.
   std::map<std::string, std::vector<double>> numbers = {};
 
   std::string name() const;
-  // What tells how far it is from the limit: "gap" or "distance".
+  // Returns the name of the distance to the limit: "gap" or "distance".
   std::string measure() const;
 
   absl::Span<const double> Values(const std::string& name) const;
   bool Has(const std::string& name) const;
   Interval Of(const std::string& name) const;  // by OverSeeds
-  // Of the seeds; NaN where there is none.
+  // Return the minimum and maximum over seeds, or NaN if there are no values.
   double Least(const std::string& name) const;
   double Most(const std::string& name) const;
   bool IsRounding(const std::string& name) const;  // in every seed
-  // Of, in words, which say so where some cells lack the number. Of
-  // rounding no interval, but a bound for all seeds: "below 1e-13".
+  // Formats Of(name), with the seed count if some cells lack the value.
+  // Rounding error is formatted as a bound for all seeds: "below 1e-13".
   std::string Told(const std::string& name) const;
-  // "0.2 to 0.3", from Least to Most.
+  // Formats the range from Least to Most, such as "0.2 to 0.3".
   std::string Range(const std::string& name) const;
 };
 
-// Of gaps, distances and others that vary by factors the geometric mean, where
-// 0 counts as 1e-16; else the arithmetic one.
+// Returns the geometric mean, with 0 counted as 1e-16, for gaps, distances and
+// other values that vary by factors, and the arithmetic mean otherwise.
 Interval OverSeeds(const std::string& name, absl::Span<const double> values);
 
-// Of a's measure to b's, seed by seed.
+// Returns the ratio of a's measure to b's, paired by seed.
 Interval PairedRatio(const Arm& a, const Arm& b);
 
-// In the order of the file.
+// Returns the arms in the order of the study file.
 std::vector<Arm> ArmsOf(const StudyResults& results);
 
-// The arm that a report speaks of first, chosen without a look at results: of
-// the first sweep of that algorithm the largest L, or the smallest λ. Null:
-// there is none.
+// Returns the arm that a report describes first, chosen independently of the
+// results: the largest L or smallest λ in the first sweep of that algorithm.
+// Returns null if the algorithm has no arm.
 const Arm* Foremost(absl::Span<const Arm> arms, Algorithm::KindCase kind);
-// That of Local-GD, else of the first algorithm.
+// Same, for Local-GD if it has an arm, and otherwise for the first algorithm.
 const Arm* Foremost(absl::Span<const Arm> arms);
 
 }  // namespace parley::implicit_bias

@@ -58,7 +58,9 @@ Figure Trimmed(Figure figure) {
     panel.series = std::move(kept);
     cut = true;
   }
-  if (cut) figure.caption = "Not all lines are drawn: study.csv has them.";
+  if (cut)
+    figure.caption =
+        "Some lines are omitted; study.csv has the data for all of them.";
   if (figure.panels.size() == 4) figure.columns = 2;
   return figure;
 }

@@ -1,5 +1,4 @@
-// The pictures of a study of Local-GD. One that has nothing to show has no
-// panels.
+// The figures of the Local-GD study. A figure without data has no panels.
 #ifndef PARLEY_TOOLS_STUDY_IMPLICIT_BIAS_FIGURES_H_
 #define PARLEY_TOOLS_STUDY_IMPLICIT_BIAS_FIGURES_H_
 
@@ -16,26 +15,26 @@ struct Quantity {
   bool log = true;
 };
 
-// As the runs go on: a panel a sweep, a line a level. Of the algorithms that
-// take steps, or with `exact` of the others. Beside the cells' columns `y` may
-// be "inverse_gap" or "loss_product".
+// Plots `y` over the runs, with a panel per sweep and a line per level. Shows
+// the exact solvers if `exact`, and otherwise the algorithms that take steps.
+// `y` is a column of the cells, "inverse_gap" or "loss_product".
 Figure CurveFigure(const StudyResults& results, const Quantity& x,
                    const Quantity& y, bool exact = false);
 
-// At the end, against L: a panel a quantity, a line a sweep.
+// Plots final values against L, with a panel per quantity and a line per sweep.
 Figure EndFigure(absl::Span<const Arm> arms,
                  absl::Span<const Quantity> quantities);
 
-// At the end, against L or, with `exact`, |ln λ|: a panel a sweep, a line a
-// quantity.
+// Plots final values against L (|ln λ| if `exact`), with a panel per sweep and
+// a line per quantity.
 Figure SweepFigure(absl::Span<const Arm> arms,
                    absl::Span<const Quantity> quantities,
                    const std::string& label, bool exact = false);
 
-// Of the foremost algorithm: a point a partition, a line an L.
+// Plots the Foremost algorithm, with a point per partition and a line per L.
 Figure HeterogeneityFigure(absl::Span<const Arm> arms);
 
-// Of two features: the rows of the first seed, and the ways of the directions.
+// Plots the first seed's rows and direction paths, if there are two features.
 Figure PlaneFigure(const StudyResults& results);
 
 }  // namespace parley::implicit_bias

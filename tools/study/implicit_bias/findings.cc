@@ -79,7 +79,8 @@ const char* LimitWords(Limit limit) {
     case Limit::kMinimum:
       return "the relative distance to the minimum of the loss";
     case Limit::kInterpolator:
-      return "the relative distance to the interpolator nearest to the start";
+      return "the relative distance to the interpolator nearest to the initial "
+             "model";
     case Limit::kLeastSquares:
       return "the relative distance to the least-squares solution";
     case Limit::kNone:
@@ -101,10 +102,10 @@ std::string EndWords(E e) {
 std::string CentralizedWords(E e) {
   const std::string own = "centralized_steps_reference_" + e.arm.measure();
   if (!e.arm.Has(own)) return "";
-  return StrCat("; that of centralized ",
+  return StrCat("; for centralized ",
                 e.arm.point.kind == Algorithm::kLocalSgd ? "SGD" : "descent",
-                " after as many steps is ", e.arm.Told(own),
-                ", and that between the two models is ",
+                " after the same number of steps it is ", e.arm.Told(own),
+                ", and between the two models it is ",
                 e.arm.Told("centralized_steps_" + e.arm.measure()));
 }
 
@@ -113,9 +114,9 @@ std::string RoundsWords(E e, absl::string_view trend) {
   const auto moving = std::count_if(ratios.begin(), ratios.end(), [](double r) {
     return std::abs(r - 1) > kAlike;
   });
-  return StrCat(EndWords(e), ", and was ",
+  return StrCat(EndWords(e), ", compared with ",
                 e.arm.Told(e.arm.measure() + "_tenth"),
-                " after a tenth of them: ", trend,
+                " after a tenth of the rounds; ", trend,
                 moving > 0 && moving < std::ssize(e.arm.cells)
                     ? StrCat(" in ", moving, " of the seeds")
                     : "");
@@ -123,12 +124,12 @@ std::string RoundsWords(E e, absl::string_view trend) {
 
 std::string SlopeWords(E e, absl::string_view trend) {
   return StrCat("the slope of 1/gap against ln t is ", e.arm.Told("slope"),
-                " in the last decade, up to t = ", e.arm.Range("t"),
+                " over the last decade, up to t = ", e.arm.Range("t"),
                 e.arm.Has("slope_change")
                     ? StrCat(", a change of ", e.arm.Told("slope_change"),
-                             " from the decade before")
+                             " from the previous decade")
                     : "",
-                ": ", trend);
+                "; ", trend);
 }
 
 bool IsBound(E e) { return e.arm.Least("spans_rows") == 0; }
@@ -138,10 +139,10 @@ std::string LimitSlopeWords(E e, absl::string_view result) {
                 e.arm.Told("limit_slope"), " (derived)",
                 e.arm.Has("next_margin")
                     ? StrCat(", with a remainder from rows beyond the margin "
-                             "that falls like t^−(m−1), m = ",
+                             "that decays like t^−(m−1), m = ",
                              e.arm.Range("next_margin"))
                     : "",
-                "; that of the last decade differs from it by ",
+                "; the slope over the last decade differs from this limit by ",
                 e.arm.Told("slope_excess"), ", ", result);
 }
 
@@ -152,11 +153,12 @@ std::string LossWords(E e, absl::string_view result) {
 
 std::string BiasWords(E e, absl::string_view result) {
   return StrCat(
-      "it ends ", e.arm.Told("bias_measured"),
-      " from the minimum, and the first-order formula (derived) says ",
-      e.arm.Told("bias_predicted"), ", cosine ", e.arm.Told("cosine"),
-      "; it needs ηLβ well below 1, which is ", e.arm.Range("reach"), ": ",
-      result);
+      "the final model is at a distance of ", e.arm.Told("bias_measured"),
+      " from the minimum, and the first-order formula (derived) predicts ",
+      e.arm.Told("bias_predicted"), ", with a cosine similarity of ",
+      e.arm.Told("cosine"),
+      "; ηLβ, which the formula requires to be well below 1, is ",
+      e.arm.Range("reach"), "; ", result);
 }
 
 // A comparison with a number that is not there is false.
@@ -164,14 +166,16 @@ constexpr SentenceRule<Evidence> kArmRules[] = {
     {"end", "not measured", [](E e) { return !e.arm.Has("round"); },
      [](E) {
        return std::string(
-           "nothing was measured, for run.diagnostics has no direction_gap");
+           "nothing was measured because run.diagnostics.direction_gap is not "
+           "set");
      }},
     {"end", "no limit", [](E e) { return !e.arm.Has(e.arm.measure()); },
      [](E e) {
-       return StrCat(After(e.arm), " ln f is ", e.arm.Told("log_loss"),
+       return StrCat(After(e.arm), " the log of the loss, ln f, is ",
+                     e.arm.Told("log_loss"),
                      e.arm.limit == Limit::kMaxMargin
                          ? ", and the model has no direction"
-                         : "; no limit was computed to hold it against");
+                         : "; no limit was computed to compare the model with");
      }},
     {"end", "exact", [](E e) { return e.arm.IsRounding("distance"); },
      [](E e) {
@@ -185,49 +189,54 @@ constexpr SentenceRule<Evidence> kArmRules[] = {
        return e.arm.Most(e.arm.measure()) <=
               std::fmax(kExact, e.arm.Least("reference_error"));
      },
-     [](E e) { return EndWords(e) + ", within what the limit is known to"; }},
+     [](E e) {
+       return EndWords(e) +
+              ", which is within the numerical accuracy of the computed limit";
+     }},
     {"rounds", "settled", [](E e) { return NearOne(e, "tenth_ratio", kAlike); },
-     [](E e) { return RoundsWords(e, "the two agree to 2 %"); }},
+     [](E e) { return RoundsWords(e, "the two agree to within 2 %"); }},
     // Unlike a gap, a distance does not creep at the pace of a logarithm.
     {"rounds", "settled since K/2",
      [](E e) {
        return e.arm.Has("distance") && NearOne(e, "half_ratio", kAlike);
      },
      [](E e) {
-       return EndWords(e) + ", within 2 % of that after half of them";
+       return EndWords(e) +
+              ", within 2 % of its value after half of the rounds";
      }},
     {"rounds", "still falling",
      [](E e) { return e.arm.Most("tenth_ratio") <= 1 + kAlike; },
-     [](E e) { return RoundsWords(e, "still falling"); }},
+     [](E e) { return RoundsWords(e, "it is still falling"); }},
     {"rounds", "rising",
      [](E e) { return e.arm.Least("tenth_ratio") >= 1 - kAlike; },
-     [](E e) { return RoundsWords(e, "rising"); }},
+     [](E e) { return RoundsWords(e, "it is rising"); }},
     {"rounds", "still moving", [](E e) { return e.arm.Has("tenth_ratio"); },
-     [](E e) { return RoundsWords(e, "still moving, up or down"); }},
+     [](E e) { return RoundsWords(e, "it is still changing (up or down)"); }},
 
     {"slope", "one decade",
      [](E e) { return e.arm.Has("slope") && !e.arm.Has("slope_change"); },
      [](E e) {
-       return SlopeWords(e,
-                         "the run is too short to tell whether it has settled");
+       return SlopeWords(
+           e, "the run is too short to show whether the slope has settled");
      }},
     {"slope", "settled",
      [](E e) {
        return Within(e.arm.Of("slope_change"), 0,
                      kAlike * std::abs(e.arm.Of("slope").mean));
      },
-     [](E e) { return SlopeWords(e, "the two agree to 2 %"); }},
+     [](E e) { return SlopeWords(e, "the two agree to within 2 %"); }},
     {"slope", "not to be told",
      [](E e) { return e.arm.Of("slope_change").Holds(0); },
      [](E e) {
-       return SlopeWords(e, "these seeds do not tell whether it has settled");
+       return SlopeWords(
+           e, "these seeds do not show whether the slope has settled");
      }},
     {"slope", "still falling",
      [](E e) { return e.arm.Of("slope_change").mean < 0; },
-     [](E e) { return SlopeWords(e, "still falling"); }},
+     [](E e) { return SlopeWords(e, "the slope is still falling"); }},
     {"slope", "still rising",
      [](E e) { return e.arm.Of("slope_change").mean > 0; },
-     [](E e) { return SlopeWords(e, "still rising"); }},
+     [](E e) { return SlopeWords(e, "the slope is still rising"); }},
 
     {"limit slope", "out of reach",
      [](E e) {
@@ -236,12 +245,15 @@ constexpr SentenceRule<Evidence> kArmRules[] = {
      },
      [](E e) {
        return LimitSlopeWords(e,
-                              "which is no test of it: the limit cannot be "
-                              "reached in a run of this length");
+                              "which does not test the limit, because a run of "
+                              "this length cannot reach it");
      }},
     {"limit slope", "one seed",
      [](E e) { return e.arm.Of("slope_excess").count == 1; },
-     [](E e) { return LimitSlopeWords(e, "and one seed gives no interval"); }},
+     [](E e) {
+       return LimitSlopeWords(e,
+                              "but a single seed gives no confidence interval");
+     }},
     {"limit slope", "excludes it",
      [](E e) {
        const Interval excess = e.arm.Of("slope_excess");
@@ -252,28 +264,30 @@ constexpr SentenceRule<Evidence> kArmRules[] = {
                               "an interval that excludes the limit at this t");
      }},
     {"limit slope", "consistent", [](E e) { return e.arm.Has("slope_excess"); },
-     [](E e) { return LimitSlopeWords(e, "which is consistent with it"); }},
+     [](E e) {
+       return LimitSlopeWords(e, "which is consistent with the limit");
+     }},
 
     {"loss", "near 1", [](E e) { return NearOne(e, "loss_product", kNear); },
-     [](E e) { return LossWords(e, "within 10 % of that in every seed"); }},
+     [](E e) { return LossWords(e, "within 10 % of 1 in every seed"); }},
     {"loss", "early", [](E e) { return e.arm.Least("time") < kLate; },
      [](E e) {
        return LossWords(
-           e, StrCat("not yet within 10 % of that in every seed, at t·γ² = ",
+           e, StrCat("not yet within 10 % of 1 in every seed, at t·γ² = ",
                      e.arm.Range("time")));
      }},
     {"loss", "far below", [](E e) { return e.arm.Most("loss_product") < 0.5; },
      [](E e) {
        return LossWords(e,
-                        "far below that, as where steps are too large and "
-                        "leap; try a smaller η");
+                        "far below 1, as happens if steps are too large and "
+                        "overshoot; try a smaller step size η");
      }},
     {"loss", "not near 1", [](E e) { return e.arm.Has("loss_product"); },
-     [](E e) { return LossWords(e, "not within 10 % of that in every seed"); }},
+     [](E e) { return LossWords(e, "not within 10 % of 1 in every seed"); }},
 
     {"bias", "holds", [](E e) { return e.arm.Most("bias_error") <= kNear; },
      [](E e) {
-       return BiasWords(e, "the formula holds to 10 % in every seed");
+       return BiasWords(e, "the formula holds to within 10 % in every seed");
      }},
     {"bias", "does not apply", [](E e) { return e.arm.Most("reach") >= 1; },
      [](E e) { return BiasWords(e, "the formula does not apply"); }},
@@ -283,7 +297,7 @@ constexpr SentenceRule<Evidence> kArmRules[] = {
      },
      [](E e) {
        return BiasWords(
-           e, "the run has not converged, so this is no test of the formula");
+           e, "the run has not converged, so it does not test the formula");
      }},
     {"bias", "is off", [](E e) { return e.arm.Has("bias_error"); },
      [](E e) {
@@ -294,11 +308,13 @@ constexpr SentenceRule<Evidence> kArmRules[] = {
 
     {"predictions", "compared", [](E e) { return e.arm.Has("accuracy"); },
      [](E e) {
-       return StrCat("it predicts as the centralized model does on a share of ",
-                     e.arm.Told("centralized_steps_agreement"),
-                     " of the test rows, and its accuracy, ",
-                     e.arm.Told("accuracy"), ", differs from that model's by ",
-                     e.arm.Told("accuracy_difference"));
+       return StrCat(
+           "the model's predictions match the centralized model's on a "
+           "fraction ",
+           e.arm.Told("centralized_steps_agreement"),
+           " of the test rows, and its accuracy, ", e.arm.Told("accuracy"),
+           ", differs from the centralized model's by ",
+           e.arm.Told("accuracy_difference"));
      }},
 };
 
@@ -308,26 +324,35 @@ constexpr SentenceRule<Interval> kRatioRules[] = {
     {"ratio", "one seed", [](Ratio r) { return !r.has_ends(); },
      [](Ratio) { return std::string(); }},
     {"ratio", "alike", [](Ratio r) { return Within(r, 1, kAlike); },
-     [](Ratio) { return std::string(": alike to 2 % on average"); }},
+     [](Ratio) {
+       return std::string("; on average the two agree to within 2 %");
+     }},
     {"ratio", "nearer", [](Ratio r) { return r.Below(1); },
-     [](Ratio) { return std::string(": it ends nearer"); }},
+     [](Ratio) {
+       return std::string("; this configuration ends closer to the limit");
+     }},
     {"ratio", "farther", [](Ratio r) { return r.Above(1); },
-     [](Ratio) { return std::string(": it ends farther"); }},
+     [](Ratio) {
+       return std::string("; this configuration ends farther from the limit");
+     }},
     {"ratio", "not to be told", nullptr,
      [](Ratio) {
-       return std::string(": these seeds do not tell which ends nearer");
+       return std::string(
+           "; these seeds do not show which configuration ends closer to the "
+           "limit");
      }},
 };
 
 // What else differs between the two, so that a sentence can stand alone.
 std::string Beside(const Arm& arm, const Arm& other) {
   if (arm.point.local_steps == 0 && other.point.local_steps > 0) {
-    return " (exact solves of the exponential loss against gradient steps)";
+    return " (comparing exact solves of the exponential loss with gradient "
+           "steps)";
   }
   if (!arm.Has("t") || !other.Has("t")) return "";
   return arm.Range("t") == other.Range("t")
              ? ", at the same t"
-             : StrCat(", at t = ", arm.Range("t"), " against ",
+             : StrCat(", at t = ", arm.Range("t"), " versus ",
                       other.Range("t"));
 }
 
@@ -354,9 +379,10 @@ void Compare(const char* claim, const Arm& arm, const Arm& other,
 std::vector<Sentence> FindingsOf(const Arm& arm, absl::Span<const Arm> arms) {
   const Evidence e = EvidenceOf(arm, arms);
   std::vector<Sentence> sentences = Conclude<Evidence>(kArmRules, e);
-  Compare("local steps", arm, *e.fewest_steps,
-          "with " + e.fewest_steps->level + ", which takes fewer steps in all",
-          &sentences);
+  Compare(
+      "local steps", arm, *e.fewest_steps,
+      "with " + e.fewest_steps->level + ", which takes fewer steps in total",
+      &sentences);
   if (e.local_gd != nullptr) {
     Compare("algorithm", arm, *e.local_gd, "of " + e.local_gd->name(),
             &sentences);
@@ -364,7 +390,7 @@ std::vector<Sentence> FindingsOf(const Arm& arm, absl::Span<const Arm> arms) {
   Compare(
       "partition", arm, *e.most_alike,
       StrCat("on ", e.most_alike->point.partition, ", whose heterogeneity is ",
-             e.most_alike->Told("heterogeneity"), " against ",
+             e.most_alike->Told("heterogeneity"), " versus ",
              arm.Told("heterogeneity")),
       &sentences);
   // Much of a gap is centralized descent's own, whatever the partition.
@@ -373,14 +399,14 @@ std::vector<Sentence> FindingsOf(const Arm& arm, absl::Span<const Arm> arms) {
       arm.Has(own)) {
     sentences.back().words +=
         StrCat("; the gap to centralized descent is ", arm.Told(own),
-               " against ", e.most_alike->Told(own));
+               " versus ", e.most_alike->Told(own));
   }
   const Algorithm::KindCase kind = arm.point.kind;
   const char* const whose = kind == Algorithm::kModifiedLocalGd
                                 ? "our reconstruction; "
                             : kind == Algorithm::kAnchoredLocalGd ||
                                     kind == Algorithm::kLossNormalised
-                                ? "ours; "
+                                ? "our own algorithm; "
                                 : "";
   for (Sentence& sentence : sentences) {
     sentence.words = StrCat(
@@ -397,6 +423,13 @@ Sentence FindingOf(const Arm* arm, absl::Span<const Arm> arms,
     if (sentence.claim == claim) return sentence;
   }
   return {};
+}
+
+std::string ConditionLabel(const std::string& condition) {
+  if (condition == "not to be told") return "inconclusive";
+  if (condition == "excludes it") return "limit excluded";
+  if (condition == "is off") return "inaccurate";
+  return condition == "apart" ? "measured" : condition;
 }
 
 }  // namespace parley::implicit_bias

@@ -1,4 +1,4 @@
-// What may be said of an arm: the sentence table of the study of Local-GD.
+// The sentences that the Local-GD study may state about an arm.
 #ifndef PARLEY_TOOLS_STUDY_IMPLICIT_BIAS_FINDINGS_H_
 #define PARLEY_TOOLS_STUDY_IMPLICIT_BIAS_FINDINGS_H_
 
@@ -12,24 +12,26 @@
 
 namespace parley::implicit_bias {
 
-// A sentence for each of these claims that the arm has evidence of:
-//   "end"          how far from the limit it ends, and centralized descent
+// Returns a sentence for each of these claims for which the arm has evidence:
+//   "end"          its final distance to the limit, and centralized descent's
 //   "rounds"       whether more rounds would change that
-//   "local steps"  against the smallest L of its sweep
-//   "algorithm"    against Local-GD
-//   "partition"    against the partition whose clients are most alike
-//   "slope"        of 1/gap in the last decade, and its change
-//   "limit slope"  against what is derived of its limit
-//   "loss"         f·t·γ² against 1
-//   "bias"         the first-order formula, where nothing separates the rows
-//   "predictions"  on the test set, against centralized descent
-// Each names the arm and its seeds, so that it can stand alone. `arm` is one of
-// `arms`.
+//   "local steps"  compared with the smallest L of its sweep
+//   "algorithm"    compared with Local-GD
+//   "partition"    compared with the least heterogeneous partition
+//   "slope"        the slope of 1/gap in the last decade, and its change
+//   "limit slope"  that slope compared with its derived limit
+//   "loss"         f·t·γ² compared with 1
+//   "bias"         the first-order formula, if the data is not separable
+//   "predictions"  test predictions compared with centralized descent's
+// Each sentence names the arm and its seed count. `arm` must be in `arms`.
 std::vector<Sentence> FindingsOf(const Arm& arm, absl::Span<const Arm> arms);
 
-// That of one claim; empty where there is none, or `arm` is null.
+// Returns the sentence for one claim; empty if there is none or `arm` is null.
 Sentence FindingOf(const Arm* arm, absl::Span<const Arm> arms,
                    absl::string_view claim);
+
+// Returns the text that tables show for a Sentence::condition.
+std::string ConditionLabel(const std::string& condition);
 
 }  // namespace parley::implicit_bias
 

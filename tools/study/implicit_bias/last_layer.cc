@@ -55,7 +55,7 @@ absl::StatusOr<HiddenRows> PassThrough(const SimulatorResult& network,
   // layer0.weight, a unit a row, and layer0.bias come first.
   if (network.spec.offset(1) != kHiddenUnits * all.features) {
     return absl::InvalidArgumentError(
-        images + " has images of another size than the training set");
+        images + ": the image size differs from that of the training set");
   }
   const float* const weights = network.model.As<float>().data();
   const float* const bias = weights + network.spec.offset(1);
@@ -107,8 +107,9 @@ absl::Status WriteLastLayerRows(const MnistFiles& files,
   PARLEY_ASSIGN_OR_RETURN(const SimulatorResult network,
                           Simulate(std::move(options)));
   if (network.status.state() != v1::FINISHED) {
-    return absl::InternalError("the network was not trained: " +
-                               network.status.detail());
+    return absl::InternalError(
+        "cannot train the feature network for the last-layer study: " +
+        network.status.detail());
   }
   PARLEY_ASSIGN_OR_RETURN(const HiddenRows train,
                           PassThrough(network, files.train_images,

@@ -18,7 +18,7 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr char kGaussianWords[] =
-    "Two Gaussian classes, drawn anew for each seed and dealt out by "
+    "Two Gaussian classes, resampled for each seed and partitioned by "
     "Dirichlet(0.3).";
 
 std::string GaussianStudy(const char* sweep) {
@@ -77,8 +77,8 @@ std::vector<PaperPart> AllParts() {
   local_steps: [4, 64]
   step_size { fixed: 0.1 })")},
       {"heterogeneity",
-       "Two Gaussian classes far apart, drawn anew for each seed; from rows "
-       "dealt out at random (iid) to clients with nearly one label each "
+       "Two well-separated Gaussian classes, resampled for each seed. "
+       "Partitions range from random (iid) to almost a single label per client "
        "(shards1).",
        R"(
 run {
@@ -96,8 +96,9 @@ implicit_bias {
   repeats: 10
 })"},
       {"regression",
-       "Gaussian rows with noisy linear targets, drawn anew for each seed. The "
-       "start is zeros, so the nearest interpolator is that of least norm.",
+       "Gaussian rows with noisy linear targets, resampled for each seed. "
+       "Training starts from zeros, so the nearest interpolator is the "
+       "minimum-norm one.",
        R"(
 run {
   model { linear_regression {} }
@@ -113,8 +114,8 @@ implicit_bias {
   repeats: 10
 })"},
       {"not-separable",
-       "Two Gaussian classes that overlap, drawn anew for each seed and dealt "
-       "out by Dirichlet(1).",
+       "Two overlapping Gaussian classes, resampled for each seed and "
+       "partitioned by Dirichlet(1).",
        R"(
 run {
   data {
@@ -183,7 +184,9 @@ absl::StatusOr<std::multimap<std::string, std::string>> FilesBelow(
     const std::string name = it->path().filename();
     paths.emplace(absl::StripSuffix(name, ".gz"), it->path());
   }
-  if (error) return absl::ErrnoToStatus(error.value(), "--data " + folder);
+  if (error)
+    return absl::ErrnoToStatus(error.value(),
+                               "cannot read the --data folder " + folder);
   return paths;
 }
 
@@ -208,8 +211,8 @@ absl::StatusOr<std::vector<PaperPart>> LoadPaperParts(
         if (fs::path(it->second).parent_path() !=
             fs::path(first->second).parent_path()) {
           return absl::InvalidArgumentError(
-              absl::StrCat("--data has ", file, " twice: ", first->second,
-                           " and ", it->second));
+              absl::StrCat("the --data folder contains two files named ", file,
+                           ": ", first->second, " and ", it->second));
         }
       }
       file = first->second;
@@ -224,9 +227,10 @@ absl::StatusOr<std::vector<PaperPart>> LoadPaperParts(
                       overrides));
   }
   if (!data.empty() && !data_is_used) {
-    return absl::NotFoundError(
-        absl::StrCat("--data ", data, " has none of the data sets, such as ",
-                     parts.back().missing));
+    return absl::NotFoundError(absl::StrCat(
+        "--data ", data,
+        " contains none of the data sets that --paper uses, such as ",
+        parts.back().missing));
   }
   return parts;
 }

@@ -25,16 +25,17 @@ struct Chapter {
 };
 
 constexpr Chapter kChapters[] = {
-    {"separable", "Separable rows", EndSection, "local steps"},
-    {"separable", "Separable rows: the pace", PaceSection},
+    {"separable", "Separable data", EndSection, "local steps"},
+    {"separable", "Separable data: convergence rate", PaceSection},
     {"modified", "Modified Local-GD, by exact solves and by gradient steps",
      EndSection, "algorithm"},
     {"batches", "Local-SGD and FedProx", EndSection, "algorithm"},
-    {"batches", "Local-SGD and FedProx: the pace", PaceSection},
-    {"heterogeneity", "Unlike clients", HeterogeneitySection},
+    {"batches", "Local-SGD and FedProx: convergence rate", PaceSection},
+    {"heterogeneity", "Heterogeneous clients", HeterogeneitySection},
     {"regression", "Linear regression", EndSection},
-    {"not-separable", "Rows that nothing separates", EndSection},
-    {"not-separable", "Rows that nothing separates: the formula", BiasSection},
+    {"not-separable", "Non-separable data", EndSection},
+    {"not-separable", "Non-separable data: offset from the minimum",
+     BiasSection},
     {"last-layer", "The last layer of a network", PredictionSection,
      "predictions"},
 };
@@ -48,12 +49,11 @@ struct Headline {
 };
 
 constexpr Headline kHeadlines[] = {
-    {"separable", "Separable rows", Algorithm::kLocalGd, "end"},
-    {"separable", "Separable rows", Algorithm::kLocalGd, "slope"},
-    {"modified", "Separable rows", Algorithm::kModifiedLocalGd, "rounds"},
+    {"separable", "Separable data", Algorithm::kLocalGd, "end"},
+    {"separable", "Separable data", Algorithm::kLocalGd, "slope"},
+    {"modified", "Separable data", Algorithm::kModifiedLocalGd, "rounds"},
     {"regression", "Linear regression", Algorithm::kLocalGd, "end"},
-    {"not-separable", "Rows that nothing separates", Algorithm::kLocalGd,
-     "end"},
+    {"not-separable", "Non-separable data", Algorithm::kLocalGd, "end"},
 };
 
 ReportPage::Section SectionOf(const Chapter& chapter,
@@ -93,7 +93,8 @@ std::string IntervalLines(const std::string& part, const Arm& arm) {
 // Empty where all of it is in the report.
 std::string WhatIsLacking(const PaperPart& part, const StudyResults* results) {
   if (!part.missing.empty()) {
-    return absl::StrCat("Left out: ", part.name, ", which needs --data with ",
+    return absl::StrCat("Left out: ", part.name,
+                        ", which needs a --data folder that contains ",
                         part.missing, ".");
   }
   if (results == nullptr) return "Still to be run: " + part.name + ".";
@@ -102,8 +103,9 @@ std::string WhatIsLacking(const PaperPart& part, const StudyResults* results) {
         return cell.state.kind != CellState::kFinished;
       });
   if (lacking == 0) return "";
-  return absl::StrCat("Not finished, and in no number: ", lacking, " of ",
-                      results->cells.size(), " cells of ", part.name, ".");
+  return absl::StrCat("Unfinished and excluded from all results: ", lacking,
+                      " of ", results->cells.size(), " cells of ", part.name,
+                      ".");
 }
 
 }  // namespace
@@ -112,10 +114,11 @@ PaperReport PaperReportOf(absl::Span<const PaperPart> parts,
                           const std::map<std::string, StudyResults>& results) {
   ReportPage page = {
       "Where does Local-GD converge?",
-      "Studies after Zhu, Vardhan and Mazumdar, arXiv 2412.07971. Unless their "
-      "files say otherwise: linear models without an intercept, the logistic "
-      "loss, a start at zeros, all clients weighing the same. Each has a "
-      "folder beside this page, with its study file and a report of its own."};
+      "Studies based on Zhu, Vardhan and Mazumdar, arXiv 2412.07971. Unless "
+      "its study file says otherwise, each study uses a linear model without "
+      "an intercept, the logistic loss, zero initialization and equal client "
+      "weights. Each has a folder next to this page with its study file and "
+      "its own report."};
   for (const Headline& line : kHeadlines) {
     if (!results.contains(line.part)) continue;
     const std::vector<Arm>& arms = results.at(line.part).arms;
@@ -129,8 +132,9 @@ PaperReport PaperReportOf(absl::Span<const PaperPart> parts,
       "part,algorithm,local_steps,rule,partition,number,seeds,mean,low,high\n";
   ReportPage::Table sources = {
       .caption =
-          "Dealt out by Dirichlet(0.3). Step sizes are rough choices, not "
-          "tuned: gaps do not compare the data sets.",
+          "The data is partitioned by Dirichlet(0.3). Step sizes are rough "
+          "choices and were not tuned, so gaps are not comparable between data "
+          "sets.",
       .head = {"", "source", ""}};
   std::vector<Arm> all, real;
   for (const PaperPart& part : parts) {

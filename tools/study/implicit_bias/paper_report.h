@@ -1,4 +1,4 @@
-// The one report over all parts of --paper.
+// The combined report for all parts of --paper.
 #ifndef PARLEY_TOOLS_STUDY_IMPLICIT_BIAS_PAPER_REPORT_H_
 #define PARLEY_TOOLS_STUDY_IMPLICIT_BIAS_PAPER_REPORT_H_
 
@@ -16,10 +16,10 @@ namespace parley::implicit_bias {
 struct PaperReport {
   ReportPage page;
   Json json;        // {version, verdict, notes, parts: {NAME: {verdict, arms}}}
-  std::string csv;  // a line a part, arm and number, with its interval
+  std::string csv;  // one interval per line, for each part, arm and number
 };
 
-// `results`: of the parts that were run, by their names.
+// `results` holds the parts that were run, by name.
 PaperReport PaperReportOf(absl::Span<const PaperPart> parts,
                           const std::map<std::string, StudyResults>& results);
 

@@ -1,5 +1,4 @@
-// The page of a study of Local-GD. A section of which the results have nothing
-// is empty.
+// The report page of the Local-GD study. A section without results is empty.
 #ifndef PARLEY_TOOLS_STUDY_IMPLICIT_BIAS_SECTIONS_H_
 #define PARLEY_TOOLS_STUDY_IMPLICIT_BIAS_SECTIONS_H_
 
@@ -14,10 +13,10 @@ ReportPage::Section BiasSection(const StudyResults& results);
 ReportPage::Section HeterogeneitySection(const StudyResults& results);
 ReportPage::Section PredictionSection(const StudyResults& results);
 
-// What the paper says of such rows, and whose the algorithms are.
+// Returns the paper's claims for such data, and the origin of each algorithm.
 ReportPage::Section SourceSection(absl::Span<const Arm> arms);
 
-// All of them, and what else was measured.
+// Returns the page with all of these sections and the remaining measurements.
 ReportPage PageOf(const StudyResults& results);
 
 }  // namespace parley::implicit_bias

@@ -1,4 +1,4 @@
-// Writes what a study found: a page, JSON and CSV.
+// Writes a study's results as HTML, JSON and CSV.
 #ifndef PARLEY_TOOLS_STUDY_IMPLICIT_BIAS_STUDY_REPORT_H_
 #define PARLEY_TOOLS_STUDY_IMPLICIT_BIAS_STUDY_REPORT_H_
 
@@ -11,13 +11,13 @@
 
 namespace parley {
 
-// All three, in the study's folder: report.html, study.json (what the page
-// shows) and study.csv (a line a point and measured round).
+// Writes report.html, study.json (the page's data) and study.csv (one line per
+// point and measured round) to `folder`.
 absl::Status WriteStudyReport(const StudyResults& results,
                               const std::string& folder);
 
 // {version, name, study_file, verdict: [text], notes: [text], cells, points,
-// sets, arms, floors}; a number that is not known is null.
+// sets, arms, floors}; unknown numbers are null.
 //   cells: {name, state, reason, reused, rounds, planned, seconds, bytes, hash,
 //     set, margin, columns (CellResult), bias (BiasResult), fits: {first,
 //     loss_least, loss_most, loss_last, and inverse_gap and norm (DecadeSlope):
@@ -27,7 +27,7 @@ absl::Status WriteStudyReport(const StudyResults& results,
 //     inverse_gap_slope, spans_rows, next_margin, heterogeneity}
 //   floors: as LambdaFloor
 Json StudyJson(const StudyResults& results);
-// The same without the curves: what `parley study --json` prints.
+// Returns the same without the curves, as `parley study --json` prints it.
 Json StudySummaryJson(const StudyResults& results);
 // [{name, cells: [index], numbers: {NAME: Interval}, findings: [Sentence]}].
 Json ArmsJson(absl::Span<const implicit_bias::Arm> arms);

@@ -188,7 +188,8 @@ absl::Status Analyse(const v1::RunConfig& config, bool in_full, StudySet* set) {
   const bool separable =
       set->facts.has_value() && set->facts->margin.has_value();
   if (separable && rows.rows() > kMaxOffsetRows) {
-    set->without_offset = "there are too many rows";
+    set->without_offset =
+        absl::StrCat("the data has more than ", kMaxOffsetRows, " rows");
   } else if (separable) {
     const auto svm = FindMaxMargin(rows, {.tolerance = 1e-10});
     const auto offset = svm.ok() ? FindLimitOffset(rows, weights, *svm)
@@ -203,7 +204,7 @@ absl::Status Analyse(const v1::RunConfig& config, bool in_full, StudySet* set) {
   }
   const auto minimum = FindLogisticMinimum(rows, weights);
   if (!minimum.ok() || minimum->outcome != LogisticMinimum::Outcome::kFound) {
-    set->without_bias = "the minimum was not found";
+    set->without_bias = "the minimum of the loss was not found";
     return absl::OkStatus();
   }
   set->minimum = minimum->w;

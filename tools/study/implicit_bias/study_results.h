@@ -1,4 +1,4 @@
-// What came out of a study, read from its cells' folders.
+// The results of a study, read from its cells' folders.
 #ifndef PARLEY_TOOLS_STUDY_IMPLICIT_BIAS_STUDY_RESULTS_H_
 #define PARLEY_TOOLS_STUDY_IMPLICIT_BIAS_STUDY_RESULTS_H_
 
@@ -17,19 +17,19 @@
 
 namespace parley {
 
-// Rows as they were dealt out, and how the clients are weighed: what cells that
-// differ in the algorithm alone have in common.
+// The partitioned data and client weights that are shared by cells that differ
+// only in their algorithm.
 struct StudySet {
-  // Of the first cell that has a reference, or else of the first.
+  // From the first cell that has a reference, or else from the first cell.
   std::optional<DirectionFacts> facts;
-  // With two features: x, y, label, client.
+  // Each row's x, y, label and client, if there are two features.
   std::vector<std::vector<double>> plane = {};
-  std::vector<double> limit = {};  // the max-margin direction, of these
+  std::vector<double> limit = {};  // the max-margin direction in that plane
   double next_margin = kNoNumber;  // m
   std::optional<LimitOffset> offset;
-  std::string without_offset;  // why there is none
-  // Not separable, and logistic: where the loss has its minimum, and the
-  // direction of FirstOrderBias. Empty: not known.
+  std::string without_offset;  // why `offset` is unset
+  // For the logistic loss on non-separable data: the minimum of the loss and
+  // the direction of FirstOrderBias. Empty if unknown.
   std::vector<double> minimum = {};
   std::vector<double> bias = {};
   double curvature = 0;  // β
@@ -40,16 +40,16 @@ struct BiasResult {
   double measured = 0;   // ‖w − w*‖ of the last model
   double predicted = 0;  // to first order in η
   double cosine = 0;     // of the angle between the two; NaN with L = 1
-  double error = 0;      // of the predicted vector, as a share of `measured`
+  double error = 0;      // of the predicted vector, relative to `measured`
   double reach = 0;      // ηLβ
 };
 
 struct CellResult {
   CellState state;
   int set = 0;
-  // Columns by name, one number a round that was measured; NaN: none. "round",
-  // "bytes", and those of RoundReport.direction; "steps", L·k, where steps are
-  // taken, and "t" (TimeOfRound) where their size is constant, without anchor.
+  // One value per measured round, NaN if missing: "round", "bytes", those of
+  // RoundReport.direction, "steps" (L·k) if the algorithm takes steps, and "t"
+  // (TimeOfRound) if the step size is constant and there is no anchor.
   std::map<std::string, std::vector<double>> columns = {};
   uint64_t bytes = 0;            // both ways, all rounds
   uint64_t hash = 0;             // of the last model; 0: none
@@ -57,7 +57,7 @@ struct CellResult {
   std::optional<DirectionFits> fits;
   std::optional<BiasResult> bias;
 
-  // The column's last number; NaN where there is none.
+  // Returns the column's last value, or NaN if there is none.
   double Last(const std::string& name) const;
   const std::vector<double>* Find(const std::string& name) const;
 };
@@ -78,9 +78,9 @@ struct StudyResults {
   std::vector<std::string> notes = {};
 };
 
-// Errors: of loading the data; a cell whose files are damaged is told as
-// failed. Not `in_full`: without what theory has to compute of the rows, for
-// which one waits.
+// Fails if the data cannot be loaded; a cell with damaged files is reported as
+// failed instead. If `in_full` is false, skips the slow theoretical analysis of
+// the data.
 absl::StatusOr<StudyResults> ReadStudyResults(
     const Study& study, const std::string& folder,
     const std::vector<CellState>& states, bool in_full = true);

@@ -31,9 +31,9 @@ std::string FailureSentence(const StudyResults& results) {
   return absl::StrCat(
       "Failed: ", absl::StrJoin(names, ", "), " (", reason, ")",
       others > 0 ? absl::StrCat(" and ", others,
-                                " more, which the table of cells gives")
+                                " more, listed in the report's table of cells")
                  : "",
-      "; all numbers are without them.");
+      "; failed cells are excluded from all results.");
 }
 
 }  // namespace
@@ -53,11 +53,11 @@ std::string DataSentence(const StudyResults& results) {
   } else if (arm->limit == Limit::kMinimum) {
     told.verdict = "not separable";
   } else if (arm->limit == Limit::kNone) {
-    told.verdict = "without a limit to measure against: " + told.without;
+    told.verdict = "without a reference solution: " + told.without;
   }
   if (references.size() > 1) {
-    absl::StrAppend(&told.verdict, " with ", arm->cells.size(),
-                    " of the seeds; the others are told apart");
+    absl::StrAppend(&told.verdict, " for ", arm->cells.size(),
+                    " of the seeds; the other seeds are reported separately");
   }
   return SentencesOf(told)[0];
 }
@@ -99,23 +99,25 @@ std::vector<std::string> NotesOf(const StudyResults& results) {
 
 std::vector<std::string> HowToRead() {
   return {
-      "L is the number of local steps, η their size, k the round, t = ηLk "
-      "(FedProx has a clock of its own); a decade is a factor of ten in t. The "
-      "gap between w and v is ‖w/‖w‖ − v/‖v‖‖, from 0 to 2; the relative "
-      "distance is ‖w − v‖/‖v‖. The loss f is the mean of the clients' mean "
-      "losses, weighted as the clients are, which need not be that of the "
-      "pooled rows; γ is the rows' largest "
-      "margin. PPM is the parallel projection method: exact local solves, "
-      "averaged.",
-      "Brackets, bands and bars are 95 % intervals of the mean over seeds by "
-      "Student's t, each for itself; of gaps, distances, ratios and f·t·γ² the "
-      "mean is the geometric one. Differences and ratios are paired by seed; "
-      "\"a to b\" is the range of the seeds. A seed draws the partition, the "
-      "batches and synthetic rows: with rows from a file the intervals say "
-      "nothing of other rows. One seed gives none: set implicit_bias.repeats.",
-      "(paper) marks a statement of arXiv 2412.07971, with its place. "
-      "(derived) marks a calculation that is not taken from it, checked "
-      "numerically and not proved here. All else is measured in these runs."};
+      "L is the number of local steps, η is the step size, k is the round, K "
+      "is the number of rounds, and t = ηLk (FedProx has its own formula for "
+      "t); a decade is a factor of ten in t. The gap between w and v is ‖w/‖w‖ "
+      "− v/‖v‖‖, from 0 to 2; the relative distance is ‖w − v‖/‖v‖. The loss f "
+      "is the mean of the clients' mean losses, weighted as in aggregation, "
+      "which may differ from the loss on the pooled data; γ is the maximum "
+      "margin of the data. PPM is the parallel projection method, which "
+      "averages exact local solutions.",
+      "Brackets, bands and bars are 95 % confidence intervals (Student's t) "
+      "for the mean over seeds, not corrected for multiple comparisons. Gaps, "
+      "distances, ratios and f·t·γ² use the geometric mean. Differences and "
+      "ratios are paired by seed; \"a to b\" is the range over seeds. The seed "
+      "determines the partition, the batches and any synthetic data; if the "
+      "data comes from a file, the intervals say nothing about other data. A "
+      "single seed gives no interval; set implicit_bias.repeats to use more.",
+      "(paper) marks a statement from arXiv 2412.07971, with its location. "
+      "(derived) marks a calculation that is not taken from the paper; it is "
+      "checked numerically but not proved here. Everything else is measured in "
+      "these runs."};
 }
 
 }  // namespace parley::implicit_bias

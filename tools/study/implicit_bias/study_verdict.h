@@ -1,4 +1,4 @@
-// What a study's report begins with.
+// The summary and notes at the top of a study's report.
 #ifndef PARLEY_TOOLS_STUDY_IMPLICIT_BIAS_STUDY_VERDICT_H_
 #define PARLEY_TOOLS_STUDY_IMPLICIT_BIAS_STUDY_VERDICT_H_
 
@@ -9,17 +9,17 @@
 
 namespace parley::implicit_bias {
 
-// At most five sentences: of cells that failed, of the rows, and findings of
-// the foremost arms.
+// Returns at most five sentences about failed cells, the data and the findings
+// of the Foremost arms.
 std::vector<std::string> VerdictOf(const StudyResults& results);
 
-// Its sentence on the rows; empty where nothing is known of them.
+// Returns the sentence about the data, or "" if nothing is known about it.
 std::string DataSentence(const StudyResults& results);
 
-// Of cells that are still to be run, and then HowToRead.
+// Returns a note on any cells that have yet to run, followed by HowToRead().
 std::vector<std::string> NotesOf(const StudyResults& results);
 
-// What symbols, brackets and marks mean.
+// Returns the explanation of the report's symbols, brackets and marks.
 std::vector<std::string> HowToRead();
 
 }  // namespace parley::implicit_bias

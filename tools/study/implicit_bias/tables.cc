@@ -24,7 +24,7 @@ struct Column {
 std::string Entry(const Column& column, const Arm& arm,
                   absl::Span<const Arm> arms) {
   if (column.kind == Column::kFinding) {
-    return FindingOf(&arm, arms, column.name).condition;
+    return ConditionLabel(FindingOf(&arm, arms, column.name).condition);
   }
   if (!arm.Has(column.name)) return "";
   return column.kind == Column::kRange ? arm.Range(column.name)
@@ -77,19 +77,22 @@ ReportPage::Table EndTable(absl::Span<const Arm> arms,
       {{"rounds K", "round", Column::kRange},
        {measure + " after K/10", measure + "_tenth"},
        {measure + " after K", measure},
-       {"from K/10 to K", "rounds", Column::kFinding},
-       {measure + " of centralized", "centralized_steps_reference_" + measure},
-       {"between the two models", "centralized_steps_" + measure}},
+       {"trend from K/10 to K", "rounds", Column::kFinding},
+       {measure + " of centralized descent",
+        "centralized_steps_reference_" + measure},
+       {measure + " between the two models", "centralized_steps_" + measure}},
       absl::StrCat(
           measure == "gap" ? "Gaps to the max-margin direction. "
-                           : "Relative distances to where centralized gradient "
-                             "descent ends. ",
-          "Settled: K/10 and K agree to 2 % in every seed (since K/2: K/2 and "
-          "K do). Still falling: it fell by more between them; the last "
-          "number may be a floor, but is not shown to be one. At the limit: "
-          "within what that is known to. Centralized: L·K plain steps of "
-          "the same size on all rows, weighted as the clients are; beside "
-          "Local-SGD in batches as large as the clients' together."));
+                           : "Relative distances to the limit of centralized "
+                             "gradient descent. ",
+          "\"Settled\" means that the values after K/10 and K rounds (K/2 and "
+          "K for \"settled since K/2\") agree to within 2 % in every seed. "
+          "\"Still falling\" means that the value fell by more than 2 %; the "
+          "final value may be a floor, but is not shown to be one. \"At the "
+          "limit\" means within the numerical accuracy of the computed limit. "
+          "Centralized descent takes L·K plain steps of the same size on all "
+          "rows, with the same client weights; for Local-SGD, its batch size "
+          "is the sum of the clients' batch sizes."));
 }
 
 ReportPage::Table PaceTable(absl::Span<const Arm> arms) {
@@ -97,14 +100,14 @@ ReportPage::Table PaceTable(absl::Span<const Arm> arms) {
       arms, "slope",
       {{"t", "t", Column::kRange},
        {"slope of 1/gap", "slope"},
-       {"change from the decade before", "slope_change"},
-       {"", "slope", Column::kFinding},
-       {"its limit", "limit slope", Column::kFinding},
+       {"change from the previous decade", "slope_change"},
+       {"trend", "slope", Column::kFinding},
+       {"test of the derived limit", "limit slope", Column::kFinding},
        {"γ × slope of ‖w‖", "norm_rate"},
        {"f·t·γ²", "loss_product"}},
-      "Slopes are against ln t, by least squares over the last decade. The "
-      "last two columns tend to 1 (derived). Out of reach: in some seed "
-      "(t·γ²)^−(m−1) or 1/(t·γ²) is still above 0.1.");
+      "Slopes are least-squares fits against ln t over the last decade. The "
+      "last two columns tend to 1 (derived). \"Out of reach\" means that "
+      "(t·γ²)^−(m−1) or 1/(t·γ²) is still above 0.1 in at least one seed.");
 }
 
 ReportPage::Table BiasTable(absl::Span<const Arm> arms) {
@@ -112,32 +115,36 @@ ReportPage::Table BiasTable(absl::Span<const Arm> arms) {
       arms, "bias_predicted",
       {{"ηLβ", "reach", Column::kRange},
        {"‖w − w*‖", "bias_measured"},
-       {"to first order", "bias_predicted"},
+       {"first-order prediction", "bias_predicted"},
        {"cosine", "cosine"},
        {"relative error", "bias_error"},
-       {"the formula", "bias", Column::kFinding}},
-      "Cosine and error are of the two vectors. Holds: to 10 % in every seed. "
-      "Does not apply: it does not, and ηLβ reaches 1 in some seed. Is off: it "
-      "does not hold though ηLβ is below 1.");
+       {"result for the formula", "bias", Column::kFinding}},
+      "The cosine and the error compare the measured and predicted offset "
+      "vectors. \"Holds\" means that the error is at most 10 % in every seed. "
+      "\"Does not apply\" means that the formula does not hold and ηLβ reaches "
+      "1 in at least one seed. \"Inaccurate\" means that it does not hold "
+      "although ηLβ is below 1.");
 }
 
 ReportPage::Table PredictionTable(absl::Span<const Arm> arms) {
   return ArmTable(
       arms, "accuracy",
       {{"relative distance of the parameters", "centralized_steps_distance"},
-       {"same prediction", "centralized_steps_agreement"},
+       {"prediction agreement", "centralized_steps_agreement"},
        {"accuracy", "accuracy"},
-       {"of centralized", "centralized_steps_accuracy"},
+       {"centralized accuracy", "centralized_steps_accuracy"},
        {"difference", "accuracy_difference"}},
-      "Against centralized descent after as many steps, as shares of the test "
-      "rows. Intervals are over seeds: where all have one test set, its "
-      "sampling error is not in them.");
+      "Each model is compared with centralized descent after the same number "
+      "of steps. Agreement and accuracy are fractions of the test rows. "
+      "Intervals are over seeds; if all seeds share one test set, they do not "
+      "include its sampling error.");
 }
 
 ReportPage::Table DataTable(const StudyResults& results) {
-  ReportPage::Table table = {
-      .head = {"partition", "seed", "the rows are", "heterogeneity", "m − 1",
-               "limit of the slope of 1/gap (derived)", "not computed, as"}};
+  ReportPage::Table table = {.head = {"partition", "seed", "the data is",
+                                      "heterogeneity", "m − 1",
+                                      "limit of the slope of 1/gap (derived)",
+                                      "reason for missing values"}};
   std::set<int> told;
   for (const StudyPoint& point : results.study->cells.points) {
     const int index = results.cells[point.cell].set;
@@ -159,7 +166,7 @@ ReportPage::Table DataTable(const StudyResults& results) {
 
 ReportPage::Table CellTable(const StudyResults& results) {
   ReportPage::Table table = {.head = {"cell", "state", "rounds", "gap", "ln f",
-                                      "‖w‖", "bytes", "model"}};
+                                      "‖w‖", "bytes", "model hash"}};
   for (size_t i = 0; i < results.cells.size(); ++i) {
     const CellResult& cell = results.cells[i];
     table.rows.push_back(

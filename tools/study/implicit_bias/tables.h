@@ -1,5 +1,5 @@
-// The tables of a study of Local-GD: a row an arm that has the numbers, and no
-// column that is empty.
+// The tables of the Local-GD study. Each arm that has the values gets one row,
+// and empty columns are omitted.
 #ifndef PARLEY_TOOLS_STUDY_IMPLICIT_BIAS_TABLES_H_
 #define PARLEY_TOOLS_STUDY_IMPLICIT_BIAS_TABLES_H_
 
@@ -9,19 +9,19 @@
 
 namespace parley::implicit_bias {
 
-// How far from the limit they end, of the arms whose Arm::measure this is.
+// Final distances to the limit, for the arms whose Arm::measure is `measure`.
 ReportPage::Table EndTable(absl::Span<const Arm> arms,
                            const std::string& measure);
-// Separable rows: against what is derived of the pace.
+// Compares the convergence rate on separable data with the derived rate.
 ReportPage::Table PaceTable(absl::Span<const Arm> arms);
-// Rows that nothing separates: against the first-order formula.
+// Compares the offset on non-separable data with the first-order formula.
 ReportPage::Table BiasTable(absl::Span<const Arm> arms);
-// Against the centralized model, on the test set.
+// Compares predictions on the test set with those of the centralized model.
 ReportPage::Table PredictionTable(absl::Span<const Arm> arms);
 
-// A row a partition and seed.
+// Has one row per partition and seed.
 ReportPage::Table DataTable(const StudyResults& results);
-// A row a cell.
+// Has one row per cell.
 ReportPage::Table CellTable(const StudyResults& results);
 
 }  // namespace parley::implicit_bias

@@ -1,4 +1,4 @@
-// What the algorithms of a study of Local-GD are in a run file.
+// Translates the algorithms of the Local-GD study into run file settings.
 #ifndef PARLEY_TOOLS_STUDY_IMPLICIT_BIAS_VARIANTS_H_
 #define PARLEY_TOOLS_STUDY_IMPLICIT_BIAS_VARIANTS_H_
 
@@ -12,20 +12,20 @@
 
 namespace parley {
 
-// An algorithm with its own numbers settled, before L and η.
+// An algorithm whose own parameters are fixed, but not yet L and η.
 struct Variant {
   StudyPoint point;
   v1::LocalAlgorithm local;
-  v1::Aggregation aggregation;  // the optimizer alone
+  v1::Aggregation aggregation;  // only the optimizer is set
   bool takes_steps = false;
   bool takes_rules = false;
   std::optional<int64_t> rounds = {};
 };
 
-// Those that one entry of the file stands for.
+// Returns the variants to which one entry of the study file expands.
 std::vector<Variant> VariantsOf(const v1::ImplicitBias::Algorithm& algorithm);
 
-// A piece of a cell's name: "fixed0.1".
+// Returns a part of a cell's name, such as "fixed0.1".
 std::string Numbered(absl::string_view name, double x);
 
 }  // namespace parley
