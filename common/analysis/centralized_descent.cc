@@ -106,7 +106,7 @@ absl::Status CentralizedDescent::Take(int64_t steps, double log_step,
                                       absl::FunctionRef<bool()> keep_going) {
   for (int64_t i = 0; i < steps; ++i) {
     if (!keep_going()) {
-      return absl::CancelledError("the descent was cancelled");
+      return absl::CancelledError("centralized gradient descent was cancelled");
     }
     Step(log_step);
   }

@@ -84,9 +84,9 @@ absl::Status ExactProx::SolvePrimal(absl::Span<double> v,
     if (!absl::IsFailedPrecondition(steps.status())) return steps.status();
   }
   return absl::FailedPreconditionError(absl::StrFormat(
-      "no hyperplane through the origin separates this client's rows%s, and "
-      "with ln λ = %g double precision cannot solve the exact local problem of "
-      "such rows: take local steps, or a log_lambda nearer to 0 (-5 or so)",
+      "no hyperplane through the origin separates this client's rows%s, so "
+      "exact_prox with log_lambda %g cannot be solved in double precision; use "
+      "local gradient steps, or a log_lambda closer to 0 (such as -5)",
       *margin_bound_ > 0
           ? absl::StrFormat(" (by a margin above %.1e)", *margin_bound_)
           : "",
@@ -130,15 +130,16 @@ absl::Status ExactProx::SolveDual(absl::Span<double> v,
       for (size_t j = 0; j < v.size(); ++j) v[j] += step[j];
       return absl::OkStatus();
     }
-    if (!keep_going()) return absl::CancelledError("the solve was cancelled");
+    if (!keep_going())
+      return absl::CancelledError("the exact_prox solver was cancelled");
   }
-  return absl::ResourceExhaustedError(absl::StrCat(
-      "the exact local problem of ", rows_.rows(), " rows, exact_prox with ln ",
-      "λ = ", options_.log_lambda, ", was not solved to ", options_.tolerance,
-      " in ", most_epochs,
-      " passes over them: they are close to where nothing "
-      "separates them (none has a margin above ",
-      *margin_bound_, "); a log_lambda nearer to 0 makes it easier"));
+  return absl::ResourceExhaustedError(
+      absl::StrCat("exact_prox with log_lambda ", options_.log_lambda,
+                   " did not converge to tolerance ", options_.tolerance,
+                   " in ", most_epochs, " passes over ", rows_.rows(),
+                   " rows, because the rows are nearly non-separable (the "
+                   "margin is at most ",
+                   *margin_bound_, "); try a log_lambda closer to 0"));
 }
 
 }  // namespace parley

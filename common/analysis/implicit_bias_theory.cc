@@ -52,7 +52,8 @@ absl::StatusOr<DecadeSlope> FitDecade(absl::Span<const double> t,
   const absl::StatusOr<LineFit> line = FitLine(last.x, last.y);
   if (!line.ok()) {
     return absl::FailedPreconditionError(
-        "too few rounds: a slope needs a factor of ten with 3 points");
+        "too few rounds to fit a slope: at least 3 measurements within the "
+        "last factor of ten in training time are needed");
   }
   DecadeSlope slope;
   slope.line = *line;
@@ -81,7 +82,8 @@ std::optional<double> TimeOfRound(double step_size, int64_t steps,
 absl::StatusOr<DirectionFits> FitDirection(const DirectionCurve& curve,
                                            double margin) {
   if (curve.t.empty()) {
-    return absl::FailedPreconditionError("nothing was measured");
+    return absl::FailedPreconditionError(
+        "cannot fit the convergence rate: no rounds were measured");
   }
   std::vector<double> inverse_gap, loss;
   for (size_t i = 0; i < curve.t.size(); ++i) {
@@ -93,7 +95,8 @@ absl::StatusOr<DirectionFits> FitDirection(const DirectionCurve& curve,
   PARLEY_ASSIGN_OR_RETURN(fits.inverse_gap, FitDecade(curve.t, inverse_gap));
   PARLEY_ASSIGN_OR_RETURN(fits.norm, FitDecade(curve.t, curve.norm));
   if (fits.norm.line.slope == 0) {
-    return absl::FailedPreconditionError("the model stands still");
+    return absl::FailedPreconditionError(
+        "cannot fit the convergence rate: the model's norm is not changing");
   }
   fits.first = std::ssize(curve.t) - fits.norm.line.points;
   fits.loss_least = *std::min_element(loss.begin() + fits.first, loss.end());
@@ -114,7 +117,8 @@ absl::StatusOr<LimitOffset> FindLimitOffset(const SignedRows& rows,
                                             absl::Span<const double> weights,
                                             const MaxMargin& max_margin) {
   if (max_margin.verdict != Separability::kSeparable) {
-    return absl::FailedPreconditionError("nothing separates the rows");
+    return absl::FailedPreconditionError(
+        "the data is not known to be linearly separable");
   }
   const std::vector<double>& alpha = max_margin.alpha;
   const double largest = *std::max_element(alpha.begin(), alpha.end());
@@ -125,13 +129,15 @@ absl::StatusOr<LimitOffset> FindLimitOffset(const SignedRows& rows,
       support.push_back(n);
     } else if (margins[n] < kBeyondMargin) {
       return absl::FailedPreconditionError(absl::StrCat(
-          "row ", n, " lies on the margin with a dual of next to 0"));
+          "row ", n,
+          " lies on the SVM margin, but its dual variable is almost 0"));
     }
   }
   const int64_t count = static_cast<int64_t>(support.size());
   if (count > kMaxSupportNumbers / rows.features()) {
     return absl::FailedPreconditionError(
-        absl::StrCat(count, " support vectors are too many to solve for"));
+        absl::StrCat("too many support vectors (", count,
+                     ") to compute the limit of the slope"));
   }
   const auto map = [](const std::vector<double>& v) {
     return Eigen::Map<const Eigen::VectorXd>(v.data(), v.size());
@@ -149,14 +155,16 @@ absl::StatusOr<LimitOffset> FindLimitOffset(const SignedRows& rows,
   if (solve.info() != Eigen::Success ||
       !(pivots.minCoeff() > 1e-10 * pivots.maxCoeff())) {
     return absl::FailedPreconditionError(
-        "the support vectors depend on each other: the duals are not unique");
+        "the support vectors are linearly dependent, so the SVM dual variables "
+        "are not unique");
   }
   const Eigen::VectorXd offset = z * solve.solve(target);
   const Eigen::VectorXd unit = map(max_margin.w).normalized();
   const double across = (offset - offset.dot(unit) * unit).norm();
   if (!(across > 1e-9 * offset.norm())) {
     return absl::FailedPreconditionError(
-        "as far as the support vectors tell, the offset lies along the limit");
+        "the model's limiting offset, as far as the support vectors determine "
+        "it, is parallel to the max-margin direction");
   }
   LimitOffset result;
   result.inverse_gap_slope = 1 / (max_margin.margin * across);
@@ -175,8 +183,9 @@ absl::StatusOr<std::vector<double>> FirstOrderBias(
   const int64_t features = static_cast<int64_t>(minimum.size());
   if (features > kMaxBiasFeatures) {
     return absl::FailedPreconditionError(
-        absl::StrCat("more than ", kMaxBiasFeatures,
-                     " features: the Hessian would take too long"));
+        absl::StrCat("computing the Hessian for ", features,
+                     " features would take too long (the maximum is ",
+                     kMaxBiasFeatures, ")"));
   }
   Eigen::MatrixXd hessian = Eigen::MatrixXd::Zero(features, features);
   Eigen::VectorXd sum = Eigen::VectorXd::Zero(features);
@@ -203,7 +212,7 @@ absl::StatusOr<std::vector<double>> FirstOrderBias(
   if (solve.info() != Eigen::Success ||
       !(pivots.minCoeff() > 1e-14 * pivots.maxCoeff())) {
     return absl::FailedPreconditionError(
-        "the Hessian at the minimum is singular");
+        "the Hessian at the minimum of the loss is singular");
   }
   const Eigen::VectorXd bias = solve.solve(sum);
   return std::vector<double>(bias.data(), bias.data() + bias.size());

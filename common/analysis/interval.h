@@ -1,4 +1,4 @@
-// How sure a mean over independent repetitions, such as seeds, is.
+// Confidence intervals for a mean over independent repetitions, such as seeds.
 #ifndef PARLEY_COMMON_ANALYSIS_INTERVAL_H_
 #define PARLEY_COMMON_ANALYSIS_INTERVAL_H_
 
@@ -11,30 +11,30 @@ namespace parley {
 
 inline constexpr double kNoNumber = std::numeric_limits<double>::quiet_NaN();
 
-// A mean with its 95 % confidence interval. Of one value the ends are NaN, of
-// none the mean is too.
+// A mean with its 95 % confidence interval. The ends are NaN if there are fewer
+// than two values, and the mean is NaN if there are none.
 struct Interval {
-  int64_t count = 0;  // values that it is made of
+  int64_t count = 0;  // the number of values
   double mean = kNoNumber;
   double low = kNoNumber;
   double high = kNoNumber;
 
   bool has_ends() const { return count > 1; }
-  // Of the whole interval. All are false where it has no ends.
+  // Compare the whole interval with `x`. All return false if it has no ends.
   bool Above(double x) const { return low > x; }
   bool Below(double x) const { return high < x; }
   bool Holds(double x) const { return low <= x && x <= high; }
 };
 
-// x̄ ± t·s/√n, t of Student's distribution with n − 1 degrees of freedom. Values
-// that are not finite are left out, which `count` shows.
+// Returns x̄ ± t·s/√n, with Student's t for n − 1 degrees of freedom. Values
+// that are not finite are skipped and not counted.
 Interval MeanInterval(absl::Span<const double> values);
 
-// Of a[i] − b[i], which share seed i. Both are of one length.
+// Returns the MeanInterval of a[i] − b[i]. The lengths must be equal.
 Interval PairedInterval(absl::Span<const double> a, absl::Span<const double> b);
 
-// The geometric mean: MeanInterval of the logarithms, taken back. For what is
-// positive and varies by factors. Values <= 0 are left out, too.
+// Returns the geometric mean: the exponential of the MeanInterval of the
+// logarithms. Values <= 0 are also skipped.
 Interval GeometricInterval(absl::Span<const double> values);
 
 }  // namespace parley

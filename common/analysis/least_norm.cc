@@ -70,7 +70,8 @@ absl::StatusOr<LeastNorm> FindLeastNorm(const SignedRows& rows,
   double slope = 0;
   // Without rounding min(n, d) steps would do.
   for (int64_t step = 0; step < 100 + 20 * std::min(n, d); ++step) {
-    if (!keep_going()) return absl::CancelledError("the search was cancelled");
+    if (!keep_going())
+      return absl::CancelledError("the least-squares solver was cancelled");
     downhill.assign(d, 0);
     for (int64_t i = 0; i < n; ++i) {
       rows.Add(i, weights[i] * residual[i], absl::MakeSpan(downhill));

@@ -1,4 +1,4 @@
-// Where gradient descent on a linear regression without a bias ends.
+// Computes the limit of gradient descent for linear regression without a bias.
 #ifndef PARLEY_COMMON_ANALYSIS_LEAST_NORM_H_
 #define PARLEY_COMMON_ANALYSIS_LEAST_NORM_H_
 
@@ -11,25 +11,25 @@
 
 namespace parley {
 
-// A copy of the rows as they are, z = x, whatever their targets. Errors as
-// SignedRows::Create.
+// Returns a copy of the rows with z = x, ignoring their targets. Fails as
+// SignedRows::Create does.
 absl::StatusOr<SignedRows> UnsignedRows(const Dataset<double>& data);
 
-// Σ weight_n·½(prediction_n − target_n)².
+// Returns Σ weight_n·½(prediction_n − target_n)².
 double SquaredLoss(absl::Span<const double> predictions,
                    absl::Span<const double> targets,
                    absl::Span<const double> weights);
 
 struct LeastNorm {
-  std::vector<double> w = {};  // empty: it was not found to rounding
-  bool interpolates = false;   // every row is fitted, to rounding
+  std::vector<double> w = {};  // empty if the solver did not converge
+  bool interpolates = false;   // fits every row up to rounding error
   double loss = 0;
 };
 
-// Of all minima of SquaredLoss the one nearest to `start`: from zeros that of
-// least norm. By conjugate gradients on the normal equations, which like
-// gradient descent never leave `start` plus the span of the rows. Weights are
-// > 0. Cancelled: `keep_going`, asked before each step, said false.
+// Returns the minimum of SquaredLoss nearest to `start`, using conjugate
+// gradients on the normal equations, which like gradient descent stay in
+// `start` plus the span of the rows. Weights must be > 0. Returns Cancelled if
+// `keep_going`, which is called before each step, returns false.
 absl::StatusOr<LeastNorm> FindLeastNorm(
     const SignedRows& rows, absl::Span<const double> targets,
     absl::Span<const double> weights, absl::Span<const double> start,

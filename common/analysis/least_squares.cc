@@ -68,7 +68,8 @@ absl::StatusOr<LineFit> FitLine(absl::Span<const double> x,
   if (x.size() != y.size() || x.size() < 3 ||
       !std::all_of(x.begin(), x.end(), finite) ||
       !std::all_of(y.begin(), y.end(), finite)) {
-    return absl::InvalidArgumentError("a line needs 3 finite points or more");
+    return absl::InvalidArgumentError(
+        "fitting a line needs at least 3 points, all of them finite");
   }
   const double n = static_cast<double>(x.size());
   double mean_x = 0, mean_y = 0;
@@ -83,7 +84,8 @@ absl::StatusOr<LineFit> FitLine(absl::Span<const double> x,
     yy += (y[i] - mean_y) * (y[i] - mean_y);
   }
   if (!(xx > 0)) {
-    return absl::InvalidArgumentError("a line needs different x");
+    return absl::InvalidArgumentError(
+        "cannot fit a line: all x values are equal");
   }
   LineFit fit;
   fit.points = static_cast<int64_t>(x.size());

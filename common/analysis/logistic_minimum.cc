@@ -93,7 +93,8 @@ absl::Status Check(const SignedRows& rows, absl::Span<const double> weights,
                    const LogisticMinimumOptions& options) {
   if (static_cast<int64_t>(weights.size()) != rows.rows()) {
     return absl::InvalidArgumentError(
-        absl::StrCat(weights.size(), " weights for ", rows.rows(), " rows"));
+        absl::StrCat("expected one weight per row, got ", weights.size(),
+                     " weights for ", rows.rows(), " rows"));
   }
   for (size_t n = 0; n < weights.size(); ++n) {
     if (!(weights[n] > 0) || !std::isfinite(weights[n])) {
@@ -136,7 +137,9 @@ absl::StatusOr<LogisticMinimum> FindLogisticMinimum(
   };
   while (!small() && !proven() && !point.separates() &&
          damping < kMostDamping && result.steps < options.max_steps) {
-    if (!keep_going()) return absl::CancelledError("the search was cancelled");
+    if (!keep_going())
+      return absl::CancelledError(
+          "the search for the minimum of the logistic loss was cancelled");
     ++result.steps;
     const std::vector<double> step =
         point.NewtonStep(damping, most, keep_going);
@@ -162,7 +165,9 @@ absl::StatusOr<LogisticMinimum> FindLogisticMinimum(
     // step moves some margin by about 1.
     const std::vector<double> moves =
         rows.Margins(point.NewtonStep(0, most, keep_going));
-    if (!keep_going()) return absl::CancelledError("the search was cancelled");
+    if (!keep_going())
+      return absl::CancelledError(
+          "the search for the minimum of the logistic loss was cancelled");
     const bool settled = std::all_of(moves.begin(), moves.end(), [](double m) {
       return std::abs(m) <= kSettled;
     });

@@ -49,7 +49,7 @@ class Solver {
         }
       }
       if (!keep_going())
-        return absl::CancelledError("the search was cancelled");
+        return absl::CancelledError("the max-margin solver was cancelled");
     }
     Decide();
     return std::move(result_);
@@ -144,10 +144,10 @@ absl::StatusOr<MaxMargin> FindMaxMargin(const SignedRows& rows,
   }
   for (int64_t n = 0; n < rows.rows(); ++n) {
     if (rows.squared_norm(n) == 0) {
-      return absl::InvalidArgumentError(
-          absl::StrCat("row ", n,
-                       " is zero, or too small for its square: no hyperplane "
-                       "through the origin separates it"));
+      return absl::InvalidArgumentError(absl::StrCat(
+          "row ", n,
+          " is zero, or so small that its squared norm underflows, so no "
+          "hyperplane through the origin separates the data"));
     }
   }
   return Solver(rows, options).Solve(keep_going);

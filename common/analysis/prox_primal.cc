@@ -47,7 +47,8 @@ absl::StatusOr<int64_t> ProxPrimal(const SignedRows& rows, double log_lambda,
     const std::vector<double> step = SolveNewtonSystem(
         rows, slopes, damping, down,
         (near ? kNearResidual : kFarResidual) * Norm(down), keep_going);
-    if (!keep_going()) return absl::CancelledError("the solve was cancelled");
+    if (!keep_going())
+      return absl::CancelledError("the exact_prox solver was cancelled");
     double most = 0;  // by which a margin changes
     for (const double change : rows.Margins(step)) {
       most = std::max(most, std::abs(change));
@@ -68,11 +69,12 @@ absl::StatusOr<int64_t> ProxPrimal(const SignedRows& rows, double log_lambda,
     }
     if (idle >= kMostIdle) {
       return absl::FailedPreconditionError(
-          absl::StrCat("rounding hides the pull of ln λ = ", log_lambda));
+          absl::StrCat("the proximal term with log_lambda ", log_lambda,
+                       " is lost in rounding error"));
     }
   }
-  return absl::FailedPreconditionError(
-      absl::StrCat(kMostSteps, " of Newton's steps were not enough"));
+  return absl::FailedPreconditionError(absl::StrCat(
+      "Newton's method did not converge in ", kMostSteps, " steps"));
 }
 
 }  // namespace parley

@@ -49,15 +49,15 @@ std::string ToString(const Reference& reference) {
       return absl::StrFormat("separable with margin %.6g", reference.margin);
     case Separability::kNotSeparable:
       return absl::StrFormat(
-          "not separable by any margin%s; least logistic loss %.6g%s",
+          "not separable by any margin%s; minimum logistic loss %.6g%s",
           reference.margin_bound > 0
               ? absl::StrFormat(" above %.1e", reference.margin_bound)
               : "",
           reference.loss, reference.w.empty() ? ", not attained" : "");
     default:
       return absl::StrFormat(
-          "undecided: it may be separable by a margin below %.3g, or not at "
-          "all",
+          "of undecided separability (the margin, if there is one, is below "
+          "%.3g)",
           reference.margin_bound);
   }
 }

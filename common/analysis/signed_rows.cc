@@ -18,16 +18,17 @@ constexpr int64_t kOuterRows = 256;  // dense ones, at once
 
 absl::StatusOr<SignedRows> SignedRows::Create(Dataset<double> data) {
   SignedRows rows(std::move(data));
-  if (rows.rows() == 0) return absl::InvalidArgumentError("there are no rows");
+  if (rows.rows() == 0)
+    return absl::InvalidArgumentError("the data set has no rows");
   for (int64_t n = 0; n < rows.rows(); ++n) {
     const double y = rows.batch_.target[n];
     if (y != 1 && y != -1) {
       return absl::InvalidArgumentError(
-          absl::StrCat("row ", n, " has the label ", y, ", which is not ±1"));
+          absl::StrCat("row ", n, " has the label ", y, "; expected +1 or -1"));
     }
     if (!std::isfinite(rows.squared_norms_[n])) {
       return absl::InvalidArgumentError(absl::StrCat(
-          "row ", n, " has numbers that are too large or not finite"));
+          "row ", n, " has feature values that are too large or not finite"));
     }
   }
   return rows;

@@ -1,5 +1,5 @@
-// Local-SGD's and FedProx's steps on a linear model without a bias, in the span
-// of the client's rows.
+// Takes Local-SGD and FedProx steps for a linear model without a bias, in the
+// span of the client's rows.
 #ifndef PARLEY_COMMON_ANALYSIS_SPAN_STEPS_H_
 #define PARLEY_COMMON_ANALYSIS_SPAN_STEPS_H_
 
@@ -15,18 +15,18 @@
 
 namespace parley {
 
-// With w = w₀ + Σ c_n·z_n a step on the batch B with the proximal term μ (Li et
-// al. 2020, equation 2) is c ← (1 − ημ)·c, and c_n += η·s_n/|B| for n in B, s_n
-// the negative slope of the loss at z_n·w₀ + (Gc)_n, G the Gram matrix: |B|·n
-// operations instead of |B|·d. Immutable.
+// With w = w₀ + Σ c_n·z_n, a step on batch B with proximal term μ (Li et al.
+// 2020, equation 2) is c ← (1 − ημ)·c, then c_n += η·s_n/|B| for n in B. Here
+// s_n is the negative slope of the loss at z_n·w₀ + (Gc)_n, and G is the Gram
+// matrix. A step costs |B|·n operations instead of |B|·d. Immutable.
 class SpanSteps {
  public:
-  // Whether it takes such steps, and with less work than Solve.
+  // Returns true if this class supports `options` and is cheaper than Solve.
   static bool Suits(const SignedRows& rows, const LocalSolverOptions& options);
 
   SpanSteps(SignedRows rows, MarginLoss loss, LocalSolverOptions options);
 
-  // As Solve (local_solver.h): the same batches, and to rounding the same `w`.
+  // Like Solve (local_solver.h): the same batches, and `w` up to rounding.
   absl::StatusOr<LocalResult> Take(double step_size, Rng& rng,
                                    absl::Span<double> w,
                                    absl::FunctionRef<bool()> keep_going) const;

@@ -46,7 +46,9 @@ class Measurement {
     for (int j = 0; j < spread_.peers(); ++j) MeasurePeer(j);
     Point peers_gradient = MeasureGradients();
     MeasureSharpness();
-    if (loss_.stopped()) return absl::CancelledError("it was broken off");
+    if (loss_.stopped())
+      return absl::CancelledError(
+          "the average_direction measurement was cancelled");
     if (!path->mean.empty()) {
       const double way = DistanceBetween(spread_.mean(), path->mean);
       Number("gradient_change") =

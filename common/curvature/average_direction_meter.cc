@@ -54,15 +54,16 @@ absl::StatusOr<AverageDirectionMeter> AverageDirectionMeter::Create(
   absl::StatusOr<Dataset<double>> rows = LoadProbeRows(config);
   absl::Status fits = rows.status();
   if (fits.ok() && rows->features() != meter.model_->features()) {
-    fits = absl::InvalidArgumentError(
-        absl::StrCat("they have ", rows->features(), " features, the model ",
-                     meter.model_->features()));
+    fits = absl::InvalidArgumentError(absl::StrCat(
+        "the data has ", rows->features(), " features, but the model expects ",
+        meter.model_->features()));
   }
   if (fits.ok()) fits = meter.model_->CheckInputs(rows->All());
   if (!fits.ok()) {
     return absl::Status(
-        fits.code(), absl::StrCat("the rows of diagnostics.average_direction: ",
-                                  fits.message()));
+        fits.code(),
+        absl::StrCat("cannot load the data for diagnostics.average_direction: ",
+                     fits.message()));
   }
   meter.rows_ = *std::move(rows);
   meter.options_ = {.draws = asked.draws(),

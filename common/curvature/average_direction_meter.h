@@ -1,4 +1,4 @@
-// diagnostics.average_direction of a run: its model, its rows and its options.
+// Measures diagnostics.average_direction with a run's model, rows and options.
 #ifndef PARLEY_COMMON_CURVATURE_AVERAGE_DIRECTION_METER_H_
 #define PARLEY_COMMON_CURVATURE_AVERAGE_DIRECTION_METER_H_
 
@@ -16,22 +16,22 @@
 
 namespace parley {
 
-// Whether the run measures after `round`, where it ends after `last_round`.
+// Returns true if a run that ends with `last_round` measures after `round`.
 bool MeasuresAverageDirection(const v1::RunConfig& config, int64_t round,
                               int64_t last_round);
 
-// One for a run, as it remembers the round before. Thread-compatible; copies
-// share the model and the rows.
+// Use one meter per run, because it remembers the previous measurement.
+// Thread-compatible; copies share the model and the rows.
 class AverageDirectionMeter {
  public:
-  // Loads the rows. `config` has diagnostics.average_direction, is filled and
-  // checked, its facts stated. InvalidArgument: the rows do not fit the model,
-  // or there are none; others as LoadTest.
+  // Loads the rows. `config` must be validated and have its defaults, data
+  // facts and diagnostics.average_direction. Returns InvalidArgument if there
+  // are no rows or they do not fit the model, or an error of LoadTest.
   static absl::StatusOr<AverageDirectionMeter> Create(
       const v1::RunConfig& config);
 
-  // Of the peers' models after `round`. Cancelled: `keep_going`, which is asked
-  // often, said no.
+  // Measures the peers' models after `round`. Polls `keep_going` frequently and
+  // returns Cancelled if it returns false.
   absl::StatusOr<AverageDirectionReport> Measure(
       int64_t round, const std::vector<NamedModel>& peers,
       std::function<bool()> keep_going = nullptr);

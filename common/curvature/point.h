@@ -1,5 +1,5 @@
-// Parameters, gradients and directions in double, whatever a run computes with:
-// what is measured here are small differences of them.
+// Parameters, gradients and directions. They are doubles whatever the run's
+// precision, because the measurements are small differences between them.
 #ifndef PARLEY_COMMON_CURVATURE_POINT_H_
 #define PARLEY_COMMON_CURVATURE_POINT_H_
 

@@ -12,12 +12,12 @@
 
 namespace parley {
 
-// Goes through the rows piece by piece, so that memory does not grow with them.
+// Processes the rows in chunks, so memory use does not grow with their number.
 // Not thread-safe.
 class ProbeLoss {
  public:
-  // Borrows `model`, which has no buffers. There is a row at least.
-  // `keep_going`, unless null, is asked before each piece.
+  // Borrows `model`, which must have no buffers. `rows` must not be empty.
+  // `keep_going`, unless null, is called before each chunk.
   ProbeLoss(const Model<double>* model, Dataset<double> rows,
             std::function<bool()> keep_going = nullptr)
       : model_(*model),
@@ -25,17 +25,17 @@ class ProbeLoss {
         keep_going_(std::move(keep_going)) {}
 
   const Model<double>& model() const { return model_; }
-  // `keep_going` has said no: from then on results come at once, and are wrong.
+  // True once `keep_going` returned false. Later results are invalid.
   bool stopped() const { return stopped_; }
 
   EvalSums Evaluate(const Point& w);
   // Returns L(w).
   double Gradient(const Point& w, Point* gradient);
-  // H·v, H the Hessian of L at w.
+  // Returns H·v, where H is the Hessian of L at w.
   Point HessianTimes(const Point& w, const Point& v);
 
  private:
-  // With each piece, and its share of the rows.
+  // Calls `take` with each chunk and its fraction of the rows.
   void ForEachPiece(
       absl::FunctionRef<void(const Batch<double>&, double share)> take);
 

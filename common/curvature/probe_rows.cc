@@ -54,7 +54,7 @@ absl::StatusOr<Dataset<double>> DrawRows(const v1::RunConfig& config) {
   for (const Dataset<T>& set : sets) left += set.rows();
   const int64_t wanted =
       std::min(left, config.diagnostics().average_direction().rows());
-  if (wanted < 1) return absl::InvalidArgumentError("there are none");
+  if (wanted < 1) return absl::InvalidArgumentError("the data set has no rows");
   Examples<double> drawn;
   if (!sets.front().sparse()) {
     // That counts in floats.

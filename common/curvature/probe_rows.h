@@ -8,10 +8,10 @@
 
 namespace parley {
 
-// As many as it asks for, drawn by the run's seed: of its probe, which is read
-// as data.test is, or of data.test. A probe that says what data.train says
-// stands for the rows that peers train on. InvalidArgument: there are none;
-// others as LoadTest and LoadAllParts.
+// Returns up to the requested number of rows, sampled with the run's seed from
+// the probe (read like data.test), or else from data.test. A probe equal to
+// data.train means the rows that peers train on. Returns InvalidArgument if
+// there are no rows, or an error of LoadTest or LoadAllParts.
 absl::StatusOr<Dataset<double>> LoadProbeRows(const v1::RunConfig& config);
 
 }  // namespace parley

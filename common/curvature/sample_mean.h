@@ -1,4 +1,4 @@
-// The mean of independent draws, and how far it may be off.
+// The running mean of independent samples, and its standard error.
 #ifndef PARLEY_COMMON_CURVATURE_SAMPLE_MEAN_H_
 #define PARLEY_COMMON_CURVATURE_SAMPLE_MEAN_H_
 
@@ -16,7 +16,7 @@ class SampleMean {
   }
 
   double mean() const { return mean_; }
-  // The standard error; none of fewer than two.
+  // Returns the standard error, or nullopt for fewer than two samples.
   std::optional<double> error() const {
     if (count_ < 2) return std::nullopt;
     return std::sqrt(squares_ / (count_ - 1) / count_);

@@ -1,4 +1,4 @@
-// How sharply a loss is curved at a point, from Hessian-vector products alone.
+// Measures the curvature of a loss at a point, using Hessian-vector products.
 #ifndef PARLEY_COMMON_CURVATURE_SHARPNESS_H_
 #define PARLEY_COMMON_CURVATURE_SHARPNESS_H_
 
@@ -12,26 +12,26 @@
 
 namespace parley {
 
-// a·b within each layer. A layer is a tensor of the spec: weights and biases
-// are rescaled by different factors, so they stand apart.
+// Returns a·b for each layer. Each tensor of `spec` counts as a layer, because
+// weights and biases are rescaled by different factors.
 std::vector<double> InnerProductsByLayer(const ParameterSpec& spec,
                                          const Point& a, const Point& b);
 
 struct HessianTraces {
   SampleMean whole;                // Tr H
   std::vector<SampleMean> layers;  // Tr H_l, of the block on the diagonal
-  // Σ_l Tr H_l·‖w_l‖². Where w_l → c_l·w_l leaves the loss as it is, as between
-  // layers with ReLU, H_l → H_l/c_l², and this stays.
+  // Σ_l Tr H_l·‖w_l‖². This is invariant under any rescaling w_l → c_l·w_l that
+  // preserves the loss, as between ReLU layers, because H_l → H_l/c_l².
   SampleMean scale_free;
 };
 
-// Hutchinson's estimator: with independent signs v, E[v_l·(H·v)_l] = Tr H_l.
-// One product a draw serves all layers.
+// Uses Hutchinson's estimator: for random signs v, E[v_l·(H·v)_l] = Tr H_l. One
+// Hessian-vector product per draw serves all layers.
 HessianTraces EstimateTraces(ProbeLoss& loss, const Point& w, int draws,
                              Rng rng);
 
-// λ₁, the largest eigenvalue of H (not the one of largest magnitude), from
-// below: by so many steps of Lanczos' iteration, >= 1, with one product each.
+// Estimates λ₁, the largest eigenvalue of H (not the largest in magnitude),
+// from below, with `steps` >= 1 Lanczos iterations of one product each.
 double LargestEigenvalue(ProbeLoss& loss, const Point& w, int steps, Rng rng);
 
 }  // namespace parley

@@ -92,7 +92,7 @@ TEST(ImplicitBiasTheoryTest, NoOffsetWhereItIsNotDefined) {
   const SignedRows touching = Signed(DenseRows({{1, 0}, {1, 1}}, {1, 1}));
   EXPECT_THAT(
       FindLimitOffset(touching, Even(2), Svm(touching)).status().message(),
-      HasSubstr("dual of next to 0"));
+      HasSubstr("dual variable is almost 0"));
   // Of a row that is there twice either dual will do.
   const SignedRows twice =
       Signed(DenseRows({{1, 1}, {1, 1}, {1, -1}}, {1, 1, 1}));
@@ -103,7 +103,7 @@ TEST(ImplicitBiasTheoryTest, NoOffsetWhereItIsNotDefined) {
               HasSubstr("not unique"));
   const SignedRows alone = Signed(DenseRows({{1, 2}}, {1}));
   EXPECT_THAT(FindLimitOffset(alone, Even(1), Svm(alone)).status().message(),
-              HasSubstr("along the limit"));
+              HasSubstr("parallel to the max-margin"));
 }
 
 TEST(ImplicitBiasTheoryTest, FitsWhatFollowsTheTheory) {

@@ -44,7 +44,7 @@ TEST(SignedRowsTest, WrongRowsAreRefusedByNumber) {
               StatusIs(kInvalid, "row 1 has the label 0"));
   const double nan = std::numeric_limits<double>::quiet_NaN();
   EXPECT_THAT(SignedRows::Create(DenseRows({{1}, {nan}}, {1, 1})),
-              StatusIs(kInvalid, "row 1 has numbers"));
+              StatusIs(kInvalid, "row 1 has feature values"));
 }
 
 TEST(SignedRowsTest, OuterProductsAreThoseOfEachRow) {
