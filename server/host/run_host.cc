@@ -107,18 +107,27 @@ RunHost::~RunHost() {
 
 absl::StatusOr<std::unique_ptr<RunDriver>> RunHost::DriverFor(
     const RunPtr& run, v1::RunConfig config, const effect::HandOver* surveyed) {
+  RoundDriverOptions options;
+  options.folder = run->folder;
+  options.resume = run->resume;
+  options.submitted_by = run->submitted_by;
+  options.clock = options_.clock;
+  options.control = options_.control;
+  options.work = options.parallel = options_.work;
   // The run outlives its driver.
-  const auto on_over = [this, run = run.get()] { OnOver(run); };
-  const auto on_end = [this, run = run.get()](const v1::RunStatus& status) {
+  options.on_over = [this, run = run.get()] { OnOver(run); };
+  options.on_end = [this, run = run.get()](const v1::RunStatus& status) {
     OnSetup([this, run = run->shared_from_this(), status] {
       End(run, status);
       if (has_queue()) BeginNext();
     });
   };
-  // With a queue the host goes on, and tells whoever asks later.
-  std::function<void()> on_dismissed;
-  if (!has_queue() && options_.on_end) {
-    on_dismissed = [this, run = run.get()] {
+  if (has_queue()) {
+    options.say = [name = run->name](LogLevel level, const std::string& text) {
+      Log(level, absl::StrCat(name, ": ", text));
+    };
+  } else if (options_.on_end) {
+    options.on_dismissed = [this, run = run.get()] {
       OnSetup([this, run = run->shared_from_this()] {
         v1::RunStatus status;
         {
@@ -129,9 +138,6 @@ absl::StatusOr<std::unique_ptr<RunDriver>> RunHost::DriverFor(
       });
     };
   }
-  const auto say = [name = run->name](LogLevel level, const std::string& text) {
-    Log(level, absl::StrCat(name, ": ", text));
-  };
   const bool fresh = surveyed == nullptr && !HasBegun(run->folder);
   // In a queue, the earlier model may not have existed at submission.
   if (fresh) PARLEY_RETURN_IF_ERROR(MatchStartModel(&config));
@@ -141,55 +147,22 @@ absl::StatusOr<std::unique_ptr<RunDriver>> RunHost::DriverFor(
     const bool reads = config.start().has_file() || config.start().has_run();
     PARLEY_RETURN_IF_ERROR(MakeRunModel(config, reads, nullptr).status());
   }
-  if (compares || NeedsSurvey(config)) {
-    BasicDriverOptions options{.config = std::move(config),
-                               .folder = run->folder,
-                               .submitted_by = run->submitted_by,
-                               .clock = options_.clock,
-                               .control = options_.control,
-                               .work = options_.work,
-                               .on_over = on_over,
-                               .on_end = on_end};
-    if (on_dismissed) options.on_dismissed = on_dismissed;
-    if (has_queue()) options.say = say;
+  options.config = std::move(config);
+  BasicDriverOptions& basic = options;
+  if (compares || NeedsSurvey(options.config)) {
     run->surveying = true;
     return SurveyDriver::Create(
-        std::move(options), run->resume,
-        [this, run = run.get()](effect::HandOver result) {
+        std::move(basic), [this, run = run.get()](effect::HandOver result) {
           OnSetup([this, run = run->shared_from_this(),
                    result = std::move(result)] { HandOver(run, result); });
         });
   }
-  if (config.has_gossip()) {
-    RendezvousDriverOptions options;
-    options.config = std::move(config);
-    options.folder = run->folder;
-    options.resume = run->resume;
-    options.submitted_by = run->submitted_by;
-    options.clock = options_.clock;
-    options.control = options_.control;
-    options.work = options_.work;
-    options.on_over = on_over;
-    options.on_end = on_end;
-    if (on_dismissed) options.on_dismissed = on_dismissed;
-    if (has_queue()) options.say = say;
-    return RendezvousDriver::Create(std::move(options));
+  if (options.config.has_gossip()) {
+    return RendezvousDriver::Create(std::move(basic));
   }
-  RoundDriverOptions options;
-  options.config = std::move(config);
-  options.folder = run->folder;
-  options.resume = run->resume;
-  options.submitted_by = run->submitted_by;
   options.started = surveyed != nullptr && surveyed->started;
   options.strategies = options_.strategies;
-  options.clock = options_.clock;
-  options.control = options_.control;
-  options.work = options.parallel = options_.work;
-  options.on_over = on_over;
-  options.on_end = on_end;
-  if (on_dismissed) options.on_dismissed = on_dismissed;
   if (!has_queue()) options.linger = kLinger;
-  if (has_queue()) options.say = say;
   return RoundDriver::Create(std::move(options));
 }
 

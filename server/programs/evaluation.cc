@@ -4,10 +4,7 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "common/base/status_macros.h"
-#include "common/config/facts.h"
 #include "server/programs/cohort_selector.h"
 #include "server/programs/programs.h"
 
@@ -61,54 +58,17 @@ step::RunPhase Evaluation::Plan(const Round& round, int64_t version) {
   phase.title = absl::StrCat("round ", round.number, ": evaluation");
   phase.activity = "evaluating";
   phase.task = ModelTask(context_, round, v1::EVALUATE, version);
-  phase.aggregator = this;
-  // Adds the client's own measures to its scalars, but not their error bounds.
-  phase.check = [this](v1::UpdateReady& answer) -> absl::Status {
-    PARLEY_ASSIGN_OR_RETURN(const ModelMeasures measures, Parse(answer));
-    for (const auto& [name, value] : measures.Numbers()) {
-      if (absl::EndsWith(name, "_error")) continue;
-      answer.mutable_scalars()->insert({name, value});
-    }
-    return absl::OkStatus();
+  sum_ = {};
+  phase.check = [this](v1::UpdateReady& answer) {
+    auto blobs = std::exchange(*answer.mutable_blobs(), {});
+    return sum_.Take(context_.options.config.model(), blobs[kMeasuresBlob],
+                     answer.mutable_scalars());
   };
   return phase;
 }
 
-absl::StatusOr<ModelMeasures> Evaluation::Parse(
-    const v1::UpdateReady& answer) const {
-  const v1::Model& model = context_.options.config.model();
-  const auto blob = answer.blobs().find(kMeasuresBlob);
-  if (blob == answer.blobs().end() || blob->second.empty() ||
-      model.has_custom()) {
-    return ModelMeasures();
-  }
-  return ModelMeasures::FromBytes(blob->second, StatedFacts(model).classes);
-}
-
-absl::Status Evaluation::Accumulate(const Contribution& contribution) {
-  PARLEY_ASSIGN_OR_RETURN(const ModelMeasures measures,
-                          Parse(contribution.answer));
-  if (!measures.empty()) sum_.Merge(measures);
-  return absl::OkStatus();
-}
-
-void Evaluation::Merge(Aggregator& other) {
-  other.Report([this](const ModelMeasures& sum) { sum_.Merge(sum); });
-}
-
-void Evaluation::Report(absl::FunctionRef<void(const ModelMeasures&)> take) {
-  take(std::exchange(sum_, {}));
-}
-
 std::optional<step::End> Evaluation::Finish(Round& round,
                                             const PhaseOutcome& outcome) {
-  Report([&](const ModelMeasures& sum) {
-    if (!outcome.complete) return;
-    round.measures = sum.Numbers();
-    // The accuracy is a mean that clients without measures report too.
-    round.measures.erase("accuracy");
-    round.confusion = sum.confusion();
-  });
   if (!outcome.complete) {
     if (!outcome.hopeless &&
         context_.options.config.cohort().too_few() != v1::Cohort::FAIL) {
@@ -125,6 +85,10 @@ std::optional<step::End> Evaluation::Finish(Round& round,
         "round ", round.number,
         ": no client of the cohort has rows to evaluate the model on"));
   }
+  round.measures = sum_.Numbers();
+  // The accuracy is a mean that clients without measures report too.
+  round.measures.erase("accuracy");
+  round.confusion = sum_.confusion();
   round.record.mutable_held_out()->insert(round.measures.begin(),
                                           round.measures.end());
   std::map<std::string, std::pair<double, double>> sums;

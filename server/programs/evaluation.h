@@ -3,17 +3,14 @@
 #define PARLEY_SERVER_PROGRAMS_EVALUATION_H_
 
 #include <optional>
-#include <string>
 
-#include "common/measures/model_measures.h"
+#include "server/aggregators/held_out_measures.h"
 #include "server/round/round_context.h"
 #include "server/round/round_program.h"
 
 namespace parley {
 
-// Sums the blob "measures" of the answers, in any order. It ignores those of a
-// custom model, whose classes the coordinator does not know.
-class Evaluation final : public Aggregator<const ModelMeasures&> {
+class Evaluation {
  public:
   explicit Evaluation(RoundContext* context) : context_(*context) {}
 
@@ -23,15 +20,9 @@ class Evaluation final : public Aggregator<const ModelMeasures&> {
   // it has to.
   std::optional<step::End> Finish(Round& round, const PhaseOutcome& outcome);
 
-  absl::Status Accumulate(const Contribution& contribution) override;
-  void Merge(Aggregator& other) override;
-  void Report(absl::FunctionRef<void(const ModelMeasures&)> take) override;
-
  private:
-  absl::StatusOr<ModelMeasures> Parse(const v1::UpdateReady& answer) const;
-
   RoundContext& context_;
-  ModelMeasures sum_;
+  HeldOutMeasures sum_;
 };
 
 }  // namespace parley

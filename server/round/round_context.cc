@@ -48,13 +48,18 @@ void SendVerdict(Outbox& out, const Client& client, const v1::TaskId& task,
   out.Send(client, std::move(message));
 }
 
-void SendTaskOver(Outbox& out, Client& client, const v1::TaskId& task,
-                  bool counted, absl::string_view reason) {
+v1::TaskOver MakeTaskOver(const v1::TaskId& task, bool counted,
+                          absl::string_view reason) {
   v1::TaskOver over;
   *over.mutable_task() = task;
   over.set_counted(counted);
   over.set_reason(std::string(reason));
-  client.last_over = std::move(over);
+  return over;
+}
+
+void SendTaskOver(Outbox& out, Client& client, const v1::TaskId& task,
+                  bool counted, absl::string_view reason) {
+  client.last_over = MakeTaskOver(task, counted, reason);
   RepeatTaskOver(out, client);
 }
 
@@ -73,10 +78,7 @@ void AnswerLate(Outbox& out, Client& client, const v1::TaskId& task) {
                                  : "late: this task is over or was begun anew";
   SendVerdict(out, client, task, counted, reason);
   v1::ServerMessage message;
-  v1::TaskOver& over = *message.mutable_task_over();
-  *over.mutable_task() = task;
-  over.set_counted(counted);
-  over.set_reason(reason);
+  *message.mutable_task_over() = MakeTaskOver(task, counted, reason);
   out.Send(client, std::move(message));
 }
 

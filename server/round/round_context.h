@@ -51,6 +51,8 @@ bool SameTask(const v1::TaskId& a, const v1::TaskId& b);
 // What a client is told of one of its tasks. Unless it is not connected.
 void SendVerdict(Outbox& out, const Client& client, const v1::TaskId& task,
                  bool accepted, absl::string_view reason);
+v1::TaskOver MakeTaskOver(const v1::TaskId& task, bool counted,
+                          absl::string_view reason);
 // Is kept as the client's last, and told when it comes back.
 void SendTaskOver(Outbox& out, Client& client, const v1::TaskId& task,
                   bool counted, absl::string_view reason);

@@ -120,17 +120,7 @@ absl::StatusOr<std::unique_ptr<RoundDriver>> RoundDriver::Create(
 RoundDriver::RoundDriver(RoundDriverOptions options, RunModel model,
                          std::unique_ptr<ModelStore> model_store,
                          std::unique_ptr<RunStore> store)
-    : BasicDriver({.config = std::move(options.config),
-                   .folder = std::move(options.folder),
-                   .submitted_by = std::move(options.submitted_by),
-                   .clock = options.clock,
-                   .control = options.control,
-                   .work = options.work,
-                   .say = std::move(options.say),
-                   .on_over = std::move(options.on_over),
-                   .on_end = std::move(options.on_end),
-                   .on_dismissed = std::move(options.on_dismissed)},
-                  std::move(store)),
+    : BasicDriver(std::move<BasicDriverOptions&>(options), std::move(store)),
       on_round_(std::move(options.on_round)),
       evaluator_(std::move(model.evaluator)),
       model_(std::move(model_store)),
@@ -155,27 +145,13 @@ void RoundDriver::Bring(RunEvent event) {
 }
 
 void RoundDriver::Handle(RoundEvent event) {
-  loop_.Run(std::move(event), [this](RoundEvent event) {
-    std::vector<RoundEffect> effects =
-        machine_->Step(std::move(event), clock()->Now());
-    MarkSendsAhead(effects);
-    for (RoundEffect& effect : effects) {
-      std::visit(
-          [this]<typename Effect>(Effect& e) {
-            if constexpr (std::is_constructible_v<TransferEffect, Effect>) {
-              transfers_.Perform(e);
-            } else {
-              Perform(e);
-            }
-          },
-          effect);
+  loop_.Run(std::move(event), *machine_, *clock(), [this]<typename E>(E& e) {
+    if constexpr (std::is_constructible_v<TransferEffect, E>) {
+      transfers_.Perform(e);
+    } else {
+      Perform(e);
     }
   });
-}
-
-// The status names the last round that is over.
-int64_t RoundDriver::RoundsOver(const v1::RunStatus& status) const {
-  return status.round() - 1;  // that one is under way
 }
 
 void RoundDriver::OpenDownload(const v1::DownloadRequest& request,
@@ -316,11 +292,6 @@ void RoundDriver::Perform(effect::EvaluateCentrally&) {
 }
 
 // ------------------------------------------------------------------ observers
-
-void RoundDriver::Say(LogLevel level, std::string text) {
-  effect::Say say{level, std::move(text)};
-  Perform(say);
-}
 
 void RoundDriver::Compute(Closure job, Closure done) {
   done ? compute_.Run(std::move(job), std::move(done))

@@ -10,9 +10,6 @@
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
-#include "common/base/clock.h"
-#include "common/base/executor.h"
-#include "common/base/log.h"
 #include "common/files/safetensors.h"
 #include "server/observers/round_observer.h"
 #include "server/round/model_store.h"
@@ -26,33 +23,16 @@
 
 namespace parley {
 
-struct RoundDriverOptions {
-  // Filled and checked, its facts stated (StateFacts).
-  v1::RunConfig config = {};
-  std::string folder = "";  // of the run; empty: no file is touched
-  bool resume = false;      // go on with the run in the folder, if there is one
-  bool durable = true;      // false: a power failure may cost it
-  std::string submitted_by = "";  // as RunStatus has it
+struct RoundDriverOptions : BasicDriverOptions {
+  bool durable = true;  // If it is false, a power failure may lose the run.
   std::vector<CustomStrategy> strategies = {};
-
-  // Borrowed; must outlive the driver. In virtual time they are the world's.
-  Clock* clock = nullptr;
-  Executor* control = nullptr;   // steps the machine, calls back
-  Executor* work = nullptr;      // folds, evaluates, writes; null: control
-  Executor* parallel = nullptr;  // splits that work by range; null: nobody
-
-  std::vector<v1::RoundOpened> script = {};  // replay: see RoundMachineOptions
-  bool started = false;                      // the same
-
-  // On the driver's sequence; must not block. `say` replaces the log; `on_over`
-  // comes before clients hear of the end, `on_end` when all is written and
-  // `on_dismissed` last, once no client is waited for any more.
+  Executor* parallel = nullptr;  // Splits the work by range; may be null.
+  // Runs on the driver's sequence and must not block.
   absl::AnyInvocable<void(const RoundReport&)> on_round = {};
-  absl::AnyInvocable<void(LogLevel, const std::string&)> say = {};
-  absl::AnyInvocable<void()> on_over = {};
-  absl::AnyInvocable<void(const v1::RunStatus&)> on_end = {};
-  absl::AnyInvocable<void()> on_dismissed = {};
-  absl::Duration linger = {};  // see RoundMachineOptions
+  // These are as in RoundMachineOptions.
+  std::vector<v1::RoundOpened> script = {};
+  bool started = false;
+  absl::Duration linger = {};
 };
 
 // Create, Start, let transports bring clients, Wait. Thread-safe. Transports
@@ -90,13 +70,14 @@ class RoundDriver final : public BasicDriver,
   void OnTransferEvent(TransferEvent event) override;
   SharedTensors Tensors(const std::vector<std::string>& names) override;
   bool FreeSpace() override;
-  void Say(LogLevel level, std::string text) override;
+  void Say(LogLevel level, std::string text) override {
+    BasicDriver::Say(level, text);
+  }
   void Compute(Closure job, Closure done) override;
   void Write(std::function<absl::Status()> write, OnDone done) override;
 
   void Bring(RunEvent event) override;
   void OnStart() override;
-  int64_t RoundsOver(const v1::RunStatus& status) const override;
   void OnRoom() override { AggregateOnceUnread(true); }
   void Handle(RoundEvent event);
   using BasicDriver::Perform;

@@ -56,9 +56,9 @@ struct Observed {
 using RoundEvent = std::variant<
     event::SessionOpened, event::MessageReceived, event::SessionClosed,
     event::DownloadRequested, event::UploadRequested, event::TransferEnded,
-    event::TransferCancelled, event::ChunksStaged, event::Aggregated,
-    event::CentrallyEvaluated, event::Ready, event::Observed, event::TimerFired,
-    event::MisfitNoted, event::StopRequested, event::RunWritten>;
+    event::ChunksStaged, event::Aggregated, event::CentrallyEvaluated,
+    event::Ready, event::Observed, event::TimerFired, event::MisfitNoted,
+    event::StopRequested, event::RunWritten>;
 
 namespace effect {
 

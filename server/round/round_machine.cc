@@ -18,6 +18,8 @@
 namespace parley {
 namespace {
 
+constexpr char kForeignTask[] = "the message is about another client's task";
+
 RegistryOptions ToRegistryOptions(
     const RoundMachineOptions& options,
     std::function<absl::Status(const v1::Register&)> admits) {
@@ -94,7 +96,6 @@ class RoundMachine::Impl {
     }
   }
   void On(event::TransferEnded& e) { context_.transfers.On(e); }
-  void On(event::TransferCancelled& e) { context_.transfers.On(e); }
   void On(event::ChunksStaged& e) { context_.transfers.On(e); }
   void On(event::Aggregated& e) { flow_.On(e); }
   void On(event::CentrallyEvaluated& e) { flow_.On(e); }
@@ -118,7 +119,6 @@ class RoundMachine::Impl {
   void RecordPart(const Client& client);
   void MaybeSortParts();
   void OnLeave(SessionId id, const std::string& name, const v1::Leave& leave);
-  bool IsOwnTask(const Client& client, const v1::TaskId& task) const;
   // Of a client that is not there. A replay's clients keep theirs.
   void YieldPart(const std::string& name) {
     if (!context_.options.script.empty()) return;
@@ -201,56 +201,54 @@ std::vector<RoundEffect> RoundMachine::Impl::Step(RoundEvent event,
 // ------------------------------------------------------------------ sessions
 
 void RoundMachine::Impl::On(event::MessageReceived& e) {
-  const auto [session, client] = reception_.Hear(e);
+  const Reception::Heard heard = reception_.Hear(e);
+  Session* const session = heard.session;
+  Client* const client = heard.client;
   if (session == nullptr) return;
   const v1::ClientMessage& message = e.message;
   if (client == nullptr) {
     return OnRegister(e.session, *session, message.register_());
   }
   if (ended_ && !message.has_leave()) return;
+  const auto owns = [&](const v1::TaskId& task) {
+    const bool own = task.client() == client->name &&
+                     task.run() == out_.run() && task.term() == out_.term();
+    if (!own) reception_.Strike(e.session, *session, kForeignTask);
+    return own;
+  };
+  const auto answered = [&](const v1::TaskId& task) -> TaskTable* {
+    if (!owns(task)) return nullptr;
+    TaskTable* const tasks = flow_.TasksOf(task);
+    if (tasks == nullptr) AnswerLate(out_, *client, task);
+    return tasks;
+  };
   switch (message.kind_case()) {
     case v1::ClientMessage::kHeartbeat:
     case v1::ClientMessage::kSurveyed:  // to a question before the run
       break;
     case v1::ClientMessage::kProgress: {
       const v1::TaskProgress& progress = message.progress();
-      if (!IsOwnTask(*client, progress.task())) {
+      if (!owns(progress.task())) break;
+      if (!(progress.fraction() >= 0 && progress.fraction() <= 1)) {
         reception_.Strike(e.session, *session,
-                          "the progress of another client's task");
-      } else if (!(progress.fraction() >= 0 && progress.fraction() <= 1)) {
-        reception_.Strike(e.session, *session,
-                          absl::StrCat("a progress of ", progress.fraction(),
-                                       ", which is not from 0 to 1"));
+                          absl::StrCat("progress must be from 0 to 1, got ",
+                                       progress.fraction()));
       } else if (TaskTable* tasks = flow_.TasksOf(progress.task())) {
-        tasks->OnProgress(*client, progress);
+        tasks->OnProgress(progress);
       }
       break;
     }
-    case v1::ClientMessage::kUpdateReady: {
-      const v1::UpdateReady& update = message.update_ready();
-      if (!IsOwnTask(*client, update.task())) {
-        reception_.Strike(e.session, *session,
-                          "an update for another client's task");
-      } else if (TaskTable* tasks = flow_.TasksOf(update.task())) {
+    case v1::ClientMessage::kUpdateReady:
+      if (TaskTable* tasks = answered(message.update_ready().task())) {
         tasks->OnUpdateReady(*client,
                              std::move(*e.message.mutable_update_ready()));
-      } else {
-        AnswerLate(out_, *client, update.task());
       }
       break;
-    }
-    case v1::ClientMessage::kTaskFailed: {
-      const v1::TaskFailed& failure = message.task_failed();
-      if (!IsOwnTask(*client, failure.task())) {
-        reception_.Strike(e.session, *session,
-                          "a failure of another client's task");
-      } else if (TaskTable* tasks = flow_.TasksOf(failure.task())) {
-        tasks->OnTaskFailed(*client, failure);
-      } else {
-        AnswerLate(out_, *client, failure.task());
+    case v1::ClientMessage::kTaskFailed:
+      if (TaskTable* tasks = answered(message.task_failed().task())) {
+        tasks->OnTaskFailed(*client, message.task_failed());
       }
       break;
-    }
     case v1::ClientMessage::kLeave:
       OnLeave(e.session, client->name, message.leave());
       break;
@@ -262,12 +260,6 @@ void RoundMachine::Impl::On(event::MessageReceived& e) {
                         "a message of a kind that is not known here");
       break;
   }
-}
-
-bool RoundMachine::Impl::IsOwnTask(const Client& client,
-                                   const v1::TaskId& task) const {
-  return task.client() == client.name && task.run() == context_.options.run &&
-         task.term() == context_.options.term;
 }
 
 // -------------------------------------------------------------- registration

@@ -8,11 +8,11 @@
 namespace parley {
 
 absl::StatusOr<std::unique_ptr<SurveyDriver>> SurveyDriver::Create(
-    BasicDriverOptions options, bool resume, OnSurveyed on_surveyed) {
+    BasicDriverOptions options, OnSurveyed on_surveyed) {
   PARLEY_ASSIGN_OR_RETURN(std::unique_ptr<RunStore> store,
                           RunStore::Open({.folder = options.folder,
                                           .config = options.config,
-                                          .resume = resume}));
+                                          .resume = options.resume}));
   RoundMachineOptions machine;
   PARLEY_ASSIGN_OR_RETURN(machine.token_key, NewTokenKey());
   machine.config = options.config;
@@ -55,26 +55,13 @@ void SurveyDriver::Abort(const std::string& reason) {
   });
 }
 
-void SurveyDriver::OpenDownload(const v1::DownloadRequest&, DownloadReady ready,
-                                BreakOff) {
-  std::move(ready)(absl::NotFoundError("the run has not begun"));
-}
-
-void SurveyDriver::OpenUpload(const v1::TransferHeader&, UploadReady ready,
-                              BreakOff) {
-  std::move(ready)(absl::NotFoundError("the run has not begun"));
-}
-
 void SurveyDriver::Bring(RunEvent event) {
   std::visit([this](auto& e) { Handle(std::move(e)); }, event);
 }
 
 void SurveyDriver::Handle(RoundEvent event) {
-  loop_.Run(std::move(event), [this](RoundEvent next) {
-    for (RoundEffect& effect : machine_.Step(std::move(next), clock()->Now())) {
-      std::visit([this](auto& e) { Perform(e); }, effect);
-    }
-  });
+  loop_.Run(std::move(event), machine_, *clock(),
+            [this](auto& e) { Perform(e); });
 }
 
 void SurveyDriver::Perform(effect::HandOver& e) {
@@ -85,13 +72,6 @@ void SurveyDriver::Perform(effect::HandOver& e) {
               store()->Unlock();
               on_surveyed_(e);
             });
-}
-
-void SurveyDriver::Perform(effect::EndRun& e) {
-  BeginEnd(e);
-  // This follows the write in progress, which may still fail.
-  WriteFile([] { return absl::OkStatus(); },
-            [this](const absl::Status&) { FinishEnd(); });
 }
 
 }  // namespace parley

@@ -23,7 +23,7 @@ class SurveyDriver final : public BasicDriver {
 
   // Returns the errors of RunStore::Open and of the file system.
   static absl::StatusOr<std::unique_ptr<SurveyDriver>> Create(
-      BasicDriverOptions options, bool resume, OnSurveyed on_surveyed);
+      BasicDriverOptions options, OnSurveyed on_surveyed);
   ~SurveyDriver() override;
 
   // Stops using the sessions without closing them, and then calls `then`.
@@ -31,24 +31,16 @@ class SurveyDriver final : public BasicDriver {
   // Ends the run as failed.
   void Abort(const std::string& reason);
 
-  // Both refuse the transfer at once.
-  void OpenDownload(const v1::DownloadRequest& request, DownloadReady ready,
-                    BreakOff break_off) override;
-  void OpenUpload(const v1::TransferHeader& header, UploadReady ready,
-                  BreakOff break_off) override;
-
  private:
   SurveyDriver(BasicDriverOptions options, std::unique_ptr<RunStore> store,
                const RoundMachineOptions& machine, OnSurveyed on_surveyed);
 
   void Bring(RunEvent event) override;
   void OnStart() override { Handle(event::Ready{}); }
-  int64_t RoundsOver(const v1::RunStatus&) const override { return 0; }
   void Handle(RoundEvent event);
   using BasicDriver::Perform;
   void Perform(effect::Record& e) { Append(e.record); }
   void Perform(effect::HandOver& e);
-  void Perform(effect::EndRun& e);
   // A survey has no model, and so none of the other effects.
   template <typename Effect>
   void Perform(Effect&) {

@@ -394,13 +394,11 @@ void TaskTable::TellCounted(size_t i) {
   if (Client* client = context_.registry.Find(slots_[i].client)) {
     return SendTaskOver(context_.out, *client, IdOf(i), true, "");
   }
-  v1::TaskOver over;
-  *over.mutable_task() = IdOf(i);
-  over.set_counted(true);
-  context_.untold[slots_[i].client] = {slots_[i].incarnation, std::move(over)};
+  context_.untold[slots_[i].client] = {slots_[i].incarnation,
+                                       MakeTaskOver(IdOf(i), true, "")};
 }
 
-void TaskTable::OnProgress(const Client&, const v1::TaskProgress& progress) {
+void TaskTable::OnProgress(const v1::TaskProgress& progress) {
   const std::optional<size_t> i = Match(progress.task());
   if (!i || slots_[*i].state != State::kAsked) return;
   slots_[*i].progress = progress.fraction();

@@ -75,7 +75,7 @@ class TaskTable final : private TransferScheduler::Listener {
   void OnGone(const std::string& name, absl::string_view reason, bool lost);
   void OnUpdateReady(Client& client, v1::UpdateReady update);
   void OnTaskFailed(Client& client, const v1::TaskFailed& failure);
-  void OnProgress(const Client& client, const v1::TaskProgress& progress);
+  void OnProgress(const v1::TaskProgress& progress);
   void OnDownloadRequested(TransferId transfer,
                            const v1::DownloadRequest& request);
   void OnUploadRequested(TransferId transfer, const v1::TaskId& task);

@@ -12,6 +12,7 @@
 #include "common/config/load.h"
 #include "common/files/file_io.h"
 #include "common/report/html_report.h"
+#include "common/report/run_status.h"
 #include "server/run/run_files.h"
 
 namespace parley {
@@ -94,9 +95,8 @@ void BasicDriver::OnSequence(Closure f) {
 
 void BasicDriver::Start() {
   OnSequence([this] {
-    for (std::string& warning : IneffectiveSettings(config())) {
-      effect::Say say{LogLevel::kWarning, std::move(warning)};
-      Perform(say);
+    for (const std::string& warning : IneffectiveSettings(config())) {
+      Say(LogLevel::kWarning, warning);
     }
     Bring(event::TimerFired{});
     OnStart();
@@ -153,6 +153,16 @@ void BasicDriver::CloseSession(SessionId session, const absl::Status& why) {
   });
 }
 
+void BasicDriver::OpenDownload(const v1::DownloadRequest&, DownloadReady ready,
+                               BreakOff) {
+  std::move(ready)(absl::NotFoundError("the run has no task to download"));
+}
+
+void BasicDriver::OpenUpload(const v1::TransferHeader&, UploadReady ready,
+                             BreakOff) {
+  std::move(ready)(absl::NotFoundError("the run expects no upload"));
+}
+
 void BasicDriver::Perform(effect::Send& e) {
   const auto it = sessions_.find(e.session);
   if (it == sessions_.end()) return;
@@ -179,13 +189,9 @@ void BasicDriver::Perform(effect::SetTimer& e) {
   machine_timer_.Set(e.when, [this] { Bring(event::TimerFired{}); });
 }
 
-void BasicDriver::Perform(effect::Say& e) {
-  if (log_) log_->Add(options_.clock->Now(), e.level, e.text);
-  if (options_.say) {
-    options_.say(e.level, e.text);
-  } else {
-    Log(e.level, e.text);
-  }
+void BasicDriver::Say(LogLevel level, const std::string& text) {
+  if (log_) log_->Add(options_.clock->Now(), level, text);
+  options_.say ? options_.say(level, text) : Log(level, text);
 }
 
 template <typename Log, typename Entry>
@@ -251,10 +257,8 @@ bool BasicDriver::AwaitRoom(const absl::Status& status) {
   // In virtual time, where nothing is durable, nobody could make room.
   if (!IsDiskFull(status) || !store_->durable()) return false;
   if (!std::exchange(awaits_room_, true)) {
-    effect::Say say{LogLevel::kWarning,
-                    absl::StrCat("waiting for room on the disk of ", folder(),
-                                 ": ", status.message())};
-    Perform(say);
+    Say(LogLevel::kWarning, absl::StrCat("waiting for disk space in ", folder(),
+                                         ": ", status.message()));
     TellWatchers();
   }
   if (!room_timer_.pending()) {
@@ -277,8 +281,7 @@ void BasicDriver::TryAgain() {
 void BasicDriver::EndAwaitRoom() {
   if (!awaits_room_ || !unwritten_.empty() || !writes_.empty()) return;
   awaits_room_ = false;
-  effect::Say say{LogLevel::kInfo, "there is room on the disk: goes on"};
-  Perform(say);
+  Say(LogLevel::kInfo, "disk space is available again; continuing");
   TellWatchers();
   OnRoom();
 }
@@ -300,14 +303,10 @@ void BasicDriver::HurryChange() {
 
 void BasicDriver::Perform(effect::StatusChanged& e) {
   status_ = std::move(e.status);
-  if (const int64_t rounds = RoundsOver(status_);
-      std::exchange(rounds_over_, rounds) != rounds) {
-    over_at_ = Seconds();
-  }
-  const bool over = status_.state() == v1::FINISHED ||
-                    status_.state() == v1::STOPPED ||
-                    status_.state() == v1::FAILED;
-  if (!over) return TellWatchers();  // the end is told once all is written
+  const int64_t over = status_.round() - 1;
+  if (std::exchange(rounds_over_, over) != over) over_at_ = Seconds();
+  // The end is reported once all files are written.
+  if (!HasEnded(status_.state())) return TellWatchers();
   if (options_.on_over) std::exchange(options_.on_over, nullptr)();
 }
 
@@ -333,7 +332,7 @@ v1::RunStatus BasicDriver::Status() {
   if (finished_) return status_;
   v1::RunStatus status = status_;
   status.set_seconds(Seconds());
-  const int64_t over = RoundsOver(status);
+  const int64_t over = status.round() - 1;
   if (status.state() == v1::RUNNING && over > rounds_before_) {
     const double a_round = (over_at_ - absl::ToDoubleSeconds(elapsed_before_)) /
                            static_cast<double>(over - rounds_before_);
@@ -383,11 +382,15 @@ void BasicDriver::BeginEnd(const effect::EndRun& e) {
   if (awaits_room_) TellWatchers();
 }
 
+void BasicDriver::Perform(effect::EndRun& e) {
+  BeginEnd(e);
+  // This follows the write in progress, which may still fail.
+  WriteFile([] { return absl::OkStatus(); },
+            [this](const absl::Status&) { FinishEnd(); });
+}
+
 void BasicDriver::FinishEnd() {
-  for (std::string& warning : warnings_.Get()) {
-    effect::Say say{LogLevel::kWarning, std::move(warning)};
-    Perform(say);
-  }
+  for (const auto& warning : warnings_.Get()) Say(LogLevel::kWarning, warning);
   status_ = Status();
   RecordEnd();
   WriteFile([this] { return WriteEnd(status_); },

@@ -29,14 +29,20 @@
 
 namespace parley {
 
-// As the options of the drivers say it.
 struct BasicDriverOptions {
-  v1::RunConfig config = {};
-  std::string folder = "";
-  std::string submitted_by = "";  // as RunStatus has it
+  v1::RunConfig config = {};  // Validated, with its defaults and facts.
+  std::string folder = "";    // If it is empty, no file is touched.
+  bool resume = false;  // Continue the run in the folder, if there is one.
+  std::string submitted_by = "";
+
+  // These are borrowed and must outlive the driver.
   Clock* clock = nullptr;
-  Executor* control = nullptr;
-  Executor* work = nullptr;
+  Executor* control = nullptr;  // Steps the machine and runs the callbacks.
+  Executor* work = nullptr;     // Aggregates, evaluates and writes files.
+
+  // These run on the driver's sequence and must not block. `say` replaces the
+  // log. `on_over` is called before clients learn of the end, `on_end` once all
+  // files are written, and `on_dismissed` once no client is waited for.
   absl::AnyInvocable<void(LogLevel, const std::string&)> say = {};
   absl::AnyInvocable<void()> on_over = {};
   absl::AnyInvocable<void(const v1::RunStatus&)> on_end = {};
@@ -66,6 +72,11 @@ class BasicDriver : public RunDriver {
                         std::shared_ptr<SessionSink> sink) override;
   void Receive(SessionId session, v1::ClientMessage message) override;
   void CloseSession(SessionId session, const absl::Status& why) override;
+  // By default, both refuse the transfer.
+  void OpenDownload(const v1::DownloadRequest& request, DownloadReady ready,
+                    BreakOff break_off) override;
+  void OpenUpload(const v1::TransferHeader& header, UploadReady ready,
+                  BreakOff break_off) override;
 
  protected:
   // `store` is null for a run without a folder.
@@ -91,15 +102,15 @@ class BasicDriver : public RunDriver {
   virtual void Bring(RunEvent event) = 0;
   // Called once, after all that was posted before Start.
   virtual void OnStart() {}
-  // How many rounds are over, of this start and those before.
-  virtual int64_t RoundsOver(const v1::RunStatus& status) const = 0;
 
   void Perform(effect::Send& e);
   void Perform(effect::EndSession& e);
   void Perform(effect::SetTimer& e);
   void Perform(effect::StatusChanged& e);
-  void Perform(effect::Say& e);
+  void Perform(effect::Say& e) { Say(e.level, e.text); }
+  void Perform(effect::EndRun& e);  // For a run without files of its own.
   void Perform(effect::Dismissed& e);
+  void Say(LogLevel level, const std::string& text);
 
   // A full disk fails no run. What there is no room for waits, and what comes
   // after it, each in its order; the run's kind sees to it that this is not

@@ -6,38 +6,32 @@
 #include <set>
 #include <utility>
 #include <variant>
-#include <vector>
 
+#include "common/base/clock.h"
 #include "server/run/run_events.h"
 
 namespace parley {
-
-// Of the effects of a step: tells each message whether another one follows it to
-// the same session.
-template <typename Effect>
-void MarkSendsAhead(std::vector<Effect>& effects) {
-  std::set<SessionId> followed;
-  for (auto it = effects.rbegin(); it != effects.rend(); ++it) {
-    auto* const send = std::get_if<effect::Send>(&*it);
-    if (send != nullptr) send->ahead = !followed.insert(send->session).second;
-  }
-}
 
 // An event that comes of another's effects waits until those are all done. Not
 // thread-safe.
 template <typename Event>
 class StepLoop {
  public:
-  // `step(Event)` steps the machine and performs what it wants done.
-  template <typename Step>
-  void Run(Event event, Step step) {
+  // Steps the machine and calls `perform` with each of its effects.
+  template <typename Machine, typename Perform>
+  void Run(Event event, Machine& machine, Clock& clock, Perform perform) {
     events_.push_back(std::move(event));
-    if (stepping_) return;  // the loop below, of a caller, takes it
-    stepping_ = true;
-    while (!events_.empty()) {
-      Event next = std::move(events_.front());
-      events_.pop_front();
-      step(std::move(next));
+    if (std::exchange(stepping_, true)) return;  // A caller's loop takes it.
+    for (; !events_.empty(); events_.pop_front()) {
+      auto effects = machine.Step(std::move(events_.front()), clock.Now());
+      // Marks each message that another one follows to the same session.
+      std::set<SessionId> followed;
+      for (auto it = effects.rbegin(); it != effects.rend(); ++it) {
+        if (auto* send = std::get_if<effect::Send>(&*it)) {
+          send->ahead = !followed.insert(send->session).second;
+        }
+      }
+      for (auto& effect : effects) std::visit(perform, effect);
     }
     stepping_ = false;
   }

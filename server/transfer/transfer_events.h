@@ -37,10 +37,6 @@ struct TransferEnded {
   uint64_t staged = 0;       // Verified bytes of an upload's update.
   uint64_t bytes_moved = 0;  // Bytes on the wire, for the metrics.
 };
-// The transport gave up a transfer before it was answered.
-struct TransferCancelled {
-  TransferId transfer;
-};
 // Answers effect::StageChunks. The fields are those of TransferEnded.
 struct ChunksStaged {
   UpdateId update;

@@ -40,7 +40,6 @@ const Client* TransferScheduler::Connected(const Lane& lane) const {
 }
 
 void TransferScheduler::Refuse(TransferId transfer, absl::Status why) {
-  unanswered_.erase(transfer);
   emit_(effect::AnswerTransfer{transfer, std::move(why)});
 }
 
@@ -58,7 +57,6 @@ void TransferScheduler::RequestDownload(Lane& lane, TransferId transfer,
   for (const v1::Payload& payload : task.payloads()) {
     lane.payloads.push_back(payload.name());
   }
-  unanswered_[transfer] = &lane;
   downloads_[lane.order] = &lane;
 }
 
@@ -88,7 +86,6 @@ void TransferScheduler::RequestUpload(Lane& lane, TransferId transfer) {
     SetTimer(lane, absl::InfiniteFuture());
     BeginUpload(lane);
   } else {  // The grant has expired.
-    unanswered_[transfer] = &lane;
     QueueUpload(lane);
   }
 }
@@ -115,7 +112,6 @@ void TransferScheduler::OpenStaging(Lane& lane) {
 
 void TransferScheduler::BeginUpload(Lane& lane) {
   if (lane.update == 0) OpenStaging(lane);
-  unanswered_.erase(lane.upload);
   lane.upload_runs = true;
   lane.granted_offset.reset();
   running_[lane.upload] = {/*upload=*/true, &lane};
@@ -154,20 +150,6 @@ void TransferScheduler::On(const event::TransferEnded& ended) {
   (upload ? lane->upload : lane->download) = 0;
   (upload ? lane->upload_runs : lane->download_runs) = false;
   if (upload) OnUploadEnded(*lane, ended.status, ended.staged);
-}
-
-void TransferScheduler::On(const event::TransferCancelled& cancelled) {
-  const auto node = unanswered_.extract(cancelled.transfer);
-  if (node.empty()) return;
-  Lane& lane = *node.mapped();
-  if (lane.download == cancelled.transfer) {
-    lane.download = 0;
-    downloads_.erase(lane.order);
-  } else {
-    lane.upload = 0;
-    WithdrawUpload(lane);
-    WantUpload(lane);
-  }
 }
 
 void TransferScheduler::On(const event::ChunksStaged& staged) {
@@ -324,7 +306,6 @@ void TransferScheduler::Pump() {
   }
   for (; free_downloads_ > 0 && !downloads_.empty(); --free_downloads_) {
     Lane& lane = *downloads_.extract(downloads_.begin()).mapped();
-    unanswered_.erase(lane.download);
     lane.download_runs = lane.download_began = true;
     running_[lane.download] = {/*upload=*/false, &lane};
     emit_(effect::AnswerTransfer{lane.download, absl::OkStatus(), 0,

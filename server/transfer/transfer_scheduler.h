@@ -100,7 +100,6 @@ class TransferScheduler {
   void WakeStarved();
 
   void On(const event::TransferEnded& ended);
-  void On(const event::TransferCancelled& cancelled);
   void On(const event::ChunksStaged& staged);
   // Handles expired timers and hands out free permits. Call it after each
   // event.
@@ -154,7 +153,6 @@ class TransferScheduler {
   std::map<std::pair<int, uint64_t>, Lane*> uploads_;
   std::map<uint64_t, Lane*> starved_;
   std::map<std::pair<absl::Time, uint64_t>, Lane*> timers_;
-  absl::flat_hash_map<TransferId, Lane*> unanswered_;
   absl::flat_hash_map<TransferId, Running> running_;
   absl::flat_hash_map<UpdateId, Lane*> staging_chunks_;
 };

@@ -93,7 +93,10 @@ inline std::vector<float> Numbers(const ParameterVector& model) {
 // Everything on the test's thread, in virtual time.
 class Bench {
  public:
-  explicit Bench(RoundDriverOptions options) {
+  explicit Bench(BasicDriverOptions basic,
+                 std::vector<v1::RoundOpened> script = {}) {
+    RoundDriverOptions options{std::move(basic)};
+    options.script = std::move(script);
     options.clock = &clock_;
     options.control = options.work = &executor_;
     options.on_round = [this](const RoundReport& report) {

@@ -50,7 +50,7 @@ TEST(RoundDriver, WritesWhatWasDone) {
     EXPECT_EQ(*status.Find("round")->AsInt64(), 2);
 
     // A replay of who counted makes the same model.
-    Bench again({.config = Config(2), .script = ReplayScript(run)});
+    Bench again({.config = Config(2)}, ReplayScript(run));
     for (const char* name : {"c", "b", "a"}) again.Join(name);
     again.Run();
     ASSERT_TRUE(again.end.has_value());

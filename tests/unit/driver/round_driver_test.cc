@@ -37,7 +37,7 @@ TEST(RoundDriver, ThreadsDoNotChangeABit) {
       const std::unique_ptr<Clock> clock = MakeRealClock();
       ThreadPool control(2), work(threads), transport(threads);
       std::vector<std::vector<std::string>> cohorts;
-      RoundDriverOptions options{.config = Config(5)};
+      RoundDriverOptions options{{.config = Config(5)}};
       options.clock = clock.get();
       options.control = &control;
       options.work = options.parallel = &work;

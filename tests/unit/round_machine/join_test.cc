@@ -486,7 +486,6 @@ TEST(Join, UnknownSessionsAndTransfersDoNoHarm) {
   world.Step(event::MessageReceived{99, {}});
   world.Step(event::SessionClosed{99, absl::OkStatus()});
   world.Step(event::TransferEnded{99, absl::OkStatus(), 1, 1});
-  world.Step(event::TransferCancelled{99});
   world.Step(event::Aggregated{absl::OkStatus(), 1});
   world.Step(event::CentrallyEvaluated{absl::InternalError("x")});
   EXPECT_FALSE(world.end);

@@ -255,7 +255,7 @@ void RoundWorld::End(TransferId transfer, absl::Status status,
                      uint64_t staged) {
   const auto it = running_.find(transfer);
   if (it == running_.end()) {
-    if (asked_.erase(transfer) > 0) Step(event::TransferCancelled{transfer});
+    if (asked_.contains(transfer)) abandoned_.insert(transfer);
     return;
   }
   if (it->second.up) {
@@ -349,12 +349,18 @@ void RoundWorld::On(const effect::AnswerTransfer& e) {
       EXPECT_NE(other.update, e.update) << "two uploads of one update";
     }
   }
+  // The driver learns that the transport has gone when it admits the transfer.
+  if (abandoned_.contains(e.transfer)) {
+    return queue_.push_back(event::TransferEnded{
+        e.transfer, absl::CancelledError(), up ? e.offset : 0});
+  }
   running_[e.transfer] = {up, name, e.update};
   EXPECT_LE(running(up), config_.limits().transfers());
 }
 
 void RoundWorld::On(const effect::CancelTransfer& e) {
   if (keep_log) absl::StrAppend(&log, e.transfer, "\n");
+  if (abandoned_.contains(e.transfer)) return;
   const auto it = running_.find(e.transfer);
   ASSERT_TRUE(it != running_.end()) << e.transfer;
   if (!answers_cancelled) return;

@@ -166,6 +166,7 @@ class RoundWorld {
   SessionId last_session_ = 0;
   TransferId last_transfer_ = 0;
   std::map<TransferId, std::pair<bool, std::string>> asked_;
+  std::set<TransferId> abandoned_;
   std::map<TransferId, Running> running_;
   std::map<UpdateId, Staged> staged_;
   std::set<UpdateId> known_updates_;
