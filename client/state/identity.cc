@@ -39,9 +39,10 @@ std::string NewName() {
 absl::Status CheckClientName(absl::string_view name) {
   if (name.empty() || name.size() > kMaxName ||
       !std::all_of(name.begin(), name.end(), IsNameCharacter)) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        "\"", name.substr(0, kMaxName), "\" is no client name: 1 to ", kMaxName,
-        " letters, digits, dots, dashes and underscores"));
+    return absl::InvalidArgumentError(
+        absl::StrCat("\"", name.substr(0, kMaxName),
+                     "\" is not a valid client name: expected 1 to ", kMaxName,
+                     " letters, digits, dots, dashes and underscores"));
   }
   return absl::OkStatus();
 }

@@ -67,22 +67,23 @@ absl::Status LocalTensors::Read() {
   Head head;
   std::string magic(kMagic.size(), '\0');
   const uint64_t begin = magic.size() + sizeof(head);
-  if (file->size() < begin) return Refused("is cut short");
+  if (file->size() < begin) return Refused("is truncated");
   PARLEY_RETURN_IF_ERROR(file->Read(0, magic.data(), magic.size()));
-  if (magic != kMagic) return Refused("begins as no such file of this version");
+  if (magic != kMagic)
+    return Refused("is not a client state file of a supported version");
   PARLEY_RETURN_IF_ERROR(
       file->Read(magic.size(), reinterpret_cast<char*>(&head), sizeof(head)));
   if (head.run_id != options_.run_id || head.spec_hash != options_.spec_hash) {
-    return Refused("is of another run or model");
+    return Refused("belongs to another run or model");
   }
   if (head.round < 1 || head.bytes != bytes ||
       file->size() != begin + 2 * bytes) {
-    return Refused("has a wrong size or round");
+    return Refused("has an invalid size or round number");
   }
   PARLEY_RETURN_IF_ERROR(file->Read(begin, before_.data(), bytes));
   PARLEY_RETURN_IF_ERROR(file->Read(begin + bytes, latest_.data(), bytes));
   if (head.checksum != ChecksumOf(head, BytesOf(before_), BytesOf(latest_))) {
-    return Refused("is damaged: its checksum is wrong");
+    return Refused("is damaged: checksum mismatch");
   }
   round_ = head.round;
   return absl::OkStatus();
@@ -121,8 +122,8 @@ absl::Status LocalTensors::Write(int64_t round, const ParameterVector& before,
 absl::Status LocalTensors::Refused(absl::string_view what) const {
   return absl::FailedPreconditionError(absl::StrCat(
       options_.path, " ", what,
-      "; it keeps this client's LOCAL tensors of the run: bring back a whole "
-      "copy, or remove it to start them from zeros"));
+      "; the file holds this client's LOCAL tensors for the run: restore it "
+      "from a backup, or delete it to reset them to zero"));
 }
 
 }  // namespace parley

@@ -1,5 +1,5 @@
-// Vectors that tasks have done with, for the next ones: memory that is new has
-// to be faulted in and cleared, which takes longer than a download fills it.
+// Reuses the vectors of finished tasks, because faulting in and clearing new
+// memory takes longer than filling it from a download.
 #ifndef PARLEY_CLIENT_TASKS_SPARE_VECTORS_H_
 #define PARLEY_CLIENT_TASKS_SPARE_VECTORS_H_
 
@@ -12,14 +12,14 @@
 
 namespace parley {
 
-// It frees all that it keeps before it makes a new one, so that there is never
-// more memory than tasks have held at once. Thread-safe.
+// Frees all kept vectors before it allocates a new one, so it never raises the
+// peak memory of the tasks. Thread-safe.
 class SpareVectors {
  public:
-  // One for all who hold it now, as the simulator's many clients do.
+  // Returns the instance that the process's clients currently share.
   static std::shared_ptr<SpareVectors> Shared();
 
-  // Its numbers are unspecified.
+  // Returns a vector with unspecified contents.
   ParameterVector Take(DType dtype, int64_t elements);
   void Keep(ParameterVector vector);
 

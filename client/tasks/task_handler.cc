@@ -30,8 +30,8 @@ absl::StatusOr<TaskHandler> FindTaskHandler(const v1::Task& task) {
     if (row.kind == task.kind() && row.payloads == names) return row.handler;
   }
   return absl::InvalidArgumentError(
-      absl::StrCat("the task's payloads are {", absl::StrJoin(names, ", "),
-                   "}, for which this client has no handler"));
+      absl::StrCat("this client does not support a task with the payloads {",
+                   absl::StrJoin(names, ", "), "}"));
 }
 
 }  // namespace parley

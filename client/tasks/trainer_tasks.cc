@@ -58,9 +58,9 @@ std::optional<int64_t> MakeUpdate(const ParameterSpec& spec,
 absl::StatusOr<v1::UpdateReady> ToMessage(const TrainResult& result) {
   v1::UpdateReady message;
   if (!std::isfinite(result.examples) || result.examples <= 0) {
-    return absl::InternalError(absl::StrCat(
-        "the trainer says that ", result.examples,
-        " examples are behind its result; it must be a number > 0"));
+    return absl::InternalError(
+        absl::StrCat("the trainer reported ", result.examples,
+                     " examples; expected a finite number above 0"));
   }
   message.set_weight(result.examples);
   message.set_local_steps(result.local_steps);
@@ -122,7 +122,7 @@ absl::StatusOr<TaskOutput> HandleTraining(TaskInput& input) {
   ParameterVector local(bench.spec.dtype(), bench.local.latest().elements());
   if (!MakeUpdate(bench.spec, base, trained, local)) {
     return absl::InternalError(
-        "training diverged: parameters are infinite or not numbers; a smaller "
+        "training diverged: the parameters contain NaN or infinity; a smaller "
         "step size may help");
   }
   if (local.elements() > 0) {

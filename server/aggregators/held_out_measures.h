@@ -1,4 +1,4 @@
-// What clients found on their held-out rows beside means, merged as it comes.
+// Merges the measures that clients computed on their held-out rows.
 #ifndef PARLEY_SERVER_AGGREGATORS_HELD_OUT_MEASURES_H_
 #define PARLEY_SERVER_AGGREGATORS_HELD_OUT_MEASURES_H_
 
@@ -16,17 +16,17 @@
 
 namespace parley {
 
-// The same in whatever order clients answer. Not thread-safe.
+// The result does not depend on the order of the clients. Not thread-safe.
 class HeldOutMeasures {
  public:
-  // One client's, as ModelMeasures::ToBytes wrote them: adds what follows from
-  // them to its `scalars`, as far as it has not sent that itself. Those of a
-  // custom model are passed over, as nobody here knows its classes.
-  // InvalidArgument: not of the run's model; then nothing has changed.
+  // Merges one client's ModelMeasures::ToBytes, and adds its measures to
+  // `scalars` without overwriting any. Ignores the measures of a custom model,
+  // whose classes are unknown. Returns InvalidArgument and changes nothing if
+  // the bytes do not match the model.
   absl::Status Take(const v1::Model& model, absl::string_view bytes,
                     google::protobuf::Map<std::string, double>* scalars);
 
-  // Over all rows of those that sent some; else empty.
+  // These cover the rows of all merged clients, and are empty without any.
   std::map<std::string, double> Numbers() const { return sum_.Numbers(); }
   std::vector<int64_t> confusion() const { return sum_.confusion(); }
 

@@ -17,25 +17,24 @@
 
 namespace parley {
 
-// So many pending updates are worth a pass over the sum: it is the sum, in
-// float64, that costs memory traffic.
+// Pending updates per pass over the float64 sum, which dominates memory
+// traffic.
 inline constexpr size_t kFoldAtOnce = 4;
 
-// Accumulate each counted update in cohort order, Settle now and then, Report,
-// which empties it for the next round. An update's numbers must stay in place
-// until the next Settle, Report or Reset; a round whose updates all do needs no
-// sum at all. Memory: at most one float64 array of the spec's elements, kept
-// from round to round. Thread-compatible; borrows strategy and executor.
+// Accumulate each counted update in cohort order, and then call Report. An
+// update's data must stay valid until the next Settle, Report or Reset. Holds
+// at most one float64 array of the model's size, which it keeps between rounds.
+// Thread-compatible; borrows the strategy and the executor.
 //
 // The result does not depend on when Settle is called: each element's terms are
 // added in the order accumulated.
 //
 // Tensors of rule COPY take the value of the first update, whatever the
-// strategy; this class alone sees to that.
+// strategy.
 class StrategyAggregator final
     : public Aggregator<MergeRule, int64_t, absl::Span<double>> {
  public:
-  // `spec` has no LOCAL tensors. A null executor: all on the caller's thread.
+  // `spec` has no LOCAL tensors. If `executor` is null, no threads are used.
   StrategyAggregator(const Strategy* strategy, const ParameterSpec& spec,
                      Executor* executor);
 
@@ -45,8 +44,7 @@ class StrategyAggregator final
   // Never fails: staging has checked the numbers.
   absl::Status Accumulate(const Contribution& contribution) override;
 
-  // False: the strategy combines all updates at once, so that there is no
-  // Settle.
+  // Returns false if the strategy needs all updates at once, without Settle.
   bool settles() const { return strategy_->combiner() == nullptr; }
   // Folds the pending updates into the sum.
   void Settle();
@@ -55,10 +53,9 @@ class StrategyAggregator final
   // rounding.
   void Merge(Aggregator& other) override;
 
-  // Hands the aggregate out by range, in parallel, each element once: `change`
-  // is what the strategy made of the elements from `begin` on of MEAN tensors,
-  // and the first client's value for COPY tensors. Afterwards it is empty.
-  // count() > 0.
+  // Calls `take` in parallel for disjoint ranges that start at `begin`.
+  // `change` is the aggregate of MEAN tensors, or the first client's value of
+  // COPY tensors. Requires count() > 0, and leaves the aggregator empty.
   void Report(absl::FunctionRef<void(MergeRule rule, int64_t begin,
                                      absl::Span<double> change)>
                   take) override;
@@ -95,7 +92,7 @@ class StrategyAggregator final
   const int64_t elements_;
   std::vector<Segment> segments_;
 
-  // Made when first needed; all zero while no update is settled.
+  // Allocated on demand; all zero while no update is settled.
   std::optional<ParameterVector> sum_;
   double weight_ = 0;
   int64_t count_ = 0;

@@ -1,5 +1,5 @@
-// How a coordinator is reached: what it leaves in its folder for those who look
-// for it, and for the next one there.
+// The file in which a coordinator records its address and guards, for the
+// command-line tools and for the next coordinator in the same folder.
 #ifndef PARLEY_SERVER_HOST_ENDPOINT_H_
 #define PARLEY_SERVER_HOST_ENDPOINT_H_
 
@@ -10,31 +10,29 @@
 
 namespace parley {
 
-// A socket for the folder's owner, while the coordinator runs: the Admin
-// service, without TLS.
+// Serves the Admin service to the folder's owner, without TLS.
 inline constexpr char kAdminSocket[] = "admin.socket";
 
 // The file outlives the coordinator.
 inline constexpr char kEndpointFile[] = "endpoint.json";
 
-// What a coordinator was told, as flags of its command line. Files are named by
-// absolute paths.
+// A coordinator's command-line flags. All paths are absolute.
 struct Endpoint {
-  std::string listen;  // with the port that it got
-  std::string http;    // the live view; empty: none
+  std::string listen;  // With the port that was actually bound.
+  std::string http;    // The live page's address, if any.
   std::string http_token;
   std::string tls_ca, tls_cert, tls_key, tls_crl;
   std::string policy, audit, data_root;
   bool insecure = false;
 
-  // " --listen HOST:PORT --tls-ca FILE ...", to be typed into a shell.
+  // Returns " --listen HOST:PORT --tls-ca FILE ...", quoted for a shell.
   std::string Flags() const;
 };
 
-// Any code of the file system.
+// Returns the file system's errors.
 absl::Status WriteEndpoint(const std::string& folder, Endpoint endpoint);
 
-// NotFound: no coordinator has left one. InvalidArgument: it is damaged.
+// Returns NotFound if there is no file, and InvalidArgument if it is damaged.
 absl::StatusOr<Endpoint> ReadEndpoint(const std::string& folder);
 
 }  // namespace parley

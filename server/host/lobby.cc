@@ -79,7 +79,8 @@ const Guest* Lobby::Hear(SessionId id, v1::ClientMessage message,
   } else if (waits) {
     return nullptr;  // whatever it is, it is for no run
   } else if (!message.has_register_()) {
-    SendAway(id, Farewell("the first message has to be Register", false),
+    SendAway(id,
+             Farewell("the first message of a session must be Register", false),
              absl::FailedPreconditionError("not registered"), out);
   } else {
     guest.hello = std::move(message);
@@ -93,8 +94,9 @@ void Lobby::Admit(SessionId id, Guest& guest, absl::Time now, Answers* out) {
   absl::Status wrong = CheckIdentity(hello, guest.peer.certificate_name);
   if (const size_t bytes = guest.hello.ByteSizeLong();
       wrong.ok() && bytes > kMaxHelloBytes) {
-    wrong = absl::InvalidArgumentError(absl::StrCat(
-        "a Register of ", bytes, " bytes; it may have ", kMaxHelloBytes));
+    wrong = absl::InvalidArgumentError(
+        absl::StrCat("the Register message has ", bytes,
+                     " bytes; the maximum is ", kMaxHelloBytes));
   }
   const std::string place = PlaceOf(guest.hello);
   const auto known = places_.find(place);
@@ -104,8 +106,10 @@ void Lobby::Admit(SessionId id, Guest& guest, absl::Time now, Answers* out) {
     wrong = NameTaken(hello.name());
   }
   if (wrong.ok() && known == places_.end() && places_.size() >= max_guests_) {
-    wrong = absl::ResourceExhaustedError(absl::StrCat(
-        max_guests_, " clients wait for a run already (--max-clients)"));
+    wrong = absl::ResourceExhaustedError(
+        absl::StrCat(max_guests_,
+                     " clients are already waiting for a run, which is the "
+                     "limit (--max-clients)"));
   }
   if (!wrong.ok()) {
     const bool retry =
@@ -113,8 +117,12 @@ void Lobby::Admit(SessionId id, Guest& guest, absl::Time now, Answers* out) {
     return SendAway(id, Farewell(wrong.message(), retry), wrong, out);
   }
   if (known != places_.end()) {
-    SendAway(known->second, Farewell("a later session took its place", true),
-             absl::AbortedError("a later session took its place"), out);
+    SendAway(
+        known->second,
+        Farewell("a newer session of the same client replaced this one", true),
+        absl::AbortedError(
+            "a newer session of the same client replaced this one"),
+        out);
   }
   table_.Register(*table_.Find(id), hello.name());
   places_[place] = id;
@@ -182,8 +190,11 @@ void Lobby::Tell(SessionId id, absl::string_view text, Answers* out) const {
 
 void Lobby::Tick(absl::Time now, Answers* out) {
   while (const auto id = table_.NextSilent(now)) {
-    SendAway(*id, Farewell("no Register came", true),
-             absl::DeadlineExceededError("no Register came"), out);
+    SendAway(*id,
+             Farewell("timed out waiting for the client to register", true),
+             absl::DeadlineExceededError(
+                 "timed out waiting for the client to register"),
+             out);
   }
 }
 

@@ -46,8 +46,7 @@ std::string ReadSubmitter(const std::string& folder) {
   const absl::StatusOr<std::string> text = read();
   if (text.ok()) return std::string(absl::StripSuffix(*text, "\n"));
   if (!absl::IsNotFound(text.status())) {
-    LogWarning("it is not known who submitted a run: ",
-               text.status().message());
+    LogWarning("cannot read who submitted a run: ", text.status().message());
   }
   return "";
 }
@@ -72,7 +71,7 @@ absl::StatusOr<std::unique_ptr<QueueFolder>> QueueFolder::Open(
   absl::StatusOr<std::unique_ptr<FolderLock>> lock = FolderLock::Take(path);
   if (absl::IsFailedPrecondition(lock.status())) {
     return absl::FailedPreconditionError(
-        absl::StrCat("another coordinator has its queue in ", path, " (",
+        absl::StrCat("another coordinator is using the queue in ", path, " (",
                      lock.status().message(), ")"));
   }
   PARLEY_RETURN_IF_ERROR(lock.status());
@@ -95,7 +94,8 @@ absl::StatusOr<std::vector<v1::RunConfig>> QueueFolder::Unfinished() {
   for (absl::string_view name : absl::StrSplit(text, '\n', absl::SkipEmpty())) {
     const std::string folder = FolderOf(std::string(name));
     if (absl::StrContains(name, '/')) {
-      return file->Invalid(absl::StrCat("\"", name, "\" is no run's folder"));
+      return file->Invalid(
+          absl::StrCat("\"", name, "\" is not a valid run folder name"));
     }
     if (SaysOver(folder)) {
       if (!HasStatus(folder)) to_complete_.emplace_back(name);
@@ -105,13 +105,13 @@ absl::StatusOr<std::vector<v1::RunConfig>> QueueFolder::Unfinished() {
         LoadRunFile(absl::StrCat(folder, "/", kRunFile));
     if (config.ok() && config->name() != name) {
       config = absl::InvalidArgumentError(
-          absl::StrCat("its run.textproto is of ", config->name()));
+          absl::StrCat("its run.textproto belongs to run ", config->name()));
     }
     if (config.ok()) {
       runs.push_back(*std::move(config));
     } else {
-      LogWarning("passed over ", folder, ": ", config.status().message(),
-                 "; it stays in the queue until its line is taken out of ",
+      LogWarning("skipping ", folder, ": ", config.status().message(),
+                 "; the run stays queued until you remove its line from ",
                  path);
       passed_over_.emplace_back(name);
     }
@@ -137,9 +137,9 @@ absl::Status QueueFolder::Add(
     const std::string& submitted_by) const {
   const std::string submitted = run->config.name();
   if (submitted.size() > kMaxName) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("name is \"", submitted, "\": must have at most ",
-                     kMaxName, " characters in a queue, which adds a number"));
+    return absl::InvalidArgumentError(absl::StrCat(
+        "name is \"", submitted, "\": must have at most ", kMaxName,
+        " characters, because the queue appends a number"));
   }
   std::vector<std::string> passed_over;  // folders that somebody removed
   std::string folder, name;

@@ -70,52 +70,57 @@ bool EndedWithModel(const std::string& folder) {
 // When the run's first model comes.
 std::string FirstModel(const v1::RunConfig& config) {
   const int64_t every = config.checkpoints().every();
-  if (every == 0) return "it comes at the end, as checkpoints.every is 0";
-  return absl::StrCat("the first one comes after round ", every,
+  if (every == 0)
+    return "the model is written when the run ends, because checkpoints.every "
+           "is 0";
+  return absl::StrCat("the first checkpoint is written after round ", every,
                       " (checkpoints.every), or after a minute of rounds");
 }
 
 std::string FirstBest(const v1::RunConfig& config) {
   const v1::Evaluation& evaluation = config.evaluation();
   if (config.checkpoints().has_best() && !config.checkpoints().best()) {
-    return "none is kept, as checkpoints.best is false";
+    return "no best model is kept, because checkpoints.best is false";
   }
   if (!evaluation.central() && !evaluation.federated()) {
-    return "nothing tells which one it is, as its rounds are not evaluated";
+    return "no best model is kept, because the run has no evaluation";
   }
   return absl::StrCat(
-      "it comes after the first round that is evaluated (evaluation.every is ",
-      evaluation.every(), "); of a model over 64 MiB only with ",
+      "the file is written after the first evaluated round (evaluation.every "
+      "is ",
+      evaluation.every(), "); models over 64 MiB require ",
       "checkpoints { best: true }");
 }
 
 // What there is instead of a file that is not there, and when it comes.
 std::string WhyMissing(const std::string& folder, v1::RunFile file) {
   if (!IsThere(folder, kJournalFile)) {
-    return IsThere(folder, kStatusFile) ? "the run ended before it began"
-                                        : "the run has not begun yet";
+    return IsThere(folder, kStatusFile) ? "the run ended before it started"
+                                        : "the run has not started yet";
   }
   const bool over = IsThere(folder, kStatusFile);
   const auto config = LoadRunFile(absl::StrCat(folder, "/", kRunFile));
   const bool gossip = config.ok() && config->has_gossip();
   switch (file) {
     case v1::RUN_FILE_METRICS:
-      return over ? "the run ended before its first round was over"
-                  : "the first line comes when round 1 is over";
+      return over ? "the run ended before completing its first round"
+                  : "the first line is written when round 1 completes";
     case v1::RUN_FILE_MODEL:
-      if (gossip) return "the peers of a gossip run have their models";
-      if (over) return "the run ended before its first round was over";
-      return config.ok() ? FirstModel(*config) : "it comes with a checkpoint";
+      if (gossip) return "in a gossip run, each peer keeps its own model";
+      if (over) return "the run ended before completing its first round";
+      return config.ok() ? FirstModel(*config)
+                         : "the model is written with the first checkpoint";
     case v1::RUN_FILE_BEST_MODEL:
-      if (gossip) return "the peers of a gossip run have their models";
-      return config.ok() ? FirstBest(*config)
-                         : "it comes after the first round that is evaluated";
+      if (gossip) return "in a gossip run, each peer keeps its own model";
+      return config.ok()
+                 ? FirstBest(*config)
+                 : "the file is written after the first evaluated round";
     case v1::RUN_FILE_REPORT:
-      return "it comes when the run is over";
+      return "the report is written when the run ends";
     case v1::RUN_FILE_EXPORTED:
-      return "the run's model is not an exported one";
+      return "the run does not use an exported model";
     default:
-      return "the coordinator that ran it wrote none";
+      return "the run's coordinator did not write this file";
   }
 }
 
@@ -125,9 +130,9 @@ absl::StatusOr<std::unique_ptr<RunFileReader>> RunFileReader::Open(
     const std::string& folder, v1::RunFile file, uint64_t offset) {
   PARLEY_ASSIGN_OR_RETURN(const Form form, FormOf(file));
   if (offset > 0 && !form.grows && !form.stays) {
-    return absl::InvalidArgumentError(
-        absl::StrCat(form.name, " is replaced, and does not grow: it is read ",
-                     "from its beginning, offset 0"));
+    return absl::InvalidArgumentError(absl::StrCat(
+        form.name,
+        " is not an append-only file, so it must be read from offset 0"));
   }
   if (!IsThere(folder, kRunFile)) {
     return absl::NotFoundError(absl::StrCat("there is no run in ", folder));
@@ -155,9 +160,9 @@ absl::Status RunFileReader::OpenPlain(const std::string& path, bool grows,
   }
   at_ = offset;
   if (at_ <= end_) return absl::OkStatus();
-  return absl::OutOfRangeError(
-      absl::StrCat(path, " has ", end_, " bytes, fewer than the offset ",
-                   offset, ": it was begun anew, and is read so"));
+  return absl::OutOfRangeError(absl::StrCat(
+      path, " has ", end_, " bytes, fewer than the offset ", offset,
+      ": the file was restarted; read it again from the beginning"));
 }
 
 absl::Status RunFileReader::OpenCheckpoint(const std::string& path) {

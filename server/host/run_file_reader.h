@@ -1,4 +1,4 @@
-// A run's files as they are sent to people elsewhere.
+// Reads the files of a run for remote users.
 #ifndef PARLEY_SERVER_HOST_RUN_FILE_READER_H_
 #define PARLEY_SERVER_HOST_RUN_FILE_READER_H_
 
@@ -15,22 +15,21 @@
 
 namespace parley {
 
-// A file as it is when it is opened; of one that grows, the whole lines. Blocks
-// on the disk. Thread-compatible.
+// Reads a file as it was when opened; of an append-only file, only the complete
+// lines. Its calls block on the disk. Thread-compatible.
 class RunFileReader {
  public:
   static constexpr uint64_t kPiece = 256 << 10;  // bytes
 
-  // Of the run in `folder`, from `offset` on. The model is the latest one: a
-  // checkpoint's, while that is newer than model.safetensors. Symbolic links in
-  // the folder are not followed.
-  // NotFound: there is no such run; or no such file, and when it comes.
-  // OutOfRange: the file is shorter, for it was begun anew. InvalidArgument: an
-  // unknown file, or an offset in one that does not grow.
+  // Opens a file of the run in `folder` at `offset`, without following symbolic
+  // links. The model comes from a checkpoint if that is newer than
+  // model.safetensors. Returns NotFound if the run or file does not exist,
+  // OutOfRange if the file is shorter than `offset`, and InvalidArgument for an
+  // unknown file or an offset in one that is not append-only.
   static absl::StatusOr<std::unique_ptr<RunFileReader>> Open(
       const std::string& folder, v1::RunFile file, uint64_t offset);
 
-  // At most kPiece bytes, the next ones; none: that was all.
+  // Returns up to kPiece bytes, or an empty string at the end.
   absl::StatusOr<std::string> Next();
 
  private:
@@ -39,11 +38,11 @@ class RunFileReader {
   absl::Status OpenCheckpoint(const std::string& path);
   absl::Status OpenModel(const std::string& folder);
 
-  std::string head_;                   // goes before the file's bytes
-  size_t head_sent_ = 0;               // of it
-  std::unique_ptr<FileReader> plain_;  // one of the two
+  std::string head_;                   // Precedes the file's bytes.
+  size_t head_sent_ = 0;               // Bytes of head_.
+  std::unique_ptr<FileReader> plain_;  // Either this or checkpoint_ is set.
   std::unique_ptr<CheckpointReader> checkpoint_;
-  uint64_t at_ = 0, end_ = 0;  // of the file
+  uint64_t at_ = 0, end_ = 0;  // Offsets in the file.
 };
 
 }  // namespace parley

@@ -22,7 +22,8 @@ namespace {
 
 v1::Goodbye OverGoodbye(const std::string& name, const v1::RunStatus& status) {
   v1::Goodbye goodbye;
-  goodbye.set_reason(absl::StrCat("run ", name, " is over: ", status.detail()));
+  goodbye.set_reason(
+      absl::StrCat("run ", name, " has ended: ", status.detail()));
   goodbye.set_run_over(status.state() == v1::FINISHED);
   goodbye.set_more_runs(true);
   return goodbye;
@@ -182,7 +183,7 @@ void RunHost::HandOver(const RunPtr& run, const effect::HandOver& surveyed) {
     if (!IsDiskFull(made.status())) {
       return survey->Abort(std::string(made.status().message()));
     }
-    run->awaits = absl::StrCat("waiting for room on the disk of ", run->folder);
+    run->awaits = absl::StrCat("waiting for disk space in ", run->folder);
     return AwaitRoom([this, run, surveyed] { HandOver(run, surveyed); });
   }
   (*made)->Watch([this, run = run.get()](const v1::RunStatus& status) {
@@ -220,7 +221,7 @@ SessionId RunHost::OpenSession(PeerIdentity peer,
     id = ++last_session_;
     if (closed_) {
       v1::Goodbye goodbye;
-      goodbye.set_reason("the coordinator ends");
+      goodbye.set_reason("the coordinator is shutting down");
       goodbye.set_retry(true);
       out.SendAway(std::move(sink), goodbye,
                    absl::UnavailableError(goodbye.reason()));
@@ -279,8 +280,8 @@ bool RunHost::Place(SessionId id, Answers* out) {
   const RunPtr run = Find(hello.run());
   if (run == nullptr) {
     v1::Goodbye goodbye;
-    goodbye.set_reason(
-        absl::StrCat("there is no run '", Printable(hello.run()), "' here"));
+    goodbye.set_reason(absl::StrCat("this coordinator has no run '",
+                                    Printable(hello.run()), "'"));
     goodbye.set_more_runs(true);
     lobby_.SendAway(id, std::move(goodbye),
                     absl::NotFoundError("there is no such run"), out);
@@ -385,7 +386,8 @@ RunHost::RunPtr RunHost::Find(const std::string& name) {
 
 std::string RunHost::WaitsFor(const Guest& guest) {
   const std::string& name = guest.hello.run();
-  if (!name.empty()) return absl::StrCat("waits for run ", name, " to go on");
+  if (!name.empty())
+    return absl::StrCat("waiting for run ", name, " to resume");
   const v1::Register& client = guest.hello.register_();
   int active = 0, queued = 0, others = 0;
   for (const RunPtr& run : runs_) {
@@ -395,10 +397,9 @@ std::string RunHost::WaitsFor(const Guest& guest) {
                                                                      : others);
   }
   return absl::StrCat(
-      "waits for a run: ", active, " go on, ", queued, " are queued",
+      "waiting for a run: ", active, " active, ", queued, " queued",
       others == 0 ? ""
-                  : absl::StrCat("; ", others, " more ask",
-                                 others == 1 ? "s" : "", " for other clients"));
+                  : absl::StrCat(", ", others, " restricted to other clients"));
 }
 
 void RunHost::PlaceAll(Answers* out) {

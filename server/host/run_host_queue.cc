@@ -133,17 +133,18 @@ absl::StatusOr<v1::SubmitReply> RunHost::Enqueue(
     const v1::SubmitRequest& request) {
   if (!has_queue()) {
     return absl::FailedPreconditionError(
-        "this coordinator has one run and no queue: start one with "
+        "this coordinator does not accept submitted runs; start it with "
         "parley-server --queue");
   }
   {
     MutexLock lock(mu_);
-    if (closed_) return absl::UnavailableError("the coordinator ends");
+    if (closed_)
+      return absl::UnavailableError("the coordinator is shutting down");
     if (std::count_if(runs_.begin(), runs_.end(), [](const RunPtr& run) {
           return run->stage == Stage::kQueued;
         }) >= kMaxQueued) {
       return absl::ResourceExhaustedError(
-          absl::StrCat(kMaxQueued, " runs are queued, and no more can be"));
+          absl::StrCat("the queue is full: ", kMaxQueued, " runs are waiting"));
     }
   }
   if (!IsAbsolute(request.path()) || !IsAbsolute(request.folder())) {
@@ -236,7 +237,7 @@ void RunHost::BeginNext() {
       MutexLock lock(mu_);
       status = EndOf(next->status, v1::FAILED, std::string(begun.message()));
     }
-    LogError("run ", next->name, " cannot begin: ", begun.message());
+    LogError("run ", next->name, " cannot start: ", begun.message());
     if (options_.on_unstartable) options_.on_unstartable(status);
     // The folder may be another coordinator's meanwhile.
     if (absl::IsFailedPrecondition(begun)) {
@@ -250,7 +251,7 @@ void RunHost::BeginNext() {
 void RunHost::Postpone(const RunPtr& run, v1::RunConfig config,
                        const absl::Status& why) {
   const std::string awaits =
-      absl::StrCat("waiting for room on the disk of ", run->folder);
+      absl::StrCat("waiting for disk space in ", run->folder);
   v1::RunStatus stopped;
   {
     MutexLock lock(mu_);
@@ -306,7 +307,7 @@ absl::Status RunHost::Launch(const RunPtr& run) {
     address = address_;
   }
   PARLEY_RETURN_IF_ERROR(run->address->Write(address));
-  if (has_queue()) LogInfo("run ", run->name, " begins in ", run->folder);
+  if (has_queue()) LogInfo("run ", run->name, " is starting in ", run->folder);
   Answers out;
   {
     MutexLock lock(mu_);
@@ -331,7 +332,7 @@ void RunHost::OnOver(HostedRun* run) {
 }
 
 void RunHost::End(const RunPtr& run, v1::RunStatus status) {
-  LogInfo("run ", run->name, " is over: ", v1::RunState_Name(status.state()),
+  LogInfo("run ", run->name, " has ended: ", v1::RunState_Name(status.state()),
           ", ", status.detail(), "; ", status.round(), " rounds in ",
           status.seconds(), " s");
   Answers out;
@@ -362,7 +363,7 @@ void RunHost::SaveShorterQueue() {
   absl::Status saved = queue_->CompleteEnds();
   if (saved.ok()) saved = SaveQueue("");
   if (IsDiskFull(saved)) return AwaitRoom([this] { SaveShorterQueue(); });
-  if (!saved.ok()) LogError("the queue cannot be written: ", saved.message());
+  if (!saved.ok()) LogError("cannot save the queue: ", saved.message());
 }
 
 void RunHost::EndUnbegun(const RunPtr& run, v1::RunStatus status) {

@@ -26,9 +26,10 @@ absl::StatusOr<RunHost::RunPtr> RunHost::Chosen(const std::string& name) {
   }
   if (chosen != nullptr) return chosen;
   return absl::NotFoundError(
-      name.empty() ? "there is no run here yet"
-                   : absl::StrCat("there is no run \"", name,
-                                  "\" here; parley ls HOST:PORT lists them"));
+      name.empty()
+          ? "this coordinator has no runs yet"
+          : absl::StrCat("this coordinator has no run \"", name,
+                         "\"; list its runs with parley ls HOST:PORT"));
 }
 
 v1::RunStatus RunHost::StatusOf(const HostedRun& run) {
@@ -41,7 +42,7 @@ v1::RunStatus RunHost::StatusOf(const HostedRun& run) {
       if (other.get() == &run) break;
       before += other->stage != Stage::kOver;
     }
-    status.set_detail(absl::StrCat("queued, ", before, " before it"));
+    status.set_detail(absl::StrCat("queued, ", before, " ahead of it"));
   } else if (!HasEnded(status.state())) {
     const double since =
         absl::ToDoubleSeconds(options_.clock->Now() - run.told_at);
@@ -60,8 +61,9 @@ void RunHost::OnStatus(HostedRun* run, const v1::RunStatus& status) {
   const bool stuck = HostedRun::IsStuck(status);
   if (has_queue() && stuck != HostedRun::IsStuck(run->status) && !gone_) {
     if (stuck) {
-      LogWarning("run ", run->name,
-                 " waits, and the next one may begin: ", status.detail());
+      LogWarning(
+          "run ", run->name,
+          " is blocked, so the next queued run may start: ", status.detail());
     }
     setup_->Post([this] {
       BeginNext();

@@ -1,4 +1,4 @@
-// The model of the best round so far, in the run's folder.
+// Keeps the model of the best round so far in the run folder.
 #ifndef PARLEY_SERVER_OBSERVERS_BEST_MODEL_H_
 #define PARLEY_SERVER_OBSERVERS_BEST_MODEL_H_
 
@@ -17,44 +17,41 @@
 namespace parley {
 
 inline constexpr char kBestFile[] = "best.safetensors";
-// The best one of the last checkpoint, while there is a better one: a run that
-// is taken up again from there goes on with it.
+// The best model as of the last checkpoint, which a resumed run continues with.
 inline constexpr char kBestBeforeFile[] = "best-before.safetensors";
 
-// Notes of the file (FileNotes): kRoundNote, and how good it is: "parley_loss",
-// "parley_auc", ... for each measure of a run file.
+// The prefix of the file's notes that hold measures, as in "parley_auc".
 inline constexpr char kMeasureNotes[] = "parley_";
 
 struct BestRound {
-  int64_t round = 0;                         // none
-  std::map<std::string, double> found = {};  // finite
+  int64_t round = 0;                         // 0 if there is none.
+  std::map<std::string, double> found = {};  // All are finite.
   // The measure that ranks rounds first; null means the loss.
   const MeasureKind* by = nullptr;
 };
 
-// "round 12 (accuracy 0.9134)".
+// Returns a text such as "round 12 (accuracy 0.9134)".
 std::string ToText(const BestRound& best);
 
-// Whether the run keeps a best model, which is of `spec`.
+// Returns whether a run with a model of this spec keeps its best model.
 bool KeepsBest(const v1::RunConfig& config, const ParameterSpec& spec);
 
-// Take and best are for one thread, the rest for one at a time.
+// Call Take and best from one thread, and the others from one thread at a time.
 class BestModel {
  public:
-  // Goes on with what the folder has of the first `committed` rounds. `notes`
-  // go into the file. `by`: as BestRound.
+  // Resumes from the folder's best model of the first `committed` rounds.
+  // `notes` are written to the file, and `by` is as in BestRound.
   BestModel(std::string folder, int64_t committed, FileNotes notes = {},
             const MeasureKind* by = nullptr);
 
-  // Whether the round is the best so far.
+  // Records the round, and returns whether it is the best so far.
   bool Take(const RoundReport& report);
   const BestRound& best() const { return best_; }
 
-  // Any code of the file system. On the disk after Sync: a power failure before
-  // it costs rounds that are run again.
+  // Returns the file system's errors. The file is durable only after Sync.
   absl::Status Write(const BestRound& best, const ParameterSpec& spec,
                      const ParameterVector& model);
-  // Before a checkpoint, and once it is there.
+  // Call Sync before writing a checkpoint, and Settle afterwards.
   absl::Status Sync();
   void Settle();
 
@@ -62,7 +59,7 @@ class BestModel {
   const std::string path_, before_;
   const FileNotes notes_;
   BestRound best_;
-  bool kept_before_ = false;  // what the last checkpoint needs
+  bool kept_before_ = false;  // Whether kBestBeforeFile is up to date.
   bool synced_ = true;
 };
 

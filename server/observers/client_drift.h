@@ -1,4 +1,4 @@
-// How far the clients of one round went apart.
+// Measures how far the clients' models diverge within one round.
 #ifndef PARLEY_SERVER_OBSERVERS_CLIENT_DRIFT_H_
 #define PARLEY_SERVER_OBSERVERS_CLIENT_DRIFT_H_
 
@@ -13,19 +13,18 @@
 
 namespace parley {
 
-// Takes the updates of a round one after another, and keeps none of them: two
-// float64 models of memory. Thread-compatible.
+// Streams over the updates, using two float64 models of memory.
+// Thread-compatible.
 class ClientDrift {
  public:
-  // What the clients' own models are held against; empty: nothing.
+  // The clients' models are compared with `reference`, unless it is empty.
   explicit ClientDrift(std::vector<double> reference)
       : reference_(std::move(reference)) {}
 
-  // An update of a float64 model without COPY tensors; `model` is what it
-  // changes.
+  // Adds an update of `model`, which must be float64 without COPY tensors.
   void Add(const UpdateView& update, absl::Span<const double> model);
-  // "drift", "drift_share" and the "client_gap_..." of RoundReport::direction.
-  // Nothing where there was no update.
+  // Returns "drift", "drift_share" and "client_gap_*" for
+  // RoundReport::direction, or nothing if no update was added.
   std::map<std::string, double> Numbers() const;
   void Clear();
 

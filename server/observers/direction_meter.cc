@@ -27,7 +27,7 @@ constexpr MaxMarginOptions kClientMargin = {.tolerance = 1e-8,
                                             .max_epochs = 20000};
 constexpr double kFineTolerance = 1e-12;
 constexpr char kLeastAtZero[] =
-    "the loss is least at 0, which has no direction";
+    "the loss is minimized by the zero vector, which has no direction";
 
 // For a direction that is known already to be known better: some seconds.
 int64_t FineEpochs(const SignedRows& rows) {
@@ -84,7 +84,7 @@ absl::StatusOr<std::string> DirectionMeter::PrepareNext() {
     case Stage::kLoad:
       PARLEY_RETURN_IF_ERROR(Load());
       next_ = Stage::kReference;
-      return absl::StrCat("looks for the limit of centralized training on ",
+      return absl::StrCat("computing the limit of centralized training on ",
                           facts_.rows, " rows × ", facts_.features,
                           " features");
     case Stage::kReference:
@@ -93,7 +93,7 @@ absl::StatusOr<std::string> DirectionMeter::PrepareNext() {
       drift_ = std::make_unique<ClientDrift>(reference_);
       if (margin_ == 0) break;
       next_ = Stage::kSpread;
-      return absl::StrCat("finds the own directions of ", facts_.clients,
+      return absl::StrCat("computing the local directions of ", facts_.clients,
                           " clients");
     case Stage::kSpread:
       PARLEY_RETURN_IF_ERROR(MeasureSpread());
@@ -111,11 +111,11 @@ absl::StatusOr<std::string> DirectionMeter::PrepareNext() {
     return PrepareNext();
   }
   return absl::StrCat(
-      "begins centralized descent",
+      "starting centralized descent",
       options_.committed_rounds == 0
           ? ""
-          : absl::StrCat(", with the steps of ", options_.committed_rounds,
-                         " rounds again"));
+          : absl::StrCat(", repeating the steps of ", options_.committed_rounds,
+                         " completed rounds"));
 }
 
 absl::Status DirectionMeter::Load() {
@@ -149,7 +149,8 @@ absl::Status DirectionMeter::FindReference() {
   facts_.reference = "none";
   switch (found.verdict) {
     case Separability::kUndecided:
-      facts_.without = "whether the rows are separable was not found out";
+      facts_.without =
+          "the solver could not determine whether the rows are separable";
       return absl::OkStatus();
     case Separability::kSeparable:
       facts_.reference = "max-margin";
@@ -161,14 +162,14 @@ absl::Status DirectionMeter::FindReference() {
     case Separability::kNotSeparable:
       if (found.w.empty()) {
         facts_.without =
-            "the loss has no minimum, as a feature or a sum of some occurs "
-            "with one label alone";
+            "the loss has no minimum, because a feature or a combination of "
+            "features occurs with only one label";
         return absl::OkStatus();
       }
       if (loss_ != MarginLoss::kLogistic) {
         facts_.without =
-            "of rows that are not separable only the minimum of the LOGISTIC "
-            "loss is computed";
+            "for non-separable rows, the minimum is computed only for the "
+            "LOGISTIC loss";
         return absl::OkStatus();
       }
       if (Norm(found.w) == 0) {
@@ -191,7 +192,8 @@ absl::Status DirectionMeter::FindLeastSquares() {
   facts_.reference = "none";
   if (found.w.empty()) {
     facts_.verdict = "badly conditioned";
-    facts_.without = "the least-squares solution was not found to rounding";
+    facts_.without =
+        "the least-squares solution could not be computed to machine precision";
     return absl::OkStatus();
   }
   facts_.verdict = found.interpolates ? "fitted exactly by a linear model"
@@ -306,8 +308,8 @@ absl::Status DirectionMeter::Retake() {
   if (const auto lost = std::count_if(past.begin(), past.end(),
                                       [](const auto& p) { return !p; });
       lost > 0) {
-    LogWarning("direction_gap: the journal has lost ", lost,
-               " rounds; centralized descent goes on without their steps");
+    LogWarning("direction_gap: the journal is missing ", lost,
+               " rounds; centralized descent continues without their steps");
   }
   std::map<std::string, double> values;
   for (size_t i = 0; i < past.size(); ++i) {
@@ -327,8 +329,8 @@ absl::Status DirectionMeter::WriteFacts() {
     PARLEY_ASSIGN_OR_RETURN(const DirectionFacts before, ReadDirection(path));
     if (before.start_hash != facts_.start_hash) {
       return absl::FailedPreconditionError(
-          "the model that the run started from is not what it was then: bring "
-          "the file or the run back that `start` names");
+          "the initial model has changed since the run started; restore the "
+          "file or run that `start` names");
     }
   }
   return ReplaceFile(path, ToJsonText(facts_));
@@ -374,7 +376,7 @@ void DirectionMeter::Observe(int64_t round, const UpdateView& update,
 absl::StatusOr<std::map<std::string, double>> DirectionMeter::Measure(
     const ParameterVector& model) {
   PARLEY_RETURN_IF_ERROR(CatchUp());
-  if (cancelled_) return absl::CancelledError("the run is over");
+  if (cancelled_) return absl::CancelledError("the run has ended");
   const absl::Span<const double> w = model.As<double>();
   std::map<std::string, double> numbers = drift_->Numbers();
   drift_->Clear();

@@ -1,5 +1,5 @@
-// Measures where a linear model goes while its run goes on, for
-// diagnostics.direction_gap: from the coordinator's own copy of data.train.
+// Measures the direction of a linear model during a run, for
+// diagnostics.direction_gap. It uses the coordinator's own copy of data.train.
 #ifndef PARLEY_SERVER_OBSERVERS_DIRECTION_METER_H_
 #define PARLEY_SERVER_OBSERVERS_DIRECTION_METER_H_
 
@@ -29,42 +29,40 @@
 namespace parley {
 
 struct DirectionMeterOptions {
-  v1::RunConfig config;   // filled and checked, with diagnostics.direction_gap
-  ParameterVector start;  // that the run began with
-  std::string folder;     // of the run; empty: no file is touched
-  int64_t committed_rounds = 0;  // by the run's journal, where it is taken up
-  Executor* parallel = nullptr;  // splits the work; null: nobody
+  v1::RunConfig config;          // Validated, with diagnostics.direction_gap.
+  ParameterVector start;         // The run's initial model.
+  std::string folder;            // If it is empty, no file is touched.
+  int64_t committed_rounds = 0;  // Nonzero if the run is resumed.
+  Executor* parallel = nullptr;  // Splits the work; may be null.
 };
 
-// Prepare it first. Calls but Cancel come one at a time. Memory: data.train,
-// the reference, a Gram matrix where rows are few, and ClientDrift's.
+// Call PrepareNext first. Only Cancel is thread-safe. Holds data.train, the
+// reference, a ClientDrift and, if there are few rows, their Gram matrix.
 class DirectionMeter {
  public:
   explicit DirectionMeter(DirectionMeterOptions options);
 
-  // Thread-safe: what runs ends soon, and all later calls, with Cancelled.
+  // Makes the running call and all later ones return Cancelled.
   void Cancel() { cancelled_ = true; }
 
-  // Does the next piece of the preparation and tells what the one after it is
-  // about; empty: it is done. They load all parts of data.train, find what to
-  // measure against, and take the centralized steps of the rounds that are
-  // committed again. Whatever LoadAllParts returns; InvalidArgument: numbers
-  // that are too large; Cancelled.
+  // Runs one stage: loading data.train, computing the reference, or repeating
+  // the centralized steps of committed rounds. Returns a description of the
+  // next stage, or an empty string if there is none. Fails as LoadAllParts
+  // does, or with InvalidArgument if the data's values are too large.
   absl::StatusOr<std::string> PrepareNext();
-  // Then: writes direction.json. FailedPrecondition: `start` is not what the
-  // run began with; any code of the file system.
+  // Writes direction.json once prepared. Returns FailedPrecondition if `start`
+  // has changed since the run began, and the file system's errors.
   absl::Status WriteFacts();
   const DirectionFacts& facts() const { return facts_; }  // once prepared
 
-  // An update counts in `round`; `model` is what it changes. Does nothing at
-  // rounds that are not measured.
+  // Records a counted update of `model`, if `round` is a measured round.
   void Observe(int64_t round, const UpdateView& update,
                const ParameterVector& model);
-  // The round is skipped: none of its updates count.
+  // Discards the updates of a skipped round.
   void Forget() { drift_->Clear(); }
-  // `round` has made a new model. `values` were sent to its clients.
+  // Records that `round`, whose tasks had `values`, has updated the model.
   void RoundTaken(int64_t round, const std::map<std::string, double>& values);
-  // By the names of RoundReport::direction. Cancelled.
+  // Returns the entries of RoundReport::direction.
   absl::StatusOr<std::map<std::string, double>> Measure(
       const ParameterVector& model);
 
@@ -74,13 +72,13 @@ class DirectionMeter {
   bool IsDue(int64_t round) const;
   absl::Status Load();
   absl::Status FindReference();
-  absl::Status FindLeastSquares();  // the same of a regression
-  // To more digits, where that is a matter of seconds.
+  absl::Status FindLeastSquares();  // The reference of a regression.
+  // Improves the reference's precision if that takes only seconds.
   absl::Status Refine(Reference* found);
   absl::Status MeasureSpread();
   absl::Status BeginCentralized();
-  absl::Status Retake();  // the steps of committed rounds
-  // Takes the centralized steps of the rounds since it was called last.
+  absl::Status Retake();  // Repeats the steps of committed rounds.
+  // Takes the centralized steps of the rounds since the last call.
   absl::Status CatchUp();
   void CompareWithCentralized(absl::Span<const double> w,
                               std::map<std::string, double>* numbers) const;
@@ -89,24 +87,24 @@ class DirectionMeter {
 
   const DirectionMeterOptions options_;
   const MarginLoss loss_;
-  const int64_t local_steps_;  // of a client in a round; 0: is not known
+  const int64_t local_steps_;  // Per client and round; 0 if unknown.
   std::atomic<bool> cancelled_ = false;
 
   Stage next_ = Stage::kLoad;
   DirectionFacts facts_;
-  std::optional<Partitioned<double>> parts_;  // until all is prepared
-  std::optional<SignedRows> rows_;            // of all parts
-  std::vector<double> weights_;               // one a row, their sum is 1
-  std::vector<double> targets_;               // of a regression; else empty
-  std::optional<SignedRows> test_;            // where predictions are compared
-  std::vector<double> reference_;             // empty: there is none
-  double margin_ = 0;                         // the largest; 0: not separable
+  std::optional<Partitioned<double>> parts_;  // Only while preparing.
+  std::optional<SignedRows> rows_;            // Of all partitions.
+  std::vector<double> weights_;               // One per row; they sum to 1.
+  std::vector<double> targets_;               // Only for a regression.
+  std::optional<SignedRows> test_;            // For comparing predictions.
+  std::vector<double> reference_;             // Empty if there is none.
+  double margin_ = 0;                         // 0 if not separable.
   std::unique_ptr<ClientDrift> drift_;
 
-  // Centralized descent: a step a round, and local_steps_ of them; null where
-  // it is not wanted, by_rounds_ also where the two are the same.
+  // Centralized descent with one step per round, and with local_steps_. Each is
+  // null if it is not requested; by_rounds_ is also null if the two are equal.
   std::unique_ptr<CentralizedDescent> by_rounds_, by_steps_;
-  std::vector<double> log_steps_;  // of the rounds that were not caught up
+  std::vector<double> log_steps_;  // Of the rounds since CatchUp.
 };
 
 }  // namespace parley

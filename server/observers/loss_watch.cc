@@ -16,8 +16,9 @@ std::optional<std::string> LossWatch::Take(const RoundReport& report) {
   if (above_ < kRounds) return std::nullopt;
   told_ = true;
   return absl::StrFormat(
-      "round %d: the training loss has been more than %g times the first one "
-      "for %d rounds (%.4g now, %.4g at first): training seems to diverge; a "
+      "round %d: the training loss has been more than %g times its initial "
+      "value for %d rounds (%.4g now, %.4g initially): training seems to "
+      "diverge; a "
       "smaller step size may help",
       report.round, kFactor, kRounds, loss, *first_);
 }

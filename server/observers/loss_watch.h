@@ -1,4 +1,4 @@
-// Warns of a run whose training loss grows instead of falling.
+// Detects a training loss that diverges.
 #ifndef PARLEY_SERVER_OBSERVERS_LOSS_WATCH_H_
 #define PARLEY_SERVER_OBSERVERS_LOSS_WATCH_H_
 
@@ -9,14 +9,14 @@
 
 namespace parley {
 
-// A loss far above the first one for many rounds in a row is no noise: the
-// steps are too large. Not thread-safe.
+// Training counts as diverging if the loss exceeds kFactor times its first
+// value for kRounds consecutive rounds. Not thread-safe.
 class LossWatch {
  public:
-  static constexpr int kRounds = 10;  // in a row
+  static constexpr int kRounds = 10;
   static constexpr double kFactor = 2;
 
-  // A round was told. What to warn of, once a run.
+  // Records a round. Returns a warning at most once per run.
   std::optional<std::string> Take(const RoundReport& report);
 
  private:

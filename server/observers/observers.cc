@@ -47,8 +47,8 @@ class BestModelObserver final : public RoundObserver {
   void OnEnd() override {
     if (best_.best().round == 0) return;
     host_.Say(LogLevel::kInfo,
-              absl::StrCat("the best model is that of ", ToText(best_.best()),
-                           ", in ", kBestFile));
+              absl::StrCat("the best model is from ", ToText(best_.best()),
+                           ", saved as ", kBestFile));
   }
 
  private:
@@ -67,7 +67,7 @@ class DirectionObserver final : public RoundObserver {
                 options.committed_rounds, options.parallel}) {}
 
   std::string Preparation() const override {
-    return "looking for the reference of diagnostics.direction_gap";
+    return "computing the reference direction for diagnostics.direction_gap";
   }
 
   void Prepare(const OnDone& done) override {

@@ -65,7 +65,7 @@ std::optional<step::Wait> CohortSelector::Gate(int64_t round) {
       wait.expects_return = true;
       wait.reason = absl::StrCat("waiting for ", missing, " of the ",
                                  earlier->cohort_size(), " clients of round ",
-                                 round, " to come back");
+                                 round, " to reconnect");
       return wait;
     }
   }

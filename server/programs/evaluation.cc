@@ -22,7 +22,8 @@ class EvaluationProgram final : public RoundProgram {
       return absl::OkStatus();
     }
     return absl::FailedPreconditionError(
-        "this run only evaluates a model, which the client cannot do");
+        "this run only evaluates a model, but the client does not support "
+        "evaluation");
   }
 
   ProgramStep Begin(Round& round) override {
@@ -77,7 +78,7 @@ std::optional<step::End> Evaluation::Finish(Round& round,
     return step::End{
         v1::FAILED, absl::StrCat("round ", round.number,
                                  ": too few clients evaluated the model",
-                                 outcome.hopeless ? "; the last reason: " : "",
+                                 outcome.hopeless ? "; last error: " : "",
                                  outcome.hopeless ? outcome.last_failure : "")};
   }
   if (outcome.asked == 0) {

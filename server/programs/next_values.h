@@ -1,4 +1,4 @@
-// What the answers of a round tell the clients of the next one.
+// Values that one round's updates determine for the next round's tasks.
 #ifndef PARLEY_SERVER_PROGRAMS_NEXT_VALUES_H_
 #define PARLEY_SERVER_PROGRAMS_NEXT_VALUES_H_
 
@@ -11,27 +11,22 @@
 
 namespace parley {
 
-// The logarithm of the training loss at a round's model: a scalar of updates
-// and a value of tasks. An update that leaves it out where its task has it is
-// refused.
+// The logarithm of the training loss at a round's model. If a task has this
+// value, its update must report it as a scalar.
 inline constexpr char kLogLoss[] = "log_loss";
 
-// Of the mean over the clients whose training counted, log Σ p_i·exp(l_i),
-// where p_i is in proportion to the update's weight or, `uniform`, the same for
-// all. nullopt: none of them told it.
+// Returns log Σ p_i·exp(l_i) over the counted updates, or nullopt if none
+// reported kLogLoss. The p_i are the normalized weights, or equal if `uniform`.
 std::optional<double> LogLossOf(const v1::RoundCommitted& round, bool uniform);
 
-// Values of tasks that are not in the run file; pure functions, so that a run
-// that is resumed or replayed has the same ones.
-// For local.step_size.loss_normalised: kLogLoss, weighted as the updates are.
-// Without it: none.
+// Holds kLogLoss if local.step_size.loss_normalised is set, and otherwise
+// nothing. The functions are pure, so resumed and replayed runs agree.
 using NextValues = std::map<std::string, double>;
 
-// Of a run's first round: a loss of 1.
+// Returns the values for the first round, which assume a loss of 1.
 NextValues FirstValues(const v1::RunConfig& config);
 
-// Of the round after `round`. `before` are those of `round`, and stay where
-// nobody counted in it.
+// Returns the values after `round`, or `before` if no update counted.
 NextValues NextValuesOf(const v1::RunConfig& config,
                         const v1::RoundCommitted& round,
                         const NextValues& before);

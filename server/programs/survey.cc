@@ -26,7 +26,8 @@ class SummaryCollector final : public Aggregator<ClientSummary&> {
     ClientSummary summary{contribution.answer.task().client(), {}};
     if (!blobs.contains(kSummaryBlob) ||
         !summary.summary.ParseFromString(blobs.at(kSummaryBlob))) {
-      return absl::InvalidArgumentError("the answer has no data summary");
+      return absl::InvalidArgumentError(
+          "the survey response has no data summary");
     }
     summaries_.push_back(std::move(summary));
     return absl::OkStatus();
@@ -55,15 +56,15 @@ class SurveyProgram final : public RoundProgram {
     if (!absl::c_linear_search(client.kinds(), v1::TRAIN)) {
       return config_.has_gossip()
                  ? absl::FailedPreconditionError(
-                       "every peer of a gossip run has to train")
+                       "a gossip run does not accept peers that only evaluate")
                  : absl::OkStatus();
     }
     if (names_only_ || absl::c_linear_search(client.kinds(), v1::SURVEY)) {
       return absl::OkStatus();
     }
     return absl::FailedPreconditionError(
-        "this run asks its clients about their data before it begins, which "
-        "this one cannot answer: use a parley-client of release 0.2 or later");
+        "this run starts with a survey of the clients' data, which this client "
+        "does not support; use parley-client 0.2 or later");
   }
 
   ProgramStep Begin(Round& round) override {
@@ -102,9 +103,8 @@ class SurveyProgram final : public RoundProgram {
     step::Wait wait;
     wait.awaited = std::max(1, missing);
     const std::string wanted = WantedText(config_.cohort());
-    wait.reason = absl::StrCat(
-        "asks the clients about their data: waiting for ", wait.awaited, " of ",
-        min_, wanted.empty() ? "" : " clients", wanted);
+    wait.reason = absl::StrCat("surveying the clients' data: waiting for ",
+                               wait.awaited, " of ", min_, " clients", wanted);
     return wait;
   }
 
@@ -178,11 +178,11 @@ class SurveyProgram final : public RoundProgram {
         for (const std::string& note : *notes) context_.out.Warn(note);
         context_.out.Say(
             ComparesColumns(hand_over.config)
-                ? "a client has no column names, so none are compared (set "
-                  "data.columns to require them): the run begins"
-                : absl::StrCat("the clients' data has ",
+                ? "starting the run without comparing column names, because a "
+                  "client has none (set data.columns to require them)"
+                : absl::StrCat("starting the run: the clients' data has ",
                                hand_over.config.model().features(),
-                               " features for the model: the run begins"));
+                               " features"));
         return hand_over;
       }
       conflict_ = std::string(notes.status().message());

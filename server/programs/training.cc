@@ -24,8 +24,8 @@ absl::Status TrainingProgram::Admits(const v1::Register& client) const {
     return absl::OkStatus();
   }
   return absl::FailedPreconditionError(
-      "this run needs clients that can do TRAIN or EVALUATE, and the client "
-      "lists neither among its kinds");
+      "this run needs clients that support TRAIN or EVALUATE tasks, but the "
+      "client supports neither");
 }
 
 ProgramStep TrainingProgram::Begin(Round& round) {
@@ -55,7 +55,7 @@ ProgramStep TrainingProgram::Begin(Round& round) {
       if (answer.scalars().contains(kLogLoss)) return absl::OkStatus();
       return absl::InvalidArgumentError(absl::StrCat(
           "the scalar '", kLogLoss,
-          "' is missing, by which the next round's steps are scaled"));
+          "' is missing; local.step_size.loss_normalised requires it"));
     };
   }
   AdaptTraining(round, phase);
@@ -74,21 +74,21 @@ ProgramStep TrainingProgram::AfterPhase(Round& round,
 ProgramStep TrainingProgram::AfterTraining(Round& round,
                                            const PhaseOutcome& outcome) {
   if (outcome.hopeless) {
-    return step::End{v1::FAILED,
-                     absl::StrCat("round ", round.number,
-                                  ": no client's answer is good, after many "
-                                  "tries; the last one: ",
-                                  outcome.last_failure)};
+    return step::End{
+        v1::FAILED,
+        absl::StrCat("round ", round.number,
+                     ": every client failed repeatedly; last error: ",
+                     outcome.last_failure)};
   }
   if (!outcome.complete) {
     const std::string what =
         absl::StrCat("round ", round.number,
-                     ": too few clients answered: ", outcome.answered, " of ",
-                     outcome.asked, " asked");
+                     ": too few clients responded: ", outcome.answered, " of ",
+                     outcome.asked);
     if (config_.cohort().too_few() == v1::Cohort::FAIL) {
       return step::End{v1::FAILED, what};
     }
-    context_.out.Warn(absl::StrCat(what, "; it is skipped"));
+    context_.out.Warn(absl::StrCat(what, "; skipping the round"));
   }
   next_values_ = NextValuesOf(config_, round.record, next_values_);
   round.record.mutable_next_values()->insert(next_values_.begin(),

@@ -47,7 +47,7 @@ void CohortPhase::OnAvailable(Client& client, std::optional<size_t> i) {
       tasks().Find(client.name) == i && slot.state == State::kFailed &&
       slot.lost_in) {
     SendTaskOver(context().out, client, tasks().IdOf(*i), false,
-                 "another client took its place");
+                 "another client replaced this one in the round");
   }
 }
 
@@ -58,8 +58,9 @@ bool CohortPhase::Excuse(size_t i, Client& client,
                       client.failures + 1 >= kMaxFailures;
   if (!policy().optional || !(failure.unable() || always)) return false;
   const std::string reason = Printable(failure.reason());
-  context().out.Say(absl::StrCat(spec().title, ": ", client.name,
-                                 " is left out from now on: ", reason));
+  context().out.Say(absl::StrCat(
+      spec().title, ": ", client.name,
+      " is excluded from this phase for the rest of the run: ", reason));
   client.kinds.erase(spec().task.kind());
   tasks().Cancel(i, reason);
   tasks()[i].excused = true;
@@ -189,10 +190,11 @@ Phase::Counts CohortPhase::counts() const {
 
 void CohortPhase::Close(v1::RoundCommitted& record) {
   const int32_t complete = tasks().complete();
-  Finish(complete >= needed_
-             ? absl::StrCat("not needed: ", complete, " others answered first")
-         : OutOfPatience() ? "the others waited for it in vain"
-                           : "late: the deadline had passed",
+  Finish(complete >= needed_ ? absl::StrCat("not needed: ", complete,
+                                            " other clients responded first")
+         : OutOfPatience()
+             ? "timed out: the round continued without this client"
+             : "late: the round's deadline had passed",
          /*count=*/true, record);
 }
 
@@ -229,9 +231,9 @@ void CohortPhase::WarnOfMissing() {
   const size_t others = names.size() - std::min(names.size(), kMaxNamed);
   names.resize(names.size() - others);
   context().out.Warn(
-      absl::StrCat(spec().title, " goes on with ", tasks().complete(), " of ",
-                   needed_, needed_ == 1 ? " answer" : " answers", ", without ",
-                   absl::StrJoin(names, ", "),
+      absl::StrCat(spec().title, " continues with ", tasks().complete(), " of ",
+                   needed_, needed_ == 1 ? " response" : " responses",
+                   ", without ", absl::StrJoin(names, ", "),
                    others > 0 ? absl::StrCat(" and ", others, " more") : ""));
 }
 

@@ -145,8 +145,8 @@ absl::StatusOr<uint64_t> ModelStore::Aggregate(
   }
   if (!whole_) {
     return absl::FailedPreconditionError(
-        "it has numbers that are not finite: the training diverged; smaller "
-        "steps (local.step_size, or of aggregation's optimizer) may help");
+        "training diverged: the model contains NaN or infinity; try a smaller "
+        "local.step_size or server optimizer step size");
   }
   return model_->Hash();
 }
@@ -163,7 +163,8 @@ std::vector<CheckpointSection> ModelStore::Sections() {
 
 absl::Status ModelStore::Restore(const CheckpointReader& checkpoint) {
   if (checkpoint.spec() != spec_) {
-    return absl::InvalidArgumentError("the checkpoint is of another model");
+    return absl::InvalidArgumentError(
+        "the checkpoint belongs to a different model");
   }
   PARLEY_RETURN_IF_ERROR(checkpoint.Read(kModelSection, *model_));
   for (const NamedArray& array : optimizer_->state()) {

@@ -51,10 +51,11 @@ bool Phase::IsBusy(const Client& client) const {
 }
 
 void Phase::RefuseForSpace(size_t i) {
-  tasks_.Refuse(i, absl::StrCat("the coordinator has no room for its ",
-                                tasks_[i].lane.total,
-                                " bytes: raise limits.staging_bytes or "
-                                "limits.staging_disk_bytes"));
+  tasks_.Refuse(
+      i, absl::StrCat("the coordinator has no staging space for an update of ",
+                      tasks_[i].lane.total,
+                      " bytes: raise limits.staging_bytes or "
+                      "limits.staging_disk_bytes"));
 }
 
 std::string Phase::Describe(const Slot& slot) const {
@@ -116,13 +117,12 @@ std::string Phase::WaitsFor() const {
   }
   std::string text = absl::StrCat(
       spec().title, ": waiting for ", std::max(missing, 1), " of ", needed,
-      needed == 1 ? " answer: " : " answers: ", absl::StrJoin(named, ", "));
+      needed == 1 ? " response: " : " responses: ", absl::StrJoin(named, ", "));
   if (others > 0) absl::StrAppend(&text, " and ", others, " more");
   if (slowest) absl::StrAppend(&text, ", the slowest at ", Percent(*slowest));
   if (named.empty()) {
     absl::StrAppend(&text, "more clients",
-                    WantedText(context_.options.config.cohort()),
-                    " have to join");
+                    WantedText(context_.options.config.cohort()), " must join");
   }
   if (!failing.empty()) absl::StrAppend(&text, "; ", Misfits::List(failing));
   absl::StrAppend(&text, ContinuesIn(continues_at() - context_.out.now));

@@ -19,8 +19,8 @@ class Phase : protected TaskTable::Listener {
  public:
   enum class Verdict { kOpen, kComplete, kTooFew };
 
-  // A client is hopeless after so many failures in a row. With their back-off,
-  // they take a minute and a half.
+  // A client is hopeless after this many failures in a row. With their
+  // back-off, they take a minute and a half.
   static constexpr int kMaxFailures = 8;
   // How long lost clients are waited for once all others are done.
   static constexpr absl::Duration kPatience = absl::Minutes(1);
@@ -49,7 +49,7 @@ class Phase : protected TaskTable::Listener {
     int32_t asked;
     int32_t answered;
     int32_t needed;
-    int32_t awaited;  // So many more clients have to come in any case.
+    int32_t awaited;  // The number of additional clients required.
   };
   virtual Counts counts() const = 0;
   // When the phase will continue without the missing clients.

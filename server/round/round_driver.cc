@@ -38,7 +38,7 @@ absl::StatusOr<std::unique_ptr<RoundDriver>> RoundDriver::Create(
     RoundDriverOptions options) {
   if (options.config.has_gossip()) {
     return absl::InvalidArgumentError(
-        "this run is gossip between peers: no coordinator runs its rounds");
+        "a gossip run cannot be run as federated rounds");
   }
   if (options.work == nullptr) options.work = options.control;
   std::unique_ptr<RunStore> store;
@@ -250,9 +250,9 @@ void RoundDriver::AggregateOnceUnread(bool patient) {
                                  [this] { AggregateOnceUnread(false); });
     }
     Say(LogLevel::kWarning,
-        absl::StrCat(
-            transfers_.readers(),
-            " downloads are stuck; they keep a copy of the old model"));
+        absl::StrCat(transfers_.readers(),
+                     " downloads have stalled; keeping a copy of the previous "
+                     "model for them"));
   }
   patience_timer_.Cancel();
   transfers_.ForgetReaders();
@@ -279,7 +279,7 @@ void RoundDriver::Perform(effect::DiscardAggregate&) {
 void RoundDriver::Perform(effect::EvaluateCentrally&) {
   if (evaluator_ == nullptr) {
     return Handle(event::CentrallyEvaluated{
-        absl::FailedPreconditionError("there is no data.test")});
+        absl::FailedPreconditionError("data.test is not set")});
   }
   // Shared with the job, which fills it.
   const auto found = std::make_shared<event::CentrallyEvaluated>();

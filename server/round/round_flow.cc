@@ -34,7 +34,7 @@ void RoundFlow::Begin() {
                 absl::Seconds(config_.stop().wall_seconds());
   }
   if (!IsReplay() && committed_ >= config_.stop().rounds()) {
-    EndRun({v1::FINISHED, "all rounds were done already"});
+    EndRun({v1::FINISHED, "all rounds are already done"});
   } else if (!context_.options.finished.empty()) {
     EndRun({v1::FINISHED, context_.options.finished});
   } else if (!wait_.reason.empty()) {
@@ -72,7 +72,7 @@ TaskTable* RoundFlow::TasksOf(const v1::TaskId& task) const {
 
 void RoundFlow::Advance() {
   if (context_.out.now >= wall_end_) {
-    Stop(v1::FINISHED, "stop.wall_seconds have passed");
+    Stop(v1::FINISHED, "the time limit stop.wall_seconds was reached");
   }
   while (!ended() && AdvanceOnce()) {
   }
@@ -157,7 +157,7 @@ void RoundFlow::ClosePhase() {
     phase_->Close(round_.record);
     EndSection(phase_->spec().name);
   } else {
-    AbandonPhase("too few others answered");
+    AbandonPhase("too few other clients responded");
   }
   stage_ = Stage::kMeasuring;  // No phase is running any more.
   ProgramStep next = program_.AfterPhase(round_, outcome);
@@ -186,9 +186,9 @@ void RoundFlow::On(const event::Aggregated& aggregated) {
   if (stage_ != Stage::kAggregating) return;
   EndSection("aggregate");
   if (!aggregated.status.ok()) {
-    return EndRun(
-        {v1::FAILED, absl::StrCat("round ", round_.number, ": no new model: ",
-                                  aggregated.status.message())});
+    return EndRun({v1::FAILED, absl::StrCat("round ", round_.number,
+                                            ": aggregation failed: ",
+                                            aggregated.status.message())});
   }
   round_.model_hash = aggregated.model_hash;
   progress_.changed = true;
@@ -221,9 +221,10 @@ void RoundFlow::StartMeasuring() {
 void RoundFlow::On(const event::CentrallyEvaluated& evaluated) {
   if (ended() || !std::exchange(progress_.test_set_pending, false)) return;
   if (!evaluated.metrics.ok()) {
-    return Stop(v1::FAILED, absl::StrCat("round ", round_.number,
-                                         ": evaluation on the test set: ",
-                                         evaluated.metrics.status().message()));
+    return Stop(v1::FAILED,
+                absl::StrCat("round ", round_.number,
+                             ": evaluation on the test set failed: ",
+                             evaluated.metrics.status().message()));
   }
   progress_.report.test_set = *evaluated.metrics;
   progress_.report.test_set_confusion = evaluated.confusion;
@@ -362,7 +363,7 @@ std::string RoundFlow::WaitsFor() const {
       return phase_->WaitsFor();
     case Stage::kAggregating:
       return absl::StrCat("round ", round_.number,
-                          ": waiting for the new model to be made");
+                          ": waiting for aggregation to complete");
     case Stage::kMeasuring:
       return absl::StrCat("round ", round_.number, ": waiting for the ",
                           progress_.test_set_pending

@@ -257,7 +257,7 @@ void RoundMachine::Impl::On(event::MessageReceived& e) {
     case v1::ClientMessage::kPeerDone:
     case v1::ClientMessage::KIND_NOT_SET:
       reception_.Strike(e.session, *session,
-                        "a message of a kind that is not known here");
+                        "unexpected message type for a federated run");
       break;
   }
 }
@@ -285,10 +285,9 @@ void RoundMachine::Impl::OnRegister(SessionId id, Session& session,
           client.by_place && data.by_name() && !data.has_train()) {
         out_.Say(absl::StrCat(
             client.name,
-            " is of an earlier release: of a CSV file it takes the columns in "
-            "the file's order, not by name, so update it, or see that they "
-            "stand there in the order of data.columns, or in alphabetical "
-            "order"));
+            " runs an older release, which reads CSV columns by position, not "
+            "by name; update it, or sort its columns as in data.columns "
+            "(alphabetically if that is not set)"));
       }
       if (const auto untold = context_.untold.find(client.name);
           untold != context_.untold.end()) {
@@ -306,7 +305,7 @@ void RoundMachine::Impl::OnRegister(SessionId id, Session& session,
       break;
     case Admission::Kind::kRestarted:
       client.last_over.reset();
-      out_.Say(absl::StrCat(client.name, " came back as another process"));
+      out_.Say(absl::StrCat(client.name, " reconnected after a restart"));
       break;
   }
   for (Phase* phase : flow_.phases()) {
@@ -365,9 +364,9 @@ TaskTable* RoundMachine::Impl::Authorize(TransferId transfer,
   TaskTable* const tasks = known && !ended_ ? flow_.TasksOf(task) : nullptr;
   if (tasks != nullptr) return tasks;
   context_.transfers.Refuse(
-      transfer,
-      known ? absl::AbortedError("no task is open")
-            : absl::PermissionDeniedError("the token is not this client's"));
+      transfer, known ? absl::AbortedError("the client has no open task")
+                      : absl::PermissionDeniedError(
+                            "invalid session token for this client"));
   return nullptr;
 }
 
@@ -389,9 +388,9 @@ void RoundMachine::Impl::On(event::RunWritten& e) {
                    {waits ? context_.options.linger : absl::ZeroDuration(),
                     /*anybody=*/was_over_});
   if (!reception_.Lingers()) return;
-  out_.Say(absl::StrCat("stays for up to ",
-                        absl::FormatDuration(context_.options.linger),
-                        ", to tell clients that are away"));
+  out_.Say(absl::StrCat(
+      "waiting up to ", absl::FormatDuration(context_.options.linger),
+      " to notify disconnected clients that the run has ended"));
   out_.Add(effect::SetTimer{reception_.linger_until()});
 }
 

@@ -23,8 +23,8 @@ namespace parley {
 struct PhasePolicy {
   int32_t needed = 0;  // Answers that complete the phase.
   int32_t quorum = 0;  // Answers that suffice if no more can arrive in time.
-  // Answers that suffice once nobody has worked for Phase::kPatience; 0 if the
-  // phase never settles for fewer than its quorum.
+  // Answers that suffice once no client has worked for Phase::kPatience; 0 if
+  // the phase never settles for fewer than its quorum.
   int32_t enough = 0;
   absl::Time deadline = absl::InfiniteFuture();
   bool wait = false;     // Below the quorum, wait for clients and retry them,
@@ -39,7 +39,7 @@ struct PhasePolicy {
 struct Buffering {
   // The phase draws clients so that this many have a task.
   int32_t concurrency = 0;
-  // Returns the factor for an update that is so many rounds old.
+  // Returns the factor for an update that is `staleness` rounds old.
   std::function<double(int64_t staleness)> scale;
   // For a replay: exactly these clients count, in this order.
   std::optional<std::vector<std::string>> order;
@@ -81,10 +81,10 @@ struct Commit {};
 // The program cannot continue yet. Its Begin is called again after each event.
 struct Wait {
   std::string reason;
-  int32_t awaited = 0;   // So many more clients have to come in any case.
+  int32_t awaited = 0;   // The number of additional clients required.
   bool started = false;  // The run had enough clients before.
   bool expects_return = false;    // Clients are probably reconnecting.
-  bool clients_conflict = false;  // Those that came cannot work together.
+  bool clients_conflict = false;  // The clients' data is incompatible.
   absl::Time until =
       absl::InfiniteFuture();  // When to call Begin at the latest.
 };
@@ -130,7 +130,7 @@ class RoundProgram {
  public:
   virtual ~RoundProgram() = default;
 
-  // Returns why the program has no use for such a client, if so.
+  // Returns an error if the program cannot use such a client.
   virtual absl::Status Admits(const v1::Register& client) const = 0;
 
   // Each returns the next step: the first of a round, the one after RunPhase,

@@ -27,9 +27,9 @@ absl::StatusOr<ParameterVector> LoadCheckpoint(const std::string& path,
                           CheckpointReader::Open(std::move(file)));
   const ParameterSpec& from = reader->spec();
   if (from.tensors() != spec.tensors()) {
-    return absl::InvalidArgumentError(
-        absl::StrCat(path, " is of another model: it has ", from.ToString(),
-                     " where the run has ", spec.ToString()));
+    return absl::InvalidArgumentError(absl::StrCat(
+        path, " contains a different model: it has ", from.ToString(),
+        ", but the run expects ", spec.ToString()));
   }
   ParameterVector values(from.dtype(), from.elements());
   PARLEY_RETURN_IF_ERROR(reader->Read(kModelSection, values));
@@ -39,7 +39,7 @@ absl::StatusOr<ParameterVector> LoadCheckpoint(const std::string& path,
          NativeEncoding(spec.dtype()), converted.data());
   if (!converted.AllFinite()) {
     return absl::InvalidArgumentError(absl::StrCat(
-        path, " has numbers that are too large for ", Name(spec.dtype())));
+        path, " contains values that are too large for ", Name(spec.dtype())));
   }
   return converted;
 }
@@ -83,8 +83,8 @@ absl::StatusOr<ParameterVector> LoadRunModel(const std::string& folder,
   }
   const std::string model = absl::StrCat(folder, "/", kModelFile);
   if (std::filesystem::exists(model)) return LoadParameters(model, spec);
-  return absl::NotFoundError(
-      absl::StrCat(folder, " has no model: no checkpoint and no ", kModelFile));
+  return absl::NotFoundError(absl::StrCat(
+      folder, " has no model: found neither a checkpoint nor ", kModelFile));
 }
 
 absl::Status MatchStartModel(v1::RunConfig* config) {

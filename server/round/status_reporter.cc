@@ -30,8 +30,8 @@ std::string StatusReporter::Explain() const {
   const Misfits& misfits = context_.registry.misfits();
   if (misfits.nobody_fits()) return misfits.Text();
   if (misfits.refusals().empty()) return flow_.WaitsFor();
-  return absl::StrCat(flow_.WaitsFor(),
-                      "; not taking part: ", Misfits::List(misfits.refusals()));
+  return absl::StrCat(flow_.WaitsFor(), "; not participating: ",
+                      Misfits::List(misfits.refusals()));
 }
 
 void StatusReporter::ReportStatus() {

@@ -1,4 +1,4 @@
-// Reports a run's status as it changes, and says regularly what it waits for.
+// Reports a run's status as it changes, and regularly logs what it waits for.
 #ifndef PARLEY_SERVER_ROUND_STATUS_REPORTER_H_
 #define PARLEY_SERVER_ROUND_STATUS_REPORTER_H_
 
@@ -40,7 +40,7 @@ class StatusReporter {
   std::string detail_;
   int64_t progress_reports_ = 0;
   bool outdated_ = false;  // The last status no longer holds.
-  bool waited_ = false;    // Nothing has changed since ReportWaiting spoke.
+  bool waited_ = false;    // Nothing has changed since ReportWaiting logged.
   absl::Time reported_at_ = absl::InfinitePast();
   absl::Time changed_at_ = absl::InfinitePast();
 };

@@ -270,7 +270,7 @@ void TaskTable::OnUploadRequested(TransferId transfer, const v1::TaskId& task) {
 absl::Status TaskTable::Check(const Slot& slot, v1::UpdateReady& update) const {
   if (update.chunks_size() > 0 && !slot.with_chunks) {
     return absl::InvalidArgumentError(
-        "chunks came with the answer, which the task did not allow");
+        "the response contains inline chunks, but the task did not allow them");
   }
   PARLEY_RETURN_IF_ERROR(
       CheckUpdate(update, *slot.task, context_.options.spec,

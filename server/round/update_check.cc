@@ -23,37 +23,38 @@ absl::Status Bad(const Args&... args) {
 
 absl::Status CheckExtras(const v1::UpdateReady& update, size_t max_blob_bytes) {
   if (update.scalars_size() > kMaxEntries) {
-    return Bad(update.scalars_size(), " scalars; at most ", kMaxEntries,
-               " are taken");
+    return Bad("the response has ", update.scalars_size(),
+               " scalars; the maximum is ", kMaxEntries);
   }
   for (const auto& [name, value] : update.scalars()) {
     if (name.empty() || name.size() > kMaxNameBytes) {
-      return Bad("a scalar's name has ", name.size(), " characters; 1 to ",
-                 kMaxNameBytes, " are allowed");
+      return Bad("a scalar's name has ", name.size(),
+                 " characters; expected 1 to ", kMaxNameBytes);
     }
     if (!std::isfinite(value)) {
       return Bad("the scalar '", Printable(name), "' is ", value,
-                 "; send only finite numbers");
+                 "; scalars must be finite");
     }
     if (name == "accuracy" && (value < 0 || value > 1)) {
-      return Bad("the accuracy is ", value, "; it has to be a share, 0 to 1");
+      return Bad("the accuracy is ", value,
+                 "; expected a fraction from 0 to 1");
     }
   }
   if (update.blobs_size() > kMaxEntries) {
-    return Bad(update.blobs_size(), " blobs; at most ", kMaxEntries,
-               " are taken");
+    return Bad("the response has ", update.blobs_size(),
+               " blobs; the maximum is ", kMaxEntries);
   }
   size_t bytes = 0;
   for (const auto& [name, value] : update.blobs()) {
     if (name.empty() || name.size() > kMaxNameBytes) {
-      return Bad("a blob's name has ", name.size(), " characters; 1 to ",
-                 kMaxNameBytes, " are allowed");
+      return Bad("a blob's name has ", name.size(),
+                 " characters; expected 1 to ", kMaxNameBytes);
     }
     bytes += value.size();
   }
   if (bytes > max_blob_bytes) {
-    return Bad("the blobs have ", bytes, " bytes together; at most ",
-               max_blob_bytes, " are taken");
+    return Bad("the blobs have ", bytes, " bytes in total; the maximum is ",
+               max_blob_bytes);
   }
   return absl::OkStatus();
 }
@@ -62,15 +63,16 @@ absl::Status CheckPayloads(const v1::UpdateReady& update, const v1::Task& task,
                            const ParameterSpec& spec,
                            const std::vector<std::string>& names) {
   if (!std::ranges::equal(update.payloads(), names, {}, &v1::Payload::name)) {
-    return names.empty() ? Bad("the answer must have no payloads, but has ",
+    return names.empty() ? Bad("the response must have no payloads, but has ",
                                update.payloads_size())
-                         : Bad("the answer must have exactly the payloads '",
+                         : Bad("the response must have exactly the payloads '",
                                absl::StrJoin(names, "', '"), "'");
   }
   for (const v1::Payload& payload : update.payloads()) {
     if (payload.encoding() != task.update_encoding()) {
       return Bad("the payload's encoding is ",
-                 v1::Encoding_Name(payload.encoding()), ", the task asks for ",
+                 v1::Encoding_Name(payload.encoding()),
+                 ", but the task requires ",
                  v1::Encoding_Name(task.update_encoding()));
     }
     PARLEY_RETURN_IF_ERROR(CheckPayload(payload, spec));
@@ -87,26 +89,27 @@ absl::Status CheckUpdate(const v1::UpdateReady& update, const v1::Task& task,
   const double weight = update.weight();
   if (!std::isfinite(weight) || weight <= 0) {
     return Bad("the weight is ", weight,
-               "; it has to be a number of examples above 0");
+               "; expected a positive number of examples");
   }
   if (weight > max_weight) {
-    return Bad("the weight is ", weight, ", above limits.max_weight, ",
-               max_weight);
+    return Bad("the weight is ", weight, ", which exceeds limits.max_weight (",
+               max_weight, ")");
   }
   if (update.local_steps() < 0) {
-    return Bad("local_steps is ", update.local_steps(), ", below 0");
+    return Bad("local_steps is ", update.local_steps(),
+               "; expected at least 0");
   }
   if (update.contributors() < 1) {
     return Bad("contributors is ", update.contributors(),
-               "; a plain client says 1");
+               "; expected at least 1");
   }
   if (update.base_version() != task.model_version()) {
     return Bad("the update starts from model version ", update.base_version(),
-               ", the task's is ", task.model_version());
+               ", but the task has version ", task.model_version());
   }
   if (!(update.seconds() >= 0 && update.seconds() <= kMaxSeconds)) {
-    return Bad("seconds is ", update.seconds(), "; 0 to ", kMaxSeconds,
-               " are allowed");
+    return Bad("seconds is ", update.seconds(), "; expected 0 to ",
+               kMaxSeconds);
   }
   PARLEY_RETURN_IF_ERROR(CheckExtras(update, max_blob_bytes));
   return CheckPayloads(update, task, spec, payloads);

@@ -1,4 +1,4 @@
-// Clients whose connection was lost and who are not back yet.
+// The clients that have disconnected and not yet reconnected.
 #ifndef PARLEY_SERVER_RUN_ABSENTEES_H_
 #define PARLEY_SERVER_RUN_ABSENTEES_H_
 
@@ -14,7 +14,7 @@ namespace parley {
 // Not thread-safe.
 class Absentees {
  public:
-  // Whoever is away for longer is forgotten.
+  // A client that is disconnected for longer is forgotten.
   static constexpr absl::Duration kRemembered = absl::Minutes(1);
 
   void Add(const std::string& client, absl::Time now);
@@ -23,7 +23,7 @@ class Absentees {
 
  private:
   std::map<std::string, absl::Time> since_;
-  size_t clean_at_ = 64;  // its size
+  size_t clean_at_ = 64;  // The size at which old entries are removed.
 };
 
 }  // namespace parley

@@ -351,8 +351,7 @@ v1::RunStatus BasicDriver::ShownStatus() {
   v1::RunStatus status = Status();
   if (awaits_room_ && !finished_) {
     status.set_state(v1::WAITING);
-    status.set_detail(
-        absl::StrCat("waiting for room on the disk of ", folder()));
+    status.set_detail(absl::StrCat("waiting for disk space in ", folder()));
     status.clear_eta_seconds();
     status.clear_awaited();
   }
@@ -428,7 +427,7 @@ absl::Status BasicDriver::WriteEnd(const v1::RunStatus& status) {
           WriteReport(options_.config, status, options_.folder);
       !report.ok()) {
     if (IsDiskFull(report)) return report;
-    LogWarning("there is no ", kReportFile, ": ", report.message());
+    LogWarning("cannot write ", kReportFile, ": ", report.message());
   }
   return absl::OkStatus();
 }

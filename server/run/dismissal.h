@@ -1,5 +1,5 @@
-// Tells sessions that end because the coordinator or the run ends from those
-// that are refused. The audit log takes every other error for a refusal.
+// Marks the status of a session that ends with its run or coordinator. The
+// audit log records every other error as a refusal.
 #ifndef PARLEY_SERVER_RUN_DISMISSAL_H_
 #define PARLEY_SERVER_RUN_DISMISSAL_H_
 

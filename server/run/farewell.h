@@ -1,4 +1,4 @@
-// What clients hear when a run ends.
+// The Goodbye that clients receive when a run ends.
 #ifndef PARLEY_SERVER_RUN_FAREWELL_H_
 #define PARLEY_SERVER_RUN_FAREWELL_H_
 
@@ -10,16 +10,14 @@
 
 namespace parley {
 
-// Clients look for the next coordinator of a run for so long, unless they were
-// given another limit.
+// How long clients try by default to reconnect to a suspended run.
 inline constexpr absl::Duration kResumeWithin = absl::Minutes(10);
 
-// A coordinator that ends with its run waits for so long for clients that are
-// away, to tell them. They dial at least every 15 s.
+// How long a coordinator waits after its run to notify disconnected clients,
+// which redial at least every 15 s.
 inline constexpr absl::Duration kLinger = absl::Seconds(20);
 
-// `state` is how the run ended; `resumes`: it was stopped only to be taken up
-// again.
+// If `resumes` is true, a stopped run tells its clients to reconnect later.
 v1::Goodbye FarewellOf(v1::RunState state, const std::string& reason,
                        bool resumes);
 

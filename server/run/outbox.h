@@ -1,5 +1,4 @@
-// The effects of one step of a machine of the coordinator, as its parts put
-// them in.
+// Collects the effects of one step of a coordinator's state machine.
 #ifndef PARLEY_SERVER_RUN_OUTBOX_H_
 #define PARLEY_SERVER_RUN_OUTBOX_H_
 
@@ -16,15 +15,14 @@
 
 namespace parley {
 
-// What the machine of every kind of run has to tell: clients and people. Not
-// thread-safe.
+// The effects that all runs share: messages and log lines. Not thread-safe.
 class RunOutbox {
  public:
   RunOutbox(std::string run, uint64_t term)
       : run_(std::move(run)), term_(term) {}
   virtual ~RunOutbox() = default;
 
-  // The time of the present step.
+  // The time of the current step.
   absl::Time now = absl::InfinitePast();
 
   const std::string& run() const { return run_; }
@@ -35,7 +33,7 @@ class RunOutbox {
     message.set_term(term_);
     Put(effect::Send{session, std::move(message)});
   }
-  // False where the client is not connected.
+  // Returns false if the client is not connected.
   bool Send(const Client& client, v1::ServerMessage message) {
     if (client.session == 0) return false;
     Send(client.session, std::move(message));
@@ -72,7 +70,7 @@ class RunOutbox {
   const uint64_t term_;
 };
 
-// `Effect` is a variant that has these and the machine's own.
+// `Effect` is a variant of the shared effects and the machine's own.
 template <typename Effect>
 class EffectOutbox final : public RunOutbox {
  public:

@@ -65,19 +65,20 @@ void Reception::Refuse(SessionId id, const Session& session,
                        const absl::Status& why, const std::string& name) {
   out_->Warn(absl::StrCat(
       name.empty() ? "" : absl::StrCat(Printable(name), " at "),
-      NameOf(session), " was turned away: ", Printable(why.message())));
+      NameOf(session), " was refused: ", Printable(why.message())));
   out_->Goodbye(id, why.message(), false,
                 absl::IsResourceExhausted(why) || absl::IsUnavailable(why));
   End(id, why);
 }
 
 void Reception::Strike(SessionId id, Session& session, absl::string_view what) {
-  out_->Warn(absl::StrCat(NameOf(session), ": ", what, "; passed over"));
+  out_->Warn(
+      absl::StrCat(NameOf(session), ": ", what, "; ignoring the message"));
   if (++session.strikes < kMaxStrikes) return;
   out_->Goodbye(id,
-                absl::StrCat("too many messages that make no sense: ", what),
+                absl::StrCat("too many invalid messages; the last one: ", what),
                 false, false);
-  End(id, absl::InvalidArgumentError("messages that make no sense"));
+  End(id, absl::InvalidArgumentError("too many invalid messages"));
 }
 
 Reception::Heard Reception::Hear(const event::MessageReceived& e) {
@@ -113,13 +114,15 @@ Reception::Heard Reception::Hear(const event::MessageReceived& e) {
   }
   Client* const client = registry_->Find(session->client);
   if (session->client.empty() || client == nullptr) {
-    Refuse(
-        e.session, *session,
-        absl::FailedPreconditionError("the first message has to be Register"));
+    Refuse(e.session, *session,
+           absl::FailedPreconditionError(
+               "the first message of a session must be Register"));
     return {};
   }
   if (message.run() != out_->run() || message.term() != out_->term()) {
-    Strike(e.session, *session, "a message of another run or term");
+    Strike(e.session, *session,
+           "the message belongs to another run or to an earlier coordinator "
+           "process");
     return {};
   }
   registry_->Renew(*client, out_->now);
@@ -137,7 +140,8 @@ std::optional<Admission> Reception::Admit(SessionId id, Session& session,
                                           const v1::Register& request,
                                           const absl::Status& fits) {
   if (!session.client.empty() && session.client != request.name()) {
-    Strike(id, session, "a second Register, under another name");
+    Strike(id, session,
+           "the session sent a second Register with a different name");
     return std::nullopt;
   }
   const auto admission =
@@ -161,7 +165,8 @@ std::optional<Admission> Reception::Admit(SessionId id, Session& session,
   sessions_.Register(session, client.name);
   if (admission->displaced != 0) {
     End(admission->displaced,
-        absl::AbortedError("a later session took its place"));
+        absl::AbortedError(
+            "a newer session of the same client replaced this one"));
   }
   SendWelcome(client);
   return *admission;
@@ -187,16 +192,19 @@ void Reception::Expire(
     const std::string name = client->name;
     const SessionId session = client->session;
     if (session != 0) {
-      out_->Goodbye(session, "silent for longer than the lease", false, true);
-      End(session, absl::DeadlineExceededError("the lease is over"));
+      out_->Goodbye(session, "the lease expired because no heartbeat arrived",
+                    false, true);
+      End(session, absl::DeadlineExceededError("the lease expired"));
     }
-    lose(name,
-         absl::StrCat("is lost: silent for ", absl::FormatDuration(lease_)));
+    lose(name, absl::StrCat("is lost: no heartbeat for ",
+                            absl::FormatDuration(lease_)));
     registry_->misfits().Restart();
   }
   while (const auto id = sessions_.NextSilent(out_->now)) {
-    out_->Goodbye(*id, "no Register came", false, true);
-    End(*id, absl::DeadlineExceededError("no Register came"));
+    out_->Goodbye(*id, "timed out waiting for the client to register", false,
+                  true);
+    End(*id, absl::DeadlineExceededError(
+                 "timed out waiting for the client to register"));
   }
 }
 

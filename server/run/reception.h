@@ -1,5 +1,4 @@
-// The sessions of a run's clients, whatever the run is: who comes, who gets in,
-// what a message may cost, whose lease is over.
+// Manages the client sessions of any run: admission, rate limits and leases.
 #ifndef PARLEY_SERVER_RUN_RECEPTION_H_
 #define PARLEY_SERVER_RUN_RECEPTION_H_
 
@@ -21,18 +20,18 @@
 
 namespace parley {
 
-// After a run's end.
+// How a run that has ended waits for disconnected clients.
 struct Linger {
-  absl::Duration time;   // to wait for clients that are away
-  bool anybody = false;  // and may be unknown here
+  absl::Duration time;
+  bool anybody = false;  // Wait even for clients that never registered.
 };
 
-// Pure, and a part of the machine that it borrows the registry and the outbox
-// of; these must outlive it. Not thread-safe.
+// A pure part of a machine, whose registry and outbox must outlive it. Not
+// thread-safe.
 class Reception {
  public:
-  // `welcome`: a Registered, without what differs from client to client.
-  // `on_disconnected` hears of clients whose session is gone; may be null.
+  // `welcome` is a Registered message without its per-client fields.
+  // `on_disconnected` is called if a client's session ends; it may be null.
   Reception(v1::ServerMessage welcome, absl::Duration lease, Registry* registry,
             RunOutbox* out, std::function<void(Client&)> on_disconnected);
 
@@ -40,57 +39,54 @@ class Reception {
   absl::Duration lease() const { return lease_; }
 
   void Open(event::SessionOpened& e);
-  // The session is gone already.
+  // Removes a session that the transport has already closed.
   void Forget(SessionId id);
   void PayForTask(SessionId id) { sessions_.PayForTask(id); }
 
-  // Null: all is done, the message was none that the session may send.
   struct Heard {
-    Session* session = nullptr;
-    Client* client = nullptr;  // null: the message is a Register
+    Session* session = nullptr;  // Null if the message needs no more handling.
+    Client* client = nullptr;    // Null if the message is a Register.
   };
-  // A message came. Renews the client's lease.
+  // Validates a received message, and renews its client's lease.
   Heard Hear(const event::MessageReceived& e);
-  // A Register came: lets the client in, and welcomes it. An earlier session of
-  // its goes. nullopt: all is done, it was refused, for `fits` or because the
-  // registry did not admit it.
+  // Registers and welcomes a client, ending its earlier session. Refuses it and
+  // returns nullopt if `fits` is an error or the registry does not admit it.
   std::optional<Admission> Admit(SessionId id, Session& session,
                                  const v1::Register& request,
                                  const absl::Status& fits = absl::OkStatus());
   // Calls Registry::SortParts, tells the clients whose part has changed, and
   // returns them. Must be called before the first round begins.
   std::vector<Client*> SortParts();
-  // A message that makes no sense is passed over; too many end the session.
+  // Logs an invalid message, and ends a session that has sent too many.
   void Strike(SessionId id, Session& session, absl::string_view what);
-  // The machine has no more to say to it.
+  // Closes the session with this status.
   void End(SessionId id, absl::Status why);
 
-  // Ends the sessions of clients whose lease is over, which `lose` is to
-  // remove, and those without a Register.
+  // Ends sessions that did not register in time, and those whose lease has
+  // expired. `lose` must remove the clients of the latter from the registry.
   void Expire(absl::FunctionRef<void(const std::string& name,
                                      const std::string& reason)>
                   lose);
-  // Not later than Expire has something to do.
+  // Returns a time no later than the next expiry.
   absl::Time NextTimer() const;
 
-  // The run is over but for its files: whoever registers now hears of it by
-  // Close.
+  // Leaves new registrations unanswered until Close.
   void HoldBack() { holds_back_ = true; }
-  // The run is over: says so to all sessions, and those that come.
+  // Sends `goodbye` to all current and future sessions.
   void Close(v1::Goodbye goodbye, Linger linger = {});
-  // Whether some are waited for.
+  // Returns whether it is still waiting for disconnected clients.
   bool Lingers() const {
     return out_->now < linger_until_ && (awaits_anybody_ || !awaited_.empty());
   }
-  // Ends the waiting.
+  // Stops waiting for them.
   void Hurry() { linger_until_ = absl::InfinitePast(); }
-  // After Close: true, once, when nobody is waited for any more.
+  // After Close, returns true once, as soon as no client is waited for.
   bool TakeDeserted();
-  // When that is at the latest.
+  // Returns the latest time at which that happens.
   absl::Time linger_until() const { return linger_until_; }
 
  private:
-  // `name`: under which it wanted to register; empty: it did not say.
+  // `name` is the name that the client requested, if any.
   void Refuse(SessionId id, const Session& session, const absl::Status& why,
               const std::string& name = "");
   void SendWelcome(const Client& client);
@@ -104,9 +100,9 @@ class Reception {
   SessionTable sessions_;
   Absentees absentees_;
   bool holds_back_ = false;
-  std::optional<v1::Goodbye> closed_;  // what everybody hears then
+  std::optional<v1::Goodbye> closed_;  // Set by Close.
   absl::Time linger_until_ = absl::InfinitePast();
-  std::set<std::string> awaited_;  // then
+  std::set<std::string> awaited_;  // Set by Close.
   bool awaits_anybody_ = false;
   bool deserted_ = false;
 };

@@ -100,7 +100,7 @@ absl::StatusOr<v1::RunStatus> ReadStatusJson(const std::string& text) {
   v1::RunState state;
   if (!v1::RunState_Parse(absl::AsciiStrToUpper(string("state")), &state)) {
     return absl::InvalidArgumentError(
-        absl::StrCat("\"", string("state"), "\" is no state of a run"));
+        absl::StrCat("unknown run state \"", string("state"), "\""));
   }
   status.set_run(string("run"));
   status.set_state(state);

@@ -44,8 +44,10 @@ absl::Status RunLog::Append(const std::string& line) {
 void RunLog::Add(absl::Time when, LogLevel level, absl::string_view text) {
   std::string lines;
   if (missing_ > 0) {
-    lines = LogLine(when, LogLevel::kWarning,
-                    absl::StrCat(missing_, " lines could not be written here"));
+    lines = LogLine(
+        when, LogLevel::kWarning,
+        absl::StrCat(missing_,
+                     " earlier lines could not be written to this log"));
   }
   lines += LogLine(when, level, ToUtf8(text));
   if (Append(lines).ok()) {

@@ -1,4 +1,4 @@
-// What a coordinator says of one run, in the run's folder.
+// The coordinator's log of one run, in the run folder.
 #ifndef PARLEY_SERVER_RUN_RUN_LOG_H_
 #define PARLEY_SERVER_RUN_RUN_LOG_H_
 
@@ -16,17 +16,17 @@ namespace parley {
 
 inline constexpr char kLogFile[] = "log";
 
-// Goes on behind what is there. Nobody waits for it, nor fails by it: lines
-// that cannot be written are counted, and the next one that can be says so. Not
+// Appends to an existing file, and never fails. Lines that cannot be written
+// are counted, and the next successful write reports the count. Not
 // thread-safe.
 class RunLog {
  public:
   static constexpr uint64_t kMaxBytes = 10'000'000;
 
-  // A file that would get larger becomes PATH.1, in the place of an older one.
+  // If the file would exceed `max_bytes`, it replaces PATH.1 and starts anew.
   explicit RunLog(std::string path, uint64_t max_bytes = kMaxBytes);
 
-  // What is not UTF-8 becomes U+FFFD.
+  // Replaces invalid UTF-8 with U+FFFD.
   void Add(absl::Time when, LogLevel level, absl::string_view text);
 
  private:
@@ -35,8 +35,8 @@ class RunLog {
 
   const std::string path_;
   const uint64_t max_bytes_;
-  std::unique_ptr<FileAppender> file_;  // null: could not be opened
-  int64_t missing_ = 0;                 // lines
+  std::unique_ptr<FileAppender> file_;  // Null if opening failed.
+  int64_t missing_ = 0;                 // Lines not written.
 };
 
 }  // namespace parley

@@ -23,14 +23,15 @@ std::optional<SessionId> SessionTable::Open(SessionId id, PeerIdentity peer,
 }
 
 absl::Status SessionTable::CrowdedOut() {
-  return absl::ResourceExhaustedError(
-      absl::StrCat(kMaxUnregistered,
-                   " connections have not registered, and no more can wait"));
+  return absl::ResourceExhaustedError(absl::StrCat(
+      "too many connections have not registered yet; the maximum is ",
+      kMaxUnregistered));
 }
 
 absl::Status SessionTable::TooFast() const {
-  return absl::ResourceExhaustedError(
-      absl::StrFormat("more than %.0f messages a second: slow down", pace_));
+  return absl::ResourceExhaustedError(absl::StrFormat(
+      "more than %.0f messages per second, which exceeds the rate limit",
+      pace_));
 }
 
 Session* SessionTable::Find(SessionId id) {

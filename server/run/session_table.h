@@ -1,5 +1,4 @@
-// The sessions that are open, what each may still send, and who has yet to
-// register.
+// The open sessions, with their rate limits and registration timeouts.
 #ifndef PARLEY_SERVER_RUN_SESSION_TABLE_H_
 #define PARLEY_SERVER_RUN_SESSION_TABLE_H_
 
@@ -20,7 +19,7 @@ struct Session {
   std::string client;  // empty before Register
   int strikes = 0;
 
-  // Messages that it may send at once, as of `budget_at`.
+  // A token bucket: the messages that it may send, as of `budget_at`.
   double budget = 0;
   absl::Time budget_at;
 };
@@ -28,50 +27,50 @@ struct Session {
 // Not thread-safe.
 class SessionTable {
  public:
-  // Of all sessions together. Beyond it the oldest goes, so that a crowd of
-  // them does not keep out who registers at once.
+  // Beyond this many unregistered sessions the oldest is closed, so that idle
+  // connections cannot lock out a client that registers promptly.
   static constexpr int kMaxUnregistered = 1000;
 
-  // A session may send so many messages at once, and so many a second on top
-  // of what its heartbeats and the answers to its tasks need.
+  // A session may send kBurst messages at once, and kPace per second in
+  // addition to its heartbeats and kMessagesATask for each task.
   static constexpr double kBurst = 200;
   static constexpr double kPace = 20;
   static constexpr double kMessagesATask = 4;
 
-  // Who does not register within `patience` is to go.
+  // A session times out if it does not register within `patience`.
   SessionTable(absl::Duration patience, absl::Duration heartbeat)
       : patience_(patience),
         pace_(kPace + 2 / absl::ToDoubleSeconds(heartbeat)) {}
 
-  // Returns whom the new one crowds out: end that session.
+  // Adds a session. Returns one that the caller must end to make room, if any.
   std::optional<SessionId> Open(SessionId id, PeerIdentity peer,
                                 absl::Time now);
-  // Why that session, or one that sends more than it may, is ended.
+  // The reasons for ending that session, and one that exceeds its rate limit.
   static absl::Status CrowdedOut();
   absl::Status TooFast() const;
-  // Null where there is none.
+  // Returns null if there is no such session.
   Session* Find(SessionId id);
   void Register(Session& session, const std::string& client);
   void Erase(SessionId id);
   void Clear();
   const std::map<SessionId, Session>& all() const { return sessions_; }
 
-  // A session whose patience is over, to be ended. Call until there is none.
+  // Returns the next session that has timed out, which the caller must end.
   std::optional<SessionId> NextSilent(absl::Time now);
-  // Not later than the next one's end.
+  // Returns a time no later than the next timeout.
   absl::Time NextTimer() const;
 
-  // A message came. False: one more than the session may send.
+  // Counts a message. Returns false if it exceeds the rate limit.
   bool Spend(Session& session, absl::Time now) const;
-  // A task was sent: its answers are paid for.
+  // Raises the session's budget for the responses to a task.
   void PayForTask(SessionId id);
 
  private:
   const absl::Duration patience_;
-  const double pace_;  // messages a second
+  const double pace_;  // Messages per second.
   std::map<SessionId, Session> sessions_;
-  std::deque<std::pair<absl::Time, SessionId>> unregistered_;  // by patience
-  int unregistered_count_ = 0;  // of these, who still is
+  std::deque<std::pair<absl::Time, SessionId>> unregistered_;  // By timeout.
+  int unregistered_count_ = 0;  // Those that still have not registered.
 };
 
 }  // namespace parley

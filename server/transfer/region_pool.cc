@@ -24,7 +24,7 @@ absl::StatusOr<int> UnnamedFile(const std::string& folder) {
   fd = mkostemp(name.data(), O_CLOEXEC);
   if (fd < 0) {
     return absl::ErrnoToStatus(
-        errno, absl::StrCat("cannot make a staging file in ", folder));
+        errno, absl::StrCat("cannot create a staging file in ", folder));
   }
   unlink(name.c_str());
   return fd;
@@ -53,7 +53,7 @@ RegionPool::~RegionPool() {
 absl::StatusOr<Region> RegionPool::Take(uint64_t bytes) {
   const bool files = !options_.folder.empty();
   if (bytes > (uint64_t{1} << 62)) {
-    return absl::ResourceExhaustedError("an update larger than any limit");
+    return absl::ResourceExhaustedError("the update is too large to stage");
   }
   Region region;
   region.bytes_ = (std::max<uint64_t>(bytes, 1) + kPage - 1) / kPage * kPage;
@@ -79,10 +79,10 @@ absl::StatusOr<Region> RegionPool::Take(uint64_t bytes) {
     return region;
   }
   return absl::ResourceExhaustedError(absl::StrCat(
-      "no room to stage ", bytes, " more bytes: limits.staging_bytes is ",
-      options_.memory_bytes, " and limits.staging_disk_bytes ",
+      "no space to stage ", bytes, " more bytes: limits.staging_bytes is ",
+      options_.memory_bytes, ", limits.staging_disk_bytes is ",
       options_.disk_bytes, ", and ", memory_.mapped + disk_.mapped,
-      " are in use"));
+      " bytes are in use"));
 }
 
 char* RegionPool::Reuse(Store& store, uint64_t bytes) {
@@ -113,7 +113,7 @@ absl::StatusOr<char*> RegionPool::MapMemory(uint64_t bytes) const {
                           MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
   if (data == MAP_FAILED) {
     return absl::ResourceExhaustedError(
-        absl::StrCat("no memory to stage ", bytes, " more bytes"));
+        absl::StrCat("not enough memory to stage ", bytes, " more bytes"));
   }
   madvise(data, bytes, MADV_HUGEPAGE);  // a hint: fewer page faults
   return static_cast<char*>(data);

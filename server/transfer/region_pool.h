@@ -1,5 +1,4 @@
-// Memory for staged updates: anonymous up to a budget, beyond it unlinked
-// files.
+// Memory for staged updates: anonymous up to a limit, then unlinked files.
 #ifndef PARLEY_SERVER_TRANSFER_REGION_POOL_H_
 #define PARLEY_SERVER_TRANSFER_REGION_POOL_H_
 
@@ -16,8 +15,7 @@ namespace parley {
 
 class RegionPool;
 
-// Some bytes of a pool, page-aligned, of unspecified contents; goes back to the
-// pool when destroyed. Movable.
+// A page-aligned, uninitialized block that returns to its pool when destroyed.
 class Region {
  public:
   Region() = default;
@@ -37,15 +35,15 @@ class Region {
   bool on_disk_ = false;
 };
 
-// Keeps what comes back mapped for the next one of its size, as faulting pages
-// in anew costs more than filling them. The files have no name, are mapped like
-// memory and never synced. Thread-safe; must outlive its regions.
+// Keeps returned regions mapped for reuse, because faulting in new pages costs
+// more than filling them. Its files are unnamed, memory-mapped and never
+// synced. Thread-safe; must outlive its regions.
 class RegionPool {
  public:
   struct Options {
     uint64_t memory_bytes = 0;  // limits.staging_bytes
-    uint64_t disk_bytes = 0;    // limits.staging_disk_bytes, beyond it
-    // Where the files go; empty: no files, and memory for both.
+    uint64_t disk_bytes = 0;    // limits.staging_disk_bytes
+    // The folder for the files. If it is empty, both limits apply to memory.
     std::string folder;
   };
   explicit RegionPool(Options options) : options_(std::move(options)) {}
@@ -53,11 +51,11 @@ class RegionPool {
   RegionPool(const RegionPool&) = delete;
   RegionPool& operator=(const RegionPool&) = delete;
 
-  // ResourceExhausted: both limits are reached, or the disk is full; any code
-  // of the file system.
+  // Returns ResourceExhausted if both limits are reached or the disk is full,
+  // and otherwise the file system's errors.
   absl::StatusOr<Region> Take(uint64_t bytes);
 
-  // Mapped now, in use or kept.
+  // The bytes that are mapped, whether in use or kept for reuse.
   uint64_t memory_bytes() const;
   uint64_t disk_bytes() const;
 
@@ -67,17 +65,17 @@ class RegionPool {
     char* data;
     uint64_t bytes;
   };
-  // One of memory and disk.
+  // The mappings in memory, or those on disk.
   struct Store {
     uint64_t mapped = 0;        // bytes, in use or kept
     std::vector<Mapping> kept;  // the latest last
   };
 
   void GiveBack(Region& region);
-  // A kept mapping of that size; null where there is none.
+  // Returns a kept mapping of that size, or null.
   static char* Reuse(Store& store, uint64_t bytes);
-  // Unmaps kept ones, oldest first, until `bytes` more are within the limit.
-  // False where they cannot be.
+  // Unmaps kept mappings, oldest first, until `bytes` more are within the
+  // limit. Returns false if that is impossible.
   static bool MakeRoom(Store& store, uint64_t bytes, uint64_t limit);
   absl::StatusOr<char*> MapFile(uint64_t bytes) const;
   absl::StatusOr<char*> MapMemory(uint64_t bytes) const;

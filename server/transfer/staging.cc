@@ -47,11 +47,11 @@ absl::StatusOr<uint64_t> StagedUpdate::Begin(uint64_t offset) {
   MutexLock lock(mu_);
   if (offset > staged_) {
     return absl::InvalidArgumentError(
-        absl::StrCat("an upload cannot go on at byte ", offset,
-                     ": only the first ", staged_, " are here"));
+        absl::StrCat("cannot resume the upload at byte ", offset, ": only ",
+                     staged_, " bytes were received"));
   }
   if (staged_ == total_ && offset < total_) {  // may be in use already
-    return absl::InvalidArgumentError("the update is whole");
+    return absl::InvalidArgumentError("the update is already complete");
   }
   staged_ = offset;
   payload_ = 0;
@@ -69,23 +69,27 @@ absl::Status StagedUpdate::Check(const ChunkHeader& chunk,
     return absl::InvalidArgumentError(absl::StrCat(what...));
   };
   if (payload_ == begins_.size()) {
-    return refuse("a chunk beyond the ", total_, " bytes of the update");
+    return refuse("received a chunk beyond the end of the update (", total_,
+                  " bytes)");
   }
   if (chunk.payload != payload_ || chunk.offset != offset_) {
-    return refuse("a chunk of payload ", chunk.payload, " at byte ",
-                  chunk.offset, " where payload ", payload_,
-                  " goes on at byte ", offset_);
+    return refuse("expected a chunk of payload ", payload_, " at byte ",
+                  offset_, ", got payload ", chunk.payload, " at byte ",
+                  chunk.offset);
   }
   if (size == 0 || size > static_cast<uint64_t>(kMaxChunkBytes)) {
-    return refuse("a chunk of ", size, " bytes: must be 1 to ", kMaxChunkBytes);
+    return refuse("a chunk has ", size, " bytes; expected 1 to ",
+                  kMaxChunkBytes);
   }
   const v1::Payload& p = header_.payloads(payload_);
   if (size > p.bytes() - offset_) {
     return refuse("a chunk of ", size, " bytes at byte ", offset_,
-                  " of payload \"", p.name(), "\", which has ", p.bytes());
+                  " exceeds payload \"", p.name(), "\" (", p.bytes(),
+                  " bytes)");
   }
   if (size % EncodedSize(p.encoding()) != 0) {
-    return refuse("a chunk of ", size, " bytes ends within a number");
+    return refuse("a chunk of ", size,
+                  " bytes does not hold a whole number of elements");
   }
   return absl::OkStatus();
 }
@@ -97,7 +101,8 @@ absl::Status StagedUpdate::Write(uint64_t ticket, const ChunkHeader& chunk,
 
   MutexLock lock(mu_);
   if (ticket != ticket_) {
-    return absl::AbortedError("another upload of this update took over");
+    return absl::AbortedError(
+        "a newer upload of this update replaced this one");
   }
   PARLEY_RETURN_IF_ERROR(Check(chunk, size));
   const v1::Payload& p = header_.payloads(payload_);
@@ -117,14 +122,14 @@ absl::Status StagedUpdate::Write(uint64_t ticket, const ChunkHeader& chunk,
   if (checksum.Value() != chunk.checksum) {
     return absl::DataLossError(
         absl::StrCat("a chunk of payload ", payload_, " at byte ", offset_,
-                     " was damaged on its way: its checksum differs"));
+                     " was corrupted in transit: checksum mismatch"));
   }
   if (!finite.ok()) {
     const int64_t number = EncodedSize(p.encoding());
     return absl::InvalidArgumentError(absl::StrCat(
         "payload \"", p.name(), "\" has a NaN or an infinity among elements ",
         offset_ / number, " to ", (offset_ + size) / number - 1,
-        ": the training diverged"));
+        ": training diverged"));
   }
   // From here on the chunk counts.
   staged_ += size;
@@ -140,7 +145,8 @@ absl::Status StagedUpdate::Write(uint64_t ticket, const ChunkHeader& chunk,
 absl::StatusOr<uint64_t> StagedUpdate::Finish(uint64_t ticket) {
   MutexLock lock(mu_);
   if (ticket != ticket_) {
-    return absl::AbortedError("another upload of this update took over");
+    return absl::AbortedError(
+        "a newer upload of this update replaced this one");
   }
   if (staged_ < total_) {
     return absl::InvalidArgumentError(absl::StrCat(

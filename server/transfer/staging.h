@@ -1,4 +1,4 @@
-// Where updates lie while they arrive and until they are folded in.
+// Holds updates from their first chunk until they are aggregated.
 #ifndef PARLEY_SERVER_TRANSFER_STAGING_H_
 #define PARLEY_SERVER_TRANSFER_STAGING_H_
 
@@ -19,34 +19,33 @@
 
 namespace parley {
 
-// One update: what its client said of it, and its payloads' bytes as they
-// arrive. Thread-safe; one writer at a time, the latest one.
+// The header and payloads of one update. Thread-safe; only the latest writer
+// may write.
 class StagedUpdate {
  public:
-  // `header` is checked: its payloads' sizes agree with their specs.
+  // The payload sizes in `header` must already have been validated.
   StagedUpdate(const v1::UpdateReady& header, Region region);
 
-  // The bytes that its payloads take in a region. Each begins at a multiple of
-  // 64, where the kernels want it.
+  // Returns the size of the region, in which each payload is 64-byte aligned.
   static uint64_t RegionBytes(const v1::UpdateReady& header);
 
   const v1::UpdateReady& header() const { return header_; }
-  // The encoded bytes of a payload. Only once all is staged do they stay.
+  // Returns a payload's bytes, which are final once the update is complete.
   const char* payload(int index) const {
     return region_.data() + begins_[index];
   }
 
   uint64_t bytes() const { return total_; }  // over all payloads
-  // Of these, how many are whole and checked.
+  // Returns how many of these have been received and verified.
   uint64_t staged() const;
 
-  // Begins a transfer at byte `offset`, counted over all payloads; what was
-  // staged beyond it is forgotten, and an earlier writer gets Aborted. Returns
-  // the ticket of its writes. InvalidArgument: `offset` is beyond staged(), or
-  // all is staged and `offset` is not the end.
+  // Starts a transfer at `offset`, counted over all payloads, and returns its
+  // ticket. Discards the bytes beyond it and aborts any earlier writer. Returns
+  // InvalidArgument if `offset` exceeds staged(), or precedes the end of a
+  // complete update.
   absl::StatusOr<uint64_t> Begin(uint64_t offset);
 
-  // ChunkSink's Write and Finish, of the writer that holds `ticket`.
+  // These are as in ChunkSink, for the writer that holds `ticket`.
   absl::Status Write(uint64_t ticket, const ChunkHeader& header,
                      absl::Span<const absl::string_view> pieces);
   absl::StatusOr<uint64_t> Finish(uint64_t ticket);
@@ -62,22 +61,20 @@ class StagedUpdate {
 
   mutable Mutex mu_;  // held while a chunk is copied: writers do not overlap
   uint64_t ticket_ GUARDED_BY(mu_) = 0;
-  size_t payload_ GUARDED_BY(mu_) = 0;   // that the next chunk must be of
-  uint64_t offset_ GUARDED_BY(mu_) = 0;  // at which it must start
+  size_t payload_ GUARDED_BY(mu_) = 0;   // Of the next chunk.
+  uint64_t offset_ GUARDED_BY(mu_) = 0;  // Of the next chunk.
   uint64_t staged_ GUARDED_BY(mu_) = 0;
 };
 
-// The updates staged, by id. Shared ownership: a transfer that is no longer
-// wanted may still write to an update that was dropped. Thread-compatible; the
-// updates themselves are thread-safe, and so is the pool that their memory
-// goes back to. The pool must outlive the updates.
+// The staged updates by id. They are shared, because a cancelled transfer may
+// still write to a dropped one. Thread-compatible. The pool must outlive them.
 class StagingArea {
  public:
   explicit StagingArea(RegionPool* pool) : pool_(pool) {}
 
-  // Makes room. ResourceExhausted: says which limit of the run file is full.
+  // Allocates space. Returns ResourceExhausted if the limits are reached.
   absl::Status Open(uint64_t id, const v1::UpdateReady& header);
-  // Null where there is none.
+  // Returns null if there is no such update.
   std::shared_ptr<StagedUpdate> Find(uint64_t id) const;
   void Drop(uint64_t id) { updates_.erase(id); }
   size_t size() const { return updates_.size(); }

@@ -85,7 +85,7 @@ void TransferDriver::BeginUpload(const effect::AnswerTransfer& answer) {
   Transfer& transfer = admitted_.at(id);
   absl::Status status;
   if (transfer.state->broken_off != absl::StatusCode::kOk) {
-    status = absl::AbortedError("the upload is wanted no more");
+    status = absl::AbortedError("the coordinator cancelled the upload");
   } else if (const auto it = announced_.find(answer.update);
              it != announced_.end()) {
     status = staging_.Open(answer.update, it->second);
@@ -131,7 +131,8 @@ void TransferDriver::ForgetReaders() {
 }
 
 void TransferDriver::Perform(effect::CancelTransfer& e) {
-  Abort(e.transfer, absl::AbortedError("the transfer is wanted no more"));
+  Abort(e.transfer,
+        absl::AbortedError("the coordinator cancelled the transfer"));
 }
 
 void TransferDriver::Abort(TransferId id, const absl::Status& why) {
@@ -168,9 +169,10 @@ void TransferDriver::AbortStalled() {
     stall_timer_.Set(now + stall_time_ / 4, [this] { AbortStalled(); });
   }
   for (const TransferId id : stalled) {
-    Abort(id, absl::DeadlineExceededError(absl::StrCat(
-                  "no chunk moved for ", absl::FormatDuration(stall_time_),
-                  "; if the link is slow, use smaller chunks")));
+    Abort(id,
+          absl::DeadlineExceededError(absl::StrCat(
+              "the transfer stalled for ", absl::FormatDuration(stall_time_),
+              "; if the link is slow, use smaller chunks")));
   }
 }
 

@@ -11,14 +11,14 @@ namespace {
 absl::Status Wanted(const TransferState& state) {
   const absl::StatusCode code = state.broken_off;
   return {code, code == absl::StatusCode::kDeadlineExceeded
-                    ? "no chunk moved for too long"
-                    : "the transfer is wanted no more"};
+                    ? "the transfer stalled and timed out"
+                    : "the coordinator cancelled the transfer"};
 }
 
 // Why a transfer ended before its last byte.
 absl::Status BrokeOff(const TransferState& state) {
   absl::Status why = Wanted(state);
-  return why.ok() ? absl::CancelledError("it broke off") : why;
+  return why.ok() ? absl::CancelledError("the transfer was interrupted") : why;
 }
 
 }  // namespace

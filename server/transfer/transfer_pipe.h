@@ -16,15 +16,14 @@
 
 namespace parley {
 
-// Shared by the driver and a transfer's end. The driver says by a code other
-// than OK that it broke the transfer off; the end looks before each chunk, and
-// counts the bytes.
+// Shared between the driver, which sets `broken_off` to abort a transfer, and
+// the reader or writer, which checks it before each chunk and counts the bytes.
 struct TransferState {
   std::atomic<absl::StatusCode> broken_off = absl::StatusCode::kOk;
   std::atomic<uint64_t> moved = 0;
 };
 
-// How a transfer ended, and the bytes that it moved.
+// Receives a transfer's final status and the number of bytes transferred.
 using TransferDone =
     absl::AnyInvocable<void(const absl::Status& status, uint64_t moved) &&>;
 
@@ -34,9 +33,9 @@ using SharedTensors = std::vector<std::shared_ptr<const ParameterVector>>;
 std::vector<PayloadView> PayloadViews(const SharedTensors& tensors,
                                       v1::Encoding encoding);
 
-// Gives a model's numbers; keeps them alive, as stable chunks are sent from
-// where they lie. InvalidArgument: the offset. `done` is called by the
-// destructor, and not at all where Create fails.
+// Reads a model's tensors without copying, and keeps them alive. The destructor
+// calls `done`. If the offset is invalid, Create returns InvalidArgument and
+// `done` is never called.
 class ModelReader final : public ChunkSource {
  public:
   static absl::StatusOr<std::unique_ptr<ModelReader>> Create(
@@ -53,10 +52,10 @@ class ModelReader final : public ChunkSource {
   std::unique_ptr<PayloadSource> payload_;
   std::shared_ptr<TransferState> state_;
   TransferDone done_;
-  bool all_ = false;  // was given
+  bool all_ = false;  // Whether the last chunk has been read.
 };
 
-// Stages an update. `done` is called once: by Finish, else by the destructor.
+// Stages an update. `done` is called once, by Finish or by the destructor.
 class UpdateWriter final : public ChunkSink {
  public:
   UpdateWriter(std::shared_ptr<StagedUpdate> update, uint64_t ticket,

@@ -47,7 +47,7 @@ void TransferScheduler::RequestDownload(Lane& lane, TransferId transfer,
                                         const v1::Task& task, uint64_t offset) {
   if (const uint64_t total = BytesOf(task.payloads()); offset > total) {
     return Refuse(transfer, absl::InvalidArgumentError(absl::StrCat(
-                                "offset ", offset, " lies beyond the ", total,
+                                "offset ", offset, " exceeds the ", total,
                                 " bytes of the task's payloads")));
   }
   End(lane.download, lane.download_runs, /*cancel=*/true);
@@ -77,8 +77,8 @@ void TransferScheduler::Expect(Lane& lane, const v1::UpdateReady* answer,
 void TransferScheduler::RequestUpload(Lane& lane, TransferId transfer) {
   if (lane.upload != 0 || lane.granted_offset != lane.staged) {
     return Refuse(transfer, absl::FailedPreconditionError(
-                                "wait for the next GrantUpload, and start at "
-                                "its offset"));
+                                "upload not granted; wait for the next "
+                                "GrantUpload and start at its offset"));
   }
   lane.upload = transfer;
   if (std::exchange(lane.granted, false)) {
@@ -193,8 +193,9 @@ void TransferScheduler::OnUploadEnded(Lane& lane, const absl::Status& status,
   }
   if (absl::IsDataLoss(status) && ++lane.bad_checksums > kMaxBadChecksums) {
     return lane.listener->OnUploadRefused(
-        lane.slot, absl::StrCat(lane.bad_checksums,
-                                " wrong checksums: ", status.message()));
+        lane.slot,
+        absl::StrCat(lane.bad_checksums,
+                     " chunks had a checksum mismatch: ", status.message()));
   }
   if (progress) {
     lane.misses = 0;
@@ -208,8 +209,8 @@ void TransferScheduler::OnUploadEnded(Lane& lane, const absl::Status& status,
 void TransferScheduler::Miss(Lane& lane) {
   if (++lane.misses < kMaxMisses) return WantUpload(lane);
   lane.listener->OnUploadRefused(
-      lane.slot, absl::StrCat("the upload was granted ", lane.misses,
-                              " times and made no progress"));
+      lane.slot, absl::StrCat("the upload made no progress in ", lane.misses,
+                              " attempts"));
 }
 
 void TransferScheduler::OnDisconnected(Lane& lane) {
