@@ -54,10 +54,10 @@ class Root {
     return own.is_absolute() && place.is_absolute() && IsBelow(place, own);
   }
   absl::Status Refuse(const std::string& path) const {
-    return absl::PermissionDeniedError(absl::StrCat(
-        path, " is not in ", name_,
-        ", outside of which no data is opened here (--data-root): put it "
-        "there, or start this program with another folder"));
+    return absl::PermissionDeniedError(
+        absl::StrCat(path, " is not in ", name_,
+                     ", the only folder from which data may be read; move the "
+                     "file there, or change --data-root"));
   }
 
  private:
@@ -105,7 +105,7 @@ absl::Status SetDataRoot(const std::string& folder) {
     root = std::make_shared<const Root>(folder, fd);
     if (!root->Holds(PlaceOf(fd))) {
       return absl::FailedPreconditionError(
-          "--data-root needs /proc, which says where files lie: mount it");
+          "--data-root requires /proc to resolve file paths; mount /proc");
     }
   }
   Rules& rules = TheRules();

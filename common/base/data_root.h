@@ -1,9 +1,8 @@
-// The folder that the files have to lie in which runs name, where a site says
-// so: `--data-root` of parley-client and parley-server.
+// Confines the files that runs may open to one folder: `--data-root` of
+// parley-client and parley-server.
 //
-// A run file is somebody else's, and names files of this machine: data, and
-// models to start from. All of them are opened by way of a DataPath: those that
-// InputFile, OpenTensorFile and ExportedFile read are.
+// A run file is untrusted and names local files: data and initial models.
+// InputFile, OpenTensorFile and ExportedFile open them all through DataPath.
 #ifndef PARLEY_COMMON_BASE_DATA_ROOT_H_
 #define PARLEY_COMMON_BASE_DATA_ROOT_H_
 
@@ -15,25 +14,23 @@
 
 namespace parley {
 
-// From now on nothing that a run names is opened outside of `folder`, by any
-// thread. Empty, as at first: anything is. NotFound and others: it is no folder
-// that can be opened.
+// Restricts all threads to `folder`. An empty string, the default, lifts the
+// restriction. Returns a file system error if the folder cannot be opened.
 absl::Status SetDataRoot(const std::string& folder);
 
-// What a path leads to now. It stays that, whatever becomes of the path.
-// Movable.
+// Pins the file that a path refers to, even if the path changes. Movable.
 class DataPath {
  public:
-  // With links and .. resolved. PermissionDenied: it lies outside of the data
-  // root. Where there is one, NotFound and others: there is no such file.
+  // Resolves links and "..". With a data root, returns PermissionDenied for a
+  // file outside it, or a file system error such as NotFound.
   static absl::StatusOr<DataPath> Find(const std::string& name);
   ~DataPath();
   DataPath(DataPath&& other) noexcept;
   DataPath& operator=(DataPath&&) = delete;
 
-  // The path as it was given, for people.
+  // The path as it was given, for messages.
   const std::string& name() const { return name_; }
-  // To be opened in its place, while this lives.
+  // The path to open instead. Valid while this object lives.
   const std::string& place() const { return place_; }
 
  private:
@@ -41,12 +38,12 @@ class DataPath {
       : name_(std::move(name)), place_(std::move(place)), fd_(fd) {}
 
   std::string name_, place_;
-  int fd_;  // -1: any place will do
+  int fd_;  // -1 if the path is unrestricted
 };
 
-// Exported models that the program has put somewhere itself are no data: while
-// this lives, DataPath finds what is called X.onnx, or X.onnx.part, below
-// `folder`, too, which need not be there yet.
+// Exempts the program's own exported models from the data root. While this
+// object lives, DataPath also finds X.onnx and X.onnx.part below `folder`,
+// which need not exist yet.
 class OwnModels {
  public:
   explicit OwnModels(std::string folder);

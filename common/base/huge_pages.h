@@ -1,4 +1,4 @@
-// Large arrays in pages of 2 MiB.
+// Backs large arrays with 2 MiB pages.
 #ifndef PARLEY_COMMON_BASE_HUGE_PAGES_H_
 #define PARLEY_COMMON_BASE_HUGE_PAGES_H_
 
@@ -10,8 +10,8 @@
 
 namespace parley {
 
-// A hint, before the memory is first written: a page fault for each 4 KiB would
-// cost more than the numbers do.
+// A hint to give before the memory is first written. A page fault every 4 KiB
+// would cost more than the arithmetic.
 inline void WantHugePages(void* data, size_t bytes) {
   constexpr size_t kPage = 2 << 20;
   const size_t skip = -reinterpret_cast<uintptr_t>(data) % kPage;

@@ -1,4 +1,4 @@
-// What somebody else sends, on its way to a sequence.
+// Passes a connection's incoming messages to a sequence.
 #ifndef PARLEY_COMMON_BASE_INFLOW_H_
 #define PARLEY_COMMON_BASE_INFLOW_H_
 
@@ -11,14 +11,14 @@
 
 namespace parley {
 
-// Of one connection. Bounds what waits for the sequence, however fast it comes.
-// Take is called by one thread at a time. What waits may outlive this.
+// Bounds the bytes that one connection has queued on a sequence. Call Take from
+// one thread at a time. Queued closures may outlive this object.
 class Inflow {
  public:
   static constexpr size_t kMostWaiting = 16 << 20;  // bytes
 
-  // Runs `handle`, which stands for so many bytes, on the sequence. False,
-  // once: too much waits already, and this and all that follows is dropped.
+  // Posts `handle`, which accounts for `bytes`. If too much is already queued,
+  // returns false once and drops this and all later closures.
   bool Take(Sequence& sequence, size_t bytes, Closure handle) {
     if (over_) return true;
     over_ = *waiting_ > kMostWaiting;

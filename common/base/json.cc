@@ -79,10 +79,10 @@ class JsonParser {
     if (Value(value, 0)) {
       SkipBlanks();
       if (at_ == text_.size()) return value;
-      Fail("something follows the value");
+      Fail("unexpected text after the value");
     }
     return absl::InvalidArgumentError(
-        absl::StrCat("not JSON at byte ", at_, ": ", error_));
+        absl::StrCat("invalid JSON at byte ", at_, ": ", error_));
   }
 
  private:
@@ -107,14 +107,16 @@ class JsonParser {
   }
 
   bool Word(absl::string_view word, Json::Kind kind, Json& value) {
-    if (text_.substr(at_, word.size()) != word) return Fail("unknown word");
+    if (text_.substr(at_, word.size()) != word) {
+      return Fail("expected null, true or false");
+    }
     at_ += word.size();
     value.kind_ = kind;
     return true;
   }
 
   bool Value(Json& value, int depth) {
-    if (depth > kMaxDepth) return Fail("too many levels");
+    if (depth > kMaxDepth) return Fail("too many levels of nesting");
     SkipBlanks();
     switch (Peek()) {
       case 'n':
@@ -162,7 +164,7 @@ class JsonParser {
       value.members_.emplace_back();
       std::string& key = value.members_.back().first;
       if (!String(key)) return false;
-      if (!keys.insert(key).second) return Fail("the key stands there twice");
+      if (!keys.insert(key).second) return Fail("duplicate key");
       SkipBlanks();
       if (!Take(':')) return Fail("expected :");
       if (!Value(value.members_.back().second, depth + 1)) return false;
@@ -183,7 +185,7 @@ class JsonParser {
     const bool zero = Peek() == '0';
     const size_t start = at_;
     if (!Digits(out)) return Fail("expected a value");
-    if (zero && at_ - start > 1) return Fail("a number begins with 0");
+    if (zero && at_ - start > 1) return Fail("leading zero in a number");
     if (Take('.')) {
       out += '.';
       if (!Digits(out)) return Fail("expected a digit");
@@ -228,14 +230,14 @@ class JsonParser {
       return true;
     }
     uint32_t code;
-    if (!Take('u')) return Fail("unknown escape");
+    if (!Take('u')) return Fail("invalid escape sequence");
     if (!Hex4(code)) return false;
-    if (code >= 0xDC00 && code <= 0xDFFF) return Fail("half a surrogate pair");
+    if (code >= 0xDC00 && code <= 0xDFFF) return Fail("unpaired surrogate");
     if (code >= 0xD800 && code <= 0xDBFF) {
       uint32_t low;
-      if (!Take('\\') || !Take('u')) return Fail("half a surrogate pair");
+      if (!Take('\\') || !Take('u')) return Fail("unpaired surrogate");
       if (!Hex4(low)) return false;
-      if (low < 0xDC00 || low > 0xDFFF) return Fail("half a surrogate pair");
+      if (low < 0xDC00 || low > 0xDFFF) return Fail("unpaired surrogate");
       code = 0x10000 + ((code - 0xD800) << 10) + (low - 0xDC00);
     }
     AppendUtf8(code, out);
@@ -251,14 +253,14 @@ class JsonParser {
         continue;
       }
       if (static_cast<unsigned char>(text_[at_]) < 0x20) {
-        return Fail("a control character in a string");
+        return Fail("control character in a string");
       }
       const size_t length = Utf8Length(text_.substr(at_, 4));
-      if (length == 0) return Fail("not UTF-8");
+      if (length == 0) return Fail("invalid UTF-8");
       out.append(text_.data() + at_, length);
       at_ += length;
     }
-    return Fail("a string does not end");
+    return Fail("unterminated string");
   }
 
   const absl::string_view text_;

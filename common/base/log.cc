@@ -73,7 +73,7 @@ bool ReopenLog() {
   // In the place of the old one: other threads may be writing.
   const int fd = OpenLog(path);
   if (fd < 0 || dup3(fd, log_fd.load(), O_CLOEXEC) < 0) {
-    LogError("cannot open ", path, " anew: ", std::strerror(errno));
+    LogError("cannot reopen the log file ", path, ": ", std::strerror(errno));
   }
   if (fd >= 0) close(fd);
   return true;

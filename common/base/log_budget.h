@@ -1,4 +1,4 @@
-// How much somebody else can make a program log.
+// Limits the log lines that a remote party can cause.
 #ifndef PARLEY_COMMON_BASE_LOG_BUDGET_H_
 #define PARLEY_COMMON_BASE_LOG_BUDGET_H_
 
@@ -13,15 +13,16 @@ class LogBudget {
  public:
   static constexpr int kLinesAMinute = 6000;
 
-  // Whether one more line is to be said. The last one of a minute says that it
-  // is.
+  // Returns whether to log `line`. Appends a notice to a minute's last line.
   bool Take(absl::Time now, std::string* line) {
     if (now >= since_ + absl::Minutes(1)) {
       since_ = now;
       lines_ = 0;
     }
     if (lines_ >= kLinesAMinute) return false;
-    if (++lines_ == kLinesAMinute) *line += "; says no more for a minute";
+    if (++lines_ == kLinesAMinute) {
+      *line += "; suppressing further log lines for up to a minute";
+    }
     return true;
   }
 

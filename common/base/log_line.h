@@ -1,4 +1,4 @@
-// A line of a log, for those that keep one beside the program's.
+// Formats log lines, for code that writes its own log.
 #ifndef PARLEY_COMMON_BASE_LOG_LINE_H_
 #define PARLEY_COMMON_BASE_LOG_LINE_H_
 
@@ -10,8 +10,8 @@
 
 namespace parley {
 
-// "2026-01-31 23:59:59.123 W text" and a newline, in local time. Further lines
-// of `text` are indented: what others say can look like no line of the log.
+// Returns "2026-01-31 23:59:59.123 W text\n", in local time. Further lines of
+// `text` are indented, so that untrusted text cannot forge a log line.
 std::string LogLine(absl::Time when, LogLevel level, absl::string_view text);
 
 }  // namespace parley

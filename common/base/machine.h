@@ -1,4 +1,4 @@
-// What of this machine the process may use: a container's limits count.
+// The resources that this process may use, including container limits.
 #ifndef PARLEY_COMMON_BASE_MACHINE_H_
 #define PARLEY_COMMON_BASE_MACHINE_H_
 
@@ -8,16 +8,15 @@
 
 namespace parley {
 
-// Threads that can run at once, at least 1: the cores that taskset, a cpuset
-// and the CPU quota of the control groups leave.
+// Returns the number of cores that taskset, the cpuset and the cgroup CPU quota
+// allow, at least 1.
 int UsableCores();
 
-// Bytes: the machine's memory, or less where a control group has a limit.
+// Returns the machine's memory in bytes, or the cgroup limit if that is lower.
 int64_t UsableMemory();
 
-// The limits of the process's control groups, version 1 and 2, each the lowest
-// on the way to the top; none: there is no limit. `root` is put before the
-// paths of /proc and of what is mounted, for tests.
+// The lowest limits in the process's cgroup (v1 or v2) and its ancestors;
+// nullopt means no limit. `root` prefixes /proc and mount paths, for tests.
 struct GroupLimits {
   std::optional<double> cores;
   std::optional<int64_t> memory;

@@ -8,15 +8,13 @@
 
 namespace parley {
 
-// Whether the whole `name` fits `pattern`, where * stands for any characters or
-// none, ? for one, and each other character for itself; upper and lower case
-// differ. Takes at most name × pattern steps, and names' usual patterns one
-// pass.
+// Returns whether all of `name` matches `pattern`, case-sensitively. * matches
+// any run of characters, even an empty one, and ? matches one. Takes at most
+// name × pattern steps, and one pass for typical patterns.
 inline bool MatchesPattern(absl::string_view name, absl::string_view pattern) {
   size_t at = 0;
   size_t next = 0;
-  // Only the latest * ever has to take more: an earlier one took the least that
-  // it could.
+  // Only the latest * needs backtracking: earlier ones matched minimally.
   size_t star = absl::string_view::npos;
   size_t taken = 0;
   while (at < name.size()) {

@@ -1,4 +1,4 @@
-// What somebody else said, fit for logs and messages.
+// Sanitizes untrusted text for logs and messages.
 #ifndef PARLEY_COMMON_BASE_PRINTABLE_H_
 #define PARLEY_COMMON_BASE_PRINTABLE_H_
 
@@ -9,7 +9,7 @@
 
 namespace parley {
 
-// Cut after `most` bytes, as VisibleText.
+// Returns `text` cut to `most` bytes and escaped as by VisibleText.
 std::string Printable(absl::string_view text, size_t most = 300);
 
 }  // namespace parley

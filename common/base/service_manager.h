@@ -1,5 +1,4 @@
-// What systemd hears of a program that it has started as a service, or whoever
-// else speaks its protocol: the datagrams that sd_notify(3) documents.
+// Notifies systemd, or another service manager, with sd_notify(3) datagrams.
 #ifndef PARLEY_COMMON_BASE_SERVICE_MANAGER_H_
 #define PARLEY_COMMON_BASE_SERVICE_MANAGER_H_
 
@@ -13,57 +12,57 @@
 
 namespace parley {
 
-// Where nobody wants to hear of the program, nothing is told. All but the
-// constructor is thread-safe.
+// Sends nothing if no service manager is listening. Thread-safe after
+// construction.
 class ServiceManager {
  public:
-  // Make it in main, before there are threads: what it reads of the environment
-  // is not for the program's children, and is taken out.
+  // Construct it in main before any threads start. It removes its variables
+  // from the environment so that children do not inherit them.
   ServiceManager();
   ~ServiceManager();
   ServiceManager(const ServiceManager&) = delete;
   ServiceManager& operator=(const ServiceManager&) = delete;
 
-  // What `systemctl status` shows.
+  // Sets the text that `systemctl status` shows.
   void TellStatus(absl::string_view status) { Tell("", status); }
 
  private:
   friend class ServiceBeat;
 
-  // `status`: left out where it is empty, or what it was.
+  // `status` is omitted if it is empty or unchanged.
   void Tell(absl::string_view state, absl::string_view status);
   bool Send(absl::string_view text, int flags) REQUIRES(mu_);
 
-  std::string socket_;  // empty: nobody listens
+  std::string socket_;  // empty without a service manager
   absl::Duration watchdog_ = absl::InfiniteDuration();
 
   Mutex mu_;
   int fd_ GUARDED_BY(mu_) = -1;
-  bool failed_ GUARDED_BY(mu_) = false;  // and said so
-  std::string status_ GUARDED_BY(mu_);   // as it was told
+  bool failed_ GUARDED_BY(mu_) = false;  // and logged
+  std::string status_ GUARDED_BY(mu_);   // as last sent
 };
 
-// The time in which a service is at work. Main calls Beat again and again, and
-// what the manager hears then comes from the program's event loop: once that
-// hangs, it hears nothing, and starts the program anew.
+// Sends watchdog pings while a service runs. Main calls Beat repeatedly, and
+// each ping passes through the event loop, so the service manager restarts the
+// program if that loop hangs.
 class ServiceBeat {
  public:
-  // Says that the service is ready. Borrows all; `status` is called on `loop`,
-  // and says what the program does or waits for.
+  // Reports that the service is ready. Borrows all pointers. `status` is called
+  // on `loop` and returns the program's current status.
   ServiceBeat(ServiceManager* manager, Executor* loop,
               std::function<std::string()> status);
 
-  // How often to call Beat; infinite where nobody listens.
+  // Returns how often to call Beat: infinite without a service manager.
   absl::Duration every() const;
   void Beat();
 
-  // The program ends, by itself or as it was told to.
+  // Reports that the program is shutting down.
   void TellStopping() { manager_->Tell("STOPPING=1\n", ""); }
 
  private:
   ServiceManager* const manager_;
   const std::function<std::string()> status_;
-  Sequence loop_;  // its end waits for what is under way
+  Sequence loop_;  // its destructor waits for running closures
 };
 
 }  // namespace parley

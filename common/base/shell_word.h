@@ -1,4 +1,4 @@
-// Words of a command that people are told to type.
+// Quoting for commands that messages suggest.
 #ifndef PARLEY_COMMON_BASE_SHELL_WORD_H_
 #define PARLEY_COMMON_BASE_SHELL_WORD_H_
 
@@ -6,7 +6,7 @@
 
 namespace parley {
 
-// `word` as it is typed into a shell: in quotes where it needs them.
+// Returns `word`, quoted for a shell if necessary.
 std::string ShellWord(const std::string& word);
 
 }  // namespace parley

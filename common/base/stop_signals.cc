@@ -89,13 +89,13 @@ void PrepareUnlessStopped(StopSignals& signals, absl::string_view what,
   while (!done) {
     const int signal = signals.Wait(kSayEvery);
     if (signal != 0) {
-      LogInfo("ends: ", strsignal(signal));
+      LogInfo("exiting: ", strsignal(signal));
       std::_Exit(exit_code);
     }
     const absl::Duration taken =
         absl::FromChrono(std::chrono::steady_clock::now() - begin);
     if (!done && taken >= kSayEvery) {
-      LogInfo(what, ", for ", absl::ToInt64Seconds(taken), " s");
+      LogInfo(what, " (", absl::ToInt64Seconds(taken), " s so far)");
     }
   }
 }

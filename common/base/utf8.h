@@ -1,4 +1,4 @@
-// Text that others can read.
+// UTF-8 validation and repair.
 #ifndef PARLEY_COMMON_BASE_UTF8_H_
 #define PARLEY_COMMON_BASE_UTF8_H_
 
@@ -11,13 +11,13 @@ namespace parley {
 
 inline constexpr char kReplacementCharacter[] = "\xEF\xBF\xBD";  // U+FFFD
 
-// The length of the UTF-8 character that `text` begins with (RFC 3629); 0 where
-// it begins with none.
+// Returns the length of the UTF-8 character (RFC 3629) at the start of `text`,
+// or 0 if there is no valid one.
 size_t Utf8Length(absl::string_view text);
 
 bool IsUtf8(absl::string_view text);
 
-// `text` with U+FFFD in the place of each byte that belongs to no character.
+// Returns `text` with each invalid byte replaced by U+FFFD.
 std::string ToUtf8(absl::string_view text);
 
 }  // namespace parley

@@ -1,4 +1,4 @@
-// What others wrote, for people to see: names, reasons, what went wrong.
+// Escapes untrusted text, such as names and reasons, for display.
 #ifndef PARLEY_COMMON_BASE_VISIBLE_TEXT_H_
 #define PARLEY_COMMON_BASE_VISIBLE_TEXT_H_
 
@@ -8,13 +8,12 @@
 
 namespace parley {
 
-// Whether the character that `text` begins with does something to what stands
-// around it instead of being seen: terminals obey control characters, and marks
-// of direction turn text round. A tab does not.
+// Returns whether `text` starts with a control character other than a tab, or
+// another invisible character such as a bidirectional mark.
 bool BeginsUnseen(absl::string_view text);
 
-// `text` with "\u001b" in the place of each such character, U+FFFD in that of
-// bytes that are not UTF-8, and `newline` in that of newlines.
+// Returns `text` with such characters escaped ("\u001b"), invalid UTF-8
+// replaced by U+FFFD, and newlines replaced by `newline`.
 std::string VisibleText(absl::string_view text,
                         absl::string_view newline = " ");
 

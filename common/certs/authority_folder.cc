@@ -112,7 +112,7 @@ absl::StatusOr<CertificateEntry> AuthorityFolder::Create(
   PARLEY_RETURN_IF_ERROR(MakeFolders(folder.parent_path()));
   // One that is there already may be for other things, too.
   if (mkdir(path.c_str(), 0700) != 0 && errno != EEXIST) {
-    return FileError("make the folder", path);
+    return FileError("create the folder", path);
   }
   AuthorityFolder made(path, now);
   PARLEY_ASSIGN_OR_RETURN(made.lock_, Lock(path));
@@ -120,8 +120,8 @@ absl::StatusOr<CertificateEntry> AuthorityFolder::Create(
     std::error_code error;
     if (!std::filesystem::exists(made.Path(file), error)) continue;
     return absl::AlreadyExistsError(absl::StrCat(
-        path, " has an authority already, ", made.Path(file),
-        ": use it, or make another one in another folder by --dir"));
+        path, " already contains a certificate authority (", made.Path(file),
+        "); use it, or choose another folder with --dir"));
   }
   std::vector<Signer> signers(1);
   PARLEY_ASSIGN_OR_RETURN(
@@ -141,8 +141,8 @@ absl::StatusOr<std::unique_ptr<AuthorityFolder>> AuthorityFolder::Open(
   if (!std::filesystem::exists(folder->Path(kAuthorityFile), error)) {
     return absl::NotFoundError(absl::StrCat(
         path,
-        " has no authority: `parley certs init` makes one, --dir names the "
-        "folder of another"));
+        " contains no certificate authority; create one with `parley certs "
+        "init`, or choose another folder with --dir"));
   }
   if (access == kWrite) {
     PARLEY_ASSIGN_OR_RETURN(folder->lock_, Lock(path));
@@ -156,8 +156,8 @@ absl::Status AuthorityFolder::Load() {
                           ReadWhole(Path(kAuthorityFile)));
   authorities_ = ReadAll<CertificatePtr>(authorities, PEM_read_bio_X509);
   if (authorities_.empty()) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        Path(kAuthorityFile), ": holds no certificate in PEM form"));
+    return absl::InvalidArgumentError(
+        absl::StrCat(Path(kAuthorityFile), ": no PEM certificate found"));
   }
   // Not there before the first revocation, where openssl made the authority.
   const auto lists = ReadWhole(Path(kRevocationsFile));
@@ -168,10 +168,10 @@ absl::Status AuthorityFolder::Load() {
   }
   if (!whole) {
     // The next one would let in whom this one has shut out.
-    return absl::DataLossError(absl::StrCat(
-        Path(kRevocationsFile),
-        " is damaged or cut off: put a copy of it in place, as from a "
-        "coordinator that has it for --tls-crl"));
+    return absl::DataLossError(
+        absl::StrCat(Path(kRevocationsFile),
+                     " is damaged or truncated; restore it from a copy, such "
+                     "as a coordinator's --tls-crl file"));
   }
   for (const CrlPtr& list : lists_) {
     STACK_OF(X509_REVOKED)* const entries = X509_CRL_get_REVOKED(list.get());
@@ -287,7 +287,7 @@ absl::StatusOr<std::vector<Signer>> AuthorityFolder::Signers() const {
     ERR_clear_error();
     if (key == keys.end()) {
       return absl::FailedPreconditionError(
-          absl::StrCat(Path(kAuthorityKeys), " has not the key of ",
+          absl::StrCat(Path(kAuthorityKeys), " does not contain the key for ",
                        signers.empty() ? "the" : "an earlier",
                        " certificate in ", Path(kAuthorityFile)));
     }
@@ -302,23 +302,27 @@ absl::Status AuthorityFolder::CheckNew(const Subject& subject) const {
   PARLEY_RETURN_IF_ERROR(CheckSubject(subject));
   for (const char* file : {kAuthorityFile, kRevocationsFile}) {
     if (absl::StrCat(subject.name, ".pem") != file) continue;
-    return absl::InvalidArgumentError(absl::StrCat(
-        "\"", subject.name, "\" is the name of a file of the authority"));
+    return absl::InvalidArgumentError(
+        absl::StrCat("\"", subject.name,
+                     "\" is reserved for a file of the certificate authority; "
+                     "choose another name"));
   }
   const Issued* const before = Latest(subject.name);
   if (before != nullptr && !before->entry.revoked) {
-    return absl::AlreadyExistsError(absl::StrCat(
-        subject.name, " has a certificate, until ",
-        Day(before->entry.period.end),
-        ": `parley certs renew` makes the next one, `revoke` takes it back"));
+    return absl::AlreadyExistsError(
+        absl::StrCat(subject.name, " already has a certificate, valid until ",
+                     Day(before->entry.period.end),
+                     "; use `parley certs renew` or `parley certs revoke`"));
   }
   for (const char* ending : {".key", ".pem"}) {
     const std::string file = Path(subject.name + ending);
     std::error_code error;
     // What was revoked is of no use to anybody.
     if (before != nullptr || !std::filesystem::exists(file, error)) continue;
-    return absl::AlreadyExistsError(absl::StrCat(
-        file, " is there, and not of this authority: move it away first"));
+    return absl::AlreadyExistsError(
+        absl::StrCat(file,
+                     " already exists and was not issued by this authority; "
+                     "move it away first"));
   }
   return absl::OkStatus();
 }
@@ -333,22 +337,21 @@ absl::StatusOr<CertificateEntry> AuthorityFolder::Renew(
     const std::string& name, const Renewal& renewal) {
   const Issued* const before = Latest(name);
   if (before == nullptr) {
-    return absl::NotFoundError(absl::StrCat(path_, " has no certificate of ",
-                                            name, ": see `parley certs list`"));
+    return absl::NotFoundError(absl::StrCat(path_, " has no certificate for ",
+                                            name, "; see `parley certs list`"));
   }
   if (before->entry.revoked) {
     return absl::FailedPreconditionError(
         absl::StrCat(name, " was revoked on ", Day(*before->entry.revoked),
-                     ": `parley certs add` lets it in again"));
+                     "; issue a new certificate with `parley certs add`"));
   }
   Subject subject = before->entry.subject;
   if (!renewal.role.empty()) subject.role = renewal.role;
   if (!renewal.hosts.empty()) subject.hosts = renewal.hosts;
   if (subject.role.empty()) {
-    return absl::FailedPreconditionError(
-        absl::StrCat("the certificate of ", name,
-                     ", made by another program, does not say its role: give "
-                     "--role"));
+    return absl::FailedPreconditionError(absl::StrCat(
+        "the certificate for ", name,
+        " was issued by another program and has no role; specify --role"));
   }
   PARLEY_RETURN_IF_ERROR(CheckSubject(subject));
   const Period& period = before->entry.period;
@@ -372,8 +375,8 @@ absl::StatusOr<CertificateEntry> AuthorityFolder::Make(const Subject& subject,
   const Period until = PeriodOf(signers[0].certificate.get());
   if (until.end < now_) {
     return absl::FailedPreconditionError(
-        absl::StrCat("the authority ended on ", Day(until.end),
-                     ": `parley certs renew ", kAuthorityName, "` first"));
+        absl::StrCat("the certificate authority expired on ", Day(until.end),
+                     "; run `parley certs renew ", kAuthorityName, "` first"));
   }
   std::string key_text;
   if (key == nullptr) {
@@ -469,8 +472,8 @@ absl::Status AuthorityFolder::Revoke(const std::string& name) {
   }
   if (revoked.empty()) {
     return absl::NotFoundError(
-        absl::StrCat(path_, " has no certificate of ", name,
-                     " that could be revoked: see `parley certs list`"));
+        absl::StrCat(path_, " has no unrevoked certificate for ", name,
+                     "; see `parley certs list`"));
   }
   PARLEY_ASSIGN_OR_RETURN(const std::vector<Signer> signers, Signers());
   return WriteRevocations(signers, revoked);

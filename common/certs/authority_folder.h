@@ -1,4 +1,4 @@
-// A certificate authority that lives in a folder, as `parley certs` has it.
+// The certificate authority of `parley certs`, stored in a folder.
 #ifndef PARLEY_COMMON_CERTS_AUTHORITY_FOLDER_H_
 #define PARLEY_COMMON_CERTS_AUTHORITY_FOLDER_H_
 
@@ -17,14 +17,14 @@
 
 namespace parley {
 
-// Where a lifetime is not said.
+// Default lifetimes.
 inline constexpr absl::Duration kCertificateLifetime = absl::Hours(24 * 365);
 inline constexpr absl::Duration kAuthorityLifetime = absl::Hours(24 * 3650);
 
-// By this name the authority itself is renewed and listed: that of its files.
+// The name under which the authority itself is stored, renewed and listed.
 inline constexpr char kAuthorityName[] = "ca";
 
-// What another certificate of the same name has other than the one before.
+// How a renewed certificate differs from its predecessor.
 struct Renewal {
   std::string role = {};                // empty: the same
   std::vector<std::string> hosts = {};  // empty: the same
@@ -38,11 +38,11 @@ struct CertificateEntry {
   Period period;
   std::optional<absl::Time> revoked;
 
-  // Less than a third of its time is left, or nothing.
+  // True if it has expired or less than a third of its lifetime remains.
   bool EndsSoon(absl::Time now) const;
 };
 
-// What the folder holds are PEM files that other programs read, and make:
+// The folder holds standard PEM files, which other programs can read and write:
 //
 //   ca.pem              for --tls-ca: the authority and, while they are valid,
 //                       those before it; the newest first
@@ -51,54 +51,53 @@ struct CertificateEntry {
 //   NAME.pem, NAME.key  the latest certificate of a name, and its key
 //   issued/SERIAL.pem   all certificates that can still be revoked
 //
-// Each file is replaced as a whole. Of a certificate and its key the key is the
-// first: a reader may find it beside the certificate before, which
-// X509_check_private_key tells, and finds both a moment later. Where the
-// program was killed in that moment, renewing again helps.
+// Each file is replaced atomically, a key before its certificate. A reader may
+// briefly see the new key with the old certificate, which
+// X509_check_private_key detects. If the program is killed between the two
+// writes, renewing again repairs the pair.
 class AuthorityFolder {
  public:
-  // Makes the folder, where it is missing, and the authority. AlreadyExists:
-  // there is one. As in all that follows, any code of the file system.
+  // Creates the authority, and the folder if needed. Returns AlreadyExists if
+  // it has an authority. All methods may also return file system errors.
   static absl::StatusOr<CertificateEntry> Create(const std::string& path,
                                                  const std::string& name,
                                                  absl::Duration lifetime,
                                                  absl::Time now);
 
-  // To read it alone, without its keys, or to change it: then it waits for
-  // other programs that do, and keeps them out. NotFound: there is no
-  // authority.
+  // kRead does not use the keys. kWrite waits for other writers and locks them
+  // out. Returns NotFound if the folder has no authority.
   enum Access { kRead, kWrite };
   static absl::StatusOr<std::unique_ptr<AuthorityFolder>> Open(
       const std::string& path, Access access, absl::Time now);
 
   const std::string& path() const { return path_; }
-  // NAME.pem and so on, with the folder.
+  // Returns the path of `file` in the folder.
   std::string Path(const std::string& file) const;
 
-  // The newest first.
+  // Returns the authorities, newest first.
   std::vector<CertificateEntry> Authorities() const;
-  // The latest of each name, by name, but for what was revoked and has ended.
+  // Returns each name's latest certificate by name, unless revoked and expired.
   std::vector<CertificateEntry> Certificates() const;
 
-  // Whether Add would take the subject. InvalidArgument: it is none.
-  // AlreadyExists: the name has a certificate that was not revoked, or a file.
+  // Returns InvalidArgument if `subject` is invalid, or AlreadyExists if its
+  // name has an unrevoked certificate or a file. Add does the same check.
   absl::Status CheckNew(const Subject& subject) const;
 
-  // Each makes a certificate, which ends with its authority at the latest.
+  // Add and Renew issue a certificate that never outlasts its authority.
   absl::StatusOr<CertificateEntry> Add(const Subject& subject,
                                        absl::Duration lifetime);
-  // NotFound: there is none. FailedPrecondition: it was revoked.
+  // Returns NotFound for an unknown name, or FailedPrecondition if revoked.
   absl::StatusOr<CertificateEntry> Renew(const std::string& name,
                                          const Renewal& renewal);
-  // What the new one signs is trusted by those, too, who have only the one
-  // before.
+  // Clients that trust only the old authority also trust what the new one
+  // signs.
   absl::StatusOr<CertificateEntry> RenewAuthority(
       std::optional<absl::Duration> lifetime);
 
-  // All certificates of the name. NotFound: there is none, or they are already.
+  // Revokes all certificates for `name`. Returns NotFound if none is left.
   absl::Status Revoke(const std::string& name);
 
-  // Whether a server has a certificate by which it can prove to be `host`.
+  // Returns whether a server certificate is valid for `host`.
   bool HasServer(const std::string& host) const;
 
  private:
@@ -107,7 +106,7 @@ class AuthorityFolder {
 
   std::string IssuedPath(const std::string& serial) const;
   absl::Status Load();
-  // `mixed`: the folder has files of others, too.
+  // If `mixed`, the folder also holds other files.
   absl::Status LoadIssued(const std::string& folder, bool mixed);
   CertificateEntry EntryOf(X509* certificate) const;
   struct Issued {
@@ -116,22 +115,22 @@ class AuthorityFolder {
     bool in_use = false;  // is what NAME.pem holds
   };
   const Issued* Latest(const std::string& name) const;
-  // With their keys, the newest first.
+  // Returns the authorities with their keys, newest first.
   absl::StatusOr<std::vector<Signer>> Signers() const;
   absl::StatusOr<CertificateEntry> Make(const Subject& subject,
                                         absl::Duration lifetime, KeyPtr key);
-  // Forgets certificates that have ended, and of which no next one is made.
+  // Deletes expired certificates that no renewal would be based on.
   void Prune() const;
   absl::Status WriteRevocations(const std::vector<Signer>& signers,
                                 const std::vector<const X509*>& revoked);
 
   const std::string path_;
   const absl::Time now_;
-  std::unique_ptr<FolderLock> lock_;  // to write
+  std::unique_ptr<FolderLock> lock_;  // held for kWrite
   std::vector<CertificatePtr> authorities_;
   std::vector<CrlPtr> lists_;
   std::map<std::string, absl::Time> revoked_;  // by serial number
-  std::vector<Issued> issued_;  // in the order in which they were made
+  std::vector<Issued> issued_;                 // in order of issue
 };
 
 }  // namespace parley

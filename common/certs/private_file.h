@@ -9,7 +9,7 @@
 
 namespace parley {
 
-// ReplaceFile, for a file that at no moment anybody but its owner can read.
+// Like ReplaceFile, but the file is only ever readable by its owner.
 absl::Status ReplacePrivateFile(const std::string& path,
                                 absl::string_view text);
 

@@ -32,7 +32,7 @@ absl::Status OpensslError(absl::string_view what) {
   char text[256] = "";
   ERR_error_string_n(ERR_get_error(), text, sizeof(text));
   ERR_clear_error();
-  return absl::InternalError(absl::StrCat("cannot make ", what, ": ", text));
+  return absl::InternalError(absl::StrCat("cannot create ", what, ": ", text));
 }
 
 // Grows with time, by which certificates of one name are told apart, and cannot
@@ -150,7 +150,7 @@ absl::StatusOr<Signer> MakeAuthority(const std::string& name,
       !Add(subject.get(), "dnQualifier",
            absl::BytesToHexString({reinterpret_cast<const char*>(random.data()),
                                    random.size()}))) {
-    return OpensslError("an authority");
+    return OpensslError("a certificate authority");
   }
   PARLEY_ASSIGN_OR_RETURN(
       CertificatePtr certificate,
@@ -172,7 +172,7 @@ absl::StatusOr<CertificatePtr> Issue(const Signer& by, const Subject& subject,
       // The common name ends at 64 characters, that of a client at 128. The
       // alternative names have it anyway.
       (subject.name.size() <= 64 && !Add(name.get(), "CN", subject.name))) {
-    return OpensslError("a name");
+    return OpensslError("a certificate's subject name");
   }
   return Sign(by.certificate.get(), by.key.get(), name.get(), key, period,
               {{NID_basic_constraints, "critical,CA:FALSE"},

@@ -1,5 +1,5 @@
-// Keys, certificates and revocation lists as RFC 5280 wants them, which OpenSSL
-// takes with its strict checks.
+// Creates RFC 5280 keys, certificates and revocation lists that pass OpenSSL's
+// strict checks.
 #ifndef PARLEY_COMMON_CERTS_SIGNING_H_
 #define PARLEY_COMMON_CERTS_SIGNING_H_
 
@@ -15,7 +15,7 @@
 
 namespace parley {
 
-// Who signs: a certificate and its key.
+// An issuer's certificate and private key.
 struct Signer {
   CertificatePtr certificate;
   KeyPtr key;
@@ -25,36 +25,36 @@ struct Period {
   absl::Time begin, end;
 };
 
-// What is made now is valid on machines whose clock is behind, too.
+// New certificates are backdated, for machines whose clocks are behind.
 inline constexpr absl::Duration kBackdate = absl::Minutes(5);
 
-// Internal, in all that follows: OpenSSL refuses, and what it says.
+// The functions below return Internal, with OpenSSL's message, if it fails.
 
 absl::StatusOr<KeyPtr> MakeKey();
 
-// An authority that nobody stands above. Others may have the same `name`.
+// Creates a self-signed root authority. `name` need not be unique.
 absl::StatusOr<Signer> MakeAuthority(const std::string& name,
                                      const Period& period);
 
-// The authority `other` as one that `by` vouches for: who trusts `by` alone
-// trusts what `other` signs, when this stands beside it.
+// Cross-signs the authority `other`. A verifier that trusts only `by` accepts
+// what `other` signs if the result is in the chain.
 absl::StatusOr<CertificatePtr> CrossSign(const Signer& by, X509* other,
                                          const Period& period);
 
-// `key` may be a public one. The subject has been checked.
+// `key` may be a public key. `subject` must have passed CheckSubject.
 absl::StatusOr<CertificatePtr> Issue(const Signer& by, const Subject& subject,
                                      EVP_PKEY* key, const Period& period);
 
-// Lists what `earlier` does, which may be null, and `revoked` since `now`.
+// Lists the entries of `earlier`, which may be null, plus `revoked` at `now`.
 absl::StatusOr<CrlPtr> MakeRevocationList(
     const Signer& by, X509_CRL* earlier,
     const std::vector<const X509*>& revoked, absl::Time now);
 
-// The subject of a certificate that Issue made. Of another one the role may be
-// missing. Empty, with no name: it is no certificate of a subject.
+// Returns a certificate's subject. The role may be empty unless Issue created
+// the certificate, and the name is empty if it has no such subject.
 Subject SubjectOf(X509* certificate);
 
-// As `openssl x509 -serial` has it. Those that are made here sort by time.
+// Formats like `openssl x509 -serial`. Serials issued here sort by time.
 std::string SerialOf(const ASN1_INTEGER* serial);
 
 // PEM texts.

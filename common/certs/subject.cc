@@ -58,10 +58,9 @@ bool IsHostName(absl::string_view text) {
 
 absl::Status CheckHost(const std::string& host) {
   if (IsIpAddress(host) || IsHostName(host)) return absl::OkStatus();
-  return absl::InvalidArgumentError(
-      absl::StrCat("\"", host,
-                   "\" is neither a host name nor an IP address; it stands "
-                   "alone, without a port"));
+  return absl::InvalidArgumentError(absl::StrCat(
+      "\"", host,
+      "\" is not a valid host name or IP address; do not include a port"));
 }
 
 std::string AlternativeName(const std::string& name) {
@@ -73,7 +72,7 @@ std::string AlternativeName(const std::string& name) {
 absl::Status CheckSubject(const Subject& subject) {
   if (FindRole(subject.role) == nullptr) {
     return absl::InvalidArgumentError(
-        absl::StrCat("\"", subject.role, "\" is no role: ", kRoles));
+        absl::StrCat("unknown role \"", subject.role, "\": expected ", kRoles));
   }
   if (subject.role == "coordinator") {
     if (absl::Status status = CheckHost(subject.name); !status.ok()) {

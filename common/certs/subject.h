@@ -1,4 +1,4 @@
-// Whom a certificate is for, and what it is for.
+// The identity and role in a certificate.
 #ifndef PARLEY_COMMON_CERTS_SUBJECT_H_
 #define PARLEY_COMMON_CERTS_SUBJECT_H_
 
@@ -13,27 +13,25 @@ namespace parley {
 
 struct Subject {
   std::string name;  // of a client, or the host of a coordinator
-  // "client", "viewer", "researcher", "operator" or "coordinator". It decides
-  // the key's usage; what a name may do at a coordinator is in that one's
-  // policy.
+  // "client", "viewer", "researcher", "operator" or "coordinator". It sets the
+  // key usage only; permissions come from the coordinator's access policy.
   std::string role;
-  // By which others reach it, beside its name: host names, IP addresses.
+  // Additional host names and IP addresses.
   std::vector<std::string> hosts;
 };
 
 inline constexpr char kRoles[] =
-    "client (that of a gossip run's peer, too), viewer, researcher, operator "
-    "or "
+    "client (also for gossip peers), viewer, researcher, operator or "
     "coordinator";
 
-// InvalidArgument: no such role; a host that is no host name and no IP address,
-// which the name of a coordinator has to be, too. The name itself has to be a
-// client's name, which its owner checks.
+// Returns InvalidArgument for an unknown role, or if a host or a coordinator's
+// name is not a host name or IP address. The caller must check that the name is
+// a valid client name.
 absl::Status CheckSubject(const Subject& subject);
 
-// As OpenSSL's configuration has them. Of a subject that was checked.
+// These return OpenSSL configuration syntax, for a checked subject.
 std::string ExtendedKeyUsageOf(absl::string_view role);
-// The name first: it is the one that gRPC tells of a peer.
+// The name comes first, because gRPC reports the first as the peer's identity.
 std::string AlternativeNamesOf(const Subject& subject);
 
 }  // namespace parley

@@ -36,13 +36,13 @@ absl::Status CheckAddress(absl::string_view address) {
   int32_t number = 0;
   if (!digits) {
     return absl::InvalidArgumentError(
-        absl::StrCat("\"", address,
-                     "\" is no address: it must be HOST:PORT, [IPV6]:PORT or "
+        absl::StrCat("invalid address \"", address,
+                     "\": expected HOST:PORT, [IPV6]:PORT or "
                      "unix:PATH"));
   }
   if (!absl::SimpleAtoi(port, &number) || number > 65535) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("\"", address, "\" is no address: a port is 0 to 65535"));
+    return absl::InvalidArgumentError(absl::StrCat(
+        "invalid address \"", address, "\": the port must be from 0 to 65535"));
   }
   return absl::OkStatus();
 }
@@ -62,10 +62,10 @@ bool IsLoopback(absl::string_view address) {
 
 absl::Status CheckInsecure(absl::string_view address, bool allow_insecure) {
   if (allow_insecure || IsLoopback(address)) return absl::OkStatus();
-  return absl::FailedPreconditionError(absl::StrCat(
-      "refusing unencrypted transport at ", address,
-      ", which is not a loopback address: give --tls-ca, --tls-cert and "
-      "--tls-key, or --insecure to do without"));
+  return absl::FailedPreconditionError(
+      absl::StrCat("refusing unencrypted transport at ", address,
+                   ", which is not a loopback address; use --tls-ca, "
+                   "--tls-cert and --tls-key, or allow it with --insecure"));
 }
 
 std::string AddressOfPeer(absl::string_view peer) {
@@ -94,8 +94,8 @@ absl::StatusOr<std::string> LocalHostTowards(const std::string& address) {
       getaddrinfo(server.host.c_str(), server.port.c_str(), &hints, &found);
   if (error != 0) {
     return absl::UnavailableError(absl::StrCat(
-        "cannot find out by which address ", address,
-        " is reached: ", gai_strerror(error), "; say it by --peer-listen"));
+        "cannot determine the local address that reaches ", address, ": ",
+        gai_strerror(error), "; specify it with --peer-listen"));
   }
   std::string host;
   for (const addrinfo* at = found; at != nullptr && host.empty();
@@ -117,9 +117,9 @@ absl::StatusOr<std::string> LocalHostTowards(const std::string& address) {
   freeaddrinfo(found);
   if (!host.empty()) return host;
   return absl::UnavailableError(
-      absl::StrCat("there is no way to ", address,
-                   "; say by --peer-listen "
-                   "where to listen for other peers"));
+      absl::StrCat("no route to ", address,
+                   "; use --peer-listen to specify the address on which to "
+                   "listen for other peers"));
 }
 
 }  // namespace parley

@@ -1,4 +1,4 @@
-// Whom a certificate is for.
+// Reads the names in a certificate.
 #ifndef PARLEY_COMMON_RPC_CERTIFICATE_NAME_H_
 #define PARLEY_COMMON_RPC_CERTIFICATE_NAME_H_
 
@@ -9,11 +9,11 @@
 
 namespace parley {
 
-// Its alternative names that are text or IP addresses, in their order.
+// Returns the alternative names that are text or IP addresses, in order.
 std::vector<std::string> AlternativeNamesIn(const X509* certificate);
 
-// The first of them, else its common name. One that has neither gets a name
-// that nobody can have, so that it does not pass for no certificate.
+// Returns the first alternative name, or else the common name. Without either,
+// returns an invalid name, so that it is not mistaken for no certificate.
 std::string NameInCertificate(const X509* certificate);
 
 }  // namespace parley

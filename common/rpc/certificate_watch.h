@@ -1,5 +1,4 @@
-// What is to be said of a program's certificate files while it makes no
-// connection.
+// Warns of expiring certificates even while a program opens no connections.
 #ifndef PARLEY_COMMON_RPC_CERTIFICATE_WATCH_H_
 #define PARLEY_COMMON_RPC_CERTIFICATE_WATCH_H_
 
@@ -12,8 +11,7 @@
 
 namespace parley {
 
-// From construction to destruction it calls LoadKeys now and then, which warns
-// of certificates that end soon.
+// Calls LoadKeys, which logs the warnings, periodically until destroyed.
 class CertificateWatch {
  public:
   static constexpr std::chrono::minutes kEvery{10};
@@ -28,7 +26,7 @@ class CertificateWatch {
   Mutex mu_;
   CondVar changed_;
   bool stopping_ GUARDED_BY(mu_) = false;
-  std::optional<ThreadPool> thread_;  // none where there are no files
+  std::optional<ThreadPool> thread_;  // absent if there are no files
 };
 
 }  // namespace parley

@@ -211,8 +211,8 @@ absl::Status DecodeChunk(grpc::ByteBuffer* buffer, ReceivedChunk* chunk) {
   CodedInputStream in(&reader);
   if (!reader.status().ok() || !ReadFields(&in, chunk)) {
     return absl::InvalidArgumentError(
-        absl::StrCat("this is no Chunk, or one with more than ", kMaxChunkBytes,
-                     " bytes of data"));
+        absl::StrCat("invalid Chunk message: malformed, or more than ",
+                     kMaxChunkBytes, " bytes of data"));
   }
   return absl::OkStatus();
 }
@@ -250,8 +250,8 @@ absl::Status DecodePeerMessage(grpc::ByteBuffer* buffer,
   }
   if (ok) return absl::OkStatus();
   return absl::InvalidArgumentError(absl::StrCat(
-      "this is no PeerMessage, or one with more than ", kMaxChunkBytes,
-      " bytes of data or ", kMaxPeerControlBytes, " bytes of anything else"));
+      "invalid PeerMessage: malformed, or more than ", kMaxChunkBytes,
+      " bytes of data or ", kMaxPeerControlBytes, " bytes in other fields"));
 }
 
 grpc::ByteBuffer EncodeSessionMessage(v1::ServerMessage message,
@@ -278,13 +278,15 @@ absl::Status DecodeSessionMessage(grpc::ByteBuffer* buffer,
         "a control message has more than ", kMaxControlBytes, " bytes"));
   }
   if (Parse(buffer, message)) return absl::OkStatus();
-  return absl::InvalidArgumentError("this is no ClientMessage");
+  return absl::InvalidArgumentError(
+      "cannot parse the message as a ClientMessage");
 }
 
 absl::Status DecodeSessionMessage(grpc::ByteBuffer* buffer,
                                   v1::ServerMessage* message) {
   if (Parse(buffer, message)) return absl::OkStatus();
-  return absl::InvalidArgumentError("this is no ServerMessage");
+  return absl::InvalidArgumentError(
+      "cannot parse the message as a ServerMessage");
 }
 
 }  // namespace parley

@@ -10,14 +10,14 @@
 
 namespace parley {
 
-// Keeps new connections until they have said enough, and closes those that do
-// not in time. Never blocks. Thread-compatible.
+// Holds new connections until enough bytes have arrived, and closes those that
+// time out. Never blocks. Thread-compatible.
 class ConnectionSorter {
  public:
   struct Connection {
     int fd;
     int listener;             // that accepted it
-    std::string ticket = {};  // its id; empty: gRPC's, and nothing was read
+    std::string ticket = {};  // its id; empty for gRPC, with nothing read
   };
 
   explicit ConnectionSorter(std::chrono::milliseconds patience);
@@ -25,14 +25,14 @@ class ConnectionSorter {
   ConnectionSorter(const ConnectionSorter&) = delete;
   ConnectionSorter& operator=(const ConnectionSorter&) = delete;
 
-  // Readable when Take has something to do. Negative: none could be had.
+  // Becomes readable when Take has work. Negative if it could not be created.
   int fd() const { return epoll_; }
-  // For poll: after so many milliseconds Take is due in any case.
+  // The timeout for poll, in milliseconds, after which Take is due anyway.
   int timeout() const { return waiting_.empty() ? -1 : 1000; }
 
-  // Of a non-blocking socket.
+  // The socket must be non-blocking.
   void Add(Connection connection);
-  // Those that are known now, which are the caller's to close.
+  // Returns the connections identified so far. The caller must close them.
   std::vector<Connection> Take();
 
  private:

@@ -143,7 +143,8 @@ absl::StatusOr<std::shared_ptr<grpc::ServerCredentials>> MakeServerCredentials(
   PARLEY_ASSIGN_OR_RETURN(Keys keys, LoadKeys(files));
   if (keys->cert.empty()) {
     return absl::InvalidArgumentError(
-        "--tls-cert is missing: a certificate and its key are given together");
+        "--tls-cert is missing: a TLS server requires both --tls-cert and "
+        "--tls-key");
   }
   return std::make_shared<RenewedServerCredentials>(files, std::move(keys));
 }
@@ -159,9 +160,8 @@ MakeChannelCredentials(absl::string_view address, const Security& security,
   PARLEY_ASSIGN_OR_RETURN(Keys keys, LoadKeys(files));
   if (keys->ca.empty()) {
     return absl::InvalidArgumentError(absl::StrCat(
-        files.kit.empty() ? "--tls-ca" : "<tls-ca> of the kit",
-        " is missing: it names the authority that the server's certificate "
-        "comes from"));
+        files.kit.empty() ? "--tls-ca" : "<tls-ca> in the kit",
+        " is missing: it is required to verify the server's certificate"));
   }
   const std::string host = !expected_name.empty() ? expected_name
                            : absl::StartsWith(address, "unix:")

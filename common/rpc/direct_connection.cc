@@ -24,7 +24,9 @@ void DirectConnection::Accept(int fd, DirectTicket ticket) {
 }
 
 void DirectConnection::HangUp() {
-  if (!closed_) Post([this] { Close(absl::CancelledError("hung up")); });
+  if (!closed_) {
+    Post([this] { Close(absl::CancelledError("connection closed")); });
+  }
 }
 
 void DirectConnection::Post(Closure f) {
@@ -45,8 +47,8 @@ void DirectConnection::Begin(
   thread_->PostAfter(kOpenTimeout, [weak = weak_from_this()] {
     const auto self = weak.lock();
     if (self == nullptr || self->opened_) return;
-    self->Close(absl::UnavailableError(
-        absl::StrCat("no answer in ", absl::FormatDuration(kOpenTimeout))));
+    self->Close(absl::UnavailableError(absl::StrCat(
+        "no response within ", absl::FormatDuration(kOpenTimeout))));
   });
 }
 
@@ -96,7 +98,9 @@ absl::StatusOr<bool> DirectConnection::ReadFrame() {
                        : accepted_ ? Wants::kNothing
                                    : Wants::kShortFrames;
   if (wanted == Wants::kNothing) {
-    if (hung_up_) return absl::UnavailableError("closed by the other end");
+    if (hung_up_) {
+      return absl::UnavailableError("connection closed by the other end");
+    }
     return false;
   }
   while (readable_) {

@@ -1,5 +1,5 @@
-// A direct connection (DIRECT.md), whichever end and whatever it is used for:
-// opens, moves frames both ways, closes.
+// Base class for either end of a direct connection (DIRECT.md): opens it,
+// transfers frames in both directions, and closes it.
 #ifndef PARLEY_COMMON_RPC_DIRECT_CONNECTION_H_
 #define PARLEY_COMMON_RPC_DIRECT_CONNECTION_H_
 
@@ -19,8 +19,8 @@
 
 namespace parley {
 
-// What derives from it says which frames go out and takes those that come, all
-// on the connection's thread. It keeps itself alive from Dial or Accept until
+// Subclasses supply outgoing frames and handle incoming ones, on the
+// connection's thread. The object keeps itself alive from Dial or Accept until
 // it is closed. The public methods are thread-safe and do not block.
 class DirectConnection : public std::enable_shared_from_this<DirectConnection>,
                          private IoThread::Watcher {
@@ -29,7 +29,7 @@ class DirectConnection : public std::enable_shared_from_this<DirectConnection>,
 
   virtual ~DirectConnection() = default;
 
-  // One of the two, once, before all else.
+  // Call exactly one of these, before any other method.
   void Dial(DirectTicket ticket);
   void Accept(int fd, DirectTicket ticket);
   void HangUp();
@@ -40,36 +40,37 @@ class DirectConnection : public std::enable_shared_from_this<DirectConnection>,
  protected:
   enum class Wants { kNothing, kShortFrames, kChunks };
 
-  // It counts among `calls` until it is closed.
+  // The connection is counted in `calls` until it is closed.
   DirectConnection(IoThread* thread, LiveCalls* calls)
       : thread_(thread), live_(calls) {}
 
-  // From any thread: runs `f` on the connection's, closed or not, and then
-  // moves what can be moved.
+  // Runs `f` on the connection's thread, even if closed, then resumes I/O. May
+  // be called from any thread.
   void Post(Closure f);
   IoThread& thread() { return *thread_; }
 
-  // All below on the connection's thread.
+  // Everything below runs on the connection's thread.
   void Close(const absl::Status& why);
-  // Frees what has come of a frame. Nothing can be read afterwards.
+  // Frees a partly received frame. Nothing can be read afterwards.
   void DropIncoming() { reader_ = {}; }
   static absl::Status OutOfPlace() {
-    return absl::InvalidArgumentError("a frame out of place");
+    return absl::InvalidArgumentError(
+        "unexpected frame on the direct connection");
   }
 
-  // Asked once the frame before is written, and is viewed no more.
+  // Called once the previous frame is written and no longer referenced.
   virtual std::optional<OutgoingFrame> NextFrame() = 0;
   virtual Wants wants() const = 0;
   // An error closes the connection.
   virtual absl::Status OnFrame(const IncomingFrame& frame) = 0;
-  // The last call; no frame is viewed any more. `why` is not OK.
+  // The last call; no frame is referenced any more. `why` is not OK.
   virtual void OnClosed(const absl::Status& why) = 0;
 
  private:
   void Begin(absl::StatusOr<std::unique_ptr<DirectSocket>> socket);
   void OnEvents(uint32_t events) override;
   void Pump();
-  // Each of these: whether a frame was moved, so that there may be more.
+  // Each returns true if it transferred a frame, so that more may follow.
   absl::StatusOr<bool> Move();
   absl::StatusOr<bool> ReadFrame();
   absl::StatusOr<bool> WriteFrame();
@@ -88,7 +89,7 @@ class DirectConnection : public std::enable_shared_from_this<DirectConnection>,
   bool goes_on_ = false;                    // another Pump is posted
   FrameReader reader_;
   std::optional<OutgoingFrame> outgoing_;
-  std::vector<iovec> unwritten_;  // of it
+  std::vector<iovec> unwritten_;  // of outgoing_
 };
 
 }  // namespace parley

@@ -52,7 +52,8 @@ OutgoingFrame ChunkFrame(const ChunkView& chunk) {
 
 absl::Status IncomingFrame::status() const {
   if (body.size() == 0 || *body.begin() > grpc::StatusCode::UNAUTHENTICATED) {
-    return absl::UnknownError("an end without a known status");
+    return absl::UnknownError(
+        "received an END frame without a valid status code");
   }
   return {static_cast<absl::StatusCode>(*body.begin()),
           Printable(bytes().substr(1))};
@@ -63,7 +64,8 @@ absl::StatusOr<ChunkView> IncomingFrame::chunk() const {
   ReceivedChunk chunk;
   PARLEY_RETURN_IF_ERROR(DecodeChunk(&buffer, &chunk));
   if (chunk.transfer || chunk.pieces.size() != 1) {
-    return absl::InvalidArgumentError("a chunk with a header, or without data");
+    return absl::InvalidArgumentError(
+        "received a CHUNK frame with a transfer header or without data");
   }
   return ChunkView{chunk.header, chunk.pieces[0]};
 }
@@ -87,8 +89,9 @@ absl::StatusOr<std::optional<IncomingFrame>> FrameReader::Advance(size_t bytes,
                           ? chunks && size <= size_t{kMaxMessageBytes}
                           : size <= kMaxShortFrameBytes;
     if (kind < FrameKind::kHello || kind > FrameKind::kEnd || !fits) {
-      return absl::InvalidArgumentError(absl::StrCat(
-          "an unexpected frame of kind ", head_[0], " with ", size, " bytes"));
+      return absl::InvalidArgumentError(
+          absl::StrCat("received an unexpected frame of kind ", head_[0],
+                       " with ", size, " bytes"));
     }
     frame_ = {kind, AlignedAtEnd(size)};
   }

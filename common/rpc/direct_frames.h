@@ -19,7 +19,7 @@ namespace parley {
 
 enum class FrameKind : uint8_t { kHello = 1, kDownload, kUpload, kChunk, kEnd };
 
-// Of a frame that is no chunk.
+// Maximum size of frames other than chunks.
 inline constexpr size_t kMaxShortFrameBytes = 64 << 10;
 
 struct OutgoingFrame {
@@ -28,7 +28,7 @@ struct OutgoingFrame {
 };
 OutgoingFrame ShortFrame(FrameKind kind, const std::string& body);
 OutgoingFrame EndFrame(const absl::Status& status);
-// Views a stable chunk's data.
+// Does not copy a stable chunk's data.
 OutgoingFrame ChunkFrame(const ChunkView& chunk);
 
 struct IncomingFrame {
@@ -38,26 +38,26 @@ struct IncomingFrame {
   absl::string_view bytes() const {
     return {reinterpret_cast<const char*>(body.begin()), body.size()};
   }
-  // What an END says.
+  // Returns the status in an END frame.
   absl::Status status() const;
-  // Of a CHUNK; views the body. InvalidArgument: it is none.
+  // Returns a view of a CHUNK frame's body, or InvalidArgument if malformed.
   absl::StatusOr<ChunkView> chunk() const;
 };
 
-// Puts frames together of bytes as they come. Thread-compatible.
+// Assembles frames from incoming bytes. Thread-compatible.
 class FrameReader {
  public:
-  // Where the next bytes go; never empty.
+  // Returns the buffer for the next bytes, which is never empty.
   absl::Span<char> Space();
-  // So many were put there. The frame, once it is whole. InvalidArgument,
-  // before any memory is taken for it: unknown, too long, or a chunk without
-  // `chunks`.
+  // Consumes `bytes` of Space() and returns the frame once it is complete.
+  // Returns InvalidArgument, before allocating, for an unknown or oversized
+  // frame, or for a chunk if `chunks` is false.
   absl::StatusOr<std::optional<IncomingFrame>> Advance(size_t bytes,
                                                        bool chunks);
 
  private:
   unsigned char head_[4] = {};
-  std::optional<IncomingFrame> frame_;  // once its head is whole
+  std::optional<IncomingFrame> frame_;  // once its head is complete
   size_t filled_ = 0;                   // of the head, then of the body
 };
 

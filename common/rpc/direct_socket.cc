@@ -81,7 +81,7 @@ absl::StatusOr<std::unique_ptr<DirectSocket>> DirectSocket::Dial(
     const DirectTicket& ticket) {
   sockaddr_storage address = {};
   const socklen_t size = ParseNumeric(ticket.address, &address);
-  if (size == 0) return absl::UnavailableError("an unknown kind of address");
+  if (size == 0) return absl::UnavailableError("unsupported address type");
   const int fd =
       socket(address.ss_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
   if (fd < 0) return SocketError();
@@ -121,7 +121,9 @@ absl::StatusOr<size_t> DirectSocket::Read(absl::Span<char> into) {
   if (tls_ != nullptr) return tls_->Read(into);
   const ssize_t count = recv(fd_, into.data(), into.size(), 0);
   if (count > 0) return count;
-  if (count == 0) return absl::UnavailableError("closed by the other end");
+  if (count == 0) {
+    return absl::UnavailableError("connection closed by the other end");
+  }
   if (errno == EAGAIN) return 0;
   return SocketError();
 }

@@ -1,5 +1,5 @@
-// The bytes of a direct connection (DIRECT.md): a socket, with TLS by a
-// ticket's key where it has one.
+// The socket of a direct connection (DIRECT.md), with TLS if the ticket has a
+// key.
 #ifndef PARLEY_COMMON_RPC_DIRECT_SOCKET_H_
 #define PARLEY_COMMON_RPC_DIRECT_SOCKET_H_
 
@@ -18,8 +18,8 @@ namespace parley {
 
 class PskTls;
 
-// Never blocks: what cannot go on now is to be asked for again once the socket
-// has changed. Errors are Unavailable. Thread-compatible.
+// Never blocks: retry an incomplete operation when the socket is ready. Errors
+// are Unavailable. Thread-compatible.
 class DirectSocket {
  public:
   static absl::StatusOr<std::unique_ptr<DirectSocket>> Dial(
@@ -33,11 +33,11 @@ class DirectSocket {
 
   // True once Read and Write may be called.
   absl::StatusOr<bool> Handshake();
-  // How many bytes; 0: none now.
+  // Returns the number of bytes read, or 0 if none are available yet.
   absl::StatusOr<size_t> Read(absl::Span<char> into);
-  // The same. `more` follow at once, and may share a packet with these.
+  // Returns the number of bytes written. Set `more` if more follow immediately.
   absl::StatusOr<size_t> Write(absl::Span<iovec> pieces, bool more);
-  // True once the system has all that was written.
+  // True once all written bytes have reached the kernel.
   absl::StatusOr<bool> Flush();
 
  private:
@@ -46,7 +46,7 @@ class DirectSocket {
 
   const int fd_;
   std::string unsent_;           // the ticket's id, and what is encrypted
-  size_t sent_ = 0;              // of these
+  size_t sent_ = 0;              // bytes of unsent_
   std::unique_ptr<PskTls> tls_;  // may be null
 };
 

@@ -34,7 +34,9 @@ bool DirectByDefault() {
     const absl::string_view value =
         absl::NullSafeStringView(std::getenv("PARLEY_DIRECT"));
     if (value.empty() || value == "1") return true;
-    if (value != "0") LogWarning("PARLEY_DIRECT is neither 0 nor 1: takes 0");
+    if (value != "0") {
+      LogWarning("PARLEY_DIRECT must be 0 or 1, got \"", value, "\"; using 0");
+    }
     return false;
   }();
   return direct;
@@ -56,7 +58,8 @@ std::optional<DirectTicket> TicketRequest::Answer() const {
   const std::string bytes(found->second.data(), found->second.size());
   const std::string address = AddressOfPeer(context_->peer());
   if (bytes.size() != TicketBytes(true) && bytes.size() != TicketBytes(tls_)) {
-    LogNoDirect(address, absl::UnavailableError("it offers none with TLS"));
+    LogNoDirect(address, absl::UnavailableError(
+                             "the server does not offer one with TLS"));
     return std::nullopt;
   }
   DirectTicket ticket = TicketOf(bytes);
@@ -80,7 +83,7 @@ std::optional<DirectTicket> IssueTicket(grpc::CallbackServerContext* context,
 
 void LogNoDirect(absl::string_view address, const absl::Status& why) {
   LogInfo("no direct connection to ", address, " (", why.message(),
-          "): models travel over gRPC, which is slower");
+          "); sending models over gRPC, which is slower");
 }
 
 }  // namespace parley

@@ -1,5 +1,5 @@
-// What a gRPC call hands over so that its caller may open a direct connection
-// (DIRECT.md).
+// The ticket that a gRPC call returns so that its caller may open a direct
+// connection (DIRECT.md).
 #ifndef PARLEY_COMMON_RPC_DIRECT_TICKET_H_
 #define PARLEY_COMMON_RPC_DIRECT_TICKET_H_
 
@@ -31,17 +31,17 @@ struct DirectTicket {
   std::string address = {};  // of the server, numeric; known to the caller
 };
 
-// False where the environment has PARLEY_DIRECT=0.
+// Returns false if PARLEY_DIRECT=0 is set.
 bool DirectByDefault();
 
-// The caller's part. Thread-compatible.
+// Requests a ticket, on the caller's side. Thread-compatible.
 class TicketRequest {
  public:
-  // Before the call to `address` starts. Asks unless the options or a proxy are
-  // against it.
+  // Construct it before the call to `address` starts. Requests no ticket if
+  // `options` forbid it or a proxy is in use.
   TicketRequest(grpc::ClientContext* context, const std::string& address,
                 const DialOptions& options);
-  // Once the call's initial metadata is here.
+  // Call this once the initial metadata has arrived.
   std::optional<DirectTicket> Answer() const;
 
  private:
@@ -50,11 +50,11 @@ class TicketRequest {
   const bool tls_;
 };
 
-// Before the call's first message is sent. None for a caller that did not ask.
+// Call before the first message. Returns nullopt if no ticket was requested.
 std::optional<DirectTicket> IssueTicket(grpc::CallbackServerContext* context,
                                         bool tls);
 
-// Tells people that tensors go by gRPC after all.
+// Logs that tensors are sent over gRPC instead.
 void LogNoDirect(absl::string_view address, const absl::Status& why);
 
 }  // namespace parley

@@ -40,7 +40,7 @@ absl::StatusOr<std::unique_ptr<GrpcServer>> GrpcServer::Start(
   server->server_ = builder.BuildAndStart();
   if (server->server_ == nullptr) {
     return absl::UnavailableError(
-        "cannot start the gRPC server; the log may say why");
+        "cannot start the gRPC server; see the log for details");
   }
   server->listener_->Start(std::move(acceptor), tickets, options.on_refusal);
   return server;

@@ -18,23 +18,23 @@ class IoThread {
  public:
   class Watcher {
    public:
-    // Of epoll, edge-triggered, on the thread.
+    // Receives edge-triggered epoll events, on the I/O thread.
     virtual void OnEvents(uint32_t events) = 0;
 
    protected:
     ~Watcher() = default;
   };
 
-  // Each of the process's few in turn. They start when first asked for, and
-  // stay. Null: there are no descriptors for it.
+  // Returns the process's I/O threads in turn. They start on first use and
+  // never exit. Returns null if no file descriptors are available.
   static IoThread* Next();
 
-  // In the order posted.
+  // Closures run in the order in which they were posted.
   void Post(Closure f);
   void PostAfter(absl::Duration delay, Closure f);
 
   absl::Status Watch(int fd, Watcher* watcher);
-  // On the thread. The watcher may be called until what is posted next runs.
+  // Call on the I/O thread. The watcher may fire until the next closure runs.
   void Forget(int fd);
 
  private:

@@ -23,13 +23,13 @@ class IssuedTickets {
   using MakeConnection =
       std::function<std::shared_ptr<DirectConnection>(IoThread* thread)>;
 
-  // Without `direct` it issues none.
+  // If `direct` is false, no tickets are issued.
   IssuedTickets(bool direct, bool tls) : direct_(direct), tls_(tls) {}
 
-  // Gives the call a ticket if it asks for one, before its first message is
-  // sent. Returns the id, or an empty one.
+  // Issues a ticket if the call requests one. Must precede the call's first
+  // message. Returns the ticket's id, or "" if none was issued.
   std::string Issue(grpc::CallbackServerContext* context, MakeConnection make);
-  // At the call's end. Closes the ticket's connections.
+  // Call this when the call ends. Closes the ticket's connections.
   void Revoke(const std::string& id);
 
   // Takes over a socket that began with this id. Returns false, and closes it,
@@ -40,7 +40,7 @@ class IssuedTickets {
   struct Issued {
     DirectTicket ticket;
     MakeConnection make;
-    // One that is open stays until a later one has proved that it has the key.
+    // An open connection is kept until a newer one proves that it has the key.
     std::shared_ptr<DirectConnection> older = {}, latest = {};
   };
 

@@ -41,7 +41,7 @@ absl::StatusOr<Source> ReadSource(absl::string_view flag,
   if (!file || !(text << file.rdbuf())) {
     return absl::InvalidArgumentError(
         absl::StrCat(source.name, ": cannot be read: ",
-                     errno != 0 ? std::strerror(errno) : "it is empty"));
+                     errno != 0 ? std::strerror(errno) : "the file is empty"));
   }
   source.text = text.str();
   return source;
@@ -71,7 +71,7 @@ absl::StatusOr<Sources> ReadSources(const TlsFiles& files) {
   if (files.cert.empty() != files.key.empty()) {
     return absl::InvalidArgumentError(absl::StrCat(
         files.cert.empty() ? "--tls-cert" : "--tls-key",
-        " is missing: a certificate and its key are given together"));
+        " is missing: --tls-cert and --tls-key must be used together"));
   }
   if (!files.ca.empty()) {
     PARLEY_ASSIGN_OR_RETURN(sources.ca, ReadSource("--tls-ca", files.ca));
@@ -96,7 +96,7 @@ absl::StatusOr<std::vector<CertificatePtr>> NeedCertificates(
   if (certificates.empty()) {
     return absl::InvalidArgumentError(absl::StrCat(
         source.name,
-        ": holds no certificate in PEM form, or one that is damaged"));
+        ": no PEM certificate found, or a certificate is damaged"));
   }
   return certificates;
 }
@@ -114,20 +114,20 @@ absl::Status CheckPair(const X509* certificate, const Source& cert,
   if (parsed == nullptr) {
     return absl::InvalidArgumentError(
         absl::StrCat(key.name,
-                     ": holds no private key in PEM form, or one with a "
-                     "passphrase, which must be removed"));
+                     ": no private key found; the key must be in PEM format "
+                     "without a passphrase"));
   }
   const TlsPtr tls(SSL_CTX_new(TLS_method()));
   if (SSL_CTX_use_certificate(tls.get(), const_cast<X509*>(certificate)) != 1) {
     const char* const why = ERR_reason_error_string(ERR_peek_last_error());
     ERR_clear_error();
     return absl::InvalidArgumentError(
-        absl::StrCat(cert.name, ": OpenSSL does not take the certificate: ",
-                     why == nullptr ? "it does not say why" : why));
+        absl::StrCat(cert.name, ": OpenSSL rejected the certificate: ",
+                     why == nullptr ? "unknown reason" : why));
   }
   if (X509_check_private_key(certificate, parsed.get()) != 1) {
     return absl::InvalidArgumentError(absl::StrCat(
-        key.name, ": is not the key of the certificate in ", cert.name));
+        key.name, ": the key does not match the certificate in ", cert.name));
   }
   return absl::OkStatus();
 }
@@ -216,8 +216,8 @@ bool EndsSoon(const Period& period, absl::Time now) {
 absl::Status CheckPeriod(const Period& period, absl::Time now) {
   if (now > period.end) {
     return absl::UnavailableError(
-        absl::StrCat(period.name, ": the certificate has expired, on ",
-                     UtcText(period.end), ": renew it"));
+        absl::StrCat(period.name, ": the certificate has expired (valid until ",
+                     UtcText(period.end), "); renew it"));
   }
   if (now < period.begin) {
     return absl::UnavailableError(
@@ -272,7 +272,7 @@ class WatchedFiles {
     if (mark == mark_) return absl::OkStatus();
     absl::StatusOr<Loaded> read = Read(files_);
     if (read.ok()) {
-      if (good_ != nullptr) LogInfo("took up renewed certificate files");
+      if (good_ != nullptr) LogInfo("reloaded the changed certificate files");
       keys_ = std::move(read->material);
       periods_ = std::move(read->periods);
       mark_ = std::move(mark);
@@ -283,7 +283,7 @@ class WatchedFiles {
       // Tried again: it may have been the disk.
       failed_ = std::move(mark);
       LogWarning(read.status().message(),
-                 "; goes on with the certificate files as they were before");
+                 "; continuing with the previously loaded certificates");
     }
     return absl::OkStatus();
   }
@@ -302,7 +302,7 @@ class WatchedFiles {
     } else if (mark != lists_failed_) {
       lists_failed_ = std::move(mark);
       LogWarning(read.status().message(),
-                 "; the certificates revoked so far stay so");
+                 "; continuing with the previously loaded revocation list");
     }
     return absl::OkStatus();
   }
@@ -320,16 +320,17 @@ class WatchedFiles {
     for (const Period& period : list_periods_) {
       if (!EndsSoon(period, now)) continue;
       warned_ = now;
-      LogWarning("--tls-crl ", files_.crl, ": a list is valid only until ",
+      LogWarning("--tls-crl ", files_.crl, ": a revocation list expires on ",
                  UtcText(period.end),
-                 ", and its authority's certificates are refused after that: "
+                 ", after which its authority's certificates will be refused; "
                  "renew the file");
     }
     for (const Period& period : periods_) {
       if (!EndsSoon(period, now)) continue;
       warned_ = now;
-      LogWarning(period.name, ": the certificate ends on ", UtcText(period.end),
-                 ": renew the file; it is read again without a restart");
+      LogWarning(period.name, ": the certificate expires on ",
+                 UtcText(period.end),
+                 "; renew the file (no restart is needed)");
     }
   }
 

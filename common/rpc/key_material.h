@@ -1,4 +1,4 @@
-// What the files of TlsFiles hold, now and after they were renewed.
+// Loads the files of TlsFiles, and reloads them when they are renewed.
 #ifndef PARLEY_COMMON_RPC_KEY_MATERIAL_H_
 #define PARLEY_COMMON_RPC_KEY_MATERIAL_H_
 
@@ -14,23 +14,23 @@
 namespace parley {
 
 struct KeyMaterial {
-  std::string ca, cert, key;  // PEM texts, empty where no file was named
+  std::string ca, cert, key;  // PEM text; empty if no file was given
   std::shared_ptr<const TrustStore> trust;  // of `ca` and the revocation lists
   absl::Time end = absl::InfiniteFuture();  // of the certificate
 };
 
-// The files as they are now; they are read again only where they have changed.
-// Whoever renews them may be half done: what does not fit together is told once
-// and passed over, and what was there before holds on. Warns once a day from
-// kWarnBeforeEnd on. Thread-safe, one memory for the whole process.
+// Returns the files' current contents, rereading only changed files. If they
+// are inconsistent, as during a renewal, logs that once and keeps the previous
+// contents. Warns daily from kWarnBeforeEnd before expiry. Thread-safe; the
+// cache is process-wide.
 //
-// InvalidArgument: the files were never in order; says which and what to do.
-// Unavailable: the certificate has expired or is not valid yet.
+// Returns InvalidArgument if the files have never been usable, or Unavailable
+// if the certificate has expired or is not valid yet.
 absl::StatusOr<std::shared_ptr<const KeyMaterial>> LoadKeys(
     const TlsFiles& files);
 
-// The same, valid now or not: for what goes on all the same, as a server does,
-// and for what the other files say.
+// Like LoadKeys, but ignores the validity period. For servers, which continue
+// regardless, and for callers that need only the other files.
 absl::StatusOr<std::shared_ptr<const KeyMaterial>> LatestKeys(
     const TlsFiles& files);
 

@@ -23,7 +23,7 @@ constexpr std::array kSections = {Section{"tls-ca", &Kit::ca},
 
 constexpr char kHead[] =
     "# A Parley client's kit: parley-client --kit THIS-FILE\n"
-    "# It holds a private key: whoever has the file can take part as this "
+    "# It contains a private key: anyone with this file can act as this "
     "client.\n";
 
 }  // namespace
@@ -59,7 +59,8 @@ absl::StatusOr<Kit> ParseKit(absl::string_view text) {
       if (line == absl::StrCat("</", open->flag, ">")) {
         open = nullptr;
       } else if (absl::StartsWith(line, "<")) {
-        return wrong(absl::StrCat(line, " within <", open->flag, ">"));
+        return wrong(
+            absl::StrCat("unexpected ", line, " inside <", open->flag, ">"));
       } else {
         absl::StrAppend(&(kit.*open->text), line, "\n");
       }
@@ -71,7 +72,7 @@ absl::StatusOr<Kit> ParseKit(absl::string_view text) {
     }
     if (open != nullptr) {
       if ((kit.*open->text).empty()) continue;
-      return wrong(absl::StrCat("a second ", line, ": a kit is of one client"));
+      return wrong(absl::StrCat("duplicate ", line, " section"));
     }
     const std::pair<absl::string_view, absl::string_view> words =
         absl::StrSplit(line, absl::MaxSplits(' ', 1));
@@ -83,23 +84,23 @@ absl::StatusOr<Kit> ParseKit(absl::string_view text) {
       kit.servers.push_back(value);
     } else if (words.first == "name" && !value.empty()) {
       if (!kit.name.empty()) {
-        return wrong("a second name: a kit is of one client");
+        return wrong("duplicate name; a kit is for one client");
       }
       kit.name = value;
     } else {
       return wrong(
-          "no line of a kit, which `parley certs kit` writes: \"server "
+          "not a valid line of a `parley certs kit` file: expected \"server "
           "HOST:PORT\", \"name NAME\", <tls-ca>, <tls-cert> or <tls-key>");
     }
   }
   if (open != nullptr) {
     return wrong(absl::StrCat("the kit ends before </", open->flag,
-                              ">: it was cut off; copy it again"));
+                              ">; the file is truncated, so copy it again"));
   }
   for (const Section& section : kSections) {
     if (!(kit.*section.text).empty()) continue;
     return wrong(absl::StrCat("the kit ends without <", section.flag,
-                              ">: it was cut off; copy it again"));
+                              ">; the file is truncated, so copy it again"));
   }
   return kit;
 }

@@ -10,9 +10,9 @@
 
 namespace parley {
 
-// `parley certs kit` writes one, `parley-client --kit` takes it. It is text: a
-// line "FLAG VALUE" for each flag of the client, and the PEM texts between
-// "<FLAG>" and "</FLAG>", as OpenVPN's profiles have them. # begins a comment.
+// `parley certs kit` writes it and `parley-client --kit` reads it. It has one
+// line "FLAG VALUE" per client flag, and PEM text between "<FLAG>" and
+// "</FLAG>", as in OpenVPN profiles. # begins a comment.
 //
 //   server coordinator.example:7070
 //   name robot-1
@@ -29,8 +29,8 @@ struct Kit {
 
 std::string PrintKit(const Kit& kit);
 
-// All three PEM texts are there then, which it does not look into.
-// InvalidArgument: the line, what is wrong with it, and what to do.
+// Requires all three PEM sections but does not parse their contents. Returns
+// InvalidArgument with the line number and the problem.
 absl::StatusOr<Kit> ParseKit(absl::string_view text);
 
 }  // namespace parley

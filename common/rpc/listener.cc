@@ -105,7 +105,7 @@ absl::StatusOr<std::unique_ptr<Listener>> Listener::Open(
   listener->room_ = std::max(listener->first_refused_ - listener->wake_, 0);
   if (why.empty()) return listener;
   return absl::UnavailableError(
-      absl::StrCat("cannot listen at ", address, ": ", why));
+      absl::StrCat("cannot listen on ", address, ": ", why));
 }
 
 std::string Listener::OpenNetwork(const std::string& address) {
@@ -123,12 +123,12 @@ std::string Listener::OpenNetwork(const std::string& address) {
       error != 0) {
     return gai_strerror(error);
   }
-  std::string why = "it stands for no address";
+  std::string why = "the host name resolves to no address";
   for (const addrinfo* a = found; a != nullptr; a = a->ai_next) {
     const int fd = ListenAt(*a, port_, found->ai_next != nullptr);
     if (fd < 0) {
       why = std::strerror(errno);
-      if (errno == EADDRINUSE) why += "; port 0 is any free one";
+      if (errno == EADDRINUSE) why += "; use port 0 to pick a free port";
       continue;
     }
     listeners_.push_back(fd);
@@ -142,8 +142,8 @@ std::string Listener::OpenUnix(const std::string& path, bool owner_only) {
   sockaddr_un address = {};
   address.sun_family = AF_UNIX;
   if (path.empty() || path.size() >= sizeof(address.sun_path)) {
-    return absl::StrCat("the path must have 1 to ",
-                        sizeof(address.sun_path) - 1, " bytes");
+    return absl::StrCat("the socket path must be 1 to ",
+                        sizeof(address.sun_path) - 1, " bytes long");
   }
   std::memcpy(address.sun_path, path.data(), path.size());
   const auto* at = reinterpret_cast<const sockaddr*>(&address);
@@ -151,13 +151,13 @@ std::string Listener::OpenUnix(const std::string& path, bool owner_only) {
   if (fd < 0) return std::strerror(errno);
   listeners_.push_back(fd);
   if (struct stat file; lstat(path.c_str(), &file) == 0) {
-    if (!S_ISSOCK(file.st_mode)) return "a file that is no socket is there";
+    if (!S_ISSOCK(file.st_mode)) return "the path exists and is not a socket";
     const int probe =
         socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     const bool dead = probe >= 0 && connect(probe, at, sizeof(address)) != 0 &&
                       errno == ECONNREFUSED;
     if (probe >= 0) close(probe);
-    if (!dead) return "another server listens there";
+    if (!dead) return "another server is listening on this socket";
     unlink(path.c_str());
   }
   if (bind(fd, at, sizeof(address)) != 0) return std::strerror(errno);
@@ -214,8 +214,9 @@ void Listener::Loop() {
         full_ && now - warned >= kWarnEvery) {
       full_ = false;
       warned = now;
-      LogWarning("turns connections away: about ", first_refused_,
-                 " are open, which the limits of the run and `ulimit -n` set");
+      LogWarning(
+          "refusing new connections: about ", first_refused_,
+          " are open, the maximum that the run's limits and `ulimit -n` allow");
     }
     if (!room) poll(fds.data(), 1, kRetryMs);
   }
@@ -268,12 +269,12 @@ void Listener::HandOver(const ConnectionSorter::Connection& connection) {
     if (moved >= 0) {
       if (!tickets_->Admit(connection.ticket, moved)) {
         ReportRefusal(connection.fd,
-                      "a direct connection without a valid ticket");
+                      "the direct connection has no valid ticket");
       }
     } else if (!std::exchange(told_of_no_room_, true)) {
       LogInfo("`ulimit -n` is ", DescriptorLimit(),
-              " and leaves no room for direct connections beside the limit on "
-              "clients: models travel over gRPC, which is slower");
+              ", too low for direct connections in addition to the client "
+              "limit; sending models over gRPC, which is slower");
     }
   }
   close(connection.fd);

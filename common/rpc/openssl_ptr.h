@@ -1,4 +1,4 @@
-// OpenSSL's objects, freed when they go, and its times.
+// Smart pointers and PEM and time helpers for OpenSSL.
 #ifndef PARLEY_COMMON_RPC_OPENSSL_PTR_H_
 #define PARLEY_COMMON_RPC_OPENSSL_PTR_H_
 
@@ -31,14 +31,13 @@ using CrlPtr = OpensslPtr<X509_CRL, X509_CRL_free>;
 using KeyPtr = OpensslPtr<EVP_PKEY, EVP_PKEY_free>;
 using BioPtr = OpensslPtr<BIO, BIO_free_all>;
 
-// To read `text`, which must outlive it.
+// Returns a BIO that reads `text`, which must outlive it.
 inline BioPtr ReadingBio(absl::string_view text) {
   return BioPtr(BIO_new_mem_buf(text.data(), static_cast<int>(text.size())));
 }
 
-// Whether reading PEM ended as nothing more was there, and not at something
-// that is damaged. Forgets OpenSSL's errors, which others would take for
-// theirs.
+// Returns true if PEM parsing stopped at the end of the input rather than at
+// damaged data. Clears OpenSSL's error queue.
 inline bool IsEndOfPem() {
   const unsigned long error = ERR_peek_last_error();
   ERR_clear_error();
@@ -46,7 +45,7 @@ inline bool IsEndOfPem() {
          ERR_GET_REASON(error) == PEM_R_NO_START_LINE;
 }
 
-// All certificates of a PEM text; none where something in it is damaged.
+// Returns all certificates in `pem`, or none if any of it is damaged.
 inline std::vector<CertificatePtr> ParseCertificates(absl::string_view pem) {
   std::vector<CertificatePtr> certificates;
   const BioPtr bio = ReadingBio(pem);
@@ -58,7 +57,7 @@ inline std::vector<CertificatePtr> ParseCertificates(absl::string_view pem) {
   return certificates;
 }
 
-// InfinitePast: it cannot be read.
+// Returns InfinitePast if `time` is null or invalid.
 inline absl::Time TimeOf(const ASN1_TIME* time) {
   std::tm utc = {};
   if (time == nullptr || ASN1_TIME_to_tm(time, &utc) != 1) {
@@ -67,7 +66,7 @@ inline absl::Time TimeOf(const ASN1_TIME* time) {
   return absl::FromTM(utc, absl::UTCTimeZone());
 }
 
-// As messages have it: "2027-01-31 12:00 UTC".
+// Formats a time for messages: "2027-01-31 12:00 UTC".
 inline std::string UtcText(absl::Time time) {
   return absl::FormatTime("%Y-%m-%d %H:%M UTC", time, absl::UTCTimeZone());
 }

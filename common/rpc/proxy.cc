@@ -91,14 +91,14 @@ std::string ProxyHint(absl::string_view address) {
   if (variable.empty() || IsLoopback(address)) return "";
   const std::string host = SplitAddress(address).host;
   if (GoesByProxy(address)) {
-    return absl::StrCat("; ", variable, " has a proxy stand between: add ",
-                        host, " to ", ExceptionsVariable(),
-                        " to go without it");
+    return absl::StrCat("; the connection uses the proxy in ", variable,
+                        "; add ", host, " to ", ExceptionsVariable(),
+                        " to bypass it");
   }
   if (IsListed(host)) return "";
-  return absl::StrCat("; dialled without the proxy of ", variable,
-                      ", as it is nearby: ", kForAll,
-                      " would name one for it, too");
+  return absl::StrCat("; the proxy in ", variable,
+                      " is not used for local-network addresses; set ", kForAll,
+                      " to force a proxy");
 }
 
 }  // namespace parley

@@ -1,5 +1,5 @@
-// HTTP proxies, which gRPC takes from the environment: that of grpc_proxy,
-// https_proxy or http_proxy, the first that is set.
+// HTTP proxies. gRPC uses the first of grpc_proxy, https_proxy and http_proxy
+// that is set.
 #ifndef PARLEY_COMMON_RPC_PROXY_H_
 #define PARLEY_COMMON_RPC_PROXY_H_
 
@@ -9,14 +9,14 @@
 
 namespace parley {
 
-// Whether the way to `address` is by a proxy. It is not for hosts and domains
-// that no_grpc_proxy, or else no_proxy, lists, nor on loopback. A company's
-// proxy knows no way to private addresses, names in .local and those without a
-// dot: they are dialled directly, unless it is grpc_proxy that is set.
+// Returns whether `address` is reached through a proxy. Loopback and the hosts
+// and domains in no_grpc_proxy (or else no_proxy) never are. Private addresses,
+// .local names and names without a dot, which a corporate proxy cannot reach,
+// use a proxy only if grpc_proxy is set.
 bool GoesByProxy(absl::string_view address);
 
-// What to add where no connection to `address` comes about: which variable has
-// to do with it. Empty where none is set.
+// Returns a suffix for connection errors that names the relevant proxy
+// variable, or "" if there is none.
 std::string ProxyHint(absl::string_view address);
 
 }  // namespace parley

@@ -18,7 +18,7 @@ absl::Status TlsError() {
   const char* const reason = ERR_reason_error_string(ERR_peek_error());
   ERR_clear_error();
   return absl::UnavailableError(reason == nullptr
-                                    ? "closed by the other end"
+                                    ? "connection closed by the other end"
                                     : absl::StrCat("TLS: ", reason));
 }
 
@@ -79,7 +79,8 @@ absl::StatusOr<std::unique_ptr<PskTls>> PskTls::Create(Role role,
   static SSL_CTX* const context = MakePskContext();
   static BIO_METHOD* const appending = MakeAppendingMethod();
   if (context == nullptr || appending == nullptr) {
-    return absl::UnavailableError(absl::StrCat("OpenSSL lacks ", kSuite));
+    return absl::UnavailableError(
+        absl::StrCat("OpenSSL does not support ", kSuite));
   }
   std::unique_ptr<PskTls> tls(new PskTls);
   tls->ssl_.reset(SSL_new(context));
@@ -123,7 +124,8 @@ absl::StatusOr<bool> PskTls::Handshake() {
     return false;
   }
   if (SSL_session_reused(ssl_.get()) == 1) return true;
-  return absl::UnavailableError("TLS: the other end lacks the key");
+  return absl::UnavailableError(
+      "TLS: the other end does not have the pre-shared key");
 }
 
 absl::StatusOr<size_t> PskTls::Read(absl::Span<char> into) {

@@ -1,5 +1,4 @@
-// TLS 1.3 between two ends that share a key (RFC 8446, section 2.2), by
-// OpenSSL.
+// TLS 1.3 with a pre-shared key (RFC 8446, section 2.2), using OpenSSL.
 #ifndef PARLEY_COMMON_RPC_PSK_TLS_H_
 #define PARLEY_COMMON_RPC_PSK_TLS_H_
 
@@ -16,8 +15,8 @@
 
 namespace parley {
 
-// Reads from a non-blocking socket. What is to be sent it appends to a string,
-// so that many records go by one system call. Errors are Unavailable.
+// Reads from a non-blocking socket and appends its output to a string, so that
+// one system call sends many records. Errors are Unavailable.
 // Thread-compatible.
 class PskTls {
  public:
@@ -31,18 +30,18 @@ class PskTls {
 
   // True once the other end has proved that it has the key.
   absl::StatusOr<bool> Handshake();
-  // How many bytes; 0: none now.
+  // Returns the number of bytes read, or 0 if none are available yet.
   absl::StatusOr<size_t> Read(absl::Span<char> into);
   absl::Status Write(absl::string_view bytes);
 
  private:
   PskTls() = default;
-  // Of a call that did not succeed; OK where it waits for the socket.
+  // Converts a failed call's result. Returns OK if the call would block.
   absl::Status Outcome(int result);
 
   OpensslPtr<SSL_SESSION, SSL_SESSION_free> key_;
   OpensslPtr<SSL, SSL_free> ssl_;
-  size_t written_ = 0;  // with the present traffic key
+  size_t written_ = 0;  // with the current traffic key
 };
 
 }  // namespace parley

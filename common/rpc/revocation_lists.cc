@@ -20,13 +20,12 @@ absl::StatusOr<RevocationLists> RevocationLists::Parse(absl::string_view pem) {
   }
   if (!IsEndOfPem()) {
     return absl::InvalidArgumentError(
-        absl::StrCat("list ", parsed.lists_.size() + 1,
-                     " is damaged or cut off: copy the file again"));
+        absl::StrCat("revocation list ", parsed.lists_.size() + 1,
+                     " is damaged or truncated; copy the file again"));
   }
   if (parsed.lists_.empty()) {
     return absl::InvalidArgumentError(
-        "holds no certificate revocation list in PEM form (\"BEGIN X509 "
-        "CRL\")");
+        "no PEM certificate revocation list found (\"BEGIN X509 CRL\")");
   }
   return parsed;
 }

@@ -47,8 +47,8 @@ std::string InPlainWords(const std::string& text) {
   const absl::string_view error =
       absl::string_view(text).substr(last + before.size());
   if (absl::StrContains(error, "wrong version number")) {
-    return "what is there speaks no TLS: leave the --tls flags out, or give a "
-           "coordinator its own";
+    return "the server does not use TLS; omit the --tls flags, or enable TLS "
+           "on the server";
   }
   // What TrustStore::Verify says.
   constexpr absl::string_view kVerifier =
@@ -57,8 +57,9 @@ std::string InPlainWords(const std::string& text) {
     return std::string(error.substr(at + kVerifier.size()));
   }
   if (absl::StrContains(error, "Socket closed")) {
-    return "it hung up at once: it may want TLS (--tls-ca), or a certificate "
-           "(--tls-cert) of an authority that it knows";
+    return "the server closed the connection immediately; it may require TLS "
+           "(--tls-ca) or a client certificate from an authority that it "
+           "trusts (--tls-cert)";
   }
   // "UNKNOWN: ipv4:127.0.0.1:1: Failed to connect to remote host: Connection
   // refused"

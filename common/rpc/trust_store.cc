@@ -120,18 +120,18 @@ std::string WhyNot(X509_STORE_CTX* context, TlsRole role,
   const int error = X509_STORE_CTX_get_error(context);
   X509* const which = X509_STORE_CTX_get_current_cert(context);
   const std::string whose = X509_STORE_CTX_get_error_depth(context) == 0
-                                ? "its certificate"
-                                : "its authority's certificate";
+                                ? "the presented certificate"
+                                : "the issuing authority's certificate";
   if (IsListError(error)) {
     return absl::StrCat(
-        whose, " cannot be checked against the list of \"",
+        whose, " cannot be checked against the revocation list of \"",
         NameOf(X509_get_issuer_name(which)),
         "\" in --tls-crl: ", X509_verify_cert_error_string(error));
   }
   switch (error) {
     case X509_V_ERR_CERT_HAS_EXPIRED:
-      return absl::StrCat(whose, " has expired, on ",
-                          UtcText(TimeOf(X509_get0_notAfter(which))));
+      return absl::StrCat(whose, " has expired (valid until ",
+                          UtcText(TimeOf(X509_get0_notAfter(which))), ")");
     case X509_V_ERR_CERT_NOT_YET_VALID:
       return absl::StrCat(whose, " is not valid before ",
                           UtcText(TimeOf(X509_get0_notBefore(which))),
@@ -139,10 +139,10 @@ std::string WhyNot(X509_STORE_CTX* context, TlsRole role,
                           UtcText(absl::Now()));
     case X509_V_ERR_HOSTNAME_MISMATCH:
     case X509_V_ERR_IP_ADDRESS_MISMATCH:
-      return absl::StrCat("its certificate is for ", HostsOf(which),
-                          ", and not for ", host,
-                          ": use a name that is in it, or have one made for "
-                          "this name");
+      return absl::StrCat("the presented certificate is for ", HostsOf(which),
+                          ", not for ", host,
+                          "; connect with a name in the certificate, or issue "
+                          "a certificate for this name");
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
     case X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE:
@@ -150,13 +150,13 @@ std::string WhyNot(X509_STORE_CTX* context, TlsRole role,
     case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
     case X509_V_ERR_CERT_SIGNATURE_FAILURE:
       return absl::StrCat(
-          "its certificate does not descend from those in --tls-ca: \"",
-          which == nullptr ? "" : NameOf(X509_get_issuer_name(which)),
-          "\" has issued it");
+          "the presented certificate is not signed by an authority in "
+          "--tls-ca; its issuer is \"",
+          which == nullptr ? "" : NameOf(X509_get_issuer_name(which)), "\"");
     case X509_V_ERR_INVALID_PURPOSE:
-      return absl::StrCat(whose, " is not a ",
+      return absl::StrCat(whose, " is not valid for a ",
                           role == TlsRole::kServer ? "server" : "client",
-                          "'s (extended key usage)");
+                          " (wrong extended key usage)");
     default:
       return absl::StrCat(
           whose, " cannot be trusted: ", X509_verify_cert_error_string(error));
@@ -216,7 +216,7 @@ TrustStore::Verdict TrustStore::Judge(absl::string_view chain, TlsRole role,
     return Verdict{std::move(why), now, now + absl::Seconds(1)};
   };
   const std::vector<CertificatePtr> shown = ParseCertificates(chain);
-  if (shown.empty()) return refuse(Untrusted("it shows no certificate"));
+  if (shown.empty()) return refuse(Untrusted("no certificate was presented"));
   // OpenSSL takes the first issuer that fits, so ours precede the peer's.
   const StackPtr candidates(sk_X509_new_null());
   for (X509* certificate : intermediates_) {
@@ -236,7 +236,8 @@ TrustStore::Verdict TrustStore::Judge(absl::string_view chain, TlsRole role,
                           candidates.get()) != 1 ||
       X509_STORE_CTX_set_default(
           context.get(), is_server ? "ssl_server" : "ssl_client") != 1) {
-    return refuse(Untrusted("OpenSSL cannot check a certificate"));
+    return refuse(
+        Untrusted("OpenSSL failed to set up certificate verification"));
   }
   X509_VERIFY_PARAM* const param = X509_STORE_CTX_get0_param(context.get());
   // For clients, the handshake has applied the system's level.
@@ -246,7 +247,7 @@ TrustStore::Verdict TrustStore::Judge(absl::string_view chain, TlsRole role,
   X509_VERIFY_PARAM_set_flags(
       param, X509_V_FLAG_PARTIAL_CHAIN | X509_V_FLAG_TRUSTED_FIRST);
   if (!host.empty() && !RequireHost(param, shown[0].get(), host)) {
-    return refuse(Untrusted("OpenSSL does not take the host's name"));
+    return refuse(Untrusted("OpenSSL rejected the host name"));
   }
   if (!lists_.all().empty()) {
     X509_VERIFY_PARAM_set_flags(
@@ -296,11 +297,12 @@ absl::Status TrustStore::CheckEveryList(
   for (const auto& [certificate, issuer] : with_issuers) {
     const auto date = lists_.RevocationDate(certificate, issuer);
     if (!date) continue;
-    return absl::PermissionDeniedError(absl::StrCat(
-        X509_cmp(certificate, path[0]) == 0 ? "the certificate"
-                                            : "its authority's certificate",
-        " was revoked on ",
-        absl::FormatTime("%Y-%m-%d", *date, absl::UTCTimeZone())));
+    return absl::PermissionDeniedError(
+        absl::StrCat(X509_cmp(certificate, path[0]) == 0
+                         ? "the certificate"
+                         : "the issuing authority's certificate",
+                     " was revoked on ",
+                     absl::FormatTime("%Y-%m-%d", *date, absl::UTCTimeZone())));
   }
   return absl::OkStatus();
 }
@@ -323,15 +325,15 @@ absl::Status TrustStore::CheckMissingLists(
   }
   if (!related) {
     return Untrusted(
-        "--tls-crl has no list from an authority of its certificate or of "
-        "--tls-ca");
+        "--tls-crl has no revocation list from the certificate's issuers or "
+        "from any authority in --tls-ca");
   }
   for (const std::string& issuer : missing) {
     {
       MutexLock lock(mu_);
       if (!warned_issuers_.insert(issuer).second) continue;
     }
-    LogWarning("--tls-crl has no list from \"", issuer,
+    LogWarning("--tls-crl has no revocation list from \"", issuer,
                "\", so certificates that it has revoked are accepted");
   }
   return absl::OkStatus();

@@ -139,9 +139,9 @@ absl::Status CheckEncoding(v1::Encoding encoding) {
       return absl::OkStatus();
     default:
       return absl::InvalidArgumentError(
-          absl::StrCat("encoding ", static_cast<int>(encoding),
-                       " is not known here: there are ENCODING_FLOAT32 (1), "
-                       "ENCODING_FLOAT64 (2) and ENCODING_BFLOAT16 (3)"));
+          absl::StrCat("unknown encoding ", static_cast<int>(encoding),
+                       ": expected ENCODING_FLOAT32 (1), ENCODING_FLOAT64 (2) "
+                       "or ENCODING_BFLOAT16 (3)"));
   }
 }
 

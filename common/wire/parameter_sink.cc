@@ -60,27 +60,27 @@ absl::StatusOr<uint64_t> CheckChunk(const ChunkHeader& header,
                                     absl::Span<const absl::string_view> pieces,
                                     uint32_t payload, uint64_t offset,
                                     uint64_t left, uint64_t number) {
-  if (left == 0) return RefuseChunk(header, "nothing more is expected");
+  if (left == 0) return RefuseChunk(header, "no more data is expected");
   if (header.payload != payload || header.offset != offset) {
-    return RefuseChunk(header, absl::StrCat("payload ", payload, " at byte ",
-                                            offset, " is expected"));
+    return RefuseChunk(header, absl::StrCat("expected payload ", payload,
+                                            " at byte ", offset));
   }
   uint64_t size = 0;
   for (absl::string_view piece : pieces) size += piece.size();
   if (size == 0 || size > kMaxChunkBytes || size % number != 0) {
     return RefuseChunk(
         header,
-        absl::StrCat("has ", size, " bytes; allowed are 1 to ", kMaxChunkBytes,
-                     ", in whole numbers of ", number, " bytes"));
+        absl::StrCat("has ", size, " bytes; the size must be from 1 to ",
+                     kMaxChunkBytes, " and a multiple of ", number));
   }
   if (size > left) {
-    return RefuseChunk(header, absl::StrCat("has ", size, " bytes where only ",
-                                            left, " are left of the payload"));
+    return RefuseChunk(header, absl::StrCat("has ", size, " bytes, but only ",
+                                            left, " are left in the payload"));
   }
   if (Checksum(pieces) != header.checksum) {
     return absl::DataLossError(absl::StrCat("chunk of payload ", header.payload,
                                             " at byte ", header.offset,
-                                            ": its checksum does not match"));
+                                            ": checksum does not match"));
   }
   return size;
 }
@@ -88,7 +88,7 @@ absl::StatusOr<uint64_t> CheckChunk(const ChunkHeader& header,
 absl::Status ParameterSink::Write(const ChunkHeader& header,
                                   absl::Span<const absl::string_view> pieces) {
   if (payload_ == targets_.size()) {
-    return RefuseChunk(header, "nothing more is expected");
+    return RefuseChunk(header, "no more data is expected");
   }
   const PayloadTarget& target = targets_[payload_];
   const uint64_t number = EncodedSize(target.encoding);
@@ -120,9 +120,9 @@ absl::Status ParameterSink::Write(const ChunkHeader& header,
 
 absl::StatusOr<uint64_t> ParameterSink::Finish() {
   if (payload_ < targets_.size()) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("the transfer ended at byte ", offset_, " of payload ",
-                     payload_, ", which has ", BytesOf(targets_[payload_])));
+    return absl::InvalidArgumentError(absl::StrCat(
+        "the transfer ended early, at byte ", offset_, " of payload ", payload_,
+        ", which has ", BytesOf(targets_[payload_]), " bytes"));
   }
   return received_;
 }

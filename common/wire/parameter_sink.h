@@ -30,8 +30,7 @@ absl::StatusOr<uint64_t> CheckChunk(const ChunkHeader& header,
                                     uint64_t left, uint64_t number);
 // What a chunk is refused with, whatever it is that is wrong.
 absl::Status RefuseChunk(const ChunkHeader& header, absl::string_view why);
-inline constexpr char kNotFinite[] =
-    "has a number that is infinite or not a number";
+inline constexpr char kNotFinite[] = "contains an infinite or NaN value";
 
 // Decodes payloads, one after another, straight into parameter vectors. One
 // sink may take several transfers: one that broke off is gone on with by

@@ -16,8 +16,9 @@ absl::StatusOr<std::unique_ptr<PayloadSource>> PayloadSource::Create(
   for (const PayloadView& p : source->payloads_) {
     if (left < p.bytes()) {
       if (left % EncodedSize(p.encoding) != 0) {
-        return absl::InvalidArgumentError(absl::StrCat(
-            "cannot go on at byte ", offset, ": it lies within a number"));
+        return absl::InvalidArgumentError(
+            absl::StrCat("cannot resume the transfer at byte ", offset,
+                         ": the offset is in the middle of a value"));
       }
       source->offset_ = left;
       return source;
@@ -26,8 +27,9 @@ absl::StatusOr<std::unique_ptr<PayloadSource>> PayloadSource::Create(
     ++source->payload_;
   }
   if (left > 0) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        "cannot go on at byte ", offset, ": there are only ", offset - left));
+    return absl::InvalidArgumentError(
+        absl::StrCat("cannot resume the transfer at byte ", offset,
+                     ": it has only ", offset - left, " bytes"));
   }
   return source;
 }

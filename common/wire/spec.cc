@@ -36,10 +36,10 @@ absl::StatusOr<MergeRule> FromProto(const v1::TensorSpec& tensor) {
     case v1::COPY:
       return MergeRule::kCopy;
     default:
-      return absl::InvalidArgumentError(absl::StrCat(
-          "tensor \"", tensor.name(), "\": merge rule ",
-          static_cast<int>(tensor.merge()),
-          " is not known here: there are MEAN (1), LOCAL (2) and COPY (3)"));
+      return absl::InvalidArgumentError(
+          absl::StrCat("tensor \"", tensor.name(), "\": unknown merge rule ",
+                       static_cast<int>(tensor.merge()),
+                       "; expected MEAN (1), LOCAL (2) or COPY (3)"));
   }
 }
 
@@ -54,20 +54,21 @@ std::string Describe(const TensorSpec& tensor) {
 // Says the first thing in which two specs that are not equal differ.
 std::string Difference(const ParameterSpec& got, const ParameterSpec& want) {
   if (got.dtype() != want.dtype()) {
-    return absl::StrCat("is ", Name(got.dtype()), " where ", Name(want.dtype()),
-                        " is expected");
+    return absl::StrCat("has dtype ", Name(got.dtype()), ", expected ",
+                        Name(want.dtype()));
   }
   const size_t common = std::min(got.tensors().size(), want.tensors().size());
   for (size_t i = 0; i < common; ++i) {
     if (got.tensors()[i] == want.tensors()[i]) continue;
-    return absl::StrCat("has tensor ", Describe(got.tensors()[i]), " where ",
-                        Describe(want.tensors()[i]), " is expected");
+    return absl::StrCat("has tensor ", Describe(got.tensors()[i]),
+                        ", expected ", Describe(want.tensors()[i]));
   }
   if (got.tensors().size() > common) {
-    return absl::StrCat("has the tensor ", Describe(got.tensors()[common]),
-                        " that is not expected");
+    return absl::StrCat("has the unexpected tensor ",
+                        Describe(got.tensors()[common]));
   }
-  return absl::StrCat("lacks the tensor ", Describe(want.tensors()[common]));
+  return absl::StrCat("is missing the tensor ",
+                      Describe(want.tensors()[common]));
 }
 
 }  // namespace
@@ -86,9 +87,9 @@ v1::ParameterSpec SpecToProto(const ParameterSpec& spec) {
 
 absl::StatusOr<ParameterSpec> SpecFromProto(const v1::ParameterSpec& proto) {
   if (proto.dtype() != v1::FLOAT32 && proto.dtype() != v1::FLOAT64) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        "dtype ", static_cast<int>(proto.dtype()),
-        " is not known here: there are FLOAT32 (1) and FLOAT64 (2)"));
+    return absl::InvalidArgumentError(
+        absl::StrCat("unknown dtype ", static_cast<int>(proto.dtype()),
+                     ": expected FLOAT32 (1) or FLOAT64 (2)"));
   }
   std::vector<TensorSpec> tensors;
   tensors.reserve(proto.tensors_size());
@@ -133,26 +134,30 @@ absl::Status CheckPayload(const v1::Payload& payload,
   const ParameterSpec want = TravellingSpec(expected);
   if (payload.has_spec()) {
     const absl::StatusOr<ParameterSpec> got = SpecFromProto(payload.spec());
-    if (!got.ok()) return refuse("has no valid spec: ", got.status().message());
+    if (!got.ok()) {
+      return refuse("has an invalid tensor spec: ", got.status().message());
+    }
     if (*got != want) return refuse(Difference(*got, want));
   } else if (payload.spec_hash() != want.Hash()) {
-    return refuse("has no spec, and a hash that is not that of the model's");
+    return refuse(
+        "has no tensor spec, and its spec hash does not match the model's");
   }
   if (payload.spec_hash() != want.Hash()) {
-    return refuse("has spec hash ", payload.spec_hash(), " where ", want.Hash(),
-                  " is expected, though the specs are equal: the sender "
-                  "computes the hash in another way than FORMAT.md says");
+    return refuse("has spec hash ", payload.spec_hash(), ", expected ",
+                  want.Hash(),
+                  "; the specs are equal, so the sender does not compute the "
+                  "hash as FORMAT.md specifies");
   }
   if (absl::Status s = CheckEncoding(payload.encoding()); !s.ok()) {
     return refuse("cannot be read: ", s.message());
   }
   if (payload.elements() != static_cast<uint64_t>(want.elements())) {
-    return refuse("says ", payload.elements(), " elements where its spec has ",
-                  want.elements());
+    return refuse("declares ", payload.elements(),
+                  " elements, but its spec has ", want.elements());
   }
   const uint64_t bytes = want.elements() * EncodedSize(payload.encoding());
   if (payload.bytes() != bytes) {
-    return refuse("says ", payload.bytes(), " bytes where ", want.elements(),
+    return refuse("declares ", payload.bytes(), " bytes, but ", want.elements(),
                   " elements in ", v1::Encoding_Name(payload.encoding()),
                   " take ", bytes);
   }

@@ -1,7 +1,6 @@
-// Protobuf checks that the texts of a message are UTF-8 when it reads it, not
-// when it writes it: with one byte of Latin-1 in one of them, from a file or a
-// terminal, nobody can read the whole. So what leaves a program goes through
-// here.
+// Protobuf checks strings for UTF-8 when it parses, not when it serializes, so
+// one Latin-1 byte from a file or terminal makes a whole message unreadable.
+// All outgoing messages therefore pass through these functions.
 #ifndef PARLEY_COMMON_WIRE_VALID_TEXT_H_
 #define PARLEY_COMMON_WIRE_VALID_TEXT_H_
 
@@ -11,10 +10,10 @@
 
 namespace parley {
 
-// Puts U+FFFD in the place of what is not UTF-8 in the texts of the message.
+// Replaces invalid UTF-8 in the message's strings with U+FFFD.
 void MakeTextValid(google::protobuf::Message* message);
 
-// The bytes of the message, with its texts made valid.
+// Serializes the message with invalid UTF-8 replaced.
 std::string Serialize(const google::protobuf::Message& message);
 
 }  // namespace parley

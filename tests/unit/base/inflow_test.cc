@@ -47,7 +47,7 @@ TEST(LogBudgetTest, IsThatOfAMinute) {
     last = line;
   }
   EXPECT_EQ(said, LogBudget::kLinesAMinute);
-  EXPECT_EQ(last, "x; says no more for a minute");
+  EXPECT_EQ(last, "x; suppressing further log lines for up to a minute");
   EXPECT_TRUE(budget.Take(begin + absl::Minutes(1), &last));
 }
 

@@ -107,7 +107,7 @@ TEST(JsonTest, RefusesWhatIsNotJson) {
                            "// 1\n1",
                            "-"}) {
     EXPECT_THAT(Json::Parse(text),
-                StatusIs(absl::StatusCode::kInvalidArgument, "not JSON"))
+                StatusIs(absl::StatusCode::kInvalidArgument, "invalid JSON"))
         << text;
   }
   EXPECT_THAT(Json::Parse(std::string(100000, '[')),

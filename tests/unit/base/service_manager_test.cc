@@ -100,7 +100,7 @@ TEST_F(ServiceManagerTest, OneThatIsNotThereIsNamedOnce) {
   manager.TellStatus("reads");
   const std::string said = testing::internal::GetCapturedStderr();
   const std::string want =
-      "the service manager at NOTIFY_SOCKET=/nowhere/notify is not reached: No "
+      "the service manager at NOTIFY_SOCKET=/nowhere/notify: No "
       "such file or directory";
   EXPECT_NE(said.find(want), std::string::npos) << said;
   EXPECT_EQ(said.find(want), said.rfind(want)) << said;

@@ -82,7 +82,7 @@ TEST(StopSignalsTest, ASignalEndsAProgramThatPrepares) {
           pause();
         });
       },
-      testing::ExitedWithCode(3), "ends: Terminated");
+      testing::ExitedWithCode(3), "exiting: Terminated");
 }
 
 TEST(StopSignalsTest, WakeEndsTheWait) {

@@ -53,13 +53,14 @@ TEST(Kit, SaysWhichLineIsWrong) {
     const char* to;
     const char* says;
   } kCases[] = {
-      {"server a.example:7070", "server a.example", "line 3: \"a.example\""},
-      {"server a.example:7070", "server", "line 3: no line of a kit"},
-      {"server a.example:7070", "sever x:1", "line 3: no line of a kit"},
-      {"name robot-1", "name robot-1\nname robot-2", "line 6: a second name"},
-      {"</tls-ca>", "", "<tls-cert> within <tls-ca>"},
-      {"<tls-cert>", "</tls-ca>\n<tls-ca>", "no line of a kit"},
-      {"tls-cert>", "tls-ca>", "a second <tls-ca>"},
+      {"server a.example:7070", "server a.example",
+       "line 3: invalid address \"a.example\""},
+      {"server a.example:7070", "server", "line 3: not a valid line"},
+      {"server a.example:7070", "sever x:1", "line 3: not a valid line"},
+      {"name robot-1", "name robot-1\nname robot-2", "line 6: duplicate name"},
+      {"</tls-ca>", "", "<tls-cert> inside <tls-ca>"},
+      {"<tls-cert>", "</tls-ca>\n<tls-ca>", "not a valid line"},
+      {"tls-cert>", "tls-ca>", "duplicate <tls-ca>"},
   };
   for (const auto& wrong : kCases) {
     EXPECT_THAT(ParseKit(absl::StrReplaceAll(good, {{wrong.from, wrong.to}})),

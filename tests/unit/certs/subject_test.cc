@@ -28,7 +28,7 @@ TEST(Subject, HostsAreNamesOrAddresses) {
 
 TEST(Subject, RolesAreThoseOfThePolicy) {
   EXPECT_THAT(CheckSubject({"x", "king", {}}),
-              StatusIs(StatusCode::kInvalidArgument, "no role: client"));
+              StatusIs(StatusCode::kInvalidArgument, "expected client"));
 }
 
 }  // namespace

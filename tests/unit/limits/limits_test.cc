@@ -252,7 +252,7 @@ std::vector<Limit> Limits() {
        WaitWith, "a Register of"},
       {"message of a client", kMaxControlBytes, SendControl,
        "a control message has more than"},
-      {"chunk's data", kMaxChunkBytes, SendChunk, "allowed are 1 to"},
+      {"chunk's data", kMaxChunkBytes, SendChunk, "must be from 1 to"},
       {"metrics of an update", 1000, Answering([](auto& update, int64_t n) {
          for (int64_t i = 0; i < n; ++i) {
            (*update.mutable_scalars())[absl::StrCat(i)] = 1;
@@ -299,7 +299,7 @@ std::vector<Limit> Limits() {
       {"peers", kMostPeers, ListPeers, "peers; at most"},
       {"model of a client", 1000, JoinModel, "raise --max-model-bytes"},
       {"message between peers", kMaxPeerControlBytes, SendToPeer,
-       "bytes of anything else"},
+       "bytes in other fields"},
       // Of other tests: http_server_test, session_test, peer_faults_test,
       // client_runs_test, file_test, and inflow_test.
       {"runs in the queue", RunHost::kMaxQueued},

@@ -71,19 +71,18 @@ TEST(PayloadTest, SaysWhatDiffers) {
     change(bad);
     return CheckPayload(bad, Example());
   };
-  EXPECT_THAT(
-      check([](auto& p) {
-        p.mutable_spec()->mutable_tensors(0)->set_shape(1, 11);
-      }),
-      StatusIs(StatusCode::kInvalidArgument,
-               "payload \"model\" has tensor \"weights\" [784,11] MEAN where "
-               "\"weights\" [784,10] MEAN is expected"));
-  EXPECT_THAT(check([](auto& p) { p.mutable_spec()->set_dtype(v1::FLOAT64); }),
+  EXPECT_THAT(check([](auto& p) {
+                p.mutable_spec()->mutable_tensors(0)->set_shape(1, 11);
+              }),
               StatusIs(StatusCode::kInvalidArgument,
-                       "is float64 where float32 is expected"));
+                       "payload \"model\" has tensor \"weights\" [784,11] "
+                       "MEAN, expected \"weights\" [784,10] MEAN"));
+  EXPECT_THAT(
+      check([](auto& p) { p.mutable_spec()->set_dtype(v1::FLOAT64); }),
+      StatusIs(StatusCode::kInvalidArgument, "float64, expected float32"));
   EXPECT_THAT(
       check([](auto& p) { p.mutable_spec()->mutable_tensors()->RemoveLast(); }),
-      StatusIs(StatusCode::kInvalidArgument, "lacks the tensor \"steps\""));
+      StatusIs(StatusCode::kInvalidArgument, "missing the tensor \"steps\""));
   EXPECT_THAT(check([](auto& p) {
                 auto* extra = p.mutable_spec()->add_tensors();
                 extra->set_name("more");

@@ -114,7 +114,7 @@ TEST(PayloadSourceTest, RefusesOffsetsThatAreNone) {
   EXPECT_THAT(PayloadSource::Create(payloads, 41),
               StatusIs(StatusCode::kInvalidArgument, "only 40"));
   EXPECT_THAT(PayloadSource::Create(payloads, 6),
-              StatusIs(StatusCode::kInvalidArgument, "within a number"));
+              StatusIs(StatusCode::kInvalidArgument, "middle of a value"));
   ASSERT_OK_AND_ASSIGN(auto at_end, PayloadSource::Create(payloads, 40));
   EXPECT_FALSE(at_end->Next().has_value());
 }
@@ -146,16 +146,16 @@ TEST_F(ParameterSinkTest, RefusesSizesThatCannotBe) {
   EXPECT_THAT(Write(0, 0, ""),
               StatusIs(StatusCode::kInvalidArgument, "has 0 bytes"));
   EXPECT_THAT(Write(0, 0, std::string(6, '\0')),
-              StatusIs(StatusCode::kInvalidArgument, "whole numbers"));
+              StatusIs(StatusCode::kInvalidArgument, "a multiple of"));
   EXPECT_THAT(Write(0, 0, std::string(20, '\0')),
               StatusIs(StatusCode::kInvalidArgument, "only 16 are left"));
   EXPECT_THAT(Write(0, 0, std::string(kMaxChunkBytes + 4, '\0')),
-              StatusIs(StatusCode::kInvalidArgument, "allowed are"));
+              StatusIs(StatusCode::kInvalidArgument, "must be from 1 to"));
   EXPECT_THAT(sink_.Finish(),
-              StatusIs(StatusCode::kInvalidArgument, "ended at byte 0"));
+              StatusIs(StatusCode::kInvalidArgument, "ended early, at byte 0"));
   EXPECT_OK(Write(0, 0, std::string(16, '\0')));
   EXPECT_THAT(Write(0, 16, std::string(4, '\0')),
-              StatusIs(StatusCode::kInvalidArgument, "nothing more"));
+              StatusIs(StatusCode::kInvalidArgument, "no more data"));
   EXPECT_OK(sink_.Finish());
 }
 
@@ -165,7 +165,7 @@ TEST_F(ParameterSinkTest, RefusesDamagedAndInfiniteNumbers) {
               StatusIs(StatusCode::kDataLoss, "checksum"));
   float bad[2] = {1, std::numeric_limits<float>::quiet_NaN()};
   EXPECT_THAT(Write(0, 0, std::string(reinterpret_cast<const char*>(bad), 8)),
-              StatusIs(StatusCode::kInvalidArgument, "not a number"));
+              StatusIs(StatusCode::kInvalidArgument, "NaN"));
   EXPECT_EQ(sink_.received(), 0u);
 }
 
