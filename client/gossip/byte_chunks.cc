@@ -25,15 +25,15 @@ absl::Status ByteSink::Write(const ChunkHeader& header,
   for (const absl::string_view piece : pieces) size += piece.size();
   if (header.payload != payload_ || header.offset != bytes_.size() ||
       size == 0 || size > kMaxChunkBytes || size > size_ - bytes_.size()) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        "chunk of payload ", header.payload, " at byte ", header.offset,
-        " with ", size, " bytes: payload ", payload_, " at byte ",
-        bytes_.size(), " of ", size_, " is expected"));
+    return absl::InvalidArgumentError(
+        absl::StrCat("chunk of payload ", header.payload, " at byte ",
+                     header.offset, " with ", size, " bytes: expected payload ",
+                     payload_, " at byte ", bytes_.size(), " of ", size_));
   }
   if (Checksum(pieces) != header.checksum) {
     return absl::DataLossError(absl::StrCat("chunk of payload ", header.payload,
                                             " at byte ", header.offset,
-                                            ": its checksum does not match"));
+                                            ": checksum does not match"));
   }
   bytes_.reserve(size_);  // growing would take more for a while
   for (const absl::string_view piece : pieces) {

@@ -1,4 +1,4 @@
-// The files of gossip.keep_ensemble.
+// Writes the model files of gossip.keep_ensemble.
 #ifndef PARLEY_CLIENT_GOSSIP_ENSEMBLE_H_
 #define PARLEY_CLIENT_GOSSIP_ENSEMBLE_H_
 
@@ -12,23 +12,23 @@
 
 namespace parley {
 
-// The first round whose step size is above the next one's; 0: there is none.
+// Returns the first round after which the step size decreases, or 0 if none.
 int64_t RoundBeforeDecay(const v1::StepSize& step_size);
 
 // Immutable.
 class Ensemble {
  public:
-  // `config` has its facts stated. The folder "ensemble" is made in `folder`.
+  // `config` must have its facts stated. Files go to `folder`/ensemble.
   Ensemble(const v1::RunConfig& config, ParameterSpec spec,
            const std::string& folder);
 
-  // Of a run that ends after `last_round`.
+  // True if the step size first decreases after `round`, which is not the last.
   bool IsBeforeDecay(int64_t round, int64_t last_round) const {
     return round == before_decay_ && round < last_round;
   }
   // `when` is kBeforeDecay or kAtEnd (common/files/peer_models.h).
   std::string PathOf(const char* when, const std::string& peer) const;
-  // Any code of the file system.
+  // Saves `model`. May return any file system error.
   absl::Status Keep(const char* when, const std::string& peer, int64_t round,
                     const ParameterVector& model) const;
 

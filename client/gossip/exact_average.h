@@ -1,4 +1,4 @@
-// The exact average of models that are not with their peers any more.
+// Computes the exact average of models that peers have saved.
 #ifndef PARLEY_CLIENT_GOSSIP_EXACT_AVERAGE_H_
 #define PARLEY_CLIENT_GOSSIP_EXACT_AVERAGE_H_
 
@@ -13,10 +13,9 @@ struct WeightedModel {
   double weight = 1;  // ω, by which push-sum has divided x
 };
 
-// Of as many peers; `read` gives each one's by its index, twice, all of one
-// type and length. Bit for bit what the peers make of them at the end of a run,
-// where the weights are 1. Holds two models at a time. Errors are those of
-// `read`.
+// Averages `peers` models of one type and length, holding two at a time. Calls
+// `read` twice per index and returns its errors. If all weights are 1, the
+// result equals the peers' own final average bit for bit.
 absl::StatusOr<ParameterVector> ExactAverage(
     int peers, absl::FunctionRef<absl::StatusOr<WeightedModel>(int peer)> read);
 

@@ -57,7 +57,7 @@ class GossipDriver::Impl {
   }
 
   ~Impl() {
-    lifetime_.AwaitEnd([this] { Stop("the peer ends"); });
+    lifetime_.AwaitEnd([this] { Stop("the peer is shutting down"); });
   }
 
   void Start(Done done) {
@@ -351,7 +351,8 @@ class GossipDriver::Impl {
     if (exit_->ok() && !machine_.left() && state_->omega() == 0 &&
         machine_.round() > machine_.rounds()) {
       exit_ = absl::UnavailableError(
-          "it joined, but no other peer gave it anything of the model");
+          "this peer joined the run but never received a model from another "
+          "peer");
     }
     Done done = std::exchange(done_, nullptr);
     lifetime_.End();
@@ -392,28 +393,28 @@ absl::StatusOr<std::unique_ptr<GossipDriver>> GossipDriver::Create(
   const AlgorithmTraits traits = TraitsOf(options.algorithm);
   const Schedule& schedule = seams.plan->schedule();
   if (traits.symmetric && !schedule.symmetric()) {
-    return absl::InvalidArgumentError(
-        absl::StrCat(options.algorithm.kind,
-                     " needs a topology whose edges have no direction"));
+    return absl::InvalidArgumentError(absl::StrCat(
+        options.algorithm.kind, " requires an undirected topology"));
   }
   if (traits.fixed && schedule.period() != 1) {
     return absl::InvalidArgumentError(absl::StrCat(
-        options.algorithm.kind, " needs a topology that stays as it is"));
+        options.algorithm.kind,
+        " requires a static topology, one that is the same in every round"));
   }
   if (traits.pairs && options.machine.joins) {
     return absl::InvalidArgumentError(absl::StrCat(
         options.algorithm.kind,
-        " keeps the peers that it begins with: nobody joins under way"));
+        " does not support peers that join after the run has started"));
   }
   const size_t peers = static_cast<size_t>(seams.plan->peers());
   const v1::PeerHello& hello = options.machine.hello;
   if (options.addresses.size() != peers ||
       options.machine.names.size() != peers || hello.index() < 0 ||
       static_cast<size_t>(hello.index()) >= peers) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("peer ", hello.index(), " with ", options.addresses.size(),
-                     " addresses and ", options.machine.names.size(),
-                     " names of ", peers, " peers"));
+    return absl::InvalidArgumentError(absl::StrCat(
+        "inconsistent peer list: index ", hello.index(), ", ",
+        options.addresses.size(), " addresses and ",
+        options.machine.names.size(), " names for ", peers, " peers"));
   }
   options.machine.trains_first = traits.trains_first;
   options.machine.flows = traits.flows || !schedule.symmetric();

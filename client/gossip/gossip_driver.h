@@ -1,6 +1,6 @@
-// A peer at work: trains, and mixes its model with its neighbours', round by
-// round. Drives one GossipMachine; with ad_psgd a PairwiseMachine, and the
-// other one for the average at the end.
+// Runs a peer: trains, and mixes its model with its neighbours' in each round.
+// Drives a GossipMachine; with ad_psgd, a PairwiseMachine does all but the
+// final average.
 #ifndef PARLEY_CLIENT_GOSSIP_GOSSIP_DRIVER_H_
 #define PARLEY_CLIENT_GOSSIP_GOSSIP_DRIVER_H_
 
@@ -30,90 +30,88 @@
 
 namespace parley {
 
-// What a peer tells of a round that it has ended. Round rounds + 1 is the exact
-// average at the end, and each further try of it: it has no training.
+// A peer's report of a completed round. Rounds after the last one are attempts
+// at the final exact average and have no training.
 struct GossipRound {
   int64_t round = 0;
   TrainResult trained;
   int used_edges = 0;
   int lost_edges = 0;
-  uint64_t bytes_sent = 0;            // of payloads that were begun
-  uint64_t bytes_received = 0;        // of payloads that came whole
+  uint64_t bytes_sent = 0;            // of payloads that were started
+  uint64_t bytes_received = 0;        // of complete payloads
   std::map<int, uint64_t> sent = {};  // of bytes_sent, by receiver
-  // PeerState::neighbour_distance; 0 where that is beyond all numbers.
+  // PeerState::neighbour_distance, or 0 if that is not finite.
   double neighbour_distance = 0;
   absl::Duration elapsed;                // of the round
   AverageDirectionReport measured = {};  // by RoundWatcher::AfterRound
 };
 
 struct GossipDriverOptions {
-  // hello: all but index, software and what else the caller knows are the
-  // caller's to fill in; trains_first, flows and average_every follow from the
-  // algorithm where it says so.
+  // The caller fills in machine.hello. The algorithm may override trains_first,
+  // flows and average_every.
   GossipMachineOptions machine;
   AlgorithmOptions algorithm;
   std::vector<std::string> addresses;  // of all peers
   ParameterVector start;               // the model, equal on all peers
-  // Both are called on the node's sequence and must not block. `state` is not
-  // changed meanwhile.
+  // Both run on the node's sequence and must not block. `state` does not change
+  // during the call.
   std::function<void(const GossipRound&, const PeerState& state)> on_round;
   std::function<void(LogLevel, absl::string_view)> log;  // null: Log()
 };
 
-// What a node stands on; all borrowed but the plan, all must outlive it.
+// A node's dependencies. All but the plan are borrowed and must outlive it.
 struct GossipDriverSeams {
   PeerTransport* transport = nullptr;
   Clock* clock = nullptr;
-  // Decisions and sending: short closures. Post must not run a closure before
-  // it returns.
+  // Runs short closures that decide and send. Post must not run them inline.
   Executor* control = nullptr;
-  // Training and mixing: long closures, two at once.
+  // Runs long closures that train and mix, two at a time.
   Executor* work = nullptr;
-  std::shared_ptr<EdgePlan> plan;  // of the first epoch; asked on `control`
+  std::shared_ptr<EdgePlan> plan;  // of the first epoch; used on `control`
   Trainer* trainer = nullptr;
   RoundWatcher* watcher = nullptr;  // may be null
 };
 
-// Create, hand it to the transport that accepts links, Start, and wait for
-// `done`; then destroy. Start, Stop, Leave and Accept are thread-safe.
+// Create the driver, pass it to the transport that accepts links, Start it, and
+// destroy it after `done`. Start, Stop, Leave and Accept are thread-safe.
 class GossipDriver final : public PeerAcceptor {
  public:
-  // InvalidArgument: an algorithm that the plan's schedule does not do for or
-  // that nobody can join, numbers of peers that differ.
+  // Returns InvalidArgument if the algorithm does not support the schedule or a
+  // late join, or if the peer counts disagree.
   static absl::StatusOr<std::unique_ptr<GossipDriver>> Create(
       GossipDriverOptions options, GossipDriverSeams seams);
-  // Stops, if it was started and is not done, and waits for the end: on a
-  // single-threaded executor destroy it only when it is done.
+  // Stops a running driver and waits for it. On a single-threaded executor,
+  // destroy it only after `done`.
   ~GossipDriver() override;
 
-  // `done` is called once, on the control executor, when nothing is under way
-  // any more. OK: all rounds are done, or after Stop or Leave. Else what the
-  // trainer said; Internal: it diverged; FailedPrecondition: it was left out of
-  // an epoch, or all its neighbours refuse it for good.
+  // `done` is called once, on the control executor, when all work has ended:
+  // with OK after all rounds, Stop or Leave; Internal if the model diverged;
+  // FailedPrecondition if an epoch omits this peer or all neighbours refuse it
+  // permanently; or else the trainer's error.
   using Done = absl::AnyInvocable<void(absl::Status) &&>;
   void Start(Done done);
   void Stop(std::string reason);
-  // Ends in an orderly way: after the round that it is in, and averages, one
-  // more, in which it hands over what it has where edges give away; `done` is
-  // called with OK, and left() says so. What it could not hand over is in
-  // state(). Before the run began, or if called again: as Stop.
+  // Leaves gracefully: completes the current round and any averages, then hands
+  // over its mass in one more round if edges are flows. `done` gets OK and
+  // left() is true; state() keeps what could not be handed over. Acts as Stop
+  // before the run starts, or if called again.
   void Leave(std::string reason);
-  // From its first round on, or the next one where that has passed; with
-  // ad_psgd for the average at the end alone. Thread-safe.
+  // Applies `membership` from its first round, or from the next one if that has
+  // passed. With ad_psgd it only affects the final average. Thread-safe.
   void ChangeMembership(GossipMembership membership);
 
-  // The last round before the average is this one, or where that has passed the
-  // one that it is in. Not with ad_psgd. Thread-safe.
+  // Makes `round` the last one before the average, or the current round if
+  // `round` has passed. Not for ad_psgd. Thread-safe.
   void EndAfter(int64_t round);
 
   PeerLinkListener* Accept(PeerOrigin origin,
                            std::unique_ptr<PeerLink> link) override;
 
-  // To be read on the node's sequence, within on_round, or when it is done.
+  // Read these only on the node's sequence, in on_round, or after `done`.
   const PeerState& state() const;
   const GossipMachine& machine() const;
   bool left() const;  // after Leave, before the last round
-  // Null but with ad_psgd.
+  // Null unless the algorithm is ad_psgd.
   const PairwiseMachine* pairwise() const;
 
  private:

@@ -67,8 +67,9 @@ void GossipMachine::OnMessage(int peer, v1::PeerMessage& message) {
   }
   const auto stale = [&](const v1::PeerStep& step) {
     if (step.epoch() == hello_.epoch()) return false;
-    LoseLink(peer, absl::StrCat("it is in membership epoch ", step.epoch(),
-                                ", this peer in ", hello_.epoch()));
+    LoseLink(peer,
+             absl::StrCat("the neighbour is in membership epoch ", step.epoch(),
+                          ", but this peer is in epoch ", hello_.epoch()));
     return true;
   };
   switch (message.kind_case()) {
@@ -78,13 +79,14 @@ void GossipMachine::OnMessage(int peer, v1::PeerMessage& message) {
       if (n.ready->use() != v1::COPY_MODEL) HearOfRound(&n, n.ready->round());
       if (n.ready->use() == v1::EXCHANGE && HasGivenUp(peer)) {
         // It need not wait for what this peer does not wait for any more.
-        SendDecision(peer, *n.ready, false,
-                     absl::StrCat("it is in round ", round_));
+        SendDecision(
+            peer, *n.ready, false,
+            absl::StrCat(hello_.name(), " is already in round ", round_));
       }
       if (n.ready->use() == v1::FLOW && n.ready->round() < round_) {
         // A decision would be of what comes the other way.
-        return LoseLink(
-            peer, absl::StrCat("it is behind, in round ", n.ready->round()));
+        return LoseLink(peer, absl::StrCat("the neighbour is still in round ",
+                                           n.ready->round()));
       }
       if (n.ready->use() != v1::COPY_MODEL) n.earlier = 0;
       return;
@@ -110,7 +112,9 @@ void GossipMachine::OnMessage(int peer, v1::PeerMessage& message) {
     case v1::PeerMessage::kLeave:
       n.left = true;
       for (Edge& edge : edges_) {
-        if (edge.plan.peer == peer) FailEdge(edge, "it has left");
+        if (edge.plan.peer == peer) {
+          FailEdge(edge, absl::StrCat(names_[peer], " has left the run"));
+        }
       }
       if (average_ && AverageMoves() &&
           (peer == Next() || peer == Previous())) {
@@ -128,8 +132,8 @@ void GossipMachine::On(const gossip_event::PayloadEnded& event) {
   const int peer = dialer_.PeerOf(event.link);
   if (peer < 0) return;
   if (!event.status.ok()) {
-    return LoseLink(
-        peer, absl::StrCat("its payload is refused: ", event.status.message()));
+    return LoseLink(peer, absl::StrCat("rejected the neighbour's payload: ",
+                                       event.status.message()));
   }
   if (event.link != armed_link_ || !armed_begun_) return;
   armed_link_ = 0;
@@ -150,7 +154,7 @@ void GossipMachine::On(const gossip_event::Prepared&) {
 
 void GossipMachine::On(const gossip_event::Trained& event) {
   if (!event.status.ok()) {
-    TellLeaving("its training failed");
+    TellLeaving("local training failed");
     return Exit(event.status);
   }
   trained_ = true;
@@ -367,7 +371,7 @@ void GossipMachine::FinishIfDone() {
     if (doubts && now_ < phase_since_ + 2 * options_.edge_timeout) return;
     if (LacksAverage()) TakeWhatIsInDoubt();
     leaves_ = true;
-    TellLeaving(left_ ? leave_->reason : "it has done all rounds");
+    TellLeaving(left_ ? leave_->reason : "completed all rounds");
   }
   for (const auto& [peer, n] : neighbours_) {
     if (now_ < GoneAt(n)) return;

@@ -15,23 +15,24 @@ void GossipMachine::AdvanceAverage() {
   Average& a = *average_;
   if (a.over) return;
   if (averages_.doubt && averages_.doubt->outcome) {
-    return FailAverage("an earlier one has to be settled first");
+    return FailAverage(
+        "the outcome of an earlier average is not confirmed yet");
   }
   Neighbour& previous = neighbours_[Previous()];
   Neighbour& next = neighbours_[Next()];
   for (const Neighbour* n : {&previous, &next}) {
     if (n->refused || (n->left && AverageMoves())) {
-      return FailAverage("a peer has left");
+      return FailAverage("a peer has left the run");
     }
     // Had it known that the average is committed it would have said so before.
     // The first peer alone waits for its token, and decides.
     if (!(a.forwarded && self_ == 0) && n->up && n->ready &&
         n->ready->use() != v1::COPY_MODEL && n->ready->round() > round_) {
-      return FailAverage("a peer is in a later round");
+      return FailAverage("a peer is already in a later round");
     }
   }
   if (HasGoneOn(Previous()) || HasGoneOn(Next())) {
-    return FailAverage("the epoch changes");
+    return FailAverage("the set of peers is changing");
   }
   // What this step brought is folded: the next one may come.
   if (a.in == Part::kWhole && !staging_busy_) {
@@ -114,7 +115,7 @@ void GossipMachine::OnAverageDecision(bool committed,
   if (committed && !average_->forwarded) return;  // nobody could know
   // Whoever gives it up before it passes the token on has the last word.
   if (average_->forwarded) return EndAverage(committed);
-  FailAverage("a peer gave it up");
+  FailAverage("another peer abandoned the average");
 }
 
 // The doubt is over.
@@ -172,7 +173,7 @@ void GossipMachine::FailAverage(absl::string_view why) {
   Average& a = *average_;
   if (a.over) return;
   Say(LogLevel::kWarning,
-      absl::StrCat("round ", round_, " goes without its exact average: ", why));
+      absl::StrCat("round ", round_, ": skipping the exact average: ", why));
   a.over = true;  // before links are lost, which would end it again
   if (self_ != 0 && a.forwarded) {
     averages_.doubt = Doubt{StepOf(v1::AVERAGE)};

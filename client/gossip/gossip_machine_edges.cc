@@ -36,7 +36,8 @@ void GossipMachine::AdvanceEdges() {
       there = std::max(there, n.ready->round());
     }
     if (n.up && there > round_) {
-      FailEdge(edge, absl::StrCat("it is in round ", there));
+      FailEdge(edge, absl::StrCat(names_[edge.plan.peer],
+                                  " is already in round ", there));
     }
     if (edge.in == Part::kWaiting || edge.in == Part::kUnderway ||
         edge.in == Part::kWhole) {
@@ -74,23 +75,26 @@ void GossipMachine::AdvanceEdges() {
 
 void GossipMachine::OnBegin(int peer, const v1::PeerBegin& begin) {
   if (begin.schedule_hash() != hello_.schedule_hash()) {
-    return LoseLink(peer, "it mixes by another schedule");
+    return LoseLink(peer, "the neighbour uses a different mixing schedule");
   }
   if (neighbours_[peer].link != armed_link_ ||
       !SameStep(begin.step(), armed_) || armed_begun_) {
     return LoseLink(peer,
-                    absl::StrCat("it sends for round ", begin.step().round(),
-                                 " what is not expected now"));
+                    absl::StrCat("received an unexpected payload for round ",
+                                 begin.step().round()));
   }
   if (options_.flows ? !IsOmega(begin.weight()) : begin.weight() != 1) {
     return LoseLink(peer,
-                    absl::StrCat("its payload's weight is ", begin.weight()));
+                    absl::StrCat("received a payload with invalid weight ",
+                                 begin.weight()));
   }
   // 0 means 1.
   const double scale = begin.scale() == 0 ? 1 : begin.scale();
   if (!(scale >= 1 && scale <= MostScale(peer))) {
-    return LoseLink(peer, absl::StrCat("it gives away ", scale,
-                                       " times what the schedule says"));
+    return LoseLink(
+        peer,
+        absl::StrCat("the neighbour sent ", scale,
+                     " times the mixing weight that the schedule specifies"));
   }
   armed_begun_ = true;
   armed_omega_ = begin.weight();
@@ -164,7 +168,9 @@ void GossipMachine::OnDecision(int peer, const v1::PeerDecision& decision) {
   Edge* edge = EdgeOf(peer);
   if (edge == nullptr || !IsNow(step, Use())) return;
   if (!decision.committed()) {
-    return FailEdge(*edge, absl::StrCat("it says: ", decision.reason()));
+    return FailEdge(
+        *edge, absl::StrCat(names_[peer],
+                            " cancelled the exchange: ", decision.reason()));
   }
   if (options_.flows) {
     if (edge->out != Part::kUnderway) return;

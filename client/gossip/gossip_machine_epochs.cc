@@ -33,10 +33,10 @@ void GossipMachine::On(gossip_event::MembershipChanged& event) {
   }
   next_epoch_ = std::move(next);
   if (next_epoch_->self < 0 && !leave_) {
-    TellLeaving("the membership goes on without it");
-    return Exit(absl::FailedPreconditionError(
-        absl::StrCat("membership epoch ", next_epoch_->epoch,
-                     " has no place for ", names_[self_])));
+    TellLeaving("removed from the list of peers");
+    return Exit(absl::FailedPreconditionError(absl::StrCat(
+        "peer ", names_[self_],
+        " was removed from the run in membership epoch ", next_epoch_->epoch)));
   }
 }
 
@@ -189,14 +189,14 @@ void GossipMachine::AdvanceCopy() {
   }
   if (now_ >= phase_since_ + kAloneAfter * options_.edge_timeout) {
     return Exit(
-        absl::UnavailableError("no peer of the run that it joins answers"));
+        absl::UnavailableError("cannot join the run: no other peer responds"));
   }
   if (staging_busy_) {
     if (now_ < asked_since_ + options_.edge_timeout &&
         !neighbours_[asked_].left) {
       return;
     }
-    LoseLink(asked_, "it does not send its model");
+    LoseLink(asked_, "timed out waiting for the neighbour's model");
   }
   // Round the circle, from the one that was asked last.
   auto it = neighbours_.upper_bound(asked_);

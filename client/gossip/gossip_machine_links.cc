@@ -61,8 +61,9 @@ void GossipMachine::LinkUp(int peer, const v1::PeerHello& hello) {
   if (n.incarnation != 0 && n.incarnation != hello.incarnation() && n.doubt) {
     // Whoever knew is gone, and what it held with it.
     Say(LogLevel::kWarning,
-        absl::StrCat(names_[peer], " was started anew: round ",
-                     n.doubt->step.round(), " with it stays unsettled"));
+        absl::StrCat(names_[peer],
+                     " restarted before confirming the exchange of round ",
+                     n.doubt->step.round(), "; its outcome is unknown"));
     Outcome(n, n.doubt->step.use() == v1::FLOW);
   }
   if (n.incarnation != hello.incarnation()) n.earlier = n.incarnation;
@@ -84,7 +85,7 @@ void GossipMachine::LinkUp(int peer, const v1::PeerHello& hello) {
   const Edge* const edge = EdgeOf(peer);
   if (options_.flows && phase_ == Phase::kRound && edge != nullptr &&
       edge->in == Part::kFailed) {
-    SendDecision(peer, StepOf(v1::FLOW), false, "the link broke");
+    SendDecision(peer, StepOf(v1::FLOW), false, "the connection was lost");
   }
   if (peer == Next() || peer == Previous()) {
     v1::PeerMessage message = AveragesMessage();
@@ -95,7 +96,7 @@ void GossipMachine::LinkUp(int peer, const v1::PeerHello& hello) {
   if (leaves_) {
     v1::PeerMessage message;
     message.mutable_leave()->set_reason(left_ ? leave_->reason
-                                              : "it has done all rounds");
+                                              : "completed all rounds");
     Send(peer, std::move(message));
   }
   // Cut off from all, or joining, it goes on where the others are by now.
@@ -112,7 +113,8 @@ void GossipMachine::LinkUp(int peer, const v1::PeerHello& hello) {
 // it has skipped.
 void GossipMachine::TellOfSkippedRounds() {
   const v1::PeerUse use = options_.flows ? v1::FLOW : v1::EXCHANGE;
-  const std::string why = absl::StrCat("it goes on in round ", round_);
+  const std::string why =
+      absl::StrCat(hello_.name(), " skipped ahead to round ", round_);
   std::vector<int> up;
   for (const auto& [peer, n] : neighbours_) {
     if (n.up) up.push_back(peer);
@@ -151,7 +153,7 @@ void GossipMachine::LinkLost(int peer, absl::string_view why) {
   if (average_ && !average_->over &&
       (armed || average_->in_step > 0 || average_->out_step > 0) &&
       (peer == Next() || peer == Previous())) {
-    FailAverage(absl::StrCat("lost ", names_[peer]));
+    FailAverage(absl::StrCat("lost the connection to ", names_[peer]));
   }
 }
 
@@ -161,8 +163,9 @@ void GossipMachine::OnSettle(int peer, const v1::PeerSettle& settle) {
   if (!n.doubt || n.doubt->step.use() != settle.use()) return;
   const int64_t round = n.doubt->step.round();
   if (round > settle.decided()) {
-    return LoseLink(
-        peer, absl::StrCat("it has not decided on round ", round, " yet"));
+    return LoseLink(peer, absl::StrCat("the neighbour has not yet confirmed or "
+                                       "cancelled the exchange of round ",
+                                       round));
   }
   Outcome(n, round == settle.committed());
 }

@@ -10,10 +10,12 @@ void GossipMachine::CheckDeadlines() {
   if (IsStarting() && now_ >= StartBreaksAt()) others_began_ = now_;
   if (phase_ != Phase::kRound || !prepared_) return;
   for (Edge& edge : edges_) {
-    if (now_ >= DeadlineOf(edge)) FailEdge(edge, "it was too late");
+    if (now_ >= DeadlineOf(edge)) {
+      FailEdge(edge, "the exchange timed out (gossip.edge_seconds)");
+    }
   }
   if (average_ && !average_->over && now_ >= DeadlineOf(*average_)) {
-    FailAverage("it took too long");
+    FailAverage("timed out waiting for the other peers");
   }
 }
 
@@ -76,7 +78,8 @@ void GossipMachine::ReportWaiting() {
   } else if (phase_ == Phase::kRound && prepared_ && IsStarting() &&
              (average_ ? !average_->over : !EdgesDone())) {
     Say(LogLevel::kInfo,
-        "waits for neighbours that wait for others before the first round");
+        "waiting for neighbours to start the first round; they are still "
+        "waiting for other peers");
   }
 }
 

@@ -51,8 +51,8 @@ absl::Status CheckKnown(const v1::RunConfig& config) {
       (has_graph &&
        gossip.topology().kind_case() == v1::Topology::KIND_NOT_SET)) {
     return absl::InvalidArgumentError(
-        "the run's gossip has an algorithm or a topology that this version "
-        "does not know");
+        "the run uses a gossip algorithm or topology that this version of "
+        "Parley does not support");
   }
   return absl::OkStatus();
 }
@@ -63,7 +63,8 @@ absl::StatusOr<GossipRun> MakeGossipRun(const v1::RunConfig& config,
                                         const Membership& membership) {
   if (!config.has_gossip()) {
     return absl::InvalidArgumentError(
-        "the run file has no gossip { }; it is for a coordinator");
+        "the run file has no gossip { } block; add one, or run the file with a "
+        "coordinator");
   }
   PARLEY_RETURN_IF_ERROR(CheckKnown(config));
   GossipRun run;

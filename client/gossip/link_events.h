@@ -1,4 +1,4 @@
-// Makes events of what a link tells, for a driver's sequence.
+// Turns a link's callbacks into events on a driver's sequence.
 #ifndef PARLEY_CLIENT_GOSSIP_LINK_EVENTS_H_
 #define PARLEY_CLIENT_GOSSIP_LINK_EVENTS_H_
 
@@ -13,14 +13,14 @@
 
 namespace parley {
 
-// Calls driver->Handle with Received, PayloadEnded and Closed. Where more comes
-// than the sequence gets done with, the link is given up.
+// Calls driver->Handle with Received, PayloadEnded and Closed. Reports the link
+// as closed if messages arrive faster than the sequence handles them.
 template <typename Driver>
 class LinkEvents final : public PeerLinkListener {
  public:
   LinkEvents(Driver* driver, Sequence* sequence, uint64_t number)
       : driver_(driver), sequence_(*sequence), number_(number) {}
-  ~LinkEvents() override { link.reset(); }  // it may be telling still
+  ~LinkEvents() override { link.reset(); }  // it may still call back
 
   void OnMessage(v1::PeerMessage message) override {
     const size_t bytes = sizeof(message) + message.ByteSizeLong();
@@ -30,7 +30,7 @@ class LinkEvents final : public PeerLinkListener {
       return;
     }
     OnClosed(absl::ResourceExhaustedError(
-        "it sends faster than this peer can hear"));
+        "the neighbour sends messages faster than this peer can process them"));
   }
   void OnPayload(const absl::StatusOr<uint64_t>& bytes) override {
     sequence_.Post(Telling(gossip_event::PayloadEnded{number_, bytes.status(),

@@ -45,7 +45,9 @@ absl::StatusOr<Membership> MembershipFromText(absl::string_view text,
     return absl::InvalidArgumentError(absl::StrCat(path, ": ", why...));
   };
   if (list.peers().empty()) {
-    return wrong("no peers; it lists them by peers { name: address: }");
+    return wrong(
+        "no peers are listed; add a line peers { name: \"NAME\" address: "
+        "\"HOST:PORT\" } for each");
   }
   if (list.peers_size() > kMostPeers) {
     return wrong(list.peers_size(), " peers; at most ", kMostPeers,

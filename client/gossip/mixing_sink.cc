@@ -102,8 +102,8 @@ absl::StatusOr<uint64_t> MixingSink::Finish() {
   const int64_t number = SizeOf(dtype_);
   if (mixed_ < elements_) {
     return absl::InvalidArgumentError(
-        absl::StrCat("the transfer ended at byte ", mixed_ * number + waiting_,
-                     " of ", elements_ * number));
+        absl::StrCat("the transfer ended early, at byte ",
+                     mixed_ * number + waiting_, " of ", elements_ * number));
   }
   options_ = {};
   window_ = {};

@@ -40,9 +40,8 @@ NumberSink::NumberSink(std::shared_ptr<ParameterVector> numbers,
 absl::Status NumberSink::Write(const ChunkHeader& header,
                                absl::Span<const absl::string_view> pieces) {
   if (header.payload != payload_) {
-    return absl::InvalidArgumentError(absl::StrCat("chunk of payload ",
-                                                   header.payload, ": payload ",
-                                                   payload_, " is expected"));
+    return absl::InvalidArgumentError(absl::StrCat(
+        "chunk of payload ", header.payload, ": expected payload ", payload_));
   }
   return sink_.Write({0, header.offset, header.checksum}, pieces);
 }

@@ -52,11 +52,11 @@ void PeerDialer<Neighbour>::CheckDeadlines(absl::Time now) {
     const uint64_t link = it->first;
     const bool late = now >= it->second.deadline;
     ++it;
-    if (late) Refuse(link, "said no hello", true);
+    if (late) Refuse(link, "timed out waiting for the peer's handshake", true);
   }
   for (auto& [peer, n] : *options_.neighbours) {
     if (n.link != 0 && !n.up && now >= n.since_dial + kDialTimeout) {
-      options_.lose(peer, "it does not answer");
+      options_.lose(peer, "the neighbour does not respond");
     }
   }
 }
@@ -87,12 +87,17 @@ std::string PeerDialer<Neighbour>::WhyNot(uint64_t link,
   const int index = hello.index();
   const auto stranger = strangers_.find(link);
   if (stranger == strangers_.end()) {
-    return Dialled(link) == index ? "" : "another peer answers at its address";
+    return Dialled(link) == index
+               ? ""
+               : "a different peer responded at the neighbour's address";
   }
-  if (Dials(index)) return "of two peers the one with the lower index dials";
+  if (Dials(index)) {
+    return "the peer with the lower index must open the connection";
+  }
   if (!stranger->second.MayBe(hello.name())) {
-    return absl::StrCat("its certificate is for ",
-                        stranger->second.certificate_name);
+    return absl::StrCat("the peer's certificate is for ",
+                        stranger->second.certificate_name, ", not for ",
+                        hello.name());
   }
   return "";
 }
@@ -145,7 +150,9 @@ void PeerDialer<Neighbour>::Take(uint64_t link, const v1::PeerHello& hello,
   const int peer = hello.index();
   Neighbour& n = (*options_.neighbours)[peer];
   if (strangers_.erase(link) > 0) {
-    if (n.link != 0) options_.lose(peer, "it dialled again");
+    if (n.link != 0) {
+      options_.lose(peer, "the neighbour opened a new connection");
+    }
     n.link = link;
     Do(gossip_effect::Send{link, options_.hello_to(n)});
   }
@@ -164,7 +171,8 @@ void PeerDialer<Neighbour>::Refuse(uint64_t link, absl::string_view reason,
   message.mutable_goodbye()->set_retry(retry);
   Do(gossip_effect::Send{link, std::move(message)});
   if (strangers_.contains(link)) {
-    Say(LogLevel::kWarning, absl::StrCat("refuses a peer: ", reason));
+    Say(LogLevel::kWarning,
+        absl::StrCat("refused a connection from a peer: ", reason));
   } else if (const int peer = Dialled(link); peer >= 0 && !retry) {
     NoteRefusal(peer, reason);
   }
@@ -189,7 +197,7 @@ template <typename Neighbour>
 void PeerDialer<Neighbour>::OnEarly(uint64_t link,
                                     const v1::PeerMessage& message) {
   if (strangers_.contains(link)) {
-    return Refuse(link, "the first message must be a hello", false);
+    return Refuse(link, "the first message must be a PeerHello", false);
   }
   const int peer = Dialled(link);
   if (peer < 0 || !message.has_goodbye()) return;
@@ -197,11 +205,12 @@ void PeerDialer<Neighbour>::OnEarly(uint64_t link,
   const v1::PeerGoodbye& goodbye = message.goodbye();
   const std::string reason = Printable(goodbye.reason());
   Say(goodbye.retry() ? LogLevel::kInfo : LogLevel::kWarning,
-      absl::StrCat((*options_.names)[peer], " refuses: ", reason));
+      absl::StrCat((*options_.names)[peer],
+                   " refused the connection: ", reason));
   if (!goodbye.retry()) NoteRefusal(peer, reason);
   Neighbour& n = options_.neighbours->at(peer);
   n.failures = std::min(n.failures, kFailuresAfterRefusal);
-  options_.lose(peer, "it refused");
+  options_.lose(peer, "the neighbour refused the connection");
 }
 
 // -------------------------------------------------------------------- links
@@ -241,8 +250,8 @@ uint64_t PeerDialer<Neighbour>::Lost(int peer, absl::string_view why,
                                      absl::Time now) {
   Neighbour& n = options_.neighbours->at(peer);
   if (n.up && !n.left && !why.empty()) {
-    Say(LogLevel::kWarning,
-        absl::StrCat("lost ", (*options_.names)[peer], ": ", why));
+    Say(LogLevel::kWarning, absl::StrCat("lost the connection to ",
+                                         (*options_.names)[peer], ": ", why));
   }
   if (std::exchange(n.up, false)) n.since = now;
   const absl::Duration longest =
@@ -275,8 +284,8 @@ absl::Status PeerDialer<Neighbour>::RefusedByAll() const {
   }
   if (reasons.empty()) return absl::OkStatus();
   return absl::FailedPreconditionError(absl::StrCat(
-      "none of its ", options_.neighbours->size(),
-      " neighbours takes this peer: ", absl::StrJoin(reasons, "; ")));
+      "all ", options_.neighbours->size(),
+      " neighbours refused this peer: ", absl::StrJoin(reasons, "; ")));
 }
 
 template <typename Neighbour>
@@ -287,7 +296,7 @@ std::string PeerDialer<Neighbour>::Waiting() const {
   }
   const size_t named = std::min(missing.size(), kMostNamed);
   return absl::StrCat(
-      "waits for ", missing.size(), " of ", options_.neighbours->size(),
+      "waiting for ", missing.size(), " of ", options_.neighbours->size(),
       " neighbours: ",
       absl::StrJoin(missing.begin(), missing.begin() + named, ", "));
 }

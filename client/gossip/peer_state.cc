@@ -64,8 +64,8 @@ absl::StatusOr<TrainResult> PeerState::Train(Trainer* trainer,
   }
   if (!delta_.AllFinite()) {
     return absl::InternalError(
-        "training diverged: parameters are infinite or not numbers; a smaller "
-        "step size may help");
+        "training diverged: parameters are infinite or NaN; try a smaller step "
+        "size");
   }
   SubtractRounded(1 / omega_, x, &delta_);
   return result;
@@ -226,7 +226,8 @@ absl::Status PeerState::Mix() {
   }
   if (!x_.AllFinite()) {
     return absl::InternalError(
-        "mixing diverged: parameters are infinite or not numbers");
+        "mixing diverged: parameters are infinite or NaN after averaging with "
+        "the neighbours");
   }
   return absl::OkStatus();
 }

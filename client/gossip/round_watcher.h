@@ -1,4 +1,4 @@
-// What looks at a peer's model between its rounds.
+// Observes a peer's model between rounds.
 #ifndef PARLEY_CLIENT_GOSSIP_ROUND_WATCHER_H_
 #define PARLEY_CLIENT_GOSSIP_ROUND_WATCHER_H_
 
@@ -21,17 +21,17 @@ struct EndedRound {
   std::string first_address;  // of names[0]
 };
 
-// The first two are called one at a time, on the work executor, and may block:
-// the peer goes on when they return, and answers its neighbours meanwhile.
-// It accepts the links with PeerOrigin::brings_model.
+// AfterRound and BeforeAverage are called one at a time on the work executor
+// and may block; the peer still answers its neighbours meanwhile. The watcher
+// accepts the links that have PeerOrigin::brings_model.
 class RoundWatcher : public PeerAcceptor {
  public:
-  // Returns what this peer has measured of the round, if anything.
+  // Returns this peer's measurements for the round, if any.
   virtual AverageDirectionReport AfterRound(const EndedRound& ended,
                                             const PeerState& state) = 0;
-  // Once, before the average after all rounds.
+  // Called once, before the final average.
   virtual void BeforeAverage(int64_t last_round, const PeerState& state) = 0;
-  // The peer ends: what blocks returns soon. At any time; does not block.
+  // Makes blocked calls return soon. May be called at any time; never blocks.
   virtual void Stop() = 0;
 };
 

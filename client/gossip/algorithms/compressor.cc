@@ -28,7 +28,7 @@ void Set(ParameterVector* v, int64_t i, double x) {
 
 absl::Status NotFinite() {
   return absl::InvalidArgumentError(
-      "has a number that is infinite or not a number");
+      "the compressed model contains an infinite or NaN value");
 }
 
 // Numbers at some places.
@@ -81,8 +81,10 @@ class Sparse final : public Compressor {
         place = p;
         if (place <= last || place >= elements_) {
           return absl::InvalidArgumentError(
-              absl::StrCat("has place ", place, " after ", last, " of ",
-                           elements_, " numbers"));
+              absl::StrCat("invalid index ", place, " after ", last,
+                           " in the compressed model: indices must increase "
+                           "and be less than ",
+                           elements_));
         }
         last = place;
       } else {

@@ -1,4 +1,4 @@
-// Drives one MeetingMachine: its links, its timer, and the models that move.
+// Drives a MeetingMachine: owns its links, its timer and the models in transit.
 #ifndef PARLEY_CLIENT_GOSSIP_MEETING_MEETING_DRIVER_H_
 #define PARLEY_CLIENT_GOSSIP_MEETING_MEETING_DRIVER_H_
 
@@ -26,8 +26,8 @@
 
 namespace parley {
 
-// Thread-safe; Attend and Pass one at a time. Destroy it when no call is under
-// way, and not on `control`.
+// Thread-safe, but Attend and Pass must not overlap. Do not destroy it during a
+// call or on `control`.
 class MeetingDriver final : public PeerAcceptor {
  public:
   // Borrows all three.
@@ -35,18 +35,17 @@ class MeetingDriver final : public PeerAcceptor {
                 Clock* clock, Executor* control);
   ~MeetingDriver() override;
 
-  // To be broken off once `keep_going` says no. Guests hear of an error.
+  // Must stop once `keep_going` returns false. Errors are sent to the guests.
   using Measuring = absl::FunctionRef<absl::Status(
       const std::vector<NamedModel>&, const std::function<bool()>& keep_going)>;
-  // Blocks until the peer may go on; on the host it calls `measure` meanwhile.
-  // Without arrived.has_model, `model` tells the type and length of the
-  // others'.
+  // Blocks until the peer may continue; on the host, it calls `measure`.
+  // Without arrived.has_model, `model` only gives the models' type and length.
   void Attend(meeting::Arrived arrived, ParameterVector model,
               Measuring measure);
   void Pass(int64_t round) { Post(meeting::Passed{round}); }
   void End() { Post(meeting::Ended{}); }
 
-  // Of links with origin.brings_model.
+  // Accepts links that have origin.brings_model.
   PeerLinkListener* Accept(PeerOrigin origin,
                            std::unique_ptr<PeerLink> link) override;
 
@@ -78,13 +77,13 @@ class MeetingDriver final : public PeerAcceptor {
   Clock* const clock_;
   std::atomic<uint64_t> accepted_ = 0;  // the last such link
 
-  // Between the sequence and Attend.
+  // Shared by the sequence and Attend.
   Mutex mu_;
   CondVar changed_;
   bool attending_ GUARDED_BY(mu_) = false;
   std::optional<Job> job_ GUARDED_BY(mu_);
 
-  // Of the sequence.
+  // Used only on the sequence.
   MeetingMachine machine_;
   std::map<uint64_t, std::unique_ptr<Connection>> links_;
   Models models_;  // by peer
@@ -92,7 +91,7 @@ class MeetingDriver final : public PeerAcceptor {
   LogBudget log_budget_;
   WakeTimer timer_;
 
-  Sequence sequence_;  // last: goes first
+  Sequence sequence_;  // last, so that it is destroyed first
 };
 
 }  // namespace parley

@@ -12,7 +12,8 @@
 namespace parley {
 namespace {
 
-constexpr char kNotHosted[] = "it has gone on, or is not the one that measures";
+constexpr char kNotHosted[] =
+    "this peer is past that round, or is not the measuring peer";
 constexpr size_t kLongestGuestName = 128;
 
 }  // namespace
@@ -25,7 +26,7 @@ std::vector<meeting::Effect> MeetingMachine::Step(const meeting::Event& event,
   now_ = now;
   std::visit([this](const auto& e) { On(e); }, event);
   if (phase_ != Phase::kAway && now_ >= began_ + options_.longest) {
-    Finish("it takes longer than diagnostics.average_direction.wait_seconds");
+    Finish("timed out after diagnostics.average_direction.wait_seconds");
   }
   if (phase_ == Phase::kDialling) Dial();
   if (phase_ == Phase::kGathering) Gather();
@@ -65,8 +66,9 @@ void MeetingMachine::On(const meeting::Passed& event) {
 }
 
 void MeetingMachine::On(const meeting::Ended&) {
-  DismissUpTo(std::numeric_limits<int64_t>::max(), "it has ended its rounds");
-  if (phase_ != Phase::kAway) Finish("this peer ends");
+  DismissUpTo(std::numeric_limits<int64_t>::max(),
+              "the measuring peer has completed its rounds");
+  if (phase_ != Phase::kAway) Finish("the peer is shutting down");
 }
 
 void MeetingMachine::On(const meeting::Measured& event) {
@@ -89,7 +91,8 @@ void MeetingMachine::On(const meeting::Woken& event) {
 void MeetingMachine::On(const gossip_event::Accepted& event) {
   guests_[event.link] = {event.certificate_name};
   if (std::ssize(guests_) > kMostMeasuredPeers) {
-    Dismiss(event.link, "too many peers wait to be measured");
+    Dismiss(event.link,
+            "too many peers are waiting to have their models measured");
   }
 }
 
@@ -107,7 +110,7 @@ void MeetingMachine::On(const gossip_event::PayloadEnded& event) {
   if (it == guests_.end()) return;
   const Guest& guest = it->second;
   if (!guest.invited || !event.status.ok()) {
-    return Dismiss(event.link, absl::StrCat("the model is refused: ",
+    return Dismiss(event.link, absl::StrCat("rejected the model: ",
                                             event.status.message()));
   }
   awaited_.erase(guest.name);
@@ -116,11 +119,12 @@ void MeetingMachine::On(const gossip_event::PayloadEnded& event) {
 }
 
 void MeetingMachine::On(const gossip_event::Closed& event) {
-  if (guests_.contains(event.link))
-    return Dismiss(event.link, "the link broke");
+  if (guests_.contains(event.link)) {
+    return Dismiss(event.link, "the connection was lost");
+  }
   if (event.link != link_) return;
   if (phase_ != Phase::kDialling || missed_.contains(host())) {
-    return Finish(absl::StrCat("no link to ", host(), ": ",
+    return Finish(absl::StrCat("no connection to ", host(), ": ",
                                Printable(event.why.message())));
   }
   effects_.emplace_back(gossip_effect::HangUp{std::exchange(link_, 0)});
@@ -132,7 +136,7 @@ void MeetingMachine::On(const gossip_event::Closed& event) {
 void MeetingMachine::Dial() {
   if (now_ >= moved_ + options_.patience) {
     missed_.insert(host());
-    return Finish(absl::StrCat(host(), " does not answer"));
+    return Finish(absl::StrCat(host(), " does not respond"));
   }
   if (link_ != 0 || now_ < dial_at_) return;
   link_ = last_link_ += 2;
@@ -147,7 +151,8 @@ void MeetingMachine::HearHost(const v1::PeerMessage& message) {
   }
   if (phase_ == Phase::kDialling) {
     if (!IsOfThisRun(message.hello()) || message.hello().name() != host()) {
-      return Finish(absl::StrCat("another one answers for ", host()));
+      return Finish(absl::StrCat(
+          "a different peer responded at the address of ", host()));
     }
     missed_.erase(host());
     phase_ = Phase::kInLine;
@@ -160,7 +165,7 @@ void MeetingMachine::HearHost(const v1::PeerMessage& message) {
       return;
     }
     v1::PeerMessage none;
-    none.mutable_leave()->set_reason("it has no model");
+    none.mutable_leave()->set_reason("the peer has no model yet");
     effects_.emplace_back(gossip_effect::Send{link_, std::move(none)});
   }
 }
@@ -172,18 +177,21 @@ void MeetingMachine::Greet(uint64_t link, const v1::PeerHello& hello) {
   Guest& guest = guests_.at(link);
   const std::string& name = hello.name();
   if (!IsOfThisRun(hello) || name.empty() || name.size() > kLongestGuestName) {
-    return Dismiss(link, "that is no peer of this run");
+    return Dismiss(link, "the sender is not a peer of this run");
   }
   if (!guest.certificate_name.empty() && guest.certificate_name != name) {
-    return Dismiss(
-        link, absl::StrCat("the certificate is for ", guest.certificate_name));
+    return Dismiss(link, absl::StrCat("the peer's certificate is for ",
+                                      guest.certificate_name, ", not for ",
+                                      Printable(name)));
   }
   missed_.erase(name);
   if (hello.round() <= past_) return Dismiss(link, kNotHosted);
   const auto earlier = std::find_if(
       guests_.begin(), guests_.end(),
       [&](const auto& other) { return other.second.name == name; });
-  if (earlier != guests_.end()) Dismiss(earlier->first, "it was dialled again");
+  if (earlier != guests_.end()) {
+    Dismiss(earlier->first, "replaced by a newer connection");
+  }
   guest.name = name;
   guest.round = hello.round();
   SendHello(link);
@@ -213,8 +221,9 @@ void MeetingMachine::BeginMeasuring() {
     (whole_.contains(name) ? here : missing).push_back(name);
   }
   if (!missing.empty()) {
-    if (here.size() < 2) return Finish("no two models have come together");
-    Warn(absl::StrCat("is measured without ", absl::StrJoin(missing, ", ")));
+    if (here.size() < 2) return Finish("fewer than two models arrived");
+    Warn(absl::StrCat("measuring diagnostics.average_direction without ",
+                      absl::StrJoin(missing, ", ")));
   }
   phase_ = Phase::kMeasuring;
   effects_.emplace_back(meeting::Measure{std::move(here)});
@@ -246,7 +255,9 @@ void MeetingMachine::DismissUpTo(int64_t round, const std::string& reason) {
 // --------------------------------------------------------------------- both
 
 void MeetingMachine::Finish(const std::string& reason) {
-  if (!reason.empty()) Warn(absl::StrCat("is not measured: ", reason));
+  if (!reason.empty()) {
+    Warn(absl::StrCat("skipping diagnostics.average_direction: ", reason));
+  }
   DismissUpTo(at_.ended.round, reason);
   if (link_ != 0) {
     effects_.emplace_back(gossip_effect::HangUp{std::exchange(link_, 0)});
@@ -273,7 +284,7 @@ void MeetingMachine::SendHello(uint64_t link) {
 
 void MeetingMachine::Warn(const std::string& text) {
   effects_.emplace_back(gossip_effect::Say{
-      LogLevel::kWarning, absl::StrCat("round ", at_.ended.round, " ", text)});
+      LogLevel::kWarning, absl::StrCat("round ", at_.ended.round, ": ", text)});
 }
 
 }  // namespace parley

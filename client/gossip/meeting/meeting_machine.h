@@ -1,10 +1,10 @@
-// How peers have their models measured together: after such a round each one, a
-// guest, brings its model to the first peer, the host, and waits until that has
-// measured. As all wait, no edge runs out of time meanwhile. It takes links of
-// its own (common/wire/FORMAT.md), and gossip knows nothing of it.
+// Measures the peers' models together. After a measured round, each peer (a
+// guest) sends its model to the first peer (the host) and waits for the
+// measurement. All peers wait, so no edge times out. Meetings use their own
+// links (common/wire/FORMAT.md), independently of gossip.
 //
-// Whatever others do, a peer goes on within Options::longest. A pure state
-// machine: no I/O, no threads, no clock, no numbers of a model.
+// A peer always continues within Options::longest. This is a pure state
+// machine: no I/O, threads, clock or model parameters.
 #ifndef PARLEY_CLIENT_GOSSIP_MEETING_MEETING_MACHINE_H_
 #define PARLEY_CLIENT_GOSSIP_MEETING_MEETING_MACHINE_H_
 
@@ -25,13 +25,13 @@ namespace parley {
 
 namespace meeting {
 
-// Events, beside those of links. Neither of the first two comes between an
+// Events other than those of links. Arrived and Passed never occur between an
 // Arrived and its GoOn.
 struct Arrived {  // at the end of a round that is measured
   EndedRound ended;
-  bool has_model = true;  // one that joins with nothing has none at first
+  bool has_model = true;  // a peer that joins late may have none yet
 };
-struct Passed {  // the end of one that this peer does not have measured
+struct Passed {  // at the end of a round that is not measured
   int64_t round;
 };
 struct Ended {};   // there are no further meetings
@@ -39,7 +39,7 @@ struct Measured {  // answers Measure
   absl::Status status;
 };
 struct Woken {
-  uint64_t chunks = 0;  // that all open links have moved
+  uint64_t chunks = 0;  // total transferred on all open links
 };
 using Event = std::variant<Arrived, Passed, Ended, Measured, Woken,
                            gossip_event::Accepted, gossip_event::Received,
@@ -57,10 +57,10 @@ struct ReceiveModel {
   uint64_t link;
   std::string peer;
 };
-struct Measure {  // the models of these peers, which are here
+struct Measure {  // the received models of these peers
   std::vector<std::string> peers;
 };
-struct GoOn {};  // answers Arrived; breaks off a Measure
+struct GoOn {};  // answers Arrived; cancels a Measure
 using Effect = std::variant<DialHost, SendModel, ReceiveModel, Measure, GoOn,
                             gossip_effect::Send, gossip_effect::HangUp,
                             gossip_effect::Say>;
@@ -74,24 +74,24 @@ class MeetingMachine {
 
   struct Options {
     v1::PeerHello hello;  // of this peer
-    // With a host that does not answer, and with guests while nothing comes.
-    // Who has used it up is not waited for again until it is heard of.
+    // How long to wait for a silent host or guest. A peer that has timed out is
+    // not awaited again until it responds.
     absl::Duration patience;
     absl::Duration longest;  // from Arrived to GoOn
   };
   explicit MeetingMachine(Options options);
 
-  // The effects to perform, in order. `now` never goes back.
+  // Returns the effects to perform, in order. `now` must not decrease.
   std::vector<meeting::Effect> Step(const meeting::Event& event,
                                     absl::Time now);
-  // When Woken is due; earlier ones do no harm.
+  // Returns when Woken is next due. Earlier wake-ups are harmless.
   absl::Time wake_at() const;
 
  private:
   enum class Phase {
     kAway,
     kDialling,  // a guest, until the host answers
-    kInLine,    // until that has room for its model
+    kInLine,    // until the host has room for its model
     kWaiting,
     kGathering,  // the host
     kMeasuring
@@ -120,11 +120,11 @@ class MeetingMachine {
   void Greet(uint64_t link, const v1::PeerHello& hello);
   void Gather();
   void BeginMeasuring();
-  // With an empty reason: the round was measured.
+  // An empty reason means that the round was measured.
   void Dismiss(uint64_t link, const std::string& reason);
   void DismissUpTo(int64_t round, const std::string& reason);
 
-  // With an empty reason: the round was measured.
+  // An empty reason means that the round was measured.
   void Finish(const std::string& reason);
   bool IsOfThisRun(const v1::PeerHello& hello) const;
   void SendHello(uint64_t link);
@@ -137,8 +137,8 @@ class MeetingMachine {
 
   Phase phase_ = Phase::kAway;
   int64_t past_ = 0;              // no round up to this one is hosted any more
-  std::set<std::string> missed_;  // who has used up the patience
-  // Of the meeting.
+  std::set<std::string> missed_;  // peers that have timed out
+  // State of the current meeting.
   meeting::Arrived at_;
   absl::Time began_, moved_;
 

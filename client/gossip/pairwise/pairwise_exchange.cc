@@ -64,12 +64,13 @@ void PairwiseMachine::OnMessage(int peer, const v1::PeerMessage& message) {
 void PairwiseMachine::OnReady(int peer, const v1::PeerStep& step) {
   Neighbour& n = neighbours_[peer];
   if (!n.drawn || !SameStep(step, StepOf(step.round()))) {
-    return LoseLink(peer, "it is ready for what is not expected");
+    return LoseLink(peer, "received an unexpected Ready message");
   }
   if (IsLower(peer)) {
     if (!IsExchange(peer, step) || exchange_->stage != Stage::kOffered) {
-      return LoseLink(peer, absl::StrCat("it takes offer ", step.round(),
-                                         ", which does not stand"));
+      return LoseLink(
+          peer, absl::StrCat("the neighbour accepted exchange ", step.round(),
+                             ", which is not on offer"));
     }
     exchange_->stage = Stage::kMoving;
     exchange_->moved = now_;
@@ -79,8 +80,9 @@ void PairwiseMachine::OnReady(int peer, const v1::PeerStep& step) {
   if (n.doubt || step.round() <= n.decided || n.offered > 0 ||
       (exchange_ && exchange_->peer == peer &&
        exchange_->stage != Stage::kClosing)) {
-    return LoseLink(peer, absl::StrCat("it offers exchange ", step.round(),
-                                       " after ", n.decided));
+    return LoseLink(peer,
+                    absl::StrCat("the neighbour unexpectedly offered exchange ",
+                                 step.round(), " after exchange ", n.decided));
   }
   n.offered = step.round();
   queue_.Add(peer);
@@ -89,17 +91,18 @@ void PairwiseMachine::OnReady(int peer, const v1::PeerStep& step) {
 
 void PairwiseMachine::OnBegin(int peer, const v1::PeerBegin& begin) {
   if (begin.schedule_hash() != options_.hello.schedule_hash()) {
-    return LoseLink(peer, "it mixes by another schedule");
+    return LoseLink(peer, "the neighbour uses a different mixing schedule");
   }
   if (!IsExchange(peer, begin.step()) || exchange_->stage != Stage::kMoving ||
       exchange_->begun) {
     return LoseLink(peer,
-                    absl::StrCat("it sends for exchange ", begin.step().round(),
-                                 " what is not expected now"));
+                    absl::StrCat("received an unexpected payload for exchange ",
+                                 begin.step().round()));
   }
   if (begin.weight() != 1) {
     return LoseLink(peer,
-                    absl::StrCat("its payload's weight is ", begin.weight()));
+                    absl::StrCat("received a payload with invalid weight ",
+                                 begin.weight()));
   }
   exchange_->begun = true;
   exchange_->moved = now_;
@@ -109,8 +112,8 @@ void PairwiseMachine::On(const gossip_event::PayloadEnded& event) {
   const int peer = dialer_.PeerOf(event.link);
   if (peer < 0) return;
   if (!event.status.ok()) {
-    return LoseLink(
-        peer, absl::StrCat("its payload is refused: ", event.status.message()));
+    return LoseLink(peer, absl::StrCat("rejected the neighbour's payload: ",
+                                       event.status.message()));
   }
   if (!exchange_ || exchange_->peer != peer || !exchange_->begun ||
       exchange_->stage != Stage::kMoving || exchange_->whole) {
@@ -126,13 +129,17 @@ void PairwiseMachine::On(const gossip_event::PayloadEnded& event) {
 }
 
 void PairwiseMachine::OnDecision(int peer, const v1::PeerDecision& decision) {
-  if (IsLower(peer)) return LoseLink(peer, "it decides what it has no say in");
+  if (IsLower(peer)) {
+    return LoseLink(peer,
+                    "protocol error: only the peer with the lower index may "
+                    "commit an exchange");
+  }
   Neighbour& n = neighbours_[peer];
   if (!IsExchange(peer, decision.step()) || !decision.committed() ||
       exchange_->stage != Stage::kMoving || !exchange_->whole) {
     return LoseLink(
-        peer, absl::StrCat("it decides on exchange ", decision.step().round(),
-                           ", which is not complete"));
+        peer, absl::StrCat("the neighbour sent a decision on exchange ",
+                           decision.step().round(), ", which is not complete"));
   }
   n.committed = n.decided = exchange_->number;
   EndExchange(true);
@@ -144,8 +151,11 @@ void PairwiseMachine::OnSettle(int peer, const v1::PeerSettle& settle) {
   if (n.doubt) {
     const int64_t number = n.doubt->step.round();
     if (number > settle.decided()) {
-      return LoseLink(peer, absl::StrCat("it has not decided on exchange ",
-                                         number, " yet"));
+      return LoseLink(
+          peer,
+          absl::StrCat(
+              "the neighbour has not yet confirmed or cancelled exchange ",
+              number));
     }
     Outcome(peer, number == settle.committed());
   }
@@ -165,7 +175,8 @@ void PairwiseMachine::OnPairing(int peer, v1::PeerPairing::Kind kind) {
   switch (kind) {
     case v1::PeerPairing::ASK:
       if (!n.drawn || !IsLower(peer)) {
-        return LoseLink(peer, "it asks whom it is to offer");
+        return LoseLink(peer,
+                        "protocol error: unexpected request for an exchange");
       }
       if (offered) return;  // it has not seen the offer yet
       queue_.Add(peer);
@@ -175,7 +186,9 @@ void PairwiseMachine::OnPairing(int peer, v1::PeerPairing::Kind kind) {
       if (IsLower(peer)) return;
       if (exchange_ && exchange_->peer == peer &&
           exchange_->stage == Stage::kMoving) {
-        return LoseLink(peer, "it withdraws what was taken");
+        return LoseLink(
+            peer,
+            "the neighbour withdrew an exchange that was already accepted");
       }
       n.offered = 0;
       return queue_.Remove(peer);
@@ -194,7 +207,11 @@ void PairwiseMachine::OnPairing(int peer, v1::PeerPairing::Kind kind) {
       return;
     case v1::PeerPairing::AVERAGE:
       if (!OnRing(peer) || peer != Previous()) return;
-      if (!forwarded_) return LoseLink(peer, "it is ahead of its own peers");
+      if (!forwarded_) {
+        return LoseLink(peer,
+                        "the neighbour started the final average before all "
+                        "peers were ready");
+      }
       go_ = true;
       return;
     default:
@@ -346,7 +363,7 @@ void PairwiseMachine::CheckExchange() {
       SendPairing(peer, v1::PeerPairing::WITHDRAW);
       ExchangeLost();
     } else {
-      LoseLink(peer, "it was too late");
+      LoseLink(peer, "the exchange timed out (gossip.edge_seconds)");
     }
   }
   if (!want_ || now_ < WantDeadline()) return;
@@ -354,7 +371,7 @@ void PairwiseMachine::CheckExchange() {
   const Neighbour& n = neighbours_[peer];
   const bool silent = n.up && !IsLower(peer) && n.heard <= want_->since;
   LoseWant();
-  if (silent) LoseLink(peer, "it does not answer");
+  if (silent) LoseLink(peer, "the neighbour does not respond");
 }
 
 }  // namespace parley

@@ -20,15 +20,18 @@ void PairwiseMachine::OnHello(uint64_t link, const v1::PeerHello& hello) {
   if (!dialer_.Fits(link, hello)) return;
   const auto it = neighbours_.find(hello.index());
   if (it == neighbours_.end()) {
-    return dialer_.Refuse(link, "they are no neighbours", false);
+    return dialer_.Refuse(link, "the peers are not neighbours in the topology",
+                          false);
   }
   if (hello.round() > options_.rounds) {
     // It is at the average, for which it dials anew. One that has steps to do
     // still was started anew itself, and comes too late.
     if (phase_ != Phase::kAnswering) {
       it->second.left = true;
-      return dialer_.Refuse(
-          link, "it is at the average of a run that goes on here", false);
+      return dialer_.Refuse(link,
+                            "one peer is already at the final average while "
+                            "the other is still training",
+                            false);
     }
     go_ = true;
     return dialer_.Drop(link);
@@ -43,8 +46,9 @@ void PairwiseMachine::LinkUp(int peer, const v1::PeerHello& hello) {
     if (n.doubt) {
       // Whoever knew is gone, and what it held with it.
       Say(LogLevel::kWarning,
-          absl::StrCat(options_.names[peer], " was started anew: exchange ",
-                       n.doubt->step.round(), " with it stays unsettled"));
+          absl::StrCat(options_.names[peer],
+                       " restarted before confirming exchange ",
+                       n.doubt->step.round(), "; its outcome is unknown"));
       Outcome(peer, false);
     }
     n.done = false;

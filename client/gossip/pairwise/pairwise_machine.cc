@@ -91,7 +91,7 @@ void PairwiseMachine::On(const gossip_event::Closed& event) {
 
 void PairwiseMachine::On(const gossip_event::Trained& event) {
   if (!event.status.ok()) {
-    TellLeaving("its training failed");
+    TellLeaving("local training failed");
     return Exit(event.status);
   }
   trained_ = true;
@@ -99,7 +99,7 @@ void PairwiseMachine::On(const gossip_event::Trained& event) {
 
 void PairwiseMachine::On(const gossip_event::Mixed& event) {
   if (!event.status.ok()) {
-    TellLeaving("its model diverged");
+    TellLeaving("the model diverged");
     return Exit(event.status);
   }
   mixing_ = false;
@@ -143,8 +143,8 @@ void PairwiseMachine::On(const gossip_event::MembershipChanged& event) {
   }
   if (std::exchange(frozen_told_, true)) return;
   Say(LogLevel::kWarning,
-      "the membership changes, which ad_psgd knows nothing of: it goes on with "
-      "the peers that it began with");
+      "the set of peers changed, which ad_psgd does not support; continuing "
+      "with the original peers");
 }
 
 // It ends the step that it is in, and what is in doubt.
@@ -267,9 +267,9 @@ void PairwiseMachine::AdvanceEnd() {
   }
   if (late && !all_done) {
     Say(LogLevel::kWarning,
-        "ends: its neighbours have taken too long with their steps");
+        "exiting: the neighbours took too long to complete their steps");
   }
-  TellLeaving("it has done all rounds");
+  TellLeaving("completed all rounds");
   Exit(absl::OkStatus());
 }
 

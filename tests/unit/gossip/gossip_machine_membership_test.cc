@@ -395,7 +395,7 @@ TEST_F(MachineTest, APeerThatAllRefuseEndsAndSaysWhy) {
   Hear(to2_, goodbye);
   v1::PeerHello hello = HelloOf(0);
   hello.set_run_id(78);
-  EXPECT_THAT(RefusalOf(hello), HasSubstr("another run"));
+  EXPECT_THAT(RefusalOf(hello), HasSubstr("different runs"));
   EXPECT_FALSE(Has<out::Exit>());
   Pass(absl::Seconds(14));
   EXPECT_FALSE(Has<out::Exit>());  // the right ones may still come
@@ -405,7 +405,7 @@ TEST_F(MachineTest, APeerThatAllRefuseEndsAndSaysWhy) {
   const absl::Status status = All<out::Exit>()[0].status;
   EXPECT_EQ(status.code(), absl::StatusCode::kFailedPrecondition);
   EXPECT_THAT(std::string(status.message()),
-              AllOf(HasSubstr("a: it takes part in another run"),
+              AllOf(HasSubstr("a: the peers are in different runs"),
                     HasSubstr("c: it has another model")));
 }
 

@@ -29,26 +29,26 @@ TEST_F(MachineTest, RefusesWhoDoesNotFit) {
   Step(in::Started{});
   v1::PeerHello hello = HelloOf(0);
   hello.set_protocol_version(99);
-  EXPECT_THAT(RefusalOf(hello), HasSubstr("speaks protocol version 99"));
+  EXPECT_THAT(RefusalOf(hello), HasSubstr("got 99"));
   hello = HelloOf(0);
   hello.set_run_id(78);
-  EXPECT_THAT(RefusalOf(hello), HasSubstr("another run"));
+  EXPECT_THAT(RefusalOf(hello), HasSubstr("different runs"));
   hello = HelloOf(0);
   hello.set_spec_hash(1);
-  EXPECT_THAT(RefusalOf(hello), HasSubstr("another model"));
+  EXPECT_THAT(RefusalOf(hello), HasSubstr("different models"));
   hello = HelloOf(0);
   hello.set_epoch(3);
-  EXPECT_THAT(RefusalOf(hello), HasSubstr("membership epoch 3"));
+  EXPECT_THAT(RefusalOf(hello), HasSubstr("got epoch 3"));
   hello = HelloOf(0);
   hello.set_schedule_hash(5);
-  EXPECT_THAT(RefusalOf(hello), HasSubstr("another schedule"));
+  EXPECT_THAT(RefusalOf(hello), HasSubstr("mixing schedule"));
   hello = HelloOf(0);
   hello.set_name("z");
-  EXPECT_THAT(RefusalOf(hello), HasSubstr("peer 0 is not z here"));
-  EXPECT_THAT(RefusalOf(HelloOf(2)), HasSubstr("lower index dials"));
+  EXPECT_THAT(RefusalOf(hello), HasSubstr("named z at index 0"));
+  EXPECT_THAT(RefusalOf(HelloOf(2)), HasSubstr("lower index"));
   hello = HelloOf(0);
   hello.set_index(7);
-  EXPECT_THAT(RefusalOf(hello), HasSubstr("peer 7 is not"));
+  EXPECT_THAT(RefusalOf(hello), HasSubstr("at index 7"));
   Step(in::Accepted{kFrom0, "mallory"});
   HearHello(kFrom0, HelloOf(0));
   EXPECT_THAT(Sent(kFrom0, v1::PeerMessage::kGoodbye)[0].goodbye().reason(),
@@ -196,22 +196,22 @@ TEST_F(MachineTest, PayloadsOfAnotherRoundScheduleEpochOrWeightAreRefused) {
     EXPECT_THAT(All<out::Say>()[0].text, HasSubstr(why));
   };
   v1::PeerMessage begin = Begin(StepOf(2));
-  drops(begin, "round 2 what is not expected");
+  drops(begin, "unexpected payload for round 2");
   begin = Begin(StepOf(1));
   begin.mutable_begin()->set_schedule_hash(1);
-  drops(begin, "another schedule");
+  drops(begin, "mixing schedule");
   begin = Begin(StepOf(1));
   begin.mutable_begin()->mutable_step()->set_epoch(4);
   drops(begin, "membership epoch 4");
   begin = Begin(StepOf(1));
   begin.mutable_begin()->set_weight(-1);
-  drops(begin, "weight is -1");
+  drops(begin, "invalid weight -1");
   begin.mutable_begin()->set_weight(std::numeric_limits<double>::quiet_NaN());
-  drops(begin, "weight is nan");
+  drops(begin, "invalid weight nan");
   // Nobody gives away in an exchange.
   for (const double weight : {0.0, 1e-320, 0.5, 2.0}) {
     begin.mutable_begin()->set_weight(weight);
-    drops(begin, "weight is ");
+    drops(begin, "invalid weight ");
   }
   v1::PeerMessage ready = Ready(StepOf(1));
   ready.mutable_ready()->mutable_step()->set_epoch(9);

@@ -120,7 +120,7 @@ TEST(GossipRunTest, RefusesARunWithoutGossipAndPeersThatDoNotFit) {
 TEST(GossipRunTest, RefusesWhatANewerVersionHas) {
   const auto expect_refused = [](const v1::RunConfig& config) {
     EXPECT_THAT(MakeGossipRun(config, Three()),
-                StatusIs(StatusCode::kInvalidArgument, "does not know"));
+                StatusIs(StatusCode::kInvalidArgument, "does not support"));
   };
   v1::RunConfig config = Load("gossip {}");
   config.mutable_gossip()->clear_algorithm();

@@ -109,9 +109,13 @@ TEST(MeetingMachineTest, WhoIsMissingIsWaitedForOnceAndAgainWhenItIsBack) {
     return a.Model(2UL * round);
   };
   EXPECT_EQ(b_comes(1), "");
-  EXPECT_EQ(a.Wake(1), "round 1 is measured without c; measure ab");
+  EXPECT_EQ(
+      a.Wake(1),
+      "round 1: measuring diagnostics.average_direction without c; measure ab");
   EXPECT_EQ(a.now, absl::FromUnixSeconds(10));
-  EXPECT_EQ(b_comes(2), "round 2 is measured without c; measure ab");
+  EXPECT_EQ(
+      b_comes(2),
+      "round 2: measuring diagnostics.average_direction without c; measure ab");
   EXPECT_EQ(a.Visit(100, HelloOf("c", 1)), "goodbye 100; hang up 100");
   EXPECT_EQ(b_comes(3), "");
 }
@@ -142,7 +146,7 @@ TEST(MeetingMachineTest, StrangersGetNoRoomAndNoPeerGetsItTwice) {
   EXPECT_THAT(
       a.Visit(12, HelloOf("c", 2)),
       HasSubstr(
-          "no two models have come together; goodbye 10; hang up 10; go on"));
+          "fewer than two models arrived; goodbye 10; hang up 10; go on"));
   EXPECT_EQ(a.Step(meeting::Passed{2}), "goodbye 12; hang up 12");
 }
 
@@ -158,7 +162,7 @@ TEST(MeetingMachineTest, AGuestSendsItsModelOnceAndToTheHostAlone) {
   EXPECT_EQ(b.Hear(3, received), "hang up 3; go on");
   b.Arrive(2);
   EXPECT_THAT(b.Hear(5, HelloOf("c")),
-              HasSubstr("another one answers for a; hang up 5; go on"));
+              HasSubstr("at the address of a; hang up 5; go on"));
   b.Arrive(3, /*has_model=*/false);
   b.Hear(7, HelloOf("a"));
   EXPECT_EQ(b.Hear(7, ready), "leave 7");
@@ -170,10 +174,11 @@ TEST(MeetingMachineTest, AHostThatIsGoneIsDialledAgainInOneRoundOnly) {
   b.Arrive(1);
   EXPECT_EQ(b.Break(3), "hang up 3");
   EXPECT_EQ(b.Wake(), "dial 5; hello 5");
-  EXPECT_THAT(b.Wake(), HasSubstr("a does not answer; hang up 5; go on"));
+  EXPECT_THAT(b.Wake(), HasSubstr("a does not respond; hang up 5; go on"));
   EXPECT_EQ(b.now, absl::FromUnixSeconds(10));
   b.Arrive(2);
-  EXPECT_THAT(b.Break(7), HasSubstr("no link to a: cut; hang up 7; go on"));
+  EXPECT_THAT(b.Break(7),
+              HasSubstr("no connection to a: cut; hang up 7; go on"));
 }
 
 TEST(MeetingMachineTest, NobodyWaitsAfterTheEnd) {

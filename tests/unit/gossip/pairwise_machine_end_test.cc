@@ -171,7 +171,7 @@ TEST_F(PairwiseTest, TheMembershipStaysAsItIs) {
   EXPECT_EQ(Said(), "");
   next.epoch = 1;
   Step(in::MembershipChanged{next});
-  EXPECT_THAT(Said(), HasSubstr("goes on with the peers that it began with"));
+  EXPECT_THAT(Said(), HasSubstr("the original peers"));
   next.epoch = 2;
   Step(in::MembershipChanged{next});
   EXPECT_EQ(Said(), "");

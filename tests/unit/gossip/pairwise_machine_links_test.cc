@@ -34,15 +34,15 @@ TEST_F(PairwiseTest, RefusesWhatDoesNotFit) {
   v1::PeerMessage ask;
   ask.mutable_pairing()->set_kind(v1::PeerPairing::ASK);
   const Case cases[] = {
-      {kFromA, Ready(1), "it offers exchange 1 after 1"},
-      {kFromA, other_epoch, "ready for what is not expected"},
-      {kFromA, other_use, "ready for what is not expected"},
-      {kFromA, Begin(2), "what is not expected now"},
-      {kFromA, other_schedule, "mixes by another schedule"},
+      {kFromA, Ready(1), "offered exchange 1 after exchange 1"},
+      {kFromA, other_epoch, "unexpected Ready"},
+      {kFromA, other_use, "unexpected Ready"},
+      {kFromA, Begin(2), "unexpected payload"},
+      {kFromA, other_schedule, "mixing schedule"},
       {kFromA, Decision(2), "which is not complete"},
-      {kFromA, ask, "it asks whom it is to offer"},
-      {0, Ready(1), "it takes offer 1, which does not stand"},
-      {0, Decision(1), "it decides what it has no say in"},
+      {kFromA, ask, "unexpected request"},
+      {0, Ready(1), "accepted exchange 1"},
+      {0, Decision(1), "may commit"},
   };
   for (const Case& c : cases) {
     SCOPED_TRACE(c.why);
@@ -58,12 +58,12 @@ TEST_F(PairwiseTest, RefusesWhatDoesNotFit) {
   v1::PeerMessage heavy = Begin(2);
   heavy.mutable_begin()->set_weight(3);
   Hear(kFromA, heavy);
-  EXPECT_THAT(Said(), HasSubstr("weight is 3"));
+  EXPECT_THAT(Said(), HasSubstr("weight 3"));
   state();
   Hear(kFromA, Ready(2));
   Hear(kFromA, Begin(2));
   Step(in::PayloadEnded{kFromA, absl::DataLossError("bad checksum")});
-  EXPECT_THAT(Said(), HasSubstr("payload is refused: bad checksum"));
+  EXPECT_THAT(Said(), HasSubstr("payload: bad checksum"));
   EXPECT_EQ(All<out::HangUp>().size(), 1);
 }
 
@@ -77,14 +77,14 @@ TEST_F(PairwiseTest, RefusesForeignersWithAReason) {
   };
   v1::PeerHello hello = HelloOf(0);
   hello.set_run_id(3);
-  EXPECT_THAT(refusal(hello), HasSubstr("another run"));
+  EXPECT_THAT(refusal(hello), HasSubstr("different runs"));
   hello = HelloOf(0);
   hello.set_epoch(1);
-  EXPECT_THAT(refusal(hello), HasSubstr("membership epoch 1"));
+  EXPECT_THAT(refusal(hello), HasSubstr("got epoch 1"));
   hello = HelloOf(0);
   hello.set_name("x");
-  EXPECT_THAT(refusal(hello), HasSubstr("peer 0 is not x here"));
-  EXPECT_THAT(refusal(HelloOf(2)), HasSubstr("the lower index dials"));
+  EXPECT_THAT(refusal(hello), HasSubstr("named x at index 0"));
+  EXPECT_THAT(refusal(HelloOf(2)), HasSubstr("lower index"));
   Step(in::Accepted{8, "mallory"});
   HearHello(8, HelloOf(0));
   EXPECT_THAT(Sent(8, v1::PeerMessage::kGoodbye)[0].goodbye().reason(),
@@ -92,7 +92,7 @@ TEST_F(PairwiseTest, RefusesForeignersWithAReason) {
   Step(in::Accepted{10, ""});
   Hear(10, Ready(1));
   EXPECT_THAT(Sent(10, v1::PeerMessage::kGoodbye)[0].goodbye().reason(),
-              HasSubstr("must be a hello"));
+              HasSubstr("must be a PeerHello"));
 }
 
 TEST_F(PairwiseTest, TakesLinksOfNeighboursAlone) {
@@ -104,7 +104,7 @@ TEST_F(PairwiseTest, TakesLinksOfNeighboursAlone) {
   HearHello(8, HelloOf(0));
   ASSERT_EQ(Sent(8, v1::PeerMessage::kGoodbye).size(), 1);
   EXPECT_EQ(Sent(8, v1::PeerMessage::kGoodbye)[0].goodbye().reason(),
-            "they are no neighbours");
+            "the peers are not neighbours in the topology");
   EXPECT_TRUE(Has<out::HangUp>());
 }
 
@@ -119,7 +119,8 @@ TEST_F(PairwiseTest, WhereNobodyTakesItItEndsAndSaysWhy) {
   v1::PeerMessage goodbye;
   goodbye.mutable_goodbye()->set_reason("it has another model");
   Hear(to2_, goodbye);
-  EXPECT_THAT(Said(), HasSubstr("c refuses: it has another model"));
+  EXPECT_THAT(Said(),
+              HasSubstr("c refused the connection: it has another model"));
   EXPECT_FALSE(Has<out::Exit>());  // the right ones may still come
   EXPECT_LE(machine_->wake_at(), now_ + kTimeout);
   Pass(kTimeout);

@@ -249,9 +249,9 @@ TEST(PairwiseRun, NobodyJoinsAndTheGraphHasToFit) {
     return GossipWorld::Create(Pairs(&pool, topology, 4, 3, 3)).status();
   };
   EXPECT_THAT(std::string(refusal("static_exponential").message()),
-              testing::HasSubstr("edges have no direction"));
+              testing::HasSubstr("undirected"));
   EXPECT_THAT(std::string(refusal("base").message()),
-              testing::HasSubstr("stays as it is"));
+              testing::HasSubstr("static topology"));
   GossipWorldOptions options = Pairs(&pool, "ring", 3, 30, 3);
   options.most_peers = 4;
   options.step_time = [](int) { return absl::Milliseconds(100); };
@@ -264,7 +264,7 @@ TEST(PairwiseRun, NobodyJoinsAndTheGraphHasToFit) {
   });
   ASSERT_OK((*world)->Run());
   EXPECT_THAT(std::string(joined.message()),
-              testing::HasSubstr("nobody joins"));
+              testing::HasSubstr("peers that join"));
   EXPECT_EQ((*world)->node(0).pairwise()->step(), 31);
 }
 

@@ -159,20 +159,20 @@ TEST_F(PeerDialerTest, AnswersWhoeverDialsAndHangsUpAnOlderLink) {
   EXPECT_TRUE(Hear(4, HelloOf(0)));
   ASSERT_EQ(All<out::HangUp>().size(), 1);
   EXPECT_EQ(All<out::HangUp>()[0].link, kFromA);
-  EXPECT_THAT(Said(), HasSubstr("lost a: it dialled again"));
+  EXPECT_THAT(Said(), HasSubstr("to a: the neighbour opened a new connection"));
   EXPECT_THAT(lost_, ElementsAre(0));
   EXPECT_EQ(dialer_->PeerOf(4), 0);
   EXPECT_EQ(dialer_->PeerOf(kFromA), -1);
 }
 
 TEST_F(PeerDialerTest, RefusesStrangersThatDoNotFit) {
-  EXPECT_THAT(Refusal(HelloOf(2))->reason(), HasSubstr("lower index dials"));
+  EXPECT_THAT(Refusal(HelloOf(2))->reason(), HasSubstr("lower index"));
   EXPECT_THAT(Refusal(HelloOf(0), "mallory")->reason(),
               HasSubstr("certificate is for mallory"));
-  EXPECT_THAT(Said(), HasSubstr("refuses a peer: its certificate"));
+  EXPECT_THAT(Said(), HasSubstr("from a peer: the peer's certificate"));
   v1::PeerHello hello = HelloOf(0);
   hello.set_name("x");
-  EXPECT_THAT(Refusal(hello)->reason(), HasSubstr("peer 0 is not x here"));
+  EXPECT_THAT(Refusal(hello)->reason(), HasSubstr("named x at index 0"));
   EXPECT_FALSE(Refusal(hello)->retry());
   // No stranger speaks for a, but one that may be a: it does not fit.
   EXPECT_EQ(neighbours_[0].refusal, "");
@@ -181,7 +181,7 @@ TEST_F(PeerDialerTest, RefusesStrangersThatDoNotFit) {
   EXPECT_TRUE(Refusal(hello, "mallory"));
   EXPECT_EQ(neighbours_[0].refusal, "");
   EXPECT_TRUE(Refusal(hello, "a"));
-  EXPECT_THAT(neighbours_[0].refusal, HasSubstr("another model"));
+  EXPECT_THAT(neighbours_[0].refusal, HasSubstr("different models"));
   EXPECT_THAT(lost_, IsEmpty());
   EXPECT_EQ(Refusal(HelloOf(0), "a"), std::nullopt);
   EXPECT_EQ(neighbours_[0].refusal, "");
@@ -200,13 +200,13 @@ TEST_F(PeerDialerTest, AnotherEpochMayComeAgainWhereThereAreEpochs) {
 TEST_F(PeerDialerTest, AStrangerMustSayHelloFirstAndInTime) {
   dialer_->Accept(kFromA, "", now_);
   dialer_->OnEarly(kFromA, Goodbye("no", true));
-  EXPECT_THAT(GoodbyeTo(kFromA)->reason(), HasSubstr("must be a hello"));
+  EXPECT_THAT(GoodbyeTo(kFromA)->reason(), HasSubstr("must be a PeerHello"));
   dialer_->Accept(4, "", now_);
   neighbours_[2].left = true;  // is not dialled
   EXPECT_EQ(dialer_->WakeAt(), now_ + Dialer::kDialTimeout);
   now_ += Dialer::kDialTimeout;
   dialer_->CheckDeadlines(now_);
-  EXPECT_THAT(GoodbyeTo(4)->reason(), HasSubstr("said no hello"));
+  EXPECT_THAT(GoodbyeTo(4)->reason(), HasSubstr("handshake"));
   EXPECT_TRUE(GoodbyeTo(4)->retry());
   EXPECT_EQ(dialer_->WakeAt(), absl::InfiniteFuture());
   EXPECT_FALSE(Hear(4, HelloOf(0)));  // it is gone
@@ -214,14 +214,14 @@ TEST_F(PeerDialerTest, AStrangerMustSayHelloFirstAndInTime) {
 
 TEST_F(PeerDialerTest, AtTheBeginTheRightOneMayStillComeInItsPlace) {
   EXPECT_FALSE(Hear(Dial(), HelloOf(0)));
-  EXPECT_THAT(GoodbyeTo(103)->reason(), HasSubstr("another peer answers"));
-  EXPECT_THAT(neighbours_[2].refusal, HasSubstr("another peer answers"));
+  EXPECT_THAT(GoodbyeTo(103)->reason(), HasSubstr("a different peer"));
+  EXPECT_THAT(neighbours_[2].refusal, HasSubstr("a different peer"));
   EXPECT_THAT(lost_, ElementsAre(2));
   now_ += Dialer::kMaxDelay;
   const uint64_t second = Dial();
   EXPECT_EQ(second, 105);
   dialer_->OnEarly(second, Goodbye("wrong run", false));
-  EXPECT_THAT(Said(), HasSubstr("c refuses: wrong run"));
+  EXPECT_THAT(Said(), HasSubstr("c refused the connection: wrong run"));
   EXPECT_EQ(neighbours_[2].refusal, "wrong run");
   now_ += Dialer::kMaxDelay;
   EXPECT_NE(Dial(), 0);
@@ -267,7 +267,7 @@ TEST_F(PeerDialerTest, DialsMoreAndMoreSlowly) {
   now_ = dialer_->WakeAt();
   EXPECT_TRUE(Hear(Dial(), HelloOf(2)));
   Lose(2, "gone");
-  EXPECT_THAT(Said(), HasSubstr("lost c: gone"));
+  EXPECT_THAT(Said(), HasSubstr("connection to c: gone"));
   EXPECT_LE(Delay(2), Dialer::kFirstDelay);
 }
 
@@ -297,22 +297,21 @@ TEST_F(PeerDialerTest, TellsWhoseLinkClosed) {
 }
 
 TEST_F(PeerDialerTest, SaysWhomItWaitsForAndWhetherAllRefuse) {
-  EXPECT_EQ(dialer_->Waiting(), "waits for 2 of 2 neighbours: a, c");
+  EXPECT_EQ(dialer_->Waiting(), "waiting for 2 of 2 neighbours: a, c");
   EXPECT_EQ(dialer_->RefusedByAll(), absl::OkStatus());
   v1::PeerHello hello = HelloOf(0);
   hello.set_spec_hash(1);
   EXPECT_TRUE(Refusal(hello));
   EXPECT_EQ(dialer_->RefusedByAll(), absl::OkStatus());
   dialer_->OnEarly(Dial(), Goodbye("wrong run", false));
-  EXPECT_THAT(
-      dialer_->RefusedByAll(),
-      StatusIs(absl::StatusCode::kFailedPrecondition,
-               "none of its 2 neighbours takes this peer: a: it has another "
-               "model; c: wrong run"));
+  EXPECT_THAT(dialer_->RefusedByAll(),
+              StatusIs(absl::StatusCode::kFailedPrecondition,
+                       "all 2 neighbours refused this peer: a: the peers have "
+                       "different models; c: wrong run"));
   now_ += Dialer::kMaxDelay;
   EXPECT_TRUE(Hear(Dial(), HelloOf(2)));
   EXPECT_EQ(dialer_->RefusedByAll(), absl::OkStatus());
-  EXPECT_EQ(dialer_->Waiting(), "waits for 1 of 2 neighbours: a");
+  EXPECT_EQ(dialer_->Waiting(), "waiting for 1 of 2 neighbours: a");
   neighbours_.clear();
   EXPECT_EQ(dialer_->RefusedByAll(), absl::OkStatus());
 }

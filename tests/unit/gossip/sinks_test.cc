@@ -198,14 +198,14 @@ TEST_P(NumberCheckTest, RefusesNumbersThatAreNotFinite) {
           Write(sink.sink.get(), payload_, 0, BytesOf(numbers).substr(0, 8)));
       EXPECT_THAT(
           Write(sink.sink.get(), payload_, 8, BytesOf(numbers).substr(8)),
-          StatusIs(StatusCode::kInvalidArgument, "not a number"));
+          StatusIs(StatusCode::kInvalidArgument, "NaN"));
     }
   }
 }
 
 TEST_P(NumberCheckTest, RefusesAChunkThatEndsWithinANumber) {
   EXPECT_THAT(Write(Make().sink.get(), payload_, 0, sent_.substr(0, 14)),
-              StatusIs(StatusCode::kInvalidArgument, "in whole numbers"));
+              StatusIs(StatusCode::kInvalidArgument, "a multiple of"));
 }
 
 INSTANTIATE_TEST_SUITE_P(Sinks, NumberCheckTest,

@@ -32,7 +32,9 @@ class StartTest : public testing::TestWithParam<Mode> {
     options.algorithm = GetParam().algorithm;
     options.limit = absl::Hours(1);
     options.log = [this](int peer, LogLevel, absl::string_view text) {
-      if (absl::StartsWith(text, "waits for ")) waits_[peer].emplace_back(text);
+      if (absl::StartsWith(text, "waiting for ")) {
+        waits_[peer].emplace_back(text);
+      }
     };
     options.on_round = [this](int peer, const GossipRound&, const PeerState&) {
       begun_.emplace(peer, world_->world().Now());
