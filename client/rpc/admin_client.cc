@@ -22,7 +22,7 @@ absl::StatusOr<std::unique_ptr<AdminClient>> AdminClient::Create(
 absl::Status AdminClient::Ended(const grpc::Status& status) const {
   const absl::Status ended = FromGrpc(status, address_);
   if (!absl::IsUnavailable(ended)) return ended;
-  return absl::UnavailableError(absl::StrCat("no coordinator answers at ",
+  return absl::UnavailableError(absl::StrCat("cannot reach the coordinator at ",
                                              address_, ": ", ended.message()));
 }
 
@@ -114,7 +114,7 @@ absl::Status AdminClient::ReadFile(
   if (!absl::IsUnimplemented(ended)) return ended;
   return absl::UnimplementedError(
       absl::StrCat("the coordinator at ", address_,
-                   " is of an earlier release, which sends no files"));
+                   " is an older release that cannot send files; upgrade it"));
 }
 
 }  // namespace parley

@@ -1,4 +1,4 @@
-// The payloads of a link between peers over a direct connection
+// Carries a peer link's payloads over a direct connection
 // (common/rpc/DIRECT.md), at either end.
 #ifndef PARLEY_CLIENT_RPC_DIRECT_PAYLOADS_H_
 #define PARLEY_CLIENT_RPC_DIRECT_PAYLOADS_H_
@@ -16,7 +16,7 @@ namespace parley {
 // The public methods are thread-safe and do not block.
 class DirectPayloads final : public DirectConnection {
  public:
-  // More may not wait for a peer, on either path: each may hold a model.
+  // Maximum payloads queued for a peer on either path; each may hold a model.
   static constexpr size_t kMostWaiting = 4;
 
   // Called on the connection's thread.
@@ -24,18 +24,18 @@ class DirectPayloads final : public DirectConnection {
    public:
     virtual ~Link() = default;
     virtual void OnDirectChunkSent() = 0;
-    // None: the payload's end.
+    // `chunk` is nullopt at the end of the payload.
     virtual void OnDirectChunk(const std::optional<ChunkView>& chunk) = 0;
-    // A moment late: a peer that hangs up has said why by then.
+    // Slightly delayed, so that the peer's reason for closing arrives first.
     virtual void OnDirectClosed(bool was_opened, const absl::Status& why) = 0;
   };
 
   DirectPayloads(IoThread* thread, LiveCalls* calls, std::weak_ptr<Link> link)
       : DirectConnection(thread, calls), link_(std::move(link)) {}
 
-  // All its chunks and an end, after those given before.
+  // Queues all chunks of `source` and an end marker.
   void Send(std::shared_ptr<ChunkSource> source);
-  // Reads one payload, whose Begin has come.
+  // Reads one payload, whose Begin message has arrived.
   void Receive() {
     Post([this] { receives_ = true; });
   }

@@ -58,7 +58,8 @@ class DirectTransfers::Connection final : public DirectConnection {
   void Cancel(const Job* job) {
     Post([this, job] {
       if (job != job_) return;
-      const absl::Status cancelled = absl::CancelledError("wanted no more");
+      const absl::Status cancelled =
+          absl::CancelledError("the transfer was cancelled");
       if (stage_ == Stage::kNew) return EndJob(cancelled);
       // The verdict on an upload often overtakes its END.
       if (stage_ == Stage::kSent && !stale_end_) {
@@ -79,7 +80,8 @@ class DirectTransfers::Connection final : public DirectConnection {
                                           number = ++stale_ends_] {
       const auto alive = weak.lock();
       if (alive == nullptr || !stale_end_ || number != stale_ends_) return;
-      Close(absl::UnavailableError("an upload was not answered"));
+      Close(absl::UnavailableError(
+          "the coordinator did not acknowledge an upload"));
     });
   }
 
@@ -136,7 +138,7 @@ class DirectTransfers::Connection final : public DirectConnection {
     if (job_ == nullptr) return;
     if (stage_ == Stage::kNew) return std::exchange(job_, nullptr)->GoByGrpc();
     failure_.Update(absl::UnavailableError(
-        absl::StrCat("the direct connection broke: ", why.message())));
+        absl::StrCat("the direct connection was lost: ", why.message())));
     EndJob(failure_);
   }
 

@@ -20,30 +20,30 @@ struct TransferOrder {
   ChunkSink* sink = nullptr;      // of a download
   ChunkSource* source = nullptr;  // of an upload
   CoordinatorTransport::Done done;
-  // Begins the same transfer as a gRPC call.
+  // Starts the same transfer as a gRPC call.
   absl::AnyInvocable<std::unique_ptr<Transfer>(CoordinatorTransport::Done)>
       by_grpc;
 };
 
-// The transfers of one session: directly where that can be had, else by gRPC.
-// Thread-safe.
+// Runs a session's transfers over a direct connection if possible, and
+// otherwise over gRPC. Thread-safe.
 class DirectTransfers {
  public:
-  // Its connections count among `calls`.
+  // Its connections are counted in `calls`.
   explicit DirectTransfers(LiveCalls* calls) : calls_(calls) {}
 
-  // The session has got a ticket; it has ended.
+  // Call Open when the session receives a ticket, and Close when it ends.
   void Open(DirectTicket ticket);
   void Close();
 
-  // As CoordinatorTransport's Download and Upload.
+  // Behaves like CoordinatorTransport's Download and Upload.
   std::unique_ptr<Transfer> Begin(TransferOrder order);
 
  private:
   class Connection;
   class Job;
 
-  // For the next transfer; null: that goes by gRPC.
+  // Returns the connection for the next transfer, or null to use gRPC.
   std::shared_ptr<Connection> Choose();
 
   LiveCalls* const calls_;

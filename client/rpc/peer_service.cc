@@ -101,8 +101,8 @@ class RefusedStream final : public ExchangeReactor {
 
 ExchangeReactor* PeerService::Exchange(grpc::CallbackServerContext* context) {
   if (strangers_ >= kMaxStrangers) {
-    return new RefusedStream(
-        absl::ResourceExhaustedError("too many streams wait here for a hello"));
+    return new RefusedStream(absl::ResourceExhaustedError(
+        "too many incoming connections have not completed their handshake"));
   }
   return std::make_shared<AcceptedStream>(context, acceptor_, hello_timeout_,
                                           &strangers_, &calls_, tls_)

@@ -80,7 +80,8 @@ void PeerStream::Open() {
   hello_alarm_.Set(After(hello_timeout_), [weak = weak_from_this()](bool ok) {
     const std::shared_ptr<PeerStream> stream = weak.lock();
     if (!ok || stream == nullptr) return;
-    stream->Close(absl::DeadlineExceededError("no hello came"),
+    stream->Close(absl::DeadlineExceededError(
+                      "timed out waiting for the peer's handshake"),
                   /*flush=*/false);
   });
   Read(&in_);
@@ -145,7 +146,7 @@ void PeerStream::OnEnded(const absl::Status& status) {
   }
   // gRPC knows best why a connection broke.
   if (why.ok() || (absl::IsUnavailable(why) && !status.ok())) why = status;
-  if (why.ok()) why = absl::UnavailableError("the peer hung up");
+  if (why.ok()) why = absl::UnavailableError("the peer closed the connection");
   MutexLock taking(taking_);
   trust_watch_.reset();
   Tell([&](PeerLinkListener* listener) { listener->OnClosed(why); });
@@ -176,7 +177,7 @@ void PeerStream::Enqueue(Waiting waiting) {
   }
   if (!too_slow) return Advance();
   Close(absl::ResourceExhaustedError(
-            "the peer reads too slowly: too much waits for it"),
+            "the peer reads too slowly: the send buffer is full"),
         /*flush=*/false);
 }
 
@@ -243,7 +244,7 @@ void PeerStream::Advance(std::optional<bool> written) {
 void PeerStream::OnRead(bool ok) {
   if (!ok) {
     return Close(absl::UnavailableError(
-                     "the peer hung up, or the connection to it broke"),
+                     "the peer closed the connection, or the network failed"),
                  /*flush=*/false);
   }
   absl::Status status;
@@ -279,7 +280,8 @@ absl::Status PeerStream::Take() {
   absl::Status status = DecodePeerMessage(&in_, &message, &chunk);
   if (!status.ok()) return status;
   if (comes_directly_ && (chunk || message.has_end())) {
-    return absl::InvalidArgumentError("a payload on both connections");
+    return absl::InvalidArgumentError(
+        "received a payload on both the gRPC and the direct connection");
   }
   if (chunk) return TakeChunk(chunk->header, chunk->pieces);
   return TakeInTurn(std::move(message));
@@ -295,7 +297,8 @@ absl::Status PeerStream::TakeMessage(v1::PeerMessage message) {
     }
     if (!introduced) {
       if (!message.has_hello()) {
-        return absl::InvalidArgumentError("the first message is no hello");
+        return absl::InvalidArgumentError(
+            "the first message must be a PeerHello");
       }
       PeerLinkListener* const listener = Introduce(message.hello());
       MutexLock lock(mu_);
@@ -309,13 +312,15 @@ absl::Status PeerStream::TakeMessage(v1::PeerMessage message) {
     MutexLock lock(mu_);
     if (kind == v1::PeerMessage::kBegin) {
       if (receiving_ != Receiving::kNothing) {
-        return absl::InvalidArgumentError("a payload within another one");
+        return absl::InvalidArgumentError(
+            "a new payload began before the previous one ended");
       }
       receiving_ = Receiving::kPayload;
       begins = sink_ = std::move(next_sink_);
     } else if (kind == v1::PeerMessage::kEnd &&
                receiving_ == Receiving::kNothing) {
-      return absl::InvalidArgumentError("the end of no payload");
+      return absl::InvalidArgumentError(
+          "received an end-of-payload message outside a payload");
     }
   }
   if (message.begin().direct()) {
@@ -338,15 +343,16 @@ absl::Status PeerStream::TakeChunk(const ChunkHeader& header,
   {
     MutexLock lock(mu_);
     if (receiving_ == Receiving::kNothing) {
-      return absl::InvalidArgumentError("a chunk of no payload");
+      return absl::InvalidArgumentError("received a chunk outside a payload");
     }
     ++chunks_;
     if (receiving_ == Receiving::kPassingOver) return absl::OkStatus();
     sink = sink_;
   }
   const absl::Status status =
-      sink == nullptr ? absl::FailedPreconditionError("nobody waits for it")
-                      : sink->Write(header, pieces);
+      sink == nullptr
+          ? absl::FailedPreconditionError("received an unexpected payload")
+          : sink->Write(header, pieces);
   if (!status.ok()) EndPayload(sink, Receiving::kPassingOver, status);
   return absl::OkStatus();
 }
@@ -362,9 +368,9 @@ void PeerStream::FinishPayload() {
     sink = sink_;
   }
   EndPayload(sink, Receiving::kNothing,
-             sink == nullptr
-                 ? absl::FailedPreconditionError("nobody waits for it")
-                 : sink->Finish());
+             sink == nullptr ? absl::FailedPreconditionError(
+                                   "received an unexpected payload")
+                             : sink->Finish());
 }
 
 void PeerStream::EndPayload(const std::shared_ptr<PayloadSink>& sink,

@@ -40,7 +40,8 @@ void PeerStream::DialDirectFor(const v1::PeerBegin& begin) {
     if (long_payloads_ > 2) return;
     return LogNoDirect(
         ticket_->address,
-        absl::UnavailableError("for some minutes, as the last link has ended"));
+        absl::UnavailableError(
+            "paused for a few minutes because the previous connection ended"));
   }
   IoThread* const thread = IoThread::Next();
   if (thread == nullptr) return;
@@ -55,13 +56,16 @@ absl::Status PeerStream::TakeInTurn(v1::PeerMessage message) {
   held_bytes_ += message.SpaceUsedLong();
   held_.push_back(std::move(message));
   if (held_bytes_ <= kMaxQueuedBytes) return absl::OkStatus();
-  return absl::ResourceExhaustedError("too much waits for a payload's end");
+  return absl::ResourceExhaustedError(
+      "too many messages are buffered behind an incomplete payload");
 }
 
 absl::Status PeerStream::ReceiveDirectly() {
   MutexLock lock(mu_);
   if (direct_ == nullptr || (direct_->closed() && !direct_->was_opened())) {
-    return absl::InvalidArgumentError("there is no direct connection");
+    return absl::InvalidArgumentError(
+        "the peer announced a direct transfer, but no direct connection is "
+        "open");
   }
   comes_directly_ = true;
   direct_->Receive();
@@ -96,7 +100,7 @@ void PeerStream::OnDirectClosed(bool was_opened, const absl::Status& why) {
   }
   if (MutexLock taking(taking_); !was_opened && !comes_directly_) return;
   Close(absl::UnavailableError(
-            absl::StrCat("the direct connection broke: ", why.message())),
+            absl::StrCat("the direct connection was lost: ", why.message())),
         /*flush=*/true);
 }
 

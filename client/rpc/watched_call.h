@@ -26,7 +26,7 @@ class WatchedCall {
   // been cancelled and the message must be dropped.
   bool OnMessage();
 
-  // Returns why the coordinator lost our trust, or else `status`.
+  // Returns why the coordinator is no longer trusted, or else `status`.
   absl::Status Finish(absl::Status status);
 
  private:

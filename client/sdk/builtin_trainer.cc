@@ -44,14 +44,14 @@ class BuiltinTrainer final : public Trainer {
     const Dataset<T>& data = held_out_;
     if (data.rows() == 0) {
       return absl::UnimplementedError(
-          "this client holds no rows out to evaluate on (data.held_out)");
+          "this client has no held-out rows to evaluate on (data.held_out)");
     }
     Workspace<T> workspace;
     MeasureSink<T> sink;
     EvalSums sums;
     for (int64_t row = 0; row < data.rows(); row += kEvaluationRows) {
       if (!GoesOn(task, row, data.rows())) {
-        return absl::CancelledError("wanted no more");
+        return absl::CancelledError("the task was cancelled");
       }
       const int64_t end = std::min(row + kEvaluationRows, data.rows());
       sums.Add(model_->Evaluate(parameters.As<T>(), data.Slice(row, end).All(),
@@ -60,7 +60,8 @@ class BuiltinTrainer final : public Trainer {
     }
     if (sums.LossWeight() == 0 || sums.Counted() == 0) {
       return absl::UnimplementedError(
-          "the loss ignores every target that this client holds out");
+          "cannot evaluate: the loss function ignores every target in this "
+          "client's held-out rows");
     }
     TrainResult result;
     result.examples = sums.Counted();
@@ -90,20 +91,22 @@ absl::StatusOr<std::unique_ptr<Trainer>> MakeBuiltinTrainer(
   for (const Dataset<T>* data : {&options.train, &options.held_out}) {
     if (data->rows() == 0) continue;
     if (data->features() != options.model->features()) {
-      return absl::InvalidArgumentError(absl::StrCat(
-          "this client's data has ", data->features(),
-          " features, the run's model ", options.model->features()));
+      return absl::InvalidArgumentError(
+          absl::StrCat("this client's data has ", data->features(),
+                       " features, but the run's model expects ",
+                       options.model->features()));
     }
     const absl::Status fits = options.model->CheckInputs(data->All());
     if (!fits.ok() && !absl::IsInvalidArgument(fits)) return fits;
     if (!fits.ok()) {
-      return absl::InvalidArgumentError(
-          absl::StrCat("this client's data does not fit: ", fits.message()));
+      return absl::InvalidArgumentError(absl::StrCat(
+          "this client's data does not fit the model: ", fits.message()));
     }
   }
   if (!options.model->HasLoss(options.train.All())) {
     return absl::InvalidArgumentError(
-        "the loss ignores every target that this client trains on");
+        "cannot train: the loss function ignores every target in this client's "
+        "training rows");
   }
   PARLEY_ASSIGN_OR_RETURN(std::unique_ptr<LocalMethod<T>> method,
                           MakeLocalMethod(options));

@@ -39,7 +39,7 @@ absl::StatusOr<double> StepSizeOf(const BuiltinTrainerOptions<T>& options,
                                : told->second;
   if (!std::isfinite(step_size) || step_size <= 0) {
     return absl::InvalidArgumentError(
-        absl::StrCat("the step size is ", step_size, "; it must be > 0"));
+        absl::StrCat("the step size must be finite and > 0, got ", step_size));
   }
   return step_size;
 }
@@ -52,12 +52,12 @@ absl::StatusOr<TrainResult> ResultOf(const LocalResult& local, int64_t rows,
     wrong = absl::StrCat("the loss is ", local.mean_loss);
   } else if (!KernelsFor<T>().all_finite(static_cast<int64_t>(w.size()),
                                          w.data())) {
-    wrong = "parameters are infinite or not numbers";
+    wrong = "parameters are infinite or NaN";
   }
   if (!wrong.empty()) {
     return absl::InternalError(absl::StrCat("training diverged: ", wrong,
-                                            "; a smaller step size than ",
-                                            step_size, " may help"));
+                                            "; try a step size smaller than ",
+                                            step_size));
   }
   TrainResult result;
   result.examples = static_cast<double>(rows);
@@ -154,8 +154,8 @@ class MarginSteps final : public LocalMethod<double> {
       const auto f = task.values.find(kLogLoss);
       if (f == task.values.end() || !std::isfinite(f->second)) {
         return absl::InvalidArgumentError(
-            "the coordinator sent no log_loss, by which "
-            "local.step_size.loss_normalised divides");
+            "the coordinator sent no log_loss, which "
+            "local.step_size.loss_normalised requires");
       }
       log_step_size -= f->second;
     }
@@ -213,8 +213,8 @@ absl::StatusOr<std::unique_ptr<LocalMethod<float>>> MakeLocalMethod(
     const BuiltinTrainerOptions<float>& options) {
   if (options.exact_prox || options.loss_normalised || options.margin_loss) {
     return absl::InvalidArgumentError(
-        "exact_prox, loss_normalised and log-losses need parameters in double: "
-        "precision FLOAT64");
+        "exact_prox, loss_normalised and log-losses require double precision; "
+        "set precision: FLOAT64");
   }
   return std::make_unique<Steps<float>>(options, std::nullopt);
 }
@@ -231,8 +231,8 @@ absl::StatusOr<std::unique_ptr<LocalMethod<double>>> MakeLocalMethod(
   const bool by_margins = options.margin_loss && IsPlainDescent(options.solver);
   if (options.loss_normalised && !by_margins) {
     return absl::InvalidArgumentError(
-        "loss_normalised goes with gd of a logistic model without bias alone, "
-        "without momentum, weight_decay, proximal, clip_norm and adam_w");
+        "loss_normalised requires gd on a logistic model with no bias, without "
+        "momentum, weight_decay, proximal, clip_norm or adam_w");
   }
   if (by_margins && !options.corrected) {
     const bool in_span = SpanIsCheaper(*rows);

@@ -1,4 +1,4 @@
-// A client's own data, from a program of one's own.
+// Training data that a custom client program supplies in memory.
 #ifndef PARLEY_CLIENT_SDK_ROWS_IN_MEMORY_H_
 #define PARLEY_CLIENT_SDK_ROWS_IN_MEMORY_H_
 
@@ -10,7 +10,7 @@ namespace parley {
 struct RowsInMemory {
   int64_t features = 0;
   std::vector<float> values;   // rows × features, row by row
-  std::vector<float> targets;  // one a row: a number, or that of its class
+  std::vector<float> targets;  // one per row: a value or a class index
 };
 
 }  // namespace parley

@@ -25,7 +25,7 @@ class ClientRuns::Impl {
         sequence_(seams_.control) {}
 
   ~Impl() {
-    lifetime_.AwaitEnd([this] { Stop("the client ends"); });
+    lifetime_.AwaitEnd([this] { Stop("the client is shutting down"); });
     MutexLock lock(mu_);
     while (disposals_ > 0) disposed_.Wait(mu_);
   }
@@ -137,7 +137,7 @@ class ClientRuns::Impl {
       OpenNext();
     } else if (!stopping_) {  // else the others take leave, each in its time
       end_ = status;
-      StopAll("this client ends");
+      StopAll("the client is shutting down");
     }
     TellWaiting();
     Dispose(std::move(part));
@@ -159,7 +159,8 @@ class ClientRuns::Impl {
 
   void Decline(const std::string& run, const absl::Status& why) {
     Say(LogLevel::kWarning,
-        absl::StrCat(run, ": has no more part in it: ", why.message()));
+        absl::StrCat(run,
+                     ": no longer taking part in this run: ", why.message()));
     declined_.push_back(run);
     temporary_.erase(run);
     if (MayBeTemporary(why)) temporary_.insert(run);

@@ -113,8 +113,9 @@ absl::StatusOr<std::unique_ptr<Trainer>> MakeRowsTrainer(
       rows.values.size() / rows.features != count ||
       rows.values.size() % rows.features != 0) {
     return absl::InvalidArgumentError(
-        absl::StrCat(rows.values.size(), " numbers are no rows of ",
-                     rows.features, " features for ", count, " targets"));
+        absl::StrCat("expected one or more rows of ", rows.features,
+                     " features, each with a target, got ", rows.values.size(),
+                     " values and ", count, " targets"));
   }
   return DTypeOf(config) == DType::kFloat32
              ? MakeFromMemory<float>(config, rows)
@@ -128,13 +129,13 @@ absl::StatusOr<std::unique_ptr<Trainer>> MakeConfigTrainer(
   if (evaluate_only) EvaluateOnAllRows(&config);
   if (config.model().has_custom()) {
     return absl::FailedPreconditionError(absl::StrCat(
-        "the run's model is the custom \"", config.model().custom().name(),
-        "\"; it needs a client with a trainer for it"));
+        "the run uses the custom model \"", config.model().custom().name(),
+        "\"; use a client that implements a trainer for it"));
   }
   if (own_data.empty() && !part) {
     return absl::FailedPreconditionError(
-        "this client was given no part of the run's data and has none of its "
-        "own; start it with --data");
+        "this client was assigned no partition of the run's data and has no "
+        "local data; start it with --data");
   }
   return DTypeOf(config) == DType::kFloat32
              ? Make<float>(config, part, own_data)

@@ -73,7 +73,8 @@ class CoordinatorTransport {
       const std::string& run, uint64_t offset,
       absl::FunctionRef<absl::Status(absl::string_view bytes)> take) {
     (void)run, (void)offset, (void)take;
-    return absl::UnimplementedError("no model files go this way");
+    return absl::UnimplementedError(
+        "this transport cannot download model files");
   }
 };
 

@@ -1,4 +1,4 @@
-// What a client tells its coordinator of what went wrong.
+// Redacts the errors that a client reports to its coordinator.
 #ifndef PARLEY_CLIENT_SESSION_DISCRETION_H_
 #define PARLEY_CLIENT_SESSION_DISCRETION_H_
 
@@ -8,8 +8,8 @@
 
 namespace parley {
 
-// `reason` with '...' for all that stands in single quotes: errors quote values
-// of the data so, and these do not leave the machine. Cut after 2000 bytes.
+// Returns `reason`, cut to 2000 bytes, with all single-quoted text replaced by
+// '...'. Errors quote data values that way, and those must not leave the site.
 std::string WithoutValues(absl::string_view reason);
 
 }  // namespace parley

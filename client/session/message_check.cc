@@ -49,23 +49,25 @@ bool MayBeDialled(absl::string_view address) {
 
 std::string WhyNone(const v1::Membership& membership) {
   if (membership.member_size() > kMostPeers) {
-    return absl::StrCat("a membership of ", membership.member_size(),
-                        " peers; there are at most ", kMostPeers);
+    return absl::StrCat("the peer list has ", membership.member_size(),
+                        " peers; the maximum is ", kMostPeers);
   }
   if (std::min({membership.epoch(), membership.first_round(),
                 membership.last_round()}) < 0) {
-    return "a membership with an epoch or a round below 0";
+    return "the peer list has a negative epoch or round";
   }
   absl::flat_hash_set<absl::string_view> names;
   int index = 0;
   for (const v1::Membership::Member& member : membership.member()) {
-    if (member.index() != index++) return "a membership with gaps";
+    if (member.index() != index++) {
+      return "the peer list has gaps in its indices";
+    }
     if (!CheckClientName(member.name()).ok() ||
         !names.insert(member.name()).second) {
-      return "a membership with a name that is none, or there twice";
+      return "the peer list contains an invalid or duplicate name";
     }
     if (!MayBeDialled(member.address())) {
-      return "a membership with an address that is none";
+      return "the peer list contains an invalid address";
     }
   }
   return "";
@@ -79,7 +81,7 @@ std::string WhyNotTaken(v1::ServerMessage* message) {
        {&message->run(), &message->registered().config().name(),
         &message->survey().config().name()}) {
     if (!run->empty() && !IsRunName(*run)) {
-      return absl::StrCat("a run's name that is none, '", Printable(*run), "'");
+      return absl::StrCat("invalid run name '", Printable(*run), "'");
     }
   }
   return message->has_membership() ? WhyNone(message->membership()) : "";

@@ -1,4 +1,4 @@
-// What a client looks at before it believes its coordinator.
+// Validates messages from the coordinator.
 #ifndef PARLEY_CLIENT_SESSION_MESSAGE_CHECK_H_
 #define PARLEY_CLIENT_SESSION_MESSAGE_CHECK_H_
 
@@ -8,9 +8,9 @@
 
 namespace parley {
 
-// What is wrong with a coordinator's message, whatever state a session is in:
-// names that may become those of files, and a membership that is none. Empty:
-// nothing. Makes what it says to people fit for this machine's log.
+// Returns why `message` is invalid in any session state (an unsafe name or a
+// malformed membership), or "" if it is valid. Also sanitizes its free text for
+// the log.
 std::string WhyNotTaken(v1::ServerMessage* message);
 
 }  // namespace parley

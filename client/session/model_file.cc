@@ -52,17 +52,17 @@ absl::Status MakeRoom(const std::string& folder, double bytes, double most) {
     if (fs::remove(path, error)) bytes -= size;
   }
   if (bytes <= kMostFiles * most) return absl::OkStatus();
-  return absl::FailedPreconditionError(absl::StrCat(
-      folder,
-      " has too many models of the last hour: raise --max-model-bytes, "
-      "or remove those of runs that are over"));
+  return absl::FailedPreconditionError(
+      absl::StrCat(folder,
+                   " is full of models that were used in the last hour; raise "
+                   "--max-model-bytes, or delete the models of finished runs"));
 }
 
 absl::StatusOr<std::string> MakeTemporary() {
   std::error_code error;
   std::string folder =
       (std::filesystem::temp_directory_path(error) / "parley-XXXXXX").string();
-  if (mkdtemp(folder.data()) == nullptr) return FileError("make", folder);
+  if (mkdtemp(folder.data()) == nullptr) return FileError("create", folder);
   return folder;
 }
 
@@ -73,9 +73,10 @@ absl::Status Fetch(CoordinatorTransport& transport, const std::string& run,
   const auto size = static_cast<uint64_t>(model.bytes());
   if (file->size() > size) PARLEY_RETURN_IF_ERROR(file->Cut(0));
   const auto take = [&](absl::string_view bytes) -> absl::Status {
-    if (!goes_on()) return absl::CancelledError("the client ends");
+    if (!goes_on()) return absl::CancelledError("the client is shutting down");
     if (file->size() + bytes.size() > size) {
-      return absl::DataLossError("the coordinator sends more than it said");
+      return absl::DataLossError(
+          "the model file is larger than the coordinator announced");
     }
     return file->Append(bytes);
   };
@@ -87,16 +88,19 @@ absl::Status Fetch(CoordinatorTransport& transport, const std::string& run,
     if (file->size() == size) break;
     if (status.ok()) {
       return absl::DataLossError(
-          absl::StrCat("the coordinator's model file ends after ", file->size(),
-                       " bytes, of ", size));
+          absl::StrCat("the coordinator's model file is truncated: got ",
+                       file->size(), " of ", size, " bytes"));
     }
     if (!IsPassing(status)) return status;
     if (file->size() > before) continue;
     if (!std::exchange(said, true)) {
-      LogWarning("waits for the run's model file: ", status.message());
+      LogWarning("cannot download the run's model file yet, retrying: ",
+                 status.message());
     }
     for (absl::Duration waited; waited < kPause; waited += kLook) {
-      if (!goes_on()) return absl::CancelledError("the client ends");
+      if (!goes_on()) {
+        return absl::CancelledError("the client is shutting down");
+      }
       absl::SleepFor(kLook);
     }
   }
@@ -117,17 +121,20 @@ absl::StatusOr<std::shared_ptr<const ModelFile>> FetchModelFile(
   const v1::Exported& model = config.model().exported();
   if (model.bytes() < 1) {
     return absl::InvalidArgumentError(
-        absl::StrCat("the run's model file has ", model.bytes(), " bytes"));
+        absl::StrCat("the run's model file has an invalid size of ",
+                     model.bytes(), " bytes"));
   }
   if (model.bytes() > options.max_bytes) {
     return absl::FailedPreconditionError(absl::StrCat(
         "the run's model file has ", model.bytes(),
-        " bytes, this client takes at most ", options.max_bytes,
-        ": raise --max-model-bytes where there is memory for several copies"));
+        " bytes, but this client's limit is ", options.max_bytes,
+        "; raise --max-model-bytes if there is memory for several copies"));
   }
   if (model.hash().size() != 32 ||
       model.hash().find_first_not_of("0123456789abcdef") != std::string::npos) {
-    return absl::InvalidArgumentError("the model file's hash is none");
+    return absl::InvalidArgumentError(
+        "the run's model file has an invalid hash: expected 32 hexadecimal "
+        "digits");
   }
   std::string folder, temporary;
   if (options.state_folder.empty()) {
@@ -155,14 +162,16 @@ absl::StatusOr<std::shared_ptr<const ModelFile>> FetchModelFile(
     if (Is(part, model)) {
       std::filesystem::rename(part, path, error);
       if (error) return FileError("rename", part);
-      LogInfo("has the run's model file, ", model.bytes(), " bytes");
+      LogInfo("downloaded the run's model file, ", model.bytes(), " bytes");
       return result;
     }
     // What an earlier process had begun may be damaged.
     std::filesystem::remove(part, error);
     if (!again) break;
   }
-  return absl::DataLossError("what came is not the run's model file");
+  return absl::DataLossError(
+      "the downloaded model file does not match the hash in the run's "
+      "configuration");
 }
 
 }  // namespace parley

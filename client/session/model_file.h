@@ -1,5 +1,5 @@
-// The file of an exported model on a client, which gets it from the
-// coordinator: once, and after a broken link from where it stopped.
+// Downloads an exported model's file from the coordinator, once, resuming after
+// lost connections.
 #ifndef PARLEY_CLIENT_SESSION_MODEL_FILE_H_
 #define PARLEY_CLIENT_SESSION_MODEL_FILE_H_
 
@@ -16,11 +16,10 @@
 
 namespace parley {
 
-// Where it lies, while this lives; longer where there is a folder to keep it
-// in.
+// The downloaded file. It outlives this object only in a state folder.
 class ModelFile {
  public:
-  // `temporary`, where it is not empty, is a folder that goes with this.
+  // If `temporary` is not empty, the destructor removes that folder.
   ModelFile(std::string path, std::string temporary)
       : path_(std::move(path)),
         temporary_(std::move(temporary)),
@@ -37,16 +36,16 @@ class ModelFile {
 };
 
 struct ModelFileOptions {
-  std::string state_folder;  // that keeps it for later runs; may be empty
+  std::string state_folder;  // caches the file for later runs; may be empty
   int64_t max_bytes = 0;
-  // Asked now and then, also while nobody answers: false ends the waiting.
+  // Polled during the download and between retries; false cancels it.
   std::function<bool()> goes_on;
 };
 
-// The file of config.model.exported. Tries as long as the coordinator cannot be
-// reached. FailedPrecondition: it is too large. Cancelled: it goes on no more.
-// DataLoss: what came is another file. Others: of the file system, and what the
-// coordinator says.
+// Fetches config.model.exported, retrying while the coordinator is unreachable.
+// Returns FailedPrecondition if the file is too large, Cancelled if `goes_on`
+// returns false, DataLoss if the file does not match, or an error from the file
+// system or the coordinator.
 absl::StatusOr<std::shared_ptr<const ModelFile>> FetchModelFile(
     CoordinatorTransport& transport, const v1::RunConfig& config,
     const ModelFileOptions& options);

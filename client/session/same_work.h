@@ -1,4 +1,4 @@
-// Whether two tasks ask for the same work, so that one answer does for both.
+// Decides whether one result can answer two tasks.
 #ifndef PARLEY_CLIENT_SESSION_SAME_WORK_H_
 #define PARLEY_CLIENT_SESSION_SAME_WORK_H_
 
@@ -6,13 +6,12 @@
 
 namespace parley {
 
-// What a task asks for: all but its chunks, its deadline and which attempt of
-// which term it is.
+// Returns `task` without its chunks, deadline, attempt and term.
 v1::Task WorkOf(const v1::Task& task);
 
-// Of two WorkOf. A coordinator that was started anew may have come to another
-// model by the same number of rounds: unless `same_term`, both must tell the
-// hash of theirs.
+// Compares two results of WorkOf. A restarted coordinator may reach a different
+// model in the same round, so unless `same_term`, both tasks must carry their
+// model's hash.
 bool IsSameWork(const v1::Task& a, const v1::Task& b, bool same_term);
 
 }  // namespace parley

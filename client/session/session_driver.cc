@@ -37,7 +37,7 @@ class SessionDriver::Impl {
         sequence_(seams.control) {}
 
   ~Impl() {
-    lifetime_.AwaitEnd([this] { Stop("the client ends"); });
+    lifetime_.AwaitEnd([this] { Stop("the client is shutting down"); });
   }
 
   void Start(Done done) {
@@ -76,8 +76,9 @@ class SessionDriver::Impl {
             impl->Handle(std::move(event));
           });
       if (taken) return;
-      OnClosed(absl::ResourceExhaustedError(
-          "the coordinator sends faster than this client can hear"));
+      OnClosed(
+          absl::ResourceExhaustedError("the coordinator sends messages faster "
+                                       "than this client can process them"));
     }
     void OnClosed(const absl::Status& status) override {
       impl_->Post(session_event::Closed{connection_, status});
@@ -158,7 +159,7 @@ class SessionDriver::Impl {
       if (item.kind == Kind::kPeer) peer_ = Peer::kNone;
     }
     backlog_.clear();
-    if (peer_ == Peer::kRuns) seams_.peer->Stop("the client ends");
+    if (peer_ == Peer::kRuns) seams_.peer->Stop("the client is shutting down");
   }
 
   // ---------------------------------------------------------- effects: work
@@ -205,8 +206,9 @@ class SessionDriver::Impl {
   void Perform(session_effect::Survey& e) {
     if (!options_.survey) {
       return Post(session_event::Surveyed{
-          e.survey, absl::FailedPreconditionError(
-                        "this client tells nothing of its data")});
+          e.survey,
+          absl::FailedPreconditionError("this client cannot report column "
+                                        "names or statistics of its data")});
     }
     RunWork(
         Kind::kSurvey,
@@ -252,7 +254,7 @@ class SessionDriver::Impl {
   void Perform(session_effect::ListenForPeers& e) {
     if (seams_.peer == nullptr) {
       return Post(session_event::PeerListens{absl::FailedPreconditionError(
-          "the run is gossip between peers, which this client cannot do")});
+          "this client does not support gossip runs")});
     }
     RunWork(Kind::kPort, [this, server = e.server]() -> Closure {
       auto address = seams_.peer->Listen(server);
@@ -313,7 +315,9 @@ class SessionDriver::Impl {
     if (!status.ok()) return OnPeerDone(number, status);
     if (peer_ != Peer::kBegins || begins_ != number) return;  // is over already
     peer_ = Peer::kRuns;
-    if (number != peer_number_ || exit_) return seams_.peer->Stop("it ends");
+    if (number != peer_number_ || exit_) {
+      return seams_.peer->Stop("the peer is shutting down");
+    }
     if (peer_update_) seams_.peer->Update(*peer_update_);
     if (peer_leaves_) seams_.peer->Leave(*peer_leaves_);
   }
@@ -330,7 +334,9 @@ class SessionDriver::Impl {
   void Perform(session_effect::EndPeer&) {
     next_peer_.reset();
     ++peer_number_;
-    if (peer_ == Peer::kRuns) seams_.peer->Stop("its epoch is over");
+    if (peer_ == Peer::kRuns) {
+      seams_.peer->Stop("the peer was removed from the run");
+    }
   }
 
   void Perform(session_effect::UpdatePeer& e) {
@@ -484,8 +490,8 @@ class SessionDriver::Impl {
   std::unique_ptr<Connection> connection_;
   ParameterSpec spec_;
   std::shared_ptr<SpareVectors> spares_;  // from the first task on
-  std::shared_ptr<Workbench> bench_;  // shared with the work under way
-  std::shared_ptr<TaskJob> job_;      // the same
+  std::shared_ptr<Workbench> bench_;      // shared with the work under way
+  std::shared_ptr<TaskJob> job_;          // the same
   std::optional<session_effect::StartDownload> deferred_download_;
   std::optional<ActiveTransfer> transfer_;
   uint64_t transfer_id_ = 0;
@@ -509,11 +515,12 @@ absl::StatusOr<std::unique_ptr<SessionDriver>> SessionDriver::Create(
     SessionDriverOptions options, SessionDriverSeams seams,
     TrainerFactory trainer_factory) {
   if (options.servers.empty()) {
-    return absl::InvalidArgumentError("no coordinator's address is given");
+    return absl::InvalidArgumentError("no coordinator address was given");
   }
   PARLEY_RETURN_IF_ERROR(CheckClientName(options.name));
   if (options.incarnation == 0) {
-    return absl::InvalidArgumentError("incarnation 0 means none");
+    return absl::InvalidArgumentError(
+        "the client's incarnation number must not be 0");
   }
   return std::unique_ptr<SessionDriver>(
       new SessionDriver(std::make_unique<Impl>(std::move(options), seams,

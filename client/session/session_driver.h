@@ -1,5 +1,5 @@
-// A client at work: joins a coordinator, trains and evaluates when asked, and
-// reports, until the run is over. Drives one SessionMachine.
+// Runs a client: joins a coordinator, then trains, evaluates and reports on
+// request until the run is over. Drives one SessionMachine.
 #ifndef PARLEY_CLIENT_SESSION_SESSION_DRIVER_H_
 #define PARLEY_CLIENT_SESSION_SESSION_DRIVER_H_
 
@@ -30,96 +30,94 @@
 namespace parley {
 
 struct SessionDriverOptions {
-  std::vector<std::string> servers;  // addresses; the first that answers counts
+  std::vector<std::string> servers;  // addresses; the first to respond wins
   std::string name;                  // [A-Za-z0-9._-]{1,128}
   uint64_t incarnation = 0;          // of this process start; not 0
   std::map<std::string, std::string> labels;
   bool wants_part = false;      // of the run's named data set
-  std::optional<int32_t> part;  // this very one; only with wants_part
-  std::string software;         // for people
-  // Where LOCAL tensors are kept; empty: they live as long as the session.
+  std::optional<int32_t> part;  // a specific one; needs wants_part
+  std::string software;         // for display
+  // Folder for LOCAL tensors. If empty, they last only for the session.
   std::string state_folder;
-  // Whether the file of an exported model is to come from the coordinator.
-  // False: the trainer factory has it.
+  // Whether to download an exported model's file from the coordinator. If
+  // false, the trainer factory provides it.
   bool fetches_model = true;
-  // Does not join a run whose model takes more bytes, in its dtype.
+  // Runs whose model needs more bytes, in its dtype, are refused.
   int64_t max_model_bytes = std::numeric_limits<int64_t>::max();
-  // Does not join a run that asks for more, nor do more in a task.
+  // Runs and tasks that exceed these limits are refused.
   v1::Site site;
 
-  // Runs that it does not want, where the coordinator has several.
+  // Runs to decline if the coordinator has several.
   std::vector<std::string> except_runs;
-  // Those of them that it tries again after a while.
+  // The subset of except_runs to retry after a while.
   std::vector<std::string> retry_runs;
-  bool evaluate_only = false;  // It takes no training tasks.
+  bool evaluate_only = false;  // accepts no training tasks
 
-  // What a run wants to know of this client's data before it begins; null: it
-  // takes part in no such run. Called on `work`.
+  // Summarizes this client's data for a run's survey. If null, the client
+  // declines runs that have a survey. Called on `work`.
   std::function<absl::StatusOr<v1::DataSummary>(const v1::RunConfig&)> survey;
 
-  // Gives up when no coordinator was reached for so long.
+  // The session fails if no coordinator is reachable for this long.
   absl::Duration max_offline = absl::InfiniteDuration();
-  // Says what it waits for so often.
+  // Interval between log lines that report what the session is waiting for.
   absl::Duration report_every = absl::Seconds(10);
-  // Takes the log lines; default: Log(). Called on the session's sequence.
+  // Receives log lines, on the session's sequence. Defaults to Log().
   std::function<void(LogLevel, absl::string_view)> log;
-  // Called on the session's sequence once it has joined a run, perhaps again;
-  // more_runs: the coordinator may have others.
+  // Called on the session's sequence each time it joins a run. `more_runs` is
+  // true if the coordinator may have other runs.
   std::function<void(const std::string& run, bool more_runs)> on_joined;
 };
 
-// What a session stands on; all borrowed, all must outlive it.
+// A session's dependencies. All are borrowed and must outlive it.
 struct SessionDriverSeams {
   CoordinatorTransport* transport = nullptr;
   Clock* clock = nullptr;
-  // Decisions and sending: short closures, one at a time. Post must not run a
-  // closure before it returns.
+  // Runs short closures that decide and send, one at a time. Post must not run
+  // them inline.
   Executor* control = nullptr;
-  // Making the trainer, training, evaluating: long closures. May be the same
-  // where it has two threads or more. What these closures give back they post
-  // to `control` at their very end.
+  // Runs long closures that create the trainer, train and evaluate; each posts
+  // its result to `control` as its last step. May be the same executor as
+  // `control` if that has at least two threads.
   Executor* work = nullptr;
-  // For gossip runs; null: takes part in none.
+  // If null, the client declines gossip runs.
   PeerHost* peer = nullptr;
 };
 
-// Makes the trainer of a run, as told by the coordinator; `part` is the part of
-// config.data that this client was given. Called on `work`.
+// Creates the trainer for the coordinator's run. `part` is this client's
+// partition of config.data. Called on `work`.
 using TrainerFactory = std::function<absl::StatusOr<std::unique_ptr<Trainer>>(
     const v1::RunConfig& config, std::optional<int32_t> part)>;
 
-// Create, Start, and wait for `done`; then destroy. Start, Stop, Leave and
-// SetInRuns are thread-safe. Holds the model at most twice, as it came and as
-// trained, and the LOCAL tensors twice more.
+// Create the driver, Start it, and destroy it after `done`. Start, Stop, Leave
+// and SetInRuns are thread-safe. Holds at most two copies of the model
+// (received and trained), and two more of the LOCAL tensors.
 class SessionDriver {
  public:
-  // InvalidArgument: no servers, a name or an incarnation that is none.
+  // Returns InvalidArgument for no servers or an invalid name or incarnation.
   static absl::StatusOr<std::unique_ptr<SessionDriver>> Create(
       SessionDriverOptions options, SessionDriverSeams seams,
       TrainerFactory trainer_factory);
 
-  // Stops, if it was started and is not done, and waits for the end: on a
-  // single-threaded executor destroy it only when it is done. Not to be called
-  // on its own sequence, so not within `done`.
+  // Stops a running session and waits for it. On a single-threaded executor,
+  // destroy it only after `done`. Must not be called on the session's sequence,
+  // which includes `done`.
   ~SessionDriver();
 
-  // `done` is called once, on the control executor, when nothing is under way
-  // any more: OK when the run is over or after Stop. FailedPrecondition: the
-  // coordinator and this client do not fit, its model is too large, the site
-  // does not allow the run, or this client was sent away. Unavailable: no
-  // coordinator for max_offline. Else what the trainer factory said.
+  // `done` is called once, on the control executor, when all work has ended:
+  // with OK after the run or Stop; FailedPrecondition if the coordinator is
+  // incompatible or rejects this client, or the run exceeds the client's
+  // limits; Unavailable after max_offline; or else the trainer factory's error.
   using Done = absl::AnyInvocable<void(absl::Status) &&>;
   void Start(Done done);
 
-  // Takes leave of the coordinator, cancels what is under way, and is done soon
-  // after. Does nothing when done already.
+  // Leaves the coordinator and cancels work in progress; `done` follows soon.
+  // Does nothing if the session is already done.
   void Stop(std::string reason);
-  // The same; a peer of a gossip run hands over first, which takes a round or
-  // two.
+  // Like Stop, but a gossip peer first hands over, which takes a round or two.
   void Leave(std::string reason);
 
-  // The runs that this client is in by other sessions: what it does not want of
-  // the next coordinator that it dials, in place of except_runs.
+  // Sets the runs that this client has joined through other sessions. They
+  // replace except_runs on the next connection.
   void SetInRuns(std::vector<std::string> runs);
 
  private:

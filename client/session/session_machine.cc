@@ -72,7 +72,9 @@ void SessionMachine::On(session_event::Received& event) {
   v1::ServerMessage& message = event.message;
   if (const std::string wrong = WhyNotTaken(&message);
       !wrong.empty() && link_ != Link::kLeaving) {
-    return LoseLink(absl::StrCat("it sends ", wrong), /*try_next=*/true);
+    return LoseLink(
+        absl::StrCat("invalid message from the coordinator: ", wrong),
+        /*try_next=*/true);
   }
   if (link_ == Link::kLeaving) {
     if (message.has_goodbye()) return Exit(exit_status_);
@@ -93,15 +95,17 @@ void SessionMachine::On(session_event::Received& event) {
   if (link_ == Link::kUp && message.term() != term_ &&
       !(message.has_goodbye() && message.term() == 0)) {
     return Say(LogLevel::kWarning,
-               absl::StrCat("ignores a message of term ", message.term(),
-                            "; the term is ", term_));
+               absl::StrCat("ignoring a message from coordinator term ",
+                            message.term(), "; the current term is ", term_));
   }
   if (message.has_goodbye()) return OnGoodbye(message.run(), message.goodbye());
   if (link_ != Link::kUp) return;
   switch (message.kind_case()) {
     case v1::ServerMessage::kTask:
       if (registered_.config().has_gossip()) {  // its peer has the trainer
-        return Say(LogLevel::kWarning, "ignores a task in a gossip run");
+        return Say(
+            LogLevel::kWarning,
+            "ignoring a task from the coordinator: gossip runs have no tasks");
       }
       return OnTask(*message.mutable_task());
     case v1::ServerMessage::kGrantUpload:
@@ -116,8 +120,8 @@ void SessionMachine::On(session_event::Received& event) {
       return outbox_.Taken(message.reports_taken().round());
     default:
       return Say(LogLevel::kWarning,
-                 "ignores a message of a kind that it does not know; is the "
-                 "coordinator newer?");
+                 "ignoring a message of unknown type; the coordinator may be a "
+                 "newer version");
   }
 }
 
@@ -180,10 +184,10 @@ void SessionMachine::OnRegistered(v1::ServerMessage& message) {
   const std::string& server = options_.servers[server_];
   if (registered.protocol_version() != kProtocolVersion) {
     const std::string reason = absl::StrCat(
-        "the coordinator at ", server, " speaks protocol version ",
+        "the coordinator at ", server, " uses protocol version ",
         registered.protocol_version(), " (", registered.software(),
-        "), this client ", kProtocolVersion, " (", options_.hello.software(),
-        "); use programs of the same version");
+        "), but this client uses ", kProtocolVersion, " (",
+        options_.hello.software(), "); use the same Parley version on both");
     run_ = message.run();
     term_ = message.term();
     link_ = Link::kUp;
@@ -191,19 +195,22 @@ void SessionMachine::OnRegistered(v1::ServerMessage& message) {
   }
   if (message.run() == run_ && message.term() < term_) {
     const std::string deposed =
-        absl::StrCat("the coordinator at ", server, " is of term ",
-                     message.term(), ", but ", term_, " has begun already");
+        absl::StrCat("the coordinator at ", server, " is stale: it is in term ",
+                     message.term(), ", but this client has seen term ", term_);
     deposed_since_ = std::min(deposed_since_, now_);
     if (now_ < deposed_since_ + kDeposedTime) {
       return LoseLink(deposed, /*try_next=*/true);
     }
     Say(LogLevel::kWarning,
-        absl::StrCat(deposed, "; goes on with it, as no later one answers"));
+        absl::StrCat(
+            deposed,
+            "; using it anyway because no newer coordinator responds"));
   }
   if (peer_ >= PeerStage::kRunning && !SameTrainer(registered_, registered)) {
-    return LoseLink(absl::StrCat("the coordinator at ", server,
-                                 " has another run now: ", message.run()),
-                    /*try_next=*/true);
+    return LoseLink(
+        absl::StrCat("the coordinator at ", server,
+                     " is now serving a different run: ", message.run()),
+        /*try_next=*/true);
   }
   const bool other_run = message.run() != run_;
   const bool other_term = other_run || message.term() != term_;
@@ -230,13 +237,14 @@ void SessionMachine::OnRegistered(v1::ServerMessage& message) {
       absl::StrCat("joined run ", run_, " at ", server, " as ",
                    options_.hello.name(), ", term ", term_,
                    registered_.has_part()
-                       ? absl::StrCat(", part ", registered_.part(), " of ",
-                                      registered_.parts())
+                       ? absl::StrCat(", partition ", registered_.part(),
+                                      " of ", registered_.parts())
                        : ""));
   if (job_ &&
       (other_run || other_trainer || (other_term && !MayOutliveTerm()))) {
     Say(LogLevel::kInfo,
-        absl::StrCat("drops the ", JobText(), " of an earlier term"));
+        absl::StrCat("discarding the ", JobText(),
+                     ": the coordinator restarted or the run changed"));
     DropJob();
   } else if (job_ && other_term) {
     job_->wanted = false;
@@ -299,7 +307,7 @@ void SessionMachine::DoWhatIsDue() {
   RetryRuns();
   if ((link_ == Link::kDialing || link_ == Link::kWaiting) &&
       now_ >= link_deadline_) {
-    LoseLink(absl::StrCat("no answer within ", Text(kDialTimeout)),
+    LoseLink(absl::StrCat("no response within ", Text(kDialTimeout)),
              /*try_next=*/true);
   }
   if ((link_ == Link::kDialing || link_ == Link::kPausing) &&
@@ -308,20 +316,19 @@ void SessionMachine::DoWhatIsDue() {
     Say(LogLevel::kWarning,
         absl::StrCat("all rounds are done, but the coordinator is gone: ",
                      outbox_.kept(), " rounds could not be reported"));
-    return Exit(peer_averaged_
-                    ? absl::OkStatus()
-                    : absl::UnavailableError(
-                          "the run has no average of all its peers' models, as "
-                          "far as this peer knows"));
+    return Exit(peer_averaged_ ? absl::OkStatus()
+                               : absl::UnavailableError(
+                                     "this peer did not obtain the final "
+                                     "average of all peers' models"));
   }
   // A peer goes on without its rendezvous.
   if ((link_ == Link::kDialing || link_ == Link::kPausing) &&
       peer_ < PeerStage::kRunning && now_ - offline_since_ >= MaxOffline()) {
     return Exit(absl::UnavailableError(absl::StrCat(
-        "no coordinator at ", absl::StrJoin(options_.servers, ", "), " for ",
-        Text(MaxOffline()), ": ",
-        last_error_.empty() ? "no answer" : last_error_,
-        farewell_.empty() ? "" : "; before that ", farewell_)));
+        "could not reach a coordinator at ",
+        absl::StrJoin(options_.servers, ", "), " for ", Text(MaxOffline()),
+        ": ", last_error_.empty() ? "no response" : last_error_,
+        farewell_.empty() ? "" : "; last message: ", farewell_)));
   }
   if (link_ == Link::kPausing && now_ >= link_deadline_) Dial();
   if (link_ == Link::kLeaving && now_ >= link_deadline_) Exit(exit_status_);
@@ -370,7 +377,7 @@ void SessionMachine::ReportWaiting() {
   } else if (now_ >= next_report_) {
     next_report_ = now_ + options_.report_every;
     Say(LogLevel::kInfo,
-        absl::StrCat(WaitsFor(), ", for ", Text(now_ - waits_since_)));
+        absl::StrCat(WaitsFor(), " (", Text(now_ - waits_since_), " so far)"));
   }
 }
 
@@ -380,34 +387,35 @@ std::string SessionMachine::WaitsFor() const {
                         " has no task yet: ", notice_);
   }
   if (link_ != Link::kUp) {
-    return absl::StrCat("waits for the coordinator at ",
+    return absl::StrCat("waiting for the coordinator at ",
                         options_.servers[server_],
                         last_error_.empty() ? "" : ": ", last_error_);
   }
   if (!job_ || job_->stage == Stage::kFetched) {
-    if (trainer_state_ == TrainerState::kMaking) return "loads its data";
+    if (trainer_state_ == TrainerState::kMaking) return "loading data";
     if (IsPeer()) return PeerWaitsFor();
-    return absl::StrCat("waits for a task", notice_.empty() ? "" : ": ",
+    return absl::StrCat("waiting for a task", notice_.empty() ? "" : ": ",
                         notice_);
   }
   const std::string job = JobText();
   switch (job_->stage) {
     case Stage::kDownloading:
-      return absl::StrCat("downloads for the ", job);
+      return absl::StrCat("downloading the model for the ", job);
     case Stage::kWorking:
       return absl::StrCat(
-          "works on the ", job,
+          "working on the ", job,
           job_->fraction
-              ? absl::StrFormat(" (%.0f %% done)", 100 * *job_->fraction)
+              ? absl::StrFormat(", %.0f %% done", 100 * *job_->fraction)
               : "");
     case Stage::kAnswered:
-      return absl::StrCat("waits for the coordinator to ask for the ", job);
+      return absl::StrCat(
+          "waiting for the coordinator to request the result of the ", job);
     case Stage::kUploading:
-      return absl::StrCat("uploads the ", job);
+      return absl::StrCat("uploading the result of the ", job);
     case Stage::kUploaded:
-      return absl::StrCat("waits for the verdict on the ", job);
+      return absl::StrCat("waiting for the coordinator to accept the ", job);
     default:
-      return absl::StrCat("waits for the end of the ", job);
+      return absl::StrCat("waiting for the coordinator to complete the ", job);
   }
 }
 

@@ -54,7 +54,7 @@ void SessionMachine::On(const session_event::TransferEnded& event) {
       absl::StrCat(download ? "download" : "upload", " for the ", JobText(),
                    ": ", status.ToString());
   if (IsOver(status)) {
-    Say(LogLevel::kInfo, absl::StrCat(what, "; drops the task"));
+    Say(LogLevel::kInfo, absl::StrCat(what, "; abandoning the task"));
     return DropJob();
   }
   if (!download) job_->stage = Stage::kAnswered;
@@ -63,7 +63,7 @@ void SessionMachine::On(const session_event::TransferEnded& event) {
     const absl::Duration delay = Delay(job_->failures++, kMaxDelay);
     job_->retry_at = now_ + delay;
     return Say(LogLevel::kWarning,
-               absl::StrCat(what, "; tries again in ", Text(delay)));
+               absl::StrCat(what, "; retrying in ", Text(delay)));
   }
   if (download) return FailJob(what);
   Say(LogLevel::kWarning, what);  // the verdict follows
@@ -77,8 +77,9 @@ void SessionMachine::On(const session_event::TransferMoved& event) {
   } else if (now_ - transfer_progress_ >= StallTime()) {
     effects_.push_back(session_effect::StopTransfer{});
     On(session_event::TransferEnded{
-        transfer_, absl::DeadlineExceededError(absl::StrCat(
-                       "no chunk moved for ", Text(StallTime())))});
+        transfer_,
+        absl::DeadlineExceededError(absl::StrCat(
+            "the transfer made no progress for ", Text(StallTime())))});
   }
 }
 
@@ -114,7 +115,8 @@ void SessionMachine::OnTask(v1::Task& task) {
   const v1::TaskId& id = task.task();
   if (id.client() != options_.hello.name() || id.run() != run_ ||
       id.term() != term_) {
-    return Say(LogLevel::kWarning, "ignores a task that is not for it");
+    return Say(LogLevel::kWarning,
+               "ignoring a task that is meant for another client, run or term");
   }
   if (IsCurrent(id)) return Answer();
   if (TakeOver(task)) return;
@@ -126,8 +128,8 @@ void SessionMachine::OnTask(v1::Task& task) {
              .work = WorkOf(task)};
   const auto& kinds = options_.hello.kinds();
   if (std::find(kinds.begin(), kinds.end(), task.kind()) == kinds.end()) {
-    return FailJob(
-        absl::StrCat("this client does not know tasks of kind ", task.kind()));
+    return FailJob(absl::StrCat("this client does not support tasks of kind ",
+                                task.kind()));
   }
   job_->open = true;
   effects_.push_back(session_effect::OpenJob{job_->number, std::move(task)});
@@ -146,8 +148,8 @@ void SessionMachine::OnGrant(const v1::GrantUpload& grant) {
       return Answer();
     default:
       return Say(LogLevel::kWarning,
-                 absl::StrCat("ignores leave to upload before the ", JobText(),
-                              " is done"));
+                 absl::StrCat("ignoring an upload request: the ", JobText(),
+                              " is not done yet"));
   }
   StopTransfer();
   job_->stage = Stage::kUploading;
@@ -162,11 +164,12 @@ void SessionMachine::OnVerdict(const v1::Verdict& verdict) {
     return;
   }
   if (!verdict.accepted()) {
-    Say(LogLevel::kWarning, absl::StrCat("the coordinator refused the ",
+    Say(LogLevel::kWarning, absl::StrCat("the coordinator rejected the ",
                                          JobText(), ": ", verdict.reason()));
     FreeNumbers();
     job_->stage = Stage::kFailed;
-    job_->reason = absl::StrCat("refused before: ", verdict.reason());
+    job_->reason =
+        absl::StrCat("the result was already rejected: ", verdict.reason());
     job_->retry_at = absl::InfiniteFuture();
     return;
   }
@@ -179,7 +182,7 @@ void SessionMachine::OnTaskOver(const v1::TaskOver& over) {
   if (!IsCurrent(over.task())) return;
   if (!over.counted()) {
     Say(LogLevel::kInfo,
-        absl::StrCat("the ", JobText(), " does not count: ", over.reason()));
+        absl::StrCat("the ", JobText(), " was not used: ", over.reason()));
   }
   DropJob();
 }
@@ -203,8 +206,8 @@ bool SessionMachine::TakeOver(const v1::Task& task) {
                   job_->task.term() == task.task().term())) {
     return false;
   }
-  Say(LogLevel::kInfo, absl::StrCat("is asked for the ", JobText(),
-                                    " again, which it need not begin anew"));
+  Say(LogLevel::kInfo, absl::StrCat("the coordinator requested the ", JobText(),
+                                    " again; reusing the work already done"));
   StopTransfer();
   job_->task = task.task();
   job_->wanted = job_->by_upload = true;
@@ -268,7 +271,7 @@ void SessionMachine::FailJob(absl::string_view reason) {
   job_->retry_at = absl::InfiniteFuture();
   if (job_->unable) {
     Say(LogLevel::kInfo,
-        absl::StrCat("leaves out the ", JobText(), ": ", reason));
+        absl::StrCat("skipping the ", JobText(), ": ", reason));
   } else {
     Say(LogLevel::kWarning,
         absl::StrCat("the ", JobText(), " failed: ", reason));

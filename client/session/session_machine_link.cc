@@ -56,7 +56,7 @@ void SessionMachine::LoseLink(absl::string_view why, bool try_next) {
   if (told_failures_.size() >= kMostFailures) told_failures_.clear();
   if (!told_failures_.insert(text).second) return;
   Say(LogLevel::kWarning,
-      absl::StrCat(text, "; tries ", options_.servers[server_], " in ",
+      absl::StrCat(text, "; trying ", options_.servers[server_], " in ",
                    Text(delay)));
 }
 
@@ -105,7 +105,8 @@ void SessionMachine::Leave(absl::string_view reason, absl::Status status) {
   next_heartbeat_ = absl::InfiniteFuture();
   if (std::exchange(link_, Link::kLeaving) == Link::kDialing) {
     link_deadline_ = now_ + kJoinTimeout;
-    Say(LogLevel::kInfo, "takes leave once the coordinator has answered");
+    Say(LogLevel::kInfo,
+        "waiting for the coordinator to respond before leaving the run");
   } else {
     SendLeave(run_, term_);
   }

@@ -16,7 +16,8 @@ void SessionMachine::On(session_event::PeerListens& event) {
   }
   peer_ = PeerStage::kWaiting;
   hello_.set_peer_address(*event.address);
-  Say(LogLevel::kInfo, absl::StrCat("other peers find it at ", *event.address));
+  Say(LogLevel::kInfo,
+      absl::StrCat("other peers can reach this peer at ", *event.address));
   AnnouncePeer();
 }
 
@@ -44,8 +45,9 @@ void SessionMachine::OnMembership(v1::Membership& membership) {
     if (at_work) EndPeer();
     return Say(at_work ? LogLevel::kWarning : LogLevel::kInfo,
                absl::StrCat("membership epoch ", membership.epoch(),
-                            at_work ? " has dropped this peer, which" : "",
-                            " goes on without it; it waits to be let in"));
+                            at_work ? " has dropped this peer"
+                                    : " does not include this peer",
+                            "; waiting to be admitted"));
   }
   if (at_work && self->since() != peer_since_) EndPeer();
   if (peer_ == PeerStage::kDone) return;
@@ -74,9 +76,10 @@ void SessionMachine::StartPeerIfReady() {
   }
   peer_ = PeerStage::kRunning;
   Say(LogLevel::kInfo,
-      absl::StrCat(peer_since_ > 0 ? "joins " : "begins with ",
-                   membership_.member_size(), " peers, membership epoch ",
-                   membership_.epoch(), ", round ", membership_.first_round()));
+      absl::StrCat(
+          peer_since_ > 0 ? "joining gossip with " : "starting gossip with ",
+          membership_.member_size(), " peers, membership epoch ",
+          membership_.epoch(), ", round ", membership_.first_round()));
   effects_.push_back(session_effect::StartPeer{registered_, membership_});
 }
 
@@ -86,7 +89,7 @@ void SessionMachine::On(const session_event::LeaveRequested& event) {
   }
   peer_ = PeerStage::kLeaving;
   leave_reason_ = event.reason;
-  Say(LogLevel::kInfo, "hands over to the other peers, then leaves");
+  Say(LogLevel::kInfo, "handing over to the other peers before leaving");
   effects_.push_back(session_effect::LeavePeer{event.reason});
 }
 
@@ -94,9 +97,9 @@ void SessionMachine::On(session_event::PeerReported& event) {
   const int64_t dropped = outbox_.dropped();
   outbox_.Add(std::move(event.report));
   if (dropped == 0 && outbox_.dropped() > 0) {
-    Say(LogLevel::kWarning,
-        absl::StrCat("keeps the reports of ", PeerOutbox::kMaxReports,
-                     " rounds for the coordinator and drops older ones"));
+    Say(LogLevel::kWarning, absl::StrCat("more than ", PeerOutbox::kMaxReports,
+                                         " round reports are waiting for the "
+                                         "coordinator; dropping the oldest"));
   }
 }
 
@@ -108,16 +111,17 @@ void SessionMachine::On(session_event::PeerEnded& event) {
   if (!event.done.ok()) {
     const absl::Status status = event.done.status();
     if (peer_ == PeerStage::kLeaving && absl::IsCancelled(status)) {
-      Say(LogLevel::kInfo, "has left the other peers");
+      Say(LogLevel::kInfo, "left the gossip run");
       return Leave(leave_reason_, absl::OkStatus());
     }
-    return Leave(absl::StrCat("its peer ended: ", status.message()), status);
+    return Leave(absl::StrCat("gossip failed on this peer: ", status.message()),
+                 status);
   }
   peer_ = PeerStage::kDone;
   peer_done_at_ = now_;
   peer_averaged_ = event.done->averaged();
   outbox_.SetDone(*std::move(event.done));
-  Say(LogLevel::kInfo, "has done all rounds");
+  Say(LogLevel::kInfo, "completed all rounds");
 }
 
 void SessionMachine::TellOfRounds() {
@@ -129,15 +133,15 @@ void SessionMachine::TellOfRounds() {
 std::string SessionMachine::PeerWaitsFor() const {
   switch (peer_) {
     case PeerStage::kOpening:
-      return "opens a port for other peers";
+      return "opening a port for other peers";
     case PeerStage::kRunning:
-      return "takes part in the gossip";
+      return "training with the other peers";
     case PeerStage::kLeaving:
-      return "hands over to the other peers";
+      return "handing over to the other peers";
     case PeerStage::kDone:
-      return "has done all rounds and waits for the others";
+      return "completed all rounds; waiting for the other peers";
     default:
-      return absl::StrCat("waits for the other peers",
+      return absl::StrCat("waiting for the other peers",
                           notice_.empty() ? "" : ": ", notice_);
   }
 }

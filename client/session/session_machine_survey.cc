@@ -8,7 +8,9 @@ namespace parley {
 
 void SessionMachine::OnSurvey(const std::string& run, v1::Survey& survey) {
   v1::Notice notice;
-  notice.set_text(absl::StrCat("run ", run, " asks about its clients' data"));
+  notice.set_text(absl::StrCat(
+      "run ", run,
+      " is collecting column names and statistics from its clients"));
   OnNotice(notice);
   if (link_ != Link::kWaiting) return;
   // After a broken link it may ask again.

@@ -115,15 +115,16 @@ absl::StatusOr<ParameterSpec> ReadSpec(const v1::Registered& registered,
     return absl::FailedPreconditionError(absl::StrCat(
         "the coordinator's model ", Printable(spec->ToString()),
         " has the hash ", absl::Hex(spec->Hash(), absl::kZeroPad16),
-        " here and ", absl::Hex(registered.spec_hash(), absl::kZeroPad16),
-        " there; use programs of the same version"));
+        " on this client but ",
+        absl::Hex(registered.spec_hash(), absl::kZeroPad16),
+        " on the coordinator; use the same Parley version on both"));
   }
   const int64_t size = static_cast<int64_t>(SizeOf(spec->dtype()));
   if (spec->elements() > max_bytes / size) {
     return absl::FailedPreconditionError(absl::StrCat(
-        "the run's model takes ", spec->elements() * size,
-        " bytes, this client takes at most ", max_bytes,
-        ": raise --max-model-bytes where there is memory for several copies"));
+        "the run's model needs ", spec->elements() * size,
+        " bytes, but this client's limit is ", max_bytes,
+        "; raise --max-model-bytes if there is memory for several copies"));
   }
   return spec;
 }
@@ -136,15 +137,17 @@ std::optional<std::pair<LogLevel, std::string>> LocalTensorsNote(
   if (tensors.path().empty()) {
     return std::pair(
         LogLevel::kWarning,
-        absl::StrCat("this client's LOCAL tensors (", local,
-                     " numbers) end with it: give --state to keep them"));
+        absl::StrCat(
+            "this client's LOCAL tensors (", local,
+            " values) will be lost when it exits; use --state to keep them"));
   }
   const std::string from =
       tensors.round() == 0
-          ? ", from zeros on"
-          : absl::StrCat(", as round ", tensors.round(), " left them");
-  return std::pair(LogLevel::kInfo, absl::StrCat("keeps its LOCAL tensors in ",
-                                                 tensors.path(), from));
+          ? ", starting from zeros"
+          : absl::StrCat(", resuming from round ", tensors.round());
+  return std::pair(LogLevel::kInfo,
+                   absl::StrCat("keeping this client's LOCAL tensors in ",
+                                tensors.path(), from));
 }
 
 }  // namespace parley

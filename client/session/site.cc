@@ -58,9 +58,9 @@ std::vector<Problem> CheckSite(const v1::Site& site) {
   }
   const auto at_least_1 = [&](const char* field, bool given, int64_t value) {
     if (!given || value >= 1) return;
-    complaints.Value(field, absl::StrCat("is ", value,
-                                         ": must be >= 1; leave it out for no "
-                                         "limit"));
+    complaints.Value(
+        field,
+        absl::StrCat("is ", value, ": must be >= 1; omit it for no limit"));
   };
   at_least_1("max_parameters", site.has_max_parameters(),
              site.max_parameters());
@@ -73,7 +73,7 @@ std::vector<Problem> CheckSite(const v1::Site& site) {
   if (site.has_max_task_minutes() && !(minutes > 0 && std::isfinite(minutes))) {
     complaints.Value("max_task_minutes",
                      absl::StrCat("is ", FormatNumber(minutes),
-                                  ": must be > 0; leave it out for no limit"));
+                                  ": must be > 0; omit it for no limit"));
   }
   return problems;
 }
@@ -111,7 +111,7 @@ class TimeLimit {
   absl::Status Check() const {
     if (!passed_) return absl::OkStatus();
     return OverLimit(
-        "the task was ended, as it takes too long", "max_task_minutes",
+        "the task was stopped because it took too long", "max_task_minutes",
         absl::StrCat(FormatNumber(site_.max_task_minutes()), " minutes"));
   }
 

@@ -1,5 +1,4 @@
-// What a site lets runs do with its machine (site.proto), and holding them to
-// it.
+// Enforces a site's limits on runs (site.proto).
 #ifndef PARLEY_CLIENT_SESSION_SITE_H_
 #define PARLEY_CLIENT_SESSION_SITE_H_
 
@@ -19,30 +18,29 @@
 
 namespace parley {
 
-// InvalidArgument: all that is wrong with the file, one a line, by line.
-// NotFound and others: it cannot be read.
+// Returns InvalidArgument with one line per problem in the file, in line order,
+// or a file system error if it cannot be read.
 absl::StatusOr<v1::Site> LoadSite(const std::string& path);
 
-// FailedPrecondition, here and below: which limit of the site does not go with
-// it, in words for people of the run.
+// The Allows functions return FailedPrecondition if a limit is exceeded. The
+// message names the limit and is meant for the run's operators.
 absl::Status AllowsModel(const v1::Site& site, const v1::Model& model);
-// All that a run tells before there is a trainer; `spec` is its model's.
+// Checks all that is known before a trainer exists. `spec` is the model's.
 absl::Status AllowsRun(const v1::Site& site, const v1::RunConfig& config,
                        const ParameterSpec& spec);
-// The run as its questions about the site's data are to be answered.
+// Returns `config` with the site's limits on surveys applied.
 v1::RunConfig AsAsked(const v1::Site& site, v1::RunConfig config);
-// Of a round; 0: not known.
+// `local_steps` is per round, or 0 if unknown.
 absl::Status AllowsSteps(const v1::Site& site, int64_t local_steps);
-// Whether it is one of these, or of those that WorkWithin returns.
+// True for limit errors from the Allows functions and from WorkWithin.
 bool IsOverLimit(const absl::Status& status);
 
-// TaskJob::Work within the site's limits, at the longest for as long as they
-// say.
+// Runs TaskJob::Work within the site's limits, including its time limit.
 absl::StatusOr<v1::UpdateReady> WorkWithin(const v1::Site& site, Clock* clock,
                                            TaskJob& job, Workbench& bench);
 
-// The same for a peer of a gossip run, whose tasks nobody cancels: trains as
-// `trainer` does. Borrows the clock.
+// Wraps `trainer` to apply the limits on a gossip peer, which has no tasks to
+// cancel. Borrows the clock.
 std::unique_ptr<Trainer> TrainWithin(v1::Site site, Clock* clock,
                                      std::unique_ptr<Trainer> trainer);
 

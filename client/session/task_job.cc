@@ -43,7 +43,9 @@ absl::StatusOr<ParameterSink*> TaskJob::Sink(const ParameterSpec& spec) {
 }
 
 absl::Status TaskJob::TakeChunks(const ParameterSpec& spec) {
-  if (chunks_.empty()) return absl::NotFoundError("no chunks with the task");
+  if (chunks_.empty()) {
+    return absl::NotFoundError("the task carries no inline data");
+  }
   InlineChunks chunks;
   chunks.Swap(&chunks_);
   PARLEY_ASSIGN_OR_RETURN(ParameterSink* const sink, Sink(spec));
@@ -62,7 +64,7 @@ SharedChunks TaskJob::ChunksFor(const v1::UpdateReady& announcement) {
 }
 
 absl::StatusOr<v1::UpdateReady> TaskJob::Work(Workbench& bench) {
-  if (cancelled_) return absl::CancelledError("wanted no more");
+  if (cancelled_) return absl::CancelledError("the task was cancelled");
   TaskInput input{task_, received_, ForTrainer(), bench, *spares_};
   absl::StatusOr<TaskOutput> output = handler_(input);
   for (ParameterVector& values : std::exchange(received_, {})) {

@@ -96,7 +96,7 @@ TEST_F(BulkTest, DownloadsWhatNeedsEncoding) {
 
 TEST_F(BulkTest, DownloadErrorReachesTheClient) {
   EXPECT_THAT(Download(uint64_t{1} << 40, sink_.get()),
-              StatusIs(StatusCode::kInvalidArgument, "cannot go on at byte"));
+              StatusIs(StatusCode::kInvalidArgument, "cannot resume"));
 }
 
 TEST_F(BulkTest, UploadsByteExactAndFromAnOffset) {
@@ -157,12 +157,12 @@ TEST_F(BulkTest, RefusesGarbageAndWrongUse) {
   const std::string without_header = first.SerializeAsString();
 
   refused({}, "without a chunk");
-  refused({"\xff\xff\xff garbage"}, "no Chunk");
-  refused({with_header, "garbage"}, "no Chunk");
+  refused({"\xff\xff\xff garbage"}, "invalid Chunk");
+  refused({with_header, "garbage"}, "invalid Chunk");
   refused({without_header}, "has a header");
   refused({header_only, header_only}, "only the first");
   refused({header_only, v1::Chunk().SerializeAsString()}, "");
-  refused({with_header}, "ended at byte");
+  refused({with_header}, "ended early, at byte");
   first.set_data(std::string(kMaxChunkBytes + 8, '\0'));
   refused({first.SerializeAsString()}, "more than 4194304");
   first.set_data(std::string(kMaxChunkBytes + (1 << 20), '\0'));

@@ -327,7 +327,7 @@ TEST(SessionMessageCodecTest, RefusesGarbage) {
   grpc::ByteBuffer buffer = Scatter("\xff\xff\xff garbage", &rng);
   v1::ClientMessage message;
   EXPECT_THAT(DecodeSessionMessage(&buffer, &message),
-              StatusIs(StatusCode::kInvalidArgument, "no ClientMessage"));
+              StatusIs(StatusCode::kInvalidArgument, "as a ClientMessage"));
   buffer.Clear();
   v1::ServerMessage other;
   EXPECT_OK(DecodeSessionMessage(&buffer, &other));  // of no bytes: empty

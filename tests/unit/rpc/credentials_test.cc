@@ -88,19 +88,19 @@ TEST_F(CredentialsTest, SaysWhatIsWrong) {
   const auto invalid = [](const char* text) {
     return StatusIs(StatusCode::kInvalidArgument, text);
   };
-  EXPECT_THAT(Server({"", one.cert, two.key}), invalid("is not the key of"));
+  EXPECT_THAT(Server({"", one.cert, two.key}), invalid("key does not match"));
   EXPECT_THAT(Server({"", one.cert, ""}), invalid("--tls-key is missing"));
   EXPECT_THAT(Server({ca, "", ""}), invalid("--tls-cert is missing"));
   EXPECT_THAT(Server({"", one.cert, "/no/such.key"}),
               invalid("/no/such.key: cannot be read: No such file"));
-  EXPECT_THAT(Server({"", one.key, one.key}), invalid("no certificate in PEM"));
+  EXPECT_THAT(Server({"", one.key, one.key}), invalid("no PEM certificate"));
   EXPECT_THAT(Server({"", one.cert, one.cert}), invalid("no private key"));
   EXPECT_THAT(Server({Write("empty.pem", ""), one.cert, one.key}),
               invalid("empty.pem: cannot be read"));
   EXPECT_THAT(Client({"", one.cert, one.key}), invalid("--tls-ca is missing"));
-  EXPECT_THAT(Client({ca, one.cert, two.key}), invalid("is not the key of"));
+  EXPECT_THAT(Client({ca, one.cert, two.key}), invalid("key does not match"));
   EXPECT_THAT(Client({Write("junk.pem", "junk"), "", ""}),
-              invalid("junk.pem: holds no certificate"));
+              invalid("junk.pem: no PEM certificate"));
   EXPECT_THAT(Client({}), StatusIs(StatusCode::kFailedPrecondition, "--tls"));
 }
 

@@ -111,13 +111,13 @@ TEST_F(DirectPeerTest, WhatIsHeldBackIsBounded) {
   BeginDirectly(2);
   for (int i = 0; i < 9; ++i) stream_->Write(Hello(std::string(500'000, 'x')));
   EXPECT_THAT(peer_.hears->AwaitClosed(),
-              StatusIs(StatusCode::kResourceExhausted, "too much waits"));
+              StatusIs(StatusCode::kResourceExhausted, "too many messages"));
 }
 
 TEST_F(DirectPeerTest, TheLinkEndsWithItsDirectConnection) {
   ASSERT_TRUE(DirectByHand(ticket_).Opens());
   EXPECT_THAT(peer_.hears->AwaitClosed(),
-              StatusIs(StatusCode::kUnavailable, "direct connection broke"));
+              StatusIs(StatusCode::kUnavailable, "direct connection was lost"));
 }
 
 TEST_F(DirectPeerTest, APayloadNeedsTheConnectionThatItNames) {

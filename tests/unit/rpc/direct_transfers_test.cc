@@ -233,7 +233,8 @@ TEST_P(DirectTest, AVerdictThatOvertakesTheEndCostsNoConnection) {
   if (GetParam()) return;  // the rest takes seconds
   // But an end that never comes does.
   CancelAnUploadThatIsSent();
-  EXPECT_THAT(Download(1), StatusIs(StatusCode::kUnavailable, "not answered"));
+  EXPECT_THAT(Download(1),
+              StatusIs(StatusCode::kUnavailable, "did not acknowledge"));
   EXPECT_OK(Download(1));
 }
 
@@ -244,7 +245,7 @@ TEST_P(DirectTest, ATransferEndsWithItsServer) {
   const auto transfer = client_->Upload({}, &source, done.callback());
   AwaitPayloadEnds(2);
   server_.reset();
-  EXPECT_THAT(done.Await(), StatusIs(StatusCode::kUnavailable, "broke"));
+  EXPECT_THAT(done.Await(), StatusIs(StatusCode::kUnavailable, "was lost"));
 }
 
 TEST_P(DirectTest, WhatStallsIsBrokenOff) {

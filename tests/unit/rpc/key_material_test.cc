@@ -76,7 +76,7 @@ TEST(KeyMaterialTest, OneThatIsNotValidNowMayBeLater) {
   files.WritePair(authority.Make("localhost",
                                  {now - absl::Hours(2), now - absl::Hours(1)}));
   EXPECT_THAT(LoadKeys(files.tls()).status(),
-              StatusIs(StatusCode::kUnavailable, "has expired, on "));
+              StatusIs(StatusCode::kUnavailable, "has expired (valid until "));
   files.WritePair(authority.Make("localhost",
                                  {now + absl::Hours(1), now + absl::Hours(2)}));
   EXPECT_THAT(LoadKeys(files.tls()).status(),
@@ -146,7 +146,7 @@ TEST(TrustStoreTest, CachedVerdictEndsWithAuthority) {
   EXPECT_OK(trust.Verify(chain, TlsRole::kServer, now));
   EXPECT_THAT(trust.Verify(chain, TlsRole::kServer, now + absl::Hours(2)),
               StatusIs(StatusCode::kUnauthenticated,
-                       "its authority's certificate has expired"));
+                       "authority's certificate has expired"));
 }
 
 // Signed by itself, for an address that stands there as a host's name.
@@ -195,14 +195,14 @@ TEST(CertificateCheckTest, SaysWhatIsWrong) {
   };
   using testing::HasSubstr;
   EXPECT_THAT(why(good, "b.example"),
-              HasSubstr("is for a.example, and not for b.example"));
+              HasSubstr("is for a.example, not for b.example"));
   EXPECT_THAT(why(good, "192.0.2.1"), HasSubstr("not for 192.0.2.1"));
   EXPECT_THAT(why(other.Make("a.example"), "a.example"),
-              HasSubstr("does not descend from those in --tls-ca"));
+              HasSubstr("not signed by an authority in --tls-ca"));
   EXPECT_THAT(
       why(ours.Make("a.example", {now - absl::Hours(2), now - absl::Hours(1)}),
           "a.example"),
-      HasSubstr("has expired, on "));
+      HasSubstr("has expired (valid until "));
   EXPECT_THAT(
       why(ours.Make("a.example", {now + absl::Hours(1), now + absl::Hours(2)}),
           "a.example"),
@@ -210,7 +210,7 @@ TEST(CertificateCheckTest, SaysWhatIsWrong) {
   EXPECT_THAT(why(ours.Make("a.example", TestAuthority::Around(absl::Hours(1)),
                             "viewer"),
                   "a.example"),
-              HasSubstr("not a server's"));
+              HasSubstr("not valid for a server"));
   EXPECT_THAT(why(revoked, "a.example"), HasSubstr("was revoked on "));
   // OpenSSL would take no name for any.
   EXPECT_THAT(MakeChannelCredentials(":1", {{files.tls().ca, "", ""}}).status(),

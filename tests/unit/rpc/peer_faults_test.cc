@@ -42,7 +42,7 @@ TEST_F(PeerTest, APayloadThatNobodyWaitsFor) {
   auto [a, b] = Connect();
   a.link->SendPayload(Begin(1), std::make_shared<NoiseSource>(5 << 20));
   EXPECT_THAT(b.hears->AwaitPayload(0),
-              StatusIs(StatusCode::kFailedPrecondition, "nobody waits"));
+              StatusIs(StatusCode::kFailedPrecondition, "unexpected payload"));
   b.hears->AwaitMessages(3);
   EXPECT_EQ(b.hears->payloads(), 1);
 }
@@ -71,7 +71,7 @@ TEST_F(PeerTest, ARefusedPeerHearsWhy) {
   a.link->Send(Hello("a"));
   EXPECT_EQ(a.hears->AwaitMessages(1)[0].goodbye().reason(), "not you");
   EXPECT_THAT(a.hears->AwaitClosed(),
-              StatusIs(StatusCode::kUnavailable, "hung up"));
+              StatusIs(StatusCode::kUnavailable, "closed the connection"));
 }
 
 TEST_F(PeerTest, NobodyThere) {
@@ -157,14 +157,14 @@ TEST_F(PeerTest, GarbageAndProtocolErrorsAreToldAndEndTheLink) {
   *headed.mutable_chunk() = chunk.chunk();
   headed.mutable_chunk()->mutable_header()->set_token("x");
   const std::pair<std::vector<std::string>, std::string> kCases[] = {
-      {{"no protobuf at all"}, "no PeerMessage"},
-      {{std::string(kMaxPeerControlBytes + 1, '\0')}, "no PeerMessage"},
-      {{chunk.SerializeAsString()}, "chunk of no payload"},
-      {{end.SerializeAsString()}, "end of no payload"},
+      {{"no protobuf at all"}, "invalid PeerMessage"},
+      {{std::string(kMaxPeerControlBytes + 1, '\0')}, "invalid PeerMessage"},
+      {{chunk.SerializeAsString()}, "chunk outside a payload"},
+      {{end.SerializeAsString()}, "end-of-payload"},
       {{Begin(1).SerializeAsString(), Begin(2).SerializeAsString()},
-       "within another"},
+       "before the previous one ended"},
       {{Begin(1).SerializeAsString(), headed.SerializeAsString()},
-       "no PeerMessage"},
+       "invalid PeerMessage"},
   };
   for (const auto& [messages, reason] : kCases) {
     Stranger stranger(address_);
@@ -275,7 +275,7 @@ TEST_F(PeerTest, APeerThatCancels) {
   ASSERT_TRUE(stranger->Write(Begin(1)));
   stranger->Cancel();
   EXPECT_THAT(peer.hears->AwaitClosed(),
-              StatusIs(StatusCode::kUnavailable, "hung up"));
+              StatusIs(StatusCode::kUnavailable, "closed the connection"));
 }
 
 TEST_F(PeerTest, HangingUpAtAnyTime) {

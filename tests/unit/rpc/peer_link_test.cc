@@ -82,7 +82,7 @@ TEST_F(PeerTest, ASecondPayloadWaitsForTheEndOfTheFirst) {
   a.link->SendPayload(Begin(2), std::make_shared<NoiseSource>(3 << 20));
   EXPECT_OK(b.hears->AwaitPayload(0));
   EXPECT_THAT(b.hears->AwaitPayload(1),
-              StatusIs(StatusCode::kFailedPrecondition, "nobody waits"));
+              StatusIs(StatusCode::kFailedPrecondition, "unexpected payload"));
   const auto messages = b.hears->AwaitMessages(5);
   EXPECT_TRUE(messages[2].has_end());
   EXPECT_EQ(messages[3].begin().step().round(), 2);
@@ -119,14 +119,14 @@ TEST_F(PeerTest, HangingUpDeliversWhatWasSent) {
   a.link.reset();
   EXPECT_EQ(b.hears->AwaitMessages(101).back().ready().step().round(), 99);
   EXPECT_THAT(b.hears->AwaitClosed(),
-              StatusIs(StatusCode::kUnavailable, "hung up"));
+              StatusIs(StatusCode::kUnavailable, "closed the connection"));
   // The other way round.
   auto [c, d] = Connect();
   for (int i = 0; i < 100; ++i) d.link->Send(Ready(i));
   d.link.reset();
   EXPECT_EQ(c.hears->AwaitMessages(101).back().ready().step().round(), 99);
   EXPECT_THAT(c.hears->AwaitClosed(),
-              StatusIs(StatusCode::kUnavailable, "hung up"));
+              StatusIs(StatusCode::kUnavailable, "closed the connection"));
 }
 
 // What stubs that protoc made read and write is what a link writes and reads.

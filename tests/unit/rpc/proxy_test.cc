@@ -83,11 +83,11 @@ TEST(ProxyTest, Exceptions) {
 TEST(ProxyTest, HintsSayWhichVariableToSet) {
   const Variables variables{{"http_proxy", kProxy}, {"no_proxy", "b.org"}};
   EXPECT_EQ(ProxyHint("a.example:80"),
-            "; http_proxy has a proxy stand between: add a.example to no_proxy "
-            "to go without it");
+            "; the connection uses the proxy in http_proxy; add a.example to "
+            "no_proxy to bypass it");
   EXPECT_EQ(ProxyHint("10.1.2.3:80"),
-            "; dialled without the proxy of http_proxy, as it is nearby: "
-            "grpc_proxy would name one for it, too");
+            "; the proxy in http_proxy is not used for local-network "
+            "addresses; set grpc_proxy to force a proxy");
   EXPECT_EQ(ProxyHint("b.org:80"), "");
   EXPECT_EQ(ProxyHint("localhost:80"), "");
 }

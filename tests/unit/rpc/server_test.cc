@@ -30,7 +30,7 @@ TEST(ServerTest, SaysThatThePortIsInUse) {
   const std::string address = absl::StrCat("127.0.0.1:", first->port());
   EXPECT_THAT(RpcServer::Start({address}, &coordinator, &coordinator),
               StatusIs(StatusCode::kUnavailable,
-                       absl::StrCat("cannot listen at ", address,
+                       absl::StrCat("cannot listen on ", address,
                                     ": Address already in use")));
 }
 
@@ -62,8 +62,9 @@ TEST(ServerTest, AUnixSocketIsLimitedReplacedAndRemoved) {
   ASSERT_OK_AND_ASSIGN(auto server,
                        RpcServer::Start(options, &coordinator, &coordinator));
   EXPECT_EQ(server->port(), 0);
-  EXPECT_THAT(RpcServer::Start(options, &coordinator, &coordinator),
-              StatusIs(StatusCode::kUnavailable, "another server listens"));
+  EXPECT_THAT(
+      RpcServer::Start(options, &coordinator, &coordinator),
+      StatusIs(StatusCode::kUnavailable, "another server is listening"));
   std::vector<int> flood;
   do {
     flood.push_back(Connect(path));
@@ -91,7 +92,7 @@ TEST(ServerTest, AUnixSocketIsLimitedReplacedAndRemoved) {
 
   WriteAll(path, "mine");
   EXPECT_THAT(RpcServer::Start(options, &coordinator, &coordinator),
-              StatusIs(StatusCode::kUnavailable, "no socket is there"));
+              StatusIs(StatusCode::kUnavailable, "is not a socket"));
   EXPECT_EQ(ReadAll(path), "mine");
   options.address = "unix:/nowhere/socket";
   EXPECT_THAT(RpcServer::Start(options, &coordinator, &coordinator),
@@ -113,7 +114,7 @@ TEST(ServerTest, SaysWhatIsWrongWithAnAddress) {
               StatusIs(StatusCode::kUnavailable, "HOST:PORT"));
   options.address = "127.0.0.1:65536";
   EXPECT_THAT(RpcServer::Start(options, &coordinator, &coordinator),
-              StatusIs(StatusCode::kUnavailable, "a port is 0 to 65535"));
+              StatusIs(StatusCode::kUnavailable, "0 to 65535"));
 }
 
 TEST(ServerTest, RefusesInsecureBeyondLoopback) {

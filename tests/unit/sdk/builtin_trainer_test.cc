@@ -234,12 +234,12 @@ TYPED_TEST(BuiltinTrainerTest, SaysWhatIsWrong) {
   auto trainer = Make(Options<T>());
   ParameterVector w(DTypeOf<T>(), kFeatures + 1);
   EXPECT_THAT(trainer->Evaluate(Task(), w),
-              StatusIs(absl::StatusCode::kUnimplemented, "holds no rows out"));
+              StatusIs(absl::StatusCode::kUnimplemented, "no held-out rows"));
 
   TrainTask task = Task();
   task.values["step_size"] = -1;
   EXPECT_THAT(trainer->Train(task, w),
-              StatusIs(absl::StatusCode::kInvalidArgument, "step size is -1"));
+              StatusIs(absl::StatusCode::kInvalidArgument, "> 0, got -1"));
   task.values["step_size"] = 1e200;
   EXPECT_THAT(trainer->Train(task, w),
               StatusIs(absl::StatusCode::kInternal, "training diverged"));
@@ -262,7 +262,7 @@ TYPED_TEST(BuiltinTrainerTest, SaysWhatIsWrong) {
   narrow.model = *MakeModel<T>(model);
   EXPECT_THAT(MakeBuiltinTrainer(std::move(narrow)),
               StatusIs(absl::StatusCode::kInvalidArgument,
-                       "3 features, the run's model 4"));
+                       "3 features, but the run's model expects 4"));
 }
 
 // Indices that would lead outside the table.
@@ -284,10 +284,12 @@ TYPED_TEST(BuiltinTrainerTest, RefusesRowsThatAreNoSymbols) {
   EXPECT_OK(MakeBuiltinTrainer(options));
   symbols.dense[1] = 4;
   options.held_out = Dataset<T>(symbols);
-  EXPECT_THAT(MakeBuiltinTrainer(options),
-              StatusIs(absl::StatusCode::kInvalidArgument,
-                       "this client's data does not fit: feature 2 of a row is "
-                       "4: embedding_mlp takes symbols"));
+  EXPECT_THAT(
+      MakeBuiltinTrainer(options),
+      StatusIs(
+          absl::StatusCode::kInvalidArgument,
+          "this client's data does not fit the model: feature 2 of a row is "
+          "4: embedding_mlp takes symbols"));
 }
 
 // A logistic model without a bias, over the given rows.

@@ -30,14 +30,16 @@ TEST(MessageCheckTest, AMembershipIsWhole) {
   const std::pair<const char*, std::function<void(v1::Membership&)>> kWrong[] =
       {{"gaps", [](auto& m) { m.mutable_member(0)->set_index(7); }},
        {"gaps", [](auto& m) { m.mutable_member(1)->set_index(0); }},
-       {"below 0", [](auto& m) { m.set_epoch(-1); }},
-       {"below 0", [](auto& m) { m.set_last_round(-1); }},
-       {"there twice", [](auto& m) { m.mutable_member(1)->set_name("ann"); }},
-       {"is none", [](auto& m) { m.mutable_member(1)->set_name("../bob"); }},
+       {"negative", [](auto& m) { m.set_epoch(-1); }},
+       {"negative", [](auto& m) { m.set_last_round(-1); }},
+       {"duplicate name",
+        [](auto& m) { m.mutable_member(1)->set_name("ann"); }},
+       {"invalid or duplicate name",
+        [](auto& m) { m.mutable_member(1)->set_name("../bob"); }},
        {"address",
         [](auto& m) { m.mutable_member(1)->set_address("unix:/x"); }},
        {"address", [](auto& m) { m.mutable_member(1)->set_address("a b:1"); }},
-       {"at most 16384", [](auto& m) {
+       {"maximum is 16384", [](auto& m) {
           while (m.member_size() <= 16384) m.add_member();
         }}};
   for (const auto& [why, change] : kWrong) {
@@ -54,7 +56,7 @@ TEST(MessageCheckTest, ARunsNameMayBeAFiles) {
     survey.mutable_survey()->mutable_config()->set_name(name);
     other.set_run(name);
     for (v1::ServerMessage* const message : {&registered, &survey, &other}) {
-      EXPECT_THAT(WhyNotTaken(message), HasSubstr("a run's name"));
+      EXPECT_THAT(WhyNotTaken(message), HasSubstr("invalid run name"));
     }
   }
 }

@@ -109,8 +109,8 @@ TEST_F(ModelFileTest, DamageIsFoundAndMendedOnce) {
   EXPECT_EQ(sender_.offsets, (std::vector<uint64_t>{50, 0}));
 
   config_.mutable_model()->mutable_exported()->set_hash(std::string(32, '0'));
-  EXPECT_THAT(Fetch(), StatusIs(absl::StatusCode::kDataLoss,
-                                "not the run's model file"));
+  EXPECT_THAT(Fetch(),
+              StatusIs(absl::StatusCode::kDataLoss, "does not match the hash"));
 }
 
 TEST_F(ModelFileTest, OldFilesMakeRoom) {
@@ -133,7 +133,7 @@ TEST_F(ModelFileTest, OldFilesMakeRoom) {
   std::filesystem::remove(models + config_.model().exported().hash() + ".onnx");
   WriteBytes(models + "new.onnx", std::string(50, 'm'));
   EXPECT_THAT(Fetch(), StatusIs(absl::StatusCode::kFailedPrecondition,
-                                "too many models of the last hour"));
+                                "used in the last hour"));
 }
 
 TEST_F(ModelFileTest, WithoutAFolderToKeepItTheFileGoesWithItsUser) {
@@ -164,13 +164,12 @@ TEST_F(ModelFileTest, WhatIsTooLargeOrNoHashIsRefusedAtOnce) {
 TEST_F(ModelFileTest, AClientThatEndsWaitsForNobody) {
   sender_.pieces_left = 0;
   most_asked_ = 0;
-  EXPECT_THAT(Fetch(),
-              StatusIs(absl::StatusCode::kCancelled, "the client ends"));
+  EXPECT_THAT(Fetch(), StatusIs(absl::StatusCode::kCancelled, "shutting down"));
 }
 
 TEST_F(ModelFileTest, MoreThanWasSaidIsNotTaken) {
   config_.mutable_model()->mutable_exported()->set_bytes(85);
-  EXPECT_THAT(Fetch(), StatusIs(absl::StatusCode::kDataLoss, "more than"));
+  EXPECT_THAT(Fetch(), StatusIs(absl::StatusCode::kDataLoss, "larger than"));
 }
 
 }  // namespace

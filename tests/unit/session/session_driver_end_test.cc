@@ -80,7 +80,7 @@ TEST_F(SessionDriverTest, WrongSpecHashEndsIt) {
   EXPECT_EQ(trainers_made_, 0);
   ASSERT_TRUE(done_.has_value());
   EXPECT_THAT(*done_, StatusIs(absl::StatusCode::kFailedPrecondition,
-                               "0000000000000001 there"));
+                               "0000000000000001 on the coordinator"));
 }
 
 TEST_F(SessionDriverTest, TooLargeAModelEndsItBeforeItIsAllocated) {
@@ -93,8 +93,8 @@ TEST_F(SessionDriverTest, TooLargeAModelEndsItBeforeItIsAllocated) {
   EXPECT_EQ(trainers_made_, 0);
   ASSERT_TRUE(done_.has_value());
   EXPECT_THAT(*done_, StatusIs(absl::StatusCode::kFailedPrecondition,
-                               "takes 4398046511104 bytes, this client takes "
-                               "at most 1000: raise --max-model-bytes"));
+                               "4398046511104 bytes, but this client's limit "
+                               "is 1000; raise --max-model-bytes"));
 }
 
 TEST_F(SessionDriverTest, TheLargestModelAllowedIsTaken) {
@@ -128,7 +128,7 @@ TEST_F(SessionDriverTest, ADownloadThatStallsIsGoneOnWith) {
   Advance(absl::Seconds(5));
   EXPECT_EQ(transport_.bulk->download.offset(), 0);
   Advance(absl::Seconds(5));
-  EXPECT_THAT(log_, HasSubstr("no chunk moved for 6.0 s; tries again"));
+  EXPECT_THAT(log_, HasSubstr("no progress for 6.0 s; retrying"));
   ASSERT_TRUE(transport_.bulk.has_value());
   EXPECT_EQ(transport_.bulk->download.offset(), 2 * kChunkBytes);
   Serve(model);
@@ -160,7 +160,7 @@ TEST_F(SessionDriverTest, StopWaitsForTheTrainerOnly) {
 TEST_F(SessionDriverTest, SaysWhatItWaitsFor) {
   Start();
   Advance(absl::Seconds(11));
-  EXPECT_THAT(log_, HasSubstr("waits for the coordinator at a:1, for 10.0 s"));
+  EXPECT_THAT(log_, HasSubstr("waiting for the coordinator at a:1 (10.0 s"));
 }
 
 }  // namespace

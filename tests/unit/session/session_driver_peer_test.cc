@@ -221,7 +221,7 @@ TEST_F(SessionOfAPeerTest, WithoutAPeersHostItSaysThatItCannot) {
   Advance(absl::Seconds(1));
   ASSERT_TRUE(done_);
   EXPECT_THAT(*done_, StatusIs(absl::StatusCode::kFailedPrecondition,
-                               "which this client cannot do"));
+                               "does not support gossip"));
 }
 
 }  // namespace

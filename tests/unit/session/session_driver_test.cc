@@ -163,7 +163,8 @@ TEST_F(SessionDriverTest, LocalTensorsOutliveItsProcess) {
   process({1, 2});  // is asked again
   process({4});     // had died after the result was whole
   EXPECT_THAT(seen, ElementsAre(0, 0, 1, 12));
-  EXPECT_THAT(log_, HasSubstr("/local-ann-000000000000002a, as round 2 left"));
+  EXPECT_THAT(log_,
+              HasSubstr("/local-ann-000000000000002a, resuming from round 2"));
 
   WriteAll(LocalTensorsPath(state_folder_, "ann", 42), "PRLYLOC2");
   done_.reset();
@@ -184,7 +185,7 @@ TEST_F(SessionDriverTest, LocalTensorsOfAnotherRunAreOthers) {
     return TrainResult{1, 1, {}};
   };
   Join();
-  EXPECT_THAT(log_, HasSubstr("give --state to keep them"));
+  EXPECT_THAT(log_, HasSubstr("use --state"));
   for (const uint64_t run_id : {42, 42, 43}) {
     transport_.session->listener->OnClosed(absl::UnavailableError("broken"));
     Settle();

@@ -134,7 +134,7 @@ TEST_F(SessionMachineTest, GivesUpAfterMaxOffline) {
   }
   EXPECT_EQ(now_, lost + absl::Seconds(30));
   EXPECT_THAT(*exit_, StatusIs(absl::StatusCode::kUnavailable,
-                               "no coordinator at a:1 for 30.0 s: "
+                               "a coordinator at a:1 for 30.0 s: "
                                "broken"));
 }
 
@@ -162,7 +162,7 @@ TEST_F(SessionMachineTest, LooksForTheNextCoordinatorForAsLongAsItIsAsked) {
   }
   EXPECT_EQ(now_, again + absl::Minutes(10));
   EXPECT_THAT(*exit_, StatusIs(absl::StatusCode::kUnavailable,
-                               "for 600.0 s: broken; before that the "
+                               "for 600.0 s: broken; last message: the "
                                "coordinator at a:1 says: stopped: Terminated"));
 }
 
@@ -210,7 +210,7 @@ TEST_F(SessionMachineTest, StopsATransferThatStalls) {
   for (int i = 0; i < 20; ++i) EXPECT_THAT(Moved(i), IsEmpty());
   for (int i = 0; i < 3; ++i) EXPECT_THAT(Moved(19), IsEmpty());
   EXPECT_THAT(Moved(19), ElementsAre("stop transfer"));
-  EXPECT_THAT(said_.back(), HasSubstr("no chunk moved for 8.0 s; tries"));
+  EXPECT_THAT(said_.back(), HasSubstr("no progress for 8.0 s; retrying"));
   EXPECT_THAT(Wake(), ElementsAre("download"));
   for (int i = 0; i < 4; ++i) EXPECT_THAT(Moved(0), IsEmpty());
   Transferred();
@@ -266,8 +266,10 @@ TEST_F(SessionMachineTest, WaitsForTheVerdictOnARefusedUpload) {
   Grant(1, 0);
   EXPECT_THAT(Transferred(absl::InvalidArgumentError("NaN")), IsEmpty());
   EXPECT_THAT(Verdict(1, false), ElementsAre("drop"));
-  EXPECT_THAT(said_.back(), HasSubstr("refused the training of round 1"));
-  EXPECT_THAT(Task(1), ElementsAre("failed 1: refused before: has NaN"));
+  EXPECT_THAT(said_.back(), HasSubstr("rejected the training of round 1"));
+  EXPECT_THAT(
+      Task(1),
+      ElementsAre("failed 1: the result was already rejected: has NaN"));
   EXPECT_THAT(Over(1), IsEmpty());
   EXPECT_THAT(Task(2), ElementsAre("open 2", "download"));
 }
@@ -284,12 +286,12 @@ TEST_F(SessionMachineTest, TheSameFailureIsSaidOnceAndThenEveryTenSeconds) {
   };
   Lose();
   ASSERT_EQ(said_.size(), 1u);
-  EXPECT_THAT(said_[0], HasSubstr("no connection to a:1: broken; tries a:1"));
+  EXPECT_THAT(said_[0], HasSubstr("no connection to a:1: broken; trying a:1"));
   EXPECT_THAT(
       fail_for(absl::Seconds(25)),
-      ElementsAre("waits for the coordinator at a:1: broken, for 10.0 s",
-                  "waits for the coordinator at a:1: broken, for "
-                  "20.0 s"));
+      ElementsAre(
+          "waiting for the coordinator at a:1: broken (10.0 s so far)",
+          "waiting for the coordinator at a:1: broken (20.0 s so far)"));
   while (Wake() != Words{"dial a:1", "register"}) {
   }
   Receive(Registered());

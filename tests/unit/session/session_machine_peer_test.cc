@@ -158,7 +158,7 @@ TEST_F(SessionMachinePeerTest, AnotherRunUnderTheNameIsNotJoinedMeanwhile) {
   ++run_id_;
   EXPECT_THAT(Comes(), ElementsAre("hang up"));
   EXPECT_FALSE(exit_);
-  EXPECT_THAT(said_, Contains(HasSubstr("has another run now")));
+  EXPECT_THAT(said_, Contains(HasSubstr("a different run")));
 }
 
 TEST_F(SessionMachinePeerTest, ARunBegunAnewBeforeItsPeersMetIsJoined) {
@@ -185,7 +185,7 @@ TEST_F(SessionMachinePeerTest, AClientThatComesLateWaitsForAnEpoch) {
   TrainerMade();
   Step(session_event::PeerListens{"me:1"});
   EXPECT_THAT(MembersWithout(3), IsEmpty());
-  EXPECT_THAT(said_, Contains(HasSubstr("waits to be let in")));
+  EXPECT_THAT(said_, Contains(HasSubstr("waiting to be admitted")));
   EXPECT_THAT(Members("b:2", 4, 4), ElementsAre("start peer of 2"));
   EXPECT_THAT(Members("b:2", 5, 4), ElementsAre("update b:2"));
   EXPECT_FALSE(exit_);
@@ -302,7 +302,7 @@ TEST_F(SessionMachinePeerTest, ItKeepsABoundedNumberOfReports) {
   Lose();
   const auto most = static_cast<int64_t>(PeerOutbox::kMaxReports);
   for (int64_t round = 1; round <= most + 5; ++round) Report(round);
-  EXPECT_THAT(said_, Contains(HasSubstr("drops older ones")));
+  EXPECT_THAT(said_, Contains(HasSubstr("dropping the oldest")));
   EXPECT_THAT(Comes(), ElementsAre("reports 6 to 105"));
 }
 

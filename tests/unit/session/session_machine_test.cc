@@ -141,7 +141,7 @@ TEST_F(SessionMachineTest, RefusesAKindThatItDoesNotKnow) {
   Join();
   EXPECT_THAT(
       Task(1, 1, static_cast<v1::TaskKind>(9)),
-      ElementsAre("failed 1: this client does not know tasks of kind 9"));
+      ElementsAre("failed 1: this client does not support tasks of kind 9"));
 }
 
 TEST_F(SessionMachineTest, IgnoresATaskOfSomebodyElse) {
@@ -159,7 +159,7 @@ TEST_F(SessionMachineTest, OtherProtocolVersionIsFinal) {
   EXPECT_THAT(Receive(message), ElementsAre("leave"));
   EXPECT_THAT(Wake(), ElementsAre("hang up", "exit FAILED_PRECONDITION"));
   EXPECT_THAT(*exit_, StatusIs(absl::StatusCode::kFailedPrecondition,
-                               "speaks protocol version 99"));
+                               "protocol version 99"));
 }
 
 TEST_F(SessionMachineTest, TrainerThatDoesNotFitIsFinal) {
@@ -391,10 +391,11 @@ TEST_F(SessionMachineTest, SaysWhatItWaitsFor) {
     return absl::StrJoin(said_, "\n");
   };
   EXPECT_EQ(said_after([&] { Start(); }),
-            "waits for the coordinator at a:1, for 10.0 s");
+            "waiting for the coordinator at a:1 (10.0 s so far)");
   EXPECT_EQ(said_after([&] { Receive(Registered()); }),
-            "loads its data, for 10.0 s");
-  EXPECT_EQ(said_after([&] { TrainerMade(); }), "waits for a task, for 10.0 s");
+            "loading data (10.0 s so far)");
+  EXPECT_EQ(said_after([&] { TrainerMade(); }),
+            "waiting for a task (10.0 s so far)");
   EXPECT_EQ(said_after([&] {
               v1::ServerMessage notice;
               notice.mutable_notice()->set_text("2 more clients");
@@ -402,20 +403,23 @@ TEST_F(SessionMachineTest, SaysWhatItWaitsFor) {
               Task(1);
               Over(1);
             }),
-            "waits for a task: 2 more clients, for 10.0 s");
-  EXPECT_EQ(said_after([&] { Task(2); }),
-            "downloads for the training of round 2, for 10.0 s");
+            "waiting for a task: 2 more clients (10.0 s so far)");
+  EXPECT_EQ(
+      said_after([&] { Task(2); }),
+      "downloading the model for the training of round 2 (10.0 s so far)");
   EXPECT_EQ(said_after([&] { Transferred(); }),
-            "works on the training of round 2, for 10.0 s");
+            "working on the training of round 2 (10.0 s so far)");
   EXPECT_EQ(said_after([&] { Worked(); }),
-            "waits for the coordinator to ask for the training of round 2, "
-            "for 10.0 s");
+            "waiting for the coordinator to request the result of the training "
+            "of round 2 (10.0 s so far)");
   EXPECT_EQ(said_after([&] { Grant(2, 0); }),
-            "uploads the training of round 2, for 10.0 s");
+            "uploading the result of the training of round 2 (10.0 s so far)");
   EXPECT_EQ(said_after([&] { Transferred(); }),
-            "waits for the verdict on the training of round 2, for 10.0 s");
+            "waiting for the coordinator to accept the training of round 2 "
+            "(10.0 s so far)");
   EXPECT_EQ(said_after([&] { Verdict(2, true); }),
-            "waits for the end of the training of round 2, for 10.0 s");
+            "waiting for the coordinator to complete the training of round 2 "
+            "(10.0 s so far)");
 }
 
 // --------------------------------------------------------- several runs
