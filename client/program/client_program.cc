@@ -52,16 +52,13 @@ namespace {
 
 constexpr char kBuiltinName[] = "parley-client";
 constexpr char kAbout[] =
-    "Joins the run of a coordinator, trains its model on data that stays "
-    "here,\n"
-    "and sends what changed. Ends when the run is over; where the coordinator "
-    "has a\n"
-    "queue of runs it stays for all of them. With --gossip: exchanges models "
-    "with\n"
-    "its neighbours directly, without a coordinator.\n";
+    "Join a coordinator's run, train its model on local data and send back\n"
+    "the updates. The data never leaves this machine. The client exits when\n"
+    "the run ends; if the coordinator has a queue, it stays for all of its\n"
+    "runs. With --gossip, it exchanges models directly with its neighbours,\n"
+    "without a coordinator.\n";
 constexpr char kNotes[] =
-    "Where a connection is lost it is made again, and nothing is computed "
-    "twice.\n"
+    "The client reconnects automatically and does not repeat completed work.\n"
     "\n"
     "Examples:\n"
     "  $ PROGRAM --server localhost:7070\n"
@@ -70,20 +67,18 @@ constexpr char kNotes[] =
     "  $ PROGRAM --gossip ring.textproto --peers peers.textproto --index 0 \\\n"
     "  >   --dir runs/ring-0\n"
     "\n"
-    "peers.textproto lists all peers, and is the same at each of them:\n"
+    "peers.textproto lists all peers and must be identical on each of them:\n"
     "  peers { name: \"a\" address: \"a.example:7071\" }\n"
     "  peers { name: \"b\" address: \"b.example:7071\" }\n"
     "\n"
-    "Ctrl-C, or SIGTERM, ends it. A peer of a gossip run hands over to the "
-    "others\n"
-    "first, after the round that it is in; a second one ends it at once.\n"
+    "Ctrl-C or SIGTERM stops the client. A gossip peer first completes its\n"
+    "round and hands over to the other peers; a second signal stops it\n"
+    "immediately.\n"
     "\n"
-    "Exit codes: 0 the run finished, or a signal ended the client; 1 the run\n"
-    "failed or was stopped, the client cannot take part in it, no coordinator "
-    "was\n"
-    "there for --max-offline, or a gossip run has no average of all peers' "
-    "models;\n"
-    "2 wrong usage.\n";
+    "Exit codes: 0 the run finished, or a signal stopped the client; 1 the\n"
+    "run failed or was stopped, the client cannot take part in it, no\n"
+    "coordinator was reachable for --max-offline seconds, or the final\n"
+    "average of a gossip run failed; 2 usage error.\n";
 
 struct Settings {
   SessionDriverOptions session;
@@ -131,7 +126,7 @@ absl::Status ReadLabels(const std::vector<std::string>& labels,
         absl::StrSplit(label, absl::MaxSplits('=', 1));
     if (pair.first.empty() || !absl::StrContains(label, '=')) {
       return absl::InvalidArgumentError(
-          absl::StrCat("--label: \"", label, "\" is not KEY=VALUE"));
+          absl::StrCat("--label: expected KEY=VALUE, got \"", label, "\""));
     }
     settings->session.labels.insert(pair);
   }
@@ -153,20 +148,19 @@ absl::Status ReadSettings(const Program& program, const std::string& data,
     if (!peer.listen.empty() || !peer.address.empty() ||
         !peer.save_model.empty()) {
       return absl::InvalidArgumentError(
-          "--peer-listen, --peer-address and --save-model are for gossip that "
-          "a coordinator brings together; with --gossip it is --listen and "
-          "--dir");
+          "--peer-listen, --peer-address and --save-model require a "
+          "coordinator; with --gossip, use --listen and --dir instead");
     }
     if (!settings->session.servers.empty() || !labels.empty() || max_offline ||
         !state.empty()) {
       return absl::InvalidArgumentError(
-          "--server, --label, --max-offline and --state are for a run of a "
-          "coordinator, --gossip is for one without");
+          "--server, --label, --max-offline and --state cannot be combined "
+          "with --gossip, which runs without a coordinator");
     }
   } else if (settings->session.servers.empty()) {
     return absl::InvalidArgumentError(
-        "--server HOST:PORT is missing: where is the coordinator? Or --gossip "
-        "FILE for a run without one");
+        "--server HOST:PORT is missing: give the coordinator's address, or use "
+        "--gossip FILE to run without a coordinator");
   }
   for (const std::string& server : settings->session.servers) {
     if (absl::Status status = CheckAddress(server); !status.ok()) {
@@ -253,8 +247,9 @@ absl::Status Run(const Program& program, Settings settings,
       beat,
       [&](const std::string& reason) {
         const bool hands_over = peers_at_work > 0;
-        LogInfo(hands_over ? "leaves (a second signal ends it at once): "
-                           : "ends: ",
+        LogInfo(hands_over
+                    ? "leaving the run (a second signal exits immediately): "
+                    : "exiting: ",
                 reason);
         runs->Leave(reason);
         return hands_over;
@@ -302,71 +297,91 @@ int Main(int argc, char** argv, const Program& program) {
        .arguments = "",
        .about = kAbout,
        .notes = absl::StrReplaceAll(kNotes, {{"PROGRAM", program.name}})});
+  flags.Section("Connection");
   flags.Add("server", &settings.session.servers, "HOST:PORT",
-            "The coordinator. Repeated: the first that answers.");
-  flags.Add("data", &data, "DATA", program.data_help);
-  flags.Add("name", &settings.session.name, "NAME",
-            "A name that stays, of letters, digits, dots, dashes and\n"
-            "underscores. Default: the one kept in --state, else a new one.");
-  flags.Add(
-      "state", &state, "DIR",
-      "Where to keep the name, and tensors that never leave this client.");
-  flags.Add("label", &labels, "KEY=VALUE",
-            "Tells the coordinator something about this client. Repeated.");
-  flags.Add("evaluate-only", &settings.session.evaluate_only, "",
-            "Never train; evaluate each model on all of this client's rows.");
-  SiteFlags site;
-  site.AddTo(&flags, &tls);
-  flags.Add("insecure", &settings.dial.security.allow_insecure, "",
-            "Go without encryption beyond this machine, too.");
+            "Address of the coordinator. If repeated, the first\n"
+            "one that responds is used.");
   flags.Add("max-offline", &max_offline, "SECONDS",
-            "Give up when no coordinator was reached for so long. Default:\n"
-            "never; 600 after one that was ended by SIGTERM.");
-  flags.Add(
-      "onnxruntime", &settings.onnx.library, "PATH",
-      "Of exported models: ONNX Runtime's library, or a folder with it.\n"
-      "Default: as PARLEY_ONNXRUNTIME says, else where it is installed, as\n"
-      "by pip beside this program.");
-  flags.Add(
-      "onnx-threads", &settings.onnx.threads, "N",
-      "Threads that compute an exported model. With another number a run\n"
-      "is repeated to rounding. Default: 1.");
-  flags.Add("max-model-bytes", &settings.session.max_model_bytes, "BYTES",
-            "Join no run with a larger model. Default: a quarter of the\n"
-            "memory that it may use.");
+            "Exit if no coordinator is reachable for this long.\n"
+            "Default: no limit, or 600 if the coordinator was\n"
+            "stopped by SIGTERM.");
   flags.Add("lookahead", &lookahead, "BYTES",
-            "How far a sender may be ahead of this client; should be the\n"
-            "link's bandwidth times its round trip. Default: 1048576, with\n"
-            "which 40 ms there and back carry 8 MB/s. It holds for gRPC;\n"
-            "direct connections adapt by themselves.");
+            "Receive window for gRPC; set it to the bandwidth\n"
+            "times the round-trip time. Direct connections adjust\n"
+            "their own window. Default: 1048576, which carries\n"
+            "8 MB/s at a round-trip time of 40 ms.");
+  flags.Section("Identity");
+  flags.Add("name", &settings.session.name, "NAME",
+            "Name of this client: letters, digits, dots, dashes\n"
+            "and underscores. Default: the name saved in --state,\n"
+            "or else a generated one.");
+  flags.Add("state", &state, "DIR",
+            "Folder in which to save this client's name and the\n"
+            "tensors that never leave it.");
+  flags.Add("label", &labels, "KEY=VALUE",
+            "Label that describes this client to the coordinator.\n"
+            "May be repeated.");
+  SiteFlags site;
+  flags.Section("TLS");
+  site.AddTlsTo(&flags, &tls);
+  flags.Add("insecure", &settings.dial.security.allow_insecure, "",
+            "Allow unencrypted connections to other machines.");
+  flags.Section("Data");
+  flags.Add("data", &data, "DATA", program.data_help);
+  flags.Add("evaluate-only", &settings.session.evaluate_only, "",
+            "Never train; evaluate each model on all of this\n"
+            "client's rows.");
+  flags.Section("Limits");
+  site.AddLimitsTo(&flags);
+  flags.Add("max-model-bytes", &settings.session.max_model_bytes, "BYTES",
+            "Refuse runs whose model is larger than this.\n"
+            "Default: a quarter of the memory that this process\n"
+            "may use.");
+  flags.Section("Exported models");
+  flags.Add("onnxruntime", &settings.onnx.library, "PATH",
+            "The ONNX Runtime library, or its folder. Default:\n"
+            "$PARLEY_ONNXRUNTIME, or else an installed copy, such\n"
+            "as one that pip put next to this program.");
+  flags.Add("onnx-threads", &settings.onnx.threads, "N",
+            "Number of threads that run an exported model.\n"
+            "Changing it can change results by rounding errors.\n"
+            "Default: 1.");
+  flags.Section("Gossip with a coordinator");
   flags.Add("peer-listen", &settings.peer.listen, "HOST:PORT",
-            "In a gossip run of the coordinator: where other peers dial this\n"
-            "one. Default: a free port of the address by which it reaches the\n"
+            "Address on which to listen for other peers. Default:\n"
+            "a free port on the interface that reaches the\n"
             "coordinator.");
   flags.Add("peer-address", &settings.peer.address, "HOST:PORT",
-            "What the other peers are told to dial, where it is another one\n"
-            "(NAT, containers). Port 0: that of --peer-listen.");
-  flags.Add(
-      "save-model", &settings.peer.save_model, "FILE",
-      "In a gossip run of the coordinator: where to put the model that\n"
-      "it ends with, the average of all peers (.safetensors). Where there\n"
-      "is none, the peer keeps its own model beside it: of m.safetensors\n"
-      "m.NAME.safetensors. `parley model average` makes one of them.");
+            "Address to advertise to other peers, if it differs\n"
+            "from --peer-listen (NAT, containers). Port 0 means\n"
+            "the listening port.");
+  flags.Add("save-model", &settings.peer.save_model, "FILE",
+            "Write the final model, the average of all peers, to\n"
+            "this .safetensors file. If averaging fails, each\n"
+            "peer saves its own model instead (m.safetensors\n"
+            "becomes m.NAME.safetensors); combine these with\n"
+            "`parley model average`.");
+  flags.Section("Gossip without a coordinator");
   GossipFlags& gossip = settings.gossip;
   flags.Add("gossip", &gossip.run_file, "FILE",
-            "Take part in this run as a peer. The other peers have the same\n"
-            "file; where data lies may differ.");
+            "Run file of the gossip run to join. All peers must\n"
+            "use the same file, apart from data paths.");
   flags.Add("peers", &gossip.peers_file, "FILE",
-            "The list of the run's peers. This one is found by --name or\n"
-            "--index, and by default takes the part of the data of its index.");
-  flags.Add("index", &gossip.index, "N", "This peer's place in it, from 0.");
+            "File that lists all peers. --name or --index selects\n"
+            "this peer, which by default trains on the partition\n"
+            "with its index.");
+  flags.Add("index", &gossip.index, "N",
+            "This peer's position in --peers, starting at 0.");
   flags.Add("listen", &gossip.listen, "HOST:PORT",
-            "Where other peers dial this one. Default: its address in the\n"
-            "list.");
+            "Address on which to listen for other peers. Default:\n"
+            "this peer's address in --peers.");
   flags.Add("dir", &gossip.folder, "DIR",
-            "Where a peer puts its metrics.jsonl and its model.safetensors.");
+            "Output folder for this peer's metrics.jsonl and\n"
+            "model.safetensors.");
+  flags.Section("Other");
   flags.Add("log", &settings.log, "FILE",
-            "Log there, not to standard error. SIGHUP opens it anew.");
+            "Write the log to this file instead of standard\n"
+            "error. SIGHUP reopens it.");
   if (std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   SessionDriverOptions& session = settings.session;
   absl::Status status =
@@ -421,16 +436,18 @@ int BuiltinClientMain(int argc, char** argv) {
       argc, argv,
       {.name = kBuiltinName,
        .default_data = "part:auto",
-       .data_help = absl::StrCat(
-           "What to train on: part:auto, a part of the run's data as the\n"
-           "coordinator says (the default); part:3, this very part; or\n"
-           "this client's own:\n",
-           absl::StrReplaceAll(OwnDataForms(),
-                               {{", ", "\n"},
-                                {"[,separator", "\n  [,separator"},
-                                {"[,header", "\n  [,header"},
-                                {"[,dates", "\n  [,dates"},
-                                {"[,replace", "\n  [,replace"}})),
+       .data_help =
+           absl::StrCat("Data to train on: part:auto (the default) for a\n"
+                        "partition that the coordinator assigns, part:N for\n"
+                        "partition N, or local data in one of these forms:\n",
+                        absl::StrReplaceAll(OwnDataForms(),
+                                            {{", ", "\n"},
+                                             {"[,separator", "\n  [,separator"},
+                                             {"[,decimal", "\n  [,decimal"},
+                                             {"[,header", "\n  [,header"},
+                                             {"[,dates", "\n  [,dates"},
+                                             {"[,rename", "\n  [,rename"},
+                                             {"[,replace", "\n  [,replace"}})),
        .check_data = CheckBuiltinData,
        .factory = [](const Settings& settings) -> TrainerFactory {
          return [own_data = settings.own_data,
@@ -460,8 +477,9 @@ int OwnClientMain(int argc, char** argv, const MakeForRun& make) {
       argc, argv,
       {.name = std::string(path.substr(path.rfind('/') + 1)),
        .default_data = "",
-       .data_help = "What to train on, as this program understands it.\n"
-                    "part:auto and part:N ask for a part of the run's data.",
+       .data_help = "Data to train on, in a form that this program\n"
+                    "defines. part:auto and part:N request a partition of\n"
+                    "the run's data.",
        .check_data = CheckAnyData,
        .factory = [&make](const Settings& settings) -> TrainerFactory {
          return

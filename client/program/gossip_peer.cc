@@ -63,25 +63,27 @@ absl::StatusOr<int> FindPeer(const Membership& membership,
   const int64_t peers = static_cast<int64_t>(membership.peers.size());
   if (index) {
     if (*index < 0 || *index >= peers) {
-      return absl::InvalidArgumentError(absl::StrCat(
-          "--index is ", *index, ": the list has the peers 0 to ", peers - 1));
+      return absl::InvalidArgumentError(
+          absl::StrCat("--index must be from 0 to ", peers - 1,
+                       " for this --peers file, got ", *index));
     }
     if (!name.empty() && membership.peers[*index].name != name) {
-      return absl::InvalidArgumentError(
-          absl::StrCat("--index ", *index, " is ",
-                       membership.peers[*index].name, ", --name says ", name));
+      return absl::InvalidArgumentError(absl::StrCat(
+          "--index ", *index, " selects peer ", membership.peers[*index].name,
+          ", but --name is ", name));
     }
     return static_cast<int>(*index);
   }
   if (name.empty()) {
     return absl::InvalidArgumentError(
-        "--index N or --name NAME is missing: which peer of the list is this?");
+        "--index N or --name NAME is missing: one of them must select this "
+        "peer in the --peers file");
   }
   for (int i = 0; i < peers; ++i) {
     if (membership.peers[i].name == name) return i;
   }
   return absl::InvalidArgumentError(
-      absl::StrCat("--name: no peer of the list is ", name));
+      absl::StrCat("--name: the --peers file has no peer named ", name));
 }
 
 absl::Status CheckPeers(const Membership& membership, const std::string& path) {
@@ -251,7 +253,7 @@ absl::Status CheckFolder(const std::string& folder) {
   std::error_code error;
   if (std::filesystem::exists(absl::StrCat(folder, "/", kMetricsFile), error)) {
     return absl::FailedPreconditionError(
-        absl::StrCat(folder, " holds a run already; take another --dir"));
+        absl::StrCat(folder, " already contains a run; choose another --dir"));
   }
   return CheckOutputFolder(folder);
 }
@@ -318,10 +320,10 @@ absl::StatusOr<GossipPart> ReadGossipPart(const GossipFlags& flags,
   part.folder = flags.folder;
   PARLEY_ASSIGN_OR_RETURN(const WrittenRun run, LoadWrittenRun(flags.run_file));
   if (const auto goals = GoalsOf(run.config.stop()); !goals.empty()) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        flags.run_file, ": stop.", goals.front()->name,
-        " needs a coordinator, which tells the peers to end: leave it out, or "
-        "start parley-server with the run file"));
+    return absl::InvalidArgumentError(
+        absl::StrCat(flags.run_file, ": stop.", goals.front()->name,
+                     " requires a coordinator to stop the peers; remove the "
+                     "field, or start parley-server with this run file"));
   }
   for (const std::string& warning : IneffectiveSettings(run.config)) {
     LogWarning(warning);
@@ -339,9 +341,10 @@ absl::StatusOr<GossipPart> ReadGossipPart(const GossipFlags& flags,
   part.data_part = data_part ? *data_part : part.index;
   const int64_t peers = static_cast<int64_t>(part.membership.peers.size());
   if (facts.parts != peers && !data_part) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        flags.run_file, ": data.train has ", facts.parts, " parts, the list ",
-        peers, " peers; --data part:N names a part"));
+    return absl::InvalidArgumentError(
+        absl::StrCat(flags.run_file, ": data.train has ", facts.parts,
+                     " partitions, but --peers lists ", peers,
+                     " peers; select a partition with --data part:N"));
   }
   return part;
 }
@@ -353,14 +356,13 @@ absl::Status RunGossipPeer(GossipPart part, const TrainerFactory& factory,
   PARLEY_ASSIGN_OR_RETURN(GossipRun run,
                           MakeGossipRun(part.config, part.membership));
   if (run.spec.bytes() > part.max_model_bytes) {
-    return absl::FailedPreconditionError(
-        absl::StrCat("the model has ", run.spec.bytes(),
-                     " bytes, more than --max-model-bytes ",
-                     part.max_model_bytes, " allows"));
+    return absl::FailedPreconditionError(absl::StrCat(
+        "the model needs ", run.spec.bytes(),
+        " bytes, which exceeds --max-model-bytes ", part.max_model_bytes));
   }
   PARLEY_RETURN_IF_ERROR(AllowsRun(part.site, part.config, run.spec));
   absl::StatusOr<std::unique_ptr<Trainer>> made;
-  PrepareUnlessStopped(*signals, "loads its data", EXIT_SUCCESS, [&] {
+  PrepareUnlessStopped(*signals, "loading data", EXIT_SUCCESS, [&] {
     const absl::Status named = NameOwnColumns(&part, &run.node.machine.hello);
     made = named.ok() ? factory(part.config, part.data_part) : named;
   });
@@ -421,7 +423,7 @@ absl::Status RunGossipPeer(GossipPart part, const TrainerFactory& factory,
            .max_connections = 2 * plan->peers() + kFurtherConnections},
           node.get()));
   LogInfo("peer ", part.index, " of ", plan->peers(), ", ", name,
-          ", listens at ", part.listen);
+          ", listening on ", part.listen);
 
   running = node.get();
   Outcome outcome(signals);
@@ -431,8 +433,10 @@ absl::Status RunGossipPeer(GossipPart part, const TrainerFactory& factory,
   const Outcome::End end = outcome.Wait(
       beat,
       [&node](const std::string& reason) {
-        LogInfo("hands over and leaves (a second signal ends it at once): ",
-                reason);
+        LogInfo(
+            "handing over to the other peers and leaving (a second signal "
+            "exits immediately): ",
+            reason);
         node->Leave(reason);
         return true;
       },
@@ -442,7 +446,7 @@ absl::Status RunGossipPeer(GossipPart part, const TrainerFactory& factory,
   if (end == Outcome::End::kStopped) return outcome.status();
   PARLEY_RETURN_IF_ERROR(outcome.status());
   if (node->left()) {
-    LogInfo("has left the other peers, which go on");
+    LogInfo("left the run; the other peers continue");
     return absl::OkStatus();
   }
   const ParameterVector model = node->state().Model();
@@ -457,12 +461,13 @@ absl::Status RunGossipPeer(GossipPart part, const TrainerFactory& factory,
   reporter.WriteRounds();
   for (const std::string& warning : warnings.Get()) LogWarning(warning);
   if (!averaged) {
-    return absl::UnavailableError(absl::StrCat(
-        "all rounds are done, but the exact average of all peers failed: the "
-        "model of this peer alone is in ",
-        path,
-        "; of it and the other peers' one is made by: parley model average ",
-        ShellWord(path), " FILE... --out ", kModelFile));
+    return absl::UnavailableError(
+        absl::StrCat("all rounds are done, but the exact average of all peers "
+                     "failed; this peer's own model is in ",
+                     path,
+                     "; to average it with the other peers' models, run: "
+                     "parley model average ",
+                     ShellWord(path), " FILE... --out ", kModelFile));
   }
   LogInfo("all rounds are done; the exact average of all peers is in ", path);
   return absl::OkStatus();

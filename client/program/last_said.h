@@ -1,5 +1,4 @@
-// The log of a client's work, which remembers its last line: what the client
-// does or waits for.
+// A log sink that remembers its last line, as the client's current status.
 #ifndef PARLEY_CLIENT_PROGRAM_LAST_SAID_H_
 #define PARLEY_CLIENT_PROGRAM_LAST_SAID_H_
 
@@ -15,7 +14,7 @@ namespace parley {
 // Thread-safe.
 class LastSaid {
  public:
-  // Borrows this.
+  // The returned function borrows this object.
   std::function<void(LogLevel, absl::string_view)> log() {
     return [this](LogLevel level, absl::string_view text) {
       Log(level, text);

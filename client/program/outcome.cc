@@ -34,13 +34,13 @@ Outcome::End Outcome::Wait(
   const bool takes_a_while = leave(reason);
   const int second = takes_a_while ? WaitForSignal(beat) : 0;
   if (second != 0) {
-    LogInfo("ends: ", strsignal(second));
+    LogInfo("exiting: ", strsignal(second));
     stop(reason);
   }
   if (!Get()) signals_->Wait(kPatience);
   if (!Get()) {
     // Data being loaded, a long step, or one more signal.
-    LogInfo("ends without waiting for the work under way");
+    LogInfo("exiting without waiting for work in progress");
     std::_Exit(EXIT_SUCCESS);
   }
   return second == 0 ? End::kLeft : End::kStopped;

@@ -29,8 +29,8 @@ void PeerEvaluator::Tell(int64_t round, std::optional<ParameterVector> model,
     model.reset();
     if (!said_.exchange(true)) {
       LogWarning(
-          "evaluating takes longer than evaluation.every rounds here: not all "
-          "of them are evaluated");
+          "evaluation cannot keep up with training, so some evaluations are "
+          "skipped; raise evaluation.every");
     }
   }
   if (model) ++waiting_;
@@ -54,7 +54,7 @@ PeerEvaluator::Findings PeerEvaluator::Evaluate(int64_t round,
     if (evaluator.ok()) {
       evaluator_ = *std::move(evaluator);
     } else {
-      LogWarning("the models are not evaluated here: ",
+      LogWarning("skipping evaluation on data.test: ",
                  evaluator.status().message());
     }
   }
@@ -75,8 +75,9 @@ PeerEvaluator::Findings PeerEvaluator::Evaluate(int64_t round,
     found.held_out = *std::move(result);
   } else if (!absl::IsCancelled(result.status())) {
     has_rows_ = false;
-    LogWarning("the models are not evaluated on held-out rows here: ",
-               result.ok() ? "there are none" : result.status().message());
+    LogWarning("skipping evaluation on held-out rows: ",
+               result.ok() ? "this peer has no held-out rows"
+                           : result.status().message());
   }
   return found;
 }

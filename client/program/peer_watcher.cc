@@ -38,11 +38,10 @@ class PeerWatcher final : public RoundWatcher {
     const int64_t bytes =
         MeasuringBytes(peers, spec_.bytes(), spec_.elements());
     if (bytes <= options_.max_model_bytes) return absl::OkStatus();
-    return absl::FailedPreconditionError(
-        absl::StrCat("diagnostics.average_direction takes ", bytes,
-                     " bytes on the first of ", peers,
-                     " peers, more than --max-model-bytes ",
-                     options_.max_model_bytes, " allows"));
+    return absl::FailedPreconditionError(absl::StrCat(
+        "diagnostics.average_direction needs ", bytes,
+        " bytes on the first of ", peers,
+        " peers, which exceeds --max-model-bytes ", options_.max_model_bytes));
   }
 
   absl::Status LoadRows() {
@@ -88,7 +87,8 @@ class PeerWatcher final : public RoundWatcher {
     if (ended.names.front() != name_) return true;
     const absl::Status room = HasRoomFor(std::ssize(ended.names));
     if (!room.ok()) {
-      LogWarning("round ", ended.round, " is not measured: ", room.message());
+      LogWarning("round ", ended.round,
+                 ": skipping diagnostics.average_direction: ", room.message());
     }
     return room.ok();
   }
@@ -98,7 +98,8 @@ class PeerWatcher final : public RoundWatcher {
                        AverageDirectionReport* found) {
     if (const absl::Status loaded = LoadRows(); !loaded.ok()) {
       LogError(loaded.message());  // may quote a file: not for the others
-      return absl::FailedPreconditionError("it cannot read the rows");
+      return absl::FailedPreconditionError(
+          "the measuring peer cannot read its data");
     }
     const v1::Site& site = options_.site;
     const absl::Time end =
@@ -113,18 +114,19 @@ class PeerWatcher final : public RoundWatcher {
     }
     if (clock_.Now() < end) return measured.status();
     return absl::FailedPreconditionError(
-        "it takes longer than max_task_minutes in its --site file allows");
+        "the measurement exceeded max_task_minutes in the measuring peer's "
+        "--site file");
   }
 
   void Keep(const char* when, int64_t round, const PeerState& state) const {
     if (!options_.config.gossip().keep_ensemble() || state.omega() == 0) return;
     const absl::Status kept = ensemble_.Keep(when, name_, round, state.Model());
     if (kept.ok()) {
-      LogInfo("its model after round ", round, " is in ",
+      LogInfo("saved this peer's model after round ", round, " to ",
               ensemble_.PathOf(when, name_));
     } else {
-      LogError("its model after round ", round,
-               " is not kept: ", kept.message());
+      LogError("cannot save this peer's model after round ", round, ": ",
+               kept.message());
     }
   }
 

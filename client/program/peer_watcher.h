@@ -1,6 +1,5 @@
-// What a peer does with its model between rounds, as the run file asks: has it
-// measured with the others' (diagnostics.average_direction), and keeps it
-// (gossip.keep_ensemble).
+// Measures a peer's model together with the others' between rounds
+// (diagnostics.average_direction), and saves it (gossip.keep_ensemble).
 #ifndef PARLEY_CLIENT_PROGRAM_PEER_WATCHER_H_
 #define PARLEY_CLIENT_PROGRAM_PEER_WATCHER_H_
 
@@ -19,18 +18,17 @@ namespace parley {
 
 struct PeerWatcherOptions {
   v1::RunConfig config;  // filled, its facts stated
-  std::string folder;    // that the ensemble's is made in
-  // Bound the memory and the time of a measurement.
+  std::string folder;    // parent of the ensemble's folder
+  // Limits on the memory and the time of a measurement.
   int64_t max_model_bytes = 0;
   v1::Site site;
 };
 
-// For the driver that is made of `run` and `seams`, which it must outlive; null
-// where the run asks for neither. The first peer loads the rows to measure on,
-// and fails as AverageDirectionMeter::Create, or with FailedPrecondition where
-// all models together are too large. One that becomes the first later on logs
-// such an error, as all do that of a model that cannot be kept: training goes
-// on.
+// Returns a watcher, which must outlive the driver made from `run` and `seams`,
+// or null if the run needs none. On the first peer, it fails like
+// AverageDirectionMeter::Create, or with FailedPrecondition if the models
+// together are too large. If a peer becomes the first later, or cannot save a
+// model, the error is logged and training continues.
 absl::StatusOr<std::unique_ptr<RoundWatcher>> MakePeerWatcher(
     PeerWatcherOptions options, const GossipRun& run,
     const GossipDriverSeams& seams);

@@ -121,7 +121,7 @@ class RendezvousPeer final : public PeerHost {
 
   ~RendezvousPeer() override {
     gate_.Open(nullptr);
-    if (node_ != nullptr) node_->Stop("the client ends");
+    if (node_ != nullptr) node_->Stop("the client is shutting down");
     if (evaluator_) evaluator_->Stop();
     server_.reset();
     node_.reset();
@@ -165,7 +165,8 @@ class RendezvousPeer final : public PeerHost {
     for (const v1::Membership::Member& member : setup.membership.member()) {
       const int index = static_cast<int>(members.peers.size());
       if (member.index() != index) {
-        return absl::InvalidArgumentError("the membership has gaps");
+        return absl::InvalidArgumentError(
+            "the coordinator's peer list has gaps in its indices");
       }
       if (member.name() == setup.name) self = index;
       members.peers.push_back({member.name(), member.name()});
@@ -182,8 +183,8 @@ class RendezvousPeer final : public PeerHost {
     PARLEY_ASSIGN_OR_RETURN(GossipRun run, MakeGossipRun(config, members));
     if (run.spec.Hash() != setup.registered.spec_hash()) {
       return absl::InvalidArgumentError(
-          "the coordinator's model is another one; use programs of the same "
-          "version");
+          "the coordinator's model differs from this peer's; use the same "
+          "Parley version on both");
     }
     book_.Update(setup.membership);
     control_.emplace(1);
@@ -275,8 +276,8 @@ class RendezvousPeer final : public PeerHost {
     if (!schedule.ok()) {
       // The rendezvous has made it, too.
       return node_->Stop(
-          absl::StrCat("membership epoch ", next.epoch,
-                       " has no schedule: ", schedule.status().message()));
+          absl::StrCat("cannot build the topology for membership epoch ",
+                       next.epoch, ": ", schedule.status().message()));
     }
     next.plan = std::make_shared<EdgePlan>(*std::move(schedule));
     node_->ChangeMembership(std::move(next));
@@ -359,12 +360,12 @@ class RendezvousPeer final : public PeerHost {
                       node_->machine().rounds());
     if (!done.averaged()) {
       LogWarning(
-          "the exact average at the end failed: this peer ends with a model of "
-          "its own");
+          "the final average of all peers failed; this peer keeps its own "
+          "model");
       KeepOwn(model);
     } else if (!options_.save_model.empty()) {
       PARLEY_RETURN_IF_ERROR(Save(model));
-      LogInfo("the model is in ", options_.save_model);
+      LogInfo("saved the model to ", options_.save_model);
     }
     if (evaluator_->evaluates()) Evaluate(model, &done);
     return done;
@@ -400,12 +401,13 @@ class RendezvousPeer final : public PeerHost {
         },
         [this] { return Pause(); });
     if (kept.ok()) {
-      LogWarning("its model is in ", own,
-                 "; of it and the other peers' one is made by: parley model "
-                 "average ",
-                 ShellWord(own), " FILE... --out ", ShellWord(average));
+      LogWarning(
+          "saved this peer's model to ", own,
+          "; to average it with the other peers' models, run: parley model "
+          "average ",
+          ShellWord(own), " FILE... --out ", ShellWord(average));
     } else {
-      LogError("its model is lost: ", kept.message());
+      LogError("cannot save this peer's model: ", kept.message());
     }
   }
 

@@ -1,4 +1,4 @@
-// A trainer for two threads: a peer's rounds, and evaluations beside them.
+// Shares a trainer between a peer's rounds and its concurrent evaluations.
 #ifndef PARLEY_CLIENT_PROGRAM_SHARED_TRAINER_H_
 #define PARLEY_CLIENT_PROGRAM_SHARED_TRAINER_H_
 
@@ -7,7 +7,7 @@
 
 namespace parley {
 
-// Borrows it. One call waits for the other.
+// Borrows the trainer and serializes all calls to it.
 class SharedTrainer final : public Trainer {
  public:
   explicit SharedTrainer(Trainer* trainer) : trainer_(trainer) {}

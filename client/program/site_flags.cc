@@ -22,31 +22,35 @@ absl::StatusOr<Kit> LoadKit(const std::string& path) {
 
 }  // namespace
 
-void SiteFlags::AddTo(Flags* flags, TlsFiles* tls) {
+void SiteFlags::AddLimitsTo(Flags* flags) {
   flags->Add("data-root", &data_root, "DIR",
-             "Open no data outside of this folder, whatever file a run or\n"
-             "--data names. Default: any.");
+             "Refuse to open data outside this folder, whether a\n"
+             "run or --data names it. Default: no restriction.");
   flags->Add("site", &site, "FILE",
-             "What runs may do here; one that asks for more goes on without\n"
-             "this client. The file has any of these lines:\n"
+             "File of limits on what runs may do here. A run that\n"
+             "exceeds them continues without this client. Every\n"
+             "line is optional:\n"
              "models: [\"mlp\", \"cnn\"]\n"
              "max_parameters: 1000000\n"
              "max_local_steps: 500\n"
              "max_task_minutes: 10\n"
              "max_update_bytes: 4000000\n"
              "min_rows: 20");
+}
+
+void SiteFlags::AddTlsTo(Flags* flags, TlsFiles* tls) {
   flags->Add("kit", &kit, "FILE",
-             "What `parley certs kit` wrote for this client. It stands for\n"
-             "--tls-ca, --tls-cert and --tls-key, and for --server and --name\n"
-             "where they are not given.");
+             "Credentials file from `parley certs kit`. Replaces\n"
+             "--tls-ca, --tls-cert and --tls-key, and provides\n"
+             "defaults for --server and --name.");
   flags->Add("tls-ca", &tls->ca, "FILE",
-             "Certificates that the coordinator's, or the other peers', must\n"
-             "descend from (PEM).");
+             "CA certificates with which to verify the coordinator\n"
+             "and other peers (PEM).");
   flags->Add("tls-cert", &tls->cert, "FILE",
              "This client's certificate (PEM).");
-  flags->Add("tls-key", &tls->key, "FILE", "Its key (PEM).");
+  flags->Add("tls-key", &tls->key, "FILE", "Private key for --tls-cert (PEM).");
   flags->Add("tls-crl", &tls->crl, "FILE",
-             "Certificates that are not to be trusted any more (PEM).");
+             "Certificate revocation list (PEM).");
 }
 
 absl::Status SiteFlags::Apply(std::vector<std::string>* servers,
@@ -57,15 +61,13 @@ absl::Status SiteFlags::Apply(std::vector<std::string>* servers,
     PARLEY_ASSIGN_OR_RETURN(*limits, LoadSite(site));
   }
   if (!tls->crl.empty() && tls->ca.empty() && kit.empty()) {
-    return absl::InvalidArgumentError(
-        "--tls-crl goes with --tls-ca or --kit: without them nobody shows a "
-        "certificate");
+    return absl::InvalidArgumentError("--tls-crl requires --tls-ca or --kit");
   }
   if (kit.empty()) return absl::OkStatus();
   if (!tls->ca.empty() || !tls->cert.empty() || !tls->key.empty()) {
     return absl::InvalidArgumentError(
-        "--kit has a certificate, its key and the authorities in it: leave out "
-        "--tls-ca, --tls-cert and --tls-key, or --kit");
+        "--kit cannot be combined with --tls-ca, --tls-cert or --tls-key: the "
+        "kit already contains those files");
   }
   PARLEY_ASSIGN_OR_RETURN(Kit read, LoadKit(kit));
   tls->kit = kit;

@@ -1,5 +1,4 @@
-// The flags by which a site keeps to itself what it does not want to give away,
-// and those of its certificates.
+// The flags for a site's limits and certificates.
 #ifndef PARLEY_CLIENT_PROGRAM_SITE_FLAGS_H_
 #define PARLEY_CLIENT_PROGRAM_SITE_FLAGS_H_
 
@@ -18,12 +17,12 @@ struct SiteFlags {
   std::string site;
   std::string kit;
 
-  // Those of `tls`, too.
-  void AddTo(Flags* flags, TlsFiles* tls);
+  void AddLimitsTo(Flags* flags);              // --data-root and --site
+  void AddTlsTo(Flags* flags, TlsFiles* tls);  // --kit and --tls-*
 
-  // Opens what they name; from now on the data root holds. Servers and name are
-  // the kit's where they are empty; `servers` may be null, for a run without a
-  // coordinator. InvalidArgument and others: wrong usage, or a wrong file.
+  // Loads the named files and sets the data root. The kit fills in `servers`
+  // and `name` if they are empty; `servers` is null for a run without a
+  // coordinator. Errors are usage errors or invalid files.
   absl::Status Apply(std::vector<std::string>* servers, std::string* name,
                      TlsFiles* tls, v1::Site* limits) const;
 };
