@@ -18,8 +18,7 @@ namespace parley {
 namespace {
 
 // How the run in the folder ended, where no peer of it will come again.
-std::optional<v1::RunStatus> EndedBefore(
-    const RendezvousDriverOptions& options) {
+std::optional<v1::RunStatus> EndedBefore(const BasicDriverOptions& options) {
   if (!options.resume) return std::nullopt;
   const auto file =
       FileReader::Open(absl::StrCat(options.folder, "/", kStatusFile));
@@ -39,7 +38,7 @@ std::optional<v1::RunStatus> EndedBefore(
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<RendezvousDriver>> RendezvousDriver::Create(
-    RendezvousDriverOptions options) {
+    BasicDriverOptions options) {
   if (options.config.data().partition().parts() < 1) {
     return absl::InvalidArgumentError(
         "data.partition.parts is not set: if gossip peers bring their own "
@@ -75,20 +74,10 @@ absl::StatusOr<std::unique_ptr<RendezvousDriver>> RendezvousDriver::Create(
   return driver;
 }
 
-RendezvousDriver::RendezvousDriver(RendezvousDriverOptions options,
+RendezvousDriver::RendezvousDriver(BasicDriverOptions options,
                                    std::unique_ptr<RunStore> store,
                                    RendezvousMachineOptions machine)
-    : BasicDriver({.config = std::move(options.config),
-                   .folder = std::move(options.folder),
-                   .submitted_by = std::move(options.submitted_by),
-                   .clock = options.clock,
-                   .control = options.control,
-                   .work = options.work,
-                   .say = std::move(options.say),
-                   .on_over = std::move(options.on_over),
-                   .on_end = std::move(options.on_end),
-                   .on_dismissed = std::move(options.on_dismissed)},
-                  std::move(store)),
+    : BasicDriver(std::move(options), std::move(store)),
       machine_(std::move(machine)) {}
 
 RendezvousDriver::~RendezvousDriver() {
@@ -96,34 +85,9 @@ RendezvousDriver::~RendezvousDriver() {
   EndClose();
 }
 
-void RendezvousDriver::OpenDownload(const v1::DownloadRequest&,
-                                    DownloadReady ready, BreakOff) {
-  OnSequence([ready = std::move(ready)]() mutable {
-    std::move(ready)(absl::NotFoundError("a gossip run has no tasks"));
-  });
-}
-
-void RendezvousDriver::OpenUpload(const v1::TransferHeader&, UploadReady ready,
-                                  BreakOff) {
-  OnSequence([ready = std::move(ready)]() mutable {
-    std::move(ready)(absl::NotFoundError("a gossip run has no tasks"));
-  });
-}
-
 void RendezvousDriver::Bring(RunEvent event) {
-  loop_.Run(std::move(event), [this](RendezvousEvent event) {
-    std::vector<RendezvousEffect> effects =
-        machine_.Step(std::move(event), clock()->Now());
-    MarkSendsAhead(effects);
-    for (RendezvousEffect& effect : effects) {
-      std::visit([this](auto& e) { Perform(e); }, effect);
-    }
-  });
-}
-
-// The status names the round that runs.
-int64_t RendezvousDriver::RoundsOver(const v1::RunStatus& status) const {
-  return status.round() - 1;
+  loop_.Run(std::move(event), machine_, *clock(),
+            [this](auto& e) { Perform(e); });
 }
 
 void RendezvousDriver::Perform(effect::Record& e) {
@@ -161,10 +125,7 @@ void RendezvousDriver::Perform(effect::OfferAverage&) {
 
 void RendezvousDriver::Perform(effect::EndRun& e) {
   e.reason += advice_;
-  BeginEnd(e);
-  // After the sync under way, which may fail yet.
-  WriteFile([] { return absl::OkStatus(); },
-            [this](const absl::Status&) { FinishEnd(); });
+  BasicDriver::Perform(e);
 }
 
 }  // namespace parley

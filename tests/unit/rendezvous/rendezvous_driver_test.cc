@@ -71,7 +71,7 @@ class RendezvousDriverTest : public ::testing::Test {
                     "gossip { topology { ring {} } } "
                     "data { partition { parts: 2 } } stop { rounds: 5 }",
                     "/x/run"));
-    RendezvousDriverOptions options;
+    BasicDriverOptions options;
     options.config = std::move(config);
     options.folder = folder_;
     options.resume = resume;
