@@ -4,7 +4,6 @@
 #include <cmath>
 #include <iterator>
 #include <limits>
-#include <memory>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -15,7 +14,9 @@
 #include "common/config/gossip_costs.h"
 #include "common/config/load.h"
 #include "common/config/saturating.h"
+#include "common/config/start.h"
 #include "common/config/wanted_clients.h"
+#include "common/wire/encoding.h"
 
 namespace parley {
 namespace {
@@ -31,16 +32,8 @@ struct ParameterCount {
   int64_t travelling = 0;
 };
 
-template <typename T>
-absl::StatusOr<int64_t> CountOfBuiltin(const v1::RunConfig& config,
-                                       const DataFacts& facts) {
-  PARLEY_ASSIGN_OR_RETURN(const std::unique_ptr<Model<T>> model,
-                          MakeModelOf<T>(config, facts));
-  return model->spec().elements();
-}
-
-absl::StatusOr<ParameterCount> CountParameters(const v1::RunConfig& config,
-                                               const DataFacts& facts) {
+// `config` has its facts stated.
+absl::StatusOr<ParameterCount> CountParameters(const v1::RunConfig& config) {
   ParameterCount count;
   if (config.model().has_custom()) {
     for (const v1::TensorSpec& tensor :
@@ -54,23 +47,10 @@ absl::StatusOr<ParameterCount> CountParameters(const v1::RunConfig& config,
     }
     return count;
   }
-  PARLEY_ASSIGN_OR_RETURN(count.all,
-                          config.precision() == v1::FLOAT64
-                              ? CountOfBuiltin<double>(config, facts)
-                              : CountOfBuiltin<float>(config, facts));
+  PARLEY_ASSIGN_OR_RETURN(const ParameterSpec spec, ModelSpecOf(config));
+  count.all = spec.elements();
   count.travelling = count.all;
   return count;
-}
-
-int64_t EncodedSize(v1::Encoding encoding) {
-  switch (encoding) {
-    case v1::ENCODING_FLOAT64:
-      return 8;
-    case v1::ENCODING_BFLOAT16:
-      return 2;
-    default:
-      return 4;
-  }
 }
 
 // The memory of a whole source.
@@ -151,8 +131,7 @@ absl::StatusOr<RunCosts> ComputeCosts(const v1::RunConfig& given) {
   PARLEY_ASSIGN_OR_RETURN(costs.facts, ProbeData(given));
   v1::RunConfig config = given;
   StateFacts(costs.facts, &config);
-  PARLEY_ASSIGN_OR_RETURN(const ParameterCount count,
-                          CountParameters(config, costs.facts));
+  PARLEY_ASSIGN_OR_RETURN(const ParameterCount count, CountParameters(config));
   costs.parameters = count.all;
   const int64_t size = config.precision() == v1::FLOAT64 ? 8 : 4;
   PARLEY_ASSIGN_OR_RETURN(const int64_t part, PartBytes(config, costs));

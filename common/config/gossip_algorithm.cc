@@ -100,38 +100,22 @@ AlgorithmTraits TraitsOf(const AlgorithmOptions& options) {
       return {.trains_first = options.combine,
               .symmetric = false,
               .fixed = false,
-              .flows = false,
-              .averages = false,
-              .pairs = false,
-              .no_averages = "",
               .states = options.momentum > 0 ? 1 : 0};  // velocity
     case v1::Gossip::kDecentLam:
       return {.trains_first = true,
               .symmetric = true,
               .fixed = false,
-              .flows = false,
-              .averages = false,
-              .pairs = false,
-              .no_averages = "",
               .states = 1};  // momentum
     case v1::Gossip::kGradientTracking:
       return {.trains_first = true,
               .symmetric = true,
               .fixed = false,
-              .flows = false,
-              .averages = false,
-              .pairs = false,
-              .no_averages = "",
               .states = 2,  // tracker, last change
               .sent_models = 2};
     case v1::Gossip::kD2:
       return {.trains_first = true,
               .symmetric = true,
               .fixed = true,
-              .flows = false,
-              .averages = false,
-              .pairs = false,
-              .no_averages = "",
               .states = 1,  // last model and change
               .lazy = true};
     case v1::Gossip::kPushSum:
@@ -139,17 +123,11 @@ AlgorithmTraits TraitsOf(const AlgorithmOptions& options) {
               .symmetric = false,
               .fixed = false,
               .flows = true,
-              .averages = false,
-              .pairs = false,
-              .no_averages = "",
               .states = 0};
     case v1::Gossip::kChoco:
       return {.trains_first = true,
               .symmetric = true,
               .fixed = true,
-              .flows = false,
-              .averages = false,
-              .pairs = false,
               .no_averages =
                   "whose peers track their neighbours' models through "
                   "compressed updates",
@@ -159,8 +137,6 @@ AlgorithmTraits TraitsOf(const AlgorithmOptions& options) {
       return {.trains_first = false,
               .symmetric = true,
               .fixed = true,
-              .flows = false,
-              .averages = false,
               .pairs = true,
               .no_averages = "whose peers run asynchronously",
               .states = 1};  // x where Δ began
@@ -168,9 +144,7 @@ AlgorithmTraits TraitsOf(const AlgorithmOptions& options) {
       return {.trains_first = true,
               .symmetric = false,
               .fixed = false,
-              .flows = false,
               .averages = true,
-              .pairs = false,
               .no_averages = "which already averages in every round",
               .states = 0};
     case v1::Gossip::ALGORITHM_NOT_SET:

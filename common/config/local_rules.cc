@@ -1,28 +1,14 @@
 #include "common/config/local_rules.h"
 
-#include <google/protobuf/descriptor.h>
-
 #include <string>
-#include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_join.h"
 #include "common/config/aggregation_traits.h"
 #include "common/config/build.h"
 #include "common/config/facts.h"
 
 namespace parley {
 namespace {
-
-std::string KindNames() {
-  const google::protobuf::OneofDescriptor& kinds =
-      *v1::LocalAlgorithm::descriptor()->FindOneofByName("kind");
-  std::vector<std::string> names;
-  for (int i = 0; i < kinds.field_count(); ++i) {
-    names.push_back(kinds.field(i)->name());
-  }
-  return absl::StrJoin(names, ", ");
-}
 
 void CheckLossNormalised(const v1::RunConfig& config, Complaints& complaints) {
   const std::string path = "local.step_size.loss_normalised";
@@ -139,7 +125,7 @@ void CheckLocalRules(const v1::RunConfig& config, Complaints& complaints) {
         "must not be set with adam_w: use adam_w.beta1 instead");
   }
   if (local.kind_case() == v1::LocalAlgorithm::KIND_NOT_SET) {
-    complaints.Missing("local", absl::StrCat("must have one of ", KindNames()));
+    complaints.MissingKind("local", *v1::LocalAlgorithm::descriptor());
   }
   if (local.has_exact_prox()) return CheckExactProx(config, complaints);
   if (!local.has_step_size()) {

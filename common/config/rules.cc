@@ -397,11 +397,7 @@ bool IsNameCharacter(char c) {
 }
 
 bool IsRunName(const std::string& name) {
-  if (name.empty() || name.size() > 64 || name[0] == '.') return false;
-  for (char c : name) {
-    if (!IsNameCharacter(c)) return false;
-  }
-  return true;
+  return IsTag(name) && name[0] != '.';
 }
 
 void CheckRules(const v1::RunConfig& config, std::vector<Problem>* problems) {

@@ -29,63 +29,44 @@ TopologyOptions TopologyOptionsOf(const v1::Topology& topology) {
   TopologyOptions options;
   switch (topology.kind_case()) {
     case v1::Topology::kRing:
-      options.kind = "ring";
       options.directed = topology.ring().directed();
       break;
-    case v1::Topology::kPath:
-      options.kind = "path";
-      break;
     case v1::Topology::kGrid:
-      options.kind = "grid";
       options.rows = topology.grid().rows();
       break;
     case v1::Topology::kTorus:
-      options.kind = "torus";
       options.rows = topology.torus().rows();
       break;
-    case v1::Topology::kStar:
-      options.kind = "star";
-      break;
-    case v1::Topology::kComplete:
-      options.kind = "complete";
-      break;
-    case v1::Topology::kHypercube:
-      options.kind = "hypercube";
-      break;
-    case v1::Topology::kStaticExponential:
-      options.kind = "static_exponential";
-      break;
     case v1::Topology::kRandomRegular:
-      options.kind = "random_regular";
       options.degree = topology.random_regular().degree();
       break;
     case v1::Topology::kErdosRenyi:
-      options.kind = "erdos_renyi";
       options.probability = topology.erdos_renyi().probability();
       break;
     case v1::Topology::kSmallWorld:
-      options.kind = "small_world";
       options.neighbours = topology.small_world().neighbours();
       options.rewire = topology.small_world().rewire();
       break;
     case v1::Topology::kEdges:
-      options.kind = "edges";
       for (const v1::Topology::Edge& edge : topology.edges().edge()) {
         options.edges.push_back({edge.a(), edge.b()});
       }
       break;
-    case v1::Topology::kRandomMatching:
-      options.kind = "random_matching";
-      break;
     case v1::Topology::kBase:
-      options.kind = "base";
       options.k = topology.base().k();
       break;
+    case v1::Topology::kPath:
+    case v1::Topology::kStar:
+    case v1::Topology::kComplete:
+    case v1::Topology::kHypercube:
+    case v1::Topology::kStaticExponential:
+    case v1::Topology::kRandomMatching:
     case v1::Topology::kOnePeerExponential:
-    case v1::Topology::KIND_NOT_SET:
-      options.kind = "one_peer_exponential";
       break;
+    case v1::Topology::KIND_NOT_SET:
+      return options;  // of the default kind
   }
+  options.kind = KindOf(topology);
   return options;
 }
 

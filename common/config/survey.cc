@@ -363,12 +363,6 @@ absl::Status StateSharedNames(std::vector<ClientSummary> clients,
   return absl::OkStatus();
 }
 
-absl::Status StateFeatures(int64_t features, v1::RunConfig* config) {
-  PARLEY_RETURN_IF_ERROR(CheckFacts(*config, features, 0));
-  config->mutable_model()->set_features(features);
-  return absl::OkStatus();
-}
-
 }  // namespace
 
 bool NeedsSurvey(const v1::RunConfig& config) {
@@ -483,7 +477,8 @@ absl::StatusOr<std::vector<std::string>> ApplySurvey(
       features = std::max(features, client.summary.features());
     }
   }
-  PARLEY_RETURN_IF_ERROR(StateFeatures(features, config));
+  PARLEY_RETURN_IF_ERROR(CheckFacts(*config, features, 0));
+  config->mutable_model()->set_features(features);
   PARLEY_RETURN_IF_ERROR(StateClasses(clients, config));
   config->mutable_data()->set_by_name(true);
   return notes;

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "absl/strings/str_cat.h"
 #include "common/prepare/column_summarizer.h"
 
 namespace parley {
@@ -20,20 +19,16 @@ double Scaled(const v1::PreparedNumber& as, double x) {
 Preparer::Preparer(
     const google::protobuf::RepeatedPtrField<v1::PreparedColumn>& columns) {
   for (const v1::PreparedColumn& as : columns) {
-    Column& column = columns_.emplace_back(Column{as, features_.size(), {}});
-    const std::string& name = names_.emplace_back(as.name());
+    Column& column = columns_.emplace_back(Column{as, features_, {}});
+    names_.push_back(as.name());
     if (as.has_number()) {
-      features_.push_back(name);
-      if (as.number().indicator()) {
-        features_.push_back(absl::StrCat(name, " is missing"));
-      }
+      features_ += as.number().indicator() ? 2 : 1;
       continue;
     }
     for (const std::string& text : as.text().text()) {
-      column.places.emplace(text, features_.size());
-      features_.push_back(absl::StrCat(name, " = ", text));
+      column.places.emplace(text, features_++);
     }
-    if (as.text().others()) features_.push_back(name + " = others");
+    if (as.text().others()) ++features_;
   }
 }
 

@@ -20,14 +20,9 @@ class Preparer final : public FeatureMaker {
       const google::protobuf::RepeatedPtrField<v1::PreparedColumn>& columns);
 
   const std::vector<std::string>& columns() const override { return names_; }
-  int64_t features() const override {
-    return static_cast<int64_t>(features_.size());
-  }
+  int64_t features() const override { return static_cast<int64_t>(features_); }
   const char* Make(size_t column, absl::string_view field, FieldForm form,
                    double* row) const override;
-
-  // Returns names such as "age", "age is missing", "sex = f", "sex = others".
-  const std::vector<std::string>& feature_names() const { return features_; }
 
  private:
   struct Column {
@@ -38,7 +33,7 @@ class Preparer final : public FeatureMaker {
 
   std::vector<std::string> names_;
   std::vector<Column> columns_;
-  std::vector<std::string> features_;
+  size_t features_ = 0;
 };
 
 }  // namespace parley

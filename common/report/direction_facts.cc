@@ -132,53 +132,38 @@ absl::StatusOr<DirectionFacts> DirectionFactsFromJson(const std::string& text) {
       const Json json, Json::Parse(absl::StripTrailingAsciiWhitespace(text)));
   DirectionFacts facts;
   const char* wrong = nullptr;
-  const auto find = [&](const char* key) {
+  // `as` is the accessor of Json for the member's type.
+  const auto read = [&](const char* key, auto as, auto* out) {
     const Json* const value = json.Find(key);
-    if (value == nullptr) wrong = key;
-    return value;
+    if (value != nullptr && (value->*as)()) {
+      *out = *(value->*as)();
+    } else {
+      wrong = key;
+    }
   };
-  const auto whole = [&](const char* key, int64_t* out) {
-    const Json* const value = find(key);
-    const auto number = value == nullptr ? std::nullopt : value->AsInt64();
-    number.has_value() ? void(*out = *number) : void(wrong = key);
+  const auto number_or_null = [&](const char* key, std::optional<double>* out) {
+    const Json* const value = json.Find(key);
+    if (value == nullptr || !value->is_null()) read(key, &Json::AsDouble, out);
   };
-  const auto flag = [&](const char* key, bool* out) {
-    const Json* const value = find(key);
-    const auto is = value == nullptr ? std::nullopt : value->AsBool();
-    is.has_value() ? void(*out = *is) : void(wrong = key);
-  };
-  const auto string = [&](const char* key, std::string* out) {
-    const Json* const value = find(key);
-    const bool is = value != nullptr && value->AsString() != nullptr;
-    is ? void(*out = *value->AsString()) : void(wrong = key);
-  };
-  const auto number = [&](const char* key, std::optional<double>* out) {
-    const Json* const value = find(key);
-    if (value == nullptr || value->is_null()) return;
-    if (*out = value->AsDouble(); !out->has_value()) wrong = key;
-  };
-  whole("rows", &facts.rows);
-  whole("features", &facts.features);
-  whole("clients", &facts.clients);
-  flag("clients_alike", &facts.clients_alike);
-  string("verdict", &facts.verdict);
-  string("reference", &facts.reference);
-  string("without", &facts.without);
-  number("margin", &facts.margin);
-  std::optional<double> bound;
-  number("margin_bound", &bound);
-  bound.has_value() ? void(facts.margin_bound = *bound)
-                    : void(wrong = "margin_bound");
-  number("least_loss", &facts.least_loss);
-  number("heterogeneity_mean", &facts.heterogeneity_mean);
-  number("heterogeneity_max", &facts.heterogeneity_max);
-  whole("clients_separable", &facts.clients_separable);
-  whole("clients_not_separable", &facts.clients_not_separable);
-  whole("clients_undecided", &facts.clients_undecided);
-  flag("centralized", &facts.centralized);
-  whole("local_steps", &facts.local_steps);
+  read("rows", &Json::AsInt64, &facts.rows);
+  read("features", &Json::AsInt64, &facts.features);
+  read("clients", &Json::AsInt64, &facts.clients);
+  read("clients_alike", &Json::AsBool, &facts.clients_alike);
+  read("verdict", &Json::AsString, &facts.verdict);
+  read("reference", &Json::AsString, &facts.reference);
+  read("without", &Json::AsString, &facts.without);
+  number_or_null("margin", &facts.margin);
+  read("margin_bound", &Json::AsDouble, &facts.margin_bound);
+  number_or_null("least_loss", &facts.least_loss);
+  number_or_null("heterogeneity_mean", &facts.heterogeneity_mean);
+  number_or_null("heterogeneity_max", &facts.heterogeneity_max);
+  read("clients_separable", &Json::AsInt64, &facts.clients_separable);
+  read("clients_not_separable", &Json::AsInt64, &facts.clients_not_separable);
+  read("clients_undecided", &Json::AsInt64, &facts.clients_undecided);
+  read("centralized", &Json::AsBool, &facts.centralized);
+  read("local_steps", &Json::AsInt64, &facts.local_steps);
   std::string hash;
-  string("start_hash", &hash);
+  read("start_hash", &Json::AsString, &hash);
   if (hash.size() != 16 || !absl::SimpleHexAtoi(hash, &facts.start_hash)) {
     wrong = "start_hash";
   }

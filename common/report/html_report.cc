@@ -30,12 +30,6 @@ Json LabelsOf(const ReportRun& run) {
   return json;
 }
 
-Json ClassesOf(const ReportRun& run) {
-  Json titles = Json::Array();
-  for (const std::string& title : run.classes) titles.Add(title);
-  return titles;
-}
-
 }  // namespace
 
 std::string ReportJson(absl::Span<const ReportRun> runs) {
@@ -49,7 +43,7 @@ std::string ReportJson(absl::Span<const ReportRun> runs) {
         ",\"reason\":", Json(run.reason).ToString(),
         ",\"planned\":", run.planned_rounds,
         ",\"run_file\":", Json(run.run_file).ToString(),
-        ",\"classes\":", ClassesOf(run).ToString(),
+        ",\"classes\":", Sentences(run.classes).ToString(),
         ",\"labels\":", LabelsOf(run).ToString(),
         ",\"direction\":", Sentences(run.direction).ToString(),
         ",\"warnings\":", Sentences(run.warnings).ToString(),

@@ -12,10 +12,6 @@ namespace {
 
 constexpr size_t kMostMeasures = 32;  // columns of a table
 
-Json NumberOrNull(std::optional<double> value) {
-  return value ? Json(*value) : Json();
-}
-
 }  // namespace
 
 void LatestEvaluation::Add(const RoundReport& report) {
@@ -52,8 +48,8 @@ std::string LatestEvaluation::ToJsonMembers() const {
     Json row = Json::Array();
     row.Add(client.client)
         .Add(client.examples)
-        .Add(NumberOrNull(client.loss))
-        .Add(NumberOrNull(client.accuracy));
+        .Add(client.loss)
+        .Add(client.accuracy);
     for (const std::string& name : names) {
       const auto it = client.measures.find(name);
       row.Add(it == client.measures.end() ? Json() : Json(it->second));

@@ -207,12 +207,9 @@ void RunHistory::Add(const RoundReport& report) {
 void RunHistory::Thin() {
   stride_ *= 2;
   const int64_t latest = rounds_.back().ordinal;
-  rounds_.erase(std::remove_if(rounds_.begin(), rounds_.end(),
-                               [&](const Round& round) {
-                                 return round.ordinal % stride_ != 0 &&
-                                        round.ordinal != latest;
-                               }),
-                rounds_.end());
+  std::erase_if(rounds_, [&](const Round& round) {
+    return round.ordinal % stride_ != 0 && round.ordinal != latest;
+  });
   cells_ = 0;
   for (const Round& round : rounds_) cells_ += round.cells.size();
 }

@@ -21,7 +21,6 @@ class SymmetricRows {
   void AddEdge(int64_t a, int64_t b, double weight);
   // All pairs of `peers` with weight 1/|peers|: they average.
   void AddClique(absl::Span<const int64_t> peers);
-  bool HasEdge(int64_t peer) const { return !rows_[peer].empty(); }
 
   // Row j: (k, W_jk) by ascending k, with the rest of the weight on j itself.
   std::vector<std::vector<PeerWeight>> Finish() &&;

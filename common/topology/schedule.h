@@ -16,9 +16,7 @@ struct PeerWeight {
   int64_t peer = 0;
   double weight = 0;
 
-  bool operator==(const PeerWeight& other) const {
-    return peer == other.peer && weight == other.weight;
-  }
+  bool operator==(const PeerWeight&) const = default;
 };
 
 // One peer's part in a round with mixing matrix W.
