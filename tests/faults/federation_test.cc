@@ -261,7 +261,7 @@ TEST(Federation, TooFewAnswersFailTheRunWhereItsFileSaysSo) {
               }));
   EXPECT_EQ(outcome.result.status.state(), v1::FAILED);
   EXPECT_THAT(outcome.result.status.detail(),
-              testing::HasSubstr("too few clients answered"));
+              testing::HasSubstr("too few clients responded"));
 }
 
 TEST(Federation, TooFewAnswersSkipTheRoundWhereItsFileSaysSo) {
@@ -326,7 +326,7 @@ TEST(Federation, ALostLeaseCostsNoWork) {
   options.faults = [&](int64_t client) { return &outages[client]; };
   int lost = 0;
   options.say = [&](LogLevel, const std::string& text) {
-    lost += text.find("is lost: silent for") != std::string::npos;
+    lost += text.find("is lost: no heartbeat") != std::string::npos;
   };
   ASSERT_OK_AND_ASSIGN(const auto result, Simulate(std::move(options)));
   EXPECT_EQ(result.status.state(), v1::FINISHED);

@@ -172,7 +172,7 @@ TEST(BestModelTest, IsWrittenWhileTheRunGoesOn) {
   ExpectBest(folder, bench.reports);
   EXPECT_THAT(bench.said,
               ::testing::Contains(::testing::HasSubstr(absl::StrCat(
-                  "the best model is that of round ", BestOf(bench.reports)))));
+                  "the best model is from round ", BestOf(bench.reports)))));
 }
 
 TEST(BestModelTest, WaitsForRoomOnTheDisk) {

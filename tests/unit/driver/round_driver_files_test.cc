@@ -238,9 +238,9 @@ TEST(RoundDriver, AFullDiskHoldsTheRunUntilThereIsRoom) {
       bench.Advance(absl::Seconds(3));  // tries in vain
       held.insert(static_cast<int64_t>(bench.reports.size()));
       EXPECT_EQ(shown.state(), v1::WAITING);
-      EXPECT_EQ(shown.detail(), "waiting for room on the disk of " + folder);
+      EXPECT_EQ(shown.detail(), "waiting for disk space in " + folder);
       EXPECT_THAT(bench.said, ::testing::Contains(::testing::HasSubstr(
-                                  "waiting for room on the disk of")));
+                                  "waiting for disk space in")));
       disk.MakeRoom();
       bench.Advance(absl::Seconds(2));
     }

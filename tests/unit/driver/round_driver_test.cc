@@ -270,8 +270,8 @@ TEST(RoundDriver, ATransferThatStallsLosesItsPermit) {
   const std::vector<absl::Status> told = broken_off();
   ASSERT_EQ(told.size(), 2);
   for (const absl::Status& why : told) {
-    EXPECT_THAT(why, StatusIs(absl::StatusCode::kDeadlineExceeded,
-                              "no chunk moved for 30s"));
+    EXPECT_THAT(
+        why, StatusIs(absl::StatusCode::kDeadlineExceeded, "stalled for 30s"));
   }
   ASSERT_EQ(bench.reports.size(), 1);
   EXPECT_EQ(bench.reports[0].counted.size(), 3);

@@ -53,9 +53,9 @@ TEST(RunLogTest, TellsWhatIsMissingWhereTheDiskWasFull) {
   EXPECT_EQ(ReadAll(path), "");
   disk.MakeRoom();
   log.Add(kTime, LogLevel::kInfo, "there");
-  EXPECT_THAT(absl::StrSplit(ReadAll(path), '\n'),
-              ElementsAre(HasSubstr("W 2 lines could not be written"),
-                          HasSubstr("I there"), ""));
+  EXPECT_THAT(
+      absl::StrSplit(ReadAll(path), '\n'),
+      ElementsAre(HasSubstr("W 2 earlier lines"), HasSubstr("I there"), ""));
 }
 
 TEST(RunLogTest, HasWhatTheDriverSaysOfItsRun) {

@@ -73,7 +73,7 @@ TEST_F(LobbyTest, SendsAwayWhoIsNotInOrder) {
   large.mutable_register_()->set_software(std::string(70000, 'x'));
   SessionId id = 0;
   for (const auto& [message, why] :
-       {std::pair(beat, "has to be Register"), std::pair(version, "version 99"),
+       {std::pair(beat, "must be Register"), std::pair(version, "version 99"),
         std::pair(large, "65536")}) {
     const auto sink = Open(++id, lobby_);
     EXPECT_EQ(Hear(id, lobby_, message), nullptr);
@@ -170,7 +170,7 @@ TEST_F(LobbyTest, BoundsWhatAGuestMaySend) {
   for (int i = 1; i < SessionTable::kBurst; ++i) Hear(1, lobby_, beat);
   EXPECT_FALSE(sink->closed());
   Hear(1, lobby_, beat);
-  EXPECT_THAT(sink->AwaitGoodbye().reason(), HasSubstr("slow down"));
+  EXPECT_THAT(sink->AwaitGoodbye().reason(), HasSubstr("rate limit"));
 }
 
 TEST_F(LobbyTest, LeavesAndIsClosed) {

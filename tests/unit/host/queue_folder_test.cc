@@ -188,7 +188,7 @@ TEST_F(QueueFolderTest, TrustsNoNameBlindly) {
   EXPECT_OK(folder->Add(&run, NoneIsKnown));
   ASSERT_OK(folder->Save({"../x"}));
   EXPECT_THAT(folder->Unfinished(),
-              StatusIs(absl::StatusCode::kInvalidArgument, "no run's folder"));
+              StatusIs(absl::StatusCode::kInvalidArgument, "run folder name"));
 }
 
 }  // namespace

@@ -75,10 +75,10 @@ TEST_F(RunFileReaderTest, OfAFileThatGrowsTheWholeLinesFromAnOffsetOn) {
   EXPECT_EQ(*Read(folder_, v1::RUN_FILE_METRICS, text.size()), "");
   EXPECT_EQ(*Read(folder_, v1::RUN_FILE_LOG, 4), "two\n");
   EXPECT_THAT(Read(folder_, v1::RUN_FILE_LOG, 9),
-              StatusIs(StatusCode::kOutOfRange, "begun anew"));
+              StatusIs(StatusCode::kOutOfRange, "was restarted"));
   EXPECT_EQ(*Read(folder_, v1::RUN_FILE_CONFIG), kRunText);
   EXPECT_THAT(Read(folder_, v1::RUN_FILE_CONFIG, 1),
-              StatusIs(StatusCode::kInvalidArgument, "does not grow"));
+              StatusIs(StatusCode::kInvalidArgument, "append-only"));
 }
 
 TEST_F(RunFileReaderTest, TheModelIsTheLatestWholeOne) {
@@ -111,19 +111,19 @@ TEST_F(RunFileReaderTest, SaysWhatIsMissingAndWhenItComes) {
   const auto expect = [&](v1::RunFile file, const std::string& text) {
     EXPECT_THAT(Read(folder_, file), StatusIs(StatusCode::kNotFound, text));
   };
-  expect(v1::RUN_FILE_LOG, "the run has not begun yet");
+  expect(v1::RUN_FILE_LOG, "not started yet");
   Put("journal", "");
-  expect(v1::RUN_FILE_METRICS, "when round 1 is over");
+  expect(v1::RUN_FILE_METRICS, "when round 1 completes");
   expect(v1::RUN_FILE_MODEL, "after round 10 (checkpoints.every)");
-  expect(v1::RUN_FILE_BEST_MODEL, "its rounds are not evaluated");
-  expect(v1::RUN_FILE_REPORT, "when the run is over");
+  expect(v1::RUN_FILE_BEST_MODEL, "has no evaluation");
+  expect(v1::RUN_FILE_REPORT, "report is written when the run ends");
   Put("run.textproto", absl::StrCat(kRunText,
                                     "\nevaluation { held_out: true every: 7 }"
                                     "checkpoints { every: 0 }"));
-  expect(v1::RUN_FILE_MODEL, "at the end");
+  expect(v1::RUN_FILE_MODEL, "checkpoints.every is 0");
   expect(v1::RUN_FILE_BEST_MODEL, "evaluation.every is 7");
   Put("status.json", "");
-  expect(v1::RUN_FILE_METRICS, "ended before its first round");
+  expect(v1::RUN_FILE_METRICS, "ended before completing");
   std::filesystem::remove(folder_ + "/run.textproto");
   expect(v1::RUN_FILE_METRICS, "there is no run in");
   EXPECT_THAT(Read(folder_, v1::RUN_FILE_UNSPECIFIED),

@@ -211,7 +211,7 @@ TEST_F(RunHostTest, TellsAtOnceWhatAClientWaitsFor) {
   Client client = Join(Hello("a"));
   const v1::ServerMessage first =
       client.sink->Await([](const auto&) { return true; });
-  EXPECT_THAT(first.notice().text(), HasSubstr("waits for a run"));
+  EXPECT_THAT(first.notice().text(), HasSubstr("waiting for a run"));
   SubmitOk("one", 1);
   EXPECT_TRUE(client.sink->AwaitRegistered().registered().more_runs());
   host_->CloseSession(client.id, absl::OkStatus());
@@ -225,7 +225,7 @@ TEST_F(RunHostTest, RunsBeginInTheirTurn) {
   Await("two-1", v1::WAITING);
   EXPECT_THAT(States(),
               ElementsAre("one-1 WAITING", "two-1 WAITING", "three-1 QUEUED"));
-  EXPECT_EQ(Await("three-1", v1::QUEUED).detail(), "queued, 2 before it");
+  EXPECT_EQ(Await("three-1", v1::QUEUED).detail(), "queued, 2 ahead of it");
   EXPECT_EQ(Queue(), "one-1\ntwo-1\nthree-1\n");
   // The oldest first, and then one that is not among the exceptions.
   Client a = Join(Hello("a")), b = Join(Hello("a", "", {"one-1"})),
@@ -288,7 +288,7 @@ TEST_F(RunHostTest, SaysWhyThereIsNoSuchRun) {
   SubmitOk("one", 1);
   Await("one-1", v1::FINISHED);
   Client late = Join(Hello("b", "one-1"));
-  EXPECT_THAT(late.sink->AwaitGoodbye().reason(), HasSubstr("is over"));
+  EXPECT_THAT(late.sink->AwaitGoodbye().reason(), HasSubstr("has ended"));
   EXPECT_TRUE(late.sink->AwaitGoodbye().run_over());
   EXPECT_TRUE(late.sink->AwaitGoodbye().more_runs());
   Client next = Join(Hello("b"));  // waits
@@ -384,13 +384,13 @@ TEST_F(RunHostTest, ARunAsksForItsClientsAndTheOthersTrainTheNext) {
   Await("any-1", v1::FINISHED);
   const v1::RunStatus waits = Await("north-1", v1::WAITING);
   EXPECT_TRUE(waits.no_client_fits());
-  EXPECT_THAT(waits.detail(), HasSubstr("asks for clients named north-*"));
+  EXPECT_THAT(waits.detail(), HasSubstr("requires clients named north-*"));
   Client idle = Join(Hello("south-2"));
   EXPECT_EQ(idle.sink->Await([](const auto&) { return true; }).notice().text(),
-            "waits for a run: 0 go on, 0 are queued; 1 more asks for other "
+            "waiting for a run: 0 active, 0 queued, 1 restricted to other "
             "clients");
   Client asks = Join(Hello("south-3", "north-1"));  // by the run's name
-  EXPECT_THAT(asks.sink->AwaitGoodbye().reason(), HasSubstr("other names"));
+  EXPECT_THAT(asks.sink->AwaitGoodbye().reason(), HasSubstr("cohort.clients"));
   EXPECT_TRUE(asks.sink->AwaitGoodbye().more_runs());
   const auto north = Train("north-1");
   Await("north-1", v1::FINISHED);
@@ -491,7 +491,7 @@ TEST_F(RunHostTest, AFullDiskFailsNoRunOfTheQueue) {
   *host_->Stop("three-1", "not wanted");
   const auto client = Train("a");
   const std::string waits =
-      "waiting for room on the disk of " + (folder_ / "one-1").string();
+      "waiting for disk space in " + (folder_ / "one-1").string();
   while (Await("one-1", v1::WAITING).detail() != waits) {
     std::this_thread::yield();
   }
@@ -518,7 +518,7 @@ TEST_F(RunHostTest, ARunWaitsInTheQueueForRoomToBegin) {
   disk.SetRoom(0);
   Serve();
   const std::string waits =
-      "waiting for room on the disk of " + (folder_ / "one-1").string();
+      "waiting for disk space in " + (folder_ / "one-1").string();
   while (host_->Runs()[0].detail() != waits) std::this_thread::yield();
   EXPECT_EQ(States(),
             (std::vector<std::string>{"one-1 QUEUED", "two-1 QUEUED"}));

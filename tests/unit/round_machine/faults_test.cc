@@ -116,7 +116,7 @@ TEST(Faults, ALostClientsPlaceIsKeptUntilItComesBack) {
   world.Break("a");
   world.Advance(absl::Seconds(40), {"b"});
   world.Answer("b");
-  EXPECT_TRUE(world.Said("a is lost: silent for 15s"));
+  EXPECT_TRUE(world.Said("a is lost: no heartbeat for 15s"));
   EXPECT_TRUE(world.Said("a (lost)"));  // whom it waits for
   EXPECT_EQ(world.client("b").notices.size(), 0u);
   world.Advance(absl::Seconds(11), {"b"});

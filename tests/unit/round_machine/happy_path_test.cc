@@ -276,7 +276,7 @@ TEST(HappyPath, MeasuresOfAnotherModelAreRefused) {
   world.Ready("a", update);
   EXPECT_FALSE(world.client("a").verdict->accepted());
   EXPECT_THAT(world.client("a").verdict->reason(),
-              HasSubstr("another number of classes"));
+              HasSubstr("number of classes differs"));
 }
 
 TEST(HappyPath, CentralFiguresDecideBeforeTheClients) {

@@ -110,12 +110,12 @@ TEST(Join, IsRefusedWithAReason) {
   EXPECT_THAT(refusal([](auto& h) {
                 (*h.mutable_labels())["x"] = std::string(257, 'x');
               }),
-              HasSubstr("a label has 257 bytes"));
+              HasSubstr("key or value has 257 bytes"));
   EXPECT_THAT(refusal([](auto& h) {
                 h.set_wants_part(true);
                 h.set_part(4);
               }),
-              HasSubstr("part 4"));
+              HasSubstr("partition 4"));
 }
 
 TEST(Join, ACertificatesNameHolds) {
@@ -205,7 +205,7 @@ TEST(Join, ARunThatFitsNobodySaysWhyAndFailsInTheEnd) {
   hello.clear_kinds();
   world.Join("b", hello);
   world.Advance(absl::Minutes(59));
-  EXPECT_TRUE(world.Said("b: this run needs clients that can do TRAIN"));
+  EXPECT_TRUE(world.Said("b: this run needs clients that support TRAIN"));
   EXPECT_FALSE(world.end);
   world.Advance(absl::Minutes(1));
   ASSERT_TRUE(world.end);
@@ -237,7 +237,7 @@ TEST(Join, OnlyClientsThatTheRunAsksForGetIn) {
   // Nothing about it will change while it runs.
   EXPECT_FALSE(world.client("south-1").goodbye->retry());
   EXPECT_THAT(world.client("south-1").goodbye->reason(),
-              HasSubstr("clients of other names"));
+              HasSubstr("cohort.clients"));
   world.Advance(absl::Hours(100));  // others may come whenever they like
   EXPECT_TRUE(world.status->no_client_fits());
   v1::Register hello = world.Hello("north-1");
@@ -337,7 +337,7 @@ TEST(Join, ACrowdThatDoesNotRegisterKeepsNobodyOut) {
   world.keep_log = true;
   std::vector<SessionId> crowd;
   for (int i = 0; i < 3000; ++i) crowd.push_back(world.Open());
-  EXPECT_THAT(world.log, HasSubstr("1000 connections have not registered"));
+  EXPECT_THAT(world.log, HasSubstr("not registered yet; the maximum is 1000"));
   // The oldest are gone: what they say goes nowhere.
   v1::ClientMessage message;
   message.mutable_heartbeat();
@@ -365,7 +365,7 @@ TEST(Join, AFloodOfMessagesEndsItsSessionOnly) {
   EXPECT_GT(said, 100);
   EXPECT_LT(said, 1000);
   EXPECT_THAT(world.client("a").goodbye->reason(),
-              HasSubstr("messages a second"));
+              HasSubstr("messages per second"));
   EXPECT_TRUE(world.client("a").goodbye->retry());
   EXPECT_FALSE(world.client("b").goodbye);
   world.Answer("b");
@@ -384,7 +384,7 @@ TEST(Join, RegisteringAgainAndAgainIsAFloodToo) {
   }
   ASSERT_TRUE(world.client("a").goodbye);
   EXPECT_THAT(world.client("a").goodbye->reason(),
-              HasSubstr("messages a second"));
+              HasSubstr("messages per second"));
 }
 
 TEST(Join, WhatTasksAndLeasesAskForIsNoFlood) {
@@ -423,7 +423,7 @@ TEST(Join, NonsenseIsPassedOverAndThenEnds) {
   wrong_term.set_term(6);
   wrong_term.mutable_heartbeat();
   world.Step(event::MessageReceived{id, wrong_term});
-  EXPECT_TRUE(world.Said("another run or term"));
+  EXPECT_TRUE(world.Said("belongs to another run"));
   v1::UpdateReady not_mine = world.Update("b");
   world.Ready("a", not_mine);
   EXPECT_TRUE(world.Said("another client's task"));
@@ -467,10 +467,10 @@ TEST(Join, ProgressIsShownWhileTheTaskLasts) {
 
   // What is none is passed over, and said.
   for (const double wrong : {-0.1, 1.5, std::nan("")}) say(wrong, first);
-  EXPECT_TRUE(world.Said("a progress of 1.5, which is not from 0 to 1"));
-  EXPECT_TRUE(world.Said("a progress of nan"));
+  EXPECT_TRUE(world.Said("progress must be from 0 to 1, got 1.5"));
+  EXPECT_TRUE(world.Said("from 0 to 1, got nan"));
   say(0.9, world.client("b").task->task());
-  EXPECT_TRUE(world.Said("the progress of another client's task"));
+  EXPECT_TRUE(world.Said("another client's task"));
   EXPECT_EQ(row("a").progress(), 0.5);
   EXPECT_FALSE(world.client("a").goodbye);
 
@@ -517,8 +517,8 @@ TEST(Join, ClientsThatWouldPassOverAFieldAreRefused) {
   world.Join("old", hello);
   EXPECT_THAT(
       world.client("old").goodbye->reason(),
-      HasSubstr("the run has local.class_weight, which this client does "
-                "not know"));
+      HasSubstr("the run uses local.class_weight, which this client does "
+                "not support"));
   hello = world.Hello("new");
   hello.add_features(kMeasuresFeature);
   world.Join("new", hello);
@@ -565,14 +565,14 @@ TEST(Join, ClientsThatTakeColumnsByPlaceAreNamed) {
     hello.set_software("parley-client 0.1.0");
     world.Join("old", hello);
     EXPECT_EQ(absl::StrContains(absl::StrJoin(world.said, "\n"),
-                                "old is of an earlier release: of a CSV file"),
+                                "old runs an older release, which reads CSV"),
               by_name);
     hello = world.Hello("new");
     hello.set_software("parley-client 0.2.0");
     hello.add_features(kNamesFeature);
     world.Join("new", hello);
     EXPECT_FALSE(absl::StrContains(absl::StrJoin(world.said, "\n"),
-                                   "new is of an earlier release"));
+                                   "new runs an older release"));
   }
 }
 

@@ -18,7 +18,7 @@ void Lose(RoundWorld& world, const std::string& name,
           const std::vector<std::string>& awake) {
   world.Break(name);
   world.Advance(absl::Seconds(22), awake);
-  ASSERT_TRUE(world.Said(name + " is lost: silent for 15s"));
+  ASSERT_TRUE(world.Said(name + " is lost: no heartbeat for 15s"));
 }
 
 void Leave(RoundWorld& world, const std::string& name) {
@@ -128,7 +128,7 @@ TEST(Lost, WhoseWorkIsAnothersNowIsTold) {
   EXPECT_EQ(world.client(drawn[0]).tasks, 1);
   ASSERT_FALSE(world.client(drawn[0]).overs.empty());
   EXPECT_THAT(world.client(drawn[0]).overs.back().reason(),
-              HasSubstr("took its place"));
+              HasSubstr("another client replaced"));
   world.Ready(drawn[0], done);
   EXPECT_FALSE(world.client(drawn[0]).verdict->accepted());
   world.Answer(drawn[1]);
@@ -173,7 +173,8 @@ TEST(Patience, ARoundGoesOnAfterAMinuteWithoutWhoIsGone) {
     world.Advance(absl::Seconds(2), {"b", "c"});
     ASSERT_EQ(world.folded.size(), waits ? 0u : 1u);
     if (waits) continue;
-    EXPECT_TRUE(world.Said("round 1 goes on with 2 of 3 answers, without a"));
+    EXPECT_TRUE(
+        world.Said("round 1 continues with 2 of 3 responses, without a"));
     EXPECT_EQ(world.Outcomes()["a"], "left: bye");
     // The next one opens without it, at once.
     EXPECT_EQ(world.client("b").task->task().round(), 2);
@@ -249,7 +250,7 @@ TEST(Patience, AClientThatAlwaysFailsHoldsNobodyUp) {
     return world.folded.size() - rounds;
   };
   EXPECT_EQ(run(absl::Minutes(4)), 1u);
-  EXPECT_TRUE(world.Said("with 2 of 3 answers, without a (failing)"));
+  EXPECT_TRUE(world.Said("with 2 of 3 responses, without a (failing)"));
   EXPECT_EQ(run(absl::Minutes(2)), 1u);  // it is known by now
   EXPECT_TRUE(world.end);
 }
@@ -371,8 +372,8 @@ TEST(NoRows, AnEvaluationWhoseClientsAreGoneEndsAfterAMinute) {
   world.Advance(absl::Seconds(59), {"b"});
   EXPECT_EQ(world.reports.size(), 0u);
   world.Advance(absl::Seconds(2), {"b"});
-  EXPECT_TRUE(
-      world.Said("evaluation goes on with 0 of 1 answer, without a (lost)"));
+  EXPECT_TRUE(world.Said(
+      "evaluation continues with 0 of 1 response, without a (lost)"));
   ASSERT_EQ(world.client("b").task->task().round(), 2);
   world.Answer("b");
   ASSERT_TRUE(world.end);

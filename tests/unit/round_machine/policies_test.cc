@@ -46,8 +46,8 @@ TEST(Policies, UnderOverSelectionTheFirstAnswersCount) {
   ASSERT_TRUE(world.end);
   EXPECT_FALSE(world.runs(slow));
   EXPECT_THAT(world.folded[0], ElementsAre(order[2], order[3]));
-  EXPECT_THAT(world.Outcomes()[order[0]], HasSubstr("others answered first"));
-  EXPECT_THAT(world.Outcomes()[order[1]], HasSubstr("others answered first"));
+  EXPECT_THAT(world.Outcomes()[order[0]], HasSubstr("responded first"));
+  EXPECT_THAT(world.Outcomes()[order[1]], HasSubstr("responded first"));
   EXPECT_FALSE(world.client(order[0]).overs.back().counted());
 }
 

@@ -126,8 +126,8 @@ TEST_F(ReceptionTest, TurnsAwayWithAReason) {
   Take();
   EXPECT_THAT(ended_, ElementsAre(1));
   EXPECT_EQ(sent_[0].goodbye().reason(),
-            "the first message has to be Register");
-  EXPECT_THAT(said_, HasSubstr("1.2.3.4:5 was turned away"));
+            "the first message of a session must be Register");
+  EXPECT_THAT(said_, HasSubstr("1.2.3.4:5 was refused"));
   Open(2);
   v1::ClientMessage other;
   other.set_run("other");
@@ -183,7 +183,7 @@ TEST_F(ReceptionTest, TooManyMessagesThatMakeNoSenseEndTheSession) {
   EXPECT_TRUE(Join(1, Hello("a")));
   EXPECT_FALSE(Join(1, Hello("b")));
   Take();
-  EXPECT_THAT(said_, HasSubstr("a: a second Register, under another name"));
+  EXPECT_THAT(said_, HasSubstr("a: the session sent a second Register"));
   EXPECT_THAT(ended_, IsEmpty());
   for (int i = 0; i < 9; ++i) {
     Take();
@@ -192,7 +192,7 @@ TEST_F(ReceptionTest, TooManyMessagesThatMakeNoSenseEndTheSession) {
   }
   Take();
   EXPECT_THAT(ended_, ElementsAre(1));
-  EXPECT_THAT(sent_[0].goodbye().reason(), HasSubstr("another run or term"));
+  EXPECT_THAT(sent_[0].goodbye().reason(), HasSubstr("belongs to another run"));
   EXPECT_THAT(disconnected_, ElementsAre("a"));
 }
 
@@ -204,7 +204,7 @@ TEST_F(ReceptionTest, AFloodEndsTheSession) {
   Take();
   EXPECT_THAT(ended_, ElementsAre(1));
   EXPECT_TRUE(sent_.back().goodbye().retry());
-  EXPECT_THAT(said_, HasSubstr("messages a second"));
+  EXPECT_THAT(said_, HasSubstr("messages per second"));
 }
 
 TEST_F(ReceptionTest, LeasesAndPatienceEnd) {
@@ -223,10 +223,11 @@ TEST_F(ReceptionTest, LeasesAndPatienceEnd) {
   out_.now += kLease;
   reception_.Expire(lose);
   Take();
-  EXPECT_THAT(lost, ElementsAre("a is lost: silent for 15s"));
+  EXPECT_THAT(lost, ElementsAre("a is lost: no heartbeat for 15s"));
   EXPECT_THAT(ended_, ElementsAre(1, 2));
-  EXPECT_THAT(sent_[0].goodbye().reason(), HasSubstr("than the lease"));
-  EXPECT_THAT(sent_[1].goodbye().reason(), HasSubstr("no Register came"));
+  EXPECT_THAT(sent_[0].goodbye().reason(), HasSubstr("lease expired"));
+  EXPECT_THAT(sent_[1].goodbye().reason(),
+              HasSubstr("waiting for the client to register"));
 }
 
 TEST_F(ReceptionTest, WhenTheRunIsOverAllGo) {

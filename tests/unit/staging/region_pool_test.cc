@@ -62,7 +62,7 @@ TEST(RegionPool, RefusesBeyondBothLimitsAndGoesOnOnceThereIsRoom) {
   }
   EXPECT_THAT(pool.Take(1).status(),
               StatusIs(absl::StatusCode::kResourceExhausted,
-                       "limits.staging_disk_bytes 2097152"));
+                       "limits.staging_disk_bytes is 2097152"));
   EXPECT_THAT(pool.Take(~uint64_t{0}).status(),
               StatusIs(absl::StatusCode::kResourceExhausted, ""));
   regions.pop_back();

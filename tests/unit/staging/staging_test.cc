@@ -87,20 +87,21 @@ TEST_F(StagingTest, RefusesWhatIsNotTheNextChunk) {
                 StatusIs(StatusCode::kInvalidArgument, std::string(why)));
     EXPECT_EQ(update->staged(), 200);
   };
-  refused(Write(*update, t, 0, model, 0, 10), "at byte 0 where payload 0");
-  refused(Write(*update, t, 0, model, 51, 1), "goes on at byte 200");
-  refused(Write(*update, t, 1, model, 50, 10), "of payload 1");
-  refused(Write(*update, t, 0, model, 50, 11), "\"model\", which has 240");
-  refused(Write(*update, t, 0, model, 50, 0), "a chunk of 0 bytes");
+  refused(Write(*update, t, 0, model, 0, 10), "got payload 0 at byte 0");
+  refused(Write(*update, t, 0, model, 51, 1), "at byte 200, got");
+  refused(Write(*update, t, 1, model, 50, 10), "got payload 1");
+  refused(Write(*update, t, 0, model, 50, 11), "\"model\" (240 bytes)");
+  refused(Write(*update, t, 0, model, 50, 0), "has 0 bytes");
   const absl::string_view odd = Bytes(model, 50, 2).substr(0, 6);
-  refused(update->Write(t, {0, 200, Checksum(odd)}, {odd}), "within a number");
+  refused(update->Write(t, {0, 200, Checksum(odd)}, {odd}), "whole number");
   const std::string huge((4 << 20) + 4, 'x');
-  refused(update->Write(t, {0, 200, Checksum(huge)}, {huge}), "must be 1 to");
+  refused(update->Write(t, {0, 200, Checksum(huge)}, {huge}), "expected 1 to");
   refused(update->Finish(t).status(), "after 200 of 400 bytes");
   EXPECT_OK(Write(*update, t, 0, model, 50, 10));
   EXPECT_OK(Write(*update, t, 1, model, 0, 40));
-  EXPECT_THAT(Write(*update, t, 2, model, 0, 1),
-              StatusIs(StatusCode::kInvalidArgument, "beyond the 400 bytes"));
+  EXPECT_THAT(
+      Write(*update, t, 2, model, 0, 1),
+      StatusIs(StatusCode::kInvalidArgument, "end of the update (400 bytes)"));
 }
 
 TEST_F(StagingTest, ADamagedChunkDoesNotCount) {
@@ -134,17 +135,17 @@ TEST_F(StagingTest, GoesOnWhereItStopped) {
   ASSERT_OK(Write(*update, first, 0, model, 0, 100));
   ASSERT_OK(Write(*update, first, 1, control, 0, 5));
   EXPECT_THAT(update->Begin(424).status(),
-              StatusIs(StatusCode::kInvalidArgument, "only the first 420"));
+              StatusIs(StatusCode::kInvalidArgument, "only 420 bytes"));
   ASSERT_OK_AND_ASSIGN(const uint64_t second, update->Begin(420));
   EXPECT_THAT(Write(*update, first, 1, control, 5, 15),
-              StatusIs(StatusCode::kAborted, "took over"));
+              StatusIs(StatusCode::kAborted, "newer upload"));
   EXPECT_THAT(update->Finish(first), StatusIs(StatusCode::kAborted, ""));
   ASSERT_OK(Write(*update, second, 1, control, 5, 10));
   // A client that knows of less may go back, as long as not all is here.
   ASSERT_OK_AND_ASSIGN(const uint64_t third, update->Begin(400));
   ASSERT_OK(Write(*update, third, 1, control, 0, 20));
   EXPECT_THAT(update->Begin(0).status(),
-              StatusIs(StatusCode::kInvalidArgument, "whole"));
+              StatusIs(StatusCode::kInvalidArgument, "already complete"));
   ASSERT_OK_AND_ASSIGN(const uint64_t fourth, update->Begin(480));
   EXPECT_OK(update->Finish(fourth));
   EXPECT_EQ(absl::string_view(update->payload(1), 80), Bytes(control, 0, 20));
