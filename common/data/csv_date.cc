@@ -3,6 +3,7 @@
 #include <cstddef>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/strip.h"
 #include "absl/time/civil_time.h"
 
 namespace parley {
@@ -21,12 +22,6 @@ int TakeNumber(absl::string_view& text, size_t least, size_t most) {
   return number;
 }
 
-bool TakeMark(absl::string_view& text, char mark) {
-  if (text.empty() || text[0] != mark) return false;
-  text.remove_prefix(1);
-  return true;
-}
-
 bool IsDay(int year, int month, int day) {
   const absl::CivilDay civil(year, month, day);  // 31st of April: 1st of May
   return civil.year() == year && civil.month() == month && civil.day() == day;
@@ -36,16 +31,18 @@ bool IsDay(int year, int month, int day) {
 bool TakeTime(absl::string_view text, double& share) {
   share = 0;
   if (text.empty()) return true;
-  if (!TakeMark(text, 'T') && !TakeMark(text, ' ')) return false;
+  if (!absl::ConsumePrefix(&text, "T") && !absl::ConsumePrefix(&text, " ")) {
+    return false;
+  }
   const int hour = TakeNumber(text, 1, 2);
-  if (hour < 0 || hour > 23 || !TakeMark(text, ':')) return false;
+  if (hour < 0 || hour > 23 || !absl::ConsumePrefix(&text, ":")) return false;
   const int minute = TakeNumber(text, 2, 2);
   if (minute < 0 || minute > 59) return false;
   double second = 0;
-  if (TakeMark(text, ':')) {
+  if (absl::ConsumePrefix(&text, ":")) {
     second = TakeNumber(text, 2, 2);
     if (second < 0 || second > 60) return false;
-    if (TakeMark(text, '.')) {
+    if (absl::ConsumePrefix(&text, ".")) {
       double place = 0.1;
       while (!text.empty() &&
              absl::ascii_isdigit(static_cast<unsigned char>(text[0]))) {
@@ -66,11 +63,11 @@ DateKind ReadDate(absl::string_view text, DateOrder order, double& days) {
   int year = TakeNumber(rest, 1, 4);
   const size_t digits = text.size() - rest.size();
   if (year < 0 || rest.empty()) return DateKind::kNone;
-  const char mark = rest[0];
-  if (mark != '-' && mark != '/' && mark != '.') return DateKind::kNone;
+  const absl::string_view mark = rest.substr(0, 1);
+  if (mark != "-" && mark != "/" && mark != ".") return DateKind::kNone;
   rest.remove_prefix(1);
   int month = TakeNumber(rest, 1, 2);
-  if (month < 0 || !TakeMark(rest, mark)) return DateKind::kNone;
+  if (month < 0 || !absl::ConsumePrefix(&rest, mark)) return DateKind::kNone;
   int day = 0;
   bool unclear = false;
   if (digits == 4) {

@@ -53,7 +53,6 @@ std::string Simple(absl::string_view text) {
 // `text`, which is simple, as a number with this mark before its decimals, in
 // the form that ParseNumber takes; none where it is written otherwise.
 std::optional<std::string> ReadMarked(absl::string_view text, char decimal) {
-  const char other = decimal == '.' ? ',' : '.';
   std::string plain;
   if (!text.empty() && (text[0] == '-' || text[0] == '+')) {
     if (text[0] == '-') plain = "-";
@@ -68,9 +67,6 @@ std::optional<std::string> ReadMarked(absl::string_view text, char decimal) {
   if (mark == whole.npos) {
     absl::StrAppend(&plain, whole);
   } else {
-    if (whole[mark] != other && whole[mark] != ' ' && whole[mark] != '\'') {
-      return std::nullopt;
-    }
     const std::optional<std::string> digits = Joined(whole, whole[mark]);
     if (!digits) return std::nullopt;
     absl::StrAppend(&plain, *digits);
@@ -133,31 +129,13 @@ std::optional<std::string> PlainNumber(absl::string_view text,
   if (const std::optional<bool> truth = TruthOf(text))
     return *truth ? "1" : "0";
   const std::string simple = Simple(text);
-  std::optional<std::string> plain;
-  switch (decimal) {
-    case Decimal::kPoint:
-      plain = ReadMarked(simple, '.');
-      break;
-    case Decimal::kComma:
-      plain = ReadMarked(simple, ',');
-      break;
-    case Decimal::kPerhapsPoint:
-    case Decimal::kUnknown:
-      switch (MarksOfSimple(simple)) {
-        case Marks::kEither:
-          return std::nullopt;
-        case Marks::kComma:
-          plain = ReadMarked(simple, ',');
-          break;
-        case Marks::kNone:
-        case Marks::kPoint:
-        case Marks::kNoNumber:
-          plain = ReadMarked(simple, '.');
-          break;
-      }
-      break;
+  bool comma = decimal == Decimal::kComma;
+  if (decimal == Decimal::kPerhapsPoint || decimal == Decimal::kUnknown) {
+    const Marks marks = MarksOfSimple(simple);
+    if (marks == Marks::kEither) return std::nullopt;
+    comma = marks == Marks::kComma;
   }
-  return plain ? plain : "?";
+  return ReadMarked(simple, comma ? ',' : '.').value_or("?");
 }
 
 }  // namespace parley

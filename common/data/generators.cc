@@ -50,15 +50,18 @@ absl::Status CheckShape(int64_t rows, int64_t features) {
 // Each maker of rows below is built from checked options; Row writes row i's
 // features into `x` and returns its target. Where `x` is empty only the target
 // is wanted.
-class SeparableRows {
+template <GeneratorOptions O>
+class RowsOf;
+
+template <>
+class RowsOf<SeparableOptions> {
  public:
   static absl::Status Check(const SeparableOptions& o) {
     PARLEY_RETURN_IF_ERROR(CheckShape(o.rows, o.features));
     return CheckRange("margin", o.margin, std::numeric_limits<float>::min(),
                       1e9);
   }
-  SeparableRows(const SeparableOptions& o, uint64_t seed,
-                absl::string_view split)
+  RowsOf(const SeparableOptions& o, uint64_t seed, absl::string_view split)
       : margin_(o.margin),
         seed_(seed),
         split_(split),
@@ -88,7 +91,8 @@ class SeparableRows {
   const std::vector<double> normal_;
 };
 
-class MixtureRows {
+template <>
+class RowsOf<MixtureOptions> {
  public:
   static absl::Status Check(const MixtureOptions& o) {
     PARLEY_RETURN_IF_ERROR(CheckShape(o.rows, o.features));
@@ -97,7 +101,7 @@ class MixtureRows {
     PARLEY_RETURN_IF_ERROR(CheckRange("noise", o.noise, 0, 1e9));
     return CheckDenseSize(o.classes, o.features);
   }
-  MixtureRows(const MixtureOptions& o, uint64_t seed, absl::string_view split)
+  RowsOf(const MixtureOptions& o, uint64_t seed, absl::string_view split)
       : options_(o),
         seed_(seed),
         split_(split),
@@ -121,14 +125,14 @@ class MixtureRows {
   const std::vector<double> centres_;
 };
 
-class RegressionRows {
+template <>
+class RowsOf<RegressionOptions> {
  public:
   static absl::Status Check(const RegressionOptions& o) {
     PARLEY_RETURN_IF_ERROR(CheckShape(o.rows, o.features));
     return CheckRange("noise", o.noise, 0, 1e9);
   }
-  RegressionRows(const RegressionOptions& o, uint64_t seed,
-                 absl::string_view split)
+  RowsOf(const RegressionOptions& o, uint64_t seed, absl::string_view split)
       : noise_(o.noise),
         seed_(seed),
         split_(split),
@@ -152,29 +156,13 @@ class RegressionRows {
   const std::vector<double> weights_;
 };
 
-template <typename O>
-struct RowsOf;
-template <>
-struct RowsOf<SeparableOptions> {
-  using Type = SeparableRows;
-};
-template <>
-struct RowsOf<MixtureOptions> {
-  using Type = MixtureRows;
-};
-template <>
-struct RowsOf<RegressionOptions> {
-  using Type = RegressionRows;
-};
-
 }  // namespace
 
 template <typename T, GeneratorOptions O>
 absl::StatusOr<Examples<T>> Generate(const O& options, uint64_t seed,
                                      absl::string_view split, RowFilter filter,
                                      Executor* executor) {
-  using Rows = typename RowsOf<O>::Type;
-  PARLEY_RETURN_IF_ERROR(Rows::Check(options));
+  PARLEY_RETURN_IF_ERROR(RowsOf<O>::Check(options));
   PARLEY_RETURN_IF_ERROR(filter.Check(options.rows));
   Examples<T> examples;
   examples.rows = filter.count(options.rows);
@@ -184,7 +172,7 @@ absl::StatusOr<Examples<T>> Generate(const O& options, uint64_t seed,
   ReserveHugePages(examples.rows * examples.features, examples.dense);
   examples.dense.resize(examples.rows * examples.features);
   examples.target.resize(examples.rows);
-  const Rows rows(options, seed, split);
+  const RowsOf<O> rows(options, seed, split);
   ParallelFor(executor, examples.rows, kGrain, [&](int64_t begin, int64_t end) {
     std::vector<double> x(options.features);
     for (int64_t i = begin; i < end; ++i) {
@@ -200,9 +188,8 @@ absl::StatusOr<Examples<T>> Generate(const O& options, uint64_t seed,
 template <GeneratorOptions O>
 absl::StatusOr<SourceTargets> GenerateTargets(const O& options, uint64_t seed,
                                               absl::string_view split) {
-  using Rows = typename RowsOf<O>::Type;
-  PARLEY_RETURN_IF_ERROR(Rows::Check(options));
-  const Rows rows(options, seed, split);
+  PARLEY_RETURN_IF_ERROR(RowsOf<O>::Check(options));
+  const RowsOf<O> rows(options, seed, split);
   SourceTargets targets;
   targets.features = options.features;
   if constexpr (std::is_same_v<O, MixtureOptions>) {

@@ -77,12 +77,9 @@ absl::StatusOr<IdxFile> OpenIdx(const std::string& path, int dimensions,
     }
     total *= extent;
     idx.extents.push_back(static_cast<int64_t>(extent));
-    if (d == 0) {
-      idx.rows = static_cast<int64_t>(extent);
-    } else {
-      idx.row_bytes *= static_cast<int64_t>(extent);
-    }
   }
+  idx.rows = idx.extents[0];
+  idx.row_bytes = static_cast<int64_t>(total) / idx.rows;
   PARLEY_RETURN_IF_ERROR(idx.file->CheckHolds(4 + sizes.size() + total));
   return idx;
 }

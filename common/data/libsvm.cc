@@ -60,16 +60,11 @@ class Base {
   bool zero_;
 };
 
-// What stands behind the targets of a file.
-struct Told {
-  std::vector<double>* targets;  // of all rows, unless null
-  bool zero_based = false;
-};
-
-// The rows that the filter keeps, sparse.
+// The rows that the filter keeps, sparse. Unless `all` is null, it gets the
+// targets of all rows and the index base.
 template <typename T>
 absl::StatusOr<Examples<T>> Parse(const LibsvmOptions& options,
-                                  RowFilter filter, Told* told) {
+                                  RowFilter filter, SourceTargets* all) {
   PARLEY_ASSIGN_OR_RETURN(LineReader reader, LineReader::Open(options.path));
   if (options.features < 0 || options.features > kMaxIndex) {
     return absl::InvalidArgumentError(absl::StrCat(
@@ -145,7 +140,7 @@ absl::StatusOr<Examples<T>> Parse(const LibsvmOptions& options,
       }
     }
     highest = std::max(highest, last);
-    if (told != nullptr) told->targets->push_back(target);
+    if (all != nullptr) all->values.push_back(target);
     if (keep) {
       kept.row_begin.push_back(static_cast<int64_t>(kept.column.size()));
       kept.target.push_back(static_cast<T>(target));
@@ -173,7 +168,7 @@ absl::StatusOr<Examples<T>> Parse(const LibsvmOptions& options,
     }
     for (int32_t& column : kept.column) ++column;
   }
-  if (told != nullptr) told->zero_based = base.zero();
+  if (all != nullptr) all->zero_based = base.zero();
   kept.rows = static_cast<int64_t>(kept.target.size());
   kept.features =
       options.features > 0 ? options.features : highest + (base.zero() ? 1 : 0);
@@ -212,12 +207,10 @@ absl::StatusOr<Examples<T>> LoadLibsvm(const LibsvmOptions& options,
 absl::StatusOr<SourceTargets> LoadLibsvmTargets(const LibsvmOptions& options) {
   SourceTargets targets;
   const RowFilter none{absl::Span<const int64_t>()};
-  Told told{&targets.values};
   PARLEY_ASSIGN_OR_RETURN(const auto parsed,
-                          Parse<double>(options, none, &told));
+                          Parse<double>(options, none, &targets));
   targets.features = parsed.features;
-  targets.zero_based = told.zero_based;
-  if (told.zero_based) {
+  if (targets.zero_based) {
     targets.notes.push_back("feature indices start at 0, not 1");
   }
   return targets;

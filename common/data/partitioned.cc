@@ -63,23 +63,10 @@ template std::vector<int64_t> CountClassRows(TargetKind, int64_t,
                                              absl::Span<const double>);
 
 template <typename T>
-Partitioned<T>::Partitioned(const Dataset<T>& all, const Partition& partition,
-                            double held_out, uint64_t seed) {
-  rows_ = all.Select(
-      LayOut(SplitParts(partition, {}, {.share = held_out, .seed = seed})));
-}
-
-template <typename T>
 Partitioned<T>::Partitioned(Examples<T> all,
                             const std::vector<RowSplit>& splits,
                             std::vector<int64_t> class_rows)
     : class_rows_(std::move(class_rows)) {
-  rows_ = Reordered(std::move(all), LayOut(splits));
-}
-
-template <typename T>
-std::vector<int64_t> Partitioned<T>::LayOut(
-    const std::vector<RowSplit>& splits) {
   std::vector<int64_t> order;
   begin_.push_back(0);
   for (const auto& [train, held] : splits) {
@@ -88,7 +75,7 @@ std::vector<int64_t> Partitioned<T>::LayOut(
       begin_.push_back(static_cast<int64_t>(order.size()));
     }
   }
-  return order;
+  rows_ = Reordered(std::move(all), order);
 }
 
 template <typename T>

@@ -21,10 +21,6 @@ namespace parley {
 template <typename T>
 class Partitioned {
  public:
-  // Copies the rows of `all` once, in their new order; SplitHeldOut tells which
-  // of a part's rows are held out.
-  Partitioned(const Dataset<T>& all, const Partition& partition,
-              double held_out, uint64_t seed);
   // As `splits` has the rows of each part.
   Partitioned(Examples<T> all, const std::vector<RowSplit>& splits,
               std::vector<int64_t> class_rows);
@@ -39,8 +35,6 @@ class Partitioned {
   const std::vector<int64_t>& class_rows() const { return class_rows_; }
 
  private:
-  // Sets where the pieces begin, and returns their rows one after another.
-  std::vector<int64_t> LayOut(const std::vector<RowSplit>& splits);
   Dataset<T> Piece(int64_t i) const {
     return rows_.Slice(begin_[i], begin_[i + 1]);
   }

@@ -24,7 +24,6 @@ class RowFilter {
     }
   }
 
-  bool every() const { return every_; }
   absl::Span<const int64_t> rows() const { return rows_; }  // unless every
   // How many of `total` rows it keeps.
   int64_t count(int64_t total) const {

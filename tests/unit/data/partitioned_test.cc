@@ -163,11 +163,12 @@ TEST_F(PartitionedTest, RowsLieInTheirOrder) {
     e.dense.push_back(i);
     e.target.push_back(-i);
   }
-  const Dataset<double> set(std::move(e));
+  const Dataset<double> set(e);
   ASSERT_OK_AND_ASSIGN(
       const Partition partition,
       MakePartition({7, PowerLawPartition{}}, std::vector<double>(100), 3));
-  const Partitioned<double> parts(set, partition, 0.4, 9);
+  const Partitioned<double> parts(
+      std::move(e), SplitParts(partition, {}, {.share = 0.4, .seed = 9}), {});
   for (int64_t part = 0; part < 7; ++part) {
     const auto [train, held] = SplitHeldOut(partition[part], 0.4, 9, part);
     ExpectSame(parts.train(part), set.Select(train));
