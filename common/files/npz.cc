@@ -3,7 +3,7 @@
 #include <cstring>
 #include <filesystem>
 #include <functional>
-#include <optional>
+#include <memory>
 #include <utility>
 #include <vector>
 
@@ -213,96 +213,53 @@ absl::Status ReadArrayRows(const NpyHeader& header, DType to,
   return absl::OkStatus();
 }
 
-class NpzFile final : public TensorFile {
+// The arrays of an .npz file, or the one of an .npy file.
+class NumpyFile final : public TensorFile {
  public:
-  explicit NpzFile(std::unique_ptr<ZipReader> zip) : zip_(std::move(zip)) {}
+  using Stream = std::function<absl::Status(char* out, uint64_t bytes)>;
 
-  absl::Status ReadHeaders() {
-    for (size_t i = 0; i < zip_->members().size(); ++i) {
-      ZipStream stream(*zip_, i);
-      absl::StatusOr<NpyHeader> header =
-          ReadNpyHeader(zip_->members()[i].name, zip_->members()[i].size,
-                        [&stream](char* out, uint64_t bytes) {
-                          return stream.Read(out, bytes);
-                        });
-      if (absl::IsInvalidArgument(header.status())) {
-        return zip_->file().Invalid(header.status().message());
-      }
-      if (!header.ok()) return header.status();
-      tensors_.push_back(header->tensor);
-      headers_.push_back(*std::move(header));
+  // open(i) reads the file of array i from its beginning.
+  explicit NumpyFile(std::function<Stream(size_t)> open)
+      : open_(std::move(open)) {}
+
+  // Reads the header of the next array, whose own file is called `name`, has
+  // `size` bytes, and is `file` or lies in it.
+  absl::Status AddArray(const FileReader& file, const std::string& name,
+                        uint64_t size) {
+    const Stream read = open_(headers_.size());
+    absl::StatusOr<NpyHeader> header = ReadNpyHeader(name, size, read);
+    if (absl::IsInvalidArgument(header.status())) {
+      return file.Invalid(header.status().message());
     }
+    if (!header.ok()) return header.status();
+    tensors_.push_back(header->tensor);
+    headers_.push_back(*std::move(header));
     return absl::OkStatus();
   }
 
   const std::vector<FileTensor>& tensors() const override { return tensors_; }
 
   absl::Status Read(size_t tensor, DType to, char* out) override {
-    return WithNumbers(tensor, [&](const NpyHeader& header, Bytes read) {
-      return ReadArray(header, to, out, read);
-    });
+    PARLEY_ASSIGN_OR_RETURN(const Stream read, OpenNumbers(tensor));
+    return ReadArray(headers_[tensor], to, out, read);
   }
+
   absl::Status ReadRows(size_t tensor, DType to, TakeRow take) override {
-    return WithNumbers(tensor, [&](const NpyHeader& header, Bytes read) {
-      return ReadArrayRows(header, to, take, read);
-    });
+    PARLEY_ASSIGN_OR_RETURN(const Stream read, OpenNumbers(tensor));
+    return ReadArrayRows(headers_[tensor], to, take, read);
   }
 
  private:
-  absl::Status WithNumbers(
-      size_t tensor,
-      absl::FunctionRef<absl::Status(const NpyHeader&, Bytes)> use) {
-    ZipStream stream(*zip_, tensor);
+  absl::StatusOr<Stream> OpenNumbers(size_t tensor) const {
+    Stream read = open_(tensor);
     std::string skipped(headers_[tensor].bytes, '\0');
-    PARLEY_RETURN_IF_ERROR(stream.Read(skipped.data(), skipped.size()));
-    return use(headers_[tensor], [&stream](char* out, uint64_t bytes) {
-      return stream.Read(out, bytes);
-    });
+    PARLEY_RETURN_IF_ERROR(read(skipped.data(), skipped.size()));
+    return read;
   }
 
-  const std::unique_ptr<ZipReader> zip_;
+  const std::function<Stream(size_t)> open_;
   std::vector<FileTensor> tensors_;
   std::vector<NpyHeader> headers_;
-};
-
-// One array, named as its file.
-class NpyFile final : public TensorFile {
- public:
-  explicit NpyFile(std::unique_ptr<FileReader> file) : file_(std::move(file)) {}
-
-  absl::Status ReadHeader() {
-    const std::string name =
-        std::filesystem::path(file_->path()).filename().string();
-    absl::StatusOr<NpyHeader> header =
-        ReadNpyHeader(name, file_->size(), From(0));
-    if (absl::IsInvalidArgument(header.status())) {
-      return file_->Invalid(header.status().message());
-    }
-    if (!header.ok()) return header.status();
-    header_ = *std::move(header);
-    tensors_ = {header_.tensor};
-    return absl::OkStatus();
-  }
-
-  const std::vector<FileTensor>& tensors() const override { return tensors_; }
-  absl::Status Read(size_t, DType to, char* out) override {
-    return ReadArray(header_, to, out, From(header_.bytes));
-  }
-  absl::Status ReadRows(size_t, DType to, TakeRow take) override {
-    return ReadArrayRows(header_, to, take, From(header_.bytes));
-  }
-
- private:
-  std::function<absl::Status(char*, uint64_t)> From(uint64_t offset) const {
-    return [this, offset](char* out, uint64_t bytes) mutable {
-      const uint64_t at = std::exchange(offset, offset + bytes);
-      return file_->Read(at, out, bytes);
-    };
-  }
-
-  const std::unique_ptr<FileReader> file_;
-  NpyHeader header_;
-  std::vector<FileTensor> tensors_;
 };
 
 // Version 1.0, padded so that the numbers begin at a multiple of 64.
@@ -329,16 +286,31 @@ absl::StatusOr<std::string> NpyHeaderText(DType dtype,
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<TensorFile>> OpenNpz(const std::string& path) {
-  PARLEY_ASSIGN_OR_RETURN(auto zip, ZipReader::Open(path));
-  auto file = std::make_unique<NpzFile>(std::move(zip));
-  PARLEY_RETURN_IF_ERROR(file->ReadHeaders());
+  PARLEY_ASSIGN_OR_RETURN(const std::shared_ptr<ZipReader> zip,
+                          ZipReader::Open(path));
+  auto file = std::make_unique<NumpyFile>([zip](size_t member) {
+    const auto stream = std::make_shared<ZipStream>(*zip, member);
+    return [stream](char* out, uint64_t bytes) {
+      return stream->Read(out, bytes);
+    };
+  });
+  for (const ZipMember& member : zip->members()) {
+    PARLEY_RETURN_IF_ERROR(
+        file->AddArray(zip->file(), member.name, member.size));
+  }
   return file;
 }
 
 absl::StatusOr<std::unique_ptr<TensorFile>> OpenNpy(const std::string& path) {
-  PARLEY_ASSIGN_OR_RETURN(auto reader, FileReader::OpenData(path));
-  auto file = std::make_unique<NpyFile>(std::move(reader));
-  PARLEY_RETURN_IF_ERROR(file->ReadHeader());
+  PARLEY_ASSIGN_OR_RETURN(const std::shared_ptr<FileReader> reader,
+                          FileReader::OpenData(path));
+  auto file = std::make_unique<NumpyFile>([reader](size_t) {
+    return [reader, at = uint64_t{0}](char* out, uint64_t bytes) mutable {
+      return reader->Read(std::exchange(at, at + bytes), out, bytes);
+    };
+  });
+  const std::string name = std::filesystem::path(path).filename().string();
+  PARLEY_RETURN_IF_ERROR(file->AddArray(*reader, name, reader->size()));
   return file;
 }
 

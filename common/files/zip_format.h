@@ -15,7 +15,6 @@ namespace parley::zip {
 inline constexpr uint32_t kLocalSignature = 0x04034b50;
 inline constexpr uint64_t kLocalBytes = 30;
 inline constexpr uint32_t kCentralSignature = 0x02014b50;
-inline constexpr uint64_t kCentralBytes = 46;
 inline constexpr uint32_t kEndSignature = 0x06054b50;
 inline constexpr uint64_t kEndBytes = 22;
 inline constexpr uint32_t kEnd64Signature = 0x06064b50;

@@ -363,13 +363,11 @@ std::string ExportedFile::Runnable(int step) const {
     defined.insert(node.output().begin(), node.output().end());
     free.insert(node.input().begin(), node.input().end());
   }
-  std::vector<const onnx::Tensor*> constants;
   for (const onnx::Tensor& t : model_->graph().initializer()) {
     if (free.contains(t.name()) && !defined.contains(t.name())) {
-      constants.push_back(&t);
+      *graph.add_initializer() = t;
     }
   }
-  for (const onnx::Tensor* t : constants) *graph.add_initializer() = *t;
   return alone.SerializeAsString();
 }
 
