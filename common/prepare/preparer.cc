@@ -50,7 +50,7 @@ const char* Preparer::Make(size_t column, absl::string_view field,
     return nullptr;
   }
   const v1::PreparedText& as = at.as.text();
-  const size_t width = at.places.size() + (as.others() ? 1 : 0);
+  const size_t width = as.text().size() + (as.others() ? 1 : 0);
   std::fill(out, out + width, 0.0);
   if (IsMissing(field)) return nullptr;
   const auto found = at.places.find(FieldText(field, form));

@@ -21,7 +21,7 @@ std::string Count(int64_t n, const char* what) {
 
 std::string Spread(const DirectionFacts& facts) {
   std::string text;
-  if (facts.heterogeneity_mean.has_value()) {
+  if (facts.heterogeneity_mean && facts.heterogeneity_max) {
     text = absl::StrFormat(
         "The gap between a client's own max-margin direction and that of all "
         "rows is %.3g on average and %.3g at most (2 means opposite "

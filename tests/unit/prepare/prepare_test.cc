@@ -58,6 +58,15 @@ std::vector<double> Row(const FittedColumn& fitted, const std::string& field) {
   return row;
 }
 
+TEST(PrepareTest, DuplicateCategoryDoesNotShiftTheOthers) {
+  FittedColumn fitted;
+  v1::PreparedText& text = *fitted.prepared.mutable_text();
+  for (const char* category : {"a", "a", "b"}) text.add_text(category);
+  text.set_others(true);
+  EXPECT_EQ(Row(fitted, "b"), (std::vector<double>{0, 0, 1, 0}));
+  EXPECT_EQ(Row(fitted, "c"), (std::vector<double>{0, 0, 0, 1}));
+}
+
 TEST(PrepareTest, SitesTogetherStandardizeAsTheirRowsWould) {
   for (const double far : {0.0, 1.7e9}) {  // as times in seconds are
     Rng rng(3, "rows", 0, "test");

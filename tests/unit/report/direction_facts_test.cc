@@ -100,7 +100,7 @@ TEST(DirectionFactsTest, SaysInWordsWhatIsHeldAgainstWhat) {
   DirectionFacts none = Separable();
   none.reference = "none";
   none.without = "the loss has no minimum";
-  none.heterogeneity_mean = none.heterogeneity_max = std::nullopt;
+  none.heterogeneity_max = std::nullopt;  // As in a damaged file.
   none.clients_not_separable = none.clients_undecided = 0;
   none.centralized = false;
   EXPECT_THAT(
