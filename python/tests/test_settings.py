@@ -70,6 +70,9 @@ TABLE = {
                                     "data.held_out_by_class"),
     "data.prepare": alike("data { prepare { auto {} } }", "data.prepare"),
     "aggregation": alike("aggregation { median {} }", other_model),
+    "aggregation.scaffold": alike(
+        "aggregation { scaffold {} } local { sgd {} step_size { initial: 0.1 } }",
+        "aggregation.scaffold"),
     "cohort": alike("cohort { max: 2 }", lambda run, _: len(run.metrics[-1]["counted"]) == 2),
     "evaluation": alike("evaluation { held_out: false }",
                         lambda run, plain: "held_out.loss" not in run.metrics[-1]

@@ -72,3 +72,4 @@ parley_fuzz(safetensors LIBS parley_files)
 parley_fuzz(session WORLD session/session_machine_fixture.cc
   LIBS parley_client_session parley_test_support)
 parley_fuzz(survey LIBS parley_config)
+parley_fuzz(versioned_state LIBS parley_client_state)

@@ -14,6 +14,7 @@ import sys
 from collections.abc import Callable, Iterable
 
 import numpy as np
+import xxhash
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 RELEASED = ROOT / "tests" / "released" / "0.1.0"
@@ -114,6 +115,8 @@ SEEDS: dict[str, Callable[[], Iterable[bytes]]] = {
                             *files(RELEASED, "*/*.safetensors")],
     "session": lambda: tapes(4),
     "survey": lambda: tapes(7),
+    "versioned_state": lambda: [
+        b"PRLYSTA1" + xxhash.xxh3_64_intdigest(bytes(28)).to_bytes(8, "little") + bytes(28)],
 }
 
 

@@ -79,6 +79,18 @@ TEST(ClientFeaturesTest, EachOptionRequiresItsOwnFeature) {
   }
 }
 
+TEST(ClientFeaturesTest, ReleasedClientsAreRefusedForNewerPrograms) {
+  for (const auto& [feature, run] : std::map<std::string, std::string>{
+           {"aggregation.scaffold", "aggregation { scaffold {} }"},
+           {"evaluation.only", "evaluation { only: true }"}}) {
+    const auto refused = StatusIs(StatusCode::kFailedPrecondition, feature);
+    EXPECT_THAT(Check(run, {"inline", "gossip"}), refused);
+    EXPECT_THAT(Check(run, {"survey", "measures", "peer_models"}), refused);
+    EXPECT_OK(Check(run, ClientFeatureNames()));
+  }
+  EXPECT_OK(Check("aggregation { fed_buff { size: 2 } }", {}));
+}
+
 TEST(ClientFeaturesTest, SourceOptionsConcernOnlyClientsThatReadTheSource) {
   const std::string train = "data { train { csv { header: false } } }";
   EXPECT_FALSE(Check(train, {}).ok());
