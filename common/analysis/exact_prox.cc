@@ -29,6 +29,9 @@ constexpr double kLeastPrimalLogLambda = -10;
 
 constexpr double kNoWeight = 1e-300;  // beside 1
 
+// Numbers that the passes may go over; max_epochs is cut down to that, but not
+// below kLeastEpochs.
+constexpr double kMostProxWork = 4e9;
 constexpr int64_t kLeastEpochs = 1000;
 
 }  // namespace
@@ -54,12 +57,9 @@ ExactProx::ExactProx(SignedRows rows, const ExactProxOptions& options)
 
 absl::Status ExactProx::Solve(absl::Span<double> v,
                               absl::FunctionRef<bool()> keep_going) {
+  const double no_margin = kSmallestMargin * rows_.LargestNorm();
   if (!margin_bound_) {
     // Of the rows alone, so that what comes out later depends on v alone.
-    for (int64_t n = 0; n < rows_.rows(); ++n) {
-      no_margin_ = std::max(no_margin_,
-                            kSmallestMargin * std::sqrt(rows_.squared_norm(n)));
-    }
     // A row of zeros pulls nowhere, and must prove nothing.
     std::vector<double> weights(rows_.rows());
     for (int64_t n = 0; n < rows_.rows(); ++n) {
@@ -67,12 +67,12 @@ absl::Status ExactProx::Solve(absl::Span<double> v,
     }
     PARLEY_ASSIGN_OR_RETURN(
         const LogisticMinimum minimum,
-        FindLogisticMinimum(rows_, weights, {.enough_bound = no_margin_},
+        FindLogisticMinimum(rows_, weights, {.enough_bound = no_margin},
                             keep_going));
     margin_bound_ = minimum.margin_bound;
   }
-  return *margin_bound_ < no_margin_ ? SolvePrimal(v, keep_going)
-                                     : SolveDual(v, keep_going);
+  return *margin_bound_ < no_margin ? SolvePrimal(v, keep_going)
+                                    : SolveDual(v, keep_going);
 }
 
 absl::Status ExactProx::SolvePrimal(absl::Span<double> v,
@@ -101,8 +101,8 @@ absl::Status ExactProx::SolveDual(absl::Span<double> v,
   int64_t newton_at = kEpochsBeforeNewton;
   const int64_t most_epochs = std::min(
       options_.max_epochs,
-      std::max(kLeastEpochs, static_cast<int64_t>(options_.max_work /
-                                                  products_.pass_work())));
+      std::max(kLeastEpochs,
+               static_cast<int64_t>(kMostProxWork / products_.pass_work())));
   for (epochs_ = 0; epochs_ < most_epochs; ++epochs_) {
     if (epochs_ == newton_at) {
       ProxNewton(rows_, options_.log_lambda, v, absl::MakeSpan(a_));

@@ -20,10 +20,8 @@ struct ExactProxOptions {
   double log_lambda = -100;
   // Of the margins z·w at the solution, as a share of 1 + |ln λ|. > 0.
   double tolerance = 1e-12;
-  int64_t max_epochs = 100000;  // passes over the rows, >= 1
-  // Numbers that the passes may go over; max_epochs is cut down to that, but
-  // not below 1,000. > 0.
-  double max_work = 4e9;
+  // Passes over the rows, >= 1. Large data gets fewer.
+  int64_t max_epochs = 100000;
 };
 
 // argmin over w of Σ_n exp(−z_n·w) + (λ/2)·‖w − v‖², for one v after another.
@@ -72,7 +70,6 @@ class ExactProx {
   // No hyperplane through the origin has a larger margin on the rows; nullopt
   // before the first Solve.
   std::optional<double> margin_bound_;
-  double no_margin_ = 0;  // what counts as none
 };
 
 // ω with ω + ln ω = x (Corless and Jeffrey 2002), > 0 or, where it is smaller

@@ -34,7 +34,7 @@ struct DirectionCurve {
 };
 
 // A curve against ln t over its last factor of ten. It bends, and its points
-// are no sample: the errors of `line` mean nothing.
+// are no sample: a standard error of `line` would mean nothing.
 struct DecadeSlope {
   LineFit line;
   // The slope between any two of its points is within this of the line's.

@@ -4,7 +4,6 @@
 #include <vector>
 
 #include "common/analysis/least_squares.h"
-#include "common/base/log.h"
 
 namespace parley {
 namespace {
@@ -35,14 +34,6 @@ Interval MeanInterval(absl::Span<const double> values) {
   interval.low = mean - half;
   interval.high = mean + half;
   return interval;
-}
-
-Interval PairedInterval(absl::Span<const double> a,
-                        absl::Span<const double> b) {
-  PARLEY_CHECK(a.size() == b.size());
-  std::vector<double> differences(a.size());
-  for (size_t i = 0; i < a.size(); ++i) differences[i] = a[i] - b[i];
-  return MeanInterval(differences);
 }
 
 Interval GeometricInterval(absl::Span<const double> values) {

@@ -30,9 +30,6 @@ struct Interval {
 // that are not finite are skipped and not counted.
 Interval MeanInterval(absl::Span<const double> values);
 
-// Returns the MeanInterval of a[i] − b[i]. The lengths must be equal.
-Interval PairedInterval(absl::Span<const double> a, absl::Span<const double> b);
-
 // Returns the geometric mean: the exponential of the MeanInterval of the
 // logarithms. Values <= 0 are also skipped.
 Interval GeometricInterval(absl::Span<const double> values);

@@ -96,10 +96,6 @@ absl::StatusOr<LineFit> FitLine(absl::Span<const double> x,
     const double r = y[i] - fit.intercept - fit.slope * x[i];
     residuals += r * r;
   }
-  const double variance = residuals / (n - 2);
-  fit.slope_error = std::sqrt(variance / xx);
-  fit.intercept_error = std::sqrt(variance * (1 / n + mean_x * mean_x / xx));
-  fit.slope_within = StudentTwoSided(0.95, n - 2) * fit.slope_error;
   fit.r_squared = yy > 0 ? 1 - residuals / yy : 1;
   return fit;
 }

@@ -1,4 +1,4 @@
-// A straight line through points, and how sure its slope is.
+// A straight line through points, and the quantiles of Student's t.
 #ifndef PARLEY_COMMON_ANALYSIS_LEAST_SQUARES_H_
 #define PARLEY_COMMON_ANALYSIS_LEAST_SQUARES_H_
 
@@ -13,11 +13,6 @@ struct LineFit {
   int64_t points = 0;
   double slope = 0;
   double intercept = 0;
-  double slope_error = 0;      // standard error
-  double intercept_error = 0;  // standard error
-  // Half the width of the slope's 95 % confidence interval, by Student's t with
-  // points − 2 degrees of freedom: as if the points erred independently.
-  double slope_within = 0;
   double r_squared = 0;  // 1 where all y are equal
 };
 

@@ -13,20 +13,12 @@
 namespace parley {
 namespace {
 
+constexpr int kMostNewtonSteps = 200;
 constexpr double kArmijo = 1e-4;  // the share of the promised fall to insist on
 constexpr double kFirstDamping = 1e-3, kLeastDamping = 1e-12,
                  kMostDamping = 1e12;
 constexpr double kClose = 1e-6;    // of a gradient, as a share of its scale
 constexpr double kSettled = 1e-6;  // moves of margins at a minimum
-
-double Dot(const std::vector<double>& a, const std::vector<double>& b) {
-  return KernelsFor<double>().dot(static_cast<int64_t>(a.size()), a.data(),
-                                  b.data());
-}
-void Axpy(double a, const std::vector<double>& x, std::vector<double>& y) {
-  KernelsFor<double>().axpy(static_cast<int64_t>(x.size()), a, x.data(),
-                            y.data());
-}
 
 // The loss around one w.
 class Point {
@@ -107,10 +99,6 @@ absl::Status Check(const SignedRows& rows, absl::Span<const double> weights,
     return absl::InvalidArgumentError(absl::StrCat(
         "tolerance is ", options.tolerance, ": must be > 0 and < 1"));
   }
-  if (options.max_steps < 1) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("max_steps is ", options.max_steps, ": must be >= 1"));
-  }
   return absl::OkStatus();
 }
 
@@ -121,6 +109,7 @@ absl::StatusOr<LogisticMinimum> FindLogisticMinimum(
     const LogisticMinimumOptions& options,
     absl::FunctionRef<bool()> keep_going) {
   if (absl::Status s = Check(rows, weights, options); !s.ok()) return s;
+  const Kernels<double>& k = KernelsFor<double>();
   LogisticMinimum result;
   // The curvature of a loss is at most a quarter.
   std::vector<double> most(rows.features());
@@ -135,17 +124,18 @@ absl::StatusOr<LogisticMinimum> FindLogisticMinimum(
   const auto proven = [&] {
     return point.margin_bound() <= options.enough_bound;
   };
-  while (!small() && !proven() && !point.separates() &&
-         damping < kMostDamping && result.steps < options.max_steps) {
+  for (int steps = 0; !small() && !proven() && !point.separates() &&
+                      damping < kMostDamping && steps < kMostNewtonSteps;
+       ++steps) {
     if (!keep_going())
       return absl::CancelledError(
           "the search for the minimum of the logistic loss was cancelled");
-    ++result.steps;
     const std::vector<double> step =
         point.NewtonStep(damping, most, keep_going);
-    const double fall = Dot(point.gradient(), step);
+    const double fall =
+        k.dot(rows.features(), point.gradient().data(), step.data());
     std::vector<double> w = point.w();
-    Axpy(1, step, w);
+    k.axpy(rows.features(), 1, step.data(), w.data());
     Point next(rows, weights, std::move(w));
     // Near the minimum the losses agree but for rounding, and the gradient
     // tells.
@@ -174,7 +164,6 @@ absl::StatusOr<LogisticMinimum> FindLogisticMinimum(
     if (settled) result.outcome = LogisticMinimum::Outcome::kFound;
   }
   result.loss = point.loss();
-  result.gradient_norm = point.norm();
   result.margin_bound = point.margin_bound();
   result.w = point.w();
   return result;

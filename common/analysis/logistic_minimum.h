@@ -3,7 +3,6 @@
 #ifndef PARLEY_COMMON_ANALYSIS_LOGISTIC_MINIMUM_H_
 #define PARLEY_COMMON_ANALYSIS_LOGISTIC_MINIMUM_H_
 
-#include <cstdint>
 #include <vector>
 
 #include "absl/functional/function_ref.h"
@@ -16,7 +15,6 @@ struct LogisticMinimumOptions {
   // Of the gradient's norm, as a share of Σ |slope_n|·‖z_n‖, what it would be
   // if nothing cancelled. 0 < tolerance < 1.
   double tolerance = 1e-13;
-  int64_t max_steps = 200;  // Newton's, >= 1
   // >= 0. Ends, kUndecided, once margin_bound is as small.
   double enough_bound = 0;
 };
@@ -30,11 +28,9 @@ struct LogisticMinimum {
   Outcome outcome = Outcome::kUndecided;
   std::vector<double> w = {};  // the last iterate
   double loss = 0;
-  double gradient_norm = 0;
   // No unit vector has a larger margin on all rows: the slopes at w are an α
   // >= 0 of MarginBound (max_margin.h).
   double margin_bound = 0;
-  int64_t steps = 0;
 };
 
 // argmin Σ weight_n·log(1 + exp(−z_n·w)) by Newton's method with damping

@@ -22,14 +22,11 @@ class Solver {
       : rows_(rows),
         options_(options),
         products_(rows),
-        rng_(options.seed, "max margin"),
+        rng_(1, "max margin"),
         active_(rows.rows()) {
     result_.alpha.assign(rows.rows(), 0.0);
     result_.margin_bound = kInfinity;
     std::iota(active_.begin(), active_.end(), 0);
-    for (int64_t n = 0; n < rows.rows(); ++n) {
-      largest_ = std::max(largest_, std::sqrt(rows.squared_norm(n)));
-    }
   }
 
   absl::StatusOr<MaxMargin> Solve(absl::FunctionRef<bool()> keep_going) {
@@ -96,7 +93,8 @@ class Solver {
     if (!(sum > 0)) return false;
     const double norm = Norm(w);
     result_.margin_bound = std::min(result_.margin_bound, norm / sum);
-    if (result_.margin_bound <= options_.smallest_margin * largest_) {
+    if (result_.margin_bound <=
+        options_.smallest_margin * rows_.LargestNorm()) {
       result_.verdict = Separability::kNotSeparable;
       return true;
     }
@@ -120,8 +118,7 @@ class Solver {
   Rng rng_;
   std::vector<int64_t> active_;
   double shrink_above_ = kInfinity;
-  double stop_ = 0.1;   // a violation at which the active rows seem done
-  double largest_ = 0;  // ‖z‖
+  double stop_ = 0.1;  // a violation at which the active rows seem done
   MaxMargin result_;
 };
 

@@ -18,7 +18,6 @@ struct MaxMarginOptions {
   // A margin below this share of the largest ‖z‖ counts as none. > 0.
   double smallest_margin = 1e-9;
   int64_t max_epochs = 100000;  // passes over the rows, >= 1
-  uint64_t seed = 1;            // of the order of the rows
 };
 
 enum class Separability {

@@ -1,7 +1,6 @@
 #include "common/analysis/reference.h"
 
 #include <algorithm>
-#include <cmath>
 #include <utility>
 
 #include "absl/strings/str_format.h"
@@ -13,15 +12,11 @@ absl::StatusOr<Reference> FindReference(const SignedRows& rows,
                                         absl::Span<const double> weights,
                                         const ReferenceOptions& options,
                                         absl::FunctionRef<bool()> keep_going) {
-  PARLEY_ASSIGN_OR_RETURN(
-      LogisticMinimum minimum,
-      FindLogisticMinimum(rows, weights, options.minimum, keep_going));
+  PARLEY_ASSIGN_OR_RETURN(LogisticMinimum minimum,
+                          FindLogisticMinimum(rows, weights, {}, keep_going));
   Reference result;
-  double largest = 0;
-  for (int64_t n = 0; n < rows.rows(); ++n) {
-    largest = std::max(largest, std::sqrt(rows.squared_norm(n)));
-  }
-  if (minimum.margin_bound <= options.max_margin.smallest_margin * largest) {
+  if (minimum.margin_bound <=
+      options.max_margin.smallest_margin * rows.LargestNorm()) {
     result.verdict = Separability::kNotSeparable;
     result.margin_bound = minimum.margin_bound;
     result.loss = minimum.loss;

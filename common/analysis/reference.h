@@ -18,7 +18,6 @@ namespace parley {
 struct ReferenceOptions {
   // max_margin.smallest_margin decides here too what counts as none.
   MaxMarginOptions max_margin = {};
-  LogisticMinimumOptions minimum = {};
 };
 
 // Never a wrong one: each verdict but kUndecided comes with its proof.

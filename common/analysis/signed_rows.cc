@@ -50,6 +50,11 @@ SignedRows::SignedRows(Dataset<double> data)
   }
 }
 
+double SignedRows::LargestNorm() const {
+  return std::sqrt(
+      *std::max_element(squared_norms_.begin(), squared_norms_.end()));
+}
+
 double SignedRows::Dot(int64_t row, absl::Span<const double> w) const {
   const double y = batch_.target[row];
   if (!batch_.sparse()) {

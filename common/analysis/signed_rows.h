@@ -27,6 +27,8 @@ class SignedRows {
                            : rows() * features();
   }
   double squared_norm(int64_t row) const { return squared_norms_[row]; }
+  // The largest ‖z_n‖.
+  double LargestNorm() const;
 
   // z_row · w.
   double Dot(int64_t row, absl::Span<const double> w) const;

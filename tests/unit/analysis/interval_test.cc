@@ -21,7 +21,6 @@ TEST(IntervalTest, IsStudents) {
   EXPECT_EQ(of.count, 3);
   EXPECT_NEAR(of.low, 3 - half, 1e-9);
   EXPECT_NEAR(of.high, 3 + half, 1e-9);
-  EXPECT_EQ(PairedInterval({11, 102, 1}, {10, 100, -5}).low, of.low);
   EXPECT_NEAR(std::log2(GeometricInterval({2, 4, 64, 0}).high), of.high, 1e-9);
 }
 
