@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "common/config/complaints.h"
 #include "common/config/field_path.h"
 #include "common/config/load.h"
 #include "common/config/ranges.h"
@@ -18,8 +19,6 @@ namespace {
 using Algorithm = v1::ImplicitBias::Algorithm;
 using StepRule = v1::ImplicitBias::StepRule;
 using Split = v1::ImplicitBias::Split;
-
-constexpr size_t kMaxLabel = 32;
 
 std::string LabelOf(const Split& split) {
   if (!split.label().empty()) return split.label();
@@ -82,7 +81,10 @@ std::string NameOf(const StepRule& rule) {
 class Expansion {
  public:
   Expansion(const v1::StudyConfig& config, std::vector<Problem>* problems)
-      : config_(config), sweep_(config.implicit_bias()), problems_(*problems) {}
+      : config_(config),
+        sweep_(config.implicit_bias()),
+        problems_(*problems),
+        complaints_(problems) {}
 
   StudyCells Expand() {
     CheckStudy();
@@ -98,36 +100,28 @@ class Expansion {
     }
     if (result_.cells.empty()) CheckRunAlone();
     if (result_.cells.size() > kMaxCells) {
-      Add(Problem::Kind::kConflict, "implicit_bias",
-          absl::StrCat("expands to more than the maximum of ", kMaxCells,
-                       " cells (runs)"));
+      complaints_.Conflict("implicit_bias",
+                           absl::StrCat("expands to more than the maximum of ",
+                                        kMaxCells, " cells (runs)"));
     }
     return std::move(result_);
   }
 
  private:
-  void Add(Problem::Kind kind, std::string path, std::string text) {
-    problems_.push_back({kind, std::move(path), std::move(text)});
-  }
-
   void CheckStudy() {
-    if (!IsRunName(config_.name())) {
-      Add(Problem::Kind::kValue, "name",
-          absl::StrCat("is \"", config_.name(),
-                       "\": must be 1 to 64 characters from A-Z a-z 0-9 . _ - "
-                       "and must not start with a dot"));
-    }
+    CheckStudyName("name", config_.name(), kLongestStudyName, complaints_);
     CheckRanges(sweep_, "implicit_bias.", &problems_);
     if (!config_.has_implicit_bias()) {
-      Add(Problem::Kind::kMissing, "implicit_bias",
-          "is missing: it lists the algorithms and settings that the study "
-          "compares");
+      complaints_.Missing("implicit_bias",
+                          "it lists the algorithms and settings that the study "
+                          "compares");
       return;
     }
     const v1::RunConfig& run = config_.run();
     if (!run.data().has_train()) {
-      Add(Problem::Kind::kMissing, "run.data.train",
-          "is missing: the study partitions this data set among the clients");
+      complaints_.Missing(
+          "run.data.train",
+          "the study partitions this data set among the clients");
     }
     Unset(!run.name().empty(), "run.name", "the study names each run itself");
     Unset(run.has_local(), "run.local",
@@ -147,30 +141,24 @@ class Expansion {
           "run.data.partition",
           "implicit_bias.partition already lists the partitions");
     if (sweep_.algorithm().empty()) {
-      Add(Problem::Kind::kMissing, "implicit_bias.algorithm",
-          "is missing: add at least one algorithm");
+      complaints_.Missing("implicit_bias.algorithm",
+                          "add at least one algorithm");
     }
     for (int i = 0; i < sweep_.algorithm_size(); ++i) CheckAlgorithm(i);
     for (int i = 0; i < sweep_.step_size_size(); ++i) {
       if (sweep_.step_size(i).kind_case() != StepRule::KIND_NOT_SET) continue;
-      Add(Problem::Kind::kMissing,
-          absl::StrCat("implicit_bias.step_size[", i, "]"),
-          "is missing: must have fixed or over_steps");
+      complaints_.Missing(absl::StrCat("implicit_bias.step_size[", i, "]"),
+                          "must have fixed or over_steps");
     }
     std::set<std::string> labels;
     for (int i = 0; i < sweep_.partition_size(); ++i) {
       const std::string path = absl::StrCat("implicit_bias.partition[", i, "]");
       const std::string label = LabelOf(sweep_.partition(i));
-      if (!IsRunName(label) || label.size() > kMaxLabel) {
-        Add(Problem::Kind::kValue, path + ".label",
-            absl::StrCat("is \"", label, "\": must be 1 to ", kMaxLabel,
-                         " characters from A-Z a-z 0-9 . _ - and must not "
-                         "start with a dot"));
-      }
+      CheckStudyName(path + ".label", label, kLongestStudyLabel, complaints_);
       if (!labels.insert(label).second) {
-        Add(Problem::Kind::kConflict, path,
-            absl::StrCat("has the duplicate label \"", label,
-                         "\": give each partition a unique label"));
+        complaints_.Conflict(
+            path, absl::StrCat("has the duplicate label \"", label,
+                               "\": give each partition a unique label"));
       }
     }
   }
@@ -189,36 +177,33 @@ class Expansion {
 
   void Unset(bool set, const std::string& path, const std::string& why) {
     if (!set) return;
-    Add(Problem::Kind::kConflict, path, absl::StrCat("must not be set: ", why));
+    complaints_.Conflict(path, absl::StrCat("must not be set: ", why));
   }
 
   void CheckAlgorithm(int i) {
     const Algorithm& algorithm = sweep_.algorithm(i);
     const std::string path = absl::StrCat("implicit_bias.algorithm[", i, "]");
     if (algorithm.kind_case() == Algorithm::KIND_NOT_SET) {
-      Add(Problem::Kind::kMissing, path,
-          "is missing: must have one of local_gd, local_sgd, ppm, "
-          "modified_local_gd, loss_normalised, one_shot, fed_prox, "
-          "anchored_local_gd");
+      complaints_.MissingKind(path, *Algorithm::descriptor());
     }
     if (algorithm.has_loss_normalised() &&
         algorithm.loss_normalised().step_size().empty()) {
-      Add(Problem::Kind::kMissing, path + ".loss_normalised.step_size",
-          "is missing: add at least one value");
+      complaints_.Missing(path + ".loss_normalised.step_size",
+                          "add at least one value");
     }
     if (algorithm.has_fed_prox() && algorithm.fed_prox().mu().empty()) {
-      Add(Problem::Kind::kMissing, path + ".fed_prox.mu",
-          "is missing: add at least one value");
+      complaints_.Missing(path + ".fed_prox.mu", "add at least one value");
     }
     if (algorithm.has_one_shot() && algorithm.has_rounds()) {
-      Add(Problem::Kind::kConflict, path + ".rounds",
+      complaints_.Conflict(
+          path + ".rounds",
           "must not be set with one_shot, which always runs one round");
     }
     if ((algorithm.has_local_gd() || algorithm.has_local_sgd() ||
          algorithm.has_fed_prox() || algorithm.has_anchored_local_gd()) &&
         sweep_.step_size().empty()) {
-      Add(Problem::Kind::kMissing, "implicit_bias.step_size",
-          "is missing: add at least one, such as step_size { fixed: 0.1 }");
+      complaints_.Missing("implicit_bias.step_size",
+                          "add at least one, such as step_size { fixed: 0.1 }");
     }
   }
 
@@ -306,9 +291,9 @@ class Expansion {
     if (!fresh) {
       for (const StudyPoint& other : result_.points) {
         if (other.cell == point.cell && other.rule == point.rule) {
-          return Add(Problem::Kind::kConflict,
-                     absl::StrCat("implicit_bias.algorithm[", algorithm, "]"),
-                     absl::StrCat("produces the duplicate cell ", name));
+          return complaints_.Conflict(
+              absl::StrCat("implicit_bias.algorithm[", algorithm, "]"),
+              absl::StrCat("produces the duplicate cell ", name));
         }
       }
       result_.points.push_back(std::move(point));
@@ -347,6 +332,7 @@ class Expansion {
   const v1::StudyConfig& config_;
   const v1::ImplicitBias& sweep_;
   std::vector<Problem>& problems_;
+  Complaints complaints_;  // adds to problems_
   bool sweep_is_wrong_ = false;
   std::set<std::pair<int, std::string>> told_;  // algorithm, path and text
   std::map<std::string, int> by_name_;
@@ -354,6 +340,17 @@ class Expansion {
 };
 
 }  // namespace
+
+bool CheckStudyName(const std::string& path, const std::string& name,
+                    size_t longest, Complaints& complaints) {
+  if (IsRunName(name) && name.size() <= longest) return true;
+  complaints.Value(
+      path,
+      absl::StrCat(
+          "is \"", name, "\": must be 1 to ", longest,
+          " characters from A-Z a-z 0-9 . _ - and must not start with a dot"));
+  return false;
+}
 
 void FillStudyDefaults(v1::StudyConfig* config) {
   v1::RunConfig* run = config->mutable_run();

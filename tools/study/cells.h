@@ -12,6 +12,8 @@
 
 namespace parley {
 
+class Complaints;
+
 // One run. Its name, which is also that of its folder and of its run, depends
 // on its place in the sweep alone: "local_gd-L16-fixed0.1-dirichlet0.3-seed1".
 struct Cell {
@@ -40,6 +42,11 @@ struct StudyCells {
 };
 
 inline constexpr int kMaxCells = 10000;
+inline constexpr size_t kLongestStudyName = 64, kLongestStudyLabel = 32;
+
+// Returns true if a study's name or label is valid, and otherwise complains.
+bool CheckStudyName(const std::string& path, const std::string& name,
+                    size_t longest, Complaints& complaints);
 
 // Makes what study.proto says about defaults explicit.
 void FillStudyDefaults(v1::StudyConfig* config);

@@ -81,8 +81,6 @@ absl::StatusOr<SlurmJob> SubmitCells(const std::vector<Cell>& cells,
                                     out->append(cells[cell].name);
                                   }),
                     "\n");
-  }
-  for (const std::vector<size_t>& task : dealt) {
     for (const size_t cell : task) {
       // How it ended before is not how it ends now.
       const std::string end =

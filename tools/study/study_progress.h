@@ -36,7 +36,6 @@ class StudyProgress {
   void Update(absl::string_view line);
   // A line of its own, above the live one.
   void Say(absl::string_view line);
-  bool terminal() const { return terminal_; }
 
  private:
   std::FILE* const out_;

@@ -204,7 +204,7 @@ absl::Status StudyRunner::SimulateCell(
     options_.say(absl::StrCat(cell.name, ": ", text));
   };
   if (options_.rules.simulate) {
-    return options_.rules.simulate(cell, std::move(options));
+    return options_.rules.simulate(std::move(options));
   }
   return Simulate(std::move(options)).status();
 }

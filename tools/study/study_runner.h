@@ -44,7 +44,7 @@ struct CellsEnd {
 // threads at once.
 struct CellRules {
   // In place of Simulate; leaves in options.folder what that does.
-  std::function<absl::Status(const Cell&, SimulatorOptions options)> simulate;
+  std::function<absl::Status(SimulatorOptions options)> simulate;
   // Whether the cell is simulated even where the others are run by processes.
   std::function<bool(const Cell&)> only_simulated;
   // Whether a cell that has failed so, as by diverging, is a result: it is not

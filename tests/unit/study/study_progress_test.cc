@@ -52,7 +52,6 @@ TEST(StudyProgressTest, WhereThereIsNoTerminalNothingIsLive) {
   std::FILE* const file = std::tmpfile();
   {
     StudyProgress progress(file);
-    EXPECT_FALSE(progress.terminal());
     progress.Update("live");
     progress.Say("a line");
   }

@@ -149,7 +149,7 @@ TEST_F(StudyRunnerTest, AnInterruptedCellGoesOnFromItsCheckpoint) {
     bool interrupt = false;
     StudyRunner::Options options = OptionsOf();
     options.interrupted = [&] { return interrupt; };
-    options.rules.simulate = [&](const Cell&, SimulatorOptions run) {
+    options.rules.simulate = [&](SimulatorOptions run) {
       run.on_round = [&](const RoundReport& report) {
         ++rounds;
         interrupt |= report.round == 7;

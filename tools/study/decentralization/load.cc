@@ -14,14 +14,11 @@
 #include "common/config/complaints.h"
 #include "common/config/field_path.h"
 #include "common/config/load.h"
-#include "common/config/rules.h"
 #include "tools/study/decentralization/plan.h"
 #include "tools/study/study_file.h"
 
 namespace parley::decentralization {
 namespace {
-
-constexpr size_t kLongestLabel = 32;
 
 std::string ArmPath(int index) {
   return absl::StrCat("decentralization.arm[", index, "]");
@@ -114,13 +111,9 @@ void CheckArms(const v1::Decentralization& sweep, Complaints& complaints) {
     const std::string path = ArmPath(i);
     if (!HasGraph(arm)) {
       complaints.MissingKind(path + ".topology", *v1::Topology::descriptor());
-    } else if (!IsRunName(arm.label()) || arm.label().size() > kLongestLabel) {
-      complaints.Value(
-          path + ".label",
-          absl::StrCat("is \"", arm.label(), "\": must be 1 to ", kLongestLabel,
-                       " characters from A-Z a-z 0-9 . _ - and must not start "
-                       "with a dot"));
-    } else if (!labels.insert(arm.label()).second) {
+    } else if (CheckStudyName(path + ".label", arm.label(), kLongestStudyLabel,
+                              complaints) &&
+               !labels.insert(arm.label()).second) {
       complaints.Conflict(
           path, absl::StrCat("has the duplicate label \"", arm.label(),
                              "\": give each arm a unique label"));
@@ -210,12 +203,7 @@ std::vector<Problem> Complete(v1::StudyConfig* study) {
   Fill(study);
   CheckRanges(*study, "", &problems);
   Complaints complaints(&problems);
-  if (!IsRunName(study->name())) {
-    complaints.Value("name",
-                     absl::StrCat("is \"", study->name(),
-                                  "\": must be 1 to 64 characters from A-Z a-z "
-                                  "0-9 . _ - and must not start with a dot"));
-  }
+  CheckStudyName("name", study->name(), kLongestStudyName, complaints);
   const v1::Decentralization& sweep = study->decentralization();
   CheckShared(study->run(), complaints);
   CheckArms(sweep, complaints);

@@ -151,10 +151,7 @@ bool SaysDiverged(absl::string_view reason) {
 
 CellRules Rules() {
   return {
-      .simulate =
-          [](const Cell&, const SimulatorOptions& options) {
-            return RunInLockstep(options);
-          },
+      .simulate = RunInLockstep,
       .only_simulated =
           [](const Cell& cell) {
             return NoiseOf(cell.config) != Arm::NOISE_UNSPECIFIED;

@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
+#include "common/report/direction_facts.h"
 #include "tools/study/decentralization/answers.h"
 #include "tools/study/decentralization/figures.h"
 #include "tools/study/report_page.h"
@@ -184,7 +185,7 @@ std::string CsvOf(const Json& runs) {
 }  // namespace
 
 Json SummaryOf(const Results& results) {
-  Json answers = Json::Array(), caveats = Json::Array();
+  Json answers = Json::Array();
   for (const Answer& answer : AnswersOf(results)) {
     Json evidence = Json::Object();
     for (const auto& [name, interval] : answer.evidence)
@@ -193,11 +194,10 @@ Json SummaryOf(const Results& results) {
                     .Set("leads", answer.leads)
                     .Set("evidence", std::move(evidence)));
   }
-  for (const std::string& caveat : CaveatsOf(results)) caveats.Add(caveat);
   return Json::Object()
       .Set("name", results.study.name())
       .Set("answers", std::move(answers))
-      .Set("caveats", std::move(caveats));
+      .Set("caveats", Sentences(CaveatsOf(results)));
 }
 
 absl::Status WriteResults(const Results& results, const std::string& folder) {

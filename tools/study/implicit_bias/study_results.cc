@@ -98,9 +98,8 @@ struct Clients {
   std::vector<double> shares;
 };
 
-absl::StatusOr<Clients> LoadClients(const v1::RunConfig& config) {
-  PARLEY_ASSIGN_OR_RETURN(const Partitioned<double> parts,
-                          LoadAllParts<double>(config));
+absl::StatusOr<Clients> ClientsOfParts(const v1::RunConfig& config,
+                                       const Partitioned<double>& parts) {
   Clients clients;
   double sum = 0;
   for (int64_t i = 0; i < parts.parts(); ++i) {
@@ -119,43 +118,15 @@ absl::StatusOr<Clients> LoadClients(const v1::RunConfig& config) {
   return clients;
 }
 
-// All rows, and the weight of each in f.
-struct Union {
-  SignedRows rows;
+// The weight in f of each row, one client after another.
+std::vector<double> RowWeights(const Clients& clients) {
   std::vector<double> weights;
-};
-
-absl::StatusOr<Union> UnionOf(const Clients& clients) {
-  std::vector<double> weights;
-  Examples<double> all;
-  all.features = clients.data[0].features();
-  all.sparse = clients.data[0].sparse();
-  if (all.sparse) all.row_begin.push_back(0);
   for (size_t i = 0; i < clients.data.size(); ++i) {
-    const Batch<double> batch = clients.data[i].All();
-    weights.insert(weights.end(), batch.rows,
-                   clients.shares[i] / static_cast<double>(batch.rows));
-    all.target.insert(all.target.end(), batch.target,
-                      batch.target + batch.rows);
-    if (!all.sparse) {
-      all.dense.insert(all.dense.end(), batch.dense,
-                       batch.dense + batch.rows * batch.features);
-      continue;
-    }
-    const int64_t begin = batch.row_begin[0];
-    for (int64_t n = 0; n < batch.rows; ++n) {
-      all.row_begin.push_back(static_cast<int64_t>(all.value.size()) +
-                              batch.row_begin[n + 1] - begin);
-    }
-    all.column.insert(all.column.end(), batch.column + begin,
-                      batch.column + batch.row_begin[batch.rows]);
-    all.value.insert(all.value.end(), batch.value + begin,
-                     batch.value + batch.row_begin[batch.rows]);
+    const int64_t rows = clients.data[i].rows();
+    weights.insert(weights.end(), rows,
+                   clients.shares[i] / static_cast<double>(rows));
   }
-  all.rows = static_cast<int64_t>(weights.size());
-  PARLEY_ASSIGN_OR_RETURN(SignedRows rows,
-                          SignedRows::Create(Dataset<double>(std::move(all))));
-  return Union{std::move(rows), std::move(weights)};
+  return weights;
 }
 
 // Row by row, for the picture.
@@ -175,7 +146,9 @@ void TakePlane(const Clients& clients, StudySet* set) {
 // reason; so is what takes long, where that is not wanted.
 absl::Status Analyse(const v1::RunConfig& config, bool in_full, StudySet* set) {
   if (!config.model().has_logistic()) return absl::OkStatus();
-  PARLEY_ASSIGN_OR_RETURN(const Clients clients, LoadClients(config));
+  PARLEY_ASSIGN_OR_RETURN(const Partitioned<double> parts,
+                          LoadAllParts<double>(config));
+  PARLEY_ASSIGN_OR_RETURN(const Clients clients, ClientsOfParts(config, parts));
   if (clients.rows.empty()) return absl::OkStatus();
   const int64_t features = clients.rows[0].features();
   if (features == 2) TakePlane(clients, set);
@@ -183,8 +156,9 @@ absl::Status Analyse(const v1::RunConfig& config, bool in_full, StudySet* set) {
     set->without_offset = set->without_bias = "the study was interrupted";
     return absl::OkStatus();
   }
-  PARLEY_ASSIGN_OR_RETURN(const Union all, UnionOf(clients));
-  const auto& [rows, weights] = all;
+  PARLEY_ASSIGN_OR_RETURN(const SignedRows rows,
+                          SignedRows::Create(parts.Training()));
+  const std::vector<double> weights = RowWeights(clients);
   const bool separable =
       set->facts.has_value() && set->facts->margin.has_value();
   if (separable && rows.rows() > kMaxOffsetRows) {
