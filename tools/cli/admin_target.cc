@@ -186,9 +186,11 @@ absl::StatusOr<v1::RunStatus> ShowRun(AdminClient& client,
       "the coordinator disconnected before the run ended");
 }
 
-int ExitCodeOf(v1::RunState state) {
-  if (state == v1::FINISHED) return kExitOk;
-  return state == v1::STOPPED ? kExitStopped : kExitFailed;
+int ReportEnd(const absl::StatusOr<v1::RunStatus>& last, bool json) {
+  if (!last.ok()) return Complain(last.status());
+  if (!json) absl::PrintF("%s\n", FormatEnd(*last));
+  if (last->state() == v1::FINISHED) return kExitOk;
+  return last->state() == v1::STOPPED ? kExitStopped : kExitFailed;
 }
 
 }  // namespace parley

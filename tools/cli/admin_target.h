@@ -53,8 +53,8 @@ absl::StatusOr<std::unique_ptr<AdminClient>> ConnectTo(
 absl::StatusOr<v1::RunStatus> ShowRun(AdminClient& client,
                                       const std::string& run, bool json);
 
-// That says how a run ended.
-int ExitCodeOf(v1::RunState state);
+// Prints how a run ended, unless `json`, or the error. Returns the exit code.
+int ReportEnd(const absl::StatusOr<v1::RunStatus>& last, bool json);
 
 }  // namespace parley
 

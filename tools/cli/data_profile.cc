@@ -1,7 +1,6 @@
 #include "tools/cli/data_profile.h"
 
 #include <algorithm>
-#include <array>
 #include <cmath>
 #include <map>
 #include <memory>
@@ -15,6 +14,7 @@
 #include "common/config/ranges.h"
 #include "common/measures/wide.h"
 #include "common/prepare/column_summarizer.h"
+#include "tools/cli/progress.h"
 
 namespace parley {
 namespace {
@@ -114,7 +114,7 @@ std::string TextsOf(const Counts& texts, int64_t all) {
                       more > 0 ? absl::StrCat(", and ", more, " more") : "");
 }
 
-using ProfileRow = std::array<std::string, 4>;
+using ProfileRow = std::vector<std::string>;
 
 ProfileRow ProfileRowOf(const v1::ColumnSummary& column, int64_t rows) {
   const std::string missing =
@@ -176,21 +176,7 @@ std::string TableOf(const DataProfile& profile) {
         {Shown(profile.source.target), "target", "-",
          profile.real ? "numbers" : TextsOf(profile.labels, profile.rows)});
   }
-  std::array<size_t, 3> width = {};
-  for (const ProfileRow& row : rows) {
-    for (size_t i = 0; i < width.size(); ++i) {
-      width[i] = std::max(width[i], row[i].size());
-    }
-  }
-  for (const ProfileRow& row : rows) {
-    std::string line = "#";
-    for (size_t i = 0; i < width.size(); ++i) {
-      absl::StrAppendFormat(&line, " %-*s ", static_cast<int>(width[i]),
-                            row[i]);
-    }
-    absl::StrAppend(&text, line, " ", row.back(), "\n");
-  }
-  return text;
+  return text + FormatTable(rows, "# ");
 }
 
 }  // namespace parley

@@ -9,6 +9,7 @@
 #include <chrono>
 #include <utility>
 
+#include "absl/cleanup/cleanup.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
@@ -40,21 +41,6 @@ constexpr std::chrono::seconds kFollowAgain{1};
 constexpr absl::Duration kSayFailure = absl::Seconds(5);
 // For clients to leave that hear of the end.
 constexpr absl::Duration kLeaveAtOnce = absl::Seconds(1);
-
-// Closes a descriptor once.
-class OwnedFd {
- public:
-  explicit OwnedFd(int fd) : fd_(fd) {}
-  ~OwnedFd() { Close(); }
-  OwnedFd(const OwnedFd&) = delete;
-  OwnedFd& operator=(const OwnedFd&) = delete;
-  void Close() {
-    if (fd_ >= 0) close(std::exchange(fd_, -1));
-  }
-
- private:
-  int fd_;
-};
 
 std::string Tail(const std::string& log) {
   const std::string lines = LastLines(log, kTailLines);
@@ -127,7 +113,7 @@ absl::StatusOr<std::string> LocalRun::StartServer() {
   if (pipe2(ready, O_CLOEXEC) != 0) {
     return absl::ErrnoToStatus(errno, "cannot create a pipe");
   }
-  OwnedFd read_end(ready[0]), write_end(ready[1]);
+  absl::Cleanup close_read_end = [&ready] { close(ready[0]); };
   const std::string log = LogOf(kServerName);
   std::vector<std::string> argv = {options_.server,
                                    "--run",
@@ -145,11 +131,11 @@ absl::StatusOr<std::string> LocalRun::StartServer() {
   for (const std::string& set : options_.sets) {
     argv.insert(argv.end(), {"--set", set});
   }
-  PARLEY_RETURN_IF_ERROR(
-      children_->Start({"parley-server", std::move(argv), log, ready[1]})
-          .status());
+  const absl::StatusOr<size_t> started =
+      children_->Start({"parley-server", std::move(argv), log, ready[1]});
+  close(ready[1]);
+  PARLEY_RETURN_IF_ERROR(started.status());
   client_of_.push_back(kNoClient);
-  write_end.Close();
   std::string line;
   while (!absl::EndsWith(line, "\n")) {
     const Supervisor::Event event = children_->Wait(kSayEvery, ready[0]);

@@ -42,22 +42,16 @@ Row RowOf(const RunSummary& run) {
       FormatSize(run.size)};
 }
 
-void Print(std::vector<Row> rows) {
-  std::vector<size_t> width(rows[0].size());
+// The first row is the header. `where` completes "no runs ".
+void PrintRuns(std::vector<Row> rows, const std::string& where) {
+  if (rows.size() == 1) {
+    absl::PrintF("no runs %s\n", where);
+    return;
+  }
   for (Row& row : rows) {
-    for (size_t i = 0; i < row.size(); ++i) {
-      row[i] = VisibleText(row[i]);
-      width[i] = std::max(width[i], row[i].size());
-    }
+    for (std::string& cell : row) cell = VisibleText(cell);
   }
-  for (const Row& row : rows) {
-    std::string line;
-    for (size_t i = 0; i + 1 < row.size(); ++i) {
-      absl::StrAppendFormat(&line, "%-*s  ", static_cast<int>(width[i]),
-                            row[i]);
-    }
-    absl::PrintF("%s%s\n", line, row.back());
-  }
+  absl::PrintF("%s", FormatTable(rows));
 }
 
 template <typename Tags>
@@ -69,12 +63,9 @@ bool HasTags(const Tags& has, const std::vector<std::string>& wanted) {
 
 // `submitters`: with who submitted it.
 Row RowOf(const v1::RunStatus& run, bool submitters) {
-  const int64_t round = HasEnded(run.state())
-                            ? run.round()
-                            : std::max<int64_t>(run.round() - 1, 0);
   Row row = {run.run(),
              absl::AsciiStrToLower(v1::RunState_Name(run.state())),
-             absl::StrCat(round, "/", run.rounds()),
+             absl::StrCat(CommittedRounds(run), "/", run.rounds()),
              TextOf(run.has_loss() ? std::optional(run.loss()) : std::nullopt),
              PercentOf(run.has_accuracy() ? std::optional(run.accuracy())
                                           : std::nullopt),
@@ -106,12 +97,7 @@ int ListCoordinator(const std::string& target, const Security& security,
     if (json) absl::PrintF("%s\n", StatusLine(status));
     rows.push_back(RowOf(status, submitters));
   }
-  if (json) return kExitOk;
-  if (rows.size() > 1) {
-    Print(std::move(rows));
-  } else {
-    absl::PrintF("no runs at %s\n", target);
-  }
+  if (!json) PrintRuns(std::move(rows), "at " + target);
   return kExitOk;
 }
 
@@ -128,12 +114,7 @@ int ListFolder(const std::string& parent, bool given,
     if (json) absl::PrintF("%s\n", ToJson(run).ToString());
     rows.push_back(RowOf(run));
   }
-  if (json) return kExitOk;
-  if (rows.size() > 1) {
-    Print(std::move(rows));
-  } else {
-    absl::PrintF("no runs in %s\n", parent);
-  }
+  if (!json) PrintRuns(std::move(rows), "in " + parent);
   return kExitOk;
 }
 

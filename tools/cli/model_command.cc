@@ -181,8 +181,8 @@ int Export(int argc, const char* const* argv) {
     absl::PrintF("wrote %s\n", path);
     return kExitOk;
   }
-  return Save(flags.arguments()[1], model->parameters.spec,
-              model->parameters.values, model->model);
+  return Save(path, model->parameters.spec, model->parameters.values,
+              model->model);
 }
 
 int Import(int argc, const char* const* argv) {

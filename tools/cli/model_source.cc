@@ -127,10 +127,6 @@ absl::StatusOr<ParameterSpec> SpecOfConfig(const v1::RunConfig& config) {
              : SpecOfModel<double>(config, facts);
 }
 
-}  // namespace
-
-namespace {
-
 absl::StatusOr<SourcedModel> ReadLatest(const std::string& source) {
   if (!IsFolder(source)) {
     return IsParameterFile(source) ? ReadFile(source) : ReadCheckpoint(source);

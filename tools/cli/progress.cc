@@ -26,12 +26,6 @@ constexpr int kUsualWidth = 80;
 constexpr int kMostFailureLines = 5;
 constexpr size_t kMostFailures = 1000;
 
-int64_t CommittedRounds(const v1::RunStatus& status) {
-  // While it runs, `round` is the one under way.
-  return HasEnded(status.state()) ? status.round()
-                                  : std::max<int64_t>(status.round() - 1, 0);
-}
-
 // For clients, or for its turn.
 bool Waits(const v1::RunStatus& status) {
   return (status.state() == v1::WAITING || status.state() == v1::QUEUED) &&
@@ -46,34 +40,27 @@ std::string Spread(const v1::RunStatus& status) {
   return gossips ? VisibleText(status.detail()) : "";
 }
 
+std::optional<double> ValueIf(bool present, double value) {
+  return present ? std::optional(value) : std::nullopt;
+}
+
 std::string Quality(const v1::RunStatus& status) {
-  return FormatQuality(
-      status.has_loss() ? std::optional(status.loss()) : std::nullopt,
-      status.has_accuracy() ? std::optional(status.accuracy()) : std::nullopt);
+  return FormatQuality(ValueIf(status.has_loss(), status.loss()),
+                       ValueIf(status.has_accuracy(), status.accuracy()));
 }
 
 std::string Direction(const v1::RunStatus& status) {
   return FormatDirection(
-      status.has_direction_gap() ? std::optional(status.direction_gap())
-                                 : std::nullopt,
-      status.has_log_loss() ? std::optional(status.log_loss()) : std::nullopt);
+      ValueIf(status.has_direction_gap(), status.direction_gap()),
+      ValueIf(status.has_log_loss(), status.log_loss()));
 }
 
-// How far apart the peers of a gossip run are; else empty.
 std::string Mixing(const v1::RunStatus& status) {
-  std::vector<std::string> parts;
-  if (status.has_consensus_distance()) {
-    parts.push_back(
-        absl::StrFormat("consensus %.3g", status.consensus_distance()));
-  }
-  if (status.has_contraction()) {
-    parts.push_back(absl::StrFormat("contraction %.3f", status.contraction()));
-    if (status.has_expected_contraction()) {
-      absl::StrAppendFormat(&parts.back(), " (ρ %.3f)",
-                            status.expected_contraction());
-    }
-  }
-  return absl::StrJoin(parts, "  ");
+  return FormatMixing(
+      ValueIf(status.has_consensus_distance(), status.consensus_distance()),
+      ValueIf(status.has_contraction(), status.contraction()),
+      ValueIf(status.has_expected_contraction(),
+              status.expected_contraction()));
 }
 
 // What the clients have sent and received; of a gossip run each peer of them.
@@ -202,6 +189,44 @@ std::string FormatDirection(std::optional<double> gap,
   return absl::StrJoin(parts, "  ");
 }
 
+std::string FormatMixing(std::optional<double> consensus,
+                         std::optional<double> contraction,
+                         std::optional<double> rho) {
+  std::vector<std::string> parts;
+  if (consensus) parts.push_back(absl::StrFormat("consensus %.3g", *consensus));
+  if (contraction) {
+    parts.push_back(absl::StrFormat("contraction %.3f", *contraction));
+    if (rho) absl::StrAppendFormat(&parts.back(), " (ρ %.3f)", *rho);
+  }
+  return absl::StrJoin(parts, "  ");
+}
+
+std::string FormatTable(const std::vector<std::vector<std::string>>& rows,
+                        absl::string_view margin) {
+  std::vector<size_t> width(rows[0].size());
+  for (const auto& row : rows) {
+    for (size_t i = 0; i < row.size(); ++i) {
+      width[i] = std::max(width[i], row[i].size());
+    }
+  }
+  std::string text;
+  for (const auto& row : rows) {
+    absl::StrAppend(&text, margin);
+    for (size_t i = 0; i + 1 < row.size(); ++i) {
+      absl::StrAppendFormat(&text, "%-*s  ", static_cast<int>(width[i]),
+                            row[i]);
+    }
+    absl::StrAppend(&text, row.back(), "\n");
+  }
+  return text;
+}
+
+int64_t CommittedRounds(const v1::RunStatus& status) {
+  // While it runs, `round` is the one under way.
+  return HasEnded(status.state()) ? status.round()
+                                  : std::max<int64_t>(status.round() - 1, 0);
+}
+
 std::string FormatLiveLine(const v1::RunStatus& status, int width) {
   // A narrow terminal gets a shorter bar, then none, then no phase.
   std::string line;
@@ -215,14 +240,14 @@ std::string FormatLiveLine(const v1::RunStatus& status, int width) {
 }
 
 std::string FormatRoundLine(const v1::RunStatus& status) {
-  const std::string quality = Quality(status), direction = Direction(status),
-                    mixing = Mixing(status), spread = Spread(status);
-  return absl::StrCat("round ", CommittedRounds(status), "/", status.rounds(),
-                      quality.empty() ? "" : "  ", quality,
-                      spread.empty() ? "" : "  ", spread,
-                      direction.empty() ? "" : "  ", direction,
-                      mixing.empty() ? "" : "  ", mixing, "  ", Traffic(status),
-                      "  ", FormatSpan(absl::Seconds(status.seconds())));
+  std::string line =
+      absl::StrCat("round ", CommittedRounds(status), "/", status.rounds());
+  for (const std::string& part :
+       {Quality(status), Spread(status), Direction(status), Mixing(status),
+        Traffic(status), FormatSpan(absl::Seconds(status.seconds()))}) {
+    if (!part.empty()) absl::StrAppend(&line, "  ", part);
+  }
+  return line;
 }
 
 ProgressPrinter::ProgressPrinter(std::FILE* out)

@@ -8,6 +8,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <vector>
 
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
@@ -29,6 +30,20 @@ std::string FormatQuality(std::optional<double> loss,
 // diagnostics.direction_gap.
 std::string FormatDirection(std::optional<double> gap,
                             std::optional<double> log_loss);
+
+// "consensus 0.0123  contraction 0.804 (ρ 0.805)", or what there is of it: how
+// far apart the peers of a gossip run are, and what a round's mixing did about
+// it, at most ρ.
+std::string FormatMixing(std::optional<double> consensus,
+                         std::optional<double> contraction,
+                         std::optional<double> rho);
+
+// One line per row, after `margin`, with aligned columns. There is at least one
+// row, and all have the same number of cells.
+std::string FormatTable(const std::vector<std::vector<std::string>>& rows,
+                        absl::string_view margin = "");
+
+int64_t CommittedRounds(const v1::RunStatus& status);
 
 // At most `width` characters:
 // round 7/40 [###.....]  loss 0.5123  acc 81.2 %  train 3/10, slowest 45 %

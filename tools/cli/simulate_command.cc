@@ -1,5 +1,6 @@
 #include <cstdint>
 #include <cstdio>
+#include <map>
 #include <optional>
 #include <string>
 #include <utility>
@@ -24,41 +25,28 @@
 namespace parley {
 namespace {
 
-// Of gossip: how far apart the peers are, and what a round's mixing did about
-// it, at most ρ.
-std::string ConsensusText(const RoundReport& round) {
-  const auto metric = [&round](const char* name) {
-    const auto it = round.metrics.find(name);
-    return it == round.metrics.end() ? std::nullopt : std::optional(it->second);
-  };
-  std::string text;
-  if (const auto x = metric(kConsensusDistance)) {
-    absl::StrAppendFormat(&text, "  consensus %.3g", *x);
-  }
-  if (const auto x = metric(kContraction)) {
-    absl::StrAppendFormat(&text, "  contraction %.3f", *x);
-    if (const auto rho = metric(kRho)) {
-      absl::StrAppendFormat(&text, " (ρ %.3f)", *rho);
-    }
-  }
-  return text;
+std::optional<double> ReportedNumber(
+    const std::map<std::string, double>& numbers, const char* name) {
+  const auto it = numbers.find(name);
+  return it == numbers.end() ? std::nullopt : std::optional(it->second);
 }
 
 std::string RoundLine(const RoundReport& round, int64_t rounds) {
   const EvaluationReport& quality = round.quality();
-  const auto measured = [&round](const char* name) -> std::optional<double> {
-    const auto it = round.direction.find(name);
-    if (it == round.direction.end()) return std::nullopt;
-    return it->second;
-  };
   const std::string direction =
-      FormatDirection(measured("gap"), measured("log_loss"));
+      FormatDirection(ReportedNumber(round.direction, "gap"),
+                      ReportedNumber(round.direction, "log_loss"));
+  const std::string mixing =
+      FormatMixing(ReportedNumber(round.metrics, kConsensusDistance),
+                   ReportedNumber(round.metrics, kContraction),
+                   ReportedNumber(round.metrics, kRho));
   return absl::StrCat(
       absl::StrFormat("round %d/%d  %s", round.round, rounds,
                       FormatQuality(quality.loss.has_value() ? quality.loss
                                                              : round.train_loss,
                                     quality.accuracy)),
-      direction.empty() ? "" : "  ", direction, ConsensusText(round));
+      direction.empty() ? "" : "  ", direction, mixing.empty() ? "" : "  ",
+      mixing);
 }
 
 }  // namespace

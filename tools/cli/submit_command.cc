@@ -109,10 +109,7 @@ int SubmitCommand(int argc, const char* const* argv) {
   }
   Print(*reply, json);
   if (!watch) return kExitOk;
-  const auto last = ShowRun(**client, reply->run(), json);
-  if (!last.ok()) return Complain(last.status());
-  if (!json) absl::PrintF("%s\n", FormatEnd(*last));
-  return ExitCodeOf(last->state());
+  return ReportEnd(ShowRun(**client, reply->run(), json), json);
 }
 
 }  // namespace parley

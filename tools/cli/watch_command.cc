@@ -63,9 +63,7 @@ int WatchCommand(int argc, const char* const* argv) {
   }
   if (!ended.ok()) return Complain(ended.status());
   if (ended->has_value()) last = ShowEnd(**ended, json);
-  if (!last.ok()) return Complain(last.status());
-  if (!json) absl::PrintF("%s\n", FormatEnd(*last));
-  return ExitCodeOf(last->state());
+  return ReportEnd(last, json);
 }
 
 }  // namespace parley

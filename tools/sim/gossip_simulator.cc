@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cmath>
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -66,11 +65,13 @@ struct OpenRound {
 class Recorder {
  public:
   Recorder(const SimulatorOptions& options, RunModel* model,
-           std::vector<std::string> names, std::optional<double> rho)
+           std::vector<std::string> names, std::optional<double> rho,
+           const MakeTrainer* make_trainer)
       : options_(options),
         model_(*model),
         names_(std::move(names)),
         rho_(rho),
+        make_trainer_(*make_trainer),
         last_round_(options.config.stop().rounds()),
         in_step_(!TraitsOf(AlgorithmOptionsOf(options.config)).pairs),
         mixes_what_it_sends_(
@@ -94,9 +95,6 @@ class Recorder {
     return absl::OkStatus();
   }
 
-  // A peer's trainer, for its held-out rows.
-  using Trainers = std::function<Trainer*(int peer)>;
-  void EvaluateHeldOutBy(Trainers trainers) { trainers_ = std::move(trainers); }
   // The run has reached what it is for: the round that it ends after.
   const std::string& reached() const { return reached_; }
   int64_t last_round() const { return last_round_; }
@@ -142,7 +140,6 @@ class Recorder {
 
   const ParameterVector& mean() const { return mean_; }
   const v1::RunStatus& status() const { return status_; }
-  const absl::Status& error() const { return error_; }
 
   // `note` says what is particular about the model.
   absl::Status Finish(const ParameterVector& model, const std::string& note) {
@@ -183,11 +180,13 @@ class Recorder {
       const auto found = model_.evaluator->Evaluate(model);
       test_set.insert(found.begin(), found.end());
     }
-    if (trainers_ && options_.config.evaluation().federated()) {
+    if (options_.config.evaluation().federated()) {
+      std::unique_ptr<Trainer>& trainer = trainers_[peer];
+      // The world has made the same before.
+      if (trainer == nullptr) trainer = *make_trainer_(peer);
       TrainTask task;
       task.client = names_[peer];
-      const absl::StatusOr<TrainResult> found =
-          trainers_(peer)->Evaluate(task, model);
+      const absl::StatusOr<TrainResult> found = trainer->Evaluate(task, model);
       if (found.ok()) {
         held_out.insert(found->metrics.begin(), found->metrics.end());
         rows = found->examples;
@@ -274,9 +273,10 @@ class Recorder {
   RunModel& model_;
   const std::vector<std::string> names_;
   const std::optional<double> rho_;
+  const MakeTrainer& make_trainer_;
   int64_t last_round_;
   std::string reached_;  // what it ends for before its rounds are done
-  Trainers trainers_;
+  std::map<int, std::unique_ptr<Trainer>> trainers_;  // for held-out rows
   const bool in_step_;
   const bool mixes_what_it_sends_;
   std::unique_ptr<MetricsLog> log_;
@@ -289,15 +289,6 @@ class Recorder {
   v1::RunStatus status_;
   absl::Status error_;
 };
-
-absl::StatusOr<std::shared_ptr<const Schedule>> ScheduleOf(
-    const v1::RunConfig& config, int64_t peers) {
-  PARLEY_ASSIGN_OR_RETURN(
-      std::unique_ptr<const Schedule> schedule,
-      Schedule::Create(GossipTopologyOf(config),
-                       {.seed = config.seed(), .epoch = 0, .peers = peers}));
-  return std::shared_ptr<const Schedule>(std::move(schedule));
-}
 
 absl::StatusOr<std::optional<double>> ContractionOf(
     const AlgorithmTraits& traits, const Schedule& schedule) {
@@ -326,12 +317,15 @@ absl::StatusOr<SimulatorResult> SimulateGossip(SimulatorOptions options) {
 
   const AlgorithmTraits traits = TraitsOf(AlgorithmOptionsOf(config));
   GossipWorldOptions world;
-  PARLEY_ASSIGN_OR_RETURN(world.schedule, ScheduleOf(config, peers));
+  PARLEY_ASSIGN_OR_RETURN(
+      world.schedule,
+      Schedule::Create(GossipTopologyOf(config),
+                       {.seed = config.seed(), .epoch = 0, .peers = peers}));
   PARLEY_ASSIGN_OR_RETURN(const std::optional<double> rho,
                           ContractionOf(traits, *world.schedule));
   std::vector<std::string> names;
   for (int i = 0; i < peers; ++i) names.push_back(ClientNameOf(i, peers));
-  Recorder recorder(options, &model, names, rho);
+  Recorder recorder(options, &model, names, rho, &make_trainer);
   PARLEY_RETURN_IF_ERROR(recorder.Open());
 
   const int64_t rounds = config.stop().rounds();
@@ -354,13 +348,6 @@ absl::StatusOr<SimulatorResult> SimulateGossip(SimulatorOptions options) {
     return absl::Milliseconds(
         0.5 + Rng(config.seed(), names[peer], 0, "speed").Uniform());
   };
-  std::map<int, std::unique_ptr<Trainer>> evaluators;
-  recorder.EvaluateHeldOutBy([&](int peer) {
-    std::unique_ptr<Trainer>& trainer = evaluators[peer];
-    // The world has made the same before.
-    if (trainer == nullptr) trainer = *make_trainer(peer);
-    return trainer.get();
-  });
   bool ending = false;
   GossipWorld* running = nullptr;
   world.on_round = [&](int peer, const GossipRound& told,

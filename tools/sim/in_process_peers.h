@@ -60,7 +60,6 @@ class PeerNetwork {
 
   // While a peer is cut off all its links are broken and none can be dialled.
   void CutOff(int peer, bool cut);
-  bool IsCutOff(int peer) const { return cut_[peer]; }
 
  private:
   friend class PeerPipe;
