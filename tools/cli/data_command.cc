@@ -140,6 +140,10 @@ int DataCommand(int argc, const char* const* argv) {
                                    "and cannot be combined with --told"));
   }
   if (!told.empty() || !rows.empty()) {
+    if (flags.arguments().size() > 1) {
+      return flags.UsageError(absl::InvalidArgumentError(
+          "--told and --rows cannot be used with more than one FILE"));
+    }
     const std::string& data = flags.arguments()[0];
     if (absl::Status status = CheckOwnData(data); !status.ok()) {
       return flags.UsageError(status);

@@ -24,6 +24,15 @@ constexpr size_t kLongestText = 40;
 // Whole numbers that are so few are classes.
 constexpr size_t kMostClasses = 20;
 
+// At most kLongestText bytes of `text`, without splitting a UTF-8 character.
+std::string BeginningOf(const std::string& text) {
+  size_t end = std::min(text.size(), kLongestText);
+  while (end > 0 && (static_cast<unsigned char>(text[end]) & 0xC0) == 0x80) {
+    --end;
+  }
+  return text.substr(0, end);
+}
+
 class Profiler final : public CsvListener {
  public:
   void Begin(const std::vector<std::string>& columns, FieldForm form) override {
@@ -44,7 +53,7 @@ class Profiler final : public CsvListener {
       std::vector<std::string>* notes) && {
     std::vector<v1::ColumnSummary> columns;
     for (const auto& column : columns_) {
-      const std::string example = column->first_text().substr(0, kLongestText);
+      const std::string example = BeginningOf(column->first_text());
       PARLEY_ASSIGN_OR_RETURN(columns.emplace_back(),
                               std::move(*column).Finish());
       const v1::ColumnSummary& made = columns.back();
@@ -93,11 +102,7 @@ void CountLabels(const SourceTargets& targets, DataProfile* profile) {
 // In a line of a comment, whatever it has in it.
 std::string Shown(const std::string& text) {
   return absl::Utf8SafeCEscape(
-      text.size() > kLongestText
-          ? absl::StrCat(text.substr(0, text.find_last_not_of("\x80\x81\x82",
-                                                              kLongestText)),
-                         "...")
-          : text);
+      text.size() > kLongestText ? BeginningOf(text) + "..." : text);
 }
 
 template <typename Counts>

@@ -131,9 +131,10 @@ int LsCommand(int argc, const char* const* argv) {
                     "With HOST:PORT, lists a coordinator's queued, active and "
                     "ended runs\n"
                     "in order of submission.\n"),
-       "A run is running, finished, stopped, failed or interrupted (its\n"
-       "coordinator exited unexpectedly). On a coordinator, it may also be\n"
-       "queued, or waiting for clients.\n"
+       "A run is running, finished, stopped, failed, interrupted (its\n"
+       "coordinator exited unexpectedly) or damaged (its files cannot be\n"
+       "read). On a coordinator, it may also be queued, or waiting for\n"
+       "clients.\n"
        "\n"
        "Examples:\n"
        "  $ parley ls\n"

@@ -14,6 +14,7 @@
 #include "absl/strings/str_replace.h"
 #include "common/base/flags.h"
 #include "common/base/json.h"
+#include "common/base/utf8.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/cli/temp_folder.h"
 #include "tools/cli/admin_target.h"
@@ -138,6 +139,37 @@ TEST(CommandTest, DemoRunsWhatIsInItsFolder) {
   EXPECT_EQ(temp.Read("digits.textproto"), "mine {}\n");
   EXPECT_THAT(temp.Read("data/digits-labels-idx1-ubyte.gz"),
               testing::StartsWith("\x1f\x8b"));
+}
+
+TEST(CommandTest, DataTakesOneFileWithToldOrRows) {
+  const char* const a = "csv:a.csv,target=y";
+  const char* const b = "csv:b.csv,target=y";
+  for (const Result& result :
+       {Parley({"data", a, b, "--told", "run.textproto"}),
+        Parley({"data", a, b, "--rows", "run.textproto", "--out", "x.npz"})}) {
+    EXPECT_EQ(result.code, kExitUsage);
+    EXPECT_THAT(result.err, testing::HasSubstr("more than one FILE"));
+  }
+}
+
+TEST(CommandTest, DataShortensTextBetweenCharacters) {
+  TempFolder temp;
+  const std::string kept(39, 'a');  // The 40th byte begins a character.
+  const std::string file =
+      temp.Write("t.csv", "x,y\n1,0\n2,1\n" + kept + "éé,1\n");
+  const Result data = Parley({"data", file.c_str()});
+  EXPECT_EQ(data.code, kExitOk) << data.err;
+  EXPECT_TRUE(IsUtf8(data.out)) << data.out;
+  EXPECT_THAT(data.out, testing::HasSubstr(kept + "..."));
+  EXPECT_THAT(data.out, testing::HasSubstr("such as " + kept + ";"));
+}
+
+TEST(CommandTest, LsHelpNamesEveryState) {
+  const std::string help = Parley({"ls", "--help"}).out;
+  for (const char* state : {"running", "finished", "stopped", "failed",
+                            "interrupted", "damaged", "queued", "waiting"}) {
+    EXPECT_THAT(help, testing::HasSubstr(state));
+  }
 }
 
 TEST(CommandTest, LsOfNothing) {
