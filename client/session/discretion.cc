@@ -27,8 +27,9 @@ size_t FindOpening(absl::string_view text, size_t at) {
 
 size_t FindClosing(absl::string_view text, size_t at) {
   while ((at = text.find('\'', at)) != text.npos) {
-    if (!IsWordAt(text, at + 1)) return at;
-    ++at;
+    const bool doubled = text.substr(at, 2) == "''";
+    if (!doubled && !IsWordAt(text, at + 1)) return at;
+    at += doubled ? 2 : 1;
   }
   return text.size();
 }

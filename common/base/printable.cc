@@ -1,6 +1,7 @@
 #include "common/base/printable.h"
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
 #include "common/base/visible_text.h"
 
 namespace parley {
@@ -15,6 +16,10 @@ std::string Printable(absl::string_view text, size_t most) {
     text = text.substr(0, end);
   }
   return absl::StrCat(VisibleText(text, "\\n"), cut ? "..." : "");
+}
+
+std::string QuoteValue(absl::string_view value) {
+  return absl::StrCat("'", absl::StrReplaceAll(value, {{"'", "''"}}), "'");
 }
 
 }  // namespace parley

@@ -7,6 +7,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
+#include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/data/csv_number.h"
 #include "common/data/csv_rows.h"
@@ -130,8 +131,8 @@ absl::Status BadValue(const CsvRows& rows, const std::string& column,
     return rows.Error(absl::StrCat("column ", column,
                                    ": expected a value, got an empty field"));
   }
-  return rows.Error(
-      absl::StrCat("column ", column, ": '", text.substr(0, 40), "' ", wrong));
+  return rows.Error(absl::StrCat("column ", column, ": ",
+                                 QuoteValue(text.substr(0, 40)), " ", wrong));
 }
 
 class NoFeatureMaker final : public FeatureMaker {

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
+#include "common/base/printable.h"
 
 namespace parley {
 namespace {
@@ -32,7 +33,7 @@ absl::Status CsvTroubles::ToStatus() const {
   std::string text =
       absl::StrCat(path_, ":", first.line, ": column ", first.name);
   if (first.wrong != nullptr) {
-    absl::StrAppend(&text, ": '", first.value, "' ", first.wrong);
+    absl::StrAppend(&text, ": ", QuoteValue(first.value), " ", first.wrong);
   } else if (first.value.empty()) {
     absl::StrAppend(&text, ": expected a value, got an empty field");
   } else {
@@ -55,7 +56,7 @@ absl::Status CsvTroubles::ToStatus() const {
       if (missing) {
         absl::StrAppend(&text, " (line ", column.line, ")");
       } else {
-        absl::StrAppend(&text, " ('", column.value, "')");
+        absl::StrAppend(&text, " (", QuoteValue(column.value), ")");
       }
     }
   }

@@ -11,6 +11,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
+#include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/data/index_base.h"
 #include "common/data/line_reader.h"
@@ -94,11 +95,12 @@ absl::StatusOr<Examples<T>> Parse(const LibsvmOptions& options,
     if (word.empty()) continue;
     if (word.find(':') != word.npos) {
       return reader.Error(absl::StrCat(
-          "expected a label at the start of the line, got '", word, "'"));
+          "expected a label at the start of the line, got ", QuoteValue(word)));
     }
     double target;
     if (const char* wrong = ParseNumber(word, target)) {
-      return reader.Error(absl::StrCat("the label '", word, "' ", wrong));
+      return reader.Error(
+          absl::StrCat("the label ", QuoteValue(word), " ", wrong));
     }
     const bool keep = filter.Keeps(rows++);
     int64_t last = -1;
@@ -111,14 +113,14 @@ absl::StatusOr<Examples<T>> Parse(const LibsvmOptions& options,
       if (parsed.ec == std::errc::invalid_argument || parsed.ptr == end ||
           *parsed.ptr != ':') {
         return reader.Error(
-            absl::StrCat("expected index:value, got '", word, "'"));
+            absl::StrCat("expected index:value, got ", QuoteValue(word)));
       }
       const bool beyond = index > limit - (base.zero() ? 1 : 0);
       if (parsed.ec != std::errc() || index < base.least() ||
           (beyond && !options.skip_others)) {
         return reader.Error(absl::StrCat(
             "expected a feature index from ", base.zero() ? 0 : 1, " to ",
-            limit - (base.zero() ? 1 : 0), ", got '", word, "'",
+            limit - (base.zero() ? 1 : 0), ", got ", QuoteValue(word),
             beyond ? "; set features to the number of features" : ""));
       }
       if (index <= last) {
@@ -131,8 +133,9 @@ absl::StatusOr<Examples<T>> Parse(const LibsvmOptions& options,
       T value;
       if (const char* wrong =
               ParseNumber(word.substr(parsed.ptr + 1 - word.data()), value)) {
-        return reader.Error(absl::StrCat("expected index:value, got '", word,
-                                         "', whose value ", wrong));
+        return reader.Error(absl::StrCat("expected index:value, got ",
+                                         QuoteValue(word), ", whose value ",
+                                         wrong));
       }
       if (keep && !beyond) {
         kept.column.push_back(static_cast<int32_t>(index - 1));

@@ -11,6 +11,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/log.h"
+#include "common/base/printable.h"
 #include "common/base/random.h"
 #include "common/base/status_macros.h"
 #include "common/data/line_reader.h"
@@ -232,8 +233,7 @@ absl::StatusOr<Partition> Make(const IndexFilePartition& options, int64_t,
       return reader.Error(absl::StrCat(
           "expected a partition number from 0 to ",
           std::min(rows, kMaxParts) - 1, ", got ",
-          line.empty() ? "an empty line"
-                       : absl::StrCat("'", line.substr(0, 40), "'")));
+          line.empty() ? "an empty line" : QuoteValue(line.substr(0, 40))));
     }
     if (part >= std::min(rows, kMaxParts)) {
       return reader.Error(absl::StrCat(

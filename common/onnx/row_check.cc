@@ -62,7 +62,7 @@ absl::Status CheckRow(const ExportedFile& file, const float* features,
       const float number = features[column + i];
       if (const char* rule = TypeRule(input, number)) {
         return absl::InvalidArgumentError(absl::StrFormat(
-            "feature %d is %.9g, but the model's input %s expects %s",
+            "feature %d is '%.9g', but the model's input %s expects %s",
             column + i + 1, number, input.name, rule));
       }
     }

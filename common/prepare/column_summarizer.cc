@@ -7,6 +7,7 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
+#include "common/base/printable.h"
 #include "common/data/encoding.h"
 
 namespace parley {
@@ -83,7 +84,8 @@ void ColumnSummarizer::Add(absl::string_view field, FieldForm form) {
   } else {
     if (++others_ == 1) first_text_ = AsUtf8(field);
     if ((as_.has_number() || wrong == kUnclearDate) && wrong_.empty()) {
-      wrong_ = absl::StrCat("'", AsUtf8(field.substr(0, 40)), "' ", wrong);
+      wrong_ =
+          absl::StrCat(QuoteValue(AsUtf8(field.substr(0, 40))), " ", wrong);
     }
   }
   if (texts_wanted_) AddText(field, form);

@@ -68,8 +68,8 @@ class Embedding final : public InputLayers<T> {
       ForIndices(batch, r, [&](int64_t j, T x) {
         if (IsIndex(x) || !status.ok()) return;
         status = absl::InvalidArgumentError(absl::StrCat(
-            "feature ", j + 1, " of a row is ", x,
-            ", but embedding_mlp expects integer token ids from 0 to ",
+            "feature ", j + 1, " of a row is '", x,
+            "', but embedding_mlp expects integer token ids from 0 to ",
             vocabulary_ - 1, " (vocabulary is ", vocabulary_, ")"));
       });
       if (!status.ok()) return status;

@@ -132,13 +132,13 @@ TEST(CheckInputsTest, EmbeddingsTakeIndicesOfTheirVocabularyAlone) {
   const std::vector<int64_t> row_begin = {0, 2};
   const std::vector<int32_t> column = {0, 2};
   const std::vector<float> value = {1, 7};
-  EXPECT_THAT(
-      model->CheckInputs({.rows = 1,
-                          .features = 3,
-                          .row_begin = row_begin.data(),
-                          .column = column.data(),
-                          .value = value.data()}),
-      StatusIs(absl::StatusCode::kInvalidArgument, "feature 3 of a row is 7"));
+  EXPECT_THAT(model->CheckInputs({.rows = 1,
+                                  .features = 3,
+                                  .row_begin = row_begin.data(),
+                                  .column = column.data(),
+                                  .value = value.data()}),
+              StatusIs(absl::StatusCode::kInvalidArgument,
+                       "feature 3 of a row is '7'"));
   // Others take any number.
   const auto mlp =
       MustMake<float>({.kind = "mlp", .features = 1, .classes = 2});

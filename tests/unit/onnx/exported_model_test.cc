@@ -153,11 +153,10 @@ TEST_F(ExportedTest, SeveralInputsOfSeveralTypesAndTargetsInARow) {
   Batch<float> batch = found.batch();
   batch.rows = 1;
   batch.dense = wrong.data();
-  EXPECT_THAT(
-      model_->CheckInputs(batch),
-      StatusIs(
-          absl::StatusCode::kInvalidArgument,
-          "feature 1 is 0.5, but the model's input symbols expects integers"));
+  EXPECT_THAT(model_->CheckInputs(batch),
+              StatusIs(absl::StatusCode::kInvalidArgument,
+                       "feature 1 is '0.5', but the model's input symbols "
+                       "expects integers"));
   // An index that the embedding lacks is ONNX Runtime's to find.
   std::fill(wrong.begin(), wrong.end(), 100.0F);
   std::vector<float> g(w_.size());

@@ -289,7 +289,7 @@ TYPED_TEST(BuiltinTrainerTest, RefusesRowsThatAreNoSymbols) {
       StatusIs(
           absl::StatusCode::kInvalidArgument,
           "this client's data does not fit the model: feature 2 of a row is "
-          "4: embedding_mlp takes symbols"));
+          "'4', but embedding_mlp"));
 }
 
 // A logistic model without a bias, over the given rows.

@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include "common/base/printable.h"
+
 namespace parley {
 namespace {
 
@@ -13,6 +15,13 @@ TEST(DiscretionTest, ValuesStayHere) {
   EXPECT_EQ(WithoutValues("cut: 'secr"), "cut: '...'");
   EXPECT_EQ(WithoutValues("mine.csv: no such file"), "mine.csv: no such file");
   EXPECT_LT(WithoutValues(std::string(5000, 'x')).size(), 2010u);
+}
+
+TEST(DiscretionTest, QuotesWithinAValueDoNotEndIt) {
+  for (const char* value : {"5' 11 tall", "'", "''", "a'", "'a' or b", ""}) {
+    EXPECT_EQ(WithoutValues("column x: " + QuoteValue(value) + " is invalid"),
+              "column x: '...' is invalid");
+  }
 }
 
 }  // namespace
