@@ -173,26 +173,11 @@ Batch<T> DatasetSource<T>::Gather(absl::Span<const int64_t> rows) {
   return View(buffer_, 0, buffer_.rows);
 }
 
-template <typename T>
-absl::StatusOr<TargetInfo> NormalizeTargets(TargetKind kind,
-                                            Examples<T>& examples) {
-  const std::vector<double> targets(examples.target.begin(),
-                                    examples.target.end());
-  PARLEY_ASSIGN_OR_RETURN(const TargetMap map,
-                          TargetMap::Create(kind, targets));
-  PARLEY_RETURN_IF_ERROR(map.Apply(absl::MakeSpan(examples.target)));
-  return TargetInfo{map.classes()};
-}
-
 template class Dataset<float>;
 template class Dataset<double>;
 template Dataset<float> Reordered(Examples<float>, absl::Span<const int64_t>);
 template Dataset<double> Reordered(Examples<double>, absl::Span<const int64_t>);
 template class DatasetSource<float>;
 template class DatasetSource<double>;
-template absl::StatusOr<TargetInfo> NormalizeTargets(TargetKind,
-                                                     Examples<float>&);
-template absl::StatusOr<TargetInfo> NormalizeTargets(TargetKind,
-                                                     Examples<double>&);
 
 }  // namespace parley

@@ -82,19 +82,6 @@ class DatasetSource final : public BatchSource<T> {
   Examples<T> buffer_;
 };
 
-// Brings targets into the form that a model takes and tells the classes there
-// are. kSign: two distinct labels become −1 and +1 by order (0/1, 1/2, ±1).
-// kClass: labels become 0, 1, ... : integers >= 0 stay as they are, other
-// integers are ranked. kReal: any finite number. For a set that stands by
-// itself; parts of one set share a TargetMap (targets.h).
-// InvalidArgument: labels that do not fit, naming the first one and its row.
-struct TargetInfo {
-  int64_t classes = 0;  // kClass: highest label + 1; kSign: 2
-};
-template <typename T>
-absl::StatusOr<TargetInfo> NormalizeTargets(TargetKind kind,
-                                            Examples<T>& examples);
-
 }  // namespace parley
 
 #endif  // PARLEY_COMMON_DATA_DATASET_H_

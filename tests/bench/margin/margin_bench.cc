@@ -20,6 +20,7 @@
 #include "common/analysis/direction.h"
 #include "common/analysis/reference.h"
 #include "common/data/libsvm.h"
+#include "common/data/targets.h"
 
 namespace parley {
 namespace {
@@ -105,9 +106,11 @@ int Main(int argc, char** argv) {
       std::fprintf(stderr, "%s\n", examples.status().ToString().c_str());
       return 1;
     }
-    if (auto info = NormalizeTargets(TargetKind::kSign, *examples);
-        !info.ok()) {
-      std::fprintf(stderr, "%s\n", info.status().ToString().c_str());
+    const auto map = TargetMap::Create(TargetKind::kSign, examples->target);
+    const absl::Status signs =
+        map.ok() ? map->Apply(absl::MakeSpan(examples->target)) : map.status();
+    if (!signs.ok()) {
+      std::fprintf(stderr, "%s\n", signs.ToString().c_str());
       return 1;
     }
     const Dataset<double> data(*std::move(examples));

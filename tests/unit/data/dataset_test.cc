@@ -153,27 +153,6 @@ TEST(DatasetPlainTest, CountsItsMemory) {
   EXPECT_EQ(sparse.memory_bytes(), entries * 12 + (kRows + 1) * 8 + kRows * 8);
 }
 
-TEST(NormalizeTargetsTest, StandsByItself) {
-  Examples<float> e;
-  e.rows = 3;
-  e.target = {2, 1, 2};
-  ASSERT_OK_AND_ASSIGN(const TargetInfo info,
-                       NormalizeTargets(TargetKind::kSign, e));
-  EXPECT_EQ(info.classes, 2);
-  EXPECT_THAT(e.target, ElementsAre(1, -1, 1));
-
-  e.target = {2, 0, 1.5};
-  EXPECT_THAT(
-      NormalizeTargets(TargetKind::kClass, e),
-      StatusIs(absl::StatusCode::kInvalidArgument, "the target 1.5 of row 2"));
-  EXPECT_THAT(
-      NormalizeTargets(TargetKind::kSign, e),
-      StatusIs(absl::StatusCode::kInvalidArgument, "third distinct label"));
-  ASSERT_OK_AND_ASSIGN(const TargetInfo real,
-                       NormalizeTargets(TargetKind::kReal, e));
-  EXPECT_EQ(real.classes, 0);
-}
-
 TEST(Dataset, IsReorderedWhereItLiesIfNoRowIsLeftOut) {
   const std::pair<std::vector<int64_t>, bool> cases[] = {{{0, 1, 2, 3}, true},
                                                          {{1, 0, 3, 2}, true},
