@@ -11,7 +11,6 @@
 namespace parley {
 namespace {
 
-using testing::ElementsAre;
 
 constexpr int64_t kRows = 37;
 constexpr int64_t kFeatures = 11;
