@@ -32,7 +32,7 @@ GossipMachineOptions ForTheAverage(GossipMachineOptions options) {
 
 }  // namespace
 
-// All but Start, Stop, Leave, Accept and the destructor runs on the sequence,
+// All but Start, Post, Accept and the destructor runs on the sequence,
 // or on `work` where it says so.
 class GossipDriver::Impl {
  public:
@@ -57,7 +57,9 @@ class GossipDriver::Impl {
   }
 
   ~Impl() {
-    lifetime_.AwaitEnd([this] { Stop("the peer is shutting down"); });
+    lifetime_.AwaitEnd([this] {
+      Post(gossip_event::StopRequested{"the peer is shutting down"});
+    });
   }
 
   void Start(Done done) {
@@ -69,18 +71,10 @@ class GossipDriver::Impl {
     });
   }
 
-  void ChangeMembership(GossipMembership membership) {
-    Post(gossip_event::MembershipChanged{std::move(membership)});
-  }
-
-  void EndAfter(int64_t round) { Post(gossip_event::EndsEarly{round}); }
-
-  void Stop(std::string reason) {
-    Post(gossip_event::StopRequested{std::move(reason)});
-  }
-
-  void Leave(std::string reason) {
-    Post(gossip_event::LeaveRequested{std::move(reason)});
+  void Post(GossipEvent event) {
+    sequence_.Post([this, event = std::move(event)]() mutable {
+      Handle(std::move(event));
+    });
   }
 
   PeerLinkListener* Accept(PeerOrigin origin, std::unique_ptr<PeerLink> link) {
@@ -116,12 +110,6 @@ class GossipDriver::Impl {
 
   using Connection = LinkEvents<Impl>;
   friend Connection;
-
-  void Post(GossipEvent event) {
-    sequence_.Post([this, event = std::move(event)]() mutable {
-      Handle(std::move(event));
-    });
-  }
 
   void Handle(GossipEvent event) {
     if (const auto* e = std::get_if<gossip_event::PayloadEnded>(&event)) {
@@ -237,55 +225,41 @@ class GossipDriver::Impl {
       return [this] { Handle(gossip_event::Prepared{}); };
     });
   }
-  void Perform(gossip_effect::Fold& e) {
-    mixing_.Run([this, e]() -> Closure {
-      state_->Fold(e);
+  // Runs `change` on `work`. Afterwards the machine hears Staged if the change
+  // `frees_staging`.
+  template <typename F>
+  void ChangeState(F change, bool frees_staging = false) {
+    mixing_.Run([this, change = std::move(change), frees_staging]() -> Closure {
+      change();
+      if (!frees_staging) return [this] { FinishIfQuiet(); };
       return [this] { Handle(gossip_event::Staged{}); };
     });
+  }
+  void Perform(gossip_effect::Fold& e) {
+    ChangeState([this, e] { state_->Fold(e); }, /*frees_staging=*/true);
   }
   void Perform(gossip_effect::Give& e) {
-    mixing_.Run([this, e]() -> Closure {
-      state_->Give(e.peer, e.weight);
-      return [this] { FinishIfQuiet(); };
-    });
+    ChangeState([this, e] { state_->Give(e.peer, e.weight); });
   }
   void Perform(gossip_effect::KeepDoubt& e) {
-    mixing_.Run([this, e]() -> Closure {
-      state_->KeepDoubt(e);
-      if (e.step.use() != v1::EXCHANGE) return [this] { FinishIfQuiet(); };
-      return [this] { Handle(gossip_event::Staged{}); };
-    });
+    ChangeState([this, e] { state_->KeepDoubt(e); },
+                /*frees_staging=*/e.step.use() == v1::EXCHANGE);
   }
   void Perform(gossip_effect::Settle& e) {
-    mixing_.Run([this, e]() -> Closure {
-      state_->Settle(e);
-      return [this] { FinishIfQuiet(); };
-    });
+    ChangeState([this, e] { state_->Settle(e); });
   }
   void Perform(gossip_effect::TakeModel&) {
-    mixing_.Run([this]() -> Closure {
-      state_->TakeModel();
-      return [this] { Handle(gossip_event::Staged{}); };
-    });
+    ChangeState([this] { state_->TakeModel(); }, /*frees_staging=*/true);
   }
   void Perform(gossip_effect::TakeNothing&) {
-    mixing_.Run([this]() -> Closure {
-      state_->TakeNothing();
-      return [this] { FinishIfQuiet(); };
-    });
+    ChangeState([this] { state_->TakeNothing(); });
   }
   void Perform(gossip_effect::ChangeEpoch& e) {
     addresses_ = e.addresses;
-    mixing_.Run([this, e = std::move(e)]() -> Closure {
-      state_->ChangeEpoch(e);
-      return [this] { FinishIfQuiet(); };
-    });
+    ChangeState([this, e = std::move(e)] { state_->ChangeEpoch(e); });
   }
   void Perform(gossip_effect::CloseAverage& e) {
-    mixing_.Run([this, e]() -> Closure {
-      state_->CloseAverage(e.applied);
-      return [this] { FinishIfQuiet(); };
-    });
+    ChangeState([this, e] { state_->CloseAverage(e.applied); });
   }
   void Perform(gossip_effect::Mix& e) {
     std::optional<EndedRound> ended;
@@ -433,12 +407,16 @@ GossipDriver::~GossipDriver() = default;
 
 void GossipDriver::Start(Done done) { impl_->Start(std::move(done)); }
 void GossipDriver::ChangeMembership(GossipMembership membership) {
-  impl_->ChangeMembership(std::move(membership));
+  impl_->Post(gossip_event::MembershipChanged{std::move(membership)});
 }
-void GossipDriver::EndAfter(int64_t round) { impl_->EndAfter(round); }
-void GossipDriver::Stop(std::string reason) { impl_->Stop(std::move(reason)); }
+void GossipDriver::EndAfter(int64_t round) {
+  impl_->Post(gossip_event::EndsEarly{round});
+}
+void GossipDriver::Stop(std::string reason) {
+  impl_->Post(gossip_event::StopRequested{std::move(reason)});
+}
 void GossipDriver::Leave(std::string reason) {
-  impl_->Leave(std::move(reason));
+  impl_->Post(gossip_event::LeaveRequested{std::move(reason)});
 }
 PeerLinkListener* GossipDriver::Accept(PeerOrigin origin,
                                        std::unique_ptr<PeerLink> link) {

@@ -16,8 +16,7 @@ GossipMachine::GossipMachine(GossipMachineOptions options,
                .effects = &effects_,
                .hello_to = [this](const auto& n) { return HelloMessage(n); },
                .lose = [this](int peer, auto why) { LoseLink(peer, why); },
-               .links_after = 1,
-               .epochs = true},
+               .links_after = 1},
               jitter) {}
 
 std::vector<GossipEffect> GossipMachine::Step(GossipEvent event,
@@ -154,7 +153,7 @@ void GossipMachine::On(const gossip_event::Prepared&) {
 
 void GossipMachine::On(const gossip_event::Trained& event) {
   if (!event.status.ok()) {
-    TellLeaving("local training failed");
+    dialer_.TellLeaving("local training failed");
     return Exit(event.status);
   }
   trained_ = true;
@@ -216,7 +215,7 @@ void GossipMachine::On(const gossip_event::EndsEarly& event) {
 }
 
 void GossipMachine::On(const gossip_event::StopRequested& event) {
-  TellLeaving(event.reason);
+  dialer_.TellLeaving(event.reason);
   Exit(absl::OkStatus());
 }
 
@@ -371,18 +370,12 @@ void GossipMachine::FinishIfDone() {
     if (doubts && now_ < phase_since_ + 2 * options_.edge_timeout) return;
     if (LacksAverage()) TakeWhatIsInDoubt();
     leaves_ = true;
-    TellLeaving(left_ ? leave_->reason : "completed all rounds");
+    dialer_.TellLeaving(left_ ? leave_->reason : "completed all rounds");
   }
   for (const auto& [peer, n] : neighbours_) {
     if (now_ < GoneAt(n)) return;
   }
   Exit(absl::OkStatus());
-}
-
-void GossipMachine::TellLeaving(absl::string_view reason) {
-  v1::PeerMessage message;
-  message.mutable_leave()->set_reason(std::string(reason));
-  for (const auto& [peer, n] : neighbours_) Send(peer, message);
 }
 
 // When a neighbour needs nothing more of this peer. Whoever has left has said

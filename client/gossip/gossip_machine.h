@@ -105,7 +105,6 @@ class GossipMachine : public GossipMachineState {
   void PerformSettlement(int peer, const Doubt& doubt);
   void FinishIfDone();
   absl::Time GoneAt(const Neighbour& n) const;
-  void TellLeaving(absl::string_view reason);
   void Exit(absl::Status status);
 
   // ..._leave.cc
@@ -135,6 +134,7 @@ class GossipMachine : public GossipMachineState {
   void OnSettle(int peer, const v1::PeerSettle& settle);
   void Outcome(Neighbour& n, bool committed);
   v1::PeerMessage HelloMessage(const Neighbour& to) const;
+  void AskFor(int peer, const v1::PeerStep& step, double weight = 1);
   void Send(int peer, v1::PeerMessage message);
   void SendDecision(int peer, const v1::PeerStep& step, bool committed,
                     absl::string_view reason);
@@ -144,7 +144,7 @@ class GossipMachine : public GossipMachineState {
   bool HasGivenUp(int peer);
   void Commit(Edge& edge);
   void FailEdge(Edge& edge, absl::string_view why);
-  void EdgeLinkLost(Edge& edge, absl::string_view why);
+  void EdgeLinkLost(Edge& edge);
   void Lose(Edge& edge);
   void EnterDoubt(Edge& edge);
   void OnBegin(int peer, const v1::PeerBegin& begin);

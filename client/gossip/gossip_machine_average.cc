@@ -42,14 +42,7 @@ void GossipMachine::AdvanceAverage() {
   if (a.in == Part::kWaiting && a.in_step < AverageSteps() && previous.up &&
       !staging_busy_) {
     a.in = Part::kUnderway;
-    staging_busy_ = true;
-    armed_link_ = previous.link;
-    armed_ = StepOf(v1::AVERAGE, a.in_step);
-    armed_begun_ = false;
-    Do(gossip_effect::Arm{previous.link, Previous(), armed_});
-    v1::PeerMessage message;
-    *message.mutable_ready()->mutable_step() = armed_;
-    Send(Previous(), std::move(message));
+    AskFor(Previous(), StepOf(v1::AVERAGE, a.in_step));
   }
   // A step sends what the one before it brought.
   if (a.out_step < AverageSteps() && a.out_step <= a.in_step && next.up &&

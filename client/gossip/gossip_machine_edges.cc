@@ -39,21 +39,13 @@ void GossipMachine::AdvanceEdges() {
       FailEdge(edge, absl::StrCat(names_[edge.plan.peer],
                                   " is already in round ", there));
     }
-    if (edge.in == Part::kWaiting || edge.in == Part::kUnderway ||
-        edge.in == Part::kWhole) {
+    if (gossip_parts::IsOpen(edge.in)) {
       // Nothing moves over an edge that is in doubt.
       const bool free = options_.flows || !n.doubt;
       if (first && edge.in == Part::kWaiting && n.up && free &&
           !staging_busy_) {
-        staging_busy_ = true;
-        armed_link_ = n.link;
-        armed_ = StepOf(Use());
-        armed_begun_ = false;
         edge.in = Part::kUnderway;
-        Do(gossip_effect::Arm{n.link, edge.plan.peer, armed_, edge.plan.in});
-        v1::PeerMessage message;
-        *message.mutable_ready()->mutable_step() = armed_;
-        Send(edge.plan.peer, std::move(message));
+        AskFor(edge.plan.peer, StepOf(Use()), edge.plan.in);
       }
       first = false;
     }
@@ -188,10 +180,9 @@ void GossipMachine::OnDecision(int peer, const v1::PeerDecision& decision) {
 // link goes with it: what comes later cannot be mistaken then.
 void GossipMachine::FailEdge(Edge& edge, absl::string_view why) {
   const int peer = edge.plan.peer;
-  if (edge.in == Part::kUnderway || edge.in == Part::kWhole ||
-      edge.out == Part::kUnderway) {
+  if (edge.under_way()) {
     if (neighbours_[peer].link != 0) return LoseLink(peer, why);
-    return EdgeLinkLost(edge, why);
+    return EdgeLinkLost(edge);
   }
   bool failed = false;
   for (Part* part : {&edge.in, &edge.out}) {
@@ -206,7 +197,7 @@ void GossipMachine::FailEdge(Edge& edge, absl::string_view why) {
 }
 
 // The link of the edge is gone. What has not begun may still come in time.
-void GossipMachine::EdgeLinkLost(Edge& edge, absl::string_view) {
+void GossipMachine::EdgeLinkLost(Edge& edge) {
   Neighbour& n = neighbours_[edge.plan.peer];
   if (options_.flows) {
     if (edge.in == Part::kUnderway) {
@@ -220,9 +211,7 @@ void GossipMachine::EdgeLinkLost(Edge& edge, absl::string_view) {
     }
     return;
   }
-  const bool begun = edge.in == Part::kUnderway || edge.in == Part::kWhole ||
-                     edge.out == Part::kUnderway;
-  if (!begun) return;
+  if (!edge.under_way()) return;
   Lose(edge);
   if (DecidesExchange(edge.plan.peer)) {
     n.decided = round_;

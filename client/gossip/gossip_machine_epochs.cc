@@ -33,7 +33,7 @@ void GossipMachine::On(gossip_event::MembershipChanged& event) {
   }
   next_epoch_ = std::move(next);
   if (next_epoch_->self < 0 && !leave_) {
-    TellLeaving("removed from the list of peers");
+    dialer_.TellLeaving("removed from the list of peers");
     return Exit(absl::FailedPreconditionError(absl::StrCat(
         "peer ", names_[self_],
         " was removed from the run in membership epoch ", next_epoch_->epoch)));
@@ -207,17 +207,9 @@ void GossipMachine::AdvanceCopy() {
 }
 
 void GossipMachine::AskForModel(int peer) {
-  const uint64_t link = neighbours_[peer].link;
   asked_ = peer;
   asked_since_ = now_;
-  staging_busy_ = true;
-  armed_link_ = link;
-  armed_ = StepOf(v1::COPY_MODEL);
-  armed_begun_ = false;
-  Do(gossip_effect::Arm{link, peer, armed_});
-  v1::PeerMessage message;
-  *message.mutable_ready()->mutable_step() = armed_;
-  Send(peer, std::move(message));
+  AskFor(peer, StepOf(v1::COPY_MODEL));
 }
 
 }  // namespace parley

@@ -25,7 +25,7 @@ void GossipMachine::On(const gossip_event::LeaveRequested& event) {
       break;  // the run has not begun for it
   }
   left_ |= phase_ != Phase::kFinishing;
-  TellLeaving(leave_->reason);
+  dialer_.TellLeaving(leave_->reason);
   Exit(absl::OkStatus());
 }
 

@@ -74,11 +74,7 @@ void GossipMachine::LinkUp(int peer, const v1::PeerHello& hello) {
   n.ready.reset();
   // In an earlier epoch it may have been this peer that decided.
   if (options_.flows || DecidesExchange(peer) || n.decided > 0) {
-    v1::PeerMessage message;
-    message.mutable_settle()->set_use(Use());
-    message.mutable_settle()->set_committed(n.committed);
-    message.mutable_settle()->set_decided(n.decided);
-    Send(peer, std::move(message));
+    Send(peer, SettleMessage(Use(), n.committed, n.decided));
   }
   // What an earlier link lost is not asked for again: the other end need not
   // wait for that.
@@ -112,7 +108,7 @@ void GossipMachine::LinkUp(int peer, const v1::PeerHello& hello) {
 // Who met this peer before it went on to this round may wait for it in one that
 // it has skipped.
 void GossipMachine::TellOfSkippedRounds() {
-  const v1::PeerUse use = options_.flows ? v1::FLOW : v1::EXCHANGE;
+  const v1::PeerUse use = Use();
   const std::string why =
       absl::StrCat(hello_.name(), " skipped ahead to round ", round_);
   std::vector<int> up;
@@ -148,7 +144,7 @@ void GossipMachine::LinkLost(int peer, absl::string_view why) {
     staging_busy_ = false;
   }
   for (Edge& edge : edges_) {
-    if (edge.plan.peer == peer) EdgeLinkLost(edge, why);
+    if (edge.plan.peer == peer) EdgeLinkLost(edge);
   }
   if (average_ && !average_->over &&
       (armed || average_->in_step > 0 || average_->out_step > 0) &&
@@ -173,6 +169,18 @@ void GossipMachine::OnSettle(int peer, const v1::PeerSettle& settle) {
 void GossipMachine::Outcome(Neighbour& n, bool committed) {
   n.doubt->outcome = committed;
   n.settled.push_back(*std::exchange(n.doubt, std::nullopt));
+}
+
+// Gives the staging buffer to the peer's payload of that step, and says so.
+void GossipMachine::AskFor(int peer, const v1::PeerStep& step, double weight) {
+  staging_busy_ = true;
+  armed_link_ = neighbours_[peer].link;
+  armed_ = step;
+  armed_begun_ = false;
+  Do(gossip_effect::Arm{armed_link_, peer, armed_, weight});
+  v1::PeerMessage message;
+  *message.mutable_ready()->mutable_step() = armed_;
+  Send(peer, std::move(message));
 }
 
 void GossipMachine::Send(int peer, v1::PeerMessage message) {

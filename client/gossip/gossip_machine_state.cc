@@ -73,14 +73,8 @@ gossip_parts::Edge* GossipMachineState::EdgeOf(int peer) {
 }
 
 bool GossipMachineState::EdgesDone() const {
-  for (const Edge& edge : edges_) {
-    for (const Part part : {edge.in, edge.out}) {
-      if (part != Part::kNone && part != Part::kDone && part != Part::kFailed) {
-        return false;
-      }
-    }
-  }
-  return true;
+  return std::none_of(edges_.begin(), edges_.end(),
+                      [](const Edge& edge) { return edge.open(); });
 }
 
 double GossipMachineState::ShareOf(const Edge& edge) const {
@@ -114,11 +108,7 @@ v1::PeerMessage GossipMachineState::AveragesMessage() const {
   if (doubt && !doubt->outcome && doubt->step.epoch() == hello_.epoch()) {
     decided = std::min(decided, doubt->step.round() - 1);
   }
-  v1::PeerMessage message;
-  message.mutable_settle()->set_use(v1::AVERAGE);
-  message.mutable_settle()->set_committed(averages_.heard);
-  message.mutable_settle()->set_decided(decided);
-  return message;
+  return SettleMessage(v1::AVERAGE, averages_.heard, decided);
 }
 
 }  // namespace parley

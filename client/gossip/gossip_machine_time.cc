@@ -48,10 +48,7 @@ absl::Time GossipMachine::StartBreaksAt() const {
 }
 
 absl::Time GossipMachine::DeadlineOf(const Edge& edge) const {
-  const auto done = [](Part part) {
-    return part == Part::kNone || part == Part::kDone || part == Part::kFailed;
-  };
-  if (done(edge.in) && done(edge.out)) return absl::InfiniteFuture();
+  if (!edge.open()) return absl::InfiniteFuture();
   const auto it = neighbours_.find(edge.plan.peer);
   if (it == neighbours_.end()) return now_;
   const Neighbour& n = it->second;

@@ -46,11 +46,23 @@ inline bool SameStep(const v1::PeerStep& a, const v1::PeerStep& b) {
          a.use() == b.use() && a.step() == b.step();
 }
 
+inline v1::PeerMessage SettleMessage(v1::PeerUse use, int64_t committed,
+                                     int64_t decided) {
+  v1::PeerMessage message;
+  message.mutable_settle()->set_use(use);
+  message.mutable_settle()->set_committed(committed);
+  message.mutable_settle()->set_decided(decided);
+  return message;
+}
+
 // Of the machine alone.
 namespace gossip_parts {
 
 // Of an edge: one direction of it in a round.
 enum class Part { kNone, kWaiting, kUnderway, kWhole, kDone, kFailed };
+inline bool IsOpen(Part part) {
+  return part != Part::kNone && part != Part::kDone && part != Part::kFailed;
+}
 
 // What the other end decides and has not told, for good or by a broken link.
 struct Doubt {
@@ -82,6 +94,12 @@ struct Edge {  // of a round
   double omega = 1;
   double scale_in = 1;  // of the share that comes: PeerBegin.scale
   absl::Time moved;
+
+  bool open() const { return IsOpen(in) || IsOpen(out); }
+  bool under_way() const {
+    return in == Part::kUnderway || in == Part::kWhole ||
+           out == Part::kUnderway;
+  }
 };
 struct Average {     // of a round
   int in_step = 0;   // that comes next

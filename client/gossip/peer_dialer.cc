@@ -110,8 +110,8 @@ bool PeerDialer<Neighbour>::Fits(uint64_t link, const v1::PeerHello& hello) {
   if (!accepted && Dialled(link) < 0) return false;
   const std::string reason = WhyNot(link, hello);
   if (reason.empty()) return true;
-  const bool retry =
-      options_.epochs && hello.epoch() != options_.hello->epoch();
+  // Who is in another epoch may be in ours soon.
+  const bool retry = hello.epoch() != options_.hello->epoch();
   if (retry) HearOfEpoch(link, hello);
   if (accepted && !retry && stranger->second.MayBe(hello.name())) {
     for (auto& [peer, n] : *options_.neighbours) {
@@ -235,6 +235,15 @@ template <typename Neighbour>
 int PeerDialer<Neighbour>::Closed(uint64_t link) {
   strangers_.erase(link);
   return std::max(PeerOf(link), Dialled(link));
+}
+
+template <typename Neighbour>
+void PeerDialer<Neighbour>::TellLeaving(absl::string_view reason) {
+  v1::PeerMessage message;
+  message.mutable_leave()->set_reason(std::string(reason));
+  for (const auto& [peer, n] : *options_.neighbours) {
+    if (n.up) Do(gossip_effect::Send{n.link, message});
+  }
 }
 
 template <typename Neighbour>

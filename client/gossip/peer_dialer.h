@@ -64,7 +64,6 @@ class PeerDialer {
     // Hangs up (HangUp) and sees to what was under way over the link.
     std::function<void(int peer, absl::string_view why)> lose;
     uint64_t links_after;  // those that it dials have odd numbers from here on
-    bool epochs = false;   // who is in another epoch may be in ours soon
   };
 
   // `jitter` spreads the tries of many peers.
@@ -101,6 +100,8 @@ class PeerDialer {
   int PeerOf(uint64_t link) const;
   // The neighbour whose link it was, for Lost; −1: none.
   int Closed(uint64_t link);
+  // Tells all neighbours whose links are up that this peer leaves.
+  void TellLeaving(absl::string_view reason);
   // Whether there was a link, which now is to be Lost.
   bool HangUp(int peer);
   // The link is gone, and dialled again later. Says so if it was up and there

@@ -31,8 +31,6 @@ class PeerEvaluator {
     std::map<std::string, double> test_set = {};  // as CentralEvaluator
     std::vector<int64_t> confusion = {};          // likewise
     std::optional<TrainResult> held_out = {};
-
-    bool empty() const { return test_set.empty() && !held_out; }
   };
 
   // `config` is filled and checked, its facts stated. `trainer`, which has the

@@ -58,11 +58,7 @@ void PairwiseMachine::LinkUp(int peer, const v1::PeerHello& hello) {
   n.chunks = 0;
   n.offered = 0;
   if (IsLower(peer)) {
-    v1::PeerMessage message;
-    message.mutable_settle()->set_use(v1::EXCHANGE);
-    message.mutable_settle()->set_committed(n.committed);
-    message.mutable_settle()->set_decided(n.decided);
-    Send(peer, std::move(message));
+    Send(peer, SettleMessage(v1::EXCHANGE, n.committed, n.decided));
   }
   if (phase_ == Phase::kAnswering) {
     SendPairing(peer, v1::PeerPairing::DONE);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <variant>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "client/gossip/gossip_machine.h"
 #include "common/base/log.h"
@@ -29,8 +30,7 @@ PairwiseMachine::PairwiseMachine(GossipMachineOptions options,
                .effects = &effects_,
                .hello_to = [this](const auto&) { return HelloMessage(); },
                .lose = [this](int peer, auto why) { LoseLink(peer, why); },
-               .links_after = kLinksAfter,
-               .epochs = true},
+               .links_after = kLinksAfter},
               jitter),
       token_(self_ == 0) {
   PARLEY_CHECK(static_cast<int>(options_.names.size()) == peers_);
@@ -91,7 +91,7 @@ void PairwiseMachine::On(const gossip_event::Closed& event) {
 
 void PairwiseMachine::On(const gossip_event::Trained& event) {
   if (!event.status.ok()) {
-    TellLeaving("local training failed");
+    dialer_.TellLeaving("local training failed");
     return Exit(event.status);
   }
   trained_ = true;
@@ -99,7 +99,7 @@ void PairwiseMachine::On(const gossip_event::Trained& event) {
 
 void PairwiseMachine::On(const gossip_event::Mixed& event) {
   if (!event.status.ok()) {
-    TellLeaving("the model diverged");
+    dialer_.TellLeaving("the model diverged");
     return Exit(event.status);
   }
   mixing_ = false;
@@ -133,9 +133,7 @@ void PairwiseMachine::On(const gossip_event::MembershipChanged& event) {
   if (options_.final_average && next.first_round > options_.rounds) {
     ends_without_.emplace();
     for (int peer = 0; peer < peers_; ++peer) {
-      const std::string& name = options_.names[peer];
-      if (std::find(next.names.begin(), next.names.end(), name) ==
-          next.names.end()) {
+      if (!absl::c_linear_search(next.names, options_.names[peer])) {
         ends_without_->insert(peer);
       }
     }
@@ -150,14 +148,14 @@ void PairwiseMachine::On(const gossip_event::MembershipChanged& event) {
 // It ends the step that it is in, and what is in doubt.
 void PairwiseMachine::On(const gossip_event::LeaveRequested& event) {
   if (phase_ < Phase::kSteps || leaving_) {
-    TellLeaving(event.reason);
+    dialer_.TellLeaving(event.reason);
     return Exit(absl::OkStatus());
   }
   leaving_ = event.reason;
 }
 
 void PairwiseMachine::On(const gossip_event::StopRequested& event) {
-  TellLeaving(event.reason);
+  dialer_.TellLeaving(event.reason);
   Exit(absl::OkStatus());
 }
 
@@ -241,7 +239,7 @@ void PairwiseMachine::AdvanceEnd() {
   }
   if (leaving_) {
     if (doubts && !late) return;
-    TellLeaving(*leaving_);
+    dialer_.TellLeaving(*leaving_);
     return Exit(absl::OkStatus());
   }
   if (ends_without_ && (!doubts || late)) return BeginAverage();
@@ -269,19 +267,13 @@ void PairwiseMachine::AdvanceEnd() {
     Say(LogLevel::kWarning,
         "exiting: the neighbours took too long to complete their steps");
   }
-  TellLeaving("completed all rounds");
+  dialer_.TellLeaving("completed all rounds");
   Exit(absl::OkStatus());
 }
 
 void PairwiseMachine::BeginAverage() {
   phase_ = Phase::kOver;
   averages_ = true;
-}
-
-void PairwiseMachine::TellLeaving(absl::string_view reason) {
-  v1::PeerMessage message;
-  message.mutable_leave()->set_reason(std::string(reason));
-  for (const auto& [peer, n] : neighbours_) Send(peer, message);
 }
 
 void PairwiseMachine::Exit(absl::Status status) {

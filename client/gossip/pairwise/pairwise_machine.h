@@ -110,7 +110,6 @@ class PairwiseMachine {
   void Advance();
   void AdvanceEnd();
   void BeginAverage();
-  void TellLeaving(absl::string_view reason);
   void Exit(absl::Status status);
   void SetWakeAt();
   void Say(LogLevel level, std::string text);
@@ -139,7 +138,6 @@ class PairwiseMachine {
   void BeginWant(int peer);
   void LoseWant();
   void StartExchange();
-  void SendIfReady();
   void Commit();
   void EndExchange(bool used);
   void ExchangeLost();

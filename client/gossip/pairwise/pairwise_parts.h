@@ -63,7 +63,6 @@ struct Exchange {
   bool begun = false;  // to arrive
   bool whole = false;
   bool received = false;  // by the other one, as it says
-  double omega = 1;
 };
 
 }  // namespace pairwise_parts

@@ -48,10 +48,6 @@ class PeerDialerTest : public testing::Test {
   PeerDialerTest() {
     neighbours_[0];
     neighbours_[2];
-    Make(/*epochs=*/false);
-  }
-
-  void Make(bool epochs) {
     dialer_.emplace(
         Dialer::Options{.hello = &hello_,
                         .names = &names_,
@@ -67,8 +63,7 @@ class PeerDialerTest : public testing::Test {
                             [this](int peer, absl::string_view why) {
                               if (dialer_->HangUp(peer)) Lose(peer, why);
                             },
-                        .links_after = 101,
-                        .epochs = epochs},
+                        .links_after = 101},
         Rng(1, "jitter"));
   }
   // As a machine does when a link is gone.
@@ -187,12 +182,9 @@ TEST_F(PeerDialerTest, RefusesStrangersThatDoNotFit) {
   EXPECT_EQ(neighbours_[0].refusal, "");
 }
 
-TEST_F(PeerDialerTest, AnotherEpochMayComeAgainWhereThereAreEpochs) {
+TEST_F(PeerDialerTest, AnotherEpochMayComeAgain) {
   v1::PeerHello hello = HelloOf(0);
   hello.set_epoch(1);
-  EXPECT_FALSE(Refusal(hello)->retry());
-  Make(/*epochs=*/true);
-  neighbours_[0].refusal = "";
   EXPECT_TRUE(Refusal(hello)->retry());
   EXPECT_EQ(neighbours_[0].refusal, "");
 }
