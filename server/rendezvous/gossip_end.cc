@@ -58,7 +58,7 @@ std::string SayLost(const PeerTable& peers) {
   for (const PeerEntry& entry : peers.entries()) {
     if (entry.lost && !entry.done) name(entry.name, entry.reason);
   }
-  for (const auto& [peer, gone] : peers.gone()) name(peer, gone.reason);
+  for (const auto& [peer, reason] : peers.gone()) name(peer, reason);
   return Printable(lost);
 }
 

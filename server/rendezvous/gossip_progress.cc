@@ -140,13 +140,8 @@ void GossipProgress::DescribePeers(v1::RunStatus* status) const {
   for (const PeerEntry& entry : peers_.waiting()) {
     if (peers_.IndexOf(entry.name) < 0) add(entry.name, "waits to join", "");
   }
-  for (const auto& [name, gone] : peers_.gone()) {
-    const auto& waiting = peers_.waiting();
-    if (std::none_of(
-            waiting.begin(), waiting.end(),
-            [&name = name](const PeerEntry& e) { return e.name == name; })) {
-      add(name, "lost", gone.reason);
-    }
+  for (const auto& [name, reason] : peers_.gone()) {
+    if (!peers_.Waits(name)) add(name, "lost", reason);
   }
 }
 

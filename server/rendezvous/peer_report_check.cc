@@ -5,6 +5,7 @@
 #include <cstddef>
 #include <set>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
@@ -62,6 +63,15 @@ absl::Status CheckMeasured(const v1::MeasuredPeers& measured) {
 
 bool IsSize(double value) { return std::isfinite(value) && value >= 0; }
 
+// Of a PeerReport or a PeerDone.
+template <typename Message>
+absl::Status CheckHeldOutOf(const Message& message) {
+  PARLEY_RETURN_IF_ERROR(CheckScalars(message.held_out()));
+  if (IsSize(message.held_out_rows())) return absl::OkStatus();
+  return absl::InvalidArgumentError(
+      "held_out_rows in a peer report must be finite and >= 0");
+}
+
 // So that sums over all edges of all peers stay finite.
 constexpr double kMostBalance = 1e290;
 bool IsBalance(double value) { return std::abs(value) <= kMostBalance; }
@@ -100,9 +110,7 @@ absl::Status CheckPeerReport(const v1::PeerReport& report, int peers,
         absl::StrCat("peer report is for membership epoch ", report.epoch(),
                      ", but the latest epoch is ", epoch));
   }
-  if (absl::Status status = CheckScalars(report.scalars()); !status.ok()) {
-    return status;
-  }
+  PARLEY_RETURN_IF_ERROR(CheckScalars(report.scalars()));
   if (!IsSize(report.examples()) || !IsSize(report.neighbour_distance()) ||
       !IsSize(report.seconds())) {
     return absl::InvalidArgumentError(
@@ -143,13 +151,8 @@ absl::Status CheckPeerReport(const v1::PeerReport& report, int peers,
         "peer report has a negative omega, or an omega, sum, added or "
         "gone_flow field that is not finite or too large");
   }
-  for (const auto* const found : {&report.evaluation(), &report.held_out()}) {
-    if (absl::Status status = CheckScalars(*found); !status.ok()) return status;
-  }
-  if (!IsSize(report.held_out_rows())) {
-    return absl::InvalidArgumentError(
-        "held_out_rows in a peer report must be finite and >= 0");
-  }
+  PARLEY_RETURN_IF_ERROR(CheckScalars(report.evaluation()));
+  PARLEY_RETURN_IF_ERROR(CheckHeldOutOf(report));
   if (report.sent_sketch_size() != report.mixed_sketch_size() ||
       report.sent_sketch_size() > kMaxSketchNumbers) {
     return absl::InvalidArgumentError(absl::StrCat(
@@ -171,25 +174,14 @@ absl::Status CheckPeerReport(const v1::PeerReport& report, int peers,
 }
 
 absl::Status CheckPeerDone(const v1::PeerDone& done) {
-  for (const auto* const found :
-       {&done.evaluation(), &done.own_evaluation(), &done.held_out()}) {
-    if (absl::Status status = CheckScalars(*found); !status.ok()) return status;
-  }
-  if (!IsSize(done.held_out_rows())) {
-    return absl::InvalidArgumentError(
-        "held_out_rows in a peer report must be finite and >= 0");
-  }
-  return absl::OkStatus();
+  PARLEY_RETURN_IF_ERROR(CheckScalars(done.evaluation()));
+  PARLEY_RETURN_IF_ERROR(CheckScalars(done.own_evaluation()));
+  return CheckHeldOutOf(done);
 }
 
 absl::Status CheckPeer(const v1::Register& request, const v1::RunConfig& config,
                        const PeerTable& peers) {
-  const auto& features = request.features();
-  const auto lists = [&features](const char* feature) {
-    return std::find(features.begin(), features.end(), feature) !=
-           features.end();
-  };
-  if (!lists(kGossipFeature)) {
+  if (!absl::c_linear_search(request.features(), kGossipFeature)) {
     return absl::FailedPreconditionError(absl::StrCat(
         "run ", config.name(),
         " is a gossip run, but this client lacks the feature \"",

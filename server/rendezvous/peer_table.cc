@@ -32,11 +32,14 @@ int PeerTable::peers() const {
   return begun() ? static_cast<int>(entries_.size()) : planned_;
 }
 
+bool PeerTable::Waits(const std::string& name) const {
+  return std::any_of(waiting_.begin(), waiting_.end(),
+                     [&](const PeerEntry& e) { return e.name == name; });
+}
+
 bool PeerTable::Takes(const std::string& name) const {
   if (begun()) {
-    return IndexOf(name) >= 0 ||
-           std::any_of(waiting_.begin(), waiting_.end(),
-                       [&](const PeerEntry& e) { return e.name == name; }) ||
+    return IndexOf(name) >= 0 || Waits(name) ||
            entries_.size() + waiting_.size() < static_cast<size_t>(kMostPeers);
   }
   return gathering_.contains(name) ||
@@ -104,10 +107,7 @@ void PeerTable::ChangePart(const std::string& name, int32_t part) {
 
 void PeerTable::Lose(const std::string& name, const std::string& reason) {
   gathering_.erase(name);
-  const auto waits =
-      std::find_if(waiting_.begin(), waiting_.end(),
-                   [&](const PeerEntry& e) { return e.name == name; });
-  if (waits != waiting_.end()) waiting_.erase(waits);
+  std::erase_if(waiting_, [&](const PeerEntry& e) { return e.name == name; });
   const int index = IndexOf(name);
   if (index < 0) return;
   entries_[index].lost = true;
@@ -145,9 +145,7 @@ void PeerTable::Advance(std::vector<PeerEntry> members, int64_t first_round) {
   }
   Note(first_round);
   for (const PeerEntry& entry : before) {
-    if (IndexOf(entry.name) < 0) {
-      gone_[entry.name] = {entry.reason, first_round};
-    }
+    if (IndexOf(entry.name) < 0) gone_[entry.name] = entry.reason;
   }
 }
 

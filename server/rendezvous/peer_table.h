@@ -33,12 +33,6 @@ struct PeerEntry {
   bool has_model() const { return since == 0 || joined; }
 };
 
-// A peer that an epoch has dropped.
-struct GonePeer {
-  std::string reason;
-  int64_t first_round = 0;  // of that epoch
-};
-
 // Not thread-safe.
 class PeerTable {
  public:
@@ -90,8 +84,9 @@ class PeerTable {
   int IndexOf(const std::string& name) const;  // -1: no member
   // That listen and want to be taken in, in the order in which they came.
   const std::vector<PeerEntry>& waiting() const { return waiting_; }
-  // That were dropped and are not back.
-  const std::map<std::string, GonePeer>& gone() const { return gone_; }
+  bool Waits(const std::string& name) const;  // is one of those
+  // That were dropped and are not back: the reason, by name.
+  const std::map<std::string, std::string>& gone() const { return gone_; }
 
   // By index; null: that epoch is not known (any more).
   const std::vector<std::string>* NamesIn(int64_t epoch) const;
@@ -129,7 +124,7 @@ class PeerTable {
   std::vector<PeerEntry> entries_;
   std::map<std::string, int> index_of_;
   std::vector<PeerEntry> waiting_;
-  std::map<std::string, GonePeer> gone_;
+  std::map<std::string, std::string> gone_;
   std::map<int64_t, Epoch> epochs_;
 };
 

@@ -5,6 +5,7 @@
 #include <tuple>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/printable.h"
 #include "common/config/goals.h"
@@ -105,25 +106,20 @@ std::vector<std::string> RendezvousMachine::Impl::AwaitedIn(
 }
 
 void RendezvousMachine::Impl::Tell(RoundReport report) {
-  const auto counted = [&report](const std::string& name) {
-    return std::find(report.counted.begin(), report.counted.end(), name) !=
-           report.counted.end();
-  };
   report.asked = peers_.MembersOf(report.round);
   for (const std::string& name : report.counted) {
-    if (std::find(report.asked.begin(), report.asked.end(), name) ==
-        report.asked.end()) {
+    if (!absl::c_linear_search(report.asked, name)) {
       report.asked.push_back(name);
     }
   }
   for (const std::string& name : report.asked) {
-    if (counted(name)) continue;
+    if (absl::c_linear_search(report.counted, name)) continue;
     std::string reason = "sent no report for this round";
     if (const int index = peers_.IndexOf(name); index >= 0) {
       if (peers_.entries()[index].lost) reason = peers_.entries()[index].reason;
     } else if (const auto gone = peers_.gone().find(name);
                gone != peers_.gone().end()) {
-      reason = gone->second.reason;
+      reason = gone->second;
     }
     report.refused.push_back({name, reason});
   }
