@@ -327,7 +327,7 @@ class ReportTest(unittest.TestCase):
                              code=1)
         self.opens(page, ["Rows by label and partition"], "failed")
         dom = self.browser.dom(page)
-        self.assertIn("too few clients answered", dom)
+        self.assertIn("too few clients responded", dom)
         self.assertIn("No round was completed", dom)
 
     def test_a_run_without_evaluation(self):

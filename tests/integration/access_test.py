@@ -109,7 +109,7 @@ class AccessTest(unittest.TestCase):
         for flags, says in (
                 (("--policy", "policy"), ("policy:1: ", "did you mean CLIENT")),
                 (("--policy", "none"), ("cannot read none",)),
-                (("--tls-crl", "policy"), ("--tls-crl goes with --tls-ca",)),
+                (("--tls-crl", "policy"), ("--tls-crl requires --tls-ca",)),
                 (("--audit", "none/audit"), ("cannot write none/audit",))):
             with self.subTest(flags=flags):
                 ended = subprocess.run([BIN / "parley-server", "--run", "ours", *flags],
@@ -133,8 +133,8 @@ class AccessTest(unittest.TestCase):
         self.wait_until(lambda: sorted(self.events("joined")) == both, "both to join")
         refused = self.stop_as("alice")
         self.assertEqual(refused.returncode, 1)
-        self.assertIn("'alice' may not stop runs other than their own: that takes the role "
-                      "OPERATOR, and the coordinator's policy gives VIEWER", refused.stderr)
+        self.assertIn("'alice' may not stop runs other than their own: this requires the role "
+                      "OPERATOR, but the coordinator's policy grants only VIEWER", refused.stderr)
 
         # The next coordinator has the same rules, without being told of them.
         server.kill()

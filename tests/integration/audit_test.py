@@ -51,7 +51,7 @@ class AuditTest(GuardTest):
         _, address = self.serve(f"--queue {GUARDED} --policy policy --data-root data "
                                 "--tls-crl certs/crl.pem --max-clients 9")
         for name, command, reason in (
-                ("eve", "ls", "may not see"), ("eve", "submit run.textproto --to", "may not"),
+                ("eve", "ls", "may not view"), ("eve", "submit run.textproto --to", "may not"),
                 ("eve", "stop", "may not"), ("gone", "ls", "revoked"),
                 ("bob", "submit reads --to", "--data-root"),
                 ("bob", "submit starts --to", "--data-root"),
@@ -68,7 +68,7 @@ class AuditTest(GuardTest):
                 (ENDLESS_RUN, "--name north --data part:7", "part"),
                 (ENDLESS_RUN + 'cohort { clients: "s*" }', "--name north", "cohort.clients"),
                 (ENDLESS_RUN + GOSSIP, "--name north --data part:7", "part"),
-                (ENDLESS_RUN, "--name north --site site", "declines"),
+                (ENDLESS_RUN, "--name north --site site", "declined"),
                 (survey, "--name north --data csv:outside.csv,target=y --site site", "mlp"))):
             with self.subTest(run=run, flags=flags):
                 self.write("site", 'models: ["mlp"]')
@@ -84,13 +84,14 @@ class AuditTest(GuardTest):
     def test_shutdown_is_not_a_refusal_but_a_taken_name_is(self):
         server, address = self.serve("--queue --listen localhost:0 --audit audit.log")
         self.start("first.log", f"parley-client --server {address} --name north")
-        self.wait_until(lambda: "waits for a run" in self.read("first.log"))
+        self.wait_until(lambda: "waiting for a run" in self.read("first.log"))
         second = self.start("second.log", f"parley-client --server {address} --name north")
-        self.wait_until(lambda: self.audited("refused", "calls itself north"))
+        self.wait_until(lambda: self.audited("refused", "self-reported name north"))
         self.kill(second)
         server.send_signal(signal.SIGTERM)
         self.assertEqual(server.wait(PATIENCE), 0)
-        self.assertEqual(self.audited("refused", "the coordinator ends"), [])
+        for reason in ("shutdown", "shutting down"):
+            self.assertEqual(self.audited("refused", reason), [])
 
     def test_connections_and_live_view(self):
         self.check_call("parley certs init --dir other")
@@ -108,7 +109,7 @@ class AuditTest(GuardTest):
 
         port = int(self.read("runs/http-address").rpartition(":")[2])
         for files, method, name, reason in (
-                ("", "GET", "", "no token of this coordinator"),
+                ("", "GET", "", "invalid token"),
                 ("certs/gone", "GET", "gone", "revoked"),
                 ("certs/bob", "POST", "bob", "read-only"),
                 ("other/mallory", "GET", "", "TLS handshake")):

@@ -200,7 +200,7 @@ class ChainTest(GuardTest):
                     if verdict == REVOKED:
                         self.assertIn("was revoked on", done.stdout)
                 self.assertEqual(self.live_view_accepts(), accepts)
-        self.assertIn('has no list from "CN=mid"', self.read("server.log"))
+        self.assertIn('no revocation list from "CN=mid"', self.read("server.log"))
 
         self.issue("nameless", "root", "nameless", subject="/O=Clinic")
         self.make_list("root-nameless", "root", "nameless")
@@ -269,7 +269,7 @@ class ChainTest(GuardTest):
                 self.wait_until(lambda: says(LINKED))
                 self.join("lists", "root-mid", "crl")
                 self.wait_until(
-                    lambda: says("the peer is not trusted: its authority's certificate was rev"))
+                    lambda: says("is not trusted: the issuing authority's certificate was rev"))
             for peer in peers:
                 self.kill(peer)
             with self.subTest(checker=checker, fault="expired"):
@@ -284,7 +284,7 @@ class ChainTest(GuardTest):
                     for peer in peers:
                         self.kill(peer)
                 self.wait_until(
-                    lambda: says("the peer is not trusted: its authority's certificate has exp"))
+                    lambda: says("is not trusted: the issuing authority's certificate has exp"))
             for peer in peers:
                 self.kill(peer)
 

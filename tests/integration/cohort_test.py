@@ -68,7 +68,7 @@ class CohortTest(unittest.TestCase):
             runs = [json.loads(line)
                     for line in self.parley("ls", server.address, "--json").splitlines()]
             self.assertEqual([run["state"] for run in runs], ["WAITING", "FINISHED"])
-            self.assertIn("asks for clients named clinic-*, labelled country=de",
+            self.assertIn("requires clients named clinic-*, labelled country=de",
                           runs[0]["detail"])
             self.client(server, "clinic-2", "--label", "country=de")
             self.parley("watch", server.address, "--run", "german-1")
@@ -105,14 +105,14 @@ class CohortTest(unittest.TestCase):
         with Server(BIN, run, self.folder / "run") as server:
             other = self.client(server, "lab-1")
             self.assertNotEqual(other.wait(PATIENCE), 0)
-            self.assertIn("the run asks for clients of other names", self.log("lab-1"))
+            self.assertIn("does not match the run's cohort.clients", self.log("lab-1"))
             self.assertEqual(self.client(server, "clinic-1").wait(PATIENCE), 0)
             self.assertEqual(server.wait(), 0)
         # Clients that are started here have names of their own.
         for command, code in (("run", 2), ("simulate", 1)):
             said = self.parley(command, run, "--dir", self.folder / f"by-{command}",
                                code=code)
-            self.assertIn("1 client named clinic-*, and 0 of those here are such", said)
+            self.assertIn("1 client named clinic-*, but 0 of the local clients", said)
         said = self.parley("simulate", run, "--set", "cohort.clients=[]", "--set",
                            "cohort.label=[]")
         self.assertIn("round 2/2", said)

@@ -44,6 +44,7 @@ VARIES = {
     "update_ready": ("seconds", "blobs"),
     "task_over": ("reason",),
     "goodbye": ("reason",),
+    "leave": ("reason",),
 }
 # Of a client; a coordinator looks for those that it knows.
 FEATURES_OF_01 = ("inline", "gossip")

@@ -108,7 +108,7 @@ class DirectionTest(unittest.TestCase):
             for key, value in (direction or {}).items():
                 self.assertAlmostEqual(got[number][1][key], value, delta=1e-9, msg=f"{number} {key}")
         log = (self.folder / "server.log").read_text()
-        self.assertIn("rounds again", log)
+        self.assertIn("repeating the steps of", log)
 
     def test_a_stop_does_not_wait_for_the_reference(self):
         # So small a margin takes very long to find.
@@ -125,7 +125,7 @@ class DirectionTest(unittest.TestCase):
         server = self.server(run_file)
         log = self.folder / "server.log"
         self.await_true("nothing is looked for",
-                        lambda: log.exists() and "looks for the limit" in log.read_text())
+                        lambda: log.exists() and "computing the limit" in log.read_text())
         self.parley("stop", "run")
         self.assertEqual(server.wait(PATIENCE), 3)
         self.assertEqual(rounds_of(self.folder / "run"), [])

@@ -223,7 +223,7 @@ class DockerTest(unittest.TestCase):
                                     "--max-offline", "0.1")
         output_of("docker", "wait", client)
         said = output_of("docker", "logs", client, stderr=subprocess.STDOUT)
-        self.assertIn("no coordinator at localhost:1", said)
+        self.assertIn("could not reach a coordinator at localhost:1", said)
 
 
 if __name__ == "__main__":

@@ -94,7 +94,7 @@ class ExportedDataTest(unittest.TestCase):
         found = self.simulate(exported("next_token"), more="gossip {}",
                               x=np.asfortranarray(x), y=np.asfortranarray(y))
         self.assert_measures(found["test_set"], *expected)
-        self.assertIn("ignores every target",
+        self.assertIn("ignores all of its target values",
                       self.refusal(exported("next_token"), x=x, y=np.full_like(y, -100)))
 
     def test_one_ignored_target_a_row_in_a_file_without_a_record(self):
@@ -144,7 +144,7 @@ class ExportedDataTest(unittest.TestCase):
     def test_targets_are_not_renumbered(self):
         x = np.zeros((4, 2))
         for y, why in (([1, 2, 1, 2], "a target is 2"), ([0, 255, 0, 0], "a target is 255"),
-                       ([-1, 1, 1, 1], "a target is -1"), ([0, 0.5, 1, 1], "whole numbers")):
+                       ([-1, 1, 1, 1], "a target is -1"), ([0, 0.5, 1, 1], "expects integers")):
             self.assertIn(why, self.refusal(exported("forgetful"), x=x, y=y))
         np.savez(self.folder / "test.npz", x=x, y=[0, 1, -1, 0])
         self.assertIn("a target is -1", self.refusal(
@@ -157,9 +157,9 @@ class ExportedDataTest(unittest.TestCase):
                          self.simulate(exported("forgetful"), x=x, y=[0, 1, 1, 1])["test_set"])
 
     def test_settings_that_do_not_fit_the_model_are_refused(self):
-        for change, why in (("data.prepare={auto {}}", "would change the integers"),
+        for change, why in (("data.prepare={auto {}}", "would alter the integer inputs"),
                             ("stop.auc=0.9", "auc is not measured"),
-                            ('model.class_names=["a","b","c","d"]', "targets as numbers")):
+                            ('model.class_names=["a","b","c","d"]', "takes numeric targets")):
             self.assertIn(why, self.refusal(exported("next_token"), CSV, "--set", change))
 
     def test_layouts_are_kept_or_refused(self):

@@ -110,7 +110,7 @@ class ExportedTest(unittest.TestCase):
         self.same("run", "sim")
         out = self.parley("run", "run.textproto", "--dir", "no", "--set",
                           "gossip={decent_lam {}}", code=2)
-        self.assertIn("which only mixing leaves whole", out)
+        self.assertIn("this gossip algorithm would corrupt", out)
 
     def test_a_client_gets_the_file_once_and_says_what_it_lacks(self):
         def train(folder, **environment):
@@ -123,10 +123,10 @@ class ExportedTest(unittest.TestCase):
                 return logs, [client.returncode for client in clients]
         first, codes = train("first")
         self.assertEqual(codes, [0, 0, 0], first)
-        self.assertTrue(all("has the run's model file, 17" in log for log in first), first)
+        self.assertTrue(all("downloaded the run's model file, 17" in log for log in first), first)
         again, codes = train("again")
         self.assertEqual(codes, [0, 0, 0], again)
-        self.assertFalse(any("has the run's model file" in log for log in again), again)
+        self.assertFalse(any("downloaded the run's model file" in log for log in again), again)
         self.same("first", "again")
         lacking, codes = train("lacking", PARLEY_ONNXRUNTIME=str(self.folder / "none.so"))
         self.assertEqual(codes, [1, 1, 1])

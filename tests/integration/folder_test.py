@@ -70,7 +70,7 @@ class FolderTest(unittest.TestCase):
             mode = os.stat(self.cwd / FOLDER / "admin.socket").st_mode
             self.assertEqual(stat.S_IMODE(mode), 0o600)
         said = self.parley("watch", FOLDER, code=1)
-        command = shlex.split(re.search("parley-server --resume --dir .*(?= goes on)", said)[0])
+        command = shlex.split(re.search("parley-server --resume --dir .*", said)[0])
         ready, write = os.pipe()
         resumed = self.popen(BIN / command[0], *command[1:], "--ready-fd", str(write),
                              pass_fds=[write])
@@ -94,7 +94,7 @@ class FolderTest(unittest.TestCase):
             self.parley("watch", "runs/q-1", code=3)
         said = self.parley("watch", "runs", code=1)
         self.assertIn(f"parley-server --queue --dir runs --listen {server.address} --http "
-                      "127.0.0.1:0 --insecure goes on with it", said)
+                      "127.0.0.1:0 --insecure\n", said)
 
 
 if __name__ == "__main__":

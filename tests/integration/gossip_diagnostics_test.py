@@ -142,7 +142,8 @@ class GossipDiagnosticsTest(PeersTest):
             self.write(2, rounds=1, steps=1, extra=asking(ENDLESS + options))
             self.start_list(2, lambda i: flags)
             self.ends_well(0, 1)
-            self.assertRegex(self.log(0) + self.log(1), f"round 1 is not measured: .*{limit}")
+            self.assertRegex(self.log(0) + self.log(1),
+                             f"round 1: skipping diagnostics.average_direction: .*{limit}")
             self.assertEqual(measured(self.folder_of(0)), {})
             self.remove_peers()
 
@@ -151,7 +152,7 @@ class GossipDiagnosticsTest(PeersTest):
         run.write_text(run.read_text().replace("initial:", "over_rounds {} initial:"))
         self.start_list(2)
         for i in range(2):
-            self.wait_for_log(i, "its model after round 1")
+            self.wait_for_log(i, "saved this peer's model after round 1")
         self.peers[0].send_signal(signal.SIGTERM)
         self.wait_for_log(0, "a second signal")
         self.peers[0].send_signal(signal.SIGINT)

@@ -41,7 +41,7 @@ class GossipEndTest(PeersTest):
             server.wait()
         with self.held(1):
             for i in (0, 2):
-                self.wait_for_log(i, f"round {LONG + 1} goes without its exact average")
+                self.wait_for_log(i, f"round {LONG + 1}: skipping the exact average")
             self.kill(1)
 
     def expect_mean(self, mean, files):
@@ -58,7 +58,7 @@ class GossipEndTest(PeersTest):
         with self.serve(self.run_file, self.folder / "run", "--resume", back=True) as server:
             self.ends_well(0, 2)
             self.assertEqual(server.wait(), 0)
-        self.assertIn(f"2 peers; {name(1)} has not come back", self.rendezvous_log())
+        self.assertIn(f"2 peers; {name(1)} did not reconnect", self.rendezvous_log())
         self.assertEqual(status_of(self.folder / "run")["state"], "finished")
         self.assertEqual(len(self.saved_models([0, 2])), 1)
         self.assertFalse(self.own(0).exists())
@@ -87,7 +87,7 @@ class GossipEndTest(PeersTest):
             self.kill(2)
             self.ends_well(0, 1, 3)
             self.assertEqual(server.wait(), 0)
-        self.assertIn("the membership stays epoch 0 with 4 peers", self.rendezvous_log())
+        self.assertIn("cannot change the membership (epoch 0, 4 peers)", self.rendezvous_log())
         self.assertEqual(status_of(folder)["state"], "finished")
         self.assertEqual(len(self.saved_models([0, 1, 3])), 1)
 
@@ -105,7 +105,7 @@ exec {BIN}/parley-client "$@"
 """)
             client.chmod(0o755)
             out = self.parley("run", run, "--dir", "run", "--", str(client), code=1)
-        several = "the peers ended with 3 different models: the exact average at the end failed"
+        several = "the peers ended with 3 different models: the final exact averaging failed"
         self.assertIn("run run failed after 8 of 8 rounds: all rounds are done; but " + several,
                       out)
         self.assertFalse((folder / "model.safetensors").exists())
@@ -118,7 +118,7 @@ exec {BIN}/parley-client "$@"
         self.assertEqual(json.loads(self.parley("watch", "run", "--json", code=1))["models"], 3)
         self.assertIn(several, (folder / f"{name(0)}.log").read_text())
         # The very command that it names.
-        command = re.search(r"to make one of them: (parley model average .*)", out)[1]
+        command = re.search(r"into one model, run: (parley model average .*)", out)[1]
         subprocess.run(command, shell=True, check=True, cwd=self.folder, timeout=PATIENCE,
                        env={"PATH": f"{BIN}:/usr/bin:/bin"})
         self.expect_mean(folder / "model.safetensors",

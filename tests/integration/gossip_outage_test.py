@@ -16,7 +16,7 @@ from peers import LONG, PeersTest, name, rounds_of
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 PEERS = 3
-NO_AVERAGE = "the exact average at the end failed: this peer ends with a model of its own"
+NO_AVERAGE = "the final average of all peers failed; this peer keeps its own model"
 
 
 class Run(PeersTest):
@@ -49,7 +49,7 @@ class Run(PeersTest):
         self.start()
         self.someone_says(text)
         self.kill_rendezvous()
-        begun = f"begins with {PEERS} peers"
+        begun = f"starting gossip with {PEERS} peers"
         for i in self.peers:
             self.wait_until(lambda: self.says(i, begun) or self.says(i, "no connection to"),
                             f"news of {name(i)}")
@@ -68,11 +68,11 @@ class Run(PeersTest):
         self.kill_early("joined run")
 
     def as_the_first_begins(self):
-        self.kill_early("begins with")
+        self.kill_early("starting gossip with")
 
     def before_it_knows_of_a_death(self):
         self.lose_one()
-        self.someone_says(f"lost {name(1)}: ")
+        self.someone_says(f"lost the connection to {name(1)}: ")
         self.kill_rendezvous()
 
     def as_it_tells_of_an_epoch(self):
@@ -90,7 +90,7 @@ class Run(PeersTest):
         self.start(steps=20, lease=60, edge=1)
         self.wait_for_rounds(self.folder / "run", 3)
         with self.held(2):
-            self.someone_says(f"round {LONG + 1} goes without its exact average")
+            self.someone_says(f"round {LONG + 1}: skipping the exact average")
             self.kill_rendezvous()
 
 
@@ -138,7 +138,7 @@ class OutageTest(PeersTest):
         with self.held(2):
             for i in (0, 1):
                 self.wait_until(lambda: len(lost(i)) >= 10, "ten rounds without it")
-                self.assertIn(f"lost {name(2)}: it was too late", self.log(i))
+                self.assertIn(f"connection to {name(2)}: the exchange timed out", self.log(i))
             before = len(rounds_of(self.folder_of(2)))
         self.ends_well(*range(3))
         for i in range(3):

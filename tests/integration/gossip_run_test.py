@@ -78,7 +78,7 @@ class GossipRunTest(PeersTest):
         run = self.write(8, rounds=12)
         out = self.parley("run", run, "--dir", "run")
         self.assertIn("(ρ 0.805)", out)
-        self.assertIn("a peer", out)
+        self.assertIn("B per peer", out)
         rounds = rounds_of(self.folder / "run")
         self.parley("simulate", run, "--dir", "sim")
         simulated = rounds_of(self.folder / "sim")
@@ -100,7 +100,8 @@ class GossipRunTest(PeersTest):
         out = self.parley("run", str(EXAMPLES / "gossip_ring.textproto"), "--dir", "ring",
                           "--set", "stop.rounds=3", "--set", "evaluation.every=1")
         line = re.search(r"^round 3/3  loss (\S+)  accuracy (\S+) %  consensus (\S+)  "
-                         r"contraction (\S+) \(ρ (\S+)\)  ↑(\S+) MB ↓(\S+) MB a peer", out, re.M)
+                         r"contraction (\S+) \(ρ (\S+)\)  ↑(\S+) MB ↓(\S+) MB per peer",
+                         out, re.M)
         self.assertIsNotNone(line, out)
         loss, accuracy, consensus, contraction, rho, up, down = map(float, line.groups())
         rounds = rounds_of(self.folder / "ring")
@@ -144,7 +145,7 @@ class GossipRunTest(PeersTest):
                     self.finish(server, [i for i in range(4) if i != victim])
                 status = status_of(folder)
                 self.assertEqual(status["state"], "finished")
-                self.assertIn(f"3 of 4 peers have done all rounds: {name(victim)} is lost",
+                self.assertIn(f"3 of 4 peers completed all rounds: {name(victim)} is lost",
                               status["reason"])
                 for told in rounds_of(folder):
                     self.expect_conserved(told["metrics"], 4)
@@ -184,9 +185,9 @@ class GossipRunTest(PeersTest):
             self.wait_for_rounds(folder, 3)
             self.peers[1].send_signal(signal.SIGTERM)
             self.finish(server, [0, 1, 2])
-        self.assertIn("hands over to the other peers", self.log(1))
-        self.assertIn("has left the other peers", self.log(1))
-        self.assertIn(f"2 of 3 peers have done all rounds: {name(1)} left: Terminated",
+        self.assertIn("handing over to the other peers", self.log(1))
+        self.assertIn("left the gossip run", self.log(1))
+        self.assertIn(f"2 of 3 peers completed all rounds: {name(1)} left: Terminated",
                       status_of(folder)["reason"])
         self.assertEqual(len(self.saved_models([0, 2])), 1)
         self.assertEqual(len(rounds_of(folder)[-1]["counted"]), 2)
@@ -202,7 +203,7 @@ class GossipRunTest(PeersTest):
             self.finish(server, range(3))
         self.assertEqual(status_of(folder)["reason"], "all rounds are done")
         self.assertEqual(len(rounds_of(folder)[-1]["counted"]), 3)
-        self.assertIn("joins 3 peers", self.log(1))
+        self.assertIn("joining gossip with 3 peers", self.log(1))
         for told in rounds_of(folder):
             self.assertLess(told["metrics"]["conservation_error"], 1e-6)
             self.assertLess(told["metrics"]["balance_error"], 1e-6)
@@ -224,7 +225,7 @@ class GossipRunTest(PeersTest):
                 self.join(3, server.address, data=data[3])
                 self.wait_for_rendezvous(f"4 peers; {name(3)} joins")
             self.finish(server, range(4))
-        self.assertIn("joins 4 peers, membership epoch 1, round ", self.log(3))
+        self.assertIn("joining gossip with 4 peers, membership epoch 1, round ", self.log(3))
         for i in range(3):
             self.assertIn("begins membership epoch 1: 4 peers", self.log(i))
         self.assertEqual(len(self.saved_models(range(4))), 1)
@@ -257,7 +258,7 @@ class GossipRunTest(PeersTest):
             self.wait_for_log(i, "no connection to")
         self.kill(1)
         for i in (0, 2):
-            self.wait_for_log(i, f"lost {name(1)}: ")
+            self.wait_for_log(i, f"lost the connection to {name(1)}: ")
         # It tells of rounds that a peer says nothing of once 256 later ones wait.
         with self.serve(run, folder, "--resume", back=True) as server:
             self.wait_until(lambda: any(r["metrics"]["lost_edges"] == 2
@@ -266,8 +267,8 @@ class GossipRunTest(PeersTest):
                 self.assertNotIn("begins membership epoch", self.log(i))
             self.join(1, server.address)
             self.finish(server, range(3))
-        self.assertIn(f"{name(1)} was started anew; {name(1)} joins again", self.rendezvous_log())
-        self.assertIn("joins 3 peers, membership epoch 1, round ", self.log(1))
+        self.assertIn(f"{name(1)} was restarted; {name(1)} rejoins", self.rendezvous_log())
+        self.assertIn("joining gossip with 3 peers, membership epoch 1, round ", self.log(1))
         self.assertEqual(len(self.saved_models(range(3))), 1)
         self.assertEqual(status_of(folder)["reason"], "all rounds are done")
         rounds = rounds_of(folder)

@@ -119,7 +119,7 @@ class GossipTest(PeersTest):
             rounds = self.metrics(i)
             self.assertEqual(len([r for r in rounds if r["round"] <= LONG]), LONG)
             self.assertTrue((self.folder_of(i) / "model.safetensors").exists())
-            self.assertIn(f"lost {name(2)}", self.log(i))
+            self.assertIn(f"lost the connection to {name(2)}", self.log(i))
         self.expect_conserved(rest, LONG)
         self.assertGreater(sum(r["metrics"]["lost_edges"] for i in rest for r in self.metrics(i)),
                            0)
@@ -137,7 +137,7 @@ class GossipTest(PeersTest):
 
         for i in (1, 2):
             self.wait_until(lambda: len(lost(i)) >= 10, "ten rounds without it")
-            self.assertIn(f"lost {name(0)}: ", self.log(i))
+            self.assertIn(f"lost the connection to {name(0)}: ", self.log(i))
         again = self.folder / "again"
         self.start_listed(0, folder=again)
         self.ends_well(0, 1, 2)
@@ -163,12 +163,12 @@ class GossipTest(PeersTest):
         self.assertEqual(self.metrics(0), [])
         self.peers[0].send_signal(signal.SIGINT)
         self.ends_well(0)
-        self.assertIn("leaves (a second signal ends it at once): Interrupt", self.log(0))
+        self.assertIn("leaving (a second signal exits immediately): Interrupt", self.log(0))
         self.assertFalse((self.folder / "peer-0" / "model.safetensors").exists())
         # Its folder is not taken for another run.
         again = self.start_listed(0)
         self.assertEqual(again.wait(PATIENCE), 1)
-        self.assertIn("holds a run already", self.log(0))
+        self.assertIn("already contains a run", self.log(0))
 
     def test_a_peer_of_another_run_is_refused_with_a_reason(self):
         self.write(2)
@@ -178,7 +178,7 @@ class GossipTest(PeersTest):
         self.start_list(2, run=lambda i: "other" if i else "run")
         # Both say so, and go on waiting for the right one.
         for i in range(2):
-            self.wait_for_log(i, "takes part in another run")
+            self.wait_for_log(i, "are in different runs")
         for i in range(2):
             self.peers[i].send_signal(signal.SIGTERM)
         self.ends_well(0, 1)
@@ -210,7 +210,7 @@ class GossipTest(PeersTest):
         # A certificate of the authority, but of another peer.
         self.remove_peers()
         self.start_list(2, lambda i: tls(1))
-        self.wait_until(lambda: f"its certificate is for {name(1)}" in self.log(0) + self.log(1),
+        self.wait_until(lambda: f"certificate is for {name(1)}" in self.log(0) + self.log(1),
                         "a refusal")
         for i in range(2):
             self.peers[i].send_signal(signal.SIGTERM)
@@ -228,15 +228,15 @@ class GossipTest(PeersTest):
                 (("--gossip", "run.textproto", *peers, "--dir", "d"),
                  "--index N or --name NAME is missing"),
                 (("--gossip", "run.textproto", *peers, "--dir", "d", "--index", "3"),
-                 "--index is 3: the list has the peers 0 to 2"),
+                 "--index must be from 0 to 2 for this --peers file, got 3"),
                 (("--gossip", "run.textproto", *peers, "--dir", "d", "--name", "x"),
-                 "no peer of the list is x"),
+                 "has no peer named x"),
                 (("--gossip", "run.textproto", "--peers", "twice", "--dir", "d", "--index", "0"),
                  "two peers are named a"),
                 (("--gossip", "run.textproto", "--peers", "broken", "--dir", "d", "--index", "0"),
                  "broken:1: "),
                 (("--gossip", "run.textproto", *peers, "--dir", "d", "--index", "0",
-                  "--server", "a:1"), "--gossip is for one without"),
+                  "--server", "a:1"), "cannot be combined with --gossip"),
                 (("--gossip", "nowhere", *peers, "--dir", "d", "--index", "0"), "nowhere"),
         ):
             with self.subTest(flags=flags):

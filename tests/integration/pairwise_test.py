@@ -66,7 +66,7 @@ class PairwiseTest(PeersTest):
         self.assertEqual(len(self.saved_models([0, 1, 3])), 1)
         status = status_of(folder)
         self.assertEqual(status["state"], "finished")
-        self.assertIn(f"3 of 4 peers have done all rounds: {name(2)}", status["reason"])
+        self.assertIn(f"3 of 4 peers completed all rounds: {name(2)}", status["reason"])
         self.assertEqual(rounds_of(folder)[-1]["round"], LONG)
 
     def test_a_peer_that_was_killed_comes_back_under_its_name(self):
@@ -77,18 +77,18 @@ class PairwiseTest(PeersTest):
             self.wait_for_rounds(folder, 3)
             self.kill(2)
             for i in (1, 3):  # its neighbours
-                self.wait_for_log(i, f"lost {name(2)}: ")
+                self.wait_for_log(i, f"lost the connection to {name(2)}: ")
             before = self.log(2)
             self.join(2, server.address)
-            self.wait_for_log(2, "begins with 4 peers", after=before)
-            self.wait_for_rendezvous(f"{name(2)} is at 127.0.0.1:")
+            self.wait_for_log(2, "starting gossip with 4 peers", after=before)
+            self.wait_for_rendezvous(f"{name(2)} is now at 127.0.0.1:")
             self.ends_well(*range(4))
             self.assertEqual(server.wait(), 0)
         # The membership has not changed, and the average is of all.
         self.assertEqual(status_of(folder)["reason"], "all rounds are done")
         self.assertEqual(len(self.saved_models(range(4))), 1)
         for i in range(4):
-            self.assertNotIn("the membership changes", self.log(i))
+            self.assertNotIn("the set of peers changed", self.log(i))
         rounds = rounds_of(folder)
         self.assertEqual([r["round"] for r in rounds], list(range(1, LONG + 1)))
         # It has exchanges again, with both.
@@ -117,17 +117,17 @@ class PairwiseTest(PeersTest):
             self.assertEqual(rounds_of(self.folder_of(i))[-1]["round"], LONG)
         # The leaf has the hub alone, which goes on.
         self.assertEqual(sum(r["metrics"]["lost_edges"] for r in rounds_of(self.folder_of(1))), 0)
-        self.assertRegex(self.log(0), re.compile(rf"lost {name(2)}: "))
+        self.assertRegex(self.log(0), re.compile(rf"lost the connection to {name(2)}: "))
 
     def test_wrong_topologies_are_refused_with_the_reason(self):
         run = self.write(4, "one_peer_exponential")
-        self.assertIn("must have no directed edges with ad_psgd",
+        self.assertIn("must be undirected with ad_psgd",
                       self.parley("explain", run, code=2))
         run = self.write(4, "base")
         self.assertIn("must be the same in all rounds with ad_psgd",
                       self.parley("explain", run, code=2))
         out = self.parley("explain", self.write(4))
-        self.assertRegex(out, r"2 payloads\n(.|\n)* 8 models and its rows")
+        self.assertRegex(out, r"2 payloads\n(.|\n)* 8 model copies")
 
 
 if __name__ == "__main__":

@@ -177,7 +177,7 @@ class QueueTest(unittest.TestCase):
         server.wait()
         watch.kill()
         watch.wait()
-        self.assertIn("has not begun and waits", self.parley("watch", self.runs / "g-1", code=1))
+        self.assertIn("has not started yet", self.parley("watch", self.runs / "g-1", code=1))
 
         self.server()
         self.clients()
@@ -252,7 +252,7 @@ class QueueTest(unittest.TestCase):
 
         # Those who come now are for the next run, and come to no harm.
         clients = self.clients()
-        self.await_that("waits", lambda: "waits for a run" in self.log("client-0"))
+        self.await_that("waits", lambda: "waiting for a run" in self.log("client-0"))
         third = self.submit(file)
         self.watch(third)
         self.assertEqual([p.poll() for p in clients], [None] * 3)
@@ -268,12 +268,12 @@ class QueueTest(unittest.TestCase):
         self.await_listening()
         odd = self.submit(mine)
         self.await_that("declined", lambda: all(
-            "has no more part in it" in self.log(f"client-{i}") for i in range(3)))
+            "no longer taking part" in self.log(f"client-{i}") for i in range(3)))
         self.watch(self.submit(self.write("good", 7, 2)))
         # One that lets only two of them in.
         self.watch(self.submit(self.write("two", 8, 2), "--set", "data.partition.parts=2",
                                "--set", "cohort.min=2"))
-        self.assertIn("part 2", self.log("client-2"))
+        self.assertIn("partition 2", self.log("client-2"))
         self.watch(self.submit(self.write("again", 9, 2)))
         self.assertIn(self.ls()[odd]["state"], ("WAITING", "RUNNING"))
         self.parley("stop", self.address, "--run", odd)
@@ -325,7 +325,7 @@ class QueueTest(unittest.TestCase):
             while file.write(bytes(4096)):
                 pass
         clients[0].send_signal(signal.SIGCONT)
-        waits = f"waiting for room on the disk of {self.runs}/a-1"
+        waits = f"waiting for disk space in {self.runs}/a-1"
         self.await_that("no pause", lambda: waits in self.parley("ls", self.address))
         self.assertIn(waits, self.log("server"))
         watched = self.folder / "watched"
@@ -341,7 +341,7 @@ class QueueTest(unittest.TestCase):
             self.assertEqual(server.wait(PATIENCE), 0)
             self.server()
             self.await_that("no pause", lambda: self.log("server").count(
-                "waiting for room on the disk") > 1)
+                "waiting for disk space") > 1)
             self.assertEqual((self.runs / "queue").read_text(), "a-1\nb-1\n")
 
         ballast.unlink()

@@ -152,7 +152,7 @@ class RecoveryTest(unittest.TestCase):
             clients[1] = self.client("client_twice", 1)
             self.finish(server, clients)
             self.assertEqual(self.hashes("client_twice"), want)
-            self.assertIn("client-1 came back as another process",
+            self.assertIn("client-1 reconnected after a restart",
                           (self.folder / "client_twice.log").read_text())
 
         models = {run: (self.folder / run / "model.safetensors").read_bytes()
@@ -198,7 +198,7 @@ class RecoveryTest(unittest.TestCase):
         server, clients = self.server("parts"), []
         for i in range(3):
             clients.append(self.client("parts", i, data="part:auto"))
-            self.await_log("parts-client-" + str(i), f"term 1, part {i} of 3")
+            self.await_log("parts-client-" + str(i), f"term 1, partition {i} of 3")
         self.stop_in_mid_round("parts", server, clients[1])
         for client in clients:
             client.send_signal(signal.SIGSTOP)
@@ -207,7 +207,7 @@ class RecoveryTest(unittest.TestCase):
         server = self.server("parts", "--resume")
         for i in reversed(range(3)):
             clients[i].send_signal(signal.SIGCONT)
-            self.await_log("parts-client-" + str(i), f"term 2, part {i} of 3")
+            self.await_log("parts-client-" + str(i), f"term 2, partition {i} of 3")
         self.finish(server, clients)
 
     def test_a_client_that_missed_the_end_hears_of_it_from_a_resumed_coordinator(self):

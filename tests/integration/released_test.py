@@ -83,7 +83,7 @@ class ReleasedTest(unittest.TestCase):
         damaged = journal.read_bytes()
         said = self.finish("normalised", self.clients())
         self.assertIn(f"{journal}.damaged-1", said)
-        self.assertIn("goes on after round 100", said)
+        self.assertIn("resumes after round 100", said)
         self.assertEqual(pathlib.Path(f"{journal}.damaged-1").read_bytes(), damaged)
 
     def test_local_tensors_go_on(self) -> None:

@@ -105,8 +105,8 @@ class RememberedGuardsTest(GuardTest):
 
         expect_refusal(f"{resume} --insecure", "add --forget tls")
         expect_refusal(f"{resume} --forget polcy", "must be one of")
-        expect_refusal(f"{resume} --forget tls-ca", "--tls-crl goes with --tls-ca")
-        expect_refusal("parley-server --run run.textproto --forget all", "needs --resume")
+        expect_refusal(f"{resume} --forget tls-ca", "--tls-crl requires --tls-ca")
+        expect_refusal("parley-server --run run.textproto --forget all", "requires --resume")
         (self.cwd / "policy").unlink()
         expect_refusal(resume, "cannot read")
         self.write("run/endpoint.json", "{")

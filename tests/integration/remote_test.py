@@ -78,7 +78,7 @@ class RemoteTest(unittest.TestCase):
                 followed = first + log.read()
             self.assertEqual(follow.wait(100), 0)
             self.assertTrue((self.runs / "q-1" / "log").read_text().startswith(followed))
-            self.assertIn("the best model is that of round", followed)
+            self.assertIn("the best model is from round", followed)
             client.terminate()
 
         # One that never knew the run serves its files all the same.

@@ -36,15 +36,15 @@ ONES = struct.pack("<f", 1) * NUMBERS
 NAN = struct.pack("<f", float("nan"))
 # What of a hello is other than the real peer expects, and what that answers.
 HELLOS = [
-    (lambda h: {"protocol_version": h.protocol_version + 1}, "it speaks protocol version"),
-    (lambda h: {"run": "other"}, "it takes part in another run, other"),
-    (lambda h: {"run_id": h.run_id ^ 1}, "it takes part in another run"),
-    (lambda h: {"epoch": 1}, "it is in membership epoch 1"),
-    (lambda h: {"schedule_hash": h.schedule_hash ^ 1}, "it mixes by another schedule"),
-    (lambda h: {"incarnation": 0}, "incarnation 0 means none"),
-    (lambda h: {"name": name(5)}, f"peer 0 is not {name(5)} here"),
-    (lambda h: {"index": 1}, f"peer 1 is not {name(0)} here"),
-    (lambda h: {"spec_hash": h.spec_hash ^ 1}, "it has another model"),
+    (lambda h: {"protocol_version": h.protocol_version + 1}, "protocol version mismatch"),
+    (lambda h: {"run": "other"}, "different runs (other and"),
+    (lambda h: {"run_id": h.run_id ^ 1}, "different runs"),
+    (lambda h: {"epoch": 1}, "got epoch 1"),
+    (lambda h: {"schedule_hash": h.schedule_hash ^ 1}, "different mixing schedule"),
+    (lambda h: {"incarnation": 0}, "incarnation must not be 0"),
+    (lambda h: {"name": name(5)}, f"named {name(5)} at index 0"),
+    (lambda h: {"index": 1}, f"named {name(0)} at index 1"),
+    (lambda h: {"spec_hash": h.spec_hash ^ 1}, "the peers have different models"),
 ]
 
 
@@ -80,7 +80,7 @@ def honest():
 
 
 # A round each: what is sent when the real peer is ready, and what that says.
-REFUSED = "its payload is refused: "
+REFUSED = "rejected the neighbour's payload: "
 DEEDS = [
     (payload(chunk(ONES, flip=1)), REFUSED),
     (payload(chunk(ONES[:400]), chunk(ONES[400:], 400, flip=1 << 63)), REFUSED),
@@ -91,12 +91,12 @@ DEEDS = [
     (payload(chunk(ONES + ONES[:4])), REFUSED),
     (payload(), REFUSED),
     (lambda step, hello: [begin(step, hello, schedule_hash=hello.schedule_hash ^ 1)],
-     "it mixes by another schedule"),
-    (other_step(epoch=1), "it is in membership epoch 1"),
-    (other_step(round=1), "what is not expected now"),
-    (other_step(use=1), "what is not expected now"),
+     "different mixing schedule"),
+    (other_step(epoch=1), "is in membership epoch 1"),
+    (other_step(round=1), "unexpected payload"),
+    (other_step(use=1), "unexpected payload"),
     (lambda step, hello: [chunk(ONES), pb.PeerMessage(end=pb.PeerEnd())], ""),
-    (a_decision_of_its_own, "it was too late"),
+    (a_decision_of_its_own, "the exchange timed out"),
     (honest(), None),
     (honest(), None),
 ]
@@ -176,7 +176,8 @@ class RoguePeerTest(PeersTest):
         self.ends_alone(0)
         rounds = rounds_of(self.folder_of(0))
         self.assertEqual(sorted({r["round"] for r in rounds}), list(range(1, len(DEEDS) + 2)))
-        lost = iter([line for line in self.log(0).splitlines() if f"lost {name(1)}: " in line])
+        lost = iter([line for line in self.log(0).splitlines()
+                     if f"lost the connection to {name(1)}: " in line])
         for (_, says), r in zip(DEEDS, rounds):
             self.assertEqual((r["metrics"]["lost_edges"], r["metrics"]["used_edges"]),
                              (int(says is not None), int(says is None)), r)
@@ -190,7 +191,7 @@ class RoguePeerTest(PeersTest):
         """Peer 1 is the real one now, and all but one thing of what dials it fits."""
         self.rogue.server.stop(None).wait()
         self.start_listed(1)
-        self.wait_for_log(1, "listens at")
+        self.wait_for_log(1, "listening on")
         with grpc.insecure_channel(f"127.0.0.1:{self.ports[1]}") as channel:
             for change, says in HELLOS:
                 hello = changed(self.rogue.hello, **change(self.rogue.hello))
@@ -202,7 +203,7 @@ class RoguePeerTest(PeersTest):
                 out.put(None)
         # Nobody is left who could fit.
         self.assertEqual(self.peers[1].wait(PATIENCE), 1)
-        self.assertIn(f"none of its 1 neighbours takes this peer: {name(0)}: {says}", self.log(1))
+        self.assertIn(f"all 1 neighbours refused this peer: {name(0)}: {says}", self.log(1))
         self.assertEqual(rounds_of(self.folder_of(1)), [])
 
 

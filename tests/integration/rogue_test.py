@@ -155,14 +155,14 @@ def turned_away(address):
             holds(rogue.expect("goodbye").reason, wanted)
             assert rogue.expect(None).code() != grpc.StatusCode.OK
 
-    goodbye("protocol version 2 is not spoken here, version 1 is", protocol_version=2)
+    goodbye("protocol version 2, but the coordinator uses version 1", protocol_version=2)
     goodbye("1 to 128 characters", name="n" * 100_000)
     goodbye("1 to 128 characters", name="../../etc/passwd")
-    goodbye("incarnation is 0", incarnation=0)
-    goodbye("needs ENCODING_FLOAT32", encodings=[model_pb2.ENCODING_BFLOAT16])
-    goodbye("can do TRAIN", kinds=[])
+    goodbye("incarnation must not be 0", incarnation=0)
+    goodbye("requires the encoding ENCODING_FLOAT32", encodings=[model_pb2.ENCODING_BFLOAT16])
+    goodbye("support TRAIN", kinds=[])
     goodbye("1001 labels; at most 1000", labels={str(i): "x" for i in range(1001)})
-    goodbye("a label has 5000 bytes", labels={"key": "x" * 5000})
+    goodbye("label's key or value has 5000 bytes", labels={"key": "x" * 5000})
 
     with Rogue(address) as rogue:
         rogue.register(name="n" * (4 << 20))
@@ -172,17 +172,17 @@ def turned_away(address):
 
     with Rogue(address) as rogue:
         rogue.send(heartbeat=pb.Heartbeat())
-        holds(rogue.expect("goodbye").reason, "the first message has to be Register")
+        holds(rogue.expect("goodbye").reason, "first message of a session must be Register")
 
     with grpc.insecure_channel(address) as channel:
         session = channel.stream_stream("/parley.v1.Coordinator/Session")
-        with refused(grpc.StatusCode.INVALID_ARGUMENT, "no ClientMessage"):
+        with refused(grpc.StatusCode.INVALID_ARGUMENT, "as a ClientMessage"):
             list(session(iter([b"\xff\xff\xff garbage"]), timeout=PATIENCE))
         upload = channel.stream_unary("/parley.v1.Coordinator/Upload",
                                       response_deserializer=pb.UploadReply.FromString)
-        with refused(grpc.StatusCode.INVALID_ARGUMENT, "no Chunk"):
+        with refused(grpc.StatusCode.INVALID_ARGUMENT, "invalid Chunk"):
             upload(iter([b"\xff\xff\xff garbage"]), timeout=PATIENCE)
-        with refused(grpc.StatusCode.INVALID_ARGUMENT, "an upload without a chunk"):
+        with refused(grpc.StatusCode.INVALID_ARGUMENT, "the upload has no chunks"):
             upload(iter([]), timeout=PATIENCE)
 
 
@@ -229,7 +229,7 @@ def bad_chunks(code, *wanted, chunks):
 def chunks_within(rogue, task):
     """In the answer, which this client's task did not allow."""
     told(rogue, task, rogue.update(task, chunks=[chunk(bytes(BYTES))]),
-         "which the task did not allow")
+         "the task did not allow")
 
 
 def bad_chunks_within(*wanted, chunks):
@@ -250,11 +250,11 @@ def wrong_checksums(rogue, task):
     rogue.send(update_ready=rogue.update(task))
     for _ in range(4):  # it may have been the line
         rogue.expect("grant_upload")
-        with refused(grpc.StatusCode.DATA_LOSS, "its checksum differs"):
+        with refused(grpc.StatusCode.DATA_LOSS, "checksum mismatch"):
             rogue.upload(task.task, chunk(bytes(BYTES), checksum=1))
     verdict = rogue.expect("verdict")
     assert not verdict.accepted
-    holds(verdict.reason, "4 wrong checksums")
+    holds(verdict.reason, "4 chunks had a checksum mismatch")
 
 
 def garbage_after_the_header(rogue, task):
@@ -263,7 +263,7 @@ def garbage_after_the_header(rogue, task):
     rogue.expect("grant_upload")
     upload = rogue.channel.stream_unary("/parley.v1.Coordinator/Upload")
     header = pb.Chunk(header=pb.TransferHeader(task=task.task, token=rogue.token))
-    with refused(grpc.StatusCode.INVALID_ARGUMENT, "no Chunk"):
+    with refused(grpc.StatusCode.INVALID_ARGUMENT, "invalid Chunk"):
         upload(iter([header.SerializeToString(), b"\xff\xff\xff garbage"]), timeout=PATIENCE)
 
 
@@ -272,14 +272,14 @@ def another_ones_token(rogue, task):
     victim.CopyFrom(task.task)
     victim.client = "a"
     for token in (rogue.token, b"", b"guess"):
-        with refused(grpc.StatusCode.PERMISSION_DENIED, "token is not this client's"):
+        with refused(grpc.StatusCode.PERMISSION_DENIED, "invalid session token"):
             rogue.upload(victim, chunk(bytes(BYTES)), token=token)
-        with refused(grpc.StatusCode.PERMISSION_DENIED, "token is not this client's"):
+        with refused(grpc.StatusCode.PERMISSION_DENIED, "invalid session token"):
             list(rogue.stub.Download(pb.DownloadRequest(task=victim, token=token),
                                      timeout=PATIENCE))
     for _ in range(10):  # in the other's name, without an upload
         rogue.send(update_ready=rogue.update(task, task=victim))
-    holds(rogue.expect("goodbye").reason, "an update for another client's task")
+    holds(rogue.expect("goodbye").reason, "about another client's task")
     rogue.expect(None)
     rogue.leave_anew()
 
@@ -288,7 +288,7 @@ def flood(rogue, task):
     """Of messages that each would do no harm."""
     for _ in range(1000):
         rogue.send(progress=pb.TaskProgress(task=task.task, fraction=0.5))
-    holds(rogue.expect("goodbye").reason, "messages a second: slow down")
+    holds(rogue.expect("goodbye").reason, "exceeds the rate limit")
     assert rogue.expect(None).code() == grpc.StatusCode.RESOURCE_EXHAUSTED
     rogue.leave_anew()
 
@@ -298,7 +298,7 @@ def round_long_over(rogue, task):
     first.CopyFrom(task.task)
     first.round = 1
     assert task.task.round > 1
-    told(rogue, task, rogue.update(task, task=first), "late: this task is over")
+    told(rogue, task, rogue.update(task, task=first), "late: the task has ended")
     with refused(grpc.StatusCode.ABORTED, "no upload is expected"):
         rogue.upload(first, chunk(bytes(BYTES)))
     with refused(grpc.StatusCode.ABORTED, "ended or restarted"):
@@ -327,30 +327,31 @@ DEEDS = {
     "no payload": bad_update("exactly the payloads", payloads=[]),
     "two payloads": two_payloads,
     "another shape": bad_payload(lambda p: p.spec.tensors[0].shape.append(2), "has tensor"),
-    "a tensor too few": bad_payload(lambda p: p.spec.tensors.pop(), "lacks the tensor"),
-    "another spec hash": bad_payload(lambda p: setattr(p, "spec_hash", 1), "has spec hash 1 where"),
+    "a tensor too few": bad_payload(lambda p: p.spec.tensors.pop(), "missing the tensor"),
+    "another spec hash": bad_payload(lambda p: setattr(p, "spec_hash", 1), "has spec hash 1,"),
     "another dtype": bad_payload(lambda p: setattr(p.spec, "dtype", model_pb2.FLOAT64),
-                                 "is float64 where float32 is expected"),
+                                 "dtype float64, expected float32"),
     "another encoding": bad_payload(
         lambda p: setattr(p, "encoding", model_pb2.ENCODING_FLOAT64),
-        "encoding is ENCODING_FLOAT64, the task asks for ENCODING_FLOAT32"),
-    "too many bytes": bad_payload(lambda p: setattr(p, "bytes", 1 << 40), "bytes where"),
+        "encoding is ENCODING_FLOAT64, but the task requires ENCODING_FLOAT32"),
+    "too many bytes": bad_payload(lambda p: setattr(p, "bytes", 1 << 40), f"declares {1 << 40}"),
     "another model version": bad_update("starts from model version 999", base_version=999),
     "negative weight": bad_update("the weight is -1", weight=-1),
     "zero weight": bad_update("the weight is 0", weight=0),
     "NaN weight": bad_update("the weight is nan", weight=math.nan),
-    "absurd weight": bad_update("above limits.max_weight, 1000", weight=1e300),
+    "absurd weight": bad_update("exceeds limits.max_weight (1000)", weight=1e300),
     "NaN loss": bad_update("the scalar 'loss' is nan", scalars={"loss": math.nan}),
     "chunk at a wrong offset": bad_chunks(
-        grpc.StatusCode.INVALID_ARGUMENT, "at byte 8 where payload 0 goes on at byte 0",
+        grpc.StatusCode.INVALID_ARGUMENT, "payload 0 at byte 0, got payload 0 at byte 8",
         chunks=[[bytes(8), 8]]),
     "overlapping chunks": bad_chunks(
-        grpc.StatusCode.INVALID_ARGUMENT, "at byte 4 where payload 0 goes on at byte 8",
+        grpc.StatusCode.INVALID_ARGUMENT, "payload 0 at byte 8, got payload 0 at byte 4",
         chunks=[[bytes(8)], [bytes(8), 4]]),
     "chunk beyond the end": bad_chunks(
-        grpc.StatusCode.INVALID_ARGUMENT, f"which has {BYTES}", chunks=[[bytes(BYTES + 4)]]),
+        grpc.StatusCode.INVALID_ARGUMENT, "exceeds payload", f"({BYTES} bytes)",
+        chunks=[[bytes(BYTES + 4)]]),
     "chunk within a number": bad_chunks(
-        grpc.StatusCode.INVALID_ARGUMENT, "ends within a number", chunks=[[bytes(7)]]),
+        grpc.StatusCode.INVALID_ARGUMENT, "whole number of elements", chunks=[[bytes(7)]]),
     "upload too short": bad_chunks(
         grpc.StatusCode.INVALID_ARGUMENT, f"ended after 8 of {BYTES} bytes",
         chunks=[[bytes(8)]]),
@@ -362,7 +363,8 @@ DEEDS = {
     "too few numbers within an answer": bad_chunks_within(
         f"ended after 8 of {BYTES} bytes", chunks=[[bytes(8)]]),
     "too many numbers within an answer": bad_chunks_within(
-        f"beyond the {BYTES} bytes", chunks=[[bytes(BYTES)], [bytes(8), BYTES]]),
+        f"beyond the end of the update ({BYTES} bytes)",
+        chunks=[[bytes(BYTES)], [bytes(8), BYTES]]),
     "wrong checksums": wrong_checksums,
     "garbage in an upload": garbage_after_the_header,
     "another one's token": another_ones_token,
@@ -391,10 +393,10 @@ def half_an_upload_then_silence(address, beats):
             while not upload.done():
                 rogue.send(heartbeat=pb.Heartbeat())
                 stop.wait(0.5)
-            code, reason = grpc.StatusCode.DEADLINE_EXCEEDED, "no chunk moved for 12s"
+            code, reason = grpc.StatusCode.DEADLINE_EXCEEDED, "stalled for 12s"
         else:
-            holds(rogue.expect("goodbye").reason, "silent for longer than the lease")
-            code, reason = grpc.StatusCode.ABORTED, "wanted no more"
+            holds(rogue.expect("goodbye").reason, "the lease expired")
+            code, reason = grpc.StatusCode.ABORTED, "the coordinator cancelled the"
         error = upload.exception()
         stop.set()
         assert error.code() == code, error
@@ -406,7 +408,7 @@ def half_an_upload_then_silence(address, beats):
 
 def never_register(address):
     with Rogue(address) as rogue:
-        holds(rogue.expect("goodbye").reason, "no Register came")
+        holds(rogue.expect("goodbye").reason, "waiting for the client to register")
         rogue.expect(None)
 
 

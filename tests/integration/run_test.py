@@ -310,7 +310,7 @@ class RunTest(unittest.TestCase):
         client.chmod(0o700)
         said = parley("run", QUICK, "--dir", "run", "--", client, cwd=self.cwd, code=1)
         self.assertIn("no data here", said)
-        self.assertIn("it waited for client-0002, which exited with code 1 (started 4 times)", said)
+        self.assertIn("waiting for client-0002, which exited with code 1 (started 4 times)", said)
         self.assertEqual(processes_of(self.cwd), [])
 
     def test_it_is_shown_live_while_it_runs(self):

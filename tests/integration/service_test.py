@@ -90,9 +90,9 @@ class ServiceTest(unittest.TestCase):
 
     def test_what_dies_is_started_again_and_what_was_told_to_end_is_not(self) -> None:
         server = self.service("parley-server.service", f"--queue --listen {self.address}")
-        server.hear("STATUS=waits for a run")
+        server.hear("STATUS=waiting for a run")
         client = self.client("one")
-        client.hear("STATUS=the coordinator at .* has no task yet: waits for a run.*")
+        client.hear("STATUS=the coordinator at .* has no task yet: waiting for a run.*")
         for service in (server, client):
             service.process.kill()
             self.assertTrue(service.is_started_again())

@@ -121,7 +121,8 @@ class SiteTest(unittest.TestCase):
             "--server", "localhost:1", "--data-root", "data", "--data", f"csv:{csv},target=y"))
         self.write("kit", "server localhost:1\nnom a\n")
         self.assertIn("kit: line 2: ", self.fails("--kit", "kit"))
-        self.assertIn("leave out --tls-ca", self.fails("--kit", "kit", "--tls-ca", "ca.pem"))
+        self.assertIn("cannot be combined with --tls-ca",
+                      self.fails("--kit", "kit", "--tls-ca", "ca.pem"))
 
 
 if __name__ == "__main__":

@@ -91,7 +91,7 @@ class SlurmTest(unittest.TestCase):
 
     def test_it_runs_the_cells_to_the_same_numbers(self) -> None:
         said = self.study("--slurm", "--sbatch=--comment=ours", "--sbatch=--time=5")
-        self.assertRegex(said, r"of which 0 are finished already; Slurm's job \d+ runs the others")
+        self.assertRegex(said, r"of which 0 are finished already; Slurm job \d+ is running")
         self.assertEqual(said.count(" finished after 12 rounds"), 4, said)
         self.study("--dir", "here")
         self.assertEqual(*((self.folder / f / "study.csv").read_bytes()
@@ -99,7 +99,7 @@ class SlurmTest(unittest.TestCase):
         # What is finished is not run again, and of a longer study what is new.
         self.assertIn("of which 4 are finished already\n", self.study("--slurm"))
         more = self.study("--slurm", text=STUDY.replace("[1, 4]", "[1, 4, 16]"))
-        self.assertRegex(more, r"of which 4 are finished already; Slurm's job \d+ runs the others")
+        self.assertRegex(more, r"of which 4 are finished already; Slurm job \d+ is running")
         self.assertEqual(more.count(" finished after "), 1, more)
 
     def test_an_interrupted_study_goes_on(self) -> None:
@@ -108,12 +108,12 @@ class SlurmTest(unittest.TestCase):
         # Whoever comes after a death waits for the same job, and nobody else begins.
         process.kill()
         process.wait()
-        self.assertIn("Slurm's job 1 runs the cells in", self.study(code=1, text=ENDLESS))
-        self.assertIn("an earlier file", self.study("--slurm", code=1))
+        self.assertIn("Slurm job 1 is still running the study in", self.study(code=1, text=ENDLESS))
+        self.assertIn("an earlier version of the study", self.study("--slurm", code=1))
         process = self.start("--slurm", text=ENDLESS)
         assert process.stdout is not None
         said = process.stdout.readline()
-        self.assertIn("Slurm's job 1 runs the others", said)
+        self.assertIn("Slurm job 1 is running the rest", said)
         process.send_signal(signal.SIGTERM)  # leaves it
         self.assertEqual(process.wait(PATIENCE), 3)
         self.assertEqual(set(self.jobs().split()), {"1"})
@@ -123,7 +123,7 @@ class SlurmTest(unittest.TestCase):
         process.send_signal(signal.SIGINT)  # ends it
         self.assertEqual(process.wait(PATIENCE), 3)
         self.assertEqual(self.jobs(), "")
-        self.assertRegex(self.study("--slurm"), r"Slurm's job (?!1 )\d+ runs the others")
+        self.assertRegex(self.study("--slurm"), r"Slurm job (?!1 )\d+ is running the rest")
         self.assertNotIn("still to be run", json.dumps(self.read()))
 
     def test_a_task_that_dies_is_told_with_its_last_words(self) -> None:
@@ -135,8 +135,8 @@ class SlurmTest(unittest.TestCase):
         said = process.communicate(timeout=PATIENCE)[0]
         self.assertEqual(process.returncode, 1, said)
         self.assertEqual(len(re.findall(
-            r"local_gd.* failed after 0 rounds in 0.0 s: its task ended without a result; "
-            r".*/slurm/\d\.log ends: 1 cell in ", said)), 2, said)
+            r"local_gd.* failed after 0 rounds in 0.0 s: the Slurm task ended without a result; "
+            r".*/slurm/\d\.log ends with: 1 cell in ", said)), 2, said)
         self.assertEqual(said.count(" finished after 12 rounds"), 2, said)
         # The words of that job are not those of the next.
         process = self.start("--slurm", "--sbatch=--begin=now+1hour", text=ENDLESS)
@@ -144,7 +144,7 @@ class SlurmTest(unittest.TestCase):
         process.stdout.readline()
         self.cluster.command("scancel", "--user=root")
         said = process.communicate(timeout=PATIENCE)[0]
-        self.assertEqual(said.count("its task never began"), 2 + 1, said)  # and the verdict
+        self.assertEqual(said.count("task never started"), 2 + 1, said)  # and the verdict
 
     def test_what_sbatch_refuses_is_said(self) -> None:
         self.assertIn("sbatch: error: ", self.study("--slurm", "--sbatch=--partition=none", code=1))

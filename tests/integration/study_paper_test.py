@@ -102,7 +102,7 @@ class StudyPaperTest(unittest.TestCase):
         data.mkdir(parents=True)
         self.assertIn("none of the data sets", self.study("--paper", "--data", "data", code=2))
         self.assertIn("either FILE or --paper", self.study(code=2))
-        self.assertIn("--data goes with --paper", self.study("s", "--data", "data", code=2))
+        self.assertIn("--data requires --paper", self.study("s", "--data", "data", code=2))
         # Small stand-ins, under the names of the real ones.
         for rows in ("train", "t10k"):
             for kind in ("images-idx3", "labels-idx1"):
@@ -110,7 +110,7 @@ class StudyPaperTest(unittest.TestCase):
         (data / "colon.std.svm").write_text("".join(f"{i % 2} {i}:{i}\n" for i in range(1, 25)))
         words = ["--paper", "--data", "data", "--set", "run.stop.rounds=10", "--set",
                  "implicit_bias.repeats=2", "--set", "implicit_bias.local_steps=[2, 4]"]
-        self.assertIn("rcv1 is left out", self.study(*words))
+        self.assertIn("skipping rcv1", self.study(*words))
         found = self.found()
         self.assertEqual(len(found["verdict"]), 5)
         for sentence in found["verdict"]:

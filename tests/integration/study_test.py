@@ -129,7 +129,7 @@ class StudyTest(unittest.TestCase):
         self.assertIn("s.textproto:1: run.stop.rounds is 0", said)
         self.assertIn("s.textproto:3: ImplicitBias.Algorithm has no field localgd; did you mean "
                       "local_gd?", said)
-        self.assertIn("there is no such file", study("no.textproto", cwd=self.cwd, code=2))
+        self.assertIn("no.textproto: no such file", study("no.textproto", cwd=self.cwd, code=2))
         self.write(SMALL.replace("train { separable { rows: 24 features: 6 margin: 0.5 } }",
                                  "train { libsvm { path: 'no.svm' } }"))
         self.assertIn("no.svm", study("s.textproto", cwd=self.cwd, code=1))
@@ -148,9 +148,8 @@ class StudyTest(unittest.TestCase):
         self.assertEqual(sorted(os.listdir(f"{self.cwd}/studies/s")), ["cells"])
         self.assertIn('--cells: the study has no cell "ppm"',
                       study("s.textproto", "--cells", "ppm", cwd=self.cwd, code=2))
-        self.assertIn("there is no program sbatch here: --slurm is for machines that submit to "
-                      "Slurm", study("s.textproto", "--slurm", cwd=self.cwd, code=1,
-                                     env={"PATH": self.cwd}))
+        self.assertIn("cannot find sbatch in PATH",
+                      study("s.textproto", "--slurm", cwd=self.cwd, code=1, env={"PATH": self.cwd}))
         self.assertIn("11 cells in studies/s, of which 2 are finished already",
                       study("s.textproto", cwd=self.cwd))
 

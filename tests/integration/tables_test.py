@@ -129,10 +129,10 @@ class TablesTest(unittest.TestCase):
         table = patients(1, 600)
         marker = table.marker.astype(str)
         self.write("a.csv", table.assign(marker=marker.mask(table.index < 2, "<0.40")))
-        self.assertIn("column marker has 598 numbers and 2 other values",
+        self.assertIn("column marker has 598 numbers and 2 non-numeric values",
                       self.simulate(logistic("a.csv"), code=1))
         self.assertIn("such as <0.40", self.parley("data", "a.csv"))
-        for values, warning in ((["1", "2", "3", "3a"], "450 numbers and 150 other values"),
+        for values, warning in ((["1", "2", "3", "3a"], "450 numbers and 150 non-numeric values"),
                                 ([f"{n} kg" for n in range(6)], "numbers with a unit"),
                                 (["yes", "no", "unknown"], None)):
             self.write("b.csv", table.assign(other=values * (600 // len(values))))
@@ -145,7 +145,7 @@ class TablesTest(unittest.TestCase):
         self.write("units.csv", table.assign(marker=marker + " mg"))
         self.serve(f"model {{ logistic {{}} }} data {{ {AUTO} }} cohort {{ min: 2 }} {TRAIN}",
                    "run", "csv:clean.csv,target=y", "csv:units.csv,target=y")
-        self.await_log("run", "column marker has 200 numbers and 600 other values (at site-1)")
+        self.await_log("run", "marker has 200 numbers and 600 non-numeric values (at site-1)")
         self.assertEqual(rounds_of(self.folder / "run"), [])
 
     def test_start_keeps_preparation_columns_and_classes(self):
@@ -171,7 +171,8 @@ class TablesTest(unittest.TestCase):
                 (logistic("b.csv", AUTO, rest, model='class_names: ["sick", "fine"]'),
                  "has the classes fine, sick"),
                 (logistic("b.csv", 'columns: ["age"]', rest), "has the columns sex, marker, age"),
-                (logistic("b.csv", 'prepare { column { name: "age" } }', rest), "other rules")):
+                (logistic("b.csv", 'prepare { column { name: "age" } }', rest),
+                 "different data.prepare")):
             self.assertIn(why, self.simulate(run, code=1))
 
     def test_start_from_a_model_without_preparation(self):
@@ -234,7 +235,7 @@ class TablesTest(unittest.TestCase):
         # A site that joins after the run has begun.
         server, _ = self.serve(run.replace("rounds: 4", "rounds: 1000000") + " cohort { min: 1 }",
                                "late", "csv:a.csv,target=y")
-        self.await_log("late", "the run begins")
+        self.await_log("late", "starting the run")
         self.client("third", "--server", server.address, "--data", "csv:b.csv,target=y")
         self.await_log("third", "no column age")
 
@@ -248,7 +249,7 @@ class TablesTest(unittest.TestCase):
         for name in "ab":
             self.client(name, "--gossip", "x.textproto", "--peers", "peers", "--dir", name,
                         "--data", f"csv:{name}.csv,target=y")
-        self.await_log("a", "other column names")
+        self.await_log("a", "differ in column names")
 
     def test_libsvm_files_keep_their_own_index_base(self):
         def rows(base, comment=True):

@@ -168,22 +168,22 @@ class UncertaintyTest(unittest.TestCase):
 
         self.make("logistic")
         refused("predict run rows.csv --ensemble start", "must be before_decay or end", 2)
-        refused(f"{EVALUATE} --best", "without --best", 2)
-        refused("evaluate run rows.csv --unfamiliar odd.csv", "needs --ensemble", 2)
+        refused(f"{EVALUATE} --best", "cannot be combined with --best", 2)
+        refused("evaluate run rows.csv --unfamiliar odd.csv", "requires --ensemble", 2)
         refused("predict rows.csv rows.csv --ensemble end", "needs the folder")
         refused("predict run rows.csv --ensemble before_decay", "use --ensemble end")
         (self.folder / "odd.csv").write_text("a,b,c,d\n")
         refused(f"{EVALUATE} --unfamiliar odd.csv", "odd.csv has no rows")
         self.save(1, "linear_regression", self.weights[1])
-        refused(EVALUATE, "not of the same model")
+        refused(EVALUATE, "belong to different models")
         self.save(1, "logistic", np.nan * self.weights[1])
-        refused(EVALUATE, "1.safetensors has numbers that are not finite")
+        refused(EVALUATE, "1.safetensors has parameters that are not finite")
         for peer in range(PEERS):
             self.save(peer, "linear_regression", np.full(FEATURES, 1e38), bits=32)
         refused(EVALUATE, "a prediction is not finite")
         for peer in range(1, PEERS):
             (self.members / f"{peer}.safetensors").unlink()
-        refused(EVALUATE, "copy those of the other peers")
+        refused(EVALUATE, "copy the other peers' models")
         shutil.rmtree(self.members)
         refused(EVALUATE, "keep_ensemble: true")
 

@@ -163,9 +163,9 @@ class PeersTest(unittest.TestCase):
             self.list_peers(listed or count)
             for i in range(count):
                 self.start_listed(i, *flags(i), run=run(i))
-            self.wait_until(lambda: all("listens at" in self.log(i) or self.peers[i].poll()
+            self.wait_until(lambda: all("listening on" in self.log(i) or self.peers[i].poll()
                                         is not None for i in range(count)), "peers that listen")
-            if not any("cannot listen at" in self.log(i) for i in range(count)):
+            if not any("cannot listen on" in self.log(i) for i in range(count)):
                 return
             for i in range(count):
                 self.peers[i].kill()
@@ -243,7 +243,7 @@ class PeersTest(unittest.TestCase):
         """They end by themselves, each with a model of its own, and say so."""
         for i in numbers:
             self.assertEqual(self.ends(i), 1, self.log(i))
-            self.assertRegex(self.log(i), "the exact average (at the end|of all peers) failed")
+            self.assertRegex(self.log(i), "the (final|exact) average of all peers failed")
 
     def kill(self, i):
         self.peers[i].kill()
