@@ -54,21 +54,20 @@ template <typename T>
 absl::StatusOr<std::unique_ptr<Trainer>> Make(const v1::RunConfig& config,
                                               std::optional<int32_t> part,
                                               const std::string& own_data) {
-  absl::StatusOr<PartData<T>> data = own_data.empty()
-                                         ? LoadPart<T>(config, *part)
-                                         : LoadOwn<T>(own_data, config);
-  if (data.ok() && !own_data.empty()) {
-    const absl::Status order = CheckOwnColumnOrder(config, own_data);
-    // Only a warning: a run that Parley 0.2 began must continue in this order.
-    if (!order.ok()) LogWarning("--data ", own_data, ": ", order.message());
+  if (own_data.empty()) {
+    PARLEY_ASSIGN_OR_RETURN(PartData<T> data, LoadPart<T>(config, *part));
+    return MakeFor<T>(config, std::move(data), /*own=*/false);
   }
-  if (!data.ok() && !own_data.empty()) {
+  absl::StatusOr<PartData<T>> data = LoadOwn<T>(own_data, config);
+  if (!data.ok()) {
     return absl::Status(
         data.status().code(),
         absl::StrCat("--data ", own_data, ": ", data.status().message()));
   }
-  if (!data.ok()) return data.status();
-  return MakeFor<T>(config, *std::move(data), !own_data.empty());
+  const absl::Status order = CheckOwnColumnOrder(config, own_data);
+  // Only a warning: a run that Parley 0.2 began must continue in this order.
+  if (!order.ok()) LogWarning("--data ", own_data, ": ", order.message());
+  return MakeFor<T>(config, *std::move(data), /*own=*/true);
 }
 
 void EvaluateOnAllRows(v1::RunConfig* config) {

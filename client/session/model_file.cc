@@ -155,7 +155,7 @@ absl::StatusOr<std::shared_ptr<const ModelFile>> FetchModelFile(
   PARLEY_RETURN_IF_ERROR(MakeRoom(folder, static_cast<double>(model.bytes()),
                                   static_cast<double>(options.max_bytes)));
   const std::string part = path + ".part";
-  for (const bool again : {true, false}) {
+  for (int attempt = 0; attempt < 2; ++attempt) {
     PARLEY_RETURN_IF_ERROR(
         Fetch(transport, config.name(), model, part, options.goes_on));
     std::error_code error;
@@ -167,7 +167,6 @@ absl::StatusOr<std::shared_ptr<const ModelFile>> FetchModelFile(
     }
     // What an earlier process had begun may be damaged.
     std::filesystem::remove(part, error);
-    if (!again) break;
   }
   return absl::DataLossError(
       "the downloaded model file does not match the hash in the run's "

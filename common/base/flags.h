@@ -68,7 +68,6 @@ class Flags {
 
   const std::vector<std::string>& arguments() const { return arguments_; }
   bool help_asked() const { return help_; }
-  bool version_asked() const { return version_; }
   std::string Help() const;
 
  private:

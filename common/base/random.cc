@@ -11,8 +11,6 @@
 namespace parley {
 namespace {
 
-uint64_t Rotl(uint64_t x, int k) { return (x << k) | (x >> (64 - k)); }
-
 uint64_t Hash(absl::string_view text, uint64_t seed) {
   return XXH3_64bits_withSeed(text.data(), text.size(), seed);
 }
@@ -33,14 +31,14 @@ Rng::Rng(uint64_t seed, absl::string_view who, int64_t round,
 }
 
 uint64_t Rng::Next() {
-  const uint64_t result = Rotl(state_[0] + state_[3], 23) + state_[0];
+  const uint64_t result = std::rotl(state_[0] + state_[3], 23) + state_[0];
   const uint64_t t = state_[1] << 17;
   state_[2] ^= state_[0];
   state_[3] ^= state_[1];
   state_[1] ^= state_[2];
   state_[0] ^= state_[3];
   state_[2] ^= t;
-  state_[3] = Rotl(state_[3], 45);
+  state_[3] = std::rotl(state_[3], 45);
   return result;
 }
 

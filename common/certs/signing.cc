@@ -105,11 +105,6 @@ absl::StatusOr<CertificatePtr> SignAuthority(X509* by, EVP_PKEY* signing,
                {NID_authority_key_identifier, "keyid:always"}});
 }
 
-std::string TextOf(const ASN1_STRING* text) {
-  return std::string(reinterpret_cast<const char*>(ASN1_STRING_get0_data(text)),
-                     ASN1_STRING_length(text));
-}
-
 // The first value of the field; empty: there is none.
 std::string FieldOf(const X509_NAME* name, int nid) {
   const int at = X509_NAME_get_index_by_NID(name, nid, -1);
@@ -118,13 +113,11 @@ std::string FieldOf(const X509_NAME* name, int nid) {
              : TextOf(X509_NAME_ENTRY_get_data(X509_NAME_get_entry(name, at)));
 }
 
-template <typename T>
-std::string WritePem(int (*write)(BIO*, T*), T* what) {
+template <typename Write, typename... Args>
+std::string WritePem(Write write, Args... args) {
   const BioPtr bio(BIO_new(BIO_s_mem()));
-  write(bio.get(), what);
-  char* text = nullptr;
-  const auto size = BIO_get_mem_data(bio.get(), &text);
-  return std::string(text, size);
+  write(bio.get(), args...);
+  return ContentsOf(bio);
 }
 
 }  // namespace
@@ -271,26 +264,16 @@ std::string SerialOf(const ASN1_INTEGER* serial) {
 }
 
 std::string ToPem(X509* certificate) {
-  return WritePem(
-      +[](BIO* bio, X509* what) { return PEM_write_bio_X509(bio, what); },
-      certificate);
+  return WritePem(PEM_write_bio_X509, certificate);
 }
 
 std::string ToPem(X509_CRL* list) {
-  return WritePem(
-      +[](BIO* bio, X509_CRL* what) {
-        return PEM_write_bio_X509_CRL(bio, what);
-      },
-      list);
+  return WritePem(PEM_write_bio_X509_CRL, list);
 }
 
 std::string ToPem(EVP_PKEY* private_key) {
-  return WritePem(
-      +[](BIO* bio, EVP_PKEY* what) {
-        return PEM_write_bio_PKCS8PrivateKey(bio, what, nullptr, nullptr, 0,
-                                             nullptr, nullptr);
-      },
-      private_key);
+  return WritePem(PEM_write_bio_PKCS8PrivateKey, private_key, nullptr, nullptr,
+                  0, nullptr, nullptr);
 }
 
 }  // namespace parley

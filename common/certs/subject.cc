@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
+#include "common/base/status_macros.h"
 
 namespace parley {
 namespace {
@@ -75,12 +76,10 @@ absl::Status CheckSubject(const Subject& subject) {
         absl::StrCat("unknown role \"", subject.role, "\": expected ", kRoles));
   }
   if (subject.role == "coordinator") {
-    if (absl::Status status = CheckHost(subject.name); !status.ok()) {
-      return status;
-    }
+    PARLEY_RETURN_IF_ERROR(CheckHost(subject.name));
   }
   for (const std::string& host : subject.hosts) {
-    if (absl::Status status = CheckHost(host); !status.ok()) return status;
+    PARLEY_RETURN_IF_ERROR(CheckHost(host));
   }
   return absl::OkStatus();
 }

@@ -14,11 +14,6 @@ using AlternativeNames = OpensslPtr<GENERAL_NAMES, GENERAL_NAMES_free>;
 
 constexpr char kNameless[] = "(a certificate without a name)";
 
-std::string TextOf(const ASN1_STRING* text) {
-  return std::string(reinterpret_cast<const char*>(ASN1_STRING_get0_data(text)),
-                     ASN1_STRING_length(text));
-}
-
 }  // namespace
 
 std::vector<std::string> AlternativeNamesIn(const X509* certificate) {

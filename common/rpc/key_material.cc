@@ -104,12 +104,7 @@ absl::StatusOr<std::vector<CertificatePtr>> NeedCertificates(
 // InvalidArgument unless the key is that of the certificate.
 absl::Status CheckPair(const X509* certificate, const Source& cert,
                        const Source& key) {
-  // A passphrase is never asked for.
-  pem_password_cb* const no_passphrase = [](char*, int, int, void*) {
-    return -1;
-  };
-  const KeyPtr parsed(PEM_read_bio_PrivateKey(ReadingBio(key.text).get(),
-                                              nullptr, no_passphrase, nullptr));
+  const KeyPtr parsed = ParsePrivateKey(key.text);
   ERR_clear_error();
   if (parsed == nullptr) {
     return absl::InvalidArgumentError(

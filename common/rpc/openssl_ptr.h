@@ -36,6 +36,18 @@ inline BioPtr ReadingBio(absl::string_view text) {
   return BioPtr(BIO_new_mem_buf(text.data(), static_cast<int>(text.size())));
 }
 
+// Returns what was written to a memory BIO.
+inline std::string ContentsOf(const BioPtr& bio) {
+  char* text = nullptr;
+  const auto size = BIO_get_mem_data(bio.get(), &text);
+  return std::string(text, size);
+}
+
+inline std::string TextOf(const ASN1_STRING* text) {
+  return std::string(reinterpret_cast<const char*>(ASN1_STRING_get0_data(text)),
+                     ASN1_STRING_length(text));
+}
+
 // Returns true if PEM parsing stopped at the end of the input rather than at
 // damaged data. Clears OpenSSL's error queue.
 inline bool IsEndOfPem() {
@@ -55,6 +67,15 @@ inline std::vector<CertificatePtr> ParseCertificates(absl::string_view pem) {
   }
   if (!IsEndOfPem()) certificates.clear();
   return certificates;
+}
+
+// Returns null if `pem` has no private key. Never asks for a passphrase.
+inline KeyPtr ParsePrivateKey(absl::string_view pem) {
+  pem_password_cb* const no_passphrase = [](char*, int, int, void*) {
+    return -1;
+  };
+  return KeyPtr(PEM_read_bio_PrivateKey(ReadingBio(pem).get(), nullptr,
+                                        no_passphrase, nullptr));
 }
 
 // Returns InfinitePast if `time` is null or invalid.

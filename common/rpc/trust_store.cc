@@ -43,9 +43,7 @@ std::string HostsOf(const X509* certificate) {
 std::string NameOf(const X509_NAME* name) {
   const BioPtr bio(BIO_new(BIO_s_mem()));
   X509_NAME_print_ex(bio.get(), name, 0, XN_FLAG_RFC2253);
-  char* text;
-  const auto size = BIO_get_mem_data(bio.get(), &text);
-  return std::string(text, size);
+  return ContentsOf(bio);
 }
 
 bool IsListError(int error) {

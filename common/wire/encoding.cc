@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <bit>
 #include <cstring>
+#include <type_traits>
 
 #include "absl/strings/str_cat.h"
 #include "common/base/log.h"
@@ -51,81 +52,58 @@ void Convert(const From* x, int64_t n, To* out) {
   for (int64_t i = 0; i < n; ++i) out[i] = static_cast<To>(x[i]);
 }
 
-void ToBfloat16(const float* x, int64_t n, uint16_t* out) {
+// A uint16_t holds a bfloat16.
+void Convert(const float* x, int64_t n, uint16_t* out) {
   Bfloat16KernelsForCpu().from_float(n, x, out);
 }
-void ToBfloat16(const double* x, int64_t n, uint16_t* out) {
+void Convert(const double* x, int64_t n, uint16_t* out) {
   Bfloat16KernelsForCpu().from_double(n, x, out);
 }
-void FromBfloat16(const uint16_t* x, int64_t n, float* out) {
+void Convert(const uint16_t* x, int64_t n, float* out) {
   Bfloat16KernelsForCpu().to_float(n, x, out);
 }
-void FromBfloat16(const uint16_t* x, int64_t n, double* out) {
+void Convert(const uint16_t* x, int64_t n, double* out) {
   Bfloat16KernelsForCpu().to_double(n, x, out);
 }
 
 template <typename T>
-void EncodeFrom(const T* x, int64_t n, v1::Encoding to, char* out) {
-  switch (to) {
+const auto& KernelsOf() {
+  if constexpr (std::is_same_v<T, uint16_t>) {
+    return Bfloat16KernelsForCpu();
+  } else {
+    return KernelsFor<T>();
+  }
+}
+
+// Calls f with a zero of the type that holds one number of the encoding.
+template <typename F>
+void WithNumberType(v1::Encoding encoding, F f) {
+  switch (encoding) {
     case v1::ENCODING_FLOAT32:
-      IntoUnaligned<float>(out, n, [&](float* y, int64_t m, int64_t at) {
-        Convert(x + at, m, y);
-      });
-      return;
+      return f(float{});
     case v1::ENCODING_FLOAT64:
-      IntoUnaligned<double>(out, n, [&](double* y, int64_t m, int64_t at) {
-        Convert(x + at, m, y);
-      });
-      return;
+      return f(double{});
     case v1::ENCODING_BFLOAT16:
-      IntoUnaligned<uint16_t>(out, n, [&](uint16_t* y, int64_t m, int64_t at) {
-        ToBfloat16(x + at, m, y);
-      });
-      return;
+      return f(uint16_t{});
     default:
       PARLEY_CHECK(false);
   }
 }
 
 template <typename T>
-void DecodeTo(v1::Encoding from, const char* encoded, int64_t n, T* out) {
-  switch (from) {
-    case v1::ENCODING_FLOAT32:
-      ForAligned<float>(encoded, n, [&](const float* x, int64_t m, int64_t at) {
-        Convert(x, m, out + at);
-      });
-      return;
-    case v1::ENCODING_FLOAT64:
-      ForAligned<double>(encoded, n,
-                         [&](const double* x, int64_t m, int64_t at) {
-                           Convert(x, m, out + at);
-                         });
-      return;
-    case v1::ENCODING_BFLOAT16:
-      ForAligned<uint16_t>(encoded, n,
-                           [&](const uint16_t* x, int64_t m, int64_t at) {
-                             FromBfloat16(x, m, out + at);
-                           });
-      return;
-    default:
-      PARLEY_CHECK(false);
-  }
-}
-
-template <typename T, typename K>
-bool AllFiniteAs(const K& kernels, const char* encoded, int64_t n) {
-  bool finite = true;
-  ForAligned<T>(encoded, n, [&](const T* x, int64_t m, int64_t) {
-    finite = finite && kernels.all_finite(m, x);
+void EncodeFrom(const T* x, int64_t n, v1::Encoding to, char* out) {
+  WithNumberType(to, [&]<typename E>(E) {
+    IntoUnaligned<E>(
+        out, n, [&](E* y, int64_t m, int64_t at) { Convert(x + at, m, y); });
   });
-  return finite;
 }
 
-template <typename T, typename K>
-void FoldAs(const K& kernels, double weight, const char* encoded, int64_t n,
-            double* sum) {
-  ForAligned<T>(encoded, n, [&](const T* x, int64_t m, int64_t at) {
-    kernels.fold(m, weight, x, sum + at);
+template <typename T>
+void DecodeTo(v1::Encoding from, const char* encoded, int64_t n, T* out) {
+  WithNumberType(from, [&]<typename E>(E) {
+    ForAligned<E>(encoded, n, [&](const E* x, int64_t m, int64_t at) {
+      Convert(x, m, out + at);
+    });
   });
 }
 
@@ -185,16 +163,14 @@ void Decode(v1::Encoding from, const char* encoded, int64_t n, DType to,
 }
 
 bool AllFinite(v1::Encoding encoding, const char* encoded, int64_t n) {
-  switch (encoding) {
-    case v1::ENCODING_FLOAT32:
-      return AllFiniteAs<float>(KernelsFor<float>(), encoded, n);
-    case v1::ENCODING_FLOAT64:
-      return AllFiniteAs<double>(KernelsFor<double>(), encoded, n);
-    case v1::ENCODING_BFLOAT16:
-      return AllFiniteAs<uint16_t>(Bfloat16KernelsForCpu(), encoded, n);
-    default:
-      PARLEY_CHECK(false);
-  }
+  bool finite = true;
+  WithNumberType(encoding, [&]<typename E>(E) {
+    const auto& kernels = KernelsOf<E>();
+    ForAligned<E>(encoded, n, [&](const E* x, int64_t m, int64_t) {
+      finite = finite && kernels.all_finite(m, x);
+    });
+  });
+  return finite;
 }
 
 void FiniteCheck::Add(absl::string_view piece) {
@@ -215,16 +191,12 @@ void FiniteCheck::Add(absl::string_view piece) {
 
 void FoldEncoded(v1::Encoding encoding, double weight, const char* encoded,
                  int64_t n, double* sum) {
-  switch (encoding) {
-    case v1::ENCODING_FLOAT32:
-      return FoldAs<float>(KernelsFor<float>(), weight, encoded, n, sum);
-    case v1::ENCODING_FLOAT64:
-      return FoldAs<double>(KernelsFor<double>(), weight, encoded, n, sum);
-    case v1::ENCODING_BFLOAT16:
-      return FoldAs<uint16_t>(Bfloat16KernelsForCpu(), weight, encoded, n, sum);
-    default:
-      PARLEY_CHECK(false);
-  }
+  WithNumberType(encoding, [&]<typename E>(E) {
+    const auto& kernels = KernelsOf<E>();
+    ForAligned<E>(encoded, n, [&](const E* x, int64_t m, int64_t at) {
+      kernels.fold(m, weight, x, sum + at);
+    });
+  });
 }
 
 }  // namespace parley

@@ -87,9 +87,7 @@ void Access::Follow(const std::shared_ptr<OpenCall>& call) {
   {
     MutexLock lock(mu_);
     if (open_.size() >= tidy_at_) {
-      open_.erase(std::remove_if(open_.begin(), open_.end(),
-                                 [](const auto& o) { return o.expired(); }),
-                  open_.end());
+      std::erase_if(open_, [](const auto& o) { return o.expired(); });
       tidy_at_ = 2 * open_.size() + 16;
     }
     open_.push_back(call);

@@ -43,6 +43,11 @@ std::optional<double> If(bool has, double value) {
   return has ? std::optional(value) : std::nullopt;
 }
 
+template <auto field>
+std::optional<double> Always(const v1::RunStatus& status) {
+  return (status.*field)();
+}
+
 constexpr Number kNumbers[] = {
     {"parley_rounds_total", "Number of completed rounds.", MetricType::Counter,
      [](const v1::RunStatus& s) -> std::optional<double> {
@@ -51,25 +56,15 @@ constexpr Number kNumbers[] = {
      }},
     {"parley_uploaded_bytes_total",
      "Payload bytes that clients have sent to the coordinator.",
-     MetricType::Counter,
-     [](const v1::RunStatus& s) -> std::optional<double> {
-       return s.bytes_up();
-     }},
+     MetricType::Counter, Always<&v1::RunStatus::bytes_up>},
     {"parley_downloaded_bytes_total",
      "Payload bytes that the coordinator has sent to clients.",
-     MetricType::Counter,
-     [](const v1::RunStatus& s) -> std::optional<double> {
-       return s.bytes_down();
-     }},
+     MetricType::Counter, Always<&v1::RunStatus::bytes_down>},
     {"parley_round", "Number of the current round, or of the last one.",
-     MetricType::Gauge,
-     [](const v1::RunStatus& s) -> std::optional<double> { return s.round(); }},
+     MetricType::Gauge, Always<&v1::RunStatus::round>},
     {"parley_planned_rounds",
      "Number of planned rounds (stop.rounds in the run file).",
-     MetricType::Gauge,
-     [](const v1::RunStatus& s) -> std::optional<double> {
-       return s.rounds();
-     }},
+     MetricType::Gauge, Always<&v1::RunStatus::rounds>},
     {"parley_loss",
      "Latest loss on the test set or, without one, on the clients' held-out "
      "rows.",
@@ -120,29 +115,18 @@ constexpr Number kNumbers[] = {
     {"parley_awaited",
      "Number of clients that must connect or reconnect before the run "
      "continues.",
-     MetricType::Gauge,
-     [](const v1::RunStatus& s) -> std::optional<double> {
-       return s.awaited();
-     }},
+     MetricType::Gauge, Always<&v1::RunStatus::awaited>},
     {"parley_clients",
      "Number of registered clients whose lease has not expired.",
-     MetricType::Gauge,
-     [](const v1::RunStatus& s) -> std::optional<double> {
-       return s.clients();
-     }},
+     MetricType::Gauge, Always<&v1::RunStatus::clients>},
     {"parley_asked",
      "Number of clients given a task in the current phase of the round.",
-     MetricType::Gauge,
-     [](const v1::RunStatus& s) -> std::optional<double> { return s.asked(); }},
+     MetricType::Gauge, Always<&v1::RunStatus::asked>},
     {"parley_done",
      "Number of clients that have responded in the current phase of the round.",
-     MetricType::Gauge,
-     [](const v1::RunStatus& s) -> std::optional<double> { return s.done(); }},
+     MetricType::Gauge, Always<&v1::RunStatus::done>},
     {"parley_run_seconds", "Elapsed time of the run, in seconds.",
-     MetricType::Gauge,
-     [](const v1::RunStatus& s) -> std::optional<double> {
-       return s.seconds();
-     }},
+     MetricType::Gauge, Always<&v1::RunStatus::seconds>},
     {"parley_eta_seconds", "Estimated remaining time of the run, in seconds.",
      MetricType::Gauge,
      [](const v1::RunStatus& s) {

@@ -38,12 +38,7 @@ absl::StatusOr<std::shared_ptr<SSL_CTX>> MakeContext(const KeyMaterial& keys) {
   SSL_CTX_clear_mode(tls, SSL_MODE_AUTO_RETRY);
 
   const std::vector<CertificatePtr> chain = ParseCertificates(keys.cert);
-  // A passphrase is never asked for.
-  pem_password_cb* const no_passphrase = [](char*, int, int, void*) {
-    return -1;
-  };
-  const KeyPtr key(PEM_read_bio_PrivateKey(ReadingBio(keys.key).get(), nullptr,
-                                           no_passphrase, nullptr));
+  const KeyPtr key = ParsePrivateKey(keys.key);
   bool good = !chain.empty() && key != nullptr &&
               SSL_CTX_use_certificate(tls, chain[0].get()) == 1 &&
               SSL_CTX_use_PrivateKey(tls, key.get()) == 1;
@@ -111,10 +106,8 @@ PeerCertificate CertificateOf(const SSL* tls) {
   for (int i = 0; i < sk_X509_num(chain); ++i) {
     PEM_write_bio_X509(bio.get(), sk_X509_value(chain, i));
   }
-  char* text;
-  const long size = BIO_get_mem_data(bio.get(), &text);
   return {.name = NameInCertificate(shown.get()),
-          .pem = std::string(text, size),
+          .pem = ContentsOf(bio),
           .end = TimeOf(X509_get0_notAfter(shown.get()))};
 }
 

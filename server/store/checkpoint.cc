@@ -1,7 +1,5 @@
 #include "server/store/checkpoint.h"
 
-#include <xxhash.h>
-
 #include <algorithm>
 #include <cstring>
 #include <filesystem>
@@ -136,18 +134,14 @@ absl::Status CheckpointReader::Verify(const v1::Checkpoint::Section& section,
                                       uint64_t begin) const {
   constexpr uint64_t kBlock = 1 << 20;
   std::string block(kBlock, '\0');
-  const std::unique_ptr<XXH3_state_t, decltype(&XXH3_freeState)> state(
-      XXH3_createState(), XXH3_freeState);
-  XXH3_64bits_reset(state.get());
+  ChecksumStream checksum;
   for (uint64_t at = begin, end = begin + section.bytes(); at < end;) {
     const uint64_t n = std::min(kBlock, end - at);
     PARLEY_RETURN_IF_ERROR(file_->Read(at, block.data(), n));
-    XXH3_64bits_update(state.get(), block.data(), n);
+    checksum.Add(absl::string_view(block.data(), n));
     at += n;
   }
-  if (XXH3_64bits_digest(state.get()) == section.checksum()) {
-    return absl::OkStatus();
-  }
+  if (checksum.Value() == section.checksum()) return absl::OkStatus();
   return Damaged(*file_, absl::StrCat("section \"", section.name(), "\""));
 }
 
