@@ -304,8 +304,7 @@ absl::StatusOr<GossipPart> ReadGossipPart(const GossipFlags& flags,
     }
   }
   GossipPart part;
-  PARLEY_ASSIGN_OR_RETURN(const auto file, FileReader::Open(flags.peers_file));
-  PARLEY_ASSIGN_OR_RETURN(const std::string text, file->Read(0, file->size()));
+  PARLEY_ASSIGN_OR_RETURN(const std::string text, ReadWhole(flags.peers_file));
   PARLEY_ASSIGN_OR_RETURN(part.membership,
                           MembershipFromText(text, flags.peers_file));
   PARLEY_RETURN_IF_ERROR(CheckPeers(part.membership, flags.peers_file));

@@ -3,6 +3,7 @@
 #define PARLEY_COMMON_BASE_UTF8_H_
 
 #include <cstddef>
+#include <cstdint>
 #include <string>
 
 #include "absl/strings/string_view.h"
@@ -19,6 +20,9 @@ bool IsUtf8(absl::string_view text);
 
 // Returns `text` with each invalid byte replaced by U+FFFD.
 std::string ToUtf8(absl::string_view text);
+
+// Appends the encoding of a code point, which must not exceed U+10FFFF.
+void AppendUtf8(uint32_t character, std::string* text);
 
 }  // namespace parley
 

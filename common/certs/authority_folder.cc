@@ -28,11 +28,6 @@ constexpr char kAuthorityKeys[] = "ca.key";
 constexpr char kRevocationsFile[] = "crl.pem";
 constexpr char kIssuedFolder[] = "issued";
 
-absl::StatusOr<std::string> ReadWhole(const std::string& path) {
-  PARLEY_ASSIGN_OR_RETURN(const auto file, FileReader::Open(path));
-  return file->Read(0, file->size());
-}
-
 // Whatever PEM objects of one kind a text has, by PEM_read_bio_X509 and such.
 template <typename Ptr, typename Read>
 std::vector<Ptr> ReadAll(const std::string& pem, Read read,

@@ -16,27 +16,6 @@ constexpr uint16_t kWindows[32] = {
     0,      0x2018, 0x2019, 0x201C, 0x201D, 0x2022, 0x2013, 0x2014,
     0x02DC, 0x2122, 0x0161, 0x203A, 0x0153, 0,      0x017E, 0x0178};
 
-void Append(uint32_t character, std::string* text) {
-  const auto tail = [&](int shift) {
-    text->push_back(static_cast<char>(0x80 | ((character >> shift) & 0x3F)));
-  };
-  if (character < 0x80) {
-    text->push_back(static_cast<char>(character));
-  } else if (character < 0x800) {
-    text->push_back(static_cast<char>(0xC0 | character >> 6));
-    tail(0);
-  } else if (character < 0x10000) {
-    text->push_back(static_cast<char>(0xE0 | character >> 12));
-    tail(6);
-    tail(0);
-  } else {
-    text->push_back(static_cast<char>(0xF0 | character >> 18));
-    tail(12);
-    tail(6);
-    tail(0);
-  }
-}
-
 void Utf32ToUtf8(absl::string_view bytes, bool big_endian, std::string* text) {
   for (; bytes.size() >= 4; bytes.remove_prefix(4)) {
     uint32_t character = 0;
@@ -47,7 +26,7 @@ void Utf32ToUtf8(absl::string_view bytes, bool big_endian, std::string* text) {
     if (character > 0x10FFFF || (character >= 0xD800 && character <= 0xDFFF)) {
       *text += kReplacementCharacter;
     } else {
-      Append(character, text);
+      AppendUtf8(character, text);
     }
   }
   if (!bytes.empty()) *text += kReplacementCharacter;
@@ -66,7 +45,7 @@ size_t Utf16ToUtf8(absl::string_view bytes, bool big_endian, bool whole,
   while (at + 2 <= bytes.size()) {
     const uint32_t first = unit(at);
     if (first < 0xD800 || first > 0xDFFF) {
-      Append(first, text);
+      AppendUtf8(first, text);
       at += 2;
       continue;
     }
@@ -74,7 +53,7 @@ size_t Utf16ToUtf8(absl::string_view bytes, bool big_endian, bool whole,
     if (high && at + 4 > bytes.size() && !whole) return at;
     const uint32_t second = high && at + 4 <= bytes.size() ? unit(at + 2) : 0;
     if (second >= 0xDC00 && second <= 0xDFFF) {
-      Append(0x10000 + ((first - 0xD800) << 10) + (second - 0xDC00), text);
+      AppendUtf8(0x10000 + ((first - 0xD800) << 10) + (second - 0xDC00), text);
       at += 4;
     } else {
       *text += kReplacementCharacter;
@@ -120,7 +99,7 @@ std::string AsUtf8(absl::string_view text) {
     if (windows && character == 0) {
       utf8 += kReplacementCharacter;
     } else {
-      Append(character, &utf8);
+      AppendUtf8(character, &utf8);
     }
   }
   return utf8;

@@ -60,7 +60,7 @@ std::string Decoded(const std::string& path, std::string bytes) {
   return bytes;
 }
 
-absl::StatusOr<std::string> ReadWhole(const std::string& path) {
+absl::StatusOr<std::string> ReadAllText(const std::string& path) {
   PARLEY_ASSIGN_OR_RETURN(const auto file, InputFile::Open(path));
   std::string text;
   while (true) {
@@ -89,7 +89,7 @@ absl::Status CheckOptions(const TextOptions& options) {
 
 absl::StatusOr<Characters> Read(const TextOptions& options) {
   PARLEY_RETURN_IF_ERROR(CheckOptions(options));
-  PARLEY_ASSIGN_OR_RETURN(const std::string text, ReadWhole(options.path));
+  PARLEY_ASSIGN_OR_RETURN(const std::string text, ReadAllText(options.path));
   const auto length = static_cast<int64_t>(text.size());
   if (length <= options.context) {
     return absl::InvalidArgumentError(

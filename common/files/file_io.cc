@@ -340,6 +340,11 @@ absl::Status FileAppender::Sync() {
                                   : FileError("write", path_);
 }
 
+absl::StatusOr<std::string> ReadWhole(const std::string& path) {
+  PARLEY_ASSIGN_OR_RETURN(const auto file, FileReader::Open(path));
+  return file->Read(0, file->size());
+}
+
 absl::Status ReplaceFile(const std::string& path, absl::string_view text) {
   PARLEY_ASSIGN_OR_RETURN(const auto file, FileReplacer::Create(path));
   PARLEY_RETURN_IF_ERROR(file->Write(text));

@@ -175,6 +175,9 @@ class FileAppender {
 // Writes `text` to the file, whole or not at all.
 absl::Status ReplaceFile(const std::string& path, absl::string_view text);
 
+// Returns the file's contents, or the errors of FileReader.
+absl::StatusOr<std::string> ReadWhole(const std::string& path);
+
 }  // namespace parley
 
 #endif  // PARLEY_COMMON_FILES_FILE_IO_H_

@@ -63,8 +63,7 @@ absl::StatusOr<std::unique_ptr<AccessFiles>> AccessFiles::Open(
 }
 
 absl::Status AccessFiles::TakePolicy() {
-  PARLEY_ASSIGN_OR_RETURN(const auto file, FileReader::Open(policy_.path()));
-  PARLEY_ASSIGN_OR_RETURN(const std::string text, file->Read(0, file->size()));
+  PARLEY_ASSIGN_OR_RETURN(const std::string text, ReadWhole(policy_.path()));
   PARLEY_ASSIGN_OR_RETURN(Policy policy, Policy::Parse(text, policy_.path()));
   access_->SetPolicy(std::move(policy));
   return absl::OkStatus();

@@ -38,12 +38,7 @@ bool SaysOver(const std::string& folder) {
 
 // Empty where there is no such file, as of a run that 0.1 has queued.
 std::string ReadSubmitter(const std::string& folder) {
-  const auto read = [&folder]() -> absl::StatusOr<std::string> {
-    PARLEY_ASSIGN_OR_RETURN(const auto file, FileReader::Open(absl::StrCat(
-                                                 folder, "/", kSubmitterFile)));
-    return file->Read(0, file->size());
-  };
-  const absl::StatusOr<std::string> text = read();
+  const auto text = ReadWhole(absl::StrCat(folder, "/", kSubmitterFile));
   if (text.ok()) return std::string(absl::StripSuffix(*text, "\n"));
   if (!absl::IsNotFound(text.status())) {
     LogWarning("cannot read who submitted a run: ", text.status().message());

@@ -20,10 +20,7 @@ namespace {
 // How the run in the folder ended, where no peer of it will come again.
 std::optional<v1::RunStatus> EndedBefore(const BasicDriverOptions& options) {
   if (!options.resume) return std::nullopt;
-  const auto file =
-      FileReader::Open(absl::StrCat(options.folder, "/", kStatusFile));
-  if (!file.ok()) return std::nullopt;
-  const auto text = (*file)->Read(0, (*file)->size());
+  const auto text = ReadWhole(absl::StrCat(options.folder, "/", kStatusFile));
   if (!text.ok()) return std::nullopt;
   absl::StatusOr<v1::RunStatus> status = ReadStatusJson(*text);
   if (!status.ok() || status->rounds() != options.config.stop().rounds()) {

@@ -21,14 +21,9 @@
 namespace parley {
 namespace {
 
-absl::StatusOr<std::string> ReadText(const std::string& path) {
-  PARLEY_ASSIGN_OR_RETURN(const auto file, FileReader::Open(path));
-  return file->Read(0, file->size());
-}
-
 // Nothing where there is no file. InvalidArgument: it is another one.
 absl::StatusOr<std::optional<Kit>> KitAt(const std::string& path) {
-  const auto text = ReadText(path);
+  const auto text = ReadWhole(path);
   if (absl::IsNotFound(text.status())) return std::nullopt;
   PARLEY_RETURN_IF_ERROR(text.status());
   absl::StatusOr<Kit> kit = ParseKit(*text);
@@ -58,9 +53,9 @@ absl::StatusOr<Kit> MakeKit(const AuthorityFolder& folder,
   }
   Kit kit;
   kit.name = name;
-  PARLEY_ASSIGN_OR_RETURN(kit.ca, ReadText(folder.Path("ca.pem")));
-  PARLEY_ASSIGN_OR_RETURN(kit.cert, ReadText(folder.Path(name + ".pem")));
-  auto key = ReadText(folder.Path(name + ".key"));
+  PARLEY_ASSIGN_OR_RETURN(kit.ca, ReadWhole(folder.Path("ca.pem")));
+  PARLEY_ASSIGN_OR_RETURN(kit.cert, ReadWhole(folder.Path(name + ".pem")));
+  auto key = ReadWhole(folder.Path(name + ".key"));
   if (absl::IsNotFound(key.status())) {
     return absl::NotFoundError(
         absl::StrCat(key.status().message(), "; run `parley certs renew ", name,

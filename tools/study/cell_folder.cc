@@ -45,11 +45,6 @@ bool CanGoOn(const std::string& folder, const Cell& cell) {
 
 }  // namespace
 
-absl::StatusOr<std::string> ReadWhole(const std::string& path) {
-  PARLEY_ASSIGN_OR_RETURN(const auto file, FileReader::Open(path));
-  return file->Read(0, file->size());
-}
-
 std::string CellFolder(const std::string& study_folder, const Cell& cell) {
   return absl::StrCat(study_folder, "/cells/", cell.name);
 }

@@ -12,9 +12,6 @@
 
 namespace parley {
 
-// All bytes of a file. Errors as FileReader::Open.
-absl::StatusOr<std::string> ReadWhole(const std::string& path);
-
 // Where the cell's run is, below the study's folder.
 std::string CellFolder(const std::string& study_folder, const Cell& cell);
 
