@@ -75,7 +75,7 @@ def compare(setup: Setup, name: str, run: str) -> None:
 def table(setup: Setup) -> None:
     head("The simulator: the whole command, and how many times as fast it trains as pfl"
          + ("" if setup.pfl else " (not measured without --pfl)"),
-         "run", *setup.builds, *(f"against pfl, {build}" for build in setup.builds))
+         "run", *setup.builds, *(f"{build} against pfl" for build in setup.builds))
     compare(setup, "thousand_clients", str(ROOT / "examples/thousand_clients.textproto"))
     for name, (model, clients, batch, rounds) in WORK.items():
         with tempfile.NamedTemporaryFile("w", suffix=".textproto") as run:

@@ -14,14 +14,14 @@ sys.path.insert(0, str(ROOT / "tests" / "support"))
 
 @dataclasses.dataclass
 class Setup:
-    builds: dict[str, str]  # folders of programs: "after", and perhaps "before"
+    builds: dict[str, str]  # Folders of programs: "Parley", and perhaps "before".
     turns: int
     pfl: str | None  # a Python that has it
     flower: str | None  # likewise
 
     @property
     def bin(self) -> str:
-        return self.builds["after"]
+        return self.builds["Parley"]
 
 
 def row(*cells: object) -> None:
