@@ -176,8 +176,7 @@ def test_a_client_of_another_model_is_refused_at_once(serve, native, clients, tm
     write_libsvm(tmp_path / "data.svm", *make_data(1, 5))
     process = native(server.address, "native", "--data", f"libsvm:{tmp_path}/data.svm")
     assert process.wait() == 1
-    assert ('the run\'s model is the custom "probe"; it needs a client with a trainer for it'
-            in (tmp_path / "native.log").read_text())
+    assert 'uses the custom model "probe"' in (tmp_path / "native.log").read_text()
 
 
 class Flaky:

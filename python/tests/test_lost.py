@@ -35,7 +35,7 @@ def test_work_that_holds_the_interpreters_lock_counts(serve, clients, tmp_path, 
     clients.start(probe("p1"), server.address)
     assert server.wait() == 0 and held.wait() == 0
     assert clients.join() == {"p1": None}
-    lost = "held is lost: silent for 1s" in (tmp_path / "run.log").read_text()
+    lost = "held is lost: no heartbeat for 1s" in (tmp_path / "run.log").read_text()
     assert lost == (release == "released")
     assert (tmp_path / "trained").read_text().split() == ["1", "2", "3"]
     assert [sorted(r["counted"]) for r in server.rounds()] == [["held", "p1"]] * 3

@@ -46,7 +46,7 @@ def test_predicts_rows_of_a_frame(folder):
 
 def test_says_what_is_wrong_with_rows(folder, tmp_path):
     model = parley.load(folder)
-    with pytest.raises(ValueError, match="no column called|no column is called|age"):
+    with pytest.raises(ValueError, match="column.*age"):
         model.predict({"sex": ["f"]})
     with pytest.raises(ValueError, match="different lengths"):
         model.predict({"sex": ["f"], "age": []})

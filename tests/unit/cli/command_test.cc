@@ -198,7 +198,7 @@ TEST(CommandTest, LogsOfAFolderNeedNoCoordinator) {
   temp.Write("run.textproto", "");
   const Result none = Parley({"logs", temp.path().c_str()});
   EXPECT_EQ(none.code, kExitFailed);
-  EXPECT_THAT(none.err, testing::HasSubstr("has not begun yet"));
+  EXPECT_THAT(none.err, testing::HasSubstr("has not started"));
   temp.Write("log", "one\ntwo\n");
   temp.Write("metrics.jsonl", "{}\n");
   EXPECT_EQ(Parley({"logs", temp.path().c_str()}).out, "one\ntwo\n");

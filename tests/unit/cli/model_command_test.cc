@@ -129,7 +129,7 @@ TEST_F(ModelCommandTest, ImportChecksAgainstTheRunFile) {
   const auto other = *ParameterSpec::Create(DType::kFloat32, {{"x", {3}}});
   ASSERT_OK(SaveParameters(file, other, ParameterVector(DType::kFloat32, 3)));
   EXPECT_EQ(Model({"import", file, out, "--run", run}), kExitFailed);
-  EXPECT_THAT(err_, testing::HasSubstr("\"x\" [3] is not of the model"));
+  EXPECT_THAT(err_, testing::HasSubstr("\"x\" [3] is not in the model"));
 }
 
 TEST_F(ModelCommandTest, AveragesTheModelsOfPeers) {

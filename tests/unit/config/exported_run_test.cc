@@ -64,7 +64,7 @@ TEST(ExportedRunTest, WhatDoesNotGoWithItIsSaid) {
   using testing::HasSubstr;
   EXPECT_THAT(errors("none.onnx", {}),
               HasSubstr("model.exported.path cannot be used: cannot read"));
-  EXPECT_THAT(errors("picture.safetensors", {}), HasSubstr("no ONNX file"));
+  EXPECT_THAT(errors("picture.safetensors", {}), HasSubstr("not an ONNX file"));
   EXPECT_THAT(errors("picture.onnx", {"model.exported.hash=12"}),
               HasSubstr("expected 12 (model.exported.hash)"));
   EXPECT_THAT(

@@ -149,8 +149,8 @@ TEST_F(OwnDataTest, ClassesGoByName) {
   EXPECT_THAT(Targets(spec("10115"), three), ElementsAre(2));
   EXPECT_THAT(LoadOwn<float>(spec("ill dead"), three),
               StatusIs(kInvalid,
-                       "the label \"dead\" is none of the run's "
-                       "classes, which are well, ill, 10115"));
+                       "the label \"dead\" is not one of the run's "
+                       "classes: well, ill, 10115"));
   const v1::RunConfig two =
       Run("logistic {} features: 1 class_names: ['well', 'ill']");
   EXPECT_THAT(Targets(spec("ill"), two), ElementsAre(1));
@@ -299,7 +299,9 @@ TEST_F(OwnDataTest, TextNeedsAnAlphabetThatAllShare) {
   EXPECT_THAT(Targets(spec, Run(kModel, with_test("abcd", "stride: 2"))),
               ElementsAre(2, 0));
   EXPECT_THAT(LoadOwn<float>(spec, Run(kModel, with_test("ab"))),
-              StatusIs(kInvalid, "a.txt:1: the character \"c\" (byte 99)"));
+              StatusIs(kInvalid,
+                       "a.txt:1: expected one of the 2 characters of the "
+                       "alphabet, got \"c\" (byte 99)"));
   EXPECT_THAT(
       LoadOwn<float>(spec, Run(kModel, with_test("abcdefgh"))),
       StatusIs(kInvalid,

@@ -130,9 +130,9 @@ TEST(AdaptiveConsensusTest, TheBoundThatIsToldHolds) {
   EXPECT_LE(last.metrics[kContraction], last.metrics["rho"]);
   EXPECT_GT(last.metrics[kContraction], 2.0 / 3);
   options.config.mutable_local()->mutable_step_size()->mutable_constant();
-  EXPECT_THAT(CheckRun(options.config),
-              StatusIs(absl::StatusCode::kInvalidArgument,
-                       "needs a local.step_size that falls"));
+  EXPECT_THAT(
+      CheckRun(options.config),
+      StatusIs(absl::StatusCode::kInvalidArgument, "decaying local.step_size"));
 }
 
 TEST(TwinNoiseTest, HasTheCovarianceOfTheTwinOrItsTraceAndIsFreshForEachPeer) {

@@ -220,7 +220,7 @@ std::vector<Limit> Limits() {
   return {
       {"client's name", 128,
        Registering([=](auto& hello, int64_t n) { hello.set_name(text(n)); }),
-       "a client's name is 1 to"},
+       "invalid client name"},
       {"`--label` tags", 1000, Registering([](auto& hello, int64_t n) {
          for (int64_t i = 0; i < n; ++i) {
            (*hello.mutable_labels())[absl::StrCat(i)] = "x";
@@ -231,7 +231,7 @@ std::vector<Limit> Limits() {
        Registering([=](auto& hello, int64_t n) {
          (*hello.mutable_labels())["key"] = text(n);
        }),
-       "a label has"},
+       "key or value has"},
       {"all such tags together", 64000,
        Registering([=](auto& hello, int64_t n) {
          for (int64_t i = 0; i < n / 100; ++i) {
@@ -243,13 +243,13 @@ std::vector<Limit> Limits() {
        Registering([](auto& hello, int64_t n) {
          for (int64_t i = 0; i < n; ++i) hello.add_except_runs("x");
        }),
-       "except_runs; at most"},
+       "except_runs has"},
       {"clients of a run", 100, RegisterClients, "limits.clients"},
       {"unregistered connections", SessionTable::kMaxUnregistered, OpenSessions,
        "connections have not registered"},
-      {"burst of messages", 200, SendAtOnce, "messages a second: slow down"},
+      {"burst of messages", 200, SendAtOnce, "messages per second"},
       {"registration message of a waiting client", Lobby::kMaxHelloBytes,
-       WaitWith, "a Register of"},
+       WaitWith, "Register message has"},
       {"message of a client", kMaxControlBytes, SendControl,
        "a control message has more than"},
       {"chunk's data", kMaxChunkBytes, SendChunk, "must be from 1 to"},
@@ -258,7 +258,7 @@ std::vector<Limit> Limits() {
            (*update.mutable_scalars())[absl::StrCat(i)] = 1;
          }
        }),
-       "scalars; at most"},
+       "scalars; the maximum"},
       {"metric's name", 128, Answering([=](auto& update, int64_t n) {
          (*update.mutable_scalars())[text(n)] = 1;
        }),
@@ -278,7 +278,7 @@ std::vector<Limit> Limits() {
            (*report.mutable_scalars())[absl::StrCat(i)] = 1;
          }
        }),
-       "scalars; at most"},
+       "metrics; at most"},
       {"sketch of a peer's round", kMaxSketchNumbers,
        Reporting([](auto& report, int64_t n) {
          for (int64_t i = 0; i < n; ++i) {
@@ -286,10 +286,10 @@ std::vector<Limit> Limits() {
            report.add_mixed_sketch(1);
          }
        }),
-       "sketches of"},
+       "sent_sketch and mixed_sketch"},
       {"run file", 16 << 20,
        [=](int64_t n) { return CheckConfigText(text(n), "x.textproto"); },
-       "is longer than"},
+       "too large for a run file"},
       {"run's name", 64,
        [=](int64_t n) {
          return LoadRun(absl::StrCat("name: '", text(n), "'"));

@@ -156,7 +156,7 @@ TEST(RendezvousMachineTest, OnlyPeersThatTheRunAsksForGetIn) {
   RendezvousWorld world(config);
   world.Join("south-1", world.Hello("south-1"));
   EXPECT_THAT(world.peer("south-1").goodbye->reason(),
-              HasSubstr("clients of other names"));
+              HasSubstr("cohort.clients"));
   world.Advance(absl::Milliseconds(100));
   EXPECT_TRUE(world.status->no_client_fits());
   world.Join("north-1", "h:1");
@@ -347,7 +347,7 @@ TEST(RendezvousMachineTest, ADeadPeerIsNotedAndTheOthersEndTheRun) {
   JoinAll(world, 3);
   world.Break("c");
   world.AdvanceWith(absl::Seconds(16), {"a", "b"});
-  EXPECT_TRUE(world.Said("c is lost: silent for 15s"));
+  EXPECT_TRUE(world.Said("c is lost: no heartbeat for 15s"));
   for (const char* name : {"a", "b"}) world.Report(name, 1);
   ASSERT_EQ(world.reports.size(), 1u);  // nobody waits for it
   EXPECT_THAT(world.reports[0].counted, ElementsAre("a", "b"));

@@ -130,10 +130,10 @@ TEST_F(DegenerateDataTest, AClientWithoutRowsIsRefusedInWords) {
     EXPECT_THAT(run("train { separable { rows: 3 features: 4 } } "
                     "partition { parts: 4 }"),
                 StatusIs(absl::StatusCode::kInvalidArgument,
-                         "parts is 4; with 3 rows, allowed: 1 to 3"));
-    EXPECT_THAT(run(DataOf("+1 1:1\n-1 1:-1\n+1 2:1\n", "0\n2\n2\n")),
-                StatusIs(absl::StatusCode::kInvalidArgument,
-                         "part 1 has no row, though there is a part 2"));
+                         "from 1 to 3 for 3 rows, got 4"));
+    EXPECT_THAT(
+        run(DataOf("+1 1:1\n-1 1:-1\n+1 2:1\n", "0\n2\n2\n")),
+        StatusIs(absl::StatusCode::kInvalidArgument, "partition 1 is empty"));
   }
 }
 

@@ -312,12 +312,12 @@ TEST(DirectionGapTest, DegenerateDataGivesAResultOrAReason) {
       {"all_contradicted",
        {{1, 1, 2}, {-1, 1, 2}, {1, 2, 1}, {-1, 2, 1}},
        2,
-       "is least at 0",
+       "zero vector",
        false},
       {"not_separable",
        {{1, 1, 2}, {-1, 1, 2}, {1, 2, 1}, {-1, 2, 1}, {1, 2, 1}},
        2,
-       "direction of the minimum",
+       "model that minimizes the loss",
        true},
   };
   for (const Case& c : cases) {

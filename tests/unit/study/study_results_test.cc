@@ -270,7 +270,7 @@ TEST(StudyResultsTest, SaysOfExactSolutionsThatNothingSeparatesTheRows) {
   // One sentence for both.
   EXPECT_THAT(ran->verdict[0],
               HasSubstr("Failed: modified_local_gd-lnlambda-100, "
-                        "ppm-lnlambda-100 (round 1: too few clients answered"));
+                        "ppm-lnlambda-100 (round 1: too few clients"));
   EXPECT_THAT(ran->verdict[0], HasSubstr("log_lambda closer to 0"));
   EXPECT_THAT(ran->verdict[0], Not(HasSubstr("0.0e")));
 }
