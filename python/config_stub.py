@@ -1,15 +1,15 @@
-"""Writes config.pyi, by which type checkers and editors know parley.config."""
+"""Generates config.pyi, which describes parley.config to type checkers and editors."""
 
 SCALARS = {"int": "SupportsIndex", "float": "SupportsFloat", "bool": "bool",
            "str": "str | PathLike[str]", "bytes": "bytes | str"}
 
-HEADER = '''"""The run file as Python: a class for each of its parts."""
+HEADER = '''"""Run files in Python, with one class for each section."""
 from collections.abc import Iterable, Mapping
 from os import PathLike
 from typing import Any, Literal, SupportsFloat, SupportsIndex
 
 class Message:
-    """A part of a run file."""
+    """A section of a run file."""
 
 def text_of(run: Any) -> str: ...
 def as_sets(sets: Mapping[str, object] | None) -> list[str]: ...
@@ -17,7 +17,7 @@ def as_sets(sets: Mapping[str, object] | None) -> list[str]: ...
 
 
 def stub(schema):
-    """The text, of a parley._schema.Schema."""
+    """Returns the text of config.pyi for a parley._schema.Schema."""
     lines = [HEADER]
     for name in sorted(schema.messages):
         if "." not in name:

@@ -1,14 +1,16 @@
-"""What run.proto says of its messages: fields, types, defaults and comments.
+"""The schema of a run file: the fields, types, defaults and comments of run.proto.
 
-Stands by itself, as setup.py reads it too, before the package is there.
+This module imports nothing from the package, because setup.py loads it before the
+package is built. The top of run.proto describes the form of its comments.
 """
 
 from __future__ import annotations
 
 import re
+from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
 
 ROOT = "RunConfig"
 PACKAGE = "parley.v1"
@@ -17,17 +19,35 @@ Path = tuple[int, ...]
 _SCALARS = {"DOUBLE": "float", "FLOAT": "float", "BOOL": "bool", "STRING": "str",
             "BYTES": "bytes", "INT32": "int", "INT64": "int", "UINT32": "int", "UINT64": "int"}
 # "default 0.1" and "default true", but not "default 64 MiB".
-_DEFAULT = re.compile(r"\bdefault:? (true|false|-?\d[\d.,]*(?:e-?\d+)?)(?!\d| ?[kMG]i?B)", re.I)
+_DEFAULT = re.compile(r"\bdefault (\S+)$")
+
+
+class Comment(NamedTuple):
+    """The comments of a declaration."""
+
+    above: str  # the description
+    after: str  # of a field: its range, then its default or "required"
 
 
 @dataclass(frozen=True)
 class Field:
     name: str
-    type: str  # of Python, or the name of a message or an enum
+    type: str  # a Python type, or the name of a message or an enum
     kind: str  # "scalar", "message", "enum" or "map"
     repeated: bool
-    default: Any  # that the comment names; else None
-    doc: str
+    default: Any  # None if there is none, or if it depends on other settings
+    description: str  # its own or, failing that, its message's
+    spec: str  # such as "1..1e9, default 32"
+
+    @property
+    def doc(self) -> str:
+        return f"{self.spec}\n{self.description}".strip()
+
+
+@dataclass(frozen=True)
+class Oneof:
+    fields: tuple[str, ...]
+    required: bool
 
 
 @dataclass(frozen=True)
@@ -35,95 +55,101 @@ class Message:
     name: str  # "Sgd", "Topology.Ring"
     doc: str
     fields: tuple[Field, ...]
+    oneofs: tuple[Oneof, ...]
 
 
 @dataclass(frozen=True)
 class Enum:
     name: str
-    values: dict[str, int]  # without the one that stands for none
-    default: str | None
+    values: dict[str, int]  # without the UNSPECIFIED value
+    docs: dict[str, str]  # by value
 
 
 class Schema:
-    """The messages that a run file can have, and their enums, by name."""
+    """The messages and enums that a run file can contain, by name."""
 
     def __init__(self, files: Any) -> None:
-        """`files`: a FileDescriptorSet with source info."""
-        protos: dict[str, tuple[Any, dict[str, str]]] = {}  # with the comments of their fields
-        docs: dict[str, str] = {}
+        """Reads `files`, a FileDescriptorSet with source info."""
+        self._protos: dict[str, tuple[Any, Path, dict[Path, Comment]]] = {}
         self.enums: dict[str, Enum] = {}
 
-        def walk(holder: Any, prefix: str, path: Path, comments: dict[Path, str]) -> None:
-            # Paths are made of the numbers that descriptor.proto has for its fields.
+        def walk(holder: Any, prefix: str, path: Path, comments: dict[Path, Comment]) -> None:
+            # A path consists of field numbers of descriptor.proto and indices.
             nested, enums = (3, 4) if path else (4, 5)
             for i, proto in enumerate(holder.nested_type if path else holder.message_type):
                 name, here = prefix + proto.name, (*path, nested, i)
-                docs[name] = comments.get(here, "")
-                protos[name] = proto, {field.name: comments.get((*here, 2, k), "")
-                                       for k, field in enumerate(proto.field)}
+                self._protos[name] = proto, here, comments
                 walk(proto, f"{name}.", here, comments)
             for i, enum in enumerate(holder.enum_type):
                 values = {value.name: value.number for value in enum.value if value.number}
-                default = next((value.name for k, value in enumerate(enum.value) if value.number
-                                and "default" in comments.get((*path, enums, i, 2, k), "")), None)
-                self.enums[prefix + enum.name] = Enum(prefix + enum.name, values, default)
+                docs = {value.name: "".join(comments[(*path, enums, i, 2, k)])
+                        for k, value in enumerate(enum.value) if value.number}
+                self.enums[prefix + enum.name] = Enum(prefix + enum.name, values, docs)
 
         for file in files.file:
             if file.package == PACKAGE:
-                walk(file, "", (), {tuple(place.path): _comment(place)
-                                    for place in file.source_code_info.location})
+                walk(file, "", (), defaultdict(lambda: Comment("", ""), {
+                    tuple(place.path): Comment(_text(place.leading_comments),
+                                               _text(place.trailing_comments))
+                    for place in file.source_code_info.location}))
         self.messages: dict[str, Message] = {}
         open_ = [ROOT]
         while open_:
             name = open_.pop()
             if name not in self.messages:
-                proto, comments = protos[name]
-                fields = tuple(self._field(field, comments[field.name], protos)
-                               for field in proto.field)
-                self.messages[name] = Message(name, docs[name], fields)
-                open_ += [field.type for field in fields if field.kind == "message"]
+                message = self.messages[name] = self._message(name)
+                open_ += [field.type for field in message.fields if field.kind == "message"]
 
-    def _field(self, field: Any, doc: str, protos: dict[str, Any]) -> Field:
+    def _comment(self, message: str, *within: int) -> Comment:
+        _, path, comments = self._protos[message]
+        return comments[(*path, *within)]
+
+    def _message(self, name: str) -> Message:
+        proto = self._protos[name][0]
+        fields = (self._field(field, self._comment(name, 2, i))
+                  for i, field in enumerate(proto.field))
+        oneofs = (Oneof(tuple(field.name for field in proto.field
+                              if field.HasField("oneof_index") and field.oneof_index == i),
+                        self._comment(name, 8, i).after == "required")
+                  for i in range(len(proto.oneof_decl)))
+        # An `optional` field is a oneof of its own.
+        return Message(name, self._comment(name).above, tuple(fields),
+                       tuple(oneof for oneof in oneofs if len(oneof.fields) > 1))
+
+    def _field(self, field: Any, comment: Comment) -> Field:
         kind = field.Type.Name(field.type)[len("TYPE_"):]
         repeated = field.label == field.LABEL_REPEATED
         type_ = field.type_name[len(PACKAGE) + 2:]  # ".parley.v1.Sgd"
         if kind == "MESSAGE":
-            if protos[type_][0].options.map_entry:
-                return Field(field.name, "str", "map", False, None, doc)
-            return Field(field.name, type_, "message", repeated, None, doc)
+            if self._protos[type_][0].options.map_entry:
+                return Field(field.name, "str", "map", False, None, *comment)
+            return Field(field.name, type_, "message", repeated, None,
+                         comment.above or self._comment(type_).above, comment.after)
+        stated = _DEFAULT.search(comment.after)
         if kind == "ENUM":
-            enum = self.enums[type_]
-            named = [word for word in re.findall(r"\bdefault:? (\w+)", doc, re.I)
-                     if word in enum.values]
-            return Field(field.name, type_, "enum", repeated,
-                         named[0] if named else enum.default, doc)
+            return Field(field.name, type_, "enum", repeated, stated and stated[1], *comment)
         type_ = _SCALARS[kind]
-        default = None if repeated else _default(type_, doc)
+        default = _value(type_, stated[1]) if stated else None
         if default is None and not (repeated or field.HasField("oneof_index")):
             default = {"int": 0, "float": 0.0, "bool": False}.get(type_)
-        return Field(field.name, type_, "scalar", repeated, default, doc)
+        return Field(field.name, type_, "scalar", repeated, default, *comment)
 
     def arms(self, name: str) -> Iterator[tuple[str, str]]:
-        """The fields by which a message holds just one other one, and its name:
-        LocalAlgorithm holds an Sgd as `sgd`."""
+        """Yields (type, field name) for each message type that only one field of the
+        message `name` has, such as ("Sgd", "sgd") for LocalAlgorithm."""
         types = [field.type for field in self.messages[name].fields if field.kind == "message"]
         for field in self.messages[name].fields:
             if field.kind == "message" and not field.repeated and types.count(field.type) == 1:
                 yield field.type, field.name
 
 
-def _comment(place: Any) -> str:
-    lines = f"{place.leading_comments}\n{place.trailing_comments}".split("\n")
-    return "\n".join(line[1:] if line.startswith(" ") else line for line in lines).strip()
+def _text(comment: str) -> str:
+    return re.sub(r"^ ", "", comment, flags=re.M).strip()
 
 
-def _default(type_: str, doc: str) -> Any:
-    found = _DEFAULT.search(doc.replace("\n", " "))
-    if not found:
-        return None
-    word = found[1].rstrip(".,").replace(",", "")
+def _value(type_: str, word: str) -> Any:
     if type_ == "bool":
-        return {"true": True, "false": False}.get(word)
-    if type_ in ("int", "float") and word not in ("true", "false"):
+        return word == "true"
+    if type_ in ("int", "float"):
         return float(word) if type_ == "float" else int(float(word))
     return None

@@ -2,3 +2,5 @@
 parley_process_tests(walkthrough)
 add_test(NAME docs.pages COMMAND /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/pages_test.py
   ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+add_test(NAME docs.reference COMMAND /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/reference_test.py
+  ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
