@@ -48,7 +48,9 @@ NEEDS = {
     "data.train.arrays": 'data { train { arrays { path: "rows.npz" } } }',
     "data.partition.dirichlet": "data { partition { dirichlet { alpha: 1 } } }",
     "data.prepare": f"""data {{ train {{ csv {{ path: "{DATA}/hospitals.csv" target: "outcome" }} }}
-                                prepare {{ column {{ name: "age" }} }} }}""",
+                                prepare {{ auto {{}} }} }}""",
+    "data.prepare.column.number": 'data { prepare { column { name: "age" } } }',
+    "data.prepare.column.text": 'data { prepare { column { name: "hospital" } } }',
     "local.exact_prox": "model { logistic { loss: EXPONENTIAL bias: false } } precision: FLOAT64",
     "local.step_size.step_decay": "local { step_size { step_decay { at_rounds: 1 } } }",
     "aggregation.fed_buff": "aggregation { fed_buff { size: 1 } }",
@@ -59,6 +61,8 @@ NEEDS = {
     "gossip.choco": RING,
     "gossip.decent_lam": RING,
 }
+# The program checks these blocks only if they have such a sibling.
+SIBLINGS = {"data.partition": "train {}", "model.custom.merge": 'spec { tensors { name: "w" } }'}
 # These defaults are applied at the point of use, so `parley explain` does not print them.
 NOT_FILLED_IN = {"data.train.csv.header", "evaluation.measures", "limits.unfit_seconds"}
 
@@ -93,8 +97,9 @@ def limits_of(field: Field) -> list[tuple[int | float, int | float]]:
 
 def nested(path: str, text: str) -> str:
     """Returns a run file that has `text` in the block at `path`."""
-    for name in reversed(path.split(".") if path else []):
-        text = f"{name} {{ {text} }}"
+    while path:
+        path, _, name = path.rpartition(".")
+        text = f"{name} {{ {text} }} {SIBLINGS.get(join(path, name), '')}"
     return text
 
 
