@@ -52,8 +52,8 @@ absl::StatusOr<DecadeSlope> FitDecade(absl::Span<const double> t,
   const absl::StatusOr<LineFit> line = FitLine(last.x, last.y);
   if (!line.ok()) {
     return absl::FailedPreconditionError(
-        "too few rounds to fit a slope: at least 3 measurements within the "
-        "last factor of ten in training time are needed");
+        "too few rounds to fit the convergence rate: the last 90 % of the "
+        "training time must contain at least 3 measurements");
   }
   DecadeSlope slope;
   slope.line = *line;
@@ -130,14 +130,16 @@ absl::StatusOr<LimitOffset> FindLimitOffset(const SignedRows& rows,
     } else if (margins[n] < kBeyondMargin) {
       return absl::FailedPreconditionError(absl::StrCat(
           "row ", n,
-          " lies on the SVM margin, but its dual variable is almost 0"));
+          " lies on the SVM margin but has a dual variable of almost 0, so the "
+          "convergence rate cannot be predicted"));
     }
   }
   const int64_t count = static_cast<int64_t>(support.size());
   if (count > kMaxSupportNumbers / rows.features()) {
     return absl::FailedPreconditionError(
         absl::StrCat("too many support vectors (", count,
-                     ") to compute the limit of the slope"));
+                     ") to compute the theoretical rate of convergence to the "
+                     "max-margin direction"));
   }
   const auto map = [](const std::vector<double>& v) {
     return Eigen::Map<const Eigen::VectorXd>(v.data(), v.size());
@@ -156,15 +158,16 @@ absl::StatusOr<LimitOffset> FindLimitOffset(const SignedRows& rows,
       !(pivots.minCoeff() > 1e-10 * pivots.maxCoeff())) {
     return absl::FailedPreconditionError(
         "the support vectors are linearly dependent, so the SVM dual variables "
-        "are not unique");
+        "are not unique and the convergence rate cannot be predicted");
   }
   const Eigen::VectorXd offset = z * solve.solve(target);
   const Eigen::VectorXd unit = map(max_margin.w).normalized();
   const double across = (offset - offset.dot(unit) * unit).norm();
   if (!(across > 1e-9 * offset.norm())) {
     return absl::FailedPreconditionError(
-        "the model's limiting offset, as far as the support vectors determine "
-        "it, is parallel to the max-margin direction");
+        "cannot predict the convergence rate: the model's limiting offset, as "
+        "far as the support vectors determine it, is parallel to the "
+        "max-margin direction");
   }
   LimitOffset result;
   result.inverse_gap_slope = 1 / (max_margin.margin * across);

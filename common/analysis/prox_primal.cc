@@ -68,13 +68,14 @@ absl::StatusOr<int64_t> ProxPrimal(const SignedRows& rows, double log_lambda,
       return steps;
     }
     if (idle >= kMostIdle) {
-      return absl::FailedPreconditionError(
-          absl::StrCat("the proximal term with log_lambda ", log_lambda,
-                       " is lost in rounding error"));
+      return absl::FailedPreconditionError(absl::StrCat(
+          "the proximal term with log_lambda ", log_lambda,
+          " is lost in rounding error; use a log_lambda closer to 0"));
     }
   }
   return absl::FailedPreconditionError(absl::StrCat(
-      "Newton's method did not converge in ", kMostSteps, " steps"));
+      "the exact_prox solver (Newton's method) did not converge in ",
+      kMostSteps, " steps"));
 }
 
 }  // namespace parley

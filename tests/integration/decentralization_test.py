@@ -78,7 +78,7 @@ class DecentralizationTest(unittest.TestCase):
             shutil.rmtree(self.cwd / "a/cells" / run["cell"])
         self.study("--dir", "a", "--cells", seeds[-1]["cell"])
         lines = self.study("--dir", "a").splitlines()
-        self.assertEqual([line.split()[2] for line in lines if line.startswith("cell ")],
+        self.assertEqual([line.split()[2] for line in lines if line.startswith("run ")],
                          [seeds[-2]["cell"]])
         self.assertEqual((self.cwd / "a/study.json").read_text(), before)
 

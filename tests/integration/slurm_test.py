@@ -124,7 +124,7 @@ class SlurmTest(unittest.TestCase):
         self.assertEqual(process.wait(PATIENCE), 3)
         self.assertEqual(self.jobs(), "")
         self.assertRegex(self.study("--slurm"), r"Slurm job (?!1 )\d+ is running the rest")
-        self.assertNotIn("still to be run", json.dumps(self.read()))
+        self.assertNotIn("have not finished", json.dumps(self.read()))
 
     def test_a_task_that_dies_is_told_with_its_last_words(self) -> None:
         process = self.start("--slurm", text=ENDLESS)
@@ -136,7 +136,7 @@ class SlurmTest(unittest.TestCase):
         self.assertEqual(process.returncode, 1, said)
         self.assertEqual(len(re.findall(
             r"local_gd.* failed after 0 rounds in 0.0 s: the Slurm task ended without a result; "
-            r".*/slurm/\d\.log ends with: 1 cell in ", said)), 2, said)
+            r".*/slurm/\d\.log ends with: 1 run in ", said)), 2, said)
         self.assertEqual(said.count(" finished after 12 rounds"), 2, said)
         # The words of that job are not those of the next.
         process = self.start("--slurm", "--sbatch=--begin=now+1hour", text=ENDLESS)

@@ -87,7 +87,7 @@ class StudyTest(unittest.TestCase):
         self.addCleanup(process.stdout.close)
         self.addCleanup(lambda: process.poll() is None and process.kill())
         said = ""
-        while "cell 8/11" not in said:  # the ninth does not end by itself
+        while "run 8/11" not in said:  # the ninth does not end by itself
             line = process.stdout.readline()
             self.assertNotEqual(line, "", said)
             said += line
@@ -98,10 +98,10 @@ class StudyTest(unittest.TestCase):
             time.sleep(0.02)
         process.send_signal(signal.SIGINT)
         self.assertEqual(process.wait(timeout=60), 3)
-        self.assertIn("3 of 11 cells are still to be run", self.read("studies/s")["notes"][0])
+        self.assertIn("3 of 11 runs have not finished", self.read("studies/s")["notes"][0])
         self.write(SMALL)
         again = study("s.textproto", cwd=self.cwd)
-        self.assertIn("11 cells in studies/s, of which 8 are finished already", again)
+        self.assertIn("11 runs in studies/s, of which 8 are finished already", again)
         self.assertEqual(again.count(" finished after "), 3)
         study("s.textproto", "--dir", "whole", cwd=self.cwd)
         self.assertEqual(*(pathlib.Path(self.cwd, folder, "study.csv").read_bytes()
@@ -138,19 +138,19 @@ class StudyTest(unittest.TestCase):
     def test_a_report_of_nothing_but_failures(self):
         self.write(SMALL)
         study("s.textproto", "--set", "run.cohort.deadline_seconds=0.000001", cwd=self.cwd, code=1)
-        self.assertIn("<li>Failed:", pathlib.Path(self.cwd, "studies/s/report.html").read_text())
+        self.assertIn("<li>Failed runs:", pathlib.Path(self.cwd, "studies/s/report.html").read_text())
         self.assertEqual(os.listdir(f"{self.cwd}/studies/s/figures"), [])
 
     def test_a_cell_alone_and_no_slurm(self):
         self.write(SMALL)
         said = study("s.textproto", "--cells", "one_shot-lnlambda-1000,local_gd-L1-fixed0.2", cwd=self.cwd)
-        self.assertIn("2 cells in studies/s", said)
+        self.assertIn("2 runs in studies/s", said)
         self.assertEqual(sorted(os.listdir(f"{self.cwd}/studies/s")), ["cells"])
-        self.assertIn('--cells: the study has no cell "ppm"',
+        self.assertIn('--cells: the study has no run named "ppm"',
                       study("s.textproto", "--cells", "ppm", cwd=self.cwd, code=2))
         self.assertIn("cannot find sbatch in PATH",
                       study("s.textproto", "--slurm", cwd=self.cwd, code=1, env={"PATH": self.cwd}))
-        self.assertIn("11 cells in studies/s, of which 2 are finished already",
+        self.assertIn("11 runs in studies/s, of which 2 are finished already",
                       study("s.textproto", cwd=self.cwd))
 
     def test_the_examples(self):

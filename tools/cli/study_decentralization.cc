@@ -75,7 +75,7 @@ int DecentralizationCommand(int argc, const char* const* argv) {
        "each arm with new seeds, and writes one report. The format of FILE\n"
        "is in proto/parley/v1/decentralization.proto.\n"
        "\n"
-       "Each run is called a cell. Control runs are simulated even with\n"
+       "Control runs (centralized SGD with noise) are simulated even with\n"
        "--processes. A run that diverges counts as finished. To resume an\n"
        "interrupted study, repeat the command.\n",
        absl::StrCat("Examples:\n"

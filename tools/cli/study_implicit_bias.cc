@@ -103,7 +103,7 @@ int ImplicitBiasCommand(int argc, const char* const* argv) {
        "Runs the sweep in the study file FILE and writes one report. The\n"
        "format of FILE is StudyConfig in proto/parley/v1/study.proto.\n"
        "\n"
-       "Each run is called a cell, and has a run file that also works with\n"
+       "Each run of the sweep has its own run file, which also works with\n"
        "parley run. To resume an interrupted study, repeat the command.\n",
        absl::StrCat(
            "Examples:\n"

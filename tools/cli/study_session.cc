@@ -88,7 +88,7 @@ CellsEnd RunCellsHere(const std::vector<Cell>& cells,
       // What came between two cells.
       if (signals.Wait(absl::ZeroDuration()) != 0) {
         running->Stop();
-        return absl::AbortedError("interrupted before the cell began");
+        return absl::AbortedError("interrupted before the run began");
       }
       progress->Update(
           FormatStudyLine(cells, running->states(), running->Remaining()));
@@ -100,8 +100,7 @@ CellsEnd RunCellsHere(const std::vector<Cell>& cells,
   size_t done = 0;
   for (const CellState& state : runner.states()) done += state.reused;
   progress->Say(absl::StrCat(
-      cells.size(), cells.size() == 1 ? " cell in " : " cells in ",
-      study_folder,
+      cells.size(), cells.size() == 1 ? " run in " : " runs in ", study_folder,
       done > 0 ? absl::StrCat(", of which ", done, " are finished already")
                : ""));
   if (asked.processes) {
@@ -136,25 +135,25 @@ void StudyFlags::AddTo(Flags* flags) {
   flags->Add("set", &sets, "FIELD=VALUE",
              "Override a field of the study file; may be repeated.");
   flags->Add("dir", &folder, "FOLDER",
-             "Folder for the study's files. Finished cells in it are\n"
+             "Folder for the study's files. Finished runs in it are\n"
              "reused unless their run file has changed.\n"
              "Default: studies/NAME.");
   flags->Add("threads", &threads, "N",
-             "Number of cells to run in parallel; does not affect the\n"
+             "Number of runs to execute in parallel; does not affect the\n"
              "results. Default: all cores.");
   flags->Add("processes", &processes, "",
-             "Run one cell at a time with separate coordinator and\n"
+             "Execute one run at a time with separate coordinator and\n"
              "client processes, as parley run does. The results are the\n"
              "same.");
   flags->Add("slurm", &slurm, "",
-             "Run the cells as the tasks of one Slurm job, and wait for\n"
+             "Submit the runs as tasks of one Slurm job, and wait for\n"
              "it. All nodes need parley, the study folder and the data\n"
              "at the same paths. Ctrl-C cancels the job.");
   flags->Add("sbatch", &sbatch, "OPTION",
              "Option to pass to sbatch, as in --sbatch=--partition=long;\n"
              "may be repeated. Requires --slurm.");
   flags->Add("cells", &cells, "NAME,...",
-             "Run only the named cells and write no report. Intended for\n"
+             "Execute only the named runs and write no report. Meant for\n"
              "the tasks of Slurm or another scheduler.");
   flags->Add("json", &json, "",
              "Print a summary as one JSON object. Progress goes to\n"
@@ -232,9 +231,10 @@ int StudySession::RunNamed(const std::vector<Cell>& all) {
       return cell.name == name;
     });
     if (it == all.end()) {
-      return Complain(absl::InvalidArgumentError(absl::StrCat(
-                          "--cells: the study has no cell \"", name, "\"")),
-                      kExitUsage);
+      return Complain(
+          absl::InvalidArgumentError(absl::StrCat(
+              "--cells: the study has no run named \"", name, "\"")),
+          kExitUsage);
     }
     cells.push_back(*it);
   }

@@ -102,7 +102,7 @@ class Expansion {
     if (result_.cells.size() > kMaxCells) {
       complaints_.Conflict("implicit_bias",
                            absl::StrCat("expands to more than the maximum of ",
-                                        kMaxCells, " cells (runs)"));
+                                        kMaxCells, " runs"));
     }
     return std::move(result_);
   }
@@ -293,7 +293,7 @@ class Expansion {
         if (other.cell == point.cell && other.rule == point.rule) {
           return complaints_.Conflict(
               absl::StrCat("implicit_bias.algorithm[", algorithm, "]"),
-              absl::StrCat("produces the duplicate cell ", name));
+              absl::StrCat("produces the duplicate run ", name));
         }
       }
       result_.points.push_back(std::move(point));
@@ -316,7 +316,7 @@ class Expansion {
       // numbers and labels that are wrong, which was said.
       if (sweep_is_wrong_ && problem.kind == Problem::Kind::kValue) return;
       if (!told_.emplace(algorithm, problem.path + problem.text).second) return;
-      problem.text = absl::StrCat("produces the invalid cell ", name, ": ",
+      problem.text = absl::StrCat("produces the invalid run ", name, ": ",
                                   problem.path, " ", problem.text);
       problem.path = absl::StrCat("implicit_bias.algorithm[", algorithm, "]");
     } else if (split >= 0 && IsWithin(problem.path, "data.partition")) {

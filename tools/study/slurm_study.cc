@@ -154,7 +154,7 @@ std::string LastWords(const std::string& folder, const std::string& cell) {
         "the Slurm task ended without a result; ", log,
         lines.back().empty() ? " is empty" : " ends with: " + lines.back());
   }
-  return "no Slurm task ran this cell";
+  return "no Slurm task started this run";
 }
 
 // Follows a job to its end.
@@ -244,7 +244,7 @@ absl::StatusOr<CellsEnd> RunOnSlurm(const std::vector<Cell>& cells,
     PARLEY_RETURN_IF_ERROR(job.status());
   }
   progress->Say(absl::StrCat(
-      cells.size(), " cells in ", folder, ", of which ", cells.size() - open,
+      cells.size(), " runs in ", folder, ", of which ", cells.size() - open,
       " are finished already",
       job.ok() ? "; Slurm job " + job->id() + " is running the rest" : ""));
   Follower follower(cells, folder, std::move(states), progress);

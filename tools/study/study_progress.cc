@@ -36,7 +36,7 @@ std::string FormatStudyLine(const std::vector<Cell>& cells,
   constexpr size_t kCells = 20;
   const size_t over = CountOver(states);
   const size_t full = kCells * over / std::max<size_t>(states.size(), 1);
-  std::string line = absl::StrCat("cells ", over, "/", states.size(), " [",
+  std::string line = absl::StrCat("runs ", over, "/", states.size(), " [",
                                   std::string(full, '#'),
                                   std::string(kCells - full, '.'), "]");
   if (remaining > absl::ZeroDuration()) {
@@ -58,7 +58,7 @@ std::string FormatCellLine(const std::vector<Cell>& cells, size_t cell,
   const char* how = "failed";
   if (state.kind == CellState::kFinished) how = "finished";
   if (state.kind == CellState::kStopped) how = "was interrupted";
-  return absl::StrCat("cell ", CountOver(states), "/", cells.size(), " ",
+  return absl::StrCat("run ", CountOver(states), "/", cells.size(), " ",
                       cells[cell].name, " ", how, " after ", state.rounds,
                       state.rounds == 1 ? " round in " : " rounds in ",
                       FormatTime(state.seconds),

@@ -14,13 +14,13 @@
 
 namespace parley {
 
-// "cell 3/18 [##...]  local_gd-L16 round 120/1000  ETA 0:42". Of several cells
+// "runs 3/18 [##...]  local_gd-L16 round 120/1000  ETA 0:42". Of several cells
 // that run, the first. `remaining` 0: unknown.
 std::string FormatStudyLine(const std::vector<Cell>& cells,
                             const std::vector<CellState>& states,
                             absl::Duration remaining);
 
-// "cell 3/18 local_gd-L16 finished after 1000 rounds in 0:03".
+// "run 3/18 local_gd-L16 finished after 1000 rounds in 0:03".
 std::string FormatCellLine(const std::vector<Cell>& cells, size_t cell,
                            const std::vector<CellState>& states,
                            const CellState& state);

@@ -71,10 +71,11 @@ TEST_F(AnswersTest, GeneralisationIsPairedAndOfTheFirstArmWhateverOthersDo) {
   EXPECT_EQ(Lead("generalisation").condition, "open");
   Raise(kLarge, kRing, 0.5);
   // 3.182 · 0.01155 / √4 = 0.018.
-  EXPECT_THAT(Lead("generalisation").words, HasSubstr("C-SGD? Yes."));
-  EXPECT_THAT(Lead("generalisation").words,
-              HasSubstr("total batch 256, 800 steps: ring over C-SGD +0.50 "
-                        "[+0.48, +0.52] (4 seeds)."));
+  EXPECT_THAT(Lead("generalisation").words, HasSubstr("centralized SGD? Yes."));
+  EXPECT_THAT(
+      Lead("generalisation").words,
+      HasSubstr("total batch 256, 800 steps: ring minus centralized SGD +0.50 "
+                "[+0.48, +0.52] (4 seeds)."));
   Raise(kLarge, kRing, -1);
   EXPECT_EQ(Lead("generalisation").condition, "worse");
 }
@@ -89,11 +90,13 @@ TEST_F(AnswersTest, EqualStepsAndEqualEpochsAreToldApart) {
 TEST_F(AnswersTest, TheCauseIsWhatFirstMakesTheDifference) {
   Raise(kSmall, kRing, 1);
   EXPECT_THAT(Lead("cause").words,
-              HasSubstr("experiment, gossip's remaining effect helps."));
+              HasSubstr("experiment, the rest of gossip training helps."));
   Raise(kSmall, kShaped, 1);
-  EXPECT_THAT(Lead("cause").words, HasSubstr("experiment, Ξ's shape helps."));
+  EXPECT_THAT(Lead("cause").words,
+              HasSubstr("experiment, the direction of disagreement helps."));
   Raise(kSmall, kIsotropic, 1);
-  EXPECT_THAT(Lead("cause").words, HasSubstr("experiment, Ξ's size helps."));
+  EXPECT_THAT(Lead("cause").words,
+              HasSubstr("experiment, the amount of disagreement helps."));
   ArmOf(kSmall, kCSgd).best = 0.2;
   ArmOf(kSmall, kCSgd).seeds[0.2] = RunsOf(kSmall, kCSgd);
   Raise(kSmall, kCSgd, 1);
@@ -126,7 +129,7 @@ TEST_F(AnswersTest, SharpnessIsComparedAtEqualLossNotAtTheEnd) {
   };
   // C-SGD ends with 300, but has 200 at this loss.
   EXPECT_EQ(ending({2, 0.6, 25, 2.5, 250}), "sharper");
-  EXPECT_THAT(Lead("sharpness").words, HasSubstr("scale-free 1.25"));
+  EXPECT_THAT(Lead("sharpness").words, HasSubstr("scale-free sharpness 1.25"));
   EXPECT_EQ(ending({2, 0.6, 15, 1.5, 150}), "flatter");
   EXPECT_EQ(ending({2, 0.6, 15, 1.5, 250}), "measures differ");
   for (RunResult& run : RunsOf(kLarge, kRing)) run.path[0].loss = 2;
@@ -136,7 +139,8 @@ TEST_F(AnswersTest, SharpnessIsComparedAtEqualLossNotAtTheEnd) {
 TEST_F(AnswersTest, WhatIsMissingIsSaid) {
   RunsOf(kLarge, kRing)[0] = {.state = RunResult::kDiverged};
   EXPECT_THAT(Lead("generalisation").words, HasSubstr("(3 seeds)"));
-  EXPECT_THAT(Caveats(), HasSubstr("their arms: 1 of ring at total batch 256"));
+  EXPECT_THAT(Caveats(),
+              HasSubstr("their configurations: 1 of ring at total batch 256"));
   RunsOf(kLarge, kRing)[1] = RunsOf(kLarge, kCSgd)[2] = {};
   EXPECT_EQ(Lead("generalisation").condition, "too few");
   EXPECT_THAT(Caveats(), HasSubstr("Unfinished runs: 2."));

@@ -282,7 +282,7 @@ TEST(StudyCellsTest, WhatTheRunCannotDoIsSaidOfTheCellThatWouldDoIt) {
   EXPECT_THAT(
       study.status().message(),
       HasSubstr(
-          "implicit_bias.algorithm[0] produces the invalid cell "
+          "implicit_bias.algorithm[0] produces the invalid run "
           "ppm-lnlambda-100: local.exact_prox must go with precision FLOAT64"));
   EXPECT_THAT(
       LoadStudyText(absl::StrCat(kRun,
@@ -291,7 +291,7 @@ TEST(StudyCellsTest, WhatTheRunCannotDoIsSaidOfTheCellThatWouldDoIt) {
                     "s.textproto")
           .status()
           .message(),
-      HasSubstr("duplicate cell ppm-lnlambda-100"));
+      HasSubstr("duplicate run ppm-lnlambda-100"));
 }
 
 }  // namespace

@@ -28,11 +28,11 @@ TEST(StudyProgressTest, TheLiveLineTellsCellsRoundAndTimeLeft) {
   const std::vector<CellState> states = {StateOf(CellState::kFinished, 40),
                                          StateOf(CellState::kRunning, 7)};
   EXPECT_EQ(FormatStudyLine(TwoCells(), states, absl::Seconds(83)),
-            "cells 1/2 [##########..........]  ETA 1:23  local_gd-L8 round "
+            "runs 1/2 [##########..........]  ETA 1:23  local_gd-L8 round "
             "7/40");
   EXPECT_EQ(FormatStudyLine(TwoCells(), {CellState(), CellState()},
                             absl::ZeroDuration()),
-            "cells 0/2 [....................]");
+            "runs 0/2 [....................]");
 }
 
 TEST(StudyProgressTest, ACellsEndIsALine) {
@@ -40,12 +40,12 @@ TEST(StudyProgressTest, ACellsEndIsALine) {
   state.seconds = 3725;
   state.reason = "no clients";
   EXPECT_EQ(FormatCellLine(TwoCells(), 1, {CellState(), state}, state),
-            "cell 1/2 local_gd-L8 failed after 3 rounds in 1:02:05: no "
+            "run 1/2 local_gd-L8 failed after 3 rounds in 1:02:05: no "
             "clients");
   state = StateOf(CellState::kFinished, 40);
   state.seconds = 2.04;
   EXPECT_EQ(FormatCellLine(TwoCells(), 0, {state, CellState()}, state),
-            "cell 1/2 local_gd-L1 finished after 40 rounds in 2.0 s");
+            "run 1/2 local_gd-L1 finished after 40 rounds in 2.0 s");
 }
 
 TEST(StudyProgressTest, WhereThereIsNoTerminalNothingIsLive) {

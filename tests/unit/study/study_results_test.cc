@@ -124,7 +124,7 @@ TEST(StudyResultsTest, LocalGdGoesWhereTheoryPutsIt) {
   EXPECT_TRUE(ran->sets[0].offset->spans_rows);
   EXPECT_NEAR(ran->sets[0].offset->inverse_gap_slope, 1 / across, 1e-5);
   EXPECT_NEAR(cell.fits->inverse_gap.line.slope * across, 1, 0.03);
-  EXPECT_THAT(ran.verdict(), HasSubstr("m = 2.8;"));
+  EXPECT_THAT(ran.verdict(), HasSubstr("m = 2.8. "));
   EXPECT_THAT(ran.verdict(), HasSubstr("separable with margin 1"));
   EXPECT_EQ(ran->sets[0].plane.size(), 4);
   EXPECT_EQ(cell.Last("round"), 3000);
@@ -143,7 +143,7 @@ TEST(StudyResultsTest, AnAlgorithmIsHeldAgainstItsOwnClock) {
   for (const implicit_bias::Arm& arm : ran->arms) {
     EXPECT_NEAR(arm.Least("loss_product"), 1, 0.05) << arm.name();
   }
-  EXPECT_THAT(ran.verdict(), HasSubstr("for centralized SGD"));
+  EXPECT_THAT(ran.verdict(), HasSubstr("For centralized SGD"));
 }
 
 // What w has across the max-margin direction is the same whatever L is, while
@@ -212,7 +212,7 @@ TEST(StudyResultsTest, ExactnessDoesNotHoldWhereNothingSeparates) {
   }
   EXPECT_THAT(ran.verdict(), HasSubstr("the formula holds to within 10 %"));
   EXPECT_THAT(ran.verdict(), HasSubstr("not separable"));
-  EXPECT_THAT(ran.verdict(), Not(HasSubstr("gap to the max-margin")));
+  EXPECT_THAT(ran.verdict(), Not(HasSubstr("distance to the max-margin")));
 }
 
 // As another release may have written it.
@@ -263,13 +263,13 @@ TEST(StudyResultsTest, SaysOfExactSolutionsThatNothingSeparatesTheRows) {
                 "algorithm { ppm { log_lambda: -100 } } "
                 "algorithm { local_gd {} } step_size { fixed: 0.1 }");
   EXPECT_THAT(ran.verdict(),
-              HasSubstr("after 20 rounds the log of the loss, ln f, is -0.0"));
-  EXPECT_THAT(ran.verdict(), HasSubstr("no limit was computed"));
+              HasSubstr("after 20 rounds the log of the loss is -0.0"));
+  EXPECT_THAT(ran.verdict(), HasSubstr("no reference solution was computed"));
   // Though local_gd's loss has a minimum that is known.
   EXPECT_THAT(ran.verdict(), HasSubstr("distance to the minimum of the loss"));
   // One sentence for both.
   EXPECT_THAT(ran->verdict[0],
-              HasSubstr("Failed: modified_local_gd-lnlambda-100, "
+              HasSubstr("Failed runs: modified_local_gd-lnlambda-100, "
                         "ppm-lnlambda-100 (round 1: too few clients"));
   EXPECT_THAT(ran->verdict[0], HasSubstr("log_lambda closer to 0"));
   EXPECT_THAT(ran->verdict[0], Not(HasSubstr("0.0e")));

@@ -123,7 +123,7 @@ TEST_F(StudyRunnerTest, AnInterruptedStudyGoesOnAndEndsWithTheSameNumbers) {
     // A report of what there is.
     const auto results = ReadStudyResults(study_, folder_, runner.states());
     ASSERT_OK(results);
-    EXPECT_THAT(results->notes[0], HasSubstr("3 of 4 cells are still to be"));
+    EXPECT_THAT(results->notes[0], HasSubstr("3 of 4 runs have not finished"));
   }
   StudyRunner runner(study_.cells.cells, OptionsOf());
   runner.Run();
@@ -199,7 +199,7 @@ TEST_F(StudyRunnerTest, ACellThatFailsIsToldAndRunAgain) {
     const auto results = ReadStudyResults(study_, folder_, runner.states());
     ASSERT_OK(results);
     EXPECT_THAT(results->verdict[0],
-                HasSubstr("Failed: local_gd-L5-fixed0.1 ("));
+                HasSubstr("Failed runs: local_gd-L5-fixed0.1 ("));
   }
   // Unless the study takes that for a result.
   StudyRunner::Options options = OptionsOf();

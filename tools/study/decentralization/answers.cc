@@ -28,7 +28,17 @@ using Rule = SentenceRule<Evidence>;
 // The names of numbers are keys in study.json; sentences use LabelOf(name).
 constexpr char kRestOfGossip[] = "what else gossip does";
 std::string LabelOf(const std::string& name) {
-  return name == kRestOfGossip ? "gossip's remaining effect" : name;
+  return absl::StrReplaceAll(
+      name,
+      {{kRestOfGossip, "the rest of gossip training"},
+       {"Ξ's size with its shape", "the amount and direction of disagreement"},
+       {"Ξ's size", "the amount of disagreement"},
+       {"Ξ's shape", "the direction of disagreement"},
+       {"Tr Ξ", "disagreement"},
+       {"scale-free", "scale-free sharpness"},
+       {"Tr H", "Hessian trace"},
+       {"λ₁", "largest Hessian eigenvalue"},
+       {" over C-SGD", " minus centralized SGD"}});
 }
 
 // The question, the verdict, and all numbers.
@@ -110,8 +120,8 @@ constexpr Rule kCause[] = {
     {"cause", "no controls", [](E e) { return e.numbers.empty(); },
      [](E e) {
        return e.question +
-              " Inconclusive: no D-SGD arm has a noise control to compare "
-              "with.";
+              " Inconclusive: the study has no control (centralized SGD with "
+              "added noise) to compare gossip with.";
      }},
     {"cause", "too few", TooFew, SayTooFew},
     {"cause", "open", [](E e) { return Effects(e).empty(); }, SayOpen},
@@ -125,7 +135,8 @@ constexpr Rule kAmount[] = {
     {"amount", "one amount", [](E e) { return e.numbers.size() < 2; },
      [](E e) {
        return e.question +
-              " Inconclusive: the comparison needs at least two D-SGD arms.";
+              " Inconclusive: the comparison needs at least two gossip "
+              "configurations.";
      }},
     {"amount", "too few", TooFew, SayTooFew},
     {"amount", "open", [](E e) { return Course(e).empty(); }, SayOpen},
@@ -133,14 +144,14 @@ constexpr Rule kAmount[] = {
      [](E e) { return Course(e) == "+" && e.last().Above(0); },
      [](E e) {
        return Say(e,
-                  "Arms with more disagreement do better, up to the largest "
-                  "amount tested");
+                  "Configurations with more disagreement do better, up to the "
+                  "largest amount tested");
      }},
     {"amount", "some helps", [](E e) { return Course(e) == "+"; },
      [](E e) {
        return Say(e,
-                  "An arm with some disagreement does better, but the results "
-                  "do not show whether more helps");
+                  "A configuration with some disagreement does better, but the "
+                  "results do not show whether more helps");
      }},
     {"amount", "only so much", [](E e) { return Course(e) == "+-"; },
      [](E e) { return Say(e, "Only up to a point"); }},
@@ -211,29 +222,31 @@ std::vector<Subject> SubjectsOf(const Results& results) {
 }
 
 Evidence OfGeneralisation(const Subject& s) {
-  return {"Does D-SGD generalize better than tuned C-SGD?",
-          absl::StrCat("Difference in test accuracy, in percentage points, at ",
-                       s.setting->Name()),
-          {{s.label() + " over C-SGD", MeanInterval(s.Advantage())}}};
+  return {
+      "Does decentralized SGD generalize better than tuned centralized SGD?",
+      absl::StrCat("Difference in test accuracy, in percentage points, at ",
+                   s.setting->Name()),
+      {{s.label() + " over C-SGD", MeanInterval(s.Advantage())}}};
 }
 
 Evidence OfGrowth(const Subject& small, const Subject& large,
                   const char* equal) {
   return {
+      absl::StrCat("Does decentralized SGD gain ground on centralized SGD as "
+                   "the batch size grows, at equal ",
+                   equal, "?"),
       absl::StrCat(
-          "Does D-SGD gain ground on C-SGD as the batch size grows, at equal ",
-          equal, "?"),
-      absl::StrCat("Accuracy advantage of ", small.label(),
-                   " over C-SGD, in percentage points, from total batch ",
-                   small.setting->setting.batch, " to ",
-                   large.setting->setting.batch),
+          "Accuracy advantage of ", small.label(),
+          " over centralized SGD, in percentage points, from total batch ",
+          small.setting->setting.batch, " to ", large.setting->setting.batch),
       {{"a change of",
         MeanInterval(Differences(large.Advantage(), small.Advantage()))}}};
 }
 
 constexpr char kCauseQuestion[] =
-    "Does a difference in accuracy come from the step size, the size of the "
-    "peers' disagreement Ξ, or its shape?";
+    "If gossip changes accuracy, is the cause its separately tuned step size, "
+    "how much the peers' models disagree, or in which directions they "
+    "disagree?";
 
 // From tuned C-SGD to D-SGD, one thing at a time: the parts add up to the
 // whole.
@@ -243,11 +256,12 @@ Evidence OfCause(const Subject& s) {
     if (!IsTwinOf(s.arm->arm, control.arm)) continue;
     (control.arm.noise() == Arm::SHAPED ? shaped : isotropic) = &control;
   }
-  Evidence e = {kCauseQuestion,
-                absl::StrCat("Contributions, in percentage points, to the "
-                             "change in accuracy from C-SGD to ",
-                             s.label(), " at ", s.setting->Name()),
-                {}};
+  Evidence e = {
+      kCauseQuestion,
+      absl::StrCat("Percentage points of accuracy that each factor adds when "
+                   "centralized SGD is replaced by gossip (",
+                   s.label(), ") at ", s.setting->Name()),
+      {}};
   if (isotropic == nullptr && shaped == nullptr) return e;
   const ArmResult& centralized = s.setting->centralized();
   const Runs* before = &centralized.Tuned();
@@ -276,11 +290,13 @@ Evidence OfAmount(const SettingResult& setting) {
     if (IsGossip(arm.arm)) order.emplace_back(std::fmax(trace, 0), &arm);
   }
   absl::c_sort(order);
-  Evidence e = {"Does more disagreement help, or only up to a point?",
-                absl::StrCat("Accuracy gain of each arm over the previous one, "
-                             "starting from C-SGD, in percentage points, at ",
-                             setting.Name()),
-                {}};
+  Evidence e = {
+      "Does more disagreement between the peers' models help accuracy, or only "
+      "up to a point?",
+      absl::StrCat("Accuracy gain of each configuration over the previous one, "
+                   "starting from centralized SGD, in percentage points, at ",
+                   setting.Name()),
+      {}};
   const ArmResult* before = &setting.centralized();
   for (const auto& [trace, arm] : order) {
     e.numbers.emplace_back(
@@ -298,13 +314,16 @@ Evidence OfSharpness(const Subject& s) {
     return RatioAtEqualLoss(s.arm->Tuned(), s.setting->centralized().Tuned(),
                             measure);
   };
-  return {"Is D-SGD's solution flatter at equal training loss?",
-          absl::StrCat("Sharpness of ", s.label(),
-                       " divided by that of C-SGD, at ", s.setting->Name()),
-          {{"scale-free", ratio(&Measured::scale_free_sharpness)},
-           {"Tr H", ratio(&Measured::hessian_trace)},
-           {"λ₁", ratio(&Measured::largest_eigenvalue)}},
-          true};
+  return {
+      "Does decentralized SGD find a flatter solution than centralized SGD at "
+      "equal training loss?",
+      absl::StrCat("Sharpness of ", s.label(),
+                   " divided by that of centralized SGD, at ",
+                   s.setting->Name()),
+      {{"scale-free", ratio(&Measured::scale_free_sharpness)},
+       {"Tr H", ratio(&Measured::hessian_trace)},
+       {"λ₁", ratio(&Measured::largest_eigenvalue)}},
+      true};
 }
 
 }  // namespace
@@ -349,7 +368,7 @@ std::vector<std::string> CaveatsOf(const Results& results) {
     caveats.push_back(absl::StrCat(
         "--quick shows that the study works, and little else: after ",
         results.study.run().stop().rounds(),
-        " steps, differences between arms reflect training speed; ",
+        " steps, differences between configurations reflect training speed; ",
         sweep.step_size_size(), " step sizes give only coarse tuning; and ",
         sweep.repeats(), " seeds give wide confidence intervals."));
   }
@@ -388,23 +407,24 @@ std::vector<std::string> CaveatsOf(const Results& results) {
       model.mlp().activation() != v1::Mlp::TANH &&
       model.embedding_mlp().activation() != v1::Mlp::TANH) {
     caveats.emplace_back(
-        "With ReLU the Hessian H does not capture the kinks of the loss, and "
-        "the paper's theory assumes a loss without kinks.");
+        "With ReLU the Hessian does not capture the kinks of the loss, and the "
+        "paper's theory assumes a loss without kinks.");
   }
   if (open > 0)
     caveats.push_back(
         absl::StrCat("Unfinished runs: ", open,
                      ". Repeat the command to resume the study."));
   list(
-      "These arms diverge at every step size in the grid and need smaller ones",
+      "These configurations diverge at every step size in the grid and need "
+      "smaller ones",
       untuned);
   list(
-      "For these arms, the best step size is at the edge of the grid, so a "
-      "better one may lie outside it",
+      "For these configurations, the best step size is at the edge of the "
+      "grid, so a better one may lie outside it",
       at_edge);
   list(
       "Seeds that diverged are excluded, which biases the results in favour of "
-      "their arms",
+      "their configurations",
       diverged);
   return caveats;
 }

@@ -88,35 +88,43 @@ std::vector<Figure> FiguresOf(const Results& results) {
   };
   return {
       Draw(results,
-           {"advantage", "Test accuracy relative to tuned C-SGD",
-            "Each arm uses its own best step size and is plotted against the "
-            "disagreement between its peers. A control is plotted against the "
-            "disagreement of the D-SGD run that supplies its noise."},
-           {.x = {"Tr Ξ, mean over the run", true},
-            .y = {"accuracy over C-SGD, % points"},
+           {"advantage", "Test accuracy relative to tuned centralized SGD",
+            "Each configuration uses its own best step size and is plotted "
+            "against the disagreement between its peers. A control "
+            "(centralized SGD with added noise) is plotted against the "
+            "disagreement of the gossip run that supplies its noise."},
+           {.x = {"mean disagreement between peers", true},
+            .y = {"test accuracy gain, % points"},
             .level = 0},
            kPoints, AdvantagePoint),
       Draw(results,
            {"sharpness", "Sharpness against training loss",
-            "Σ Tr H_layer · ‖w_layer‖² at the peers' mean model. Training "
-            "proceeds from right to left; lower is flatter."},
+            "Sharpness is the sum over layers of Hessian trace × squared "
+            "weight norm, at the peers' mean model. Training proceeds from "
+            "right to left; lower is flatter."},
            {.x = {"training loss"}, .y = {"scale-free sharpness"}}, kLine,
            SharpnessPoints),
       Draw(results,
            {.name = "disagreement",
-            .title = "Disagreement between peers",
-            .caption = "Tr Ξ is the mean squared distance of the peers' models "
-                       "from their mean.",
+            .title = "Disagreement between the peers' models",
+            .caption = "Disagreement (Tr Ξ) is the mean squared distance of "
+                       "the peers' models from their mean.",
             .share_y = true},
-           {.x = {"step"}, .y = {"Tr Ξ", true}}, kLine, ConsensusPoints),
-      Draw(results,
-           {.name = "gap",
-            .title = "Extra loss caused by disagreement",
-            .caption =
-                "The peers' mean training loss minus the loss of their mean "
-                "model. This is the penalty on sharpness, about ½ Tr(HΞ).",
-            .share_y = true},
-           {.x = {"step"}, .y = {"AD-SAM gap", true}}, kLine, GapPoints),
+           {.x = {"training step"},
+            .y = {"mean squared distance to mean model", true}},
+           kLine, ConsensusPoints),
+      Draw(
+          results,
+          {.name = "gap",
+           .title =
+               "Extra loss caused by disagreement between the peers' models",
+           .caption =
+               "The peers' mean training loss minus the loss of their mean "
+               "model. This is the penalty on sharpness, about ½ Tr(HΞ), where "
+               "H is the Hessian and Ξ is the covariance of the peers' models.",
+           .share_y = true},
+          {.x = {"training step"}, .y = {"extra training loss", true}}, kLine,
+          GapPoints),
       Draw(results,
            {"tuning", "How step sizes were chosen",
             "One seed, evaluated on validation rows that are used for neither "
@@ -129,12 +137,13 @@ std::vector<Figure> FiguresOf(const Results& results) {
            }),
       Draw(results,
            {.name = "disagreement-by-step-size",
-            .title = "Disagreement by step size",
+            .title = "Disagreement between the peers' models, by step size",
             .caption =
                 "From the step-size tuning runs. Compare the panels at one "
                 "step size to see how the batch size affects disagreement.",
             .share_y = true},
-           {.x = {"step size", true}, .y = {"Tr Ξ, mean over the run", true}},
+           {.x = {"step size", true},
+            .y = {"mean disagreement between peers", true}},
            kJoined,
            [&](const SettingResult&, const ArmResult& arm) {
              if (!IsGossip(arm.arm)) return Points();

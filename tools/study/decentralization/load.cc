@@ -81,7 +81,8 @@ void CheckShared(const v1::RunConfig& run, Complaints& complaints) {
          "must not be set: use decentralization.validation instead");
   refuse(run.diagnostics().average_direction().has_probe(),
          "diagnostics.average_direction.probe",
-         "must not be set: the study always measures on the training rows");
+         "must not be set: this field selects the data for sharpness "
+         "measurements, and the study always uses the training rows");
   if (run.model().kind_case() != v1::Model::KIND_NOT_SET) {
     refuse(run.model().has_custom() || run.model().has_exported() ||
                TargetKindOf(run.model()) == TargetKind::kReal,
@@ -94,7 +95,7 @@ void CheckShared(const v1::RunConfig& run, Complaints& complaints) {
                        "the study partitions this data set among the peers");
   if (!run.data().has_test())
     complaints.Missing("run.data.test",
-                       "the study compares its arms on the test set");
+                       "the study compares accuracy on the test set");
   if (!run.has_stop())
     complaints.Missing("run.stop.rounds",
                        "set it to the number of SGD steps per run");
@@ -103,7 +104,8 @@ void CheckShared(const v1::RunConfig& run, Complaints& complaints) {
 void CheckArms(const v1::Decentralization& sweep, Complaints& complaints) {
   if (absl::c_none_of(sweep.arm(), IsGossip)) {
     complaints.Missing("decentralization.arm",
-                       "add at least one arm that has a topology and no noise");
+                       "add at least one arm (training configuration) with a "
+                       "topology and no noise");
   }
   std::set<std::string> labels = {kCentralized};
   for (int i = 0; i < sweep.arm_size(); ++i) {
@@ -161,10 +163,9 @@ void CheckSweep(const v1::Decentralization& sweep, int peers,
                             : sweep.total_batch_size()) *
       (sweep.arm_size() + 1) * (1.0 * sweep.step_size_size() + sweep.repeats());
   if (cells > kMaxCells) {
-    complaints.Conflict(
-        "decentralization",
-        absl::StrCat("expands to as many as ", cells,
-                     " cells (runs), but the maximum is ", kMaxCells));
+    complaints.Conflict("decentralization",
+                        absl::StrCat("expands to as many as ", cells,
+                                     " runs, but the maximum is ", kMaxCells));
   }
 }
 
@@ -184,7 +185,7 @@ void CheckRunsOf(const v1::StudyConfig& study, int index,
         problem.path.replace(0, std::string("gossip").size(), ArmPath(index));
       } else if (problem.path == "name") {
         problem.path = ArmPath(index) + ".label";
-        problem.text = "produces a cell whose name " + problem.text;
+        problem.text = "produces a run whose name " + problem.text;
       } else {
         problem.path = "run." + problem.path;
       }

@@ -18,10 +18,11 @@ namespace {
 ReportPage::Table TableOf(const SettingResult& setting) {
   ReportPage::Table table = {
       .title = setting.Name(),
-      .head = {"arm", "step size", "seeds", "test accuracy, %",
-               "accuracy minus C-SGD's, percentage points", "test loss",
-               "training loss", "Tr Ξ",
-               "scale-free sharpness divided by C-SGD's, at equal loss"}};
+      .head = {
+          "configuration", "step size", "seeds", "test accuracy, %",
+          "accuracy minus centralized SGD's, percentage points", "test loss",
+          "training loss", "disagreement between peers' models",
+          "scale-free sharpness divided by centralized SGD's, at equal loss"}};
   const Runs& baseline = setting.centralized().Tuned();
   for (const ArmResult& arm : setting.arms) {
     for (const auto& [step_size, runs] : arm.seeds) {
@@ -35,7 +36,7 @@ ReportPage::Table TableOf(const SettingResult& setting) {
       table.rows.push_back(
           {arm.arm.label(),
            absl::StrCat(step_size,
-                        step_size == arm.best ? "" : " (D-SGD's best)"),
+                        step_size == arm.best ? "" : " (best for gossip)"),
            absl::StrCat(accuracy.count), InWords(accuracy),
            compared ? PointsInWords(MeanInterval(Gains(runs, baseline))) : "",
            InWords(MeanInterval(Column(runs, &RunResult::loss))),
@@ -54,48 +55,51 @@ std::vector<std::string> MethodOf(const v1::StudyConfig& study) {
   return {
       absl::StrCat(
           study.run().data().partition().parts(),
-          " peers take steps of plain SGD. With C-SGD, they average their "
-          "models exactly after every step. With D-SGD, each peer averages "
-          "only with its neighbours, and Ξ is the covariance of their models. "
-          "A control is C-SGD whose gradients are computed at the mean model "
-          "plus fresh Gaussian noise. Shaped noise has the covariance Ξ that "
-          "D-SGD has at that step with the same seed and step size; isotropic "
-          "noise has the same trace. A control counts as diverged if that "
-          "D-SGD run diverged. Evaluation uses the mean of the peers' models."),
+          " peers take steps of plain SGD. With centralized SGD (C-SGD), they "
+          "average their models exactly after every step. With decentralized "
+          "SGD (D-SGD), each peer averages only with its neighbours, and Ξ is "
+          "the covariance of their models. A control is C-SGD whose gradients "
+          "are computed at the mean model plus fresh Gaussian noise. Shaped "
+          "noise has the covariance Ξ that D-SGD has at that step with the "
+          "same seed and step size; isotropic noise has the same trace. A "
+          "control counts as diverged if that D-SGD run diverged. Evaluation "
+          "uses the mean of the peers' models."),
       absl::StrCat(
-          "Each arm's step size is the most accurate of ",
+          "Each configuration's step size is the most accurate of ",
           absl::StrJoin(sweep.step_size(), ", "),
           " in one full-length run, validated on a held-out ",
           100 * sweep.validation(),
-          " % of the training rows. The arm then trains on all rows with ",
+          " % of the training rows. The configuration then trains on all rows "
+          "with ",
           sweep.repeats(),
-          " other seeds. For a given seed, all arms have the same initial "
-          "model and the same batches. Training loss and sharpness are "
+          " other seeds. For a given seed, all configurations have the same "
+          "initial model and the same batches. Training loss and sharpness are "
           "measured on a sample of the training rows. Comparisons at equal "
           "loss use the lowest loss that both runs of a pair reach, with "
           "sharpness interpolated between measurements; the runs may be at "
           "different points of their schedules there. A pair is excluded if "
           "one run is already below that loss at its first measurement."),
       "Brackets, bars and bands are 95 % confidence intervals (Student's t) "
-      "over seeds, paired by seed in comparisons between arms. They apply to "
-      "this test set and these step sizes, and to each interval individually: "
-      "even if there is no real difference, one interval in twenty excludes "
-      "zero. The study file, not the outcome, determines which comparisons "
-      "appear at the top of this page."};
+      "over seeds, paired by seed in comparisons between configurations. They "
+      "apply to this test set and these step sizes, and to each interval "
+      "individually: even if there is no real difference, one interval in "
+      "twenty excludes zero. The study file, not the outcome, determines which "
+      "comparisons appear at the top of this page."};
 }
 
 ReportPage PageOf(const Results& results) {
-  ReportPage page = {.title = "What does gossip do to the solution?",
-                     .subtitle = absl::StrCat(
-                         results.study.name(),
-                         ": decentralized SGD (D-SGD) against centralized SGD "
-                         "(C-SGD), following arXiv 2306.02913. All answers are "
-                         "measured, with 95 % confidence intervals that are "
-                         "not corrected for multiple comparisons."),
-                     .notes = CaveatsOf(results)};
+  ReportPage page = {
+      .title = "How does gossip training change the model that SGD finds?",
+      .subtitle =
+          absl::StrCat(results.study.name(),
+                       ": decentralized SGD (D-SGD) against centralized SGD "
+                       "(C-SGD), following arXiv 2306.02913. All answers are "
+                       "measured, with 95 % confidence intervals that are "
+                       "not corrected for multiple comparisons."),
+      .notes = CaveatsOf(results)};
   ReportPage::Section numbers = {.title = "Results"};
   ReportPage::Section others = {
-      .title = "The same questions for other arms and batch sizes",
+      .title = "The same questions for other configurations and batch sizes",
       .folded = true};
   for (const Answer& answer : AnswersOf(results)) {
     (answer.leads ? page.lead : others.paragraphs)

@@ -70,7 +70,7 @@ class Stage {
       if (const absl::Status read = Read(path, cells_[i].config, results_[i]);
           !read.ok()) {
         return {read.code(), absl::StrCat(read.message(), "; remove ", path,
-                                          " to rerun this cell")};
+                                          " to repeat this run")};
       }
     }
     return absl::OkStatus();

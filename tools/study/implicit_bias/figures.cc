@@ -169,10 +169,13 @@ Figure SweepFigure(absl::Span<const Arm> arms,
     const double x = exact ? -arm.point.log_lambda
                            : static_cast<double>(arm.point.local_steps);
     for (const Quantity& y : quantities) {
-      AddPoint(PanelOf(figure, {arm.sweep,
-                                {exact ? "|ln λ|" : "local steps L", true},
-                                {label, y.log}}),
-               y.label, {x, arm.Of(y.name)});
+      AddPoint(
+          PanelOf(figure, {arm.sweep,
+                           {exact ? "|ln λ| (larger is weaker regularization)"
+                                  : "local steps L",
+                            true},
+                           {label, y.log}}),
+          y.label, {x, arm.Of(y.name)});
     }
   }
   return Trimmed(std::move(figure));
@@ -182,15 +185,18 @@ Figure HeterogeneityFigure(absl::Span<const Arm> arms) {
   Figure figure;
   const Arm* const first = Foremost(arms);
   for (const Quantity& y :
-       {Quantity{"gap", "to the max-margin direction"},
-        Quantity{"centralized_steps_gap", "to centralized descent"}}) {
+       {Quantity{"gap", "Distance to the max-margin direction"},
+        Quantity{"centralized_steps_gap",
+                 "Distance to the centralized model"}}) {
     for (const Arm& arm : arms) {
       if (arm.point.algorithm != first->point.algorithm ||
           arm.point.rule != first->point.rule || !arm.Has("heterogeneity") ||
           !arm.Has(y.name) || IsItsOwnComparator(arm, y.name)) {
         continue;
       }
-      AddPoint(PanelOf(figure, {y.label, {"heterogeneity"}, {"gap", true}}),
+      AddPoint(PanelOf(figure, {y.label,
+                                {"heterogeneity of the clients' data"},
+                                {"distance between weight directions", true}}),
                arm.level, {arm.Of("heterogeneity").mean, arm.Of(y.name)});
     }
   }

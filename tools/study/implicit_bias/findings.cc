@@ -75,11 +75,11 @@ bool Within(const Interval& x, double of, double by) {
 const char* LimitWords(Limit limit) {
   switch (limit) {
     case Limit::kMaxMargin:
-      return "the gap to the max-margin direction";
+      return "the distance to the max-margin direction";
     case Limit::kMinimum:
       return "the relative distance to the minimum of the loss";
     case Limit::kInterpolator:
-      return "the relative distance to the interpolator nearest to the initial "
+      return "the relative distance to the exact fit nearest to the initial "
              "model";
     case Limit::kLeastSquares:
       return "the relative distance to the least-squares solution";
@@ -102,7 +102,7 @@ std::string EndWords(E e) {
 std::string CentralizedWords(E e) {
   const std::string own = "centralized_steps_reference_" + e.arm.measure();
   if (!e.arm.Has(own)) return "";
-  return StrCat("; for centralized ",
+  return StrCat(". For centralized ",
                 e.arm.point.kind == Algorithm::kLocalSgd ? "SGD" : "descent",
                 " after the same number of steps it is ", e.arm.Told(own),
                 ", and between the two models it is ",
@@ -123,42 +123,52 @@ std::string RoundsWords(E e, absl::string_view trend) {
 }
 
 std::string SlopeWords(E e, absl::string_view trend) {
-  return StrCat("the slope of 1/gap against ln t is ", e.arm.Told("slope"),
-                " over the last decade, up to t = ", e.arm.Range("t"),
-                e.arm.Has("slope_change")
-                    ? StrCat(", a change of ", e.arm.Told("slope_change"),
-                             " from the previous decade")
-                    : "",
-                "; ", trend);
+  return StrCat(
+      "the convergence rate (slope of 1/distance to the max-margin direction "
+      "against the log of training time t) is ",
+      e.arm.Told("slope"),
+      " over the last tenfold span of t, up to t = ", e.arm.Range("t"),
+      e.arm.Has("slope_change")
+          ? StrCat(", a change of ", e.arm.Told("slope_change"),
+                   " from the previous span")
+          : "",
+      "; ", trend);
 }
 
 bool IsBound(E e) { return e.arm.Least("spans_rows") == 0; }
 
 std::string LimitSlopeWords(E e, absl::string_view result) {
-  return StrCat("the slope of 1/gap tends to ", IsBound(e) ? "at most " : "",
-                e.arm.Told("limit_slope"), " (derived)",
-                e.arm.Has("next_margin")
-                    ? StrCat(", with a remainder from rows beyond the margin "
-                             "that decays like t^−(m−1), m = ",
-                             e.arm.Range("next_margin"))
-                    : "",
-                "; the slope over the last decade differs from this limit by ",
-                e.arm.Told("slope_excess"), ", ", result);
+  return StrCat(
+      "in theory (derived), the convergence rate (slope of 1/distance to the "
+      "max-margin direction against the log of training time t) tends to ",
+      IsBound(e) ? "at most " : "", e.arm.Told("limit_slope"),
+      e.arm.Has("next_margin")
+          ? StrCat(". Rows beyond the margin add a term that decays like "
+                   "t^−(m−1), where their smallest margin is m = ",
+                   e.arm.Range("next_margin"))
+          : "",
+      ". The slope measured over the last tenfold span of t differs from this "
+      "limit by ",
+      e.arm.Told("slope_excess"), ", ", result);
 }
 
 std::string LossWords(E e, absl::string_view result) {
-  return StrCat("f·t·γ², which tends to 1 (derived), ends at ",
-                e.arm.Told("loss_product"), ", ", result);
+  return StrCat(
+      "loss × training time × squared maximum margin, which tends to 1 in "
+      "theory (derived), ends at ",
+      e.arm.Told("loss_product"), ", ", result);
 }
 
 std::string BiasWords(E e, absl::string_view result) {
-  return StrCat(
-      "the final model is at a distance of ", e.arm.Told("bias_measured"),
-      " from the minimum, and the first-order formula (derived) predicts ",
-      e.arm.Told("bias_predicted"), ", with a cosine similarity of ",
-      e.arm.Told("cosine"),
-      "; ηLβ, which the formula requires to be well below 1, is ",
-      e.arm.Range("reach"), "; ", result);
+  return StrCat("the final model is at a distance of ",
+                e.arm.Told("bias_measured"),
+                " from the loss minimum, and a first-order formula for this "
+                "offset (derived) predicts ",
+                e.arm.Told("bias_predicted"), ", with a cosine similarity of ",
+                e.arm.Told("cosine"),
+                ". The formula needs step size × local steps × curvature to be "
+                "well below 1, and it is ",
+                e.arm.Range("reach"), "; ", result);
 }
 
 // A comparison with a number that is not there is false.
@@ -171,11 +181,12 @@ constexpr SentenceRule<Evidence> kArmRules[] = {
      }},
     {"end", "no limit", [](E e) { return !e.arm.Has(e.arm.measure()); },
      [](E e) {
-       return StrCat(After(e.arm), " the log of the loss, ln f, is ",
+       return StrCat(After(e.arm), " the log of the loss is ",
                      e.arm.Told("log_loss"),
                      e.arm.limit == Limit::kMaxMargin
-                         ? ", and the model has no direction"
-                         : "; no limit was computed to compare the model with");
+                         ? ", and the weight vector has no direction"
+                         : "; no reference solution was computed to compare "
+                           "the model with");
      }},
     {"end", "exact", [](E e) { return e.arm.IsRounding("distance"); },
      [](E e) {
@@ -272,9 +283,9 @@ constexpr SentenceRule<Evidence> kArmRules[] = {
      [](E e) { return LossWords(e, "within 10 % of 1 in every seed"); }},
     {"loss", "early", [](E e) { return e.arm.Least("time") < kLate; },
      [](E e) {
-       return LossWords(
-           e, StrCat("not yet within 10 % of 1 in every seed, at t·γ² = ",
-                     e.arm.Range("time")));
+       return LossWords(e, StrCat("not yet within 10 % of 1 in every seed, at "
+                                  "training time × squared maximum margin = ",
+                                  e.arm.Range("time")));
      }},
     {"loss", "far below", [](E e) { return e.arm.Most("loss_product") < 0.5; },
      [](E e) {
@@ -351,8 +362,8 @@ std::string Beside(const Arm& arm, const Arm& other) {
   }
   if (!arm.Has("t") || !other.Has("t")) return "";
   return arm.Range("t") == other.Range("t")
-             ? ", at the same t"
-             : StrCat(", at t = ", arm.Range("t"), " versus ",
+             ? ", at the same training time"
+             : StrCat(", at training time ", arm.Range("t"), " versus ",
                       other.Range("t"));
 }
 
@@ -398,8 +409,8 @@ std::vector<Sentence> FindingsOf(const Arm& arm, absl::Span<const Arm> arms) {
       !sentences.empty() && sentences.back().claim == "partition" &&
       arm.Has(own)) {
     sentences.back().words +=
-        StrCat("; the gap to centralized descent is ", arm.Told(own),
-               " versus ", e.most_alike->Told(own));
+        StrCat("; the distance to the centralized model's direction is ",
+               arm.Told(own), " versus ", e.most_alike->Told(own));
   }
   const Algorithm::KindCase kind = arm.point.kind;
   const char* const whose = kind == Algorithm::kModifiedLocalGd

@@ -97,7 +97,7 @@ implicit_bias {
 })"},
       {"regression",
        "Gaussian rows with noisy linear targets, resampled for each seed. "
-       "Training starts from zeros, so the nearest interpolator is the "
+       "Training starts from zeros, so the nearest exact fit is the "
        "minimum-norm one.",
        R"(
 run {

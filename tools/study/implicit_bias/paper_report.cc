@@ -104,8 +104,8 @@ std::string WhatIsLacking(const PaperPart& part, const StudyResults* results) {
       });
   if (lacking == 0) return "";
   return absl::StrCat("Unfinished and excluded from all results: ", lacking,
-                      " of ", results->cells.size(), " cells of ", part.name,
-                      ".");
+                      " of ", results->cells.size(), " runs of the study ",
+                      part.name, ".");
 }
 
 }  // namespace
@@ -133,8 +133,8 @@ PaperReport PaperReportOf(absl::Span<const PaperPart> parts,
   ReportPage::Table sources = {
       .caption =
           "The data is partitioned by Dirichlet(0.3). Step sizes are rough "
-          "choices and were not tuned, so gaps are not comparable between data "
-          "sets.",
+          "choices and were not tuned, so distances are not comparable between "
+          "data sets.",
       .head = {"", "source", ""}};
   std::vector<Arm> all, real;
   for (const PaperPart& part : parts) {

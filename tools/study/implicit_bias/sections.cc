@@ -35,28 +35,39 @@ void Tell(Section& section, const StudyResults& results, const Arm* arm,
 
 Section CurvesSection(const StudyResults& results) {
   Section section = {.title = "More curves", .folded = true};
-  const Quantity gap = {"gap", "gap"};
-  Show(section, CurveFigure(results, {"steps", "local steps L·k"}, gap),
-       "gap-steps", "Gap to the max-margin direction, at equal gradient steps");
+  const Quantity gap = {"gap", "distance to max-margin direction"};
+  Show(section,
+       CurveFigure(results, {"steps", "total gradient steps per client"}, gap),
+       "gap-steps",
+       "Distance from the model's direction to the max-margin direction, at "
+       "equal gradient steps");
   Show(section, CurveFigure(results, {"bytes", "bytes sent and received"}, gap),
-       "gap-bytes", "Gap to the max-margin direction, at equal bytes");
+       "gap-bytes",
+       "Distance from the model's direction to the max-margin direction, at "
+       "equal bytes");
   const std::pair<Quantity, const char*> curves[] = {
-      {{"centralized_steps_gap", "gap"},
-       "Gap to centralized descent, at equal gradient steps"},
-      {{"centralized_rounds_gap", "gap"},
-       "Gap to centralized descent, at equal rounds"},
-      {{"norm", "‖w‖", false}, "Norm of the model"},
-      {{"margin_share", "margin/γ", false},
-       "Margin as a fraction of the maximum margin"},
-      {{"log_loss", "ln f", false}, "Logarithm of the loss"},
-      {{"drift_share", "drift"}, "Client drift relative to the mean update"},
-      {{"client_gap_median", "gap"}, "Median gap of the clients' local models"},
-      {{"client_gap_max", "gap"}, "Largest gap of the clients' local models"}};
+      {{"centralized_steps_gap", "distance between weight directions"},
+       "Distance between the federated and centralized models' directions, at "
+       "equal gradient steps"},
+      {{"centralized_rounds_gap", "distance between weight directions"},
+       "Distance between the federated and centralized models' directions, at "
+       "equal rounds"},
+      {{"norm", "weight norm ‖w‖", false}, "Norm of the model's weights"},
+      {{"margin_share", "margin / maximum margin", false},
+       "The model's classification margin as a fraction of the maximum margin"},
+      {{"log_loss", "ln(training loss)", false},
+       "Logarithm of the training loss"},
+      {{"drift_share", "client drift / mean update"},
+       "Client drift relative to the mean update"},
+      {{"client_gap_median", "distance to max-margin direction"},
+       "Median distance of the clients' models to the max-margin direction"},
+      {{"client_gap_max", "distance to max-margin direction"},
+       "Largest distance of a client's model to the max-margin direction"}};
   for (const auto& [y, title] : curves) {
     const std::string name = absl::StrReplaceAll(y.name, {{"_", "-"}});
     Show(section, CurveFigure(results, Rounds(), y), name, title);
     Show(section, CurveFigure(results, Rounds(), y, true), name + "-exact",
-         std::string(title) + ": exact local solves");
+         std::string(title) + " (clients solve their local problems exactly)");
   }
   return section;
 }
@@ -78,40 +89,53 @@ Section FindingsSection(const StudyResults& results) {
 Section EndSection(const StudyResults& results) {
   const std::vector<Arm>& arms = results.arms;
   Section section = {
-      .title = "Final distance to the limit",
+      .title =
+          "Final distance to the solution that centralized training converges "
+          "to",
       .tables = {EndTable(arms, "gap"), EndTable(arms, "distance")}};
   if (arms.empty()) return section;
-  const Quantity gap = {"gap", "gap"};
+  const Quantity gap = {"gap", "distance to max-margin direction"};
   Show(section, CurveFigure(results, Rounds(), gap), "gap",
-       "Gap to the max-margin direction, at equal rounds");
+       "Distance from the model's direction to the max-margin direction, at "
+       "equal rounds");
   Show(section,
-       CurveFigure(results, Rounds(), {"distance", "relative distance"}),
-       "distance", "Distance to the limit of centralized gradient descent");
+       CurveFigure(results, Rounds(),
+                   {"distance", "relative distance of the weights"}),
+       "distance",
+       "Distance to the solution that centralized gradient descent converges "
+       "to");
   const std::string measure = Foremost(arms)->measure();
+  const std::string what = measure == "gap" ? "direction gap" : "distance";
   Show(section,
-       EndFigure(arms, {{measure, measure + " to the limit"},
+       EndFigure(arms, {{measure, what + " to the solution"},
                         {"centralized_steps_reference_" + measure,
-                         "centralized " + measure + " to limit"},
+                         "centralized model's " + what},
                         {"centralized_steps_" + measure,
-                         measure + " to centralized"}}),
-       "end", "Final values against the number of local steps L",
+                         what + " to centralized model"}}),
+       "end",
+       "Final distances between the federated model, the centralized model and "
+       "the solution that centralized training converges to",
        "Values below 1e-10 in every seed are rounding error and are not "
        "plotted.");
   Show(section, CurveFigure(results, Rounds(), gap, true), "gap-exact",
-       "Gap to the max-margin direction: exact local solves");
+       "Distance from the model's direction to the max-margin direction "
+       "(clients solve their local problems exactly)");
+  Show(section,
+       SweepFigure(arms,
+                   {{"gap_tenth", "after a tenth of the rounds"},
+                    {"gap", "after the last round"}},
+                   "distance to max-margin direction", true),
+       "lambda",
+       "Distance to the max-margin direction against the regularization "
+       "strength λ",
+       "If the two lines differ, the distance depends on the number of rounds "
+       "as well as on λ.");
   Show(
-      section,
-      SweepFigure(
-          arms, {{"gap_tenth", "after K/10 rounds"}, {"gap", "after K rounds"}},
-          "gap", true),
-      "lambda", "Gap against the regularization strength λ",
-      "If the two lines differ, the gap depends on the number of rounds as "
-      "well as on λ.");
-  Show(section, PlaneFigure(results), "plane",
-       "The data and the path of the model's direction",
-       "The plot shows the first seed. Along each line, the angle is the "
-       "direction of w and the radius grows with the logarithm of the round. "
-       "The dashed line is the max-margin direction.");
+      section, PlaneFigure(results), "plane",
+      "The data and the direction of the model's weight vector during training",
+      "The plot shows the first seed. Along each line, the angle is the "
+      "direction of w and the radius grows with the logarithm of the round. "
+      "The dashed line is the max-margin direction.");
   return section;
 }
 
@@ -122,18 +146,27 @@ Section PaceSection(const StudyResults& results) {
   section.paragraphs = {
       "(derived, following Soudry et al. 2018 on centralized descent) For "
       "almost all separable data and a small enough η, w approaches ŵ·ln t "
-      "plus a constant vector, where ŵ is the hard-margin SVM solution, so "
-      "1/gap becomes linear in ln t. How soon this happens depends on m, the "
-      "smallest margin of a row that is not a support vector (support vectors "
-      "have margin 1). For FedProx, t = k·(1 − (1 − ημ)^L)/μ; algorithms for "
-      "which t is not defined are not compared with any formula."};
+      "plus a constant vector, where ŵ is the hard-margin SVM solution and t "
+      "is the training time (step size × steps). So 1/gap, the inverse of the "
+      "distance to the max-margin direction, becomes linear in ln t. How soon "
+      "this happens depends on m, the smallest margin of a row that is not a "
+      "support vector (support vectors have margin 1). For FedProx, t = k·(1 − "
+      "(1 − ημ)^L)/μ; algorithms for which t is not defined are not compared "
+      "with any formula."};
   Tell(section, results, Foremost(results.arms), "limit slope");
   Show(section,
-       CurveFigure(results, {"t", "t"}, {"inverse_gap", "1/gap", false}),
-       "inverse-gap", "1/gap against t",
+       CurveFigure(
+           results, {"t", "training time t (step size × steps)"},
+           {"inverse_gap", "1 / distance to max-margin direction", false}),
+       "inverse-gap",
+       "Inverse distance to the max-margin direction against training time",
        "Lines are arithmetic means over seeds.");
-  Show(section, CurveFigure(results, {"t", "t"}, {"loss_product", "f·t·γ²"}),
-       "loss-product", "f·t·γ², which tends to 1 (derived)");
+  Show(section,
+       CurveFigure(results, {"t", "training time t (step size × steps)"},
+                   {"loss_product", "loss × time × (maximum margin)²"}),
+       "loss-product",
+       "Loss × training time × squared maximum margin, which tends to 1 in "
+       "theory (derived)");
   return section;
 }
 
@@ -142,19 +175,23 @@ Section BiasSection(const StudyResults& results) {
                      .tables = {BiasTable(results.arms)}};
   if (section.tables[0].rows.empty()) return {};
   section.paragraphs = {
-      "(derived) If the data is not separable, Local-GD with L > 1 generally "
-      "ends at an offset from the minimum w* of the loss. To first order, the "
-      "offset is (η(L−1)/2)·H⁻¹ Σ pᵢHᵢ∇fᵢ(w*), where pᵢ, fᵢ and Hᵢ are the "
-      "weight, loss and Hessian of client i, and H = Σ pᵢHᵢ. The formula is "
-      "valid if ηLβ is well below 1, where β is the largest eigenvalue of any "
-      "Hᵢ."};
+      "(derived) If the data is not separable, Local-GD with L > 1 local steps "
+      "generally ends at an offset from the minimum w* of the loss. To first "
+      "order, the offset is (η(L−1)/2)·H⁻¹ Σ pᵢHᵢ∇fᵢ(w*), where pᵢ, fᵢ and Hᵢ "
+      "are the weight, loss and Hessian of client i, and H = Σ pᵢHᵢ. The "
+      "formula is valid if ηLβ is well below 1, where β is the largest "
+      "eigenvalue of any Hᵢ."};
   Show(section,
        SweepFigure(results.arms,
-                   {{"bias_measured", "measured"},
-                    {"bias_predicted", "first-order formula (derived)"},
-                    {"bias_missed", "error of the formula"}},
-                   "‖w − w*‖"),
-       "bias", "Final offset ‖w − w*‖ against the number of local steps L",
+                   {{"bias_measured", "measured offset from the loss minimum"},
+                    {"bias_predicted",
+                     "offset predicted by first-order theory (derived)"},
+                    {"bias_missed",
+                     "distance between the measured and predicted offsets"}},
+                   "distance to the loss minimum"),
+       "bias",
+       "Final offset of the weights from the loss minimum, by number of local "
+       "steps",
        "The measured and predicted offsets can have the same length but "
        "different directions, so the third line shows the distance between the "
        "two vectors.");
@@ -166,10 +203,11 @@ Section HeterogeneitySection(const StudyResults& results) {
   const Arm* most = Foremost(results.arms);
   ReportPage::Table table = {
       .caption =
-          "Heterogeneity is the mean gap between a client's own max-margin "
-          "direction and that of all rows. Partitions may also differ in other "
-          "ways, such as the clients' sizes.",
-      .head = {"", "heterogeneity", "gap", "gap to centralized"}};
+          "Heterogeneity is the mean distance between a client's own "
+          "max-margin direction and that of all rows. Partitions may also "
+          "differ in other ways, such as the clients' sizes.",
+      .head = {"", "data heterogeneity", "distance to max-margin direction",
+               "distance to centralized model's direction"}};
   for (const Arm& arm : results.arms) {
     if (arm.point.algorithm != most->point.algorithm ||
         arm.point.rule != most->point.rule || arm.level != most->level ||
@@ -186,9 +224,10 @@ Section HeterogeneitySection(const StudyResults& results) {
   Tell(section, results, most, "partition");
   section.tables = {std::move(table)};
   Show(section, HeterogeneityFigure(results.arms), "heterogeneity",
-       "Gap against heterogeneity, for each L",
-       "Gaps are measured after the last round. Each point is one partition "
-       "from the table.");
+       "Error in the model's direction against data heterogeneity, by number "
+       "of local steps L",
+       "Distances are measured after the last round. Each point is one "
+       "partition from the table.");
   return section;
 }
 
@@ -197,11 +236,12 @@ Section PredictionSection(const StudyResults& results) {
                      .tables = {PredictionTable(results.arms)}};
   if (section.tables[0].rows.empty()) return {};
   Show(section,
-       EndFigure(
-           results.arms,
-           {{"centralized_steps_distance", "relative distance of parameters"},
-            {"centralized_steps_agreement", "prediction agreement", false},
-            {"accuracy_difference", "difference in accuracy", false}}),
+       EndFigure(results.arms, {{"centralized_steps_distance",
+                                 "relative distance of parameters"},
+                                {"centralized_steps_agreement",
+                                 "fraction of identical predictions", false},
+                                {"accuracy_difference",
+                                 "accuracy minus centralized model's", false}}),
        "predictions",
        "The federated model compared with the centralized model");
   return section;
@@ -231,14 +271,15 @@ Section SourceSection(absl::Span<const Arm> arms) {
       {kinds.contains(Algorithm::kModifiedLocalGd) ||
            kinds.contains(Algorithm::kPpm) ||
            kinds.contains(Algorithm::kOneShot),
-       "In PPM, each client minimizes its exponential loss plus (λ/2)·‖w − "
-       "wₖ‖² exactly; One-shot is its first round. Modified Local-GD is PPM "
-       "with the mean pulled back towards the initial model. This aggregation "
-       "is our reconstruction, not a formula taken from the paper; it uses "
-       "exact local solves and has no learning rate, whereas the abstract "
-       "describes a learning rate that does not depend on L. Its gap depends "
-       "on λ and on the number of rounds; we claim no formula for a floor on "
-       "the gap. A round of exact solves and a round of L steps send the same "
+       "In the parallel projection method (PPM), each client minimizes its "
+       "exponential loss plus (λ/2)·‖w − wₖ‖² exactly; One-shot is its first "
+       "round. Modified Local-GD is PPM with the mean pulled back towards the "
+       "initial model. This aggregation is our reconstruction, not a formula "
+       "taken from the paper. It uses exact local solves and has no learning "
+       "rate, whereas the abstract describes a learning rate that does not "
+       "depend on L. Its distance to the max-margin direction depends on λ and "
+       "on the number of rounds; we claim no formula for a floor on that "
+       "distance. A round of exact solves and a round of L steps send the same "
        "number of bytes but need different amounts of computation."},
       {kinds.contains(Algorithm::kAnchoredLocalGd),
        "Anchored Local-GD is our own algorithm: clients take L gradient steps, "

@@ -29,11 +29,11 @@ std::string FailureSentence(const StudyResults& results) {
   }
   if (names.empty()) return "";
   return absl::StrCat(
-      "Failed: ", absl::StrJoin(names, ", "), " (", reason, ")",
+      "Failed runs: ", absl::StrJoin(names, ", "), " (", reason, ")",
       others > 0 ? absl::StrCat(" and ", others,
-                                " more, listed in the report's table of cells")
+                                " more, listed in the report's table of runs")
                  : "",
-      "; failed cells are excluded from all results.");
+      "; failed runs are excluded from all results.");
 }
 
 }  // namespace
@@ -92,7 +92,7 @@ std::vector<std::string> NotesOf(const StudyResults& results) {
       });
   if (open > 0) {
     notes.insert(notes.begin(), absl::StrCat(open, " of ", results.cells.size(),
-                                             " cells are still to be run."));
+                                             " runs have not finished yet."));
   }
   return notes;
 }
@@ -100,20 +100,22 @@ std::vector<std::string> NotesOf(const StudyResults& results) {
 std::vector<std::string> HowToRead() {
   return {
       "L is the number of local steps, η is the step size, k is the round, K "
-      "is the number of rounds, and t = ηLk (FedProx has its own formula for "
-      "t); a decade is a factor of ten in t. The gap between w and v is ‖w/‖w‖ "
-      "− v/‖v‖‖, from 0 to 2; the relative distance is ‖w − v‖/‖v‖. The loss f "
-      "is the mean of the clients' mean losses, weighted as in aggregation, "
-      "which may differ from the loss on the pooled data; γ is the maximum "
-      "margin of the data. PPM is the parallel projection method, which "
-      "averages exact local solutions.",
+      "is the number of rounds, and the training time is t = ηLk (FedProx has "
+      "its own formula for t). The distance between the directions of w and v "
+      "(the direction gap, or gap) is ‖w/‖w‖ − v/‖v‖‖, from 0 to 2; the "
+      "relative distance is ‖w − v‖/‖v‖. The loss f is the mean of the "
+      "clients' mean losses, weighted as in aggregation, which may differ from "
+      "the loss on the pooled data; γ is the maximum margin of the data. PPM "
+      "is the parallel projection method, which averages exact local "
+      "solutions.",
       "Brackets, bands and bars are 95 % confidence intervals (Student's t) "
       "for the mean over seeds, not corrected for multiple comparisons. Gaps, "
-      "distances, ratios and f·t·γ² use the geometric mean. Differences and "
-      "ratios are paired by seed; \"a to b\" is the range over seeds. The seed "
-      "determines the partition, the batches and any synthetic data; if the "
-      "data comes from a file, the intervals say nothing about other data. A "
-      "single seed gives no interval; set implicit_bias.repeats to use more.",
+      "distances, ratios and loss × time × margin² use the geometric mean. "
+      "Differences and ratios are paired by seed; \"a to b\" is the range over "
+      "seeds. The seed determines the partition, the batches and any synthetic "
+      "data; if the data comes from a file, the intervals say nothing about "
+      "other data. A single seed gives no interval; set implicit_bias.repeats "
+      "to use more.",
       "(paper) marks a statement from arXiv 2412.07971, with its location. "
       "(derived) marks a calculation that is not taken from the paper; it is "
       "checked numerically but not proved here. Everything else is measured in "

@@ -72,19 +72,22 @@ ReportPage::Table ArmTable(absl::Span<const Arm> arms,
 
 ReportPage::Table EndTable(absl::Span<const Arm> arms,
                            const std::string& measure) {
+  const std::string what = measure == "gap" ? "direction gap" : "distance";
   return ArmTable(
       arms, measure,
       {{"rounds K", "round", Column::kRange},
-       {measure + " after K/10", measure + "_tenth"},
-       {measure + " after K", measure},
-       {"trend from K/10 to K", "rounds", Column::kFinding},
-       {measure + " of centralized descent",
+       {what + " after K/10 rounds", measure + "_tenth"},
+       {what + " after K rounds", measure},
+       {"trend from K/10 to K rounds", "rounds", Column::kFinding},
+       {what + " of centralized descent",
         "centralized_steps_reference_" + measure},
-       {measure + " between the two models", "centralized_steps_" + measure}},
+       {what + " between the federated and centralized models",
+        "centralized_steps_" + measure}},
       absl::StrCat(
-          measure == "gap" ? "Gaps to the max-margin direction. "
-                           : "Relative distances to the limit of centralized "
-                             "gradient descent. ",
+          measure == "gap" ? "The direction gap is the distance from the "
+                             "normalized weights to the max-margin direction. "
+                           : "Relative distances to the solution that "
+                             "centralized gradient descent converges to. ",
           "\"Settled\" means that the values after K/10 and K rounds (K/2 and "
           "K for \"settled since K/2\") agree to within 2 % in every seed. "
           "\"Still falling\" means that the value fell by more than 2 %; the "
@@ -98,27 +101,29 @@ ReportPage::Table EndTable(absl::Span<const Arm> arms,
 ReportPage::Table PaceTable(absl::Span<const Arm> arms) {
   return ArmTable(
       arms, "slope",
-      {{"t", "t", Column::kRange},
-       {"slope of 1/gap", "slope"},
-       {"change from the previous decade", "slope_change"},
-       {"trend", "slope", Column::kFinding},
-       {"test of the derived limit", "limit slope", Column::kFinding},
-       {"γ × slope of ‖w‖", "norm_rate"},
-       {"f·t·γ²", "loss_product"}},
-      "Slopes are least-squares fits against ln t over the last decade. The "
-      "last two columns tend to 1 (derived). \"Out of reach\" means that "
-      "(t·γ²)^−(m−1) or 1/(t·γ²) is still above 0.1 in at least one seed.");
+      {{"training time t", "t", Column::kRange},
+       {"slope of 1/(direction gap) against ln t", "slope"},
+       {"change in slope since the previous tenfold span of t", "slope_change"},
+       {"trend of the slope", "slope", Column::kFinding},
+       {"measured slope versus its theoretical limit", "limit slope",
+        Column::kFinding},
+       {"maximum margin × slope of the weight norm", "norm_rate"},
+       {"loss × time × (maximum margin)²", "loss_product"}},
+      "Slopes are least-squares fits against ln t over the last tenfold span "
+      "of the training time t. The last two columns tend to 1 (derived). \"Out "
+      "of reach\" means that (t·γ²)^−(m−1) or 1/(t·γ²) is still above 0.1 in "
+      "at least one seed.");
 }
 
 ReportPage::Table BiasTable(absl::Span<const Arm> arms) {
   return ArmTable(
       arms, "bias_predicted",
-      {{"ηLβ", "reach", Column::kRange},
-       {"‖w − w*‖", "bias_measured"},
-       {"first-order prediction", "bias_predicted"},
-       {"cosine", "cosine"},
-       {"relative error", "bias_error"},
-       {"result for the formula", "bias", Column::kFinding}},
+      {{"step size × local steps × curvature (ηLβ)", "reach", Column::kRange},
+       {"measured offset from the loss minimum", "bias_measured"},
+       {"predicted offset (first order)", "bias_predicted"},
+       {"cosine similarity of the two offsets", "cosine"},
+       {"relative error of the predicted offset", "bias_error"},
+       {"validity of the offset formula", "bias", Column::kFinding}},
       "The cosine and the error compare the measured and predicted offset "
       "vectors. \"Holds\" means that the error is at most 10 % in every seed. "
       "\"Does not apply\" means that the formula does not hold and ηLβ reaches "
@@ -130,10 +135,10 @@ ReportPage::Table PredictionTable(absl::Span<const Arm> arms) {
   return ArmTable(
       arms, "accuracy",
       {{"relative distance of the parameters", "centralized_steps_distance"},
-       {"prediction agreement", "centralized_steps_agreement"},
+       {"fraction of identical predictions", "centralized_steps_agreement"},
        {"accuracy", "accuracy"},
        {"centralized accuracy", "centralized_steps_accuracy"},
-       {"difference", "accuracy_difference"}},
+       {"accuracy difference", "accuracy_difference"}},
       "Each model is compared with centralized descent after the same number "
       "of steps. Agreement and accuracy are fractions of the test rows. "
       "Intervals are over seeds; if all seeds share one test set, they do not "
@@ -141,10 +146,12 @@ ReportPage::Table PredictionTable(absl::Span<const Arm> arms) {
 }
 
 ReportPage::Table DataTable(const StudyResults& results) {
-  ReportPage::Table table = {.head = {"partition", "seed", "the data is",
-                                      "heterogeneity", "m − 1",
-                                      "limit of the slope of 1/gap (derived)",
-                                      "reason for missing values"}};
+  ReportPage::Table table = {
+      .head = {
+          "partition", "seed", "separability of the data", "heterogeneity",
+          "extra margin of the nearest non-support vector (m − 1)",
+          "derived convergence rate (limiting slope of 1/gap against ln t)",
+          "reason for missing values"}};
   std::set<int> told;
   for (const StudyPoint& point : results.study->cells.points) {
     const int index = results.cells[point.cell].set;
@@ -165,8 +172,9 @@ ReportPage::Table DataTable(const StudyResults& results) {
 }
 
 ReportPage::Table CellTable(const StudyResults& results) {
-  ReportPage::Table table = {.head = {"cell", "state", "rounds", "gap", "ln f",
-                                      "‖w‖", "bytes", "model hash"}};
+  ReportPage::Table table = {
+      .head = {"run", "state", "rounds", "distance to max-margin direction",
+               "ln(loss)", "weight norm", "bytes transferred", "model hash"}};
   for (size_t i = 0; i < results.cells.size(); ++i) {
     const CellResult& cell = results.cells[i];
     table.rows.push_back(
