@@ -25,15 +25,15 @@ absl::Status ByteSink::Write(const ChunkHeader& header,
   for (const absl::string_view piece : pieces) size += piece.size();
   if (header.payload != payload_ || header.offset != bytes_.size() ||
       size == 0 || size > kMaxChunkBytes || size > size_ - bytes_.size()) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("chunk of payload ", header.payload, " at byte ",
-                     header.offset, " with ", size, " bytes: expected payload ",
-                     payload_, " at byte ", bytes_.size(), " of ", size_));
+    return absl::InvalidArgumentError(absl::StrCat(
+        "protocol error: unexpected chunk of payload ", header.payload,
+        " at byte ", header.offset, " with ", size, " bytes: expected payload ",
+        payload_, " at byte ", bytes_.size(), " of ", size_));
   }
   if (Checksum(pieces) != header.checksum) {
-    return absl::DataLossError(absl::StrCat("chunk of payload ", header.payload,
-                                            " at byte ", header.offset,
-                                            ": checksum does not match"));
+    return absl::DataLossError(absl::StrCat(
+        "chunk of payload ", header.payload, " at byte ", header.offset,
+        ": corrupted in transit (checksum does not match)"));
   }
   bytes_.reserve(size_);  // growing would take more for a while
   for (const absl::string_view piece : pieces) {
@@ -44,8 +44,9 @@ absl::Status ByteSink::Write(const ChunkHeader& header,
 
 absl::StatusOr<uint64_t> ByteSink::Finish() {
   if (bytes_.size() != size_) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        "the payload ended after ", bytes_.size(), " of ", size_, " bytes"));
+    return absl::InvalidArgumentError(
+        absl::StrCat("the transfer ended early, after ", bytes_.size(), " of ",
+                     size_, " bytes"));
   }
   PARLEY_RETURN_IF_ERROR(take_(bytes_));
   return size_;

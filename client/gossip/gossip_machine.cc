@@ -67,8 +67,9 @@ void GossipMachine::OnMessage(int peer, v1::PeerMessage& message) {
   const auto stale = [&](const v1::PeerStep& step) {
     if (step.epoch() == hello_.epoch()) return false;
     LoseLink(peer,
-             absl::StrCat("the neighbour is in membership epoch ", step.epoch(),
-                          ", but this peer is in epoch ", hello_.epoch()));
+             absl::StrCat("the neighbour has a different version of the peer "
+                          "list (membership epoch ",
+                          step.epoch(), ", expected ", hello_.epoch(), ")"));
     return true;
   };
   switch (message.kind_case()) {
@@ -84,8 +85,11 @@ void GossipMachine::OnMessage(int peer, v1::PeerMessage& message) {
       }
       if (n.ready->use() == v1::FLOW && n.ready->round() < round_) {
         // A decision would be of what comes the other way.
-        return LoseLink(peer, absl::StrCat("the neighbour is still in round ",
-                                           n.ready->round()));
+        return LoseLink(
+            peer,
+            absl::StrCat("the neighbour fell behind: it is still in round ",
+                         n.ready->round(), ", but this peer is in round ",
+                         round_));
       }
       if (n.ready->use() != v1::COPY_MODEL) n.earlier = 0;
       return;
@@ -131,7 +135,7 @@ void GossipMachine::On(const gossip_event::PayloadEnded& event) {
   const int peer = dialer_.PeerOf(event.link);
   if (peer < 0) return;
   if (!event.status.ok()) {
-    return LoseLink(peer, absl::StrCat("rejected the neighbour's payload: ",
+    return LoseLink(peer, absl::StrCat("received invalid model data: ",
                                        event.status.message()));
   }
   if (event.link != armed_link_ || !armed_begun_) return;

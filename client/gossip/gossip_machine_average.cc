@@ -15,8 +15,7 @@ void GossipMachine::AdvanceAverage() {
   Average& a = *average_;
   if (a.over) return;
   if (averages_.doubt && averages_.doubt->outcome) {
-    return FailAverage(
-        "the outcome of an earlier average is not confirmed yet");
+    return FailAverage("the previous average is not confirmed yet");
   }
   Neighbour& previous = neighbours_[Previous()];
   Neighbour& next = neighbours_[Next()];
@@ -108,7 +107,7 @@ void GossipMachine::OnAverageDecision(bool committed,
   if (committed && !average_->forwarded) return;  // nobody could know
   // Whoever gives it up before it passes the token on has the last word.
   if (average_->forwarded) return EndAverage(committed);
-  FailAverage("another peer abandoned the average");
+  FailAverage("another peer gave up on it");
 }
 
 // The doubt is over.
@@ -166,7 +165,8 @@ void GossipMachine::FailAverage(absl::string_view why) {
   Average& a = *average_;
   if (a.over) return;
   Say(LogLevel::kWarning,
-      absl::StrCat("round ", round_, ": skipping the exact average: ", why));
+      absl::StrCat("round ", round_,
+                   ": skipping the exact average across all peers: ", why));
   a.over = true;  // before links are lost, which would end it again
   if (self_ != 0 && a.forwarded) {
     averages_.doubt = Doubt{StepOf(v1::AVERAGE)};

@@ -67,26 +67,29 @@ void GossipMachine::AdvanceEdges() {
 
 void GossipMachine::OnBegin(int peer, const v1::PeerBegin& begin) {
   if (begin.schedule_hash() != hello_.schedule_hash()) {
-    return LoseLink(peer, "the neighbour uses a different mixing schedule");
+    return LoseLink(
+        peer, "the neighbour uses a different topology or averaging weights");
   }
   if (neighbours_[peer].link != armed_link_ ||
       !SameStep(begin.step(), armed_) || armed_begun_) {
-    return LoseLink(peer,
-                    absl::StrCat("received an unexpected payload for round ",
-                                 begin.step().round()));
+    return LoseLink(
+        peer, absl::StrCat(
+                  "protocol error: received an unexpected payload for round ",
+                  begin.step().round()));
   }
   if (options_.flows ? !IsOmega(begin.weight()) : begin.weight() != 1) {
-    return LoseLink(peer,
-                    absl::StrCat("received a payload with invalid weight ",
-                                 begin.weight()));
+    return LoseLink(
+        peer,
+        absl::StrCat("protocol error: received a payload with invalid weight ",
+                     begin.weight()));
   }
   // 0 means 1.
   const double scale = begin.scale() == 0 ? 1 : begin.scale();
   if (!(scale >= 1 && scale <= MostScale(peer))) {
     return LoseLink(
-        peer,
-        absl::StrCat("the neighbour sent ", scale,
-                     " times the mixing weight that the schedule specifies"));
+        peer, absl::StrCat(
+                  "protocol error: the neighbour sent ", scale,
+                  " times the averaging weight that the topology specifies"));
   }
   armed_begun_ = true;
   armed_omega_ = begin.weight();

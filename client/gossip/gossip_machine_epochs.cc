@@ -36,7 +36,8 @@ void GossipMachine::On(gossip_event::MembershipChanged& event) {
     dialer_.TellLeaving("removed from the list of peers");
     return Exit(absl::FailedPreconditionError(absl::StrCat(
         "peer ", names_[self_],
-        " was removed from the run in membership epoch ", next_epoch_->epoch)));
+        " was removed from the run when the peer list changed to version ",
+        next_epoch_->epoch)));
   }
 }
 
@@ -141,8 +142,8 @@ void GossipMachine::ChangeEpoch() {
                                 std::move(next.addresses),
                                 std::move(begins_anew)});
   Say(LogLevel::kInfo,
-      absl::StrCat("round ", round_, " begins membership epoch ", next.epoch,
-                   ": ", peers_, " peers"));
+      absl::StrCat("round ", round_, " uses a new peer list (membership epoch ",
+                   next.epoch, "): ", peers_, " peers"));
   // Of those that stay only the new graph's are neighbours.
   std::map<int, Neighbour> all = std::exchange(neighbours_, {});
   TendLinks();

@@ -63,7 +63,8 @@ void GossipMachine::LinkUp(int peer, const v1::PeerHello& hello) {
     Say(LogLevel::kWarning,
         absl::StrCat(names_[peer],
                      " restarted before confirming the exchange of round ",
-                     n.doubt->step.round(), "; its outcome is unknown"));
+                     n.doubt->step.round(),
+                     "; the exchange may have been applied on one side only"));
     Outcome(n, n.doubt->step.use() == v1::FLOW);
   }
   if (n.incarnation != hello.incarnation()) n.earlier = n.incarnation;
@@ -81,7 +82,8 @@ void GossipMachine::LinkUp(int peer, const v1::PeerHello& hello) {
   const Edge* const edge = EdgeOf(peer);
   if (options_.flows && phase_ == Phase::kRound && edge != nullptr &&
       edge->in == Part::kFailed) {
-    SendDecision(peer, StepOf(v1::FLOW), false, "the connection was lost");
+    SendDecision(peer, StepOf(v1::FLOW), false,
+                 "its part was lost with an earlier connection");
   }
   if (peer == Next() || peer == Previous()) {
     v1::PeerMessage message = AveragesMessage();

@@ -28,14 +28,16 @@ std::string WhyHelloDoesNotFit(const v1::PeerHello& ours,
            "...,rename=THEIRS=OURS";
   }
   if (theirs.epoch() != ours.epoch()) {
-    return absl::StrCat("expected membership epoch ", ours.epoch(),
-                        ", got epoch ", theirs.epoch());
+    return absl::StrCat(
+        "the peers have different versions of the peer list: expected "
+        "membership epoch ",
+        ours.epoch(), ", got epoch ", theirs.epoch());
   }
   if (theirs.schedule_hash() != ours.schedule_hash()) {
-    return "the peers use different mixing schedules";
+    return "the peers use different topologies or averaging weights";
   }
   if (theirs.incarnation() == 0) {
-    return "invalid handshake: the incarnation must not be 0";
+    return "protocol error: the handshake has no process ID (incarnation is 0)";
   }
   const int index = theirs.index();
   if (index < 0 || index >= static_cast<int>(names.size()) ||

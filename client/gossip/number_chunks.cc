@@ -41,7 +41,8 @@ absl::Status NumberSink::Write(const ChunkHeader& header,
                                absl::Span<const absl::string_view> pieces) {
   if (header.payload != payload_) {
     return absl::InvalidArgumentError(absl::StrCat(
-        "chunk of payload ", header.payload, ": expected payload ", payload_));
+        "protocol error: data arrived out of order (chunk of payload ",
+        header.payload, ", expected payload ", payload_, ")"));
   }
   return sink_.Write({0, header.offset, header.checksum}, pieces);
 }

@@ -92,7 +92,8 @@ std::string PeerDialer<Neighbour>::WhyNot(uint64_t link,
                : "a different peer responded at the neighbour's address";
   }
   if (Dials(index)) {
-    return "the peer with the lower index must open the connection";
+    return "protocol error: the peer with the lower index must open the "
+           "connection";
   }
   if (!stranger->second.MayBe(hello.name())) {
     return absl::StrCat("the peer's certificate is for ",
@@ -151,7 +152,7 @@ void PeerDialer<Neighbour>::Take(uint64_t link, const v1::PeerHello& hello,
   Neighbour& n = (*options_.neighbours)[peer];
   if (strangers_.erase(link) > 0) {
     if (n.link != 0) {
-      options_.lose(peer, "the neighbour opened a new connection");
+      options_.lose(peer, "the neighbour replaced it with a new one");
     }
     n.link = link;
     Do(gossip_effect::Send{link, options_.hello_to(n)});
@@ -197,7 +198,8 @@ template <typename Neighbour>
 void PeerDialer<Neighbour>::OnEarly(uint64_t link,
                                     const v1::PeerMessage& message) {
   if (strangers_.contains(link)) {
-    return Refuse(link, "the first message must be a PeerHello", false);
+    return Refuse(link, "protocol error: the first message must be a PeerHello",
+                  false);
   }
   const int peer = Dialled(link);
   if (peer < 0 || !message.has_goodbye()) return;
@@ -210,7 +212,7 @@ void PeerDialer<Neighbour>::OnEarly(uint64_t link,
   if (!goodbye.retry()) NoteRefusal(peer, reason);
   Neighbour& n = options_.neighbours->at(peer);
   n.failures = std::min(n.failures, kFailuresAfterRefusal);
-  options_.lose(peer, "the neighbour refused the connection");
+  options_.lose(peer, "the neighbour rejected this peer");
 }
 
 // -------------------------------------------------------------------- links

@@ -226,7 +226,8 @@ absl::Status PeerState::Mix() {
   }
   if (!x_.AllFinite()) {
     return absl::InternalError(
-        "mixing diverged: parameters are infinite or NaN after averaging with "
+        "training diverged: parameters are infinite or NaN after averaging "
+        "with "
         "the neighbours");
   }
   return absl::OkStatus();

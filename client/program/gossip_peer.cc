@@ -229,12 +229,13 @@ class Reporter {
     const absl::Time now = absl::Now();
     if (now < say_at_ && round.round < rounds_) return;
     say_at_ = now + kSayEvery;
-    LogInfo(
-        absl::StrFormat("round %d/%d", report.round, rounds_),
-        report.train_loss ? absl::StrFormat("  loss %.4g", *report.train_loss)
-                          : "",
-        "  edges ", round.used_edges,
-        round.lost_edges > 0 ? absl::StrCat(", lost ", round.lost_edges) : "");
+    LogInfo(absl::StrFormat("round %d/%d", report.round, rounds_),
+            report.train_loss
+                ? absl::StrFormat("  loss %.4g", *report.train_loss)
+                : "",
+            "  exchanges ", round.used_edges,
+            round.lost_edges > 0 ? absl::StrCat(", failed ", round.lost_edges)
+                                 : "");
   }
 
   const std::unique_ptr<MetricsLog> log_;
@@ -433,8 +434,8 @@ absl::Status RunGossipPeer(GossipPart part, const TrainerFactory& factory,
       beat,
       [&node](const std::string& reason) {
         LogInfo(
-            "handing over to the other peers and leaving (a second signal "
-            "exits immediately): ",
+            "finishing a last round with the other peers before leaving (a "
+            "second signal exits immediately): ",
             reason);
         node->Leave(reason);
         return true;

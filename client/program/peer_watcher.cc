@@ -40,7 +40,7 @@ class PeerWatcher final : public RoundWatcher {
     if (bytes <= options_.max_model_bytes) return absl::OkStatus();
     return absl::FailedPreconditionError(absl::StrCat(
         "diagnostics.average_direction needs ", bytes,
-        " bytes on the first of ", peers,
+        " bytes on the first peer to hold the models of ", peers,
         " peers, which exceeds --max-model-bytes ", options_.max_model_bytes));
   }
 

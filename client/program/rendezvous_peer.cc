@@ -166,7 +166,8 @@ class RendezvousPeer final : public PeerHost {
       const int index = static_cast<int>(members.peers.size());
       if (member.index() != index) {
         return absl::InvalidArgumentError(
-            "the coordinator's peer list has gaps in its indices");
+            "protocol error: the coordinator's peer list has gaps in its "
+            "indices");
       }
       if (member.name() == setup.name) self = index;
       members.peers.push_back({member.name(), member.name()});
@@ -275,9 +276,9 @@ class RendezvousPeer final : public PeerHost {
     }
     if (!schedule.ok()) {
       // The rendezvous has made it, too.
-      return node_->Stop(
-          absl::StrCat("cannot build the topology for membership epoch ",
-                       next.epoch, ": ", schedule.status().message()));
+      return node_->Stop(absl::StrCat(
+          "cannot build the topology for the new peer list, membership epoch ",
+          next.epoch, ": ", schedule.status().message()));
     }
     next.plan = std::make_shared<EdgePlan>(*std::move(schedule));
     node_->ChangeMembership(std::move(next));

@@ -281,7 +281,8 @@ absl::Status PeerStream::Take() {
   if (!status.ok()) return status;
   if (comes_directly_ && (chunk || message.has_end())) {
     return absl::InvalidArgumentError(
-        "received a payload on both the gRPC and the direct connection");
+        "protocol error: received a payload on both the gRPC and the direct "
+        "connection");
   }
   if (chunk) return TakeChunk(chunk->header, chunk->pieces);
   return TakeInTurn(std::move(message));
@@ -298,7 +299,7 @@ absl::Status PeerStream::TakeMessage(v1::PeerMessage message) {
     if (!introduced) {
       if (!message.has_hello()) {
         return absl::InvalidArgumentError(
-            "the first message must be a PeerHello");
+            "protocol error: the first message must be a PeerHello");
       }
       PeerLinkListener* const listener = Introduce(message.hello());
       MutexLock lock(mu_);
@@ -313,14 +314,16 @@ absl::Status PeerStream::TakeMessage(v1::PeerMessage message) {
     if (kind == v1::PeerMessage::kBegin) {
       if (receiving_ != Receiving::kNothing) {
         return absl::InvalidArgumentError(
-            "a new payload began before the previous one ended");
+            "protocol error: a new payload began before the previous one "
+            "ended");
       }
       receiving_ = Receiving::kPayload;
       begins = sink_ = std::move(next_sink_);
     } else if (kind == v1::PeerMessage::kEnd &&
                receiving_ == Receiving::kNothing) {
       return absl::InvalidArgumentError(
-          "received an end-of-payload message outside a payload");
+          "protocol error: received an end-of-payload message outside a "
+          "payload");
     }
   }
   if (message.begin().direct()) {
@@ -343,16 +346,17 @@ absl::Status PeerStream::TakeChunk(const ChunkHeader& header,
   {
     MutexLock lock(mu_);
     if (receiving_ == Receiving::kNothing) {
-      return absl::InvalidArgumentError("received a chunk outside a payload");
+      return absl::InvalidArgumentError(
+          "protocol error: received a chunk outside a payload");
     }
     ++chunks_;
     if (receiving_ == Receiving::kPassingOver) return absl::OkStatus();
     sink = sink_;
   }
   const absl::Status status =
-      sink == nullptr
-          ? absl::FailedPreconditionError("received an unexpected payload")
-          : sink->Write(header, pieces);
+      sink == nullptr ? absl::FailedPreconditionError(
+                            "protocol error: received an unexpected payload")
+                      : sink->Write(header, pieces);
   if (!status.ok()) EndPayload(sink, Receiving::kPassingOver, status);
   return absl::OkStatus();
 }
@@ -368,9 +372,10 @@ void PeerStream::FinishPayload() {
     sink = sink_;
   }
   EndPayload(sink, Receiving::kNothing,
-             sink == nullptr ? absl::FailedPreconditionError(
-                                   "received an unexpected payload")
-                             : sink->Finish());
+             sink == nullptr
+                 ? absl::FailedPreconditionError(
+                       "protocol error: received an unexpected payload")
+                 : sink->Finish());
 }
 
 void PeerStream::EndPayload(const std::shared_ptr<PayloadSink>& sink,

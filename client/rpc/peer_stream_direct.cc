@@ -38,10 +38,9 @@ void PeerStream::DialDirectFor(const v1::PeerBegin& begin) {
   if (++long_payloads_ == 1) return;  // it may be the link's only one
   if (absl::Now() < not_before_) {
     if (long_payloads_ > 2) return;
-    return LogNoDirect(
-        ticket_->address,
-        absl::UnavailableError(
-            "paused for a few minutes because the previous connection ended"));
+    return LogNoDirect(ticket_->address,
+                       absl::UnavailableError(
+                           "the last one broke; retrying in a few minutes"));
   }
   IoThread* const thread = IoThread::Next();
   if (thread == nullptr) return;
@@ -57,14 +56,16 @@ absl::Status PeerStream::TakeInTurn(v1::PeerMessage message) {
   held_.push_back(std::move(message));
   if (held_bytes_ <= kMaxQueuedBytes) return absl::OkStatus();
   return absl::ResourceExhaustedError(
-      "too many messages are buffered behind an incomplete payload");
+      "protocol error: too many messages are buffered behind an incomplete "
+      "payload");
 }
 
 absl::Status PeerStream::ReceiveDirectly() {
   MutexLock lock(mu_);
   if (direct_ == nullptr || (direct_->closed() && !direct_->was_opened())) {
     return absl::InvalidArgumentError(
-        "the peer announced a direct transfer, but no direct connection is "
+        "protocol error: the peer announced a direct transfer, but no direct "
+        "connection is "
         "open");
   }
   comes_directly_ = true;

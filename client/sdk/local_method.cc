@@ -231,7 +231,8 @@ absl::StatusOr<std::unique_ptr<LocalMethod<double>>> MakeLocalMethod(
   const bool by_margins = options.margin_loss && IsPlainDescent(options.solver);
   if (options.loss_normalised && !by_margins) {
     return absl::InvalidArgumentError(
-        "loss_normalised requires gd on a logistic model with no bias, without "
+        "local.step_size.loss_normalised requires plain gradient descent (gd) "
+        "on a logistic model with no bias, without "
         "momentum, weight_decay, proximal, clip_norm or adam_w");
   }
   if (by_margins && !options.corrected) {

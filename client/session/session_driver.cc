@@ -520,7 +520,7 @@ absl::StatusOr<std::unique_ptr<SessionDriver>> SessionDriver::Create(
   PARLEY_RETURN_IF_ERROR(CheckClientName(options.name));
   if (options.incarnation == 0) {
     return absl::InvalidArgumentError(
-        "the client's incarnation number must not be 0");
+        "the client's incarnation (the ID of this process) must not be 0");
   }
   return std::unique_ptr<SessionDriver>(
       new SessionDriver(std::make_unique<Impl>(std::move(options), seams,

@@ -94,9 +94,11 @@ void SessionMachine::On(session_event::Received& event) {
   // A deposed coordinator may talk on; refusals may come without a term.
   if (link_ == Link::kUp && message.term() != term_ &&
       !(message.has_goodbye() && message.term() == 0)) {
-    return Say(LogLevel::kWarning,
-               absl::StrCat("ignoring a message from coordinator term ",
-                            message.term(), "; the current term is ", term_));
+    return Say(
+        LogLevel::kWarning,
+        absl::StrCat(
+            "ignoring a message from another start of the coordinator (term ",
+            message.term(), ", current term ", term_, ")"));
   }
   if (message.has_goodbye()) return OnGoodbye(message.run(), message.goodbye());
   if (link_ != Link::kUp) return;
@@ -195,8 +197,9 @@ void SessionMachine::OnRegistered(v1::ServerMessage& message) {
   }
   if (message.run() == run_ && message.term() < term_) {
     const std::string deposed =
-        absl::StrCat("the coordinator at ", server, " is stale: it is in term ",
-                     message.term(), ", but this client has seen term ", term_);
+        absl::StrCat("the coordinator at ", server,
+                     " is stale: a newer one has taken over the run (term ",
+                     message.term(), ", latest term ", term_, ")");
     deposed_since_ = std::min(deposed_since_, now_);
     if (now_ < deposed_since_ + kDeposedTime) {
       return LoseLink(deposed, /*try_next=*/true);

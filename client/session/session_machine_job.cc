@@ -51,8 +51,8 @@ void SessionMachine::On(const session_event::TransferEnded& event) {
     return WorkIfReady();
   }
   const std::string what =
-      absl::StrCat(download ? "download" : "upload", " for the ", JobText(),
-                   ": ", status.ToString());
+      absl::StrCat(download ? "download" : "upload", " failed for the ",
+                   JobText(), ": ", status.ToString());
   if (IsOver(status)) {
     Say(LogLevel::kInfo, absl::StrCat(what, "; abandoning the task"));
     return DropJob();
@@ -116,7 +116,8 @@ void SessionMachine::OnTask(v1::Task& task) {
   if (id.client() != options_.hello.name() || id.run() != run_ ||
       id.term() != term_) {
     return Say(LogLevel::kWarning,
-               "ignoring a task that is meant for another client, run or term");
+               "ignoring a task that is meant for another client or run, or is "
+               "from before the coordinator restarted");
   }
   if (IsCurrent(id)) return Answer();
   if (TakeOver(task)) return;
@@ -128,8 +129,9 @@ void SessionMachine::OnTask(v1::Task& task) {
              .work = WorkOf(task)};
   const auto& kinds = options_.hello.kinds();
   if (std::find(kinds.begin(), kinds.end(), task.kind()) == kinds.end()) {
-    return FailJob(absl::StrCat("this client does not support tasks of kind ",
-                                task.kind()));
+    return FailJob(absl::StrCat(
+        "this client does not support the requested type of task (kind ",
+        task.kind(), "); use the same Parley version as the coordinator"));
   }
   job_->open = true;
   effects_.push_back(session_effect::OpenJob{job_->number, std::move(task)});
@@ -164,8 +166,9 @@ void SessionMachine::OnVerdict(const v1::Verdict& verdict) {
     return;
   }
   if (!verdict.accepted()) {
-    Say(LogLevel::kWarning, absl::StrCat("the coordinator rejected the ",
-                                         JobText(), ": ", verdict.reason()));
+    Say(LogLevel::kWarning,
+        absl::StrCat("the coordinator rejected the result of the ", JobText(),
+                     ": ", verdict.reason()));
     FreeNumbers();
     job_->stage = Stage::kFailed;
     job_->reason =

@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
 #include "client/session/discretion.h"
 #include "client/session/session_machine.h"
 
@@ -43,21 +44,25 @@ void SessionMachine::LoseLink(absl::string_view why, bool try_next) {
   ++connection_;  // what it said last is not heard any more
   next_heartbeat_ = absl::InfiniteFuture();
   notice_.clear();
-  last_error_ = std::string(why);
+  const std::string lost = options_.servers[server_];
+  // The lines that quote the reason already name the address.
+  const std::string brief = absl::StrReplaceAll(
+      why, {{absl::StrCat("the coordinator at ", lost), "the coordinator"}});
+  last_error_ = options_.servers.size() == 1 ? brief : std::string(why);
   const absl::Duration delay = Delay(
       dial_failures_++,
       now_ - offline_since_ < absl::Minutes(1) ? kMaxDelay : kMaxDelayLater);
   link_ = Link::kPausing;
   link_deadline_ = now_ + delay;
-  const std::string lost = options_.servers[server_];
   if (try_next) server_ = (server_ + 1) % options_.servers.size();
   // The same again is left to ReportWaiting.
-  const std::string text = absl::StrCat("no connection to ", lost, ": ", why);
+  const std::string text = absl::StrCat("no connection to ", lost, ": ", brief);
   if (told_failures_.size() >= kMostFailures) told_failures_.clear();
   if (!told_failures_.insert(text).second) return;
+  const std::string& next = options_.servers[server_];
   Say(LogLevel::kWarning,
-      absl::StrCat(text, "; trying ", options_.servers[server_], " in ",
-                   Text(delay)));
+      absl::StrCat(text, next == lost ? "; retrying" : "; trying " + next,
+                   " in ", Text(delay)));
 }
 
 // Of a coordinator that is gone. The next one may take up a run that was over

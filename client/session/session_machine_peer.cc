@@ -43,11 +43,12 @@ void SessionMachine::OnMembership(v1::Membership& membership) {
   const bool at_work = peer_ >= PeerStage::kRunning;
   if (self == members.end()) {
     if (at_work) EndPeer();
-    return Say(at_work ? LogLevel::kWarning : LogLevel::kInfo,
-               absl::StrCat("membership epoch ", membership.epoch(),
-                            at_work ? " has dropped this peer"
-                                    : " does not include this peer",
-                            "; waiting to be admitted"));
+    return Say(
+        at_work ? LogLevel::kWarning : LogLevel::kInfo,
+        absl::StrCat(
+            "the peer list of membership epoch ", membership.epoch(),
+            at_work ? " has dropped this peer" : " does not include this peer",
+            "; waiting to be admitted"));
   }
   if (at_work && self->since() != peer_since_) EndPeer();
   if (peer_ == PeerStage::kDone) return;
@@ -89,7 +90,8 @@ void SessionMachine::On(const session_event::LeaveRequested& event) {
   }
   peer_ = PeerStage::kLeaving;
   leave_reason_ = event.reason;
-  Say(LogLevel::kInfo, "handing over to the other peers before leaving");
+  Say(LogLevel::kInfo,
+      "finishing a last round with the other peers before leaving");
   effects_.push_back(session_effect::LeavePeer{event.reason});
 }
 
@@ -137,7 +139,7 @@ std::string SessionMachine::PeerWaitsFor() const {
     case PeerStage::kRunning:
       return "training with the other peers";
     case PeerStage::kLeaving:
-      return "handing over to the other peers";
+      return "finishing a last round before leaving";
     case PeerStage::kDone:
       return "completed all rounds; waiting for the other peers";
     default:

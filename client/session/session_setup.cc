@@ -138,16 +138,17 @@ std::optional<std::pair<LogLevel, std::string>> LocalTensorsNote(
     return std::pair(
         LogLevel::kWarning,
         absl::StrCat(
-            "this client's LOCAL tensors (", local,
+            "this client's LOCAL (never shared) tensors (", local,
             " values) will be lost when it exits; use --state to keep them"));
   }
   const std::string from =
       tensors.round() == 0
           ? ", starting from zeros"
           : absl::StrCat(", resuming from round ", tensors.round());
-  return std::pair(LogLevel::kInfo,
-                   absl::StrCat("keeping this client's LOCAL tensors in ",
-                                tensors.path(), from));
+  return std::pair(
+      LogLevel::kInfo,
+      absl::StrCat("keeping this client's LOCAL (never shared) tensors in ",
+                   tensors.path(), from));
 }
 
 }  // namespace parley

@@ -45,8 +45,10 @@ absl::StatusOr<TaskOutput> HandleScaffold(TaskInput& input) {
           : bench.state.Read(kControlPayload, task.state_round(), own);
   const bool lost = absl::IsNotFound(read) || absl::IsDataLoss(read);
   if (lost) {
-    LogWarning("the control variate of round ", task.state_round(),
-               " is lost: ", read.message());
+    LogWarning(
+        "this round runs without SCAFFOLD's correction, because the control "
+        "variate of round ",
+        task.state_round(), " is lost: ", read.message());
     own = server.Clone();  // The steps of this round are not corrected.
   } else if (!read.ok()) {
     return read;

@@ -31,7 +31,8 @@ absl::StatusOr<TaskHandler> FindTaskHandler(const v1::Task& task) {
   }
   return absl::InvalidArgumentError(
       absl::StrCat("this client does not support a task with the payloads {",
-                   absl::StrJoin(names, ", "), "}"));
+                   absl::StrJoin(names, ", "),
+                   "}; use the same Parley version as the coordinator"));
 }
 
 }  // namespace parley

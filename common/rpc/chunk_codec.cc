@@ -274,19 +274,20 @@ absl::Status DecodeSessionMessage(grpc::ByteBuffer* buffer,
                                   v1::ClientMessage* message) {
   const size_t size = buffer->Valid() ? buffer->Length() : 0;
   if (size > kMaxControlBytes) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        "a control message has more than ", kMaxControlBytes, " bytes"));
+    return absl::InvalidArgumentError(
+        absl::StrCat("protocol error: a control message has more than ",
+                     kMaxControlBytes, " bytes"));
   }
   if (Parse(buffer, message)) return absl::OkStatus();
   return absl::InvalidArgumentError(
-      "cannot parse the message as a ClientMessage");
+      "protocol error: cannot parse the message as a ClientMessage");
 }
 
 absl::Status DecodeSessionMessage(grpc::ByteBuffer* buffer,
                                   v1::ServerMessage* message) {
   if (Parse(buffer, message)) return absl::OkStatus();
   return absl::InvalidArgumentError(
-      "cannot parse the message as a ServerMessage");
+      "protocol error: cannot parse the message as a ServerMessage");
 }
 
 }  // namespace parley

@@ -55,7 +55,7 @@ class DirectConnection : public std::enable_shared_from_this<DirectConnection>,
   void DropIncoming() { reader_ = {}; }
   static absl::Status OutOfPlace() {
     return absl::InvalidArgumentError(
-        "unexpected frame on the direct connection");
+        "protocol error: unexpected frame on the direct connection");
   }
 
   // Called once the previous frame is written and no longer referenced.

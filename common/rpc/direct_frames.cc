@@ -53,7 +53,7 @@ OutgoingFrame ChunkFrame(const ChunkView& chunk) {
 absl::Status IncomingFrame::status() const {
   if (body.size() == 0 || *body.begin() > grpc::StatusCode::UNAUTHENTICATED) {
     return absl::UnknownError(
-        "received an END frame without a valid status code");
+        "protocol error: received an END frame without a valid status code");
   }
   return {static_cast<absl::StatusCode>(*body.begin()),
           Printable(bytes().substr(1))};
@@ -65,7 +65,8 @@ absl::StatusOr<ChunkView> IncomingFrame::chunk() const {
   PARLEY_RETURN_IF_ERROR(DecodeChunk(&buffer, &chunk));
   if (chunk.transfer || chunk.pieces.size() != 1) {
     return absl::InvalidArgumentError(
-        "received a CHUNK frame with a transfer header or without data");
+        "protocol error: received a CHUNK frame with a transfer header or "
+        "without data");
   }
   return ChunkView{chunk.header, chunk.pieces[0]};
 }
@@ -90,8 +91,8 @@ absl::StatusOr<std::optional<IncomingFrame>> FrameReader::Advance(size_t bytes,
                           : size <= kMaxShortFrameBytes;
     if (kind < FrameKind::kHello || kind > FrameKind::kEnd || !fits) {
       return absl::InvalidArgumentError(
-          absl::StrCat("received an unexpected frame of kind ", head_[0],
-                       " with ", size, " bytes"));
+          absl::StrCat("protocol error: received an unexpected frame of kind ",
+                       head_[0], " with ", size, " bytes"));
     }
     frame_ = {kind, AlignedAtEnd(size)};
   }

@@ -269,7 +269,8 @@ void Listener::HandOver(const ConnectionSorter::Connection& connection) {
     if (moved >= 0) {
       if (!tickets_->Admit(connection.ticket, moved)) {
         ReportRefusal(connection.fd,
-                      "the direct connection has no valid ticket");
+                      "the direct connection has no valid ticket (one-time "
+                      "access token)");
       }
     } else if (!std::exchange(told_of_no_room_, true)) {
       LogInfo("`ulimit -n` is ", DescriptorLimit(),

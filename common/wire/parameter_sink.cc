@@ -51,9 +51,9 @@ void ParameterSink::SkipFullPayloads() {
 }
 
 absl::Status RefuseChunk(const ChunkHeader& header, absl::string_view why) {
-  return absl::InvalidArgumentError(absl::StrCat("chunk of payload ",
-                                                 header.payload, " at byte ",
-                                                 header.offset, ": ", why));
+  return absl::InvalidArgumentError(
+      absl::StrCat("protocol error: chunk of payload ", header.payload,
+                   " at byte ", header.offset, ": ", why));
 }
 
 absl::StatusOr<uint64_t> CheckChunk(const ChunkHeader& header,
@@ -78,9 +78,9 @@ absl::StatusOr<uint64_t> CheckChunk(const ChunkHeader& header,
                                             left, " are left in the payload"));
   }
   if (Checksum(pieces) != header.checksum) {
-    return absl::DataLossError(absl::StrCat("chunk of payload ", header.payload,
-                                            " at byte ", header.offset,
-                                            ": checksum does not match"));
+    return absl::DataLossError(absl::StrCat(
+        "chunk of payload ", header.payload, " at byte ", header.offset,
+        ": corrupted in transit (checksum does not match)"));
   }
   return size;
 }

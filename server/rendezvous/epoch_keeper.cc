@@ -129,13 +129,14 @@ void EpochKeeper::StayWith(int staying, int wanted) {
                     " waiting to join");
   }
   const absl::Status& fits = Fits(wanted);
-  stays_ = absl::StrCat("cannot change the membership (epoch ", peers_.epoch(),
-                        ", ", peers_.peers(), " peers): ", why);
+  stays_ = absl::StrCat("keeping the current list of ", peers_.peers(),
+                        " peers (", why, ")");
   if (fits.ok()) {  // but there is no round left for those that join
-    absl::StrAppend(&stays_, "; no rounds remain for new peers");
+    absl::StrAppend(&stays_, ": no rounds remain for new peers");
     return;
   }
-  absl::StrAppend(&stays_, "; with ", wanted, " peers, ", fits.message());
+  absl::StrAppend(&stays_, ": cannot continue with ", wanted, ", because ",
+                  fits.message());
   const int most = std::max(2 * wanted, peers_.peers());
   for (int more = 1; wanted + more <= most; ++more) {
     if (!Fits(wanted + more).ok()) continue;

@@ -26,7 +26,9 @@ std::string SayWhose(const PeerTable& peers) {
     }
   }
   if (averaged.empty()) return "the final exact averaging failed";
-  if (alone == 0) return "yet each peer reports having the exact average";
+  if (alone == 0)
+    return "this is unexpected, because each peer reports that the final "
+           "averaging succeeded";
   return absl::StrCat(
       "use the model of ", averaged, ", which is the exact average; ", alone,
       alone == 1 ? " peer kept its own model" : " peers kept their own models");

@@ -139,8 +139,8 @@ absl::Status CheckPeerReport(const v1::PeerReport& report, int peers,
         !IsBalance(edge.doubt()) || !IsBalance(edge.doubt_omega()) ||
         edge.doubt() < 0 || edge.doubt_omega() < 0) {
       return absl::InvalidArgumentError(
-          "peer report has an edge whose flow or doubt field is not finite or "
-          "out of range");
+          "peer report is invalid: the \"flow\" or \"doubt\" field of an edge "
+          "is not finite or out of range");
     }
   }
   if (!IsSize(report.omega()) || report.omega() > kMostBalance ||
@@ -148,8 +148,8 @@ absl::Status CheckPeerReport(const v1::PeerReport& report, int peers,
       !IsBalance(report.added_omega()) || !IsBalance(report.gone_flow()) ||
       !IsBalance(report.gone_flow_omega())) {
     return absl::InvalidArgumentError(
-        "peer report has a negative omega, or an omega, sum, added or "
-        "gone_flow field that is not finite or too large");
+        "peer report is invalid: a push-sum field (omega, sum, added or "
+        "gone_flow) is not finite or out of range");
   }
   PARLEY_RETURN_IF_ERROR(CheckScalars(report.evaluation()));
   PARLEY_RETURN_IF_ERROR(CheckHeldOutOf(report));
@@ -168,7 +168,8 @@ absl::Status CheckPeerReport(const v1::PeerReport& report, int peers,
   if (!AllFinite(report.sent_sketch()) || !AllFinite(report.mixed_sketch()) ||
       !AllFinite(report.model_sketch())) {
     return absl::InvalidArgumentError(
-        "peer report has a model sketch with a value that is not finite");
+        "peer report has a model sketch (compressed summary) with a value that "
+        "is not finite");
   }
   return CheckMeasured(report.average_direction());
 }

@@ -45,7 +45,8 @@ absl::StatusOr<std::unique_ptr<RendezvousDriver>> RendezvousDriver::Create(
   PARLEY_ASSIGN_OR_RETURN(machine.spec, ModelSpecOf(options.config));
   if (TravellingSpec(machine.spec).elements() != machine.spec.elements()) {
     return absl::InvalidArgumentError(
-        "gossip does not support models with LOCAL tensors, because peers "
+        "gossip does not support models with LOCAL (never shared) tensors, "
+        "because peers "
         "average all tensors");
   }
   PARLEY_ASSIGN_OR_RETURN(const GossipFacts facts,

@@ -122,8 +122,9 @@ void RendezvousMachine::Impl::On(event::MessageReceived& e) {
     case v1::ClientMessage::kLeave:
       return OnLeave(e.session, std::string(client->name), message.leave());
     default:
-      return reception_.Strike(e.session, *session,
-                               "unexpected message type for a gossip run");
+      return reception_.Strike(
+          e.session, *session,
+          "protocol error: unexpected message type for a gossip run");
   }
 }
 
@@ -138,8 +139,8 @@ void RendezvousMachine::Impl::OnRegister(SessionId id, Session& session,
       back_by_ != absl::InfiniteFuture()) {
     // Only its peers know who has which part by now.
     fits = absl::UnavailableError(
-        "the coordinator has restarted, and admits new peers only after the "
-        "previous ones have had time to reconnect");
+        "just restarted; new peers must wait while the previous ones "
+        "reconnect");
   }
   const auto admission = reception_.Admit(id, session, request, fits);
   if (!admission) return;
@@ -157,7 +158,7 @@ void RendezvousMachine::Impl::OnRegister(SessionId id, Session& session,
       return TellMembership();
     case PeerTable::Change::kWaits:
       out_.Say(absl::StrCat(
-          client.name, " is waiting to join at the next membership change"));
+          client.name, " is waiting to join when the peer list next changes"));
       break;
     case PeerTable::Change::kNone:
       break;

@@ -212,8 +212,9 @@ void RendezvousMachine::Impl::ChangeEpochIfDue() {
     }
     peers_.Advance(std::move(next->members), next->first_round);
     NoteContraction(next->first_round);
-    out_.Say(absl::StrCat("membership epoch ", peers_.epoch(), " from round ",
-                          next->first_round, ": ", peers_.peers(), " peer",
+    out_.Say(absl::StrCat("the peer list changed; membership epoch ",
+                          peers_.epoch(), " from round ", next->first_round,
+                          ": ", peers_.peers(), " peer",
                           peers_.peers() == 1 ? "" : "s", "; ", next->what));
     TellMembership();
   }

@@ -87,7 +87,7 @@ class GossipEndTest(PeersTest):
             self.kill(2)
             self.ends_well(0, 1, 3)
             self.assertEqual(server.wait(), 0)
-        self.assertIn("cannot change the membership (epoch 0, 4 peers)", self.rendezvous_log())
+        self.assertIn("keeping the current list of 4 peers", self.rendezvous_log())
         self.assertEqual(status_of(folder)["state"], "finished")
         self.assertEqual(len(self.saved_models([0, 1, 3])), 1)
 

@@ -82,7 +82,7 @@ class Run(PeersTest):
 
     def as_the_first_begins_an_epoch(self):
         self.lose_one()
-        self.someone_says("begins membership epoch 1")
+        self.someone_says("new peer list (membership epoch 1)")
         self.kill_rendezvous()
 
     def in_the_last_average(self):

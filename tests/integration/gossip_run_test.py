@@ -158,7 +158,7 @@ class GossipRunTest(PeersTest):
                 self.assertEqual(len(self.saved_models(living)), 1)
                 self.assertFalse((self.folder / f"{victim}.safetensors").exists())
                 for i in living:
-                    self.assertIn("begins membership epoch 1: 3 peers", self.log(i))
+                    self.assertIn("new peer list (membership epoch 1): 3 peers", self.log(i))
                     (self.folder / f"{i}.safetensors").unlink()
                     self.log_path(i).unlink()
 
@@ -185,7 +185,7 @@ class GossipRunTest(PeersTest):
             self.wait_for_rounds(folder, 3)
             self.peers[1].send_signal(signal.SIGTERM)
             self.finish(server, [0, 1, 2])
-        self.assertIn("handing over to the other peers", self.log(1))
+        self.assertIn("with the other peers before leaving", self.log(1))
         self.assertIn("left the gossip run", self.log(1))
         self.assertIn(f"2 of 3 peers completed all rounds: {name(1)} left: Terminated",
                       status_of(folder)["reason"])
@@ -227,7 +227,7 @@ class GossipRunTest(PeersTest):
             self.finish(server, range(4))
         self.assertIn("joining gossip with 4 peers, membership epoch 1, round ", self.log(3))
         for i in range(3):
-            self.assertIn("begins membership epoch 1: 4 peers", self.log(i))
+            self.assertIn("new peer list (membership epoch 1): 4 peers", self.log(i))
         self.assertEqual(len(self.saved_models(range(4))), 1)
         self.assertEqual(status_of(folder)["reason"], "all rounds are done")
         rounds = rounds_of(folder)
@@ -264,7 +264,7 @@ class GossipRunTest(PeersTest):
             self.wait_until(lambda: any(r["metrics"]["lost_edges"] == 2
                                         for r in rounds_of(folder)), "a round without it")
             for i in (0, 2):
-                self.assertNotIn("begins membership epoch", self.log(i))
+                self.assertNotIn("uses a new peer list", self.log(i))
             self.join(1, server.address)
             self.finish(server, range(3))
         self.assertIn(f"{name(1)} was restarted; {name(1)} rejoins", self.rendezvous_log())

@@ -40,8 +40,8 @@ HELLOS = [
     (lambda h: {"run": "other"}, "different runs (other and"),
     (lambda h: {"run_id": h.run_id ^ 1}, "different runs"),
     (lambda h: {"epoch": 1}, "got epoch 1"),
-    (lambda h: {"schedule_hash": h.schedule_hash ^ 1}, "different mixing schedule"),
-    (lambda h: {"incarnation": 0}, "incarnation must not be 0"),
+    (lambda h: {"schedule_hash": h.schedule_hash ^ 1}, "averaging weights"),
+    (lambda h: {"incarnation": 0}, "incarnation is 0"),
     (lambda h: {"name": name(5)}, f"named {name(5)} at index 0"),
     (lambda h: {"index": 1}, f"named {name(0)} at index 1"),
     (lambda h: {"spec_hash": h.spec_hash ^ 1}, "the peers have different models"),
@@ -80,7 +80,7 @@ def honest():
 
 
 # A round each: what is sent when the real peer is ready, and what that says.
-REFUSED = "rejected the neighbour's payload: "
+REFUSED = "received invalid model data: "
 DEEDS = [
     (payload(chunk(ONES, flip=1)), REFUSED),
     (payload(chunk(ONES[:400]), chunk(ONES[400:], 400, flip=1 << 63)), REFUSED),
@@ -91,8 +91,8 @@ DEEDS = [
     (payload(chunk(ONES + ONES[:4])), REFUSED),
     (payload(), REFUSED),
     (lambda step, hello: [begin(step, hello, schedule_hash=hello.schedule_hash ^ 1)],
-     "different mixing schedule"),
-    (other_step(epoch=1), "is in membership epoch 1"),
+     "averaging weights"),
+    (other_step(epoch=1), "membership epoch 1, expected"),
     (other_step(round=1), "unexpected payload"),
     (other_step(use=1), "unexpected payload"),
     (lambda step, hello: [chunk(ONES), pb.PeerMessage(end=pb.PeerEnd())], ""),

@@ -161,7 +161,7 @@ SAYS_TO_TLS = [
      "127.0.0.1:PORT: * certificate is for localhost, not for 127.0.0.1; *"),
     ("parley-client --server localhost:PORT --tls-ca other.pem --max-offline 1", 1,
      "no connection to localhost:PORT: * not signed by an authority in --tls-ca; its issuer is "
-     "\"CN=ca\"; trying localhost:PORT in *\ncould not reach a coordinator at localhost:PORT for "
+     "\"CN=ca\"; retrying in *\ncould not reach a coordinator at localhost:PORT for "
      "1.0 s: * not signed by an authority in --tls-ca; its issuer is \"CN=ca\""),
     ("parley-client --server localhost:PORT --tls-ca ca.pem --tls-cert localhost.pem "
      "--tls-key localhost.key --name other", 1, "the coordinator at localhost:PORT says: the "
@@ -182,7 +182,7 @@ SAYS_BEHIND_A_PROXY = [
      "HTTP proxy returned response code 403; * https_proxy; add b.example to no_proxy *"),
     ("parley-client --server b.example:PORT --insecure --max-offline 1", 1,
      "*no connection to b.example:PORT: HTTP proxy returned response code 403; * https_proxy; "
-     "add b.example to no_proxy *; trying *\n"
+     "add b.example to no_proxy *; retrying *\n"
      "could not reach a coordinator at b.example:PORT for 1.0 s: *"),
 ]
 

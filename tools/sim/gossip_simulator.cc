@@ -391,13 +391,15 @@ absl::StatusOr<SimulatorResult> SimulateGossip(SimulatorOptions options) {
       result.model = recorder.mean().Clone();
     }
     note = absl::StrCat(
-        "; the simulator computed the final model as the mean of the peers' "
-        "models, because ",
+        "; the final model is the mean of the peers' models, computed by the "
+        "simulator because ",
         peers > kMostAveragingPeers
-            ? absl::StrCat("runs with more than ", kMostAveragingPeers,
-                           " peers skip the final averaging step")
-            : "the final averaging step failed");
-    const std::string text = absl::StrCat(config.name(), note);
+            ? absl::StrCat("the peers do not compute it themselves if there "
+                           "are more than ",
+                           kMostAveragingPeers, " of them")
+            : "the peers' own final averaging failed");
+    const std::string text =
+        absl::StrCat("run ", config.name(), " finished", note);
     options.say ? options.say(LogLevel::kWarning, text)
                 : Log(LogLevel::kWarning, text);
   }

@@ -66,7 +66,7 @@ class GossipWorld {
   // Within a closure of the world: the peer's process dies.
   void Kill(int peer);
   // Likewise: it leaves in an orderly way.
-  void Leave(int peer) { nodes_[peer]->Leave("it was asked to"); }
+  void Leave(int peer) { nodes_[peer]->Leave("requested by the simulation"); }
   // Likewise: it hears that all end after that round.
   void EndAfter(int peer, int64_t round) { nodes_[peer]->EndAfter(round); }
   // Likewise: these are the members from a round on, by index. Those that were

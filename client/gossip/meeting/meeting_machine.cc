@@ -13,7 +13,7 @@ namespace parley {
 namespace {
 
 constexpr char kNotHosted[] =
-    "this peer is past that round, or is not the measuring peer";
+    "this peer is not collecting models to measure for that round";
 constexpr size_t kLongestGuestName = 128;
 
 }  // namespace
@@ -222,8 +222,9 @@ void MeetingMachine::BeginMeasuring() {
   }
   if (!missing.empty()) {
     if (here.size() < 2) return Finish("fewer than two models arrived");
-    Warn(absl::StrCat("measuring diagnostics.average_direction without ",
-                      absl::StrJoin(missing, ", ")));
+    Warn(absl::StrCat(
+        "measuring diagnostics.average_direction without the models of ",
+        absl::StrJoin(missing, ", ")));
   }
   phase_ = Phase::kMeasuring;
   effects_.emplace_back(meeting::Measure{std::move(here)});

@@ -64,13 +64,14 @@ void PairwiseMachine::OnMessage(int peer, const v1::PeerMessage& message) {
 void PairwiseMachine::OnReady(int peer, const v1::PeerStep& step) {
   Neighbour& n = neighbours_[peer];
   if (!n.drawn || !SameStep(step, StepOf(step.round()))) {
-    return LoseLink(peer, "received an unexpected Ready message");
+    return LoseLink(peer,
+                    "protocol error: received an unexpected Ready message");
   }
   if (IsLower(peer)) {
     if (!IsExchange(peer, step) || exchange_->stage != Stage::kOffered) {
       return LoseLink(
-          peer, absl::StrCat("the neighbour accepted exchange ", step.round(),
-                             ", which is not on offer"));
+          peer, absl::StrCat("protocol error: the neighbour accepted exchange ",
+                             step.round(), ", which was not offered"));
     }
     exchange_->stage = Stage::kMoving;
     exchange_->moved = now_;
@@ -80,9 +81,11 @@ void PairwiseMachine::OnReady(int peer, const v1::PeerStep& step) {
   if (n.doubt || step.round() <= n.decided || n.offered > 0 ||
       (exchange_ && exchange_->peer == peer &&
        exchange_->stage != Stage::kClosing)) {
-    return LoseLink(peer,
-                    absl::StrCat("the neighbour unexpectedly offered exchange ",
-                                 step.round(), " after exchange ", n.decided));
+    return LoseLink(
+        peer,
+        absl::StrCat(
+            "protocol error: the neighbour unexpectedly offered exchange ",
+            step.round(), " after exchange ", n.decided));
   }
   n.offered = step.round();
   queue_.Add(peer);
@@ -91,18 +94,22 @@ void PairwiseMachine::OnReady(int peer, const v1::PeerStep& step) {
 
 void PairwiseMachine::OnBegin(int peer, const v1::PeerBegin& begin) {
   if (begin.schedule_hash() != options_.hello.schedule_hash()) {
-    return LoseLink(peer, "the neighbour uses a different mixing schedule");
+    return LoseLink(
+        peer, "the neighbour uses a different topology or averaging weights");
   }
   if (!IsExchange(peer, begin.step()) || exchange_->stage != Stage::kMoving ||
       exchange_->begun) {
-    return LoseLink(peer,
-                    absl::StrCat("received an unexpected payload for exchange ",
-                                 begin.step().round()));
+    return LoseLink(
+        peer,
+        absl::StrCat(
+            "protocol error: received an unexpected payload for exchange ",
+            begin.step().round()));
   }
   if (begin.weight() != 1) {
-    return LoseLink(peer,
-                    absl::StrCat("received a payload with invalid weight ",
-                                 begin.weight()));
+    return LoseLink(
+        peer,
+        absl::StrCat("protocol error: received a payload with invalid weight ",
+                     begin.weight()));
   }
   exchange_->begun = true;
   exchange_->moved = now_;
@@ -112,7 +119,7 @@ void PairwiseMachine::On(const gossip_event::PayloadEnded& event) {
   const int peer = dialer_.PeerOf(event.link);
   if (peer < 0) return;
   if (!event.status.ok()) {
-    return LoseLink(peer, absl::StrCat("rejected the neighbour's payload: ",
+    return LoseLink(peer, absl::StrCat("received invalid model data: ",
                                        event.status.message()));
   }
   if (!exchange_ || exchange_->peer != peer || !exchange_->begun ||
@@ -138,8 +145,9 @@ void PairwiseMachine::OnDecision(int peer, const v1::PeerDecision& decision) {
   if (!IsExchange(peer, decision.step()) || !decision.committed() ||
       exchange_->stage != Stage::kMoving || !exchange_->whole) {
     return LoseLink(
-        peer, absl::StrCat("the neighbour sent a decision on exchange ",
-                           decision.step().round(), ", which is not complete"));
+        peer, absl::StrCat(
+                  "protocol error: the neighbour sent a decision on exchange ",
+                  decision.step().round(), ", which is not complete"));
   }
   n.committed = n.decided = exchange_->number;
   EndExchange(true);
@@ -186,9 +194,9 @@ void PairwiseMachine::OnPairing(int peer, v1::PeerPairing::Kind kind) {
       if (IsLower(peer)) return;
       if (exchange_ && exchange_->peer == peer &&
           exchange_->stage == Stage::kMoving) {
-        return LoseLink(
-            peer,
-            "the neighbour withdrew an exchange that was already accepted");
+        return LoseLink(peer,
+                        "protocol error: the neighbour withdrew an exchange "
+                        "that was already accepted");
       }
       n.offered = 0;
       return queue_.Remove(peer);
@@ -209,7 +217,8 @@ void PairwiseMachine::OnPairing(int peer, v1::PeerPairing::Kind kind) {
       if (!OnRing(peer) || peer != Previous()) return;
       if (!forwarded_) {
         return LoseLink(peer,
-                        "the neighbour started the final average before all "
+                        "protocol error: the neighbour started the final "
+                        "average before all "
                         "peers were ready");
       }
       go_ = true;

@@ -46,9 +46,10 @@ void PairwiseMachine::LinkUp(int peer, const v1::PeerHello& hello) {
     if (n.doubt) {
       // Whoever knew is gone, and what it held with it.
       Say(LogLevel::kWarning,
-          absl::StrCat(options_.names[peer],
-                       " restarted before confirming exchange ",
-                       n.doubt->step.round(), "; its outcome is unknown"));
+          absl::StrCat(
+              options_.names[peer], " restarted before confirming exchange ",
+              n.doubt->step.round(),
+              "; the exchange may have been applied on one side only"));
       Outcome(peer, false);
     }
     n.done = false;

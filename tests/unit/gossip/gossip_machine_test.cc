@@ -41,7 +41,7 @@ TEST_F(MachineTest, RefusesWhoDoesNotFit) {
   EXPECT_THAT(RefusalOf(hello), HasSubstr("got epoch 3"));
   hello = HelloOf(0);
   hello.set_schedule_hash(5);
-  EXPECT_THAT(RefusalOf(hello), HasSubstr("mixing schedule"));
+  EXPECT_THAT(RefusalOf(hello), HasSubstr("averaging weights"));
   hello = HelloOf(0);
   hello.set_name("z");
   EXPECT_THAT(RefusalOf(hello), HasSubstr("named z at index 0"));
@@ -199,7 +199,7 @@ TEST_F(MachineTest, PayloadsOfAnotherRoundScheduleEpochOrWeightAreRefused) {
   drops(begin, "unexpected payload for round 2");
   begin = Begin(StepOf(1));
   begin.mutable_begin()->set_schedule_hash(1);
-  drops(begin, "mixing schedule");
+  drops(begin, "averaging weights");
   begin = Begin(StepOf(1));
   begin.mutable_begin()->mutable_step()->set_epoch(4);
   drops(begin, "membership epoch 4");

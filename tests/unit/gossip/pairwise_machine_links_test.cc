@@ -38,7 +38,7 @@ TEST_F(PairwiseTest, RefusesWhatDoesNotFit) {
       {kFromA, other_epoch, "unexpected Ready"},
       {kFromA, other_use, "unexpected Ready"},
       {kFromA, Begin(2), "unexpected payload"},
-      {kFromA, other_schedule, "mixing schedule"},
+      {kFromA, other_schedule, "averaging weights"},
       {kFromA, Decision(2), "which is not complete"},
       {kFromA, ask, "unexpected request"},
       {0, Ready(1), "accepted exchange 1"},

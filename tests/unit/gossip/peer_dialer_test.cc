@@ -154,7 +154,8 @@ TEST_F(PeerDialerTest, AnswersWhoeverDialsAndHangsUpAnOlderLink) {
   EXPECT_TRUE(Hear(4, HelloOf(0)));
   ASSERT_EQ(All<out::HangUp>().size(), 1);
   EXPECT_EQ(All<out::HangUp>()[0].link, kFromA);
-  EXPECT_THAT(Said(), HasSubstr("to a: the neighbour opened a new connection"));
+  EXPECT_THAT(Said(),
+              HasSubstr("to a: the neighbour replaced it with a new one"));
   EXPECT_THAT(lost_, ElementsAre(0));
   EXPECT_EQ(dialer_->PeerOf(4), 0);
   EXPECT_EQ(dialer_->PeerOf(kFromA), -1);

@@ -270,8 +270,7 @@ TEST_F(RendezvousEpochsTest, AGraphThatCannotShrinkKeepsItsMembership) {
   world.Leave("b", "Terminated");
   Pass(absl::Seconds(30), {"a", "c", "d"});
   EXPECT_EQ(world.records.size(), 1u);
-  EXPECT_EQ(world.TimesSaid("cannot change the membership (epoch 0, 4 peers)"),
-            1);
+  EXPECT_EQ(world.TimesSaid("keeping the current list of 4 peers"), 1);
   EXPECT_TRUE(world.Said("b left: Terminated")) << world.said.back();
   EXPECT_TRUE(world.Said("waiting for 1 more to join"));
   Reports(11, {"a", "c", "d"});  // and nobody waits for it

@@ -289,7 +289,8 @@ TEST(RendezvousMachineTest, ARunThatEndsWithSeveralModelsHasFailed) {
              "use the model of a, which is the exact average; 2 peers kept "
              "their own models"},
         Case{true, true, true,
-             "yet each peer reports having the exact average"},
+             "this is unexpected, because each peer reports that the final "
+             "averaging succeeded"},
         Case{false, false, false, "the final exact averaging failed"}}) {
     SCOPED_TRACE(c.reason);
     RendezvousWorld world(GossipRun(3, 1));

@@ -256,9 +256,10 @@ TEST_F(SessionMachineTest, FailsATaskWhosePayloadsMakeNoSense) {
   Task(1);
   EXPECT_THAT(
       Transferred(absl::InvalidArgumentError("wrong shape")),
-      ElementsAre("drop",
-                  HasSubstr("failed 1: download for the training of round 1: "
-                            "INVALID_ARGUMENT: wrong shape")));
+      ElementsAre(
+          "drop",
+          HasSubstr("failed 1: download failed for the training of round 1: "
+                    "INVALID_ARGUMENT: wrong shape")));
 }
 
 TEST_F(SessionMachineTest, WaitsForTheVerdictOnARefusedUpload) {
@@ -266,7 +267,8 @@ TEST_F(SessionMachineTest, WaitsForTheVerdictOnARefusedUpload) {
   Grant(1, 0);
   EXPECT_THAT(Transferred(absl::InvalidArgumentError("NaN")), IsEmpty());
   EXPECT_THAT(Verdict(1, false), ElementsAre("drop"));
-  EXPECT_THAT(said_.back(), HasSubstr("rejected the training of round 1"));
+  EXPECT_THAT(said_.back(),
+              HasSubstr("rejected the result of the training of round 1"));
   EXPECT_THAT(
       Task(1),
       ElementsAre("failed 1: the result was already rejected: has NaN"));
@@ -286,7 +288,7 @@ TEST_F(SessionMachineTest, TheSameFailureIsSaidOnceAndThenEveryTenSeconds) {
   };
   Lose();
   ASSERT_EQ(said_.size(), 1u);
-  EXPECT_THAT(said_[0], HasSubstr("no connection to a:1: broken; trying a:1"));
+  EXPECT_THAT(said_[0], HasSubstr("no connection to a:1: broken; retrying in"));
   EXPECT_THAT(
       fail_for(absl::Seconds(25)),
       ElementsAre(

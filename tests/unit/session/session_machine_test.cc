@@ -141,7 +141,9 @@ TEST_F(SessionMachineTest, RefusesAKindThatItDoesNotKnow) {
   Join();
   EXPECT_THAT(
       Task(1, 1, static_cast<v1::TaskKind>(9)),
-      ElementsAre("failed 1: this client does not support tasks of kind 9"));
+      ElementsAre(
+          "failed 1: this client does not support the requested type of task "
+          "(kind 9); use the same Parley version as the coordinator"));
 }
 
 TEST_F(SessionMachineTest, IgnoresATaskOfSomebodyElse) {
