@@ -85,9 +85,13 @@ absl::StatusOr<Examples<T>> Parse(const LibsvmOptions& options,
     const size_t comment = line.find('#');
     if (comment != line.npos) {
       if (!base.SeeComment(line.substr(comment))) {
-        return reader.Error(absl::StrCat(
-            "this comment says that indices start at ", base.zero() ? 1 : 0,
-            ", which contradicts the zero_based setting or an earlier line"));
+        return reader.Error(
+            absl::StrCat("this comment says that indices start at ",
+                         base.zero() ? 1 : 0, ", but ",
+                         options.zero_based.has_value()
+                             ? "zero_based says they start at "
+                             : "an earlier line shows that they start at ",
+                         base.zero() ? 0 : 1));
       }
       line = line.substr(0, comment);
     }

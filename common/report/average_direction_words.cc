@@ -110,10 +110,10 @@ std::string SayGap(const Found& found) {
               : "The peers' mean loss is # below the loss of the average model",
           std::abs(gap)),
       Drawn(found,
-            "; perturbing the average model with noise that matches the peers' "
+            ". Perturbing the average model with noise that matches the peers' "
             "spread changes its loss by ",
             "gap_sampled", ""),
-      Clause("; the curvature at the average model predicts #, which ", curved),
+      Clause(". The curvature at the average model predicts #, which ", curved),
       std::abs(gap - curved) <= 0.2 * std::abs(gap)
           ? "is close: the loss that disagreement adds acts as a curvature "
             "penalty"
@@ -141,7 +141,7 @@ std::string SayTheorem(const Found& found) {
                    "approximation of this (off by # % of the change)",
              100 * left),
       Clause(
-          "; with half the disagreement the approximation error is # times "
+          ". With half the disagreement, the approximation error is # times "
           "smaller (theory predicts about 8 or more once the peers are close)",
           std::exp2(NumberIn(found, "residual_order"))));
 }
@@ -164,8 +164,8 @@ std::string SayPath(const Found& found) {
   const double change = NumberIn(found, "gradient_change");
   if (!std::isfinite(change)) return "";
   return absl::StrCat(
-      Clause("Since the previous measurement, per unit of distance that the "
-             "average model moved, its gradient changed by #",
+      Clause("Since the previous measurement, per unit of weight change, the "
+             "average model's gradient changed by #",
              change),
       Clause(" and the peers' mean gradient by #",
              NumberIn(found, "peers_gradient_change")),

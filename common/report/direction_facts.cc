@@ -23,8 +23,9 @@ std::string Spread(const DirectionFacts& facts) {
   std::string text;
   if (facts.heterogeneity_mean && facts.heterogeneity_max) {
     text = absl::StrFormat(
-        "The gap between a client's own max-margin direction and that of all "
-        "rows is %.3g on average and %.3g at most (2 means opposite "
+        "The distance between the normalized max-margin weights of one "
+        "client's rows and of all rows is %.3g on average and %.3g at most (2 "
+        "means opposite "
         "directions).",
         *facts.heterogeneity_mean, *facts.heterogeneity_max);
   }
@@ -62,17 +63,19 @@ std::vector<std::string> SentencesOf(const DirectionFacts& facts) {
       Count(facts.clients, "client"), " are ", facts.verdict, "."));
   if (facts.reference == "max-margin") {
     words.push_back(absl::StrFormat(
-        "The reference is the max-margin direction (hard-margin SVM without "
+        "The model is compared with the max-margin direction (hard-margin SVM "
+        "without "
         "bias), to which centralized gradient descent converges. It is "
         "accurate to within %.1e.",
         ReferenceError(facts)));
   } else if (facts.reference == "minimum") {
     words.push_back(
-        "The reference is the direction of the model that minimizes the loss.");
+        "The model is compared with the direction of the model that minimizes "
+        "the loss.");
   } else if (facts.reference == "interpolator" ||
              facts.reference == "least-squares") {
     words.push_back(absl::StrCat(
-        "The reference for distance and gap is the ",
+        "The model is compared with the ",
         facts.reference == "interpolator" ? "interpolator"
                                           : "least-squares solution",
         " nearest to the initial model (the one of minimum norm if that model "

@@ -79,9 +79,12 @@ const Guest* Lobby::Hear(SessionId id, v1::ClientMessage message,
   } else if (waits) {
     return nullptr;  // whatever it is, it is for no run
   } else if (!message.has_register_()) {
-    SendAway(id,
-             Farewell("the first message of a session must be Register", false),
-             absl::FailedPreconditionError("not registered"), out);
+    SendAway(
+        id,
+        Farewell(
+            "protocol error: the first message of a session must be Register",
+            false),
+        absl::FailedPreconditionError("not registered"), out);
   } else {
     guest.hello = std::move(message);
     Admit(id, guest, now, out);

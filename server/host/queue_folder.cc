@@ -99,14 +99,14 @@ absl::StatusOr<std::vector<v1::RunConfig>> QueueFolder::Unfinished() {
     absl::StatusOr<v1::RunConfig> config =
         LoadRunFile(absl::StrCat(folder, "/", kRunFile));
     if (config.ok() && config->name() != name) {
-      config = absl::InvalidArgumentError(
-          absl::StrCat("its run.textproto belongs to run ", config->name()));
+      config = absl::InvalidArgumentError(absl::StrCat(
+          "its run.textproto belongs to a different run, ", config->name()));
     }
     if (config.ok()) {
       runs.push_back(*std::move(config));
     } else {
       LogWarning("skipping ", folder, ": ", config.status().message(),
-                 "; the run stays queued until you remove its line from ",
+                 "; fix the folder and restart, or remove the run's line from ",
                  path);
       passed_over_.emplace_back(name);
     }

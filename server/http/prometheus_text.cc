@@ -94,14 +94,15 @@ constexpr Number kNumbers[] = {
        return If(s.has_consensus_distance(), s.consensus_distance());
      }},
     {"parley_contraction",
-     "Mean factor by which one round of mixing shrinks the distance between "
+     "Mean factor by which one round of averaging shrinks the distance between "
      "the peers' models (gossip runs).",
      MetricType::Gauge,
      [](const v1::RunStatus& s) {
        return If(s.has_contraction(), s.contraction());
      }},
     {"parley_expected_contraction",
-     "Factor by which the topology predicts that one round of mixing shrinks "
+     "Factor by which the topology predicts that one round of averaging "
+     "shrinks "
      "the distance between the peers' models (gossip runs).",
      MetricType::Gauge,
      [](const v1::RunStatus& s) {
@@ -116,8 +117,7 @@ constexpr Number kNumbers[] = {
      "Number of clients that must connect or reconnect before the run "
      "continues.",
      MetricType::Gauge, Always<&v1::RunStatus::awaited>},
-    {"parley_clients",
-     "Number of registered clients whose lease has not expired.",
+    {"parley_clients", "Number of registered clients that have not timed out.",
      MetricType::Gauge, Always<&v1::RunStatus::clients>},
     {"parley_asked",
      "Number of clients given a task in the current phase of the round.",

@@ -84,17 +84,17 @@ absl::StatusOr<std::string> DirectionMeter::PrepareNext() {
     case Stage::kLoad:
       PARLEY_RETURN_IF_ERROR(Load());
       next_ = Stage::kReference;
-      return absl::StrCat("computing the limit of centralized training on ",
-                          facts_.rows, " rows × ", facts_.features,
-                          " features");
+      return absl::StrCat(
+          "computing the centralized solution for comparison, on ", facts_.rows,
+          " rows × ", facts_.features, " features");
     case Stage::kReference:
       PARLEY_RETURN_IF_ERROR(targets_.empty() ? FindReference()
                                               : FindLeastSquares());
       drift_ = std::make_unique<ClientDrift>(reference_);
       if (margin_ == 0) break;
       next_ = Stage::kSpread;
-      return absl::StrCat("computing the local directions of ", facts_.clients,
-                          " clients");
+      return absl::StrCat("computing the separate solution of each of ",
+                          facts_.clients, " clients");
     case Stage::kSpread:
       PARLEY_RETURN_IF_ERROR(MeasureSpread());
       break;
@@ -111,7 +111,7 @@ absl::StatusOr<std::string> DirectionMeter::PrepareNext() {
     return PrepareNext();
   }
   return absl::StrCat(
-      "starting centralized descent",
+      "starting centralized gradient descent for comparison",
       options_.committed_rounds == 0
           ? ""
           : absl::StrCat(", repeating the steps of ", options_.committed_rounds,

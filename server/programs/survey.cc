@@ -27,7 +27,7 @@ class SummaryCollector final : public Aggregator<ClientSummary&> {
     if (!blobs.contains(kSummaryBlob) ||
         !summary.summary.ParseFromString(blobs.at(kSummaryBlob))) {
       return absl::InvalidArgumentError(
-          "the survey response has no data summary");
+          "the client's response has no data summary");
     }
     summaries_.push_back(std::move(summary));
     return absl::OkStatus();

@@ -70,7 +70,8 @@ absl::Status CheckIdentity(const v1::Register& request,
   }
   if (request.incarnation() == 0) {
     return absl::InvalidArgumentError(
-        "Register.incarnation must not be 0: choose a random number at each "
+        "protocol error: Register.incarnation must not be 0: choose a random "
+        "number at each "
         "process start");
   }
   if (request.labels_size() > kMaxLabels) {

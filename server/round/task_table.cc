@@ -270,7 +270,8 @@ void TaskTable::OnUploadRequested(TransferId transfer, const v1::TaskId& task) {
 absl::Status TaskTable::Check(const Slot& slot, v1::UpdateReady& update) const {
   if (update.chunks_size() > 0 && !slot.with_chunks) {
     return absl::InvalidArgumentError(
-        "the response contains inline chunks, but the task did not allow them");
+        "protocol error: the response contains inline chunks, but the task did "
+        "not allow them");
   }
   PARLEY_RETURN_IF_ERROR(
       CheckUpdate(update, *slot.task, context_.options.spec,

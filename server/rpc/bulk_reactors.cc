@@ -31,8 +31,8 @@ DownloadReactor* DownloadReactor::Open(grpc::CallbackServerContext* context,
           if (const auto live = weak.lock()) live->BreakOff(why);
         });
   } else {
-    reactor->Ready(
-        absl::InvalidArgumentError("cannot parse the DownloadRequest message"));
+    reactor->Ready(absl::InvalidArgumentError(
+        "protocol error: cannot parse the DownloadRequest message"));
   }
   return reactor.get();
 }
@@ -159,9 +159,9 @@ void UploadReactor::OnReadDone(bool ok) {
     return Refuse(s);
   }
   if (chunk_.transfer.has_value() != first) {
-    return Refuse(
-        absl::InvalidArgumentError("an upload must have a transfer header in "
-                                   "its first chunk and in no other"));
+    return Refuse(absl::InvalidArgumentError(
+        "protocol error: an upload must have a transfer header in "
+        "its first chunk and in no other"));
   }
   if (!first) return Consume();
   {
@@ -197,7 +197,8 @@ void UploadReactor::Consume() {
 void UploadReactor::OnSendInitialMetadataDone(bool ok) {
   if (!ok) return Refuse(absl::CancelledError("the client disconnected"));
   if (sink_ == nullptr) {
-    return Refuse(absl::InvalidArgumentError("the upload has no chunks"));
+    return Refuse(
+        absl::InvalidArgumentError("protocol error: the upload has no chunks"));
   }
   FinishUpload();
 }

@@ -45,7 +45,7 @@ absl::Status DirectService::AskCoordinator(absl::string_view request) {
     v1::DownloadRequest download;
     if (!download.ParseFromArray(request.data(), size)) {
       return absl::InvalidArgumentError(
-          "cannot parse the DownloadRequest message");
+          "protocol error: cannot parse the DownloadRequest message");
     }
     coordinator_->OpenDownload(
         download,
@@ -59,7 +59,7 @@ absl::Status DirectService::AskCoordinator(absl::string_view request) {
   v1::TransferHeader header;
   if (!header.ParseFromArray(request.data(), size)) {
     return absl::InvalidArgumentError(
-        "cannot parse the TransferHeader message");
+        "protocol error: cannot parse the TransferHeader message");
   }
   coordinator_->OpenUpload(
       header,

@@ -114,9 +114,10 @@ Reception::Heard Reception::Hear(const event::MessageReceived& e) {
   }
   Client* const client = registry_->Find(session->client);
   if (session->client.empty() || client == nullptr) {
-    Refuse(e.session, *session,
-           absl::FailedPreconditionError(
-               "the first message of a session must be Register"));
+    Refuse(
+        e.session, *session,
+        absl::FailedPreconditionError(
+            "protocol error: the first message of a session must be Register"));
     return {};
   }
   if (message.run() != out_->run() || message.term() != out_->term()) {
@@ -192,9 +193,12 @@ void Reception::Expire(
     const std::string name = client->name;
     const SessionId session = client->session;
     if (session != 0) {
-      out_->Goodbye(session, "the lease expired because no heartbeat arrived",
+      out_->Goodbye(session,
+                    "timed out: no heartbeat arrived from the client before "
+                    "its lease expired",
                     false, true);
-      End(session, absl::DeadlineExceededError("the lease expired"));
+      End(session,
+          absl::DeadlineExceededError("heartbeat timeout: the lease expired"));
     }
     lose(name, absl::StrCat("is lost: no heartbeat for ",
                             absl::FormatDuration(lease_)));

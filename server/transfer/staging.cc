@@ -69,17 +69,19 @@ absl::Status StagedUpdate::Check(const ChunkHeader& chunk,
     return absl::InvalidArgumentError(absl::StrCat(what...));
   };
   if (payload_ == begins_.size()) {
-    return refuse("received a chunk beyond the end of the update (", total_,
-                  " bytes)");
+    return refuse(
+        "protocol error: received a chunk beyond the end of the update (",
+        total_, " bytes)");
   }
   if (chunk.payload != payload_ || chunk.offset != offset_) {
-    return refuse("expected a chunk of payload ", payload_, " at byte ",
-                  offset_, ", got payload ", chunk.payload, " at byte ",
-                  chunk.offset);
+    return refuse(
+        "upload data arrived out of order: expected a chunk of payload ",
+        payload_, " at byte ", offset_, ", got payload ", chunk.payload,
+        " at byte ", chunk.offset);
   }
   if (size == 0 || size > static_cast<uint64_t>(kMaxChunkBytes)) {
-    return refuse("a chunk has ", size, " bytes; expected 1 to ",
-                  kMaxChunkBytes);
+    return refuse("protocol error: a chunk has ", size,
+                  " bytes; expected 1 to ", kMaxChunkBytes);
   }
   const v1::Payload& p = header_.payloads(payload_);
   if (size > p.bytes() - offset_) {

@@ -76,9 +76,10 @@ void TransferScheduler::Expect(Lane& lane, const v1::UpdateReady* answer,
 
 void TransferScheduler::RequestUpload(Lane& lane, TransferId transfer) {
   if (lane.upload != 0 || lane.granted_offset != lane.staged) {
-    return Refuse(transfer, absl::FailedPreconditionError(
-                                "upload not granted; wait for the next "
-                                "GrantUpload and start at its offset"));
+    return Refuse(transfer,
+                  absl::FailedPreconditionError(
+                      "protocol error: upload not granted; wait for the next "
+                      "GrantUpload and start at its offset"));
   }
   lane.upload = transfer;
   if (std::exchange(lane.granted, false)) {

@@ -51,10 +51,11 @@ LINES = ["Loss", "Accuracy",
          *(f"{title}: {place}" for place in PLACES
            for title in ("Balanced accuracy, F1, AUC, average precision",
                          "Calibration error and Brier score")),
-         "Accuracy by client", "Time per round, by phase", "Total bytes transferred", "Clients",
+         "Accuracy by client", "Time per round, by phase", "Total bytes transferred",
+         "Number of clients",
          "first_loss, mean over the clients"]
 MATRICES = [*(f"Confusion matrix: {place}" for place in PLACES), "Rows by label and partition",
-            "Participation", "Accuracy of each client on its held-out rows"]
+            "Client participation by round", "Accuracy of each client on its held-out rows"]
 LIVE = "JSON.parse(document.documentElement.dataset.live)"
 CHECK = "JSON.parse(document.documentElement.dataset.check)"
 
@@ -218,7 +219,8 @@ class LiveTest(unittest.TestCase):
             with running(folder, run_file, 5) as server:
                 page = self.browser.open(f"{server.url}/run/measured?check")
                 page.wait_for(f"{LIVE}.rounds >= 5")
-                page.wait_for(f"{CHECK}.charts.includes('Direction gap of the model')")
+                page.wait_for(f"{CHECK}.charts.includes("
+                              "'Distance between normalized weight vectors (direction gap)')")
                 self.assertIn("are separable with margin",
                               page.evaluate("document.getElementById('direction').innerText"))
                 check = page.evaluate(CHECK)
@@ -237,10 +239,11 @@ class LiveTest(unittest.TestCase):
             run_file.write_text('name: "measured"\n' + text)
             with running(folder, run_file, 3) as server:
                 page = self.browser.open(f"{server.url}/run/measured?check")
-                page.wait_for(f"{CHECK}.charts.includes('Change of the gradient, per distance moved')")
+                page.wait_for(f"{CHECK}.charts.includes("
+                              "'Gradient change per unit of weight change (lower is smoother)')")
                 self.assertEqual(page.evaluate("document.querySelectorAll('#disagreement p').length"), 6)
                 check = page.evaluate(CHECK)
-                self.assertIn("Disagreement Tr Ξ, by layer", check["charts"])
+                self.assertIn("Variance of the weights across peers, by layer", check["charts"])
                 self.assertEqual((check["errors"], page.errors), ([], []))
 
     def test_the_end_is_shown_and_kept(self):

@@ -86,8 +86,8 @@ document.documentElement.dataset.seen = JSON.stringify(seen);
 # hovering tells of each cell of the traffic, row by row.
 LOOK = """<script>
 const named = (name) => document.querySelector(`canvas[aria-label="${name}"]`);
-const consensus = named("Consensus distance, (1/m) Σ ‖x − x̄‖²");
-const traffic = named("Bytes from peer to peer"), cells = [];
+const consensus = named("Consensus distance: mean squared distance of the peers' models from their average");
+const traffic = named("Bytes sent from peer to peer"), cells = [];
 const area = Chart.getChart(traffic).chartArea, box = traffic.getBoundingClientRect();
 for (let row = 0.5; row < 8; ++row) {
   for (let column = 0.5; column < 8; ++column) {
@@ -179,14 +179,16 @@ def measures(*places):
 
 PLACES = ("test set", "held-out rows")
 ALL_LINES = ["Loss", "Accuracy", *measures(*PLACES), "Accuracy by client",
-             "Time per round, by phase", "Total bytes transferred", "Clients",
+             "Time per round, by phase", "Total bytes transferred", "Number of clients",
              "first_loss, mean over the clients"]
-DIRECTION_LINES = ["Direction gap of the model", "Direction gap to the reference",
-                   "Margin, relative to the maximum margin", "Logarithm of the loss",
-                   "Norm of the model", "Client drift, relative to the mean update",
-                   "Direction gap of the clients' models to the reference"]
+DIRECTION_LINES = ["Distance between normalized weight vectors (direction gap)",
+                   "Distance of the normalized weights from the centralized solution",
+                   "Classification margin, as a fraction of the maximum margin", "Logarithm of the loss",
+                   "Norm of the model's weights",
+                   "Client drift: spread of the clients' updates, relative to their mean",
+                   "Distance of the clients' normalized weights from the centralized solution"]
 ALL_MATRICES = [*(f"Confusion matrix: {place}" for place in PLACES), "Rows by label and partition",
-                "Participation", "Accuracy of each client on its held-out rows"]
+                "Client participation by round", "Accuracy of each client on its held-out rows"]
 BLIND = ("ccuracy", "Brier", "Confusion")  # in the titles of what an evaluation brings
 
 
@@ -234,20 +236,22 @@ class ReportTest(unittest.TestCase):
         page = f"{self.cwd}/g/report.html"
         self.opens(page, [
             "Loss", "Accuracy", *measures("test set", "the peers' own models on the test set"),
-            "Consensus distance, (1/m) Σ ‖x − x̄‖²",
-            "Contraction of ‖x − x̄‖ per round of mixing",
-            "Exchanges with neighbours, counted at both ends",
-            "Conservation error, relative", "Sum Σx of the peers' models", "Accuracy by peer",
-            "Time per round, by phase", "Total bytes transferred", "Clients",
+            "Consensus distance: mean squared distance of the peers' models from their average",
+            "Factor by which one round of averaging shrinks the distance between models",
+            "Model exchanges between neighbours, counted by both peers",
+            "Relative error in the sum of all models, which averaging should preserve",
+            "Sum of all parameters of the peers' models", "Accuracy by peer",
+            "Time per round, by phase", "Total bytes transferred", "Number of clients",
             "first_loss, mean over the clients", "Confusion matrix: test set",
-            "Bytes from peer to peer",
-            "Rows by label and partition", "Participation",
+            "Bytes sent from peer to peer",
+            "Rows by label and partition", "Client participation by round",
             "Accuracy of each peer's own model on the test set"], "gossip")
         dom = self.browser.dom(page)
         self.assertIn('aria-label="Topology"', dom)
-        self.assertIn("mean of the peers' models, test set", dom)
+        self.assertIn("peers' own models (mean), test set", dom)
         self.assertRegex(
-            dom, r"The sum over the peers was conserved (exactly|to \de-\d+); nothing written off\.")
+            dom, r"preserved the sum of the peers' models (exactly|to within \de-\d+); "
+                 r"nothing was lost to dropouts\.")
         self.shows_how_far_apart_peers_are(pathlib.Path(page))
 
     def shows_how_far_apart_peers_are(self, page):
@@ -255,7 +259,7 @@ class ReportTest(unittest.TestCase):
         seen = self.browser.told(page, attribute="seen")
         rounds = [json.loads(line)
                   for line in page.with_name("metrics.jsonl").read_text().splitlines()]
-        self.assertEqual(seen["keys"], ["measured", "ρ^2k, predicted for mixing alone"])
+        self.assertEqual(seen["keys"], ["measured", "predicted for averaging without training"])
         measured, alone = map(dict, seen["lines"])
         apart = {r["round"]: r["metrics"]["consensus"] for r in rounds
                  if r["metrics"]["consensus"] > 0}

@@ -125,7 +125,7 @@ class DirectionTest(unittest.TestCase):
         server = self.server(run_file)
         log = self.folder / "server.log"
         self.await_true("nothing is looked for",
-                        lambda: log.exists() and "computing the limit" in log.read_text())
+                        lambda: log.exists() and "centralized solution" in log.read_text())
         self.parley("stop", "run")
         self.assertEqual(server.wait(PATIENCE), 3)
         self.assertEqual(rounds_of(self.folder / "run"), [])

@@ -124,7 +124,7 @@ class ProgramsTest(GuardTest):
         for path in self.cwd.glob("kept/state-*/*"):
             path.write_bytes(path.read_bytes()[:-1] + b"\x7f")
         self.client(address, "a", "--state kept")
-        self.wait_until(lambda: "a has lost its control variate" in self.read("run/log"))
+        self.wait_until(lambda: "a has lost its SCAFFOLD" in self.read("run/log"))
         after = len(self.rounds("run"))
         self.wait_until(lambda: len(self.rounds("run")) > after + 5)
         self.assertIn("is damaged", self.read("a.log"))

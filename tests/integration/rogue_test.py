@@ -395,7 +395,7 @@ def half_an_upload_then_silence(address, beats):
                 stop.wait(0.5)
             code, reason = grpc.StatusCode.DEADLINE_EXCEEDED, "stalled for 12s"
         else:
-            holds(rogue.expect("goodbye").reason, "the lease expired")
+            holds(rogue.expect("goodbye").reason, "lease expired")
             code, reason = grpc.StatusCode.ABORTED, "the coordinator cancelled the"
         error = upload.exception()
         stop.set()

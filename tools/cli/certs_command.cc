@@ -183,13 +183,14 @@ absl::Status RenewAuthority(AuthorityFolder& folder,
   if (before.period.end > absl::Now()) {
     absl::PrintF(
         "%s now contains the new and the previous CA certificate; sites that "
-        "have\nonly the previous one need the new file or a new kit before "
+        "have\nonly the previous one need the new file (or a new bundle from "
+        "`parley certs kit`) before "
         "%s\n",
         file, MinuteOf(before.period.end));
   } else {
     absl::PrintF(
-        "the previous CA certificate has expired: all sites need the new %s or "
-        "a new kit\n",
+        "the previous CA certificate has expired: all sites need the new %s "
+        "(or a new bundle from `parley certs kit`)\n",
         file);
   }
   return absl::OkStatus();
@@ -206,8 +207,8 @@ int CertsRenew(int argc, const char* const* argv) {
        "until it expires. Use the name ca to renew the authority itself.\n",
        "--all renews certificates that have less than a third of their\n"
        "lifetime left. Running it daily from cron is enough for lifetimes of\n"
-       "a week or more. Afterwards, copy the new files or a new kit to the\n"
-       "machines that use them.\n"
+       "a week or more. Afterwards, copy the new files to the machines that\n"
+       "use them, or bundle them for a client with `parley certs kit`.\n"
        "\n"
        "Examples:\n"
        "  $ parley certs renew robot-1\n"

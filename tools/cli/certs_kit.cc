@@ -28,9 +28,10 @@ absl::StatusOr<std::optional<Kit>> KitAt(const std::string& path) {
   PARLEY_RETURN_IF_ERROR(text.status());
   absl::StatusOr<Kit> kit = ParseKit(*text);
   if (kit.ok()) return *std::move(kit);
-  return absl::InvalidArgumentError(absl::StrCat(
-      path,
-      " already exists and is not a kit; choose another file with --out"));
+  return absl::InvalidArgumentError(
+      absl::StrCat(path,
+                   " already exists and is not a kit (credentials bundle); "
+                   "choose another file with --out"));
 }
 
 absl::StatusOr<Kit> MakeKit(const AuthorityFolder& folder,

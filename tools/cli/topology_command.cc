@@ -207,8 +207,9 @@ int TopologyCommand(int argc, const char* const* argv) {
   Arguments arguments;
   Flags flags(
       {"parley topology", "KIND|FILE",
-       "Analyzes a gossip topology. Prints its mixing matrix W, how fast the\n"
-       "peers' models reach consensus, and the communication time per round.\n"
+       "Analyzes a gossip topology. Prints its averaging weights (the mixing\n"
+       "matrix W), how fast the peers' models converge to their average, and\n"
+       "the communication time per round.\n"
        "KIND is one of the kinds below; FILE is a gossip run file.\n",
        "Kinds:\n"
        "  ring                  A cycle; one-way with --directed.\n"
@@ -225,7 +226,7 @@ int TopologyCommand(int argc, const char* const* argv) {
        "  edges                 The edges listed in --edges.\n"
        "  one_peer_exponential  One link per round: 1, 2, 4, ... ahead.\n"
        "  random_matching       New random pairs in each round.\n"
-       "  base                  Base-(k+1) graph: exact in a few rounds.\n"
+       "  base                  Base-(k+1): exact average in a few rounds.\n"
        "\n"
        "Examples:\n"
        "  $ parley topology ring --peers 16\n"
@@ -263,9 +264,9 @@ int TopologyCommand(int argc, const char* const* argv) {
             "Seed for random topologies. Default: 1.");
   flags.Add("set", &arguments.sets, "FIELD=VALUE",
             "Override a field of the run file; may be repeated.");
-  flags.Add("lazy", &arguments.lazy, "",
-            "Mix with (I + W)/2 instead of W, as the D2 algorithm\n"
-            "does.");
+  flags.Add(
+      "lazy", &arguments.lazy, "",
+      "Replace the mixing matrix W with (I + W)/2, as the D2\nalgorithm does.");
   flags.Add("model-bytes", &arguments.model_bytes, "BYTES",
             "Model size, for estimating the time per round.\n"
             "Default: 1e8.");
@@ -278,7 +279,7 @@ int TopologyCommand(int argc, const char* const* argv) {
             "Draw the graph to an SVG file; a time-varying topology\n"
             "gets one graph per round.");
   flags.Add("json", &arguments.json, "",
-            "Print one JSON object, including the full matrix W.");
+            "Print one JSON object, including the mixing matrix.");
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   const auto asked = Understand(flags.arguments()[0], arguments);
   if (!asked.ok()) {

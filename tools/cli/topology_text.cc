@@ -89,7 +89,7 @@ int64_t ShownRounds(const Schedule& schedule) {
 std::string DescribeTopology(const TopologyFacts& facts) {
   const Spectrum& spectrum = facts.spectrum;
   std::string text = Kind(facts);
-  std::string how = " contraction of ‖x − x̄‖ per round";
+  std::string how = " contraction of the distance between models per round";
   if (facts.schedule.period() > 1) how += ", over a period";
   if (spectrum.estimated_rounds > 0) {
     how +=

@@ -4,18 +4,20 @@ const DIRECTION_GAP = "‖w/‖w‖ − v/‖v‖‖, from 0 to 2";
 
 // Title, axes that are logarithmic, lines: [key, name in run.measured.numbers].
 const DIRECTION_CHARTS = [
-  ["gap", "Direction gap of the model", "xy", [
-    ["to the reference", "gap"], ["to centralized, equal steps", "centralized_steps_gap"],
-    ["to centralized, one step per round", "centralized_rounds_gap"]]],
-  ["reference", "Direction gap to the reference", "xy", [
-    ["model", "gap"], ["centralized, equal steps", "centralized_steps_reference_gap"],
-    ["centralized, one step per round", "centralized_rounds_reference_gap"]]],
-  ["distance", "Relative distance to the optimum", "xy", [["model", "distance"]]],
-  ["margin", "Margin, relative to the maximum margin", "x", [["model", "margin_share"]]],
+  ["gap", "Distance between normalized weight vectors (direction gap)", "xy", [
+    ["model to centralized solution", "gap"], ["model to centralized, equal steps", "centralized_steps_gap"],
+    ["model to centralized, one step per round", "centralized_rounds_gap"]]],
+  ["reference", "Distance of the normalized weights from the centralized solution", "xy", [
+    ["this run's model", "gap"], ["centralized training, equal steps", "centralized_steps_reference_gap"],
+    ["centralized training, one step per round", "centralized_rounds_reference_gap"]]],
+  ["distance", "Relative distance of the weights from the optimum", "xy", [["model", "distance"]]],
+  ["margin", "Classification margin, as a fraction of the maximum margin", "x",
+   [["model", "margin_share"]]],
   ["log-loss", "Logarithm of the loss", "x", [["model", "log_loss"]]],
-  ["norm", "Norm of the model", "x", [["model", "norm"]]],
-  ["drift", "Client drift, relative to the mean update", "xy", [["drift", "drift_share"]]],
-  ["client-gap", "Direction gap of the clients' models to the reference", "xy", [
+  ["norm", "Norm of the model's weights", "x", [["model", "norm"]]],
+  ["drift", "Client drift: spread of the clients' updates, relative to their mean", "xy",
+   [["drift", "drift_share"]]],
+  ["client-gap", "Distance of the clients' normalized weights from the centralized solution", "xy", [
     ["median", "client_gap_median"], ["min", "client_gap_min"], ["max", "client_gap_max"]]],
 ];
 
@@ -34,7 +36,8 @@ function directionSpecs(lines) {
 function showDirection(runs) {
   const told = runs.filter((run) => run.direction.length > 0);
   byId("direction").replaceChildren(...told.map((run) => element("article", {className: "card"},
-      element("h2", {textContent: runs.length > 1 ? `Direction of ${run.name}` : "Direction"}),
+      element("h2", {textContent: "Comparison with centralized training" +
+          (runs.length > 1 ? `: ${run.name}` : "")}),
       ...run.direction.map((sentence) => element("p", {textContent: sentence})),
-      element("p", {className: "quiet", textContent: `The direction gap between models w and v is ${DIRECTION_GAP}.`}))));
+      element("p", {className: "quiet", textContent: `The direction gap between weight vectors w and v is ${DIRECTION_GAP}.`}))));
 }

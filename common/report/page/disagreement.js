@@ -2,21 +2,24 @@
 
 // Title, format, axes that are logarithmic, lines: [key, name of the number].
 const DISAGREEMENT_CHARTS = [
-  ["loss", "Loss on the measured rows", "number", "x", [
-    ["average model", "loss"], ["mean over the peers' models", "peers_loss"]]],
-  ["accuracy", "Accuracy on the measured rows", "percent", "x", [
-    ["average model", "accuracy"], ["mean over the peers' models", "peers_accuracy"]]],
-  ["gap", "Loss added by the peers' disagreement", "number", "x", [
-    ["measured at the peers", "gap_peers"], ["with random perturbations", "gap_sampled"],
-    ["predicted by curvature, ½ Tr(HΞ)", "gap_hessian"]]],
-  ["gradient", "Effect of disagreement on the gradient", "number", "xy", [
-    ["gradient norm", "gradient_norm"], ["change due to disagreement", "gradient_shift"],
-    ["not explained by random perturbations", "gradient_residual"]]],
-  ["sharpness", "Sharpness at the average model", "number", "xy", [
-    ["sharpest direction, λ₁", "largest_eigenvalue"], ["all directions, Tr H", "hessian_trace"],
-    ["scaled by layer norms", "scale_free_sharpness"]]],
-  ["path", "Change of the gradient, per distance moved", "number", "xy", [
-    ["at the average model", "gradient_change"], ["mean over the peers", "peers_gradient_change"]]],
+  ["loss", "Loss on the diagnostic data sample", "number", "x", [
+    ["one model with averaged weights", "loss"], ["each peer's own model (mean loss)", "peers_loss"]]],
+  ["accuracy", "Accuracy on the diagnostic data sample", "percent", "x", [
+    ["one model with averaged weights", "accuracy"],
+    ["each peer's own model (mean accuracy)", "peers_accuracy"]]],
+  ["gap", "Extra loss of the peers' own models over the averaged model", "number", "x", [
+    ["measured on the peers' models", "gap_peers"], ["simulated with random weight noise", "gap_sampled"],
+    ["predicted from the loss's curvature", "gap_hessian"]]],
+  ["gradient", "Effect of differences between the peers' models on the gradient", "number", "xy", [
+    ["gradient norm at the averaged model", "gradient_norm"],
+    ["gradient change from the differences", "gradient_shift"],
+    ["part that random noise does not explain", "gradient_residual"]]],
+  ["sharpness", "Sharpness (curvature of the loss) at the averaged model", "number", "xy", [
+    ["largest Hessian eigenvalue", "largest_eigenvalue"], ["Hessian trace", "hessian_trace"],
+    ["sharpness scaled by layer norms", "scale_free_sharpness"]]],
+  ["path", "Gradient change per unit of weight change (lower is smoother)", "number", "xy", [
+    ["gradient of the averaged model", "gradient_change"],
+    ["mean of the peers' gradients", "peers_gradient_change"]]],
 ];
 
 // Specs for lineChart; `lines` makes lines of kinds [key, run -> column].
@@ -25,8 +28,8 @@ function disagreementSpecs(lines, runs) {
       .filter((name) => name.startsWith("peers/layer/"))
       .map((name) => [name.slice("peers/layer/".length), name.slice("peers/".length)]);
   const all = [...DISAGREEMENT_CHARTS];
-  all.splice(2, 0, ["layers", "Disagreement Tr Ξ, by layer", "number", "xy",
-                    [["all", "consensus"], ...layers]]);
+  all.splice(2, 0, ["layers", "Variance of the weights across peers, by layer", "number", "xy",
+                    [["all layers", "consensus"], ...layers]]);
   return all.map(([id, title, format, log, kinds]) => ({
     id: `disagreement/${id}`, title, format, log,
     lines: lines(kinds.map(([key, name]) => [key, (run) => own(run.measured.numbers, `peers/${name}`)]))
@@ -39,7 +42,7 @@ function disagreementSpecs(lines, runs) {
 function showDisagreement(runs) {
   const cards = runs.filter((run) => run.disagreement.findings.length > 0).map((run) => {
     const {round, findings} = run.disagreement;
-    const title = `Effects of the peers' disagreement after round ${FORMATS.count(round)}`;
+    const title = `Effects of differences between the peers' models after round ${FORMATS.count(round)}`;
     return element("article", {className: "card"},
         element("h2", {textContent: runs.length > 1 ? `${run.name}: ${title}` : title}),
         ...findings.map(([topic, sentence]) =>

@@ -44,26 +44,29 @@ function gossipSpecs(lines) {
   const metric = (name) => (run) => isGossip(run) ? own(run.metrics, name) : undefined;
   const ofGossip = (column) => (run) => isGossip(run) ? column(run) : undefined;
   return [
-    {id: "consensus", title: "Consensus distance, (1/m) Σ ‖x − x̄‖²", format: "number", log: "y",
+    {id: "consensus", title: "Consensus distance: mean squared distance of the peers' models from their average",
+     format: "number", log: "y",
      note: "Measured after each round. In runs with a coordinator it is an estimate, with a standard deviation of up to 4.4 %.",
      lines: lines([["measured", metric("consensus")],
-                   ["ρ^2k, predicted for mixing alone", ofGossip(mixedAlone)]])},
-    {id: "contraction", title: "Contraction of ‖x − x̄‖ per round of mixing", format: "number",
+                   ["predicted for averaging without training", ofGossip(mixedAlone)]])},
+    {id: "contraction", title: "Factor by which one round of averaging shrinks the distance between models",
+     format: "number",
      zero: true, lines: lines([
        ["measured", metric("contraction")],
-       ["ρ, upper bound", ofGossip(rhosOf)]])},
-    {id: "edges", title: "Exchanges with neighbours, counted at both ends", format: "count", zero: true, lines: lines([
-      ["used", metric("used_edges")], ["abandoned", metric("lost_edges")],
+       ["upper bound for this topology (ρ)", ofGossip(rhosOf)]])},
+    {id: "edges", title: "Model exchanges between neighbours, counted by both peers", format: "count", zero: true, lines: lines([
+      ["completed", metric("used_edges")], ["abandoned", metric("lost_edges")],
       ["unconfirmed", metricThatMoves("in_doubt")]])},
-    {id: "conservation", title: "Conservation error, relative", format: "number",
-     log: "y", lines: lines([["per edge", metricThatMoves("conservation_error")],
-                             ["total balance", metricThatMoves("balance_error")]])},
-    {id: "mass", title: "Mass Σω of the peers", format: "number", zero: true, lines: lines([
+    {id: "conservation", title: "Relative error in the sum of all models, which averaging should preserve", format: "number",
+     log: "y", lines: lines([["between pairs of neighbours", metricThatMoves("conservation_error")],
+                             ["over all peers", metricThatMoves("balance_error")]])},
+    {id: "mass", title: "Sum of the peers' averaging weights (push-sum mass)",
+     format: "number", zero: true, lines: lines([
       ["peers that reported the round", metricThatMoves("mass")],
-      ["written off with lost peers", metricThatMoves("written_off")]])},
-    {id: "sum", title: "Sum Σx of the peers' models", format: "number", lines: lines([
+      ["lost with peers that dropped out", metricThatMoves("written_off")]])},
+    {id: "sum", title: "Sum of all parameters of the peers' models", format: "number", lines: lines([
       ["peers that reported the round", metric("sum")],
-      ["written off with lost peers", metricThatMoves("sum_written_off")],
+      ["lost with peers that dropped out", metricThatMoves("sum_written_off")],
       ["initial sum plus local changes", metric("sum_added")]])},
   ];
 }
@@ -86,11 +89,12 @@ function conservation(run) {
   const lastOf = (name) => own(run.metrics, name)?.filter((value) => value !== null).at(-1) ?? 0;
   const most = errors.reduce((most, value) => Math.max(most, value ?? 0), 0);
   const doubts = lastOf("in_doubt"), off = lastOf("written_off");
-  const parts = ["The sum over the peers was conserved " + (most > 0 ? `to ${most.toExponential(0)}` : "exactly")];
+  const parts = ["Averaging preserved the sum of the peers' models " +
+      (most > 0 ? `to within ${most.toExponential(0)}` : "exactly")];
   if (doubts > 0) parts.push(`${doubts} ${doubts === 1 ? "exchange" : "exchanges"} unconfirmed at the end`);
   if (own(run.metrics, "written_off") !== undefined) {  // else one peer tells for itself
-    parts.push(off > 0 ? `written off with lost peers: ω ${FORMATS.number(off)}, ` +
-        `Σx ${FORMATS.number(lastOf("sum_written_off"))}` : "nothing written off");
+    parts.push(off > 0 ? `lost with peers that dropped out: averaging weight ${FORMATS.number(off)}, ` +
+        `parameter sum ${FORMATS.number(lastOf("sum_written_off"))}` : "nothing was lost to dropouts");
   }
   return `${parts.join("; ")}.`;
 }
@@ -104,7 +108,7 @@ function trafficMatrix(run) {
   const most = run.traffic.reduce((a, [, , bytes]) => Math.max(a, bytes), 1);
   const color = ramp(), name = (peer) => run.clients[peer]?.name ?? String(peer);
   return [{
-    title: "Bytes from peer to peer", values, merge: "mean",
+    title: "Bytes sent from peer to peer", values, merge: "mean",
     rowNames: values.map((_, peer) => name(peer)),
     columnNames: values.map((_, peer) => String(peer)), xTitle: "to peer",
     color: (bytes) => color(bytes / most), write: FORMATS.bytes,
@@ -130,7 +134,7 @@ function showGraph(run) {
   if (run.gossip.graph === "") {
     if (words !== "") {
       place.append(element("article", {className: "card"},
-          element("header", {}, element("h2", {textContent: "Conservation"})), ...note));
+          element("header", {}, element("h2", {textContent: "Check of the averaging between peers"})), ...note));
     }
     return;
   }

@@ -34,7 +34,7 @@ function outcome(run, runs) {
         ? {"Direction gap": text(last(own(run.measured.numbers, "gap") ?? []), FORMATS.number)} : {},
     // Of a gossip run, where its peers ended with several.
     ...runs.some(({metrics}) => own(metrics, "models"))
-        ? {Models: text(last(own(run.metrics, "models") ?? []), FORMATS.count)} : {},
+        ? {"Distinct final models": text(last(own(run.metrics, "models") ?? []), FORMATS.count)} : {},
     Time: text(last(run.elapsed), span),
     Uploaded: text(last(run.bytes_up), FORMATS.bytes),
     Downloaded: text(last(run.bytes_down), FORMATS.bytes),
@@ -97,8 +97,8 @@ function lineSpecs(runs) {
 
   // Peers evaluate their own models, and at the end their average.
   const gossip = shown.length > 0 && shown.every(({run}) => isGossip(run));
-  const model = gossip ? "average model, test set" : "test set";
-  const peers = "mean of the peers' models, test set";
+  const model = gossip ? "model with averaged weights, test set" : "test set";
+  const peers = "peers' own models (mean), test set";
   const specs = [
     {id: "loss", title: "Loss", format: "number", lines: lines([
       [model, (run) => run.test_set_loss], ["held-out rows", (run) => run.held_out_loss],
@@ -119,9 +119,9 @@ function lineSpecs(runs) {
                [name, (run) => own(run.seconds, name)?.map((value) => value ?? 0)]))},
     {id: "bytes", title: "Total bytes transferred", format: "bytes", zero: true, lines: lines([
       ["uploaded", (run) => run.bytes_up], ["downloaded", (run) => run.bytes_down]])},
-    {id: "clients", title: "Clients", format: "count", zero: true, stepped: true, lines: lines([
+    {id: "clients", title: "Number of clients", format: "count", zero: true, stepped: true, lines: lines([
       ["connected", (run) => run.connected], ["selected", (run) => run.asked],
-      ["aggregated", (run) => run.counted]])},
+      ["update aggregated", (run) => run.counted]])},
     ...names("metrics").filter((name) =>
       !(GOSSIP_METRICS.includes(name) && shown.some(({run}) => isGossip(run)))).map((name) => (
       {id: `metric/${name}`, title: `${shorten(name, 40)}, mean over the clients`, format: "number",
@@ -155,8 +155,8 @@ function spreadSpec(shown, several) {
       add(quality === "accuracy" ? "worst client" : "largest loss",
           quality === "accuracy" ? run.spread_0 : run.spread_100, {dash: [2, 3]});
     } else {
-      add("10 % to 90 %", run.spread_10, {faint: 0.4, fill: "+1", label: name("10 %")});
-      add("10 % to 90 %", run.spread_90, {faint: 0.4, label: name("90 %")});
+      add("10th to 90th percentile", run.spread_10, {faint: 0.4, fill: "+1", label: name("10th percentile")});
+      add("10th to 90th percentile", run.spread_90, {faint: 0.4, label: name("90th percentile")});
       add("min to max", run.spread_0, {faint: 0.2, fill: "+1", label: name("min")});
       add("min to max", run.spread_100, {faint: 0.2, label: name("max")});
     }
@@ -170,7 +170,7 @@ function participation(run, order) {
   const colors = [null, rgb(css("--counted")), rgb(css("--unheard")), rgb(css("--refused"))];
   const states = cellsOf(run, 1, 0);
   return [{
-    title: "Participation", values: order.map((i) => states[i]), merge: "most",
+    title: "Client participation by round", values: order.map((i) => states[i]), merge: "most",
     rowNames: order.map((i) => run.clients[i].name), columnNames: run.round.map(String),
     xTitle: "round", color: (state) => colors[Math.min(3, Math.ceil(state))],
     tell: (row, column) => {
@@ -181,7 +181,7 @@ function participation(run, order) {
           `in total: selected ${client.asked} times, aggregated ${client.counted} times`;
     },
     keys: [colorKey(css("--counted"), "aggregated"), colorKey(css("--refused"), "failed or refused"),
-           colorKey(css("--unheard"), "selected only"), colorKey(css("--absent"), "not selected")],
+           colorKey(css("--unheard"), "selected, not aggregated"), colorKey(css("--absent"), "not selected")],
   }];
 }
 

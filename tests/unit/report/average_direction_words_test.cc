@@ -61,8 +61,9 @@ TEST(AverageDirectionWordsTest, SayWhereTheTheoryHoldsAndWhereItDoesNot) {
   EXPECT_THAT(WordsWith({{"gap_peers", -0.1}}), HasSubstr("is 0.1 below"));
   EXPECT_THAT(
       WordsWith({{"gradient_residual", 0.05}, {"residual_order", 2}}),
-      HasSubstr("to within 10 % of the change); with half the disagreement the "
-                "approximation error is 4 times smaller"));
+      HasSubstr(
+          "to within 10 % of the change). With half the disagreement, the "
+          "approximation error is 4 times smaller"));
   EXPECT_THAT(WordsWith({{"gradient_residual", 0.4}}),
               HasSubstr("poor approximation"));
   EXPECT_THAT(WordsWith({{"gradient_shift", 1e-15}}),

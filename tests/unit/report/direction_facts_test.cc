@@ -88,7 +88,7 @@ TEST(DirectionFactsTest, SaysInWordsWhatIsHeldAgainstWhat) {
   const std::string words = Words(Separable());
   EXPECT_THAT(words, HasSubstr("60 rows × 100 features of 5 clients are "
                                "separable with margin 0.25."));
-  EXPECT_THAT(words, HasSubstr("reference is the max-margin"));
+  EXPECT_THAT(words, HasSubstr("compared with the max-margin"));
   // √(2·(1 − 0.25/0.2500001))
   EXPECT_THAT(words, HasSubstr("to within 8.9e-04."));
   EXPECT_THAT(words, HasSubstr("0.5 on average and 1.25 at most"));
@@ -107,7 +107,7 @@ TEST(DirectionFactsTest, SaysInWordsWhatIsHeldAgainstWhat) {
       Words(none),
       HasSubstr("There is no reference to measure against: the loss has no "
                 "minimum; metrics that need a reference are omitted."));
-  EXPECT_THAT(Words(none), Not(HasSubstr("reference is the max-margin")));
+  EXPECT_THAT(Words(none), Not(HasSubstr("compared with the max-margin")));
   EXPECT_THAT(Words(none), Not(HasSubstr("centralized descent")));
 }
 

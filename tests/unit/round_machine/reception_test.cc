@@ -126,7 +126,7 @@ TEST_F(ReceptionTest, TurnsAwayWithAReason) {
   Take();
   EXPECT_THAT(ended_, ElementsAre(1));
   EXPECT_EQ(sent_[0].goodbye().reason(),
-            "the first message of a session must be Register");
+            "protocol error: the first message of a session must be Register");
   EXPECT_THAT(said_, HasSubstr("1.2.3.4:5 was refused"));
   Open(2);
   v1::ClientMessage other;
