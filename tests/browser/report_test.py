@@ -86,7 +86,8 @@ document.documentElement.dataset.seen = JSON.stringify(seen);
 # hovering tells of each cell of the traffic, row by row.
 LOOK = """<script>
 const named = (name) => document.querySelector(`canvas[aria-label="${name}"]`);
-const consensus = named("Consensus distance: mean squared distance of the peers' models from their average");
+const consensus = named(
+    "Consensus distance: mean squared distance of the peers' models from their average");
 const traffic = named("Bytes sent from peer to peer"), cells = [];
 const area = Chart.getChart(traffic).chartArea, box = traffic.getBoundingClientRect();
 for (let row = 0.5; row < 8; ++row) {
@@ -183,7 +184,8 @@ ALL_LINES = ["Loss", "Accuracy", *measures(*PLACES), "Accuracy by client",
              "first_loss, mean over the clients"]
 DIRECTION_LINES = ["Distance between normalized weight vectors (direction gap)",
                    "Distance of the normalized weights from the centralized solution",
-                   "Classification margin, as a fraction of the maximum margin", "Logarithm of the loss",
+                   "Classification margin, as a fraction of the maximum margin",
+                   "Logarithm of the loss",
                    "Norm of the model's weights",
                    "Client drift: spread of the clients' updates, relative to their mean",
                    "Distance of the clients' normalized weights from the centralized solution"]
