@@ -317,7 +317,8 @@ class ReportTest(unittest.TestCase):
         # The buttons turn round what is so from the start.
         self.assertEqual(seen["scales"][1], "linear linear")
         self.assertEqual(seen["scales"][3], "linear logarithmic")
-        self.assertRegex(seen["tips"][1], r"^round 2  ·  0:\d\d  ·  [\d.]+ kB, to the reference  \d")
+        self.assertRegex(seen["tips"][1],
+                         r"^round 2  ·  0:\d\d  ·  [\d.]+ kB, model to centralized solution  \d")
         parley("report", "gap1", "gap2", cwd=self.cwd)
         told = self.browser.told(f"{self.cwd}/report.html")
         self.assertEqual((told["errors"], told["blank"]), ([], []))
