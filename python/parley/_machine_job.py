@@ -29,7 +29,8 @@ class JobMachine(MachineState):
         self._jobs += 1
         self._job = job = Job(self._jobs, name, task.kind, task.model_version, work_of(task))
         if task.kind not in self.hello.kinds:
-            return self._fail(job, f"this client does not support tasks of kind {task.kind}")
+            return self._fail(job, "this client does not support the requested type of task "
+                                   f"(kind {task.kind})")
         job.open = True
         self.driver.open_job(job.number, task)
         self._start_download(job)

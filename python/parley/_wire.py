@@ -171,7 +171,7 @@ class Sink:
         data = chunk.data
         where = f"chunk of payload {chunk.payload} at byte {chunk.offset}: "
         if chunk.payload != 0 or chunk.offset != self.received:
-            raise WireError(f"{where}expected payload 0 at byte {self.received}")
+            raise WireError(f"protocol error: {where}expected payload 0 at byte {self.received}")
         if not 0 < len(data) <= MAX_CHUNK_BYTES or len(data) % self._size:
             raise WireError(f"{where}invalid size of {len(data)} bytes")
         if self.received + len(data) > self._bytes:

@@ -21,8 +21,8 @@ namespace parley {
 // The last section of each study's help page.
 inline constexpr char kStudyExitCodes[] =
     "Exit codes:\n"
-    "  0  all cells finished\n"
-    "  1  some cells failed\n"
+    "  0  all runs finished\n"
+    "  1  some runs failed\n"
     "  2  invalid command line or study file\n"
     "  3  the study was interrupted\n";
 
