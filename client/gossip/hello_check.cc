@@ -24,8 +24,8 @@ std::string WhyHelloDoesNotFit(const v1::PeerHello& ours,
   if (theirs.columns_hash() != 0 && ours.columns_hash() != 0 &&
       theirs.columns_hash() != ours.columns_hash()) {
     return "the peers' data files differ in column names or order; set "
-           "data.columns in the run file, and use --data "
-           "...,rename=THEIRS=OURS";
+           "data.columns in the run file, and rename columns that differ with "
+           "--data ...,rename=OLD=NEW";
   }
   if (theirs.epoch() != ours.epoch()) {
     return absl::StrCat(

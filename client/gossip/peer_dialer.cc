@@ -295,8 +295,8 @@ absl::Status PeerDialer<Neighbour>::RefusedByAll() const {
   }
   if (reasons.empty()) return absl::OkStatus();
   return absl::FailedPreconditionError(absl::StrCat(
-      "all ", options_.neighbours->size(),
-      " neighbours refused this peer: ", absl::StrJoin(reasons, "; ")));
+      "cannot connect to any of this peer's ", options_.neighbours->size(),
+      " neighbours: ", absl::StrJoin(reasons, "; ")));
 }
 
 template <typename Neighbour>

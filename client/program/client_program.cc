@@ -478,8 +478,8 @@ int OwnClientMain(int argc, char** argv, const MakeForRun& make) {
       {.name = std::string(path.substr(path.rfind('/') + 1)),
        .default_data = "",
        .data_help = "Data to train on, in a form that this program\n"
-                    "defines. part:auto and part:N request a partition of\n"
-                    "the run's data.",
+                    "defines. part:N requests partition N of the run's\n"
+                    "data; with part:auto, the coordinator assigns one.",
        .check_data = CheckAnyData,
        .factory = [&make](const Settings& settings) -> TrainerFactory {
          return

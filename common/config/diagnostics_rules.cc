@@ -30,9 +30,10 @@ void CheckAverageDirection(const v1::RunConfig& config,
                      "models provide"));
   }
   if (!asked.has_probe() && !config.data().has_test()) {
-    complaints.Conflict(path,
-                        "needs data.test or a probe data set, because all "
-                        "peers' models must be measured on the same rows");
+    complaints.Conflict(
+        path,
+        "needs a data set in data.test or in its probe field, because all "
+        "peers' models must be measured on the same rows");
   }
   if (const int peers = config.data().partition().parts();
       peers > kMostMeasuredPeers) {
@@ -99,9 +100,9 @@ void CheckDiagnosticsRules(const v1::RunConfig& config,
     complaints.Conflict(
         path,
         "needs data.train, because clients never send their own data for a "
-        "diagnostic. Instead, use a run with local.gd.steps 1 as the "
-        "centralized baseline, and Modified Local-GD (local.exact_prox, "
-        "aggregation.anchored) for the max-margin direction");
+        "diagnostic. Without it, a run with local.gd.steps 1 can serve as the "
+        "centralized baseline, and a run with local.exact_prox and "
+        "aggregation.anchored approximates the max-margin direction");
   }
   if (config.has_gossip()) {
     complaints.Conflict(

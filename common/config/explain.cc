@@ -252,31 +252,39 @@ std::string Explain(const v1::RunConfig& config, const RunCosts& costs) {
                           : "",
                       ", ", costs.facts.parts, " partitions"));
   }
-  line("parameters", absl::StrCat(costs.parameters));
+  line("model parameters", absl::StrCat(costs.parameters));
   if (!WantsAnybody(config.cohort())) {
-    line("accepts only", absl::StrCat("clients", WantedText(config.cohort())));
+    line("the run accepts only",
+         absl::StrCat("clients", WantedText(config.cohort())));
   }
   if (config.model().has_exported()) {
-    line("exactly reproducible",
+    line("results are reproducible",
          "with the same ONNX Runtime version and --onnx-threads");
   }
   if (costs.gossip) {
     line("peers", absl::StrCat(costs.clients));
-    line("payload size", FormatBytes(costs.payload_bytes));
-    line("sent per peer per round",
-         absl::StrFormat("%s, %.3g payloads", FormatBytes(costs.bytes_per_peer),
+    line("traffic per payload",
+         absl::StrCat(FormatBytes(costs.payload_bytes),
+                      " from one peer to one neighbour"));
+    line("traffic per peer per round",
+         absl::StrFormat("%s sent in %.3g payloads",
+                         FormatBytes(costs.bytes_per_peer),
                          costs.payloads_per_peer));
     line("total traffic, all rounds", FormatBytes(costs.bytes_in_all));
     line(
         "memory per peer",
         absl::StrCat(FormatBytes(costs.client_memory), ", ", costs.peer_vectors,
                      " model copies plus data", kNotCounted));
-    line("  + per unresolved exchange", FormatBytes(costs.doubt_memory));
+    line("extra memory on failure",
+         absl::StrCat(FormatBytes(costs.doubt_memory),
+                      " per interrupted model exchange"));
     if (costs.copy_memory > 0) {
-      line("  + per joining peer", FormatBytes(costs.copy_memory));
+      line("extra memory on joining",
+           absl::StrCat(FormatBytes(costs.copy_memory),
+                        " per new peer that copies the model"));
     }
     if (costs.measuring_memory > 0) {
-      line("  + on the first peer",
+      line("extra memory on first peer",
            absl::StrCat(FormatBytes(costs.measuring_memory),
                         " plus data, for diagnostics.average_direction"));
     }
@@ -285,12 +293,16 @@ std::string Explain(const v1::RunConfig& config, const RunCosts& costs) {
   line("clients per round",
        absl::StrCat(costs.asked, " of ", costs.clients, " selected, ",
                     costs.needed, " needed"));
-  line("download per client task", FormatBytes(costs.bytes_down_per_client));
-  line("upload per client task", FormatBytes(costs.bytes_up_per_client));
-  line("download per round", FormatBytes(costs.bytes_down_per_round));
-  line("upload per round", FormatBytes(costs.bytes_up_per_round));
+  line("download traffic per client",
+       absl::StrCat(FormatBytes(costs.bytes_down_per_client),
+                    " per training task"));
+  line("upload traffic per client",
+       absl::StrCat(FormatBytes(costs.bytes_up_per_client),
+                    " per training task"));
+  line("download traffic per round", FormatBytes(costs.bytes_down_per_round));
+  line("upload traffic per round", FormatBytes(costs.bytes_up_per_round));
   if (costs.evaluation_bytes_down > 0) {
-    line("download per evaluation", FormatBytes(costs.evaluation_bytes_down));
+    line("traffic per evaluation", FormatBytes(costs.evaluation_bytes_down));
   }
   line("total traffic, all rounds", FormatBytes(costs.bytes_in_all));
   line("coordinator memory", FormatBytes(costs.coordinator_memory));

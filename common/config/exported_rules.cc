@@ -63,7 +63,8 @@ absl::Status CheckExportedSettings(const v1::RunConfig& config,
     if (measure == nullptr || FileHasMeasure(file, measure->name)) continue;
     return absl::InvalidArgumentError(absl::StrCat(
         measure->name, " is not measured for this model's loss and targets, ",
-        "so stop and checkpoints.best_by cannot use it; use loss instead"));
+        "so it cannot be a stop condition or checkpoints.best_by; use loss "
+        "instead"));
   }
   return CheckExportedClassNames(ClassNamesOf(config.model()), file);
 }

@@ -197,7 +197,7 @@ absl::StatusOr<PartData<T>> LoadOwn(const std::string& spec,
   if (MayBeShifted(config.data(), source, targets)) {
     targets.doubts.push_back(
         "assuming that feature indices start at 1, but in the run's data they "
-        "start at 0: add zero_based=yes or zero_based=no");
+        "start at 0: add zero_based=yes or zero_based=no to --data");
   }
   LogNotes(absl::StrCat("--data ", spec), targets);
   return TakeOwn<T>(config, source, std::move(examples), targets);

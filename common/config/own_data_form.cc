@@ -198,8 +198,8 @@ constexpr Form kForms[] = {
      "PATH,target=COLUMN[,ignore=COLUMN]..."
      "[,separator=comma|semicolon|tab|pipe][,decimal_comma=yes|no]"
      "[,header=yes|no][,skip_missing=yes][,dates=day_first|month_first][,"
-     "rename=THEIRS=OURS]..."
-     "[,replace=COLUMN:THEIRS=OURS]...",
+     "rename=OLD=NEW]..."
+     "[,replace=COLUMN:OLD=NEW]...",
      ReadCsv},
     {"cifar10", "PATH[,PATH]...", ReadCifar10},
     {"text", "PATH", ReadText},

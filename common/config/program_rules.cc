@@ -30,11 +30,11 @@ void CheckScaffold(const v1::RunConfig& config, Complaints& complaints) {
   exclude(local.has_clip_norm(), "local.clip_norm");
   exclude(local.has_adam_w(), "local.adam_w");
   exclude(local.has_exact_prox(), "local.exact_prox");
-  exclude.why = ": the control variates would accumulate its rounding errors";
+  exclude.why = ": the control variates would accumulate the rounding errors";
   exclude(config.wire().up() == v1::ENCODING_BFLOAT16 ||
               (config.precision() == v1::FLOAT64 &&
                config.wire().up() == v1::ENCODING_FLOAT32),
-          "a wire.up of lower precision than the model");
+          "uploads (wire.up) of lower precision than the model");
 }
 
 void CheckFedBuff(const v1::RunConfig& config, Complaints& complaints) {

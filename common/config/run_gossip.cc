@@ -150,7 +150,7 @@ void CheckGossipRules(const v1::RunConfig& config, Complaints& complaints) {
          "local.step_size.loss_normalised", ": no peer knows the global loss",
          complaints);
   Refuse(config.stop().wall_seconds() > 0, "stop.wall_seconds",
-         ": the coordinator does not schedule the rounds", complaints);
+         ": peers run their rounds without a shared clock", complaints);
   if (const int32_t peers = config.data().partition().parts();
       peers > config.limits().clients() &&
       complaints.InRange("limits.clients") &&

@@ -239,7 +239,7 @@ absl::Status StateClasses(const std::vector<ClientSummary>& clients,
     return absl::InvalidArgumentError(absl::StrCat(
         "the clients' labels are incompatible: ", absl::StrJoin(labels, "; "),
         "; a client can map its labels with --data ...,replace=",
-        "COLUMN:THEIRS=OURS (", map.status().message(), ")"));
+        "COLUMN:OLD=NEW (", map.status().message(), ")"));
   }
   if (model->has_classes() && map->classes() > model->classes()) {
     return absl::InvalidArgumentError(absl::StrCat(
@@ -281,7 +281,7 @@ absl::StatusOr<std::map<std::string, std::vector<ClientColumn>>> ColumnsOf(
   return absl::InvalidArgumentError(
       absl::StrCat(absl::StrJoin(lacks, "; "), more ? "; ..." : "",
                    ". Rename a client's column with --data "
-                   "...,rename=THEIRS=OURS, or select the columns to use with "
+                   "...,rename=OLD=NEW, or select the columns to use with "
                    "data { columns: [...] } in the run file"));
 }
 

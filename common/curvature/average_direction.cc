@@ -48,7 +48,7 @@ class Measurement {
     MeasureSharpness();
     if (loss_.stopped())
       return absl::CancelledError(
-          "the average_direction measurement was cancelled");
+          "the measuring peer was interrupted before it finished");
     if (!path->mean.empty()) {
       const double way = DistanceBetween(spread_.mean(), path->mean);
       Number("gradient_change") =

@@ -302,7 +302,7 @@ class Finder {
         layout_.doubts.push_back(
             absl::StrCat("column ", name,
                          " is used as a feature, but looks like a pandas "
-                         "index; list it in ignore to exclude it"));
+                         "index; add it to the ignore option to exclude it"));
       }
     }
     std::set<size_t> taken;

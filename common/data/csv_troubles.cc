@@ -67,16 +67,17 @@ absl::Status CsvTroubles::ToStatus() const {
       std::any_of(columns_.begin(), columns_.end(),
                   [](const Column& c) { return c.wrong == nullptr; });
   if (any_text) {
-    absl::StrAppend(&text,
-                    ". List non-numeric columns in ignore, convert them to "
-                    "numbers, or one-hot encode them with data { prepare { "
-                    "auto {} } } in the run file");
-  }
-  if (any_missing) {
     absl::StrAppend(
         &text,
-        ". For missing values, list the column in ignore, drop the rows with "
-        "skip_missing, or impute them with data { prepare { auto {} } }");
+        ". List non-numeric columns in the ignore option, convert them to "
+        "numbers, or one-hot encode them with data { prepare { "
+        "auto {} } } in the run file");
+  }
+  if (any_missing) {
+    absl::StrAppend(&text,
+                    ". For missing values, list the column in the ignore "
+                    "option, drop the rows with skip_missing, or impute them "
+                    "with data { prepare { auto {} } }");
   }
   return absl::InvalidArgumentError(text);
 }

@@ -125,7 +125,8 @@ absl::StatusOr<Labels> ReadLabels(const IdxOptions& options,
     if (labels.is_row[label]) labels.of_rows.push_back(label);
   }
   if (labels.of_rows.empty()) {
-    return Bad(options.labels, "no row has any of the selected labels");
+    return Bad(options.labels,
+               "no row has any of the labels listed in idx.only");
   }
   return labels;
 }

@@ -125,7 +125,7 @@ absl::StatusOr<Examples<T>> Parse(const LibsvmOptions& options,
         return reader.Error(absl::StrCat(
             "expected a feature index from ", base.zero() ? 0 : 1, " to ",
             limit - (base.zero() ? 1 : 0), ", got ", QuoteValue(word),
-            beyond ? "; set features to the number of features" : ""));
+            beyond ? "; set libsvm.features to the number of features" : ""));
       }
       if (index <= last) {
         return reader.Error(
@@ -162,9 +162,10 @@ absl::StatusOr<Examples<T>> Parse(const LibsvmOptions& options,
         absl::StrCat(options.path, ": the file has no rows"));
   }
   if (options.features == 0 && highest < 0) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        options.path,
-        ": no row has a feature; set features to the number of features"));
+    return absl::InvalidArgumentError(
+        absl::StrCat(options.path,
+                     ": no row has a feature; set libsvm.features to the "
+                     "number of features"));
   }
   PARLEY_RETURN_IF_ERROR(filter.Check(rows));
   if (base.zero()) {

@@ -131,7 +131,8 @@ absl::StatusOr<std::unique_ptr<ExportedFile>> ExportedFile::Read(
 absl::Status ExportedFile::Check() {
   if (model_->training_info_size() != 2) {
     return Wrong(
-        "has no training step; export it with parley.export_model (Python)");
+        "has no training graph (loss and gradients); export it with "
+        "parley.export_model (Python)");
   }
   PARLEY_RETURN_IF_ERROR(ApplyAllowList(model_.get()));
   PARLEY_RETURN_IF_ERROR(ReadNotes());
@@ -240,7 +241,8 @@ absl::Status ExportedFile::ReadInputs() {
       targets = true;
     } else if (!targets) {
       features_ += value.elements;
-      if (features_ > kMostElements) return Wrong("has too many features");
+      if (features_ > kMostElements)
+        return Wrong("has more than 2^40 input features");
       inputs_.push_back(std::move(value));
     } else if (value.type == OnnxType::kFloat &&
                (absl::StartsWith(value.name, "uniform:") ||

@@ -112,8 +112,8 @@ absl::StatusOr<FittedColumn> FitNumber(const v1::PrepareColumn& as,
   for (const ClientColumn& column : told) {
     if (column.summary->texts() > 0) {
       return absl::InvalidArgumentError(absl::StrCat(
-          "column ", as.name(), " contains text at ", column.client,
-          ", so it cannot be prepared as number {}"));
+          "column ", as.name(), " contains text in the data of ", column.client,
+          ", so it cannot be prepared as a numeric column (number {})"));
     }
     PARLEY_RETURN_IF_ERROR(numbers.Add(*column.summary));
   }
@@ -189,8 +189,8 @@ FittedColumn FitText(const v1::PrepareColumn& as,
   if (order.empty()) {
     fitted.note =
         absl::StrCat("column ", as.name(),
-                     " is dropped: no value occurs often enough at any client "
-                     "to be reported (see data.prepare.min_rows)");
+                     " is dropped: no client has a value that occurs in enough "
+                     "rows to be reported (see data.prepare.min_rows)");
     return fitted;
   }
   v1::PreparedText& out = *fitted.prepared.mutable_text();

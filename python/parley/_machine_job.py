@@ -112,7 +112,7 @@ class JobMachine(MachineState):
             job.retry_at = self._now + delay
             self._say(logging.WARNING, f"{what}; retrying in {delay:.1f} s")
         elif download:
-            self._fail(job, what)
+            self._fail(job, f"cannot download the model: {why}")
         else:
             self._say(logging.WARNING, what)  # the verdict follows
 

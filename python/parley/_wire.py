@@ -175,7 +175,8 @@ class Sink:
         if not 0 < len(data) <= MAX_CHUNK_BYTES or len(data) % self._size:
             raise WireError(f"{where}invalid size of {len(data)} bytes")
         if self.received + len(data) > self._bytes:
-            raise WireError(f"{where}its {len(data)} bytes exceed the rest of the payload")
+            raise WireError(f"protocol error: received {self.received + len(data)} bytes of a "
+                            f"model that has only {self._bytes}")
         if xxhash.xxh3_64_intdigest(data) != chunk.checksum:
             raise WireError(f"{where}checksum mismatch", passes=True)
         numbers = decode(data, self._encoding).astype(self.values.dtype)

@@ -81,7 +81,7 @@ def test_a_download_goes_on_where_it_stopped():
     (lambda c: c.MergeFrom(p.Chunk(payload=1)), "expected payload 0 at byte 0", False),
     (lambda c: c.MergeFrom(p.Chunk(data=c.data + b"x")), "invalid size", False),
     (lambda c: c.ClearField("data"), "invalid size", False),
-    (lambda c: c.MergeFrom(p.Chunk(data=bytes(4 * 7851))), "exceed the rest", False),
+    (lambda c: c.MergeFrom(p.Chunk(data=bytes(4 * 7851))), "model that has only", False),
     (lambda c: c.MergeFrom(cut(np.float32([np.nan]).tobytes(), 0, 4)), "NaN", False),
 ])
 def test_a_wrong_chunk_is_refused_and_leaves_no_trace(break_it, why, passes):

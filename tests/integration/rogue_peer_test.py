@@ -203,7 +203,7 @@ class RoguePeerTest(PeersTest):
                 out.put(None)
         # Nobody is left who could fit.
         self.assertEqual(self.peers[1].wait(PATIENCE), 1)
-        self.assertIn(f"all 1 neighbours refused this peer: {name(0)}: {says}", self.log(1))
+        self.assertIn(f"any of this peer's 1 neighbours: {name(0)}: {says}", self.log(1))
         self.assertEqual(rounds_of(self.folder_of(1)), [])
 
 

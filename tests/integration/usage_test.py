@@ -120,7 +120,7 @@ SAYS = [
      "\"idx:images\": expected one of libsvm:PATH[,zero_based=yes|no], idx:IMAGES,LABELS, "
      "csv:PATH,target=COLUMN[,ignore=COLUMN]...[,separator=comma|semicolon|tab|pipe]"
      "[,decimal_comma=yes|no][,header=yes|no][,skip_missing=yes]"
-     "[,dates=day_first|month_first][,rename=THEIRS=OURS]...[,replace=COLUMN:THEIRS=OURS]..., "
+     "[,dates=day_first|month_first][,rename=OLD=NEW]...[,replace=COLUMN:OLD=NEW]..., "
      "cifar10:PATH[,PATH]..., "
      "text:PATH, arrays:PATH[,target=NAME], or part:auto, part:NUMBER\nSee parley-client --help."),
     ("parley-client --server a:1 --max-offline -1", 2,

@@ -52,7 +52,9 @@ absl::StatusOr<std::set<std::string>> ListMembers(
         "before_decay models are saved only if the step size decays; use "
         "--ensemble end";
   } else if (has(kBeforeDecay)) {
-    advice = "the run has not finished; use --ensemble before_decay";
+    advice =
+        "the run has not finished; for the models saved before the step size "
+        "decayed, use --ensemble before_decay";
   }
   return absl::NotFoundError(
       absl::StrCat("there are no models in ", folder.string(), ": ", advice));

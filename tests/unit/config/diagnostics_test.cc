@@ -63,7 +63,7 @@ TEST(DiagnosticsRulesTest, SaysWhyItIsRefusedAndWhatToDo) {
                   local { gd {} step_size { initial: 0.1 } }
                   cohort { min: 2 } stop { rounds: 2 } precision: FLOAT64
                   diagnostics { direction_gap {} })"),
-              HasSubstr("use a run with local.gd.steps 1"));
+              HasSubstr("a run with local.gd.steps 1"));
   EXPECT_THAT(ErrorsOf(R"(model { custom { name: "x" spec { dtype: FLOAT64
                     tensors { name: "w" shape: 3 } } } }
                   cohort { min: 2 } stop { rounds: 2 } precision: FLOAT64
@@ -104,7 +104,7 @@ diagnostics { average_direction {} }
 )";
   EXPECT_THAT(ErrorsOf(run), HasSubstr("requires gossip"));
   EXPECT_THAT(ErrorsOf(run + "gossip {}"),
-              HasSubstr("needs data.test or a probe"));
+              HasSubstr("data.test or in its probe field"));
   const std::string at = "diagnostics.average_direction.";
   const auto errors = [&](const std::string& set) {
     return ErrorsOf(run + "gossip {}",

@@ -162,7 +162,7 @@ TEST(ExplainTest, TheTextIsARunFile) {
   ASSERT_OK_AND_ASSIGN(const RunCosts costs, ComputeCosts(config));
   const std::string text = Explain(config, costs);
   EXPECT_THAT(text,
-              ::testing::HasSubstr("#   parameters                  754\n"));
+              ::testing::HasSubstr("#   model parameters            754\n"));
   EXPECT_THAT(text, ::testing::HasSubstr("5 of 10 selected, 3 needed"));
   EXPECT_THAT(text, ::testing::HasSubstr("excludes activations"));
   EXPECT_TRUE(
@@ -232,7 +232,8 @@ TEST(ExplainTest, GossipCostsPeers) {
   EXPECT_EQ(pga.bytes_per_peer, (7 * model / 4 + 3 * model) / 4);
   const std::string text = Explain(config, pga);
   EXPECT_THAT(text, ::testing::HasSubstr("6 model copies"));
-  EXPECT_THAT(text, ::testing::HasSubstr("per unresolved exchange 80 B"));
+  EXPECT_THAT(text,
+              ::testing::HasSubstr("80 B per interrupted model exchange"));
   EXPECT_TRUE(
       google::protobuf::util::MessageDifferencer::Equals(Load(text), config));
 }

@@ -198,10 +198,11 @@ TEST_F(CsvLayoutTest, ListsAllColumnsThatAreNoNumbers) {
           kInvalid,
           "t.csv:2: column work: 'State' is not a number. Other non-numeric "
           "columns: edu ('BSc'), hours ('x'). Other columns with missing "
-          "values: age (line 3). List non-numeric columns in ignore, convert "
-          "them to numbers, or one-hot encode them with data { prepare { auto "
-          "{} } } in the run file. For missing values, list the column in "
-          "ignore, drop the rows with skip_missing"));
+          "values: age (line 3). List non-numeric columns in the ignore "
+          "option, convert them to numbers, or one-hot encode them with data { "
+          "prepare { auto "
+          "{} } } in the run file. For missing values, list the column in the "
+          "ignore option, drop the rows with skip_missing"));
 }
 
 TEST_F(CsvLayoutTest, PassesOverRowsThatLackAValueWhenAsked) {

@@ -128,7 +128,7 @@ TEST_F(IdxTest, TakesOnlyTheRowsWithTheLabelsWanted) {
   EXPECT_THAT(one.target, ElementsAre(9));
   options.only = {1};
   EXPECT_THAT(LoadIdx<double>(options),
-              StatusIs(absl::StatusCode::kInvalidArgument, "selected labels"));
+              StatusIs(absl::StatusCode::kInvalidArgument, "idx.only"));
 }
 
 TEST_F(IdxTest, RefusesWhatIsNoIdxFile) {

@@ -299,7 +299,7 @@ TEST_F(PeerDialerTest, SaysWhomItWaitsForAndWhetherAllRefuse) {
   dialer_->OnEarly(Dial(), Goodbye("wrong run", false));
   EXPECT_THAT(dialer_->RefusedByAll(),
               StatusIs(absl::StatusCode::kFailedPrecondition,
-                       "all 2 neighbours refused this peer: a: the peers have "
+                       "any of this peer's 2 neighbours: a: the peers have "
                        "different models; c: wrong run"));
   now_ += Dialer::kMaxDelay;
   EXPECT_TRUE(Hear(Dial(), HelloOf(2)));

@@ -521,7 +521,7 @@ TEST_F(RefusedTest, TwoTensorsOfOneName) {
 
 TEST_F(RefusedTest, WhatDoesNotFitTogether) {
   ExpectRefused([](onnx::Model& m) { m.clear_training_info(); },
-                "no training step; export it with parley.export_model");
+                "no training graph");
   ExpectRefused([](onnx::Model& m) { m.clear_metadata_props(); },
                 "format \"\", expected 1");
   ExpectRefused(
