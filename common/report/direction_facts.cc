@@ -23,10 +23,9 @@ std::string Spread(const DirectionFacts& facts) {
   std::string text;
   if (facts.heterogeneity_mean && facts.heterogeneity_max) {
     text = absl::StrFormat(
-        "The distance between the normalized max-margin weights of one "
-        "client's rows and of all rows is %.3g on average and %.3g at most (2 "
-        "means opposite "
-        "directions).",
+        "Each client's data has its own max-margin direction. Its distance "
+        "from the pooled data's direction is %.3g on average and %.3g at most "
+        "(0 means identical, 2 opposite).",
         *facts.heterogeneity_mean, *facts.heterogeneity_max);
   }
   std::vector<std::string> left_out;
@@ -41,8 +40,10 @@ std::string Spread(const DirectionFacts& facts) {
                      " whose separability could not be determined"));
   }
   if (left_out.empty()) return text;
-  return absl::StrCat(text, text.empty() ? "" : " ",
-                      "Excluded: ", absl::StrJoin(left_out, ", "), ".");
+  return absl::StrCat(
+      text, text.empty() ? "" : " ",
+      "Excluded from the comparison of the clients' max-margin directions: ",
+      absl::StrJoin(left_out, ", "), ".");
 }
 
 }  // namespace
@@ -63,10 +64,9 @@ std::vector<std::string> SentencesOf(const DirectionFacts& facts) {
       Count(facts.clients, "client"), " are ", facts.verdict, "."));
   if (facts.reference == "max-margin") {
     words.push_back(absl::StrFormat(
-        "The model is compared with the max-margin direction (hard-margin SVM "
-        "without "
-        "bias), to which centralized gradient descent converges. It is "
-        "accurate to within %.1e.",
+        "The model is compared with the max-margin direction, to which "
+        "centralized gradient descent converges. That direction is the "
+        "hard-margin SVM solution without a bias, computed to within %.1e.",
         ReferenceError(facts)));
   } else if (facts.reference == "minimum") {
     words.push_back(
@@ -76,26 +76,26 @@ std::vector<std::string> SentencesOf(const DirectionFacts& facts) {
              facts.reference == "least-squares") {
     words.push_back(absl::StrCat(
         "The model is compared with the ",
-        facts.reference == "interpolator" ? "interpolator"
+        facts.reference == "interpolator" ? "exact fit to the data"
                                           : "least-squares solution",
-        " nearest to the initial model (the one of minimum norm if that model "
-        "is zero), to which centralized gradient descent converges."));
+        " nearest to the initial model. Centralized gradient descent converges "
+        "to that solution."));
   } else {
     words.push_back(absl::StrCat(
-        "There is no reference to measure against: ", facts.without,
-        "; metrics that need a reference are omitted."));
+        "There is no reference solution to compare the model with: ",
+        facts.without, ". Metrics that need one are omitted."));
   }
   if (std::string spread = Spread(facts); !spread.empty()) {
     words.push_back(std::move(spread));
   }
   if (facts.centralized) {
     words.push_back(
-        absl::StrCat("For comparison, centralized descent runs on all rows, ",
+        absl::StrCat("Two centralized baselines train on the pooled data, ",
                      facts.clients_alike ? "weighting clients equally"
                                          : "weighting rows equally",
-                     ", with the run's step sizes: once with one step per "
-                     "round, and once with ",
-                     facts.local_steps, " per round, like each client."));
+                     ", with the run's step sizes. One takes a single step per "
+                     "round. The other takes ",
+                     facts.local_steps, " per round, as each client does."));
   }
   return words;
 }

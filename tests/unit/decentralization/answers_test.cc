@@ -90,13 +90,16 @@ TEST_F(AnswersTest, EqualStepsAndEqualEpochsAreToldApart) {
 TEST_F(AnswersTest, TheCauseIsWhatFirstMakesTheDifference) {
   Raise(kSmall, kRing, 1);
   EXPECT_THAT(Lead("cause").words,
-              HasSubstr("experiment, the rest of gossip training helps."));
+              HasSubstr("experiment, the remaining effect of gossip helps."));
   Raise(kSmall, kShaped, 1);
-  EXPECT_THAT(Lead("cause").words,
-              HasSubstr("experiment, the direction of disagreement helps."));
+  EXPECT_THAT(
+      Lead("cause").words,
+      HasSubstr(
+          "experiment, the direction of disagreement between peers helps."));
   Raise(kSmall, kIsotropic, 1);
-  EXPECT_THAT(Lead("cause").words,
-              HasSubstr("experiment, the amount of disagreement helps."));
+  EXPECT_THAT(
+      Lead("cause").words,
+      HasSubstr("experiment, the amount of disagreement between peers helps."));
   ArmOf(kSmall, kCSgd).best = 0.2;
   ArmOf(kSmall, kCSgd).seeds[0.2] = RunsOf(kSmall, kCSgd);
   Raise(kSmall, kCSgd, 1);
@@ -140,12 +143,13 @@ TEST_F(AnswersTest, WhatIsMissingIsSaid) {
   RunsOf(kLarge, kRing)[0] = {.state = RunResult::kDiverged};
   EXPECT_THAT(Lead("generalisation").words, HasSubstr("(3 seeds)"));
   EXPECT_THAT(Caveats(),
-              HasSubstr("their configurations: 1 of ring at total batch 256"));
+              HasSubstr("than they are: 1 seed of ring at total batch 256"));
   RunsOf(kLarge, kRing)[1] = RunsOf(kLarge, kCSgd)[2] = {};
   EXPECT_EQ(Lead("generalisation").condition, "too few");
   EXPECT_THAT(Caveats(), HasSubstr("Unfinished runs: 2."));
   ArmOf(kSmall, kGrid).best = 1.6;
-  EXPECT_THAT(Caveats(), HasSubstr("outside it: grid at total batch 32"));
+  EXPECT_THAT(Caveats(),
+              HasSubstr("outside that range: grid at total batch 32"));
 }
 
 }  // namespace

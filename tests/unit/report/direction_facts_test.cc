@@ -93,8 +93,8 @@ TEST(DirectionFactsTest, SaysInWordsWhatIsHeldAgainstWhat) {
   EXPECT_THAT(words, HasSubstr("to within 8.9e-04."));
   EXPECT_THAT(words, HasSubstr("0.5 on average and 1.25 at most"));
   EXPECT_THAT(
-      words, HasSubstr("Excluded: 1 client whose own rows are not separable, 1 "
-                       "client whose separability could not be determined."));
+      words, HasSubstr("directions: 1 client whose own rows are not separable, "
+                       "1 client whose separability could not be determined."));
   EXPECT_THAT(words, HasSubstr("weighting clients equally"));
 
   DirectionFacts none = Separable();
@@ -105,10 +105,10 @@ TEST(DirectionFactsTest, SaysInWordsWhatIsHeldAgainstWhat) {
   none.centralized = false;
   EXPECT_THAT(
       Words(none),
-      HasSubstr("There is no reference to measure against: the loss has no "
-                "minimum; metrics that need a reference are omitted."));
+      HasSubstr("no reference solution to compare the model with: the loss has "
+                "no minimum. Metrics that need one are omitted."));
   EXPECT_THAT(Words(none), Not(HasSubstr("compared with the max-margin")));
-  EXPECT_THAT(Words(none), Not(HasSubstr("centralized descent")));
+  EXPECT_THAT(Words(none), Not(HasSubstr("centralized baselines")));
 }
 
 }  // namespace

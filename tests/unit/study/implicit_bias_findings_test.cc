@@ -38,8 +38,9 @@ Sentence Found(const char* claim, Numbers numbers) {
 TEST(LocalGdFindingsTest, ASlopeIsToldWithItsChange) {
   const std::string words =
       Found("slope", {{"slope", {0.49}}, {"slope_change", {-0.145}}}).words;
-  for (const char* fact : {"Local-GD, L = 16 (1 seed): ", "time t) is 0.49 ",
-                           "t = 8000", "change of -0.145 ", "still falling"}) {
+  for (const char* fact :
+       {"Local-GD, 16 local steps (1 seed): ", "the rate is 0.49.",
+        "last 90 % of the rounds", "change of -0.145 ", "still falling"}) {
     EXPECT_THAT(words, HasSubstr(fact));
   }
   const auto trend = [](const std::vector<double>& change) {
@@ -66,9 +67,10 @@ TEST(LocalGdFindingsTest, TheLimitIsTestedOnlyWhereItCanBeReached) {
                   {"remainder", {0, 0, remainder}}});
   };
   EXPECT_EQ(limit(0.07, 0, 0.8).condition, "out of reach");
-  EXPECT_THAT(limit(0.07, 0, 0.8).words, HasSubstr("m = 1 + 0.002 to 2."));
+  EXPECT_THAT(limit(0.07, 0, 0.8).words, HasSubstr("margin 1 + 0.002 to 2;"));
   EXPECT_THAT(limit(0.07, 0, 0).words,
-              HasSubstr("0.07 [0.0452, 0.0948], an interval that excludes"));
+              HasSubstr("predicted rate is 0.07 [0.0452, 0.0948]."));
+  EXPECT_THAT(limit(0.07, 0, 0).words, HasSubstr("differs significantly"));
   EXPECT_EQ(limit(-0.07, 1, 0).condition, "excludes it");
   EXPECT_EQ(limit(-0.07, 0, 0).condition, "consistent");  // with a bound
   EXPECT_EQ(limit(0.01, 1, 0).condition, "consistent");
@@ -96,8 +98,8 @@ TEST(LocalGdFindingsTest, CentralizedDescentHasANumberOfItsOwn) {
                             {"centralized_steps_reference_gap", {0.105}},
                             {"centralized_steps_gap", {0.06}}})
                   .words,
-              ::testing::ContainsRegex("is 0\\.142\\. .*centralized descent.* "
-                                       "0\\.105, .*two models.* 0\\.06\\."));
+              ::testing::ContainsRegex("is 0\\.142\\. .*centralized gradient.* "
+                                       "0\\.105\\. .*between.* 0\\.06\\."));
   EXPECT_THAT(Found("end", {{"distance", {2e-14, 0}}}).words,
               HasSubstr("is below 1e-13 in every seed"));
   EXPECT_EQ(Found("end", {{"distance", {1e-16, 1e-8}}}).condition, "apart");

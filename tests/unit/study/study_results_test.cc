@@ -124,7 +124,7 @@ TEST(StudyResultsTest, LocalGdGoesWhereTheoryPutsIt) {
   EXPECT_TRUE(ran->sets[0].offset->spans_rows);
   EXPECT_NEAR(ran->sets[0].offset->inverse_gap_slope, 1 / across, 1e-5);
   EXPECT_NEAR(cell.fits->inverse_gap.line.slope * across, 1, 0.03);
-  EXPECT_THAT(ran.verdict(), HasSubstr("m = 2.8. "));
+  EXPECT_THAT(ran.verdict(), HasSubstr("has margin 2.8; "));
   EXPECT_THAT(ran.verdict(), HasSubstr("separable with margin 1"));
   EXPECT_EQ(ran->sets[0].plane.size(), 4);
   EXPECT_EQ(cell.Last("round"), 3000);
@@ -183,7 +183,7 @@ TEST(StudyResultsTest, ModifiedLocalGdHasAFloorThatFallsWithLambda) {
             cell.Find("gap")->at(std::find(rounds.begin(), rounds.end(), 40) -
                                  rounds.begin()));
   EXPECT_THAT(ran.verdict(), HasSubstr("ln λ = -300 (our reconstruction"));
-  EXPECT_THAT(ran.verdict(), HasSubstr("times that of Local-GD"));
+  EXPECT_THAT(ran.verdict(), HasSubstr("that of Local-GD"));
 }
 
 TEST(StudyResultsTest, ExactnessDoesNotHoldWhereNothingSeparates) {
@@ -210,7 +210,7 @@ TEST(StudyResultsTest, ExactnessDoesNotHoldWhereNothingSeparates) {
     EXPECT_NEAR(bias(steps).measured / bias(steps).predicted, 1, 0.1);
     EXPECT_GT(bias(steps).cosine, 0.99);
   }
-  EXPECT_THAT(ran.verdict(), HasSubstr("the formula holds to within 10 %"));
+  EXPECT_THAT(ran.verdict(), HasSubstr("training ends holds to within 10 %"));
   EXPECT_THAT(ran.verdict(), HasSubstr("not separable"));
   EXPECT_THAT(ran.verdict(), Not(HasSubstr("distance to the max-margin")));
 }
@@ -280,7 +280,7 @@ TEST(StudyResultsTest, SaysOfWhatIsNotComparedHowFarItIs) {
                 "algorithm { loss_normalised { step_size: 0.05 } } "
                 "local_steps: [1, 4]");
   EXPECT_THAT(ran.verdict(), HasSubstr("to the minimum of the loss is 0."));
-  EXPECT_THAT(ran.verdict(), Not(HasSubstr("(derived)")));
+  EXPECT_THAT(ran.verdict(), Not(HasSubstr("first-order approximation")));
 }
 
 // Both are in the max-margin direction from the first round on.

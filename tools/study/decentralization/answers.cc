@@ -29,16 +29,16 @@ using Rule = SentenceRule<Evidence>;
 constexpr char kRestOfGossip[] = "what else gossip does";
 std::string LabelOf(const std::string& name) {
   return absl::StrReplaceAll(
-      name,
-      {{kRestOfGossip, "the rest of gossip training"},
-       {"Ξ's size with its shape", "the amount and direction of disagreement"},
-       {"Ξ's size", "the amount of disagreement"},
-       {"Ξ's shape", "the direction of disagreement"},
-       {"Tr Ξ", "disagreement"},
-       {"scale-free", "scale-free sharpness"},
-       {"Tr H", "Hessian trace"},
-       {"λ₁", "largest Hessian eigenvalue"},
-       {" over C-SGD", " minus centralized SGD"}});
+      name, {{kRestOfGossip, "the remaining effect of gossip"},
+             {"Ξ's size with its shape",
+              "the amount and direction of disagreement between peers"},
+             {"Ξ's size", "the amount of disagreement between peers"},
+             {"Ξ's shape", "the direction of disagreement between peers"},
+             {"Tr Ξ", "disagreement between peers"},
+             {"scale-free", "scale-free sharpness"},
+             {"Tr H", "Hessian trace"},
+             {"λ₁", "largest Hessian eigenvalue"},
+             {" over C-SGD", " minus centralized SGD"}});
 }
 
 // The question, the verdict, and all numbers.
@@ -55,7 +55,8 @@ std::string Say(E e, absl::string_view verdict) {
   }
   return absl::StrCat(e.question, " ", verdict, ". ", e.subject, ": ",
                       absl::StrJoin(parts, "; "), " (", seeds,
-                      same_seeds ? " seeds)." : " seeds or more).");
+                      same_seeds ? " seeds)." : " seeds or more).",
+                      " Brackets are 95 % confidence intervals.");
 }
 
 bool TooFew(E e) {
@@ -103,7 +104,7 @@ constexpr Rule kGeneralisation[] = {
      [](E e) { return Say(e, "No, it is worse"); }},
     {"generalisation", "open", nullptr, SayOpen},
 };
-std::string SayLoses(E e) { return Say(e, "No, it loses ground"); }
+std::string SayLoses(E e) { return Say(e, "No, it favours centralized SGD"); }
 constexpr Rule kBatch[] = {
     {"batch", "too few", TooFew, SayTooFew},
     {"batch", "gains", Positive, SayYes},
@@ -154,7 +155,7 @@ constexpr Rule kAmount[] = {
                   "results do not show whether more helps");
      }},
     {"amount", "only so much", [](E e) { return Course(e) == "+-"; },
-     [](E e) { return Say(e, "Only up to a point"); }},
+     [](E e) { return Say(e, "Disagreement helps only up to a point"); }},
     {"amount", "hurts", [](E e) { return Course(e) == "-"; },
      [](E e) {
        return Say(e,
@@ -180,7 +181,9 @@ constexpr Rule kSharpness[] = {
     {"sharpness", "sharper", [](E e) { return e.first().Above(1); },
      [](E e) { return Say(e, "No, it is sharper"); }},
     {"sharpness", "open", nullptr,
-     [](E e) { return Say(e, "Inconclusive for scale-free sharpness"); }},
+     [](E e) {
+       return Say(e, "Inconclusive for the main measure, scale-free sharpness");
+     }},
 };
 
 // An arm of D-SGD in a setting.
@@ -231,22 +234,21 @@ Evidence OfGeneralisation(const Subject& s) {
 
 Evidence OfGrowth(const Subject& small, const Subject& large,
                   const char* equal) {
-  return {
-      absl::StrCat("Does decentralized SGD gain ground on centralized SGD as "
-                   "the batch size grows, at equal ",
-                   equal, "?"),
-      absl::StrCat(
-          "Accuracy advantage of ", small.label(),
-          " over centralized SGD, in percentage points, from total batch ",
-          small.setting->setting.batch, " to ", large.setting->setting.batch),
-      {{"a change of",
-        MeanInterval(Differences(large.Advantage(), small.Advantage()))}}};
+  return {absl::StrCat("Does a larger batch favour decentralized over "
+                       "centralized SGD, at equal ",
+                       equal, "?"),
+          absl::StrCat("Accuracy advantage of ", small.label(),
+                       " over centralized SGD, in percentage points, as the "
+                       "total batch size grows from ",
+                       small.setting->setting.batch, " to ",
+                       large.setting->setting.batch),
+          {{"a change of",
+            MeanInterval(Differences(large.Advantage(), small.Advantage()))}}};
 }
 
 constexpr char kCauseQuestion[] =
-    "If gossip changes accuracy, is the cause its separately tuned step size, "
-    "how much the peers' models disagree, or in which directions they "
-    "disagree?";
+    "If gossip changes accuracy, is the cause its step size, how much the "
+    "peers' models disagree, or the direction in which they disagree?";
 
 // From tuned C-SGD to D-SGD, one thing at a time: the parts add up to the
 // whole.
@@ -256,12 +258,10 @@ Evidence OfCause(const Subject& s) {
     if (!IsTwinOf(s.arm->arm, control.arm)) continue;
     (control.arm.noise() == Arm::SHAPED ? shaped : isotropic) = &control;
   }
-  Evidence e = {
-      kCauseQuestion,
-      absl::StrCat("Percentage points of accuracy that each factor adds when "
-                   "centralized SGD is replaced by gossip (",
-                   s.label(), ") at ", s.setting->Name()),
-      {}};
+  Evidence e = {kCauseQuestion,
+                absl::StrCat("Moving from centralized SGD to gossip (",
+                             s.label(), ") at ", s.setting->Name()),
+                {}};
   if (isotropic == nullptr && shaped == nullptr) return e;
   const ArmResult& centralized = s.setting->centralized();
   const Runs* before = &centralized.Tuned();
@@ -279,6 +279,7 @@ Evidence OfCause(const Subject& s) {
   step("Ξ's size", isotropic);
   step(isotropic != nullptr ? "Ξ's shape" : "Ξ's size with its shape", shaped);
   step(kRestOfGossip, s.arm);
+  e.subject += ", each factor adds these percentage points of accuracy";
   return e;
 }
 
@@ -293,8 +294,9 @@ Evidence OfAmount(const SettingResult& setting) {
   Evidence e = {
       "Does more disagreement between the peers' models help accuracy, or only "
       "up to a point?",
-      absl::StrCat("Accuracy gain of each configuration over the previous one, "
-                   "starting from centralized SGD, in percentage points, at ",
+      absl::StrCat("Configurations are listed from least to most disagreement, "
+                   "after centralized SGD. Each one's accuracy gain over the "
+                   "previous one, in percentage points, at ",
                    setting.Name()),
       {}};
   const ArmResult* before = &setting.centralized();
@@ -365,12 +367,15 @@ std::vector<std::string> CaveatsOf(const Results& results) {
   const v1::Decentralization& sweep = results.study.decentralization();
   std::vector<std::string> caveats, at_edge, untuned, diverged;
   if (results.quick) {
-    caveats.push_back(absl::StrCat(
-        "--quick shows that the study works, and little else: after ",
-        results.study.run().stop().rounds(),
-        " steps, differences between configurations reflect training speed; ",
-        sweep.step_size_size(), " step sizes give only coarse tuning; and ",
-        sweep.repeats(), " seeds give wide confidence intervals."));
+    caveats.push_back(
+        absl::StrCat("--quick only checks that the study runs; do not rely on "
+                     "its results. After ",
+                     results.study.run().stop().rounds(),
+                     " steps, differences between configurations only reflect "
+                     "training speed. Tuning is coarse, with ",
+                     sweep.step_size_size(),
+                     " step sizes. Confidence intervals are wide, with ",
+                     sweep.repeats(), " seeds."));
   }
   int64_t open = 0;
   const auto count = [](const Runs& runs, RunResult::State state) {
@@ -390,8 +395,9 @@ std::vector<std::string> CaveatsOf(const Results& results) {
       for (const auto& [step_size, runs] : arm.seeds) {
         open += count(runs, RunResult::kOpen);
         if (const int64_t n = count(runs, RunResult::kDiverged); n > 0) {
-          diverged.push_back(
-              absl::StrCat(n, " of ", name, ", step size ", step_size));
+          diverged.push_back(absl::StrCat(n,
+                                          n == 1 ? " seed of " : " seeds of ",
+                                          name, ", step size ", step_size));
         }
       }
     }
@@ -407,24 +413,25 @@ std::vector<std::string> CaveatsOf(const Results& results) {
       model.mlp().activation() != v1::Mlp::TANH &&
       model.embedding_mlp().activation() != v1::Mlp::TANH) {
     caveats.emplace_back(
-        "With ReLU the Hessian does not capture the kinks of the loss, and the "
-        "paper's theory assumes a loss without kinks.");
+        "Treat the sharpness results with caution: this model uses ReLU, so "
+        "its loss is not smooth. The Hessian misses the kinks, and the paper's "
+        "theory assumes a smooth loss.");
   }
   if (open > 0)
     caveats.push_back(
         absl::StrCat("Unfinished runs: ", open,
                      ". Repeat the command to resume the study."));
   list(
-      "These configurations diverge at every step size in the grid and need "
-      "smaller ones",
+      "These configurations diverged at every step size tried and need smaller "
+      "ones",
       untuned);
   list(
-      "For these configurations, the best step size is at the edge of the "
-      "grid, so a better one may lie outside it",
+      "These configurations did best at the smallest or largest step size "
+      "tried, so a better one may lie outside that range",
       at_edge);
   list(
-      "Seeds that diverged are excluded, which biases the results in favour of "
-      "their configurations",
+      "Seeds that diverged are excluded, so these configurations look better "
+      "than they are",
       diverged);
   return caveats;
 }

@@ -108,6 +108,19 @@ std::map<std::string, double> EndOf(const CellResult& cell, const StudySet& set,
 
 std::string Arm::name() const { return absl::StrCat(sweep, ", ", level); }
 
+std::string SpelledOut(const std::string& name) {
+  std::string words = name;
+  if (const size_t at = words.rfind("L = "); at != std::string::npos) {
+    const std::string steps = words.substr(at + 4);
+    words = absl::StrCat(words.substr(0, at), steps,
+                         steps == "1" ? " local step" : " local steps");
+  }
+  return absl::StrReplaceAll(words, {{"η = ", "step size "},
+                                     {"/L", "/(local steps)"},
+                                     {"ln λ = ", "regularization ln λ = "},
+                                     {", limit ", ", reference solution: "}});
+}
+
 std::string Arm::measure() const {
   return limit == Limit::kMaxMargin ? "gap" : "distance";
 }

@@ -71,6 +71,9 @@ const Arm* Foremost(absl::Span<const Arm> arms, Algorithm::KindCase kind);
 // Same, for Local-GD if it has an arm, and otherwise for the first algorithm.
 const Arm* Foremost(absl::Span<const Arm> arms);
 
+// Returns an arm's name, sweep or level with L and η written out in words.
+std::string SpelledOut(const std::string& name);
+
 }  // namespace parley::implicit_bias
 
 #endif  // PARLEY_TOOLS_STUDY_IMPLICIT_BIAS_ARMS_H_

@@ -123,8 +123,8 @@ Figure CurveFigure(const StudyResults& results, const Quantity& x,
     Figure::Panel& panel =
         PanelOf(figure, {arm.sweep, {x.label, x.log}, {y.label, y.log}});
     if (y.name == "loss_product") panel.level = 1;
-    panel.series.push_back(
-        {arm.level, Style::kLine, CurveOf(results, arm, x.name, y.name)});
+    panel.series.push_back({SpelledOut(arm.level), Style::kLine,
+                            CurveOf(results, arm, x.name, y.name)});
   }
   return Trimmed(std::move(figure));
 }
@@ -135,7 +135,7 @@ Figure EndFigure(absl::Span<const Arm> arms,
   std::map<int64_t, double> places;
   for (const Arm& arm : arms) places[arm.point.local_steps] = 0;
   places.erase(0);
-  Figure::Axis x = {"local steps L"};
+  Figure::Axis x = {"local steps per round"};
   for (auto& [steps, place] : places) {
     place = static_cast<double>(x.categories.size());
     x.categories.push_back(absl::StrCat(steps));
@@ -172,7 +172,7 @@ Figure SweepFigure(absl::Span<const Arm> arms,
       AddPoint(
           PanelOf(figure, {arm.sweep,
                            {exact ? "|ln λ| (larger is weaker regularization)"
-                                  : "local steps L",
+                                  : "local steps per round",
                             true},
                            {label, y.log}}),
           y.label, {x, arm.Of(y.name)});
@@ -197,7 +197,8 @@ Figure HeterogeneityFigure(absl::Span<const Arm> arms) {
       AddPoint(PanelOf(figure, {y.label,
                                 {"heterogeneity of the clients' data"},
                                 {"distance between weight directions", true}}),
-               arm.level, {arm.Of("heterogeneity").mean, arm.Of(y.name)});
+               SpelledOut(arm.level),
+               {arm.Of("heterogeneity").mean, arm.Of(y.name)});
     }
   }
   return Trimmed(std::move(figure));
@@ -236,7 +237,7 @@ Figure PlaneFigure(const StudyResults& results) {
              {{0, 0}, towards(set.limit[0], set.limit[1], 2)}});
       }
     }
-    Figure::Series way = {arm.level, Style::kLine};
+    Figure::Series way = {SpelledOut(arm.level), Style::kLine};
     const std::vector<double>& rounds = *cell.Find("round");
     for (size_t i = 0; i < rounds.size(); ++i) {
       way.points.push_back(towards(

@@ -4,7 +4,9 @@
 #include <cmath>
 #include <tuple>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_replace.h"
 
 namespace parley::implicit_bias {
 namespace {
@@ -75,18 +77,26 @@ bool Within(const Interval& x, double of, double by) {
 const char* LimitWords(Limit limit) {
   switch (limit) {
     case Limit::kMaxMargin:
-      return "the distance to the max-margin direction";
+      return "the max-margin direction";
     case Limit::kMinimum:
-      return "the relative distance to the minimum of the loss";
+      return "the minimum of the loss";
     case Limit::kInterpolator:
-      return "the relative distance to the exact fit nearest to the initial "
-             "model";
+      return "the exact fit nearest to the initial model";
     case Limit::kLeastSquares:
-      return "the relative distance to the least-squares solution";
+      return "the least-squares solution";
     case Limit::kNone:
       break;
   }
   return "";
+}
+
+const char* DistanceWords(const Arm& arm) {
+  return arm.limit == Limit::kMaxMargin ? "distance" : "relative distance";
+}
+
+const char* TimeWords(const Arm& arm) {
+  return arm.point.kind == Algorithm::kFedProx ? "effective step size × steps"
+                                               : "step size × steps";
 }
 
 std::string After(const Arm& arm) {
@@ -95,18 +105,19 @@ std::string After(const Arm& arm) {
 }
 
 std::string EndWords(E e) {
-  return StrCat(After(e.arm), " ", LimitWords(e.arm.limit), " is ",
-                e.arm.Told(e.arm.measure()));
+  return StrCat(After(e.arm), ", the model's ", DistanceWords(e.arm), " to ",
+                LimitWords(e.arm.limit), " is ", e.arm.Told(e.arm.measure()));
 }
 
 std::string CentralizedWords(E e) {
   const std::string own = "centralized_steps_reference_" + e.arm.measure();
   if (!e.arm.Has(own)) return "";
-  return StrCat(". For centralized ",
-                e.arm.point.kind == Algorithm::kLocalSgd ? "SGD" : "descent",
-                " after the same number of steps it is ", e.arm.Told(own),
-                ", and between the two models it is ",
-                e.arm.Told("centralized_steps_" + e.arm.measure()));
+  return StrCat(
+      ". For centralized ",
+      e.arm.point.kind == Algorithm::kLocalSgd ? "SGD" : "gradient descent",
+      " with equally many steps, that distance is ", e.arm.Told(own),
+      ". The distance between the federated and centralized models is ",
+      e.arm.Told("centralized_steps_" + e.arm.measure()));
 }
 
 std::string RoundsWords(E e, absl::string_view trend) {
@@ -114,61 +125,65 @@ std::string RoundsWords(E e, absl::string_view trend) {
   const auto moving = std::count_if(ratios.begin(), ratios.end(), [](double r) {
     return std::abs(r - 1) > kAlike;
   });
-  return StrCat(EndWords(e), ", compared with ",
-                e.arm.Told(e.arm.measure() + "_tenth"),
-                " after a tenth of the rounds; ", trend,
+  return StrCat("the model's ", DistanceWords(e.arm), " to ",
+                LimitWords(e.arm.limit), " ", trend,
                 moving > 0 && moving < std::ssize(e.arm.cells)
                     ? StrCat(" in ", moving, " of the seeds")
-                    : "");
+                    : "",
+                ". The distance is ", e.arm.Told(e.arm.measure()), " ",
+                After(e.arm), ". It was ",
+                e.arm.Told(e.arm.measure() + "_tenth"),
+                " after a tenth of the rounds");
 }
 
 std::string SlopeWords(E e, absl::string_view trend) {
   return StrCat(
-      "the convergence rate (slope of 1/distance to the max-margin direction "
-      "against the log of training time t) is ",
-      e.arm.Told("slope"),
-      " over the last tenfold span of t, up to t = ", e.arm.Range("t"),
+      "the rate of convergence to the max-margin direction ", trend,
+      ". Over the last 90 % of the rounds, the rate is ", e.arm.Told("slope"),
       e.arm.Has("slope_change")
-          ? StrCat(", a change of ", e.arm.Told("slope_change"),
-                   " from the previous span")
+          ? StrCat(". That is a change of ", e.arm.Told("slope_change"),
+                   " from earlier in the run")
           : "",
-      "; ", trend);
+      ". The rate is the slope of 1/distance plotted against ln(round)");
 }
 
 bool IsBound(E e) { return e.arm.Least("spans_rows") == 0; }
 
 std::string LimitSlopeWords(E e, absl::string_view result) {
   return StrCat(
-      "in theory (derived), the convergence rate (slope of 1/distance to the "
-      "max-margin direction against the log of training time t) tends to ",
+      result, ". Our own derivation predicts a long-run rate of ",
       IsBound(e) ? "at most " : "", e.arm.Told("limit_slope"),
+      ". The measured rate minus the predicted rate is ",
+      e.arm.Told("slope_excess"),
+      ". The rate is the slope of 1/(distance to the max-margin direction) "
+      "plotted against ln(round)",
       e.arm.Has("next_margin")
-          ? StrCat(". Rows beyond the margin add a term that decays like "
-                   "t^−(m−1), where their smallest margin is m = ",
-                   e.arm.Range("next_margin"))
-          : "",
-      ". The slope measured over the last tenfold span of t differs from this "
-      "limit by ",
-      e.arm.Told("slope_excess"), ", ", result);
+          ? StrCat(". The nearest row that is not a support vector has margin ",
+                   e.arm.Range("next_margin"),
+                   "; the closer this is to 1, the more rounds the prediction "
+                   "needs")
+          : "");
 }
 
 std::string LossWords(E e, absl::string_view result) {
-  return StrCat(
-      "loss × training time × squared maximum margin, which tends to 1 in "
-      "theory (derived), ends at ",
-      e.arm.Told("loss_product"), ", ", result);
+  return StrCat("the final loss is ", result,
+                ". The ratio of measured to predicted loss is ",
+                e.arm.Told("loss_product"),
+                ". The prediction, from our own derivation, is 1/(",
+                TimeWords(e.arm), " × squared maximum margin)");
 }
 
 std::string BiasWords(E e, absl::string_view result) {
-  return StrCat("the final model is at a distance of ",
-                e.arm.Told("bias_measured"),
-                " from the loss minimum, and a first-order formula for this "
-                "offset (derived) predicts ",
-                e.arm.Told("bias_predicted"), ", with a cosine similarity of ",
+  return StrCat("our first-order approximation of where training ends ", result,
+                ". The final model's distance from the loss minimum is ",
+                e.arm.Told("bias_measured"), ". The predicted distance is ",
+                e.arm.Told("bias_predicted"),
+                ". The measured and predicted displacements from the minimum "
+                "have a cosine similarity of ",
                 e.arm.Told("cosine"),
-                ". The formula needs step size × local steps × curvature to be "
-                "well below 1, and it is ",
-                e.arm.Range("reach"), "; ", result);
+                ". The approximation needs step size × local steps × curvature "
+                "to be well below 1; here that product is ",
+                e.arm.Range("reach"));
 }
 
 // A comparison with a number that is not there is false.
@@ -202,10 +217,10 @@ constexpr SentenceRule<Evidence> kArmRules[] = {
      },
      [](E e) {
        return EndWords(e) +
-              ", which is within the numerical accuracy of the computed limit";
+              ". That is zero within the numerical accuracy of the comparison";
      }},
     {"rounds", "settled", [](E e) { return NearOne(e, "tenth_ratio", kAlike); },
-     [](E e) { return RoundsWords(e, "the two agree to within 2 %"); }},
+     [](E e) { return RoundsWords(e, "has settled (to within 2 %)"); }},
     // Unlike a gap, a distance does not creep at the pace of a logarithm.
     {"rounds", "settled since K/2",
      [](E e) {
@@ -213,41 +228,42 @@ constexpr SentenceRule<Evidence> kArmRules[] = {
      },
      [](E e) {
        return EndWords(e) +
-              ", within 2 % of its value after half of the rounds";
+              ". The distance has settled: it changed by at most 2 % in the "
+              "second half of the run";
      }},
     {"rounds", "still falling",
      [](E e) { return e.arm.Most("tenth_ratio") <= 1 + kAlike; },
-     [](E e) { return RoundsWords(e, "it is still falling"); }},
+     [](E e) { return RoundsWords(e, "is still falling"); }},
     {"rounds", "rising",
      [](E e) { return e.arm.Least("tenth_ratio") >= 1 - kAlike; },
-     [](E e) { return RoundsWords(e, "it is rising"); }},
+     [](E e) { return RoundsWords(e, "is rising"); }},
     {"rounds", "still moving", [](E e) { return e.arm.Has("tenth_ratio"); },
-     [](E e) { return RoundsWords(e, "it is still changing (up or down)"); }},
+     [](E e) { return RoundsWords(e, "is still changing (up or down)"); }},
 
     {"slope", "one decade",
      [](E e) { return e.arm.Has("slope") && !e.arm.Has("slope_change"); },
      [](E e) {
-       return SlopeWords(
-           e, "the run is too short to show whether the slope has settled");
+       return SlopeWords(e,
+                         "may not have settled; the run is too short to tell");
      }},
     {"slope", "settled",
      [](E e) {
        return Within(e.arm.Of("slope_change"), 0,
                      kAlike * std::abs(e.arm.Of("slope").mean));
      },
-     [](E e) { return SlopeWords(e, "the two agree to within 2 %"); }},
+     [](E e) { return SlopeWords(e, "has settled (to within 2 %)"); }},
     {"slope", "not to be told",
      [](E e) { return e.arm.Of("slope_change").Holds(0); },
      [](E e) {
        return SlopeWords(
-           e, "these seeds do not show whether the slope has settled");
+           e, "may not have settled; the seeds vary too much to tell");
      }},
     {"slope", "still falling",
      [](E e) { return e.arm.Of("slope_change").mean < 0; },
-     [](E e) { return SlopeWords(e, "the slope is still falling"); }},
+     [](E e) { return SlopeWords(e, "is still falling"); }},
     {"slope", "still rising",
      [](E e) { return e.arm.Of("slope_change").mean > 0; },
-     [](E e) { return SlopeWords(e, "the slope is still rising"); }},
+     [](E e) { return SlopeWords(e, "is still rising"); }},
 
     {"limit slope", "out of reach",
      [](E e) {
@@ -255,15 +271,14 @@ constexpr SentenceRule<Evidence> kArmRules[] = {
                                            e.arm.Least("time") < 1 / kNear);
      },
      [](E e) {
-       return LimitSlopeWords(e,
-                              "which does not test the limit, because a run of "
-                              "this length cannot reach it");
+       return LimitSlopeWords(
+           e, "the run is too short to test the predicted convergence rate");
      }},
     {"limit slope", "one seed",
      [](E e) { return e.arm.Of("slope_excess").count == 1; },
      [](E e) {
-       return LimitSlopeWords(e,
-                              "but a single seed gives no confidence interval");
+       return LimitSlopeWords(
+           e, "one seed is not enough to test the predicted convergence rate");
      }},
     {"limit slope", "excludes it",
      [](E e) {
@@ -272,99 +287,113 @@ constexpr SentenceRule<Evidence> kArmRules[] = {
      },
      [](E e) {
        return LimitSlopeWords(e,
-                              "an interval that excludes the limit at this t");
+                              "at this run length, the convergence rate "
+                              "differs significantly from the prediction");
      }},
     {"limit slope", "consistent", [](E e) { return e.arm.Has("slope_excess"); },
      [](E e) {
-       return LimitSlopeWords(e, "which is consistent with the limit");
+       return LimitSlopeWords(
+           e, "the convergence rate is consistent with the prediction");
      }},
 
     {"loss", "near 1", [](E e) { return NearOne(e, "loss_product", kNear); },
-     [](E e) { return LossWords(e, "within 10 % of 1 in every seed"); }},
+     [](E e) {
+       return LossWords(e, "within 10 % of the prediction in every seed");
+     }},
     {"loss", "early", [](E e) { return e.arm.Least("time") < kLate; },
      [](E e) {
-       return LossWords(e, StrCat("not yet within 10 % of 1 in every seed, at "
-                                  "training time × squared maximum margin = ",
-                                  e.arm.Range("time")));
+       return LossWords(e,
+                        "not yet within 10 % of the prediction in every seed") +
+              ". The prediction needs a long run, in which its denominator is "
+              "large; here it is only " +
+              e.arm.Range("time");
      }},
     {"loss", "far below", [](E e) { return e.arm.Most("loss_product") < 0.5; },
      [](E e) {
-       return LossWords(e,
-                        "far below 1, as happens if steps are too large and "
-                        "overshoot; try a smaller step size η");
+       return LossWords(e, "far below the prediction") +
+              ". This happens if steps are too large and overshoot; try a "
+              "smaller step size";
      }},
     {"loss", "not near 1", [](E e) { return e.arm.Has("loss_product"); },
-     [](E e) { return LossWords(e, "not within 10 % of 1 in every seed"); }},
+     [](E e) {
+       return LossWords(
+           e, "more than 10 % from the prediction in at least one seed");
+     }},
 
     {"bias", "holds", [](E e) { return e.arm.Most("bias_error") <= kNear; },
-     [](E e) {
-       return BiasWords(e, "the formula holds to within 10 % in every seed");
-     }},
+     [](E e) { return BiasWords(e, "holds to within 10 % in every seed"); }},
     {"bias", "does not apply", [](E e) { return e.arm.Most("reach") >= 1; },
-     [](E e) { return BiasWords(e, "the formula does not apply"); }},
+     [](E e) { return BiasWords(e, "does not apply to this configuration"); }},
     {"bias", "not converged",
      [](E e) {
        return e.arm.Has("bias_error") && !NearOne(e, "half_ratio", kAlike);
      },
      [](E e) {
-       return BiasWords(
-           e, "the run has not converged, so it does not test the formula");
+       return BiasWords(e,
+                        "cannot be tested, because the run has not converged");
      }},
     {"bias", "is off", [](E e) { return e.arm.Has("bias_error"); },
      [](E e) {
        return BiasWords(e,
-                        StrCat("the formula is off by up to ",
+                        StrCat("is off by up to ",
                                InWords(100 * e.arm.Most("bias_error")), " %"));
      }},
 
     {"predictions", "compared", [](E e) { return e.arm.Has("accuracy"); },
      [](E e) {
        return StrCat(
-           "the model's predictions match the centralized model's on a "
-           "fraction ",
+           "the federated and centralized models agree on a fraction ",
            e.arm.Told("centralized_steps_agreement"),
-           " of the test rows, and its accuracy, ", e.arm.Told("accuracy"),
-           ", differs from the centralized model's by ",
+           " of the test rows. The federated model's accuracy is ",
+           e.arm.Told("accuracy"), ". Federated minus centralized accuracy is ",
            e.arm.Told("accuracy_difference"));
      }},
 };
 
-// Of a PairedRatio; the words end a sentence.
+// Of a PairedRatio; the words begin a finding.
 using Ratio = const Interval&;
 constexpr SentenceRule<Interval> kRatioRules[] = {
     {"ratio", "one seed", [](Ratio r) { return !r.has_ends(); },
-     [](Ratio) { return std::string(); }},
+     [](Ratio) {
+       return std::string(
+           "one seed cannot show whether this model ends closer to $limit than "
+           "$other");
+     }},
     {"ratio", "alike", [](Ratio r) { return Within(r, 1, kAlike); },
      [](Ratio) {
-       return std::string("; on average the two agree to within 2 %");
+       return std::string(
+           "this model ends as close to $limit as $other, to within 2 % on "
+           "average");
      }},
     {"ratio", "nearer", [](Ratio r) { return r.Below(1); },
      [](Ratio) {
-       return std::string("; this configuration ends closer to the limit");
+       return std::string("this model ends closer to $limit than $other");
      }},
     {"ratio", "farther", [](Ratio r) { return r.Above(1); },
      [](Ratio) {
-       return std::string("; this configuration ends farther from the limit");
+       return std::string("this model ends farther from $limit than $other");
      }},
     {"ratio", "not to be told", nullptr,
      [](Ratio) {
        return std::string(
-           "; these seeds do not show which configuration ends closer to the "
-           "limit");
+           "the seeds vary too much to show whether this model ends closer to "
+           "$limit than $other");
      }},
 };
 
 // What else differs between the two, so that a sentence can stand alone.
 std::string Beside(const Arm& arm, const Arm& other) {
   if (arm.point.local_steps == 0 && other.point.local_steps > 0) {
-    return " (comparing exact solves of the exponential loss with gradient "
-           "steps)";
+    return ". Here clients minimize the exponential loss exactly, instead of "
+           "taking gradient steps";
   }
   if (!arm.Has("t") || !other.Has("t")) return "";
   return arm.Range("t") == other.Range("t")
-             ? ", at the same training time"
-             : StrCat(", at training time ", arm.Range("t"), " versus ",
-                      other.Range("t"));
+             ? StrCat(". Both had the same amount of training (",
+                      TimeWords(arm), ")")
+             : StrCat(". The amount of training (", TimeWords(arm),
+                      ") differs: ", arm.Range("t"), " for this model, ",
+                      other.Range("t"), " for the other");
 }
 
 void Compare(const char* claim, const Arm& arm, const Arm& other,
@@ -375,14 +404,18 @@ void Compare(const char* claim, const Arm& arm, const Arm& other,
   const Sentence result = Conclude<Interval>(kRatioRules, ratio)[0];
   sentences->push_back(
       {claim, result.condition,
-       StrCat(After(arm), " ", LimitWords(arm.limit), " is ", InWords(ratio),
-              " times that ", other_words,
-              After(other) == After(arm) ? "" : " " + After(other),
-              Beside(arm, other),
-              ratio.count < std::ssize(arm.cells)
-                  ? StrCat(" (in ", ratio.count, " of the seeds)")
-                  : "",
-              result.words)});
+       StrCat(
+           absl::StrReplaceAll(result.words, {{"$limit", LimitWords(arm.limit)},
+                                              {"$other", other_words}}),
+           ". The ratio of their distances is ", InWords(ratio), " ",
+           After(arm),
+           After(other) == After(arm)
+               ? ""
+               : " (the other model " + After(other) + ")",
+           ratio.count < std::ssize(arm.cells)
+               ? StrCat(", measured in ", ratio.count, " of the seeds")
+               : "",
+           Beside(arm, other))});
 }
 
 }  // namespace
@@ -390,27 +423,27 @@ void Compare(const char* claim, const Arm& arm, const Arm& other,
 std::vector<Sentence> FindingsOf(const Arm& arm, absl::Span<const Arm> arms) {
   const Evidence e = EvidenceOf(arm, arms);
   std::vector<Sentence> sentences = Conclude<Evidence>(kArmRules, e);
-  Compare(
-      "local steps", arm, *e.fewest_steps,
-      "with " + e.fewest_steps->level + ", which takes fewer steps in total",
-      &sentences);
+  Compare("local steps", arm, *e.fewest_steps,
+          "the one trained with " + SpelledOut(e.fewest_steps->level),
+          &sentences);
   if (e.local_gd != nullptr) {
-    Compare("algorithm", arm, *e.local_gd, "of " + e.local_gd->name(),
-            &sentences);
+    Compare("algorithm", arm, *e.local_gd,
+            "that of " + SpelledOut(e.local_gd->name()), &sentences);
   }
-  Compare(
-      "partition", arm, *e.most_alike,
-      StrCat("on ", e.most_alike->point.partition, ", whose heterogeneity is ",
-             e.most_alike->Told("heterogeneity"), " versus ",
-             arm.Told("heterogeneity")),
-      &sentences);
-  // Much of a gap is centralized descent's own, whatever the partition.
-  if (const char* own = "centralized_steps_gap";
-      !sentences.empty() && sentences.back().claim == "partition" &&
-      arm.Has(own)) {
-    sentences.back().words +=
-        StrCat("; the distance to the centralized model's direction is ",
-               arm.Told(own), " versus ", e.most_alike->Told(own));
+  Compare("partition", arm, *e.most_alike,
+          "the one trained on the partition " + e.most_alike->point.partition,
+          &sentences);
+  if (!sentences.empty() && sentences.back().claim == "partition") {
+    std::string& words = sentences.back().words;
+    absl::StrAppend(&words, ". The heterogeneity of the clients' data is ",
+                    arm.Told("heterogeneity"), " here and ",
+                    e.most_alike->Told("heterogeneity"), " on that partition");
+    // Much of a gap is centralized descent's own, whatever the partition.
+    if (const char* own = "centralized_steps_gap"; arm.Has(own)) {
+      absl::StrAppend(
+          &words, ". The distance to the centralized model's direction is ",
+          arm.Told(own), " here and ", e.most_alike->Told(own), " there");
+    }
   }
   const Algorithm::KindCase kind = arm.point.kind;
   const char* const whose = kind == Algorithm::kModifiedLocalGd
@@ -421,8 +454,11 @@ std::vector<Sentence> FindingsOf(const Arm& arm, absl::Span<const Arm> arms) {
                                 : "";
   for (Sentence& sentence : sentences) {
     sentence.words = StrCat(
-        arm.name(), " (", whose, arm.cells.size(),
-        arm.cells.size() == 1 ? " seed): " : " seeds): ", sentence.words, ".");
+        SpelledOut(arm.name()), " (", whose, arm.cells.size(),
+        arm.cells.size() == 1 ? " seed): " : " seeds): ", sentence.words, ".",
+        absl::StrContains(sentence.words, " [")
+            ? " Brackets are 95 % confidence intervals."
+            : "");
   }
   return sentences;
 }
@@ -438,7 +474,17 @@ Sentence FindingOf(const Arm* arm, absl::Span<const Arm> arms,
 
 std::string ConditionLabel(const std::string& condition) {
   if (condition == "not to be told") return "inconclusive";
-  if (condition == "excludes it") return "limit excluded";
+  if (condition == "excludes it") return "differs from prediction";
+  if (condition == "no limit") return "no reference solution";
+  if (condition == "at the limit") return "converged";
+  if (condition == "settled since K/2") return "settled in the second half";
+  if (condition == "one decade" || condition == "out of reach" ||
+      condition == "early") {
+    return "run too short";
+  }
+  if (condition == "near 1") return "as predicted";
+  if (condition == "not near 1") return "differs from prediction";
+  if (condition == "far below") return "far below prediction";
   if (condition == "is off") return "inaccurate";
   return condition == "apart" ? "measured" : condition;
 }

@@ -18,8 +18,8 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr char kGaussianWords[] =
-    "Two Gaussian classes, resampled for each seed and partitioned by "
-    "Dirichlet(0.3).";
+    "Two Gaussian classes, resampled for each seed and split among clients "
+    "with Dirichlet(0.3) label skew.";
 
 std::string GaussianStudy(const char* sweep) {
   return absl::Substitute(R"(
@@ -96,9 +96,9 @@ implicit_bias {
   repeats: 10
 })"},
       {"regression",
-       "Gaussian rows with noisy linear targets, resampled for each seed. "
-       "Training starts from zeros, so the nearest exact fit is the "
-       "minimum-norm one.",
+       "Gaussian features with noisy linear targets, resampled for each seed. "
+       "Many models fit this data exactly. Training starts from zeros, so the "
+       "reference is the exact fit of minimum norm.",
        R"(
 run {
   model { linear_regression {} }
@@ -114,8 +114,8 @@ implicit_bias {
   repeats: 10
 })"},
       {"not-separable",
-       "Two overlapping Gaussian classes, resampled for each seed and "
-       "partitioned by Dirichlet(1).",
+       "Two overlapping Gaussian classes, resampled for each seed and split "
+       "among clients with Dirichlet(1) label skew.",
        R"(
 run {
   data {

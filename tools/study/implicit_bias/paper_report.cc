@@ -27,14 +27,15 @@ struct Chapter {
 constexpr Chapter kChapters[] = {
     {"separable", "Separable data", EndSection, "local steps"},
     {"separable", "Separable data: convergence rate", PaceSection},
-    {"modified", "Modified Local-GD, by exact solves and by gradient steps",
+    {"modified",
+     "Modified Local-GD, with exact local minimization and with gradient steps",
      EndSection, "algorithm"},
     {"batches", "Local-SGD and FedProx", EndSection, "algorithm"},
     {"batches", "Local-SGD and FedProx: convergence rate", PaceSection},
     {"heterogeneity", "Heterogeneous clients", HeterogeneitySection},
     {"regression", "Linear regression", EndSection},
     {"not-separable", "Non-separable data", EndSection},
-    {"not-separable", "Non-separable data: offset from the minimum",
+    {"not-separable", "Non-separable data: distance from the loss minimum",
      BiasSection},
     {"last-layer", "The last layer of a network", PredictionSection,
      "predictions"},
@@ -97,7 +98,8 @@ std::string WhatIsLacking(const PaperPart& part, const StudyResults* results) {
                         ", which needs a --data folder that contains ",
                         part.missing, ".");
   }
-  if (results == nullptr) return "Still to be run: " + part.name + ".";
+  if (results == nullptr)
+    return "This study has not been run yet: " + part.name + ".";
   const auto lacking = std::count_if(
       results->cells.begin(), results->cells.end(), [](const CellResult& cell) {
         return cell.state.kind != CellState::kFinished;
@@ -132,9 +134,9 @@ PaperReport PaperReportOf(absl::Span<const PaperPart> parts,
       "part,algorithm,local_steps,rule,partition,number,seeds,mean,low,high\n";
   ReportPage::Table sources = {
       .caption =
-          "The data is partitioned by Dirichlet(0.3). Step sizes are rough "
-          "choices and were not tuned, so distances are not comparable between "
-          "data sets.",
+          "Rows are split among clients with Dirichlet(0.3) label skew. Step "
+          "sizes are rough choices and were not tuned, so distances are not "
+          "comparable between data sets.",
       .head = {"", "source", ""}};
   std::vector<Arm> all, real;
   for (const PaperPart& part : parts) {

@@ -15,7 +15,7 @@ namespace {
 
 using Section = ReportPage::Section;
 
-Quantity Rounds() { return {"round", "round k"}; }
+Quantity Rounds() { return {"round", "round"}; }
 
 void Show(Section& section, Figure figure, std::string name, std::string title,
           const std::string& caption = "") {
@@ -57,8 +57,9 @@ Section CurvesSection(const StudyResults& results) {
        "The model's classification margin as a fraction of the maximum margin"},
       {{"log_loss", "ln(training loss)", false},
        "Logarithm of the training loss"},
-      {{"drift_share", "client drift / mean update"},
-       "Client drift relative to the mean update"},
+      {{"drift_share", "client drift / size of mean update"},
+       "How far the clients' models drift apart in a round, relative to the "
+       "size of their mean update"},
       {{"client_gap_median", "distance to max-margin direction"},
        "Median distance of the clients' models to the max-margin direction"},
       {{"client_gap_max", "distance to max-margin direction"},
@@ -72,12 +73,22 @@ Section CurvesSection(const StudyResults& results) {
   return section;
 }
 
+std::string TopicOf(const std::string& claim) {
+  if (claim == "end") return "final distance";
+  if (claim == "rounds") return "effect of more rounds";
+  if (claim == "slope") return "convergence rate";
+  if (claim == "limit slope") return "predicted convergence rate";
+  if (claim == "loss") return "predicted loss";
+  if (claim == "bias") return "predicted distance from the loss minimum";
+  return claim == "predictions" ? "test predictions" : "effect of the " + claim;
+}
+
 Section FindingsSection(const StudyResults& results) {
-  ReportPage::Table table = {.head = {"claim", "result", "details"}};
+  ReportPage::Table table = {.head = {"topic", "result", "details"}};
   for (const Arm& arm : results.arms) {
     for (const Sentence& found : FindingsOf(arm, results.arms)) {
       table.rows.push_back(
-          {found.claim, ConditionLabel(found.condition), found.words});
+          {TopicOf(found.claim), ConditionLabel(found.condition), found.words});
     }
   }
   return {
@@ -100,23 +111,23 @@ Section EndSection(const StudyResults& results) {
        "equal rounds");
   Show(section,
        CurveFigure(results, Rounds(),
-                   {"distance", "relative distance of the weights"}),
+                   {"distance", "relative distance to the optimum"}),
        "distance",
        "Distance to the solution that centralized gradient descent converges "
        "to");
   const std::string measure = Foremost(arms)->measure();
-  const std::string what = measure == "gap" ? "direction gap" : "distance";
+  const std::string what = measure == "gap" ? "max-margin" : "optimum";
   Show(section,
-       EndFigure(arms, {{measure, what + " to the solution"},
+       EndFigure(arms, {{measure, "distance: federated to " + what},
                         {"centralized_steps_reference_" + measure,
-                         "centralized model's " + what},
+                         "distance: centralized to " + what},
                         {"centralized_steps_" + measure,
-                         what + " to centralized model"}}),
+                         "distance: federated to centralized"}}),
        "end",
        "Final distances between the federated model, the centralized model and "
        "the solution that centralized training converges to",
-       "Values below 1e-10 in every seed are rounding error and are not "
-       "plotted.");
+       "Each point is one configuration, averaged over seeds. Distances below "
+       "1e-10 in every seed are rounding error and are not plotted.");
   Show(section, CurveFigure(results, Rounds(), gap, true), "gap-exact",
        "Distance from the model's direction to the max-margin direction "
        "(clients solve their local problems exactly)");
@@ -128,14 +139,16 @@ Section EndSection(const StudyResults& results) {
        "lambda",
        "Distance to the max-margin direction against the regularization "
        "strength λ",
-       "If the two lines differ, the distance depends on the number of rounds "
-       "as well as on λ.");
+       "One line shows the distance after a tenth of the rounds, the other "
+       "after the last round. A gap between them means that the distance still "
+       "changes with more rounds.");
   Show(
       section, PlaneFigure(results), "plane",
       "The data and the direction of the model's weight vector during training",
-      "The plot shows the first seed. Along each line, the angle is the "
-      "direction of w and the radius grows with the logarithm of the round. "
-      "The dashed line is the max-margin direction.");
+      "Points are the training rows of the first seed. Each solid line follows "
+      "one configuration's weight vector: its angle is the vector's direction, "
+      "and it moves outwards as the rounds pass (on a log scale). The dashed "
+      "line is the max-margin direction.");
   return section;
 }
 
@@ -144,57 +157,62 @@ Section PaceSection(const StudyResults& results) {
                      .tables = {PaceTable(results.arms)}};
   if (section.tables[0].rows.empty()) return {};
   section.paragraphs = {
-      "(derived, following Soudry et al. 2018 on centralized descent) For "
-      "almost all separable data and a small enough η, w approaches ŵ·ln t "
-      "plus a constant vector, where ŵ is the hard-margin SVM solution and t "
-      "is the training time (step size × steps). So 1/gap, the inverse of the "
-      "distance to the max-margin direction, becomes linear in ln t. How soon "
-      "this happens depends on m, the smallest margin of a row that is not a "
-      "support vector (support vectors have margin 1). For FedProx, t = k·(1 − "
-      "(1 − ημ)^L)/μ; algorithms for which t is not defined are not compared "
-      "with any formula."};
+      "We expect 1/(distance to the max-margin direction) to grow linearly in "
+      "ln(step size × steps). We call the slope of that line the convergence "
+      "rate. This is our own derivation, not the paper's; it follows Soudry et "
+      "al. 2018 on centralized gradient descent. It applies to almost all "
+      "separable data if the step size is small enough. The growth becomes "
+      "linear later if other rows lie almost as close to the decision boundary "
+      "as the support vectors. For FedProx, the step size is reduced to an "
+      "effective one that accounts for the proximal term. Algorithms without "
+      "an equivalent of step size × steps are not compared with a prediction."};
   Tell(section, results, Foremost(results.arms), "limit slope");
   Show(section,
        CurveFigure(
-           results, {"t", "training time t (step size × steps)"},
+           results, {"t", "step size × steps"},
            {"inverse_gap", "1 / distance to max-margin direction", false}),
        "inverse-gap",
-       "Inverse distance to the max-margin direction against training time",
-       "Lines are arithmetic means over seeds.");
+       "Inverse distance to the max-margin direction against the amount of "
+       "training",
+       "Each line is one configuration (arithmetic mean over seeds). A steeper "
+       "line means faster convergence.");
   Show(section,
-       CurveFigure(results, {"t", "training time t (step size × steps)"},
-                   {"loss_product", "loss × time × (maximum margin)²"}),
-       "loss-product",
-       "Loss × training time × squared maximum margin, which tends to 1 in "
-       "theory (derived)");
+       CurveFigure(results, {"t", "step size × steps"},
+                   {"loss_product", "measured loss / predicted loss"}),
+       "loss-product", "Measured training loss divided by the predicted loss",
+       "Each line is one configuration; 1 means that the prediction is exact. "
+       "The prediction, from our own derivation, is 1/(step size × steps × "
+       "squared maximum margin).");
   return section;
 }
 
 Section BiasSection(const StudyResults& results) {
-  Section section = {.title = "Offset from the minimum of the loss",
+  Section section = {.title = "Final distance from the minimum of the loss",
                      .tables = {BiasTable(results.arms)}};
   if (section.tables[0].rows.empty()) return {};
   section.paragraphs = {
-      "(derived) If the data is not separable, Local-GD with L > 1 local steps "
-      "generally ends at an offset from the minimum w* of the loss. To first "
-      "order, the offset is (η(L−1)/2)·H⁻¹ Σ pᵢHᵢ∇fᵢ(w*), where pᵢ, fᵢ and Hᵢ "
-      "are the weight, loss and Hessian of client i, and H = Σ pᵢHᵢ. The "
-      "formula is valid if ηLβ is well below 1, where β is the largest "
-      "eigenvalue of any Hᵢ."};
+      "If the data is not separable, Local-GD with more than one local step "
+      "generally misses the minimum w* of the loss. Our own first-order "
+      "approximation, which is not from the paper, predicts that it ends at w* "
+      "+ (η(L−1)/2)·H⁻¹ Σ pᵢHᵢ∇fᵢ(w*). Here η is the step size and L the "
+      "number of local steps. Client i has weight pᵢ, loss fᵢ and Hessian Hᵢ, "
+      "and H = Σ pᵢHᵢ. The approximation needs step size × local steps × "
+      "curvature to be well below 1. Curvature is the largest eigenvalue of "
+      "any client's Hessian."};
   Show(section,
-       SweepFigure(results.arms,
-                   {{"bias_measured", "measured offset from the loss minimum"},
-                    {"bias_predicted",
-                     "offset predicted by first-order theory (derived)"},
-                    {"bias_missed",
-                     "distance between the measured and predicted offsets"}},
-                   "distance to the loss minimum"),
+       SweepFigure(
+           results.arms,
+           {{"bias_measured", "measured distance from loss minimum"},
+            {"bias_predicted", "our predicted distance from loss minimum"},
+            {"bias_missed", "distance from predicted to actual weights"}},
+           "distance between weight vectors"),
        "bias",
-       "Final offset of the weights from the loss minimum, by number of local "
-       "steps",
-       "The measured and predicted offsets can have the same length but "
-       "different directions, so the third line shows the distance between the "
-       "two vectors.");
+       "Distance of the final weights from the loss minimum, by number of "
+       "local steps",
+       "Two lines show the distance from the minimum, as measured and as "
+       "predicted by our first-order approximation. The third shows how far "
+       "the predicted weights are from the actual ones; it also reveals errors "
+       "in direction.");
   return section;
 }
 
@@ -203,9 +221,10 @@ Section HeterogeneitySection(const StudyResults& results) {
   const Arm* most = Foremost(results.arms);
   ReportPage::Table table = {
       .caption =
-          "Heterogeneity is the mean distance between a client's own "
-          "max-margin direction and that of all rows. Partitions may also "
-          "differ in other ways, such as the clients' sizes.",
+          "Heterogeneity measures how much the clients' data differ. It is the "
+          "mean distance from each client's own max-margin direction to that "
+          "of the pooled data. Partitions may also differ in other ways, such "
+          "as the clients' sizes. Brackets are 95 % confidence intervals.",
       .head = {"", "data heterogeneity", "distance to max-margin direction",
                "distance to centralized model's direction"}};
   for (const Arm& arm : results.arms) {
@@ -214,7 +233,7 @@ Section HeterogeneitySection(const StudyResults& results) {
         !arm.Has("heterogeneity")) {
       continue;
     }
-    table.rows.push_back({arm.name(), arm.Told("heterogeneity"),
+    table.rows.push_back({SpelledOut(arm.name()), arm.Told("heterogeneity"),
                           arm.Told("gap"), arm.Told("centralized_steps_gap")});
     if (arm.Of("heterogeneity").mean > most->Of("heterogeneity").mean) {
       most = &arm;
@@ -225,9 +244,9 @@ Section HeterogeneitySection(const StudyResults& results) {
   section.tables = {std::move(table)};
   Show(section, HeterogeneityFigure(results.arms), "heterogeneity",
        "Error in the model's direction against data heterogeneity, by number "
-       "of local steps L",
-       "Distances are measured after the last round. Each point is one "
-       "partition from the table.");
+       "of local steps",
+       "Each line is one number of local steps, and each point one partition "
+       "of the data. Distances are measured after the last round.");
   return section;
 }
 
@@ -256,41 +275,44 @@ Section SourceSection(absl::Span<const Arm> arms) {
   }
   const std::pair<bool, const char*> texts[] = {
       {limits.contains(Limit::kMaxMargin),
-       "(paper, abstract of v2) On linearly separable data, Local-GD converges "
-       "in direction to the centralized model, with any number of local steps; "
-       "a modified Local-GD does so with a learning rate independent of that "
-       "number. Runs of finite length cannot show a limit, and these step "
-       "sizes were not checked against the conditions of the paper's "
-       "theorems."},
+       "The paper (abstract of version 2) claims that on linearly separable "
+       "data, Local-GD converges in direction to the centralized model, with "
+       "any number of local steps. It also claims that a modified Local-GD "
+       "does so with a learning rate independent of that number. Finite runs "
+       "cannot prove convergence, and we did not check our step sizes against "
+       "the conditions of the paper's theorems."},
       {limits.contains(Limit::kInterpolator),
-       "(paper, abstract of v1) In overparameterized linear regression, with "
-       "many local steps, the global model converges exactly to the "
-       "centralized one. (derived) That model is the interpolator nearest to "
-       "the initial model (the minimum-norm one if training starts from "
-       "zeros), because no step leaves the span of the rows."},
+       "The paper (abstract of version 1) claims that in overparameterized "
+       "linear regression with many local steps, the federated model converges "
+       "exactly to the centralized one. By our own derivation, that model is "
+       "the exact fit nearest to the initial model, because every step stays "
+       "in the span of the data rows. If training starts from zeros, it is the "
+       "exact fit of minimum norm."},
       {kinds.contains(Algorithm::kModifiedLocalGd) ||
            kinds.contains(Algorithm::kPpm) ||
            kinds.contains(Algorithm::kOneShot),
-       "In the parallel projection method (PPM), each client minimizes its "
-       "exponential loss plus (λ/2)·‖w − wₖ‖² exactly; One-shot is its first "
-       "round. Modified Local-GD is PPM with the mean pulled back towards the "
-       "initial model. This aggregation is our reconstruction, not a formula "
-       "taken from the paper. It uses exact local solves and has no learning "
-       "rate, whereas the abstract describes a learning rate that does not "
-       "depend on L. Its distance to the max-margin direction depends on λ and "
-       "on the number of rounds; we claim no formula for a floor on that "
-       "distance. A round of exact solves and a round of L steps send the same "
-       "number of bytes but need different amounts of computation."},
+       "In the parallel projection method (PPM), each client exactly minimizes "
+       "its exponential loss plus a penalty, of strength λ, on the squared "
+       "distance from the global model. One-shot is a single round of PPM. "
+       "Modified Local-GD is PPM with the averaged model pulled back towards "
+       "the initial model. That rule is our reconstruction, not taken from the "
+       "paper: it has no learning rate, whereas the paper's abstract mentions "
+       "one. Its distance to the max-margin direction depends on λ and on the "
+       "number of rounds; we do not predict how small it can get. Exact "
+       "minimization sends as many bytes per round as gradient steps do, but "
+       "needs a different amount of computation."},
       {kinds.contains(Algorithm::kAnchoredLocalGd),
-       "Anchored Local-GD is our own algorithm: clients take L gradient steps, "
-       "and the mean is pulled back towards the initial model by 1/(k + 1). "
-       "(derived) Starting from zeros, a late round is a gradient step on f + "
-       "‖w‖²/(2ηLk), whose minimum tends to the max-margin direction for any η "
-       "and L, at a logarithmic rate. We have no proof that the rounds "
-       "converge."},
+       "Anchored Local-GD is our own algorithm. Clients take gradient steps, "
+       "and in round k the averaged model is pulled back towards the initial "
+       "model by a fraction 1/(k + 1). By our own derivation, if training "
+       "starts from zeros, late rounds act like gradient descent with a fading "
+       "L2 penalty. The minimum of that penalized loss tends to the max-margin "
+       "direction at a logarithmic rate, for any step size and number of local "
+       "steps. We have no proof that the algorithm converges."},
       {kinds.contains(Algorithm::kLossNormalised),
-       "Loss-normalised Local-GD is our own algorithm, with step size η = "
-       "c/(L·f). We have no proof of its limit."}};
+       "Loss-normalised Local-GD is our own algorithm. Its step size is a "
+       "constant c divided by (local steps × current loss). We have no proof "
+       "of what it converges to."}};
   Section section = {.title = "The paper's claims and our additions"};
   for (const auto& [applies, text] : texts) {
     if (applies) section.paragraphs.push_back(text);

@@ -99,27 +99,25 @@ std::vector<std::string> NotesOf(const StudyResults& results) {
 
 std::vector<std::string> HowToRead() {
   return {
-      "L is the number of local steps, η is the step size, k is the round, K "
-      "is the number of rounds, and the training time is t = ηLk (FedProx has "
-      "its own formula for t). The distance between the directions of w and v "
-      "(the direction gap, or gap) is ‖w/‖w‖ − v/‖v‖‖, from 0 to 2; the "
-      "relative distance is ‖w − v‖/‖v‖. The loss f is the mean of the "
-      "clients' mean losses, weighted as in aggregation, which may differ from "
-      "the loss on the pooled data; γ is the maximum margin of the data. PPM "
-      "is the parallel projection method, which averages exact local "
-      "solutions.",
+      "L is the number of local steps per round, and η is the step size. The "
+      "distance between the directions of two weight vectors w and v is ‖w/‖w‖ "
+      "− v/‖v‖‖, from 0 (same) to 2 (opposite). Their relative distance is ‖w "
+      "− v‖/‖v‖. The loss is the mean of the clients' losses, weighted as in "
+      "aggregation; it may differ from the loss on the pooled data. For "
+      "FedProx with proximal weight μ, \"step size × steps\" means rounds × (1 "
+      "− (1 − ημ)^L)/μ. PPM is the parallel projection method, which averages "
+      "the clients' exact solutions.",
       "Brackets, bands and bars are 95 % confidence intervals (Student's t) "
-      "for the mean over seeds, not corrected for multiple comparisons. Gaps, "
-      "distances, ratios and loss × time × margin² use the geometric mean. "
-      "Differences and ratios are paired by seed; \"a to b\" is the range over "
-      "seeds. The seed determines the partition, the batches and any synthetic "
-      "data; if the data comes from a file, the intervals say nothing about "
-      "other data. A single seed gives no interval; set implicit_bias.repeats "
-      "to use more.",
-      "(paper) marks a statement from arXiv 2412.07971, with its location. "
-      "(derived) marks a calculation that is not taken from the paper; it is "
-      "checked numerically but not proved here. Everything else is measured in "
-      "these runs."};
+      "for the mean over seeds, not corrected for multiple comparisons. "
+      "Distances and ratios use the geometric mean. Differences and ratios are "
+      "paired by seed; \"a to b\" is the range over seeds. The seed determines "
+      "the partition, the batches and any synthetic data; if the data comes "
+      "from a file, the intervals say nothing about other data. A single seed "
+      "gives no interval; set implicit_bias.repeats to use more.",
+      "Statements from the paper (arXiv 2412.07971) are attributed to it. "
+      "Predictions and approximations called ours are not from the paper; we "
+      "checked them numerically but have not proved them. Everything else is "
+      "measured in these runs."};
 }
 
 }  // namespace parley::implicit_bias

@@ -36,6 +36,7 @@ ReportPage::Table ArmTable(absl::Span<const Arm> arms,
                            const std::string& needed,
                            const std::vector<Column>& columns,
                            std::string caption) {
+  caption += " Brackets are 95 % confidence intervals over seeds.";
   ReportPage::Table table = {"", std::move(caption), {"", "", "seeds"}};
   std::vector<const Arm*> shown;
   for (const Arm& arm : arms) {
@@ -51,8 +52,8 @@ ReportPage::Table ArmTable(absl::Span<const Arm> arms,
   std::string sweep;
   for (const Arm* arm : shown) {
     const bool same = std::exchange(sweep, arm->sweep) == arm->sweep;
-    table.rows.push_back(
-        {same ? "" : sweep, arm->level, absl::StrCat(arm->cells.size())});
+    table.rows.push_back({same ? "" : SpelledOut(sweep), SpelledOut(arm->level),
+                          absl::StrCat(arm->cells.size())});
   }
   for (const Column& column : columns) {
     std::vector<std::string> entries;
@@ -72,86 +73,101 @@ ReportPage::Table ArmTable(absl::Span<const Arm> arms,
 
 ReportPage::Table EndTable(absl::Span<const Arm> arms,
                            const std::string& measure) {
-  const std::string what = measure == "gap" ? "direction gap" : "distance";
+  const std::string what = measure == "gap"
+                               ? "distance to max-margin direction"
+                               : "relative distance to the optimum";
   return ArmTable(
       arms, measure,
-      {{"rounds K", "round", Column::kRange},
-       {what + " after K/10 rounds", measure + "_tenth"},
-       {what + " after K rounds", measure},
-       {"trend from K/10 to K rounds", "rounds", Column::kFinding},
-       {what + " of centralized descent",
+      {{"rounds", "round", Column::kRange},
+       {what + " after a tenth of the rounds", measure + "_tenth"},
+       {what + " after the last round", measure},
+       {"trend of the distance over the last 90 % of the rounds", "rounds",
+        Column::kFinding},
+       {"centralized model's " + what,
         "centralized_steps_reference_" + measure},
-       {what + " between the federated and centralized models",
+       {"distance between the federated and centralized models",
         "centralized_steps_" + measure}},
       absl::StrCat(
-          measure == "gap" ? "The direction gap is the distance from the "
-                             "normalized weights to the max-margin direction. "
-                           : "Relative distances to the solution that "
-                             "centralized gradient descent converges to. ",
-          "\"Settled\" means that the values after K/10 and K rounds (K/2 and "
-          "K for \"settled since K/2\") agree to within 2 % in every seed. "
-          "\"Still falling\" means that the value fell by more than 2 %; the "
-          "final value may be a floor, but is not shown to be one. \"At the "
-          "limit\" means within the numerical accuracy of the computed limit. "
-          "Centralized descent takes L·K plain steps of the same size on all "
-          "rows, with the same client weights; for Local-SGD, its batch size "
-          "is the sum of the clients' batch sizes."));
+          measure == "gap"
+              ? "Distances are between weight vectors scaled to length 1. "
+              : "The optimum is the solution that centralized gradient descent "
+                "converges to. ",
+          "\"Settled\" means that the distance changed by at most 2 % in every "
+          "seed. \"Still falling\" means that it fell by more than 2 %, so "
+          "more rounds may reduce it further. \"Converged\" means that it is "
+          "zero within numerical accuracy. The centralized model is trained on "
+          "the pooled data with the same step size, total steps and client "
+          "weights. For Local-SGD, its batch size is the sum of the clients' "
+          "batch sizes."));
 }
 
 ReportPage::Table PaceTable(absl::Span<const Arm> arms) {
   return ArmTable(
       arms, "slope",
-      {{"training time t", "t", Column::kRange},
-       {"slope of 1/(direction gap) against ln t", "slope"},
-       {"change in slope since the previous tenfold span of t", "slope_change"},
-       {"trend of the slope", "slope", Column::kFinding},
-       {"measured slope versus its theoretical limit", "limit slope",
+      {{"step size × steps", "t", Column::kRange},
+       {"rate of convergence to the max-margin direction", "slope"},
+       {"change in convergence rate from earlier in the run", "slope_change"},
+       {"trend of the convergence rate", "slope", Column::kFinding},
+       {"does the convergence rate match our prediction?", "limit slope",
         Column::kFinding},
-       {"maximum margin × slope of the weight norm", "norm_rate"},
-       {"loss × time × (maximum margin)²", "loss_product"}},
-      "Slopes are least-squares fits against ln t over the last tenfold span "
-      "of the training time t. The last two columns tend to 1 (derived). \"Out "
-      "of reach\" means that (t·γ²)^−(m−1) or 1/(t·γ²) is still above 0.1 in "
-      "at least one seed.");
+       {"growth of the weight norm, measured / predicted", "norm_rate"},
+       {"final loss, measured / predicted", "loss_product"}},
+      "The convergence rate is the slope of 1/(distance to the max-margin "
+      "direction) plotted against ln(round). It is fitted over the last 90 % "
+      "of the rounds; \"earlier\" means from 1 % to 10 % of the rounds. "
+      "Predictions are our own derivation, not the paper's. The weight norm "
+      "should grow like ln(round)/(maximum margin). The loss should approach "
+      "1/(step size × steps × squared maximum margin). The predicted rate is "
+      "tested only once the terms that it neglects are at most 0.1 in every "
+      "seed.");
 }
 
 ReportPage::Table BiasTable(absl::Span<const Arm> arms) {
   return ArmTable(
       arms, "bias_predicted",
-      {{"step size × local steps × curvature (ηLβ)", "reach", Column::kRange},
-       {"measured offset from the loss minimum", "bias_measured"},
-       {"predicted offset (first order)", "bias_predicted"},
-       {"cosine similarity of the two offsets", "cosine"},
-       {"relative error of the predicted offset", "bias_error"},
-       {"validity of the offset formula", "bias", Column::kFinding}},
-      "The cosine and the error compare the measured and predicted offset "
-      "vectors. \"Holds\" means that the error is at most 10 % in every seed. "
-      "\"Does not apply\" means that the formula does not hold and ηLβ reaches "
-      "1 in at least one seed. \"Inaccurate\" means that it does not hold "
-      "although ηLβ is below 1.");
+      {{"step size × local steps × curvature", "reach", Column::kRange},
+       {"measured distance from the loss minimum", "bias_measured"},
+       {"distance from the loss minimum predicted by our first-order "
+        "approximation",
+        "bias_predicted"},
+       {"cosine similarity of measured and predicted displacement from the "
+        "loss minimum",
+        "cosine"},
+       {"relative error of the predicted displacement from the loss minimum",
+        "bias_error"},
+       {"does our approximation predict the final weights?", "bias",
+        Column::kFinding}},
+      "The displacement is the vector from the loss minimum to the final "
+      "weights. \"Holds\" means that our approximation predicts it to within "
+      "10 % in every seed. Otherwise the result is \"does not apply\" if step "
+      "size × local steps × curvature reaches 1 in any seed, \"not converged\" "
+      "if the distance is still changing, or else \"inaccurate\".");
 }
 
 ReportPage::Table PredictionTable(absl::Span<const Arm> arms) {
   return ArmTable(
       arms, "accuracy",
-      {{"relative distance of the parameters", "centralized_steps_distance"},
-       {"fraction of identical predictions", "centralized_steps_agreement"},
+      {{"relative distance to the centralized model's parameters",
+        "centralized_steps_distance"},
+       {"fraction of predictions equal to the centralized model's",
+        "centralized_steps_agreement"},
        {"accuracy", "accuracy"},
        {"centralized accuracy", "centralized_steps_accuracy"},
-       {"accuracy difference", "accuracy_difference"}},
+       {"federated minus centralized accuracy", "accuracy_difference"}},
       "Each model is compared with centralized descent after the same number "
-      "of steps. Agreement and accuracy are fractions of the test rows. "
-      "Intervals are over seeds; if all seeds share one test set, they do not "
-      "include its sampling error.");
+      "of steps. Agreement and accuracy are fractions of the test rows. If all "
+      "seeds share one test set, the intervals do not include its sampling "
+      "error.");
 }
 
 ReportPage::Table DataTable(const StudyResults& results) {
   ReportPage::Table table = {
-      .head = {
-          "partition", "seed", "separability of the data", "heterogeneity",
-          "extra margin of the nearest non-support vector (m − 1)",
-          "derived convergence rate (limiting slope of 1/gap against ln t)",
-          "reason for missing values"}};
+      .head = {"partition", "seed", "separability of the data",
+               "heterogeneity of the clients' data",
+               "margin of the nearest non-support vector, minus the support "
+               "vectors' margin of 1",
+               "long-run convergence rate predicted by our own derivation",
+               "why values in this row are missing"}};
   std::set<int> told;
   for (const StudyPoint& point : results.study->cells.points) {
     const int index = results.cells[point.cell].set;
