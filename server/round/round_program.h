@@ -81,8 +81,8 @@ struct Commit {};
 // The program cannot continue yet. Its Begin is called again after each event.
 struct Wait {
   std::string reason;
-  int32_t awaited = 0;   // The number of additional clients required.
-  bool started = false;  // The run had enough clients before.
+  int32_t awaited = 0;            // The number of additional clients required.
+  bool started = false;           // The run had enough clients before.
   bool expects_return = false;    // Clients are probably reconnecting.
   bool clients_conflict = false;  // The clients' data is incompatible.
   absl::Time until =

@@ -133,7 +133,7 @@ TEST(SafetensorsTest, RefusesHostileHeaders) {
   EXPECT_THAT(one(Entry("a", "1", "0,4") + "," + Entry("b", "1", "8,12"), 12),
               StatusIs(kInvalid, "gap"));
   EXPECT_THAT(one(Entry("a", "1", "0,4") + "," + Entry("a", "1", "4,8"), 8),
-              StatusIs(kInvalid, "twice"));
+              StatusIs(kInvalid, "duplicate key"));
 }
 
 TEST(SafetensorsTest, RefusesAnAbsurdHeaderLength) {

@@ -98,7 +98,7 @@ TEST(ZipTest, ChecksTheChecksum) {
   WriteBytes(path, bytes);
   ASSERT_OK_AND_ASSIGN(const auto zip, ZipReader::Open(path));
   EXPECT_THAT(Member(*zip, 0),
-              StatusIs(absl::StatusCode::kDataLoss, "damaged"));
+              StatusIs(absl::StatusCode::kDataLoss, "corrupt"));
 }
 
 TEST(ZipTest, AMemberThatIsNotDeflateIsDamaged) {
@@ -108,7 +108,7 @@ TEST(ZipTest, AMemberThatIsNotDeflateIsDamaged) {
   ASSERT_OK_AND_ASSIGN(const auto zip,
                        ZipReader::Open(WriteBytes(NewPath("raw"), bytes)));
   EXPECT_THAT(Member(*zip, 0),
-              StatusIs(absl::StatusCode::kDataLoss, "damaged"));
+              StatusIs(absl::StatusCode::kDataLoss, "corrupt"));
 }
 
 TEST(ZipTest, RefusesWhatIsNoZip) {

@@ -303,7 +303,7 @@ TEST_F(HttpServerTest, KnowsItsName) {
                            "127.0.0.1.evil.example", "[::1", "a b", ":80"}) {
     const httplib::Response response = Get("/api/runs", {{"Host", host}});
     EXPECT_EQ(response.status, 403) << host;
-    EXPECT_THAT(response.body, StartsWith("refused")) << host;
+    EXPECT_THAT(response.body, StartsWith("unrecognized Host")) << host;
   }
   RawConnection nameless(server_->port());
   nameless.Send("GET / HTTP/1.1\r\n\r\n");

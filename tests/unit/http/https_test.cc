@@ -181,8 +181,8 @@ TEST_F(HttpsTest, SaysWhatIsMissing) {
   EXPECT_STREQ(server_->scheme(), "http");
   options_.token_file = certificates_.Path("tokens");
   options_.security.tls.key = certificates_.authority();
-  EXPECT_THAT(start(), StatusIs(absl::StatusCode::kInvalidArgument,
-                                "holds no private key"));
+  EXPECT_THAT(start(),
+              StatusIs(absl::StatusCode::kInvalidArgument, "no private key"));
   // Without TLS a token is asked for all the same, on loopback, too.
   options_.security.tls = {};
   for (const char* address : {"0.0.0.0:0", "127.0.0.1:0"}) {

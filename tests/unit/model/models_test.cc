@@ -128,7 +128,7 @@ TEST(CheckInputsTest, EmbeddingsTakeIndicesOfTheirVocabularyAlone) {
       check(5),
       StatusIs(
           absl::StatusCode::kInvalidArgument,
-          "is 5, but embedding_mlp expects integer token ids from 0 to 4"));
+          "is '5', but embedding_mlp expects integer token ids from 0 to 4"));
   const std::vector<int64_t> row_begin = {0, 2};
   const std::vector<int32_t> column = {0, 2};
   const std::vector<float> value = {1, 7};

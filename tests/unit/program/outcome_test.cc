@@ -88,7 +88,7 @@ TEST_F(OutcomeTest, WorkThatDoesNotEndIsNotWaitedFor) {
         kill(getpid(), SIGTERM);
         Wait();
       },
-      testing::ExitedWithCode(0), "ends without waiting for the work");
+      testing::ExitedWithCode(0), "exiting without waiting");
   takes_a_while_ = true;
   stops_ = false;
   on_leave_ = [] { kill(getpid(), SIGINT); };
@@ -97,7 +97,7 @@ TEST_F(OutcomeTest, WorkThatDoesNotEndIsNotWaitedFor) {
         kill(getpid(), SIGTERM);
         Wait();
       },
-      testing::ExitedWithCode(0), "ends without waiting for the work");
+      testing::ExitedWithCode(0), "exiting without waiting");
 }
 
 }  // namespace

@@ -268,21 +268,21 @@ TEST(Registry, RefusesClientsThatWouldPassOverPartsOfTheRunFile) {
   config.mutable_checkpoints()->set_best_by(v1::Checkpoints::F1);
   EXPECT_THAT(status(config, false),
               StatusIs(absl::StatusCode::kFailedPrecondition,
-                       "has checkpoints.best_by, which"));
+                       "uses checkpoints.best_by, which"));
   config.mutable_evaluation()->set_central(true);  // by the coordinator
   config.mutable_stop()->clear_accuracy();
   config.mutable_stop()->set_auc(0.9);
   EXPECT_OK(status(config, false));
   config.mutable_gossip();
   EXPECT_OK(status(config, true));
-  EXPECT_THAT(status(config, false),
-              StatusIs(absl::StatusCode::kFailedPrecondition, "has stop.auc,"));
+  EXPECT_THAT(
+      status(config, false),
+      StatusIs(absl::StatusCode::kFailedPrecondition, "uses stop.auc,"));
   config.mutable_data()->set_held_out_by_class(true);
   EXPECT_OK(status(config, true));
   EXPECT_THAT(status(config, false),
               StatusIs(absl::StatusCode::kFailedPrecondition,
-                       "has data.held_out_by_class, which this client does "
-                       "not know"));
+                       "uses data.held_out_by_class,"));
 }
 
 TEST(Registry, ChecksNames) {

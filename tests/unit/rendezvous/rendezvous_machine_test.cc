@@ -454,7 +454,8 @@ TEST(RendezvousMachineTest, NonsenseCostsThePeerItsSessionAndNobodyElse) {
   world.Join("b", "h:2");
   for (int i = 0; i < 10; ++i) world.Report("b", 99);
   ASSERT_TRUE(world.peer("b").goodbye);
-  EXPECT_THAT(world.peer("b").goodbye->reason(), HasSubstr("no sense"));
+  EXPECT_THAT(world.peer("b").goodbye->reason(),
+              HasSubstr("too many invalid messages"));
   EXPECT_EQ(world.peer("b").session, 0u);
   EXPECT_NE(world.peer("a").session, 0u);
   v1::ClientMessage message;

@@ -156,11 +156,11 @@ TEST_F(BulkTest, RefusesGarbageAndWrongUse) {
   first.clear_header();
   const std::string without_header = first.SerializeAsString();
 
-  refused({}, "without a chunk");
+  refused({}, "no chunks");
   refused({"\xff\xff\xff garbage"}, "invalid Chunk");
   refused({with_header, "garbage"}, "invalid Chunk");
-  refused({without_header}, "has a header");
-  refused({header_only, header_only}, "only the first");
+  refused({without_header}, "header in its first chunk");
+  refused({header_only, header_only}, "in no other");
   refused({header_only, v1::Chunk().SerializeAsString()}, "");
   refused({with_header}, "ended early, at byte");
   first.set_data(std::string(kMaxChunkBytes + 8, '\0'));

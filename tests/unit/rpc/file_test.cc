@@ -70,7 +70,7 @@ TEST_F(FileTest, SeveralReadOneFileAtOnce) {
 TEST_F(FileTest, TellsWhyThereIsNone) {
   Serve(absl::Minutes(10));
   EXPECT_THAT(Read(v1::RUN_FILE_LOG),
-              StatusIs(StatusCode::kNotFound, "has not begun yet"));
+              StatusIs(StatusCode::kNotFound, "has not started yet"));
   EXPECT_THAT(Read(v1::RUN_FILE_METRICS, 0, "other"),
               StatusIs(StatusCode::kNotFound, "no such run"));
   EXPECT_THAT(Read(v1::RUN_FILE_METRICS, metrics_.size() + 1),

@@ -30,7 +30,8 @@ TEST_F(IdentityTest, NamesHaveACharacterSetAndALength) {
        {std::string(), std::string("a b"), std::string("a/b"),
         std::string("\xc3\xa4"), std::string(129, 'x')}) {
     EXPECT_THAT(CheckClientName(bad),
-                StatusIs(absl::StatusCode::kInvalidArgument, "no client name"));
+                StatusIs(absl::StatusCode::kInvalidArgument,
+                         "not a valid client name"));
   }
 }
 

@@ -96,17 +96,17 @@ TEST_F(LocalTensorsTest, AnyDamageIsSaidAndNothingIsReset) {
     std::string bytes = whole;
     bytes[i] ^= 1;
     Replace(bytes);
-    EXPECT_THAT(Open(), StatusIs(kRefused, "start them from zeros")) << i;
+    EXPECT_THAT(Open(), StatusIs(kRefused, "reset them to zero")) << i;
     Replace(whole.substr(0, i));
     EXPECT_THAT(Open(), StatusIs(kRefused, options_.path)) << i;
     EXPECT_EQ(Bytes(), whole.substr(0, i));
   }
   Replace(whole + "x");
-  EXPECT_THAT(Open(), StatusIs(kRefused, "wrong size"));
+  EXPECT_THAT(Open(), StatusIs(kRefused, "invalid size"));
   Replace(whole);
-  EXPECT_THAT(Open(3), StatusIs(kRefused, "wrong size"));
+  EXPECT_THAT(Open(3), StatusIs(kRefused, "invalid size"));
   options_.spec_hash = 8;
-  EXPECT_THAT(Open(), StatusIs(kRefused, "of another run or model"));
+  EXPECT_THAT(Open(), StatusIs(kRefused, "another run or model"));
 }
 
 TEST_F(LocalTensorsTest, WhatCannotBeKeptChangesNothing) {

@@ -174,7 +174,7 @@ TEST_F(SessionDriverTest, LocalTensorsOutliveItsProcess) {
   Settle();
   ASSERT_TRUE(done_);
   EXPECT_THAT(*done_, StatusIs(absl::StatusCode::kFailedPrecondition,
-                               "remove it to start them from zeros"));
+                               "reset them to zero"));
 }
 
 TEST_F(SessionDriverTest, LocalTensorsOfAnotherRunAreOthers) {

@@ -189,7 +189,7 @@ implicit_bias {
            "alpha is 0: must be >= 1e-06",
            "s.textproto:13: implicit_bias.partition[1].label is \"a b\"",
            "s.textproto:14: implicit_bias.step_size[0].fixed is -1: must be",
-           "--set run.seed=x: run.seed takes",
+           "--set run.seed=x: run.seed must be",
        }) {
     EXPECT_THAT(errors, HasSubstr(line));
   }
@@ -283,7 +283,7 @@ TEST(StudyCellsTest, WhatTheRunCannotDoIsSaidOfTheCellThatWouldDoIt) {
       study.status().message(),
       HasSubstr(
           "implicit_bias.algorithm[0] produces the invalid run "
-          "ppm-lnlambda-100: local.exact_prox must go with precision FLOAT64"));
+          "ppm-lnlambda-100: local.exact_prox requires precision: FLOAT64"));
   EXPECT_THAT(
       LoadStudyText(absl::StrCat(kRun,
                                  "implicit_bias { algorithm { ppm {} } "
