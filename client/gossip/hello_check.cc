@@ -24,18 +24,20 @@ std::string WhyHelloDoesNotFit(const v1::PeerHello& ours,
   if (theirs.columns_hash() != 0 && ours.columns_hash() != 0 &&
       theirs.columns_hash() != ours.columns_hash()) {
     return "the peers' data files differ in column names or order; set "
-           "data.columns in the run file, and use --data "
-           "...,rename=THEIRS=OURS";
+           "data.columns in the run file, and rename columns that differ with "
+           "--data ...,rename=OLD=NEW";
   }
   if (theirs.epoch() != ours.epoch()) {
-    return absl::StrCat("expected membership epoch ", ours.epoch(),
-                        ", got epoch ", theirs.epoch());
+    return absl::StrCat(
+        "the peers have different versions of the peer list: expected "
+        "membership epoch ",
+        ours.epoch(), ", got epoch ", theirs.epoch());
   }
   if (theirs.schedule_hash() != ours.schedule_hash()) {
-    return "the peers use different mixing schedules";
+    return "the peers use different topologies or averaging weights";
   }
   if (theirs.incarnation() == 0) {
-    return "invalid handshake: the incarnation must not be 0";
+    return "protocol error: the handshake has no process ID (incarnation is 0)";
   }
   const int index = theirs.index();
   if (index < 0 || index >= static_cast<int>(names.size()) ||

@@ -72,8 +72,8 @@ constexpr char kNotes[] =
     "  peers { name: \"b\" address: \"b.example:7071\" }\n"
     "\n"
     "Ctrl-C or SIGTERM stops the client. A gossip peer first completes its\n"
-    "round and hands over to the other peers; a second signal stops it\n"
-    "immediately.\n"
+    "round and tells the other peers that it is leaving; a second signal\n"
+    "stops it immediately.\n"
     "\n"
     "Exit codes: 0 the run finished, or a signal stopped the client; 1 the\n"
     "run failed or was stopped, the client cannot take part in it, no\n"
@@ -478,8 +478,8 @@ int OwnClientMain(int argc, char** argv, const MakeForRun& make) {
       {.name = std::string(path.substr(path.rfind('/') + 1)),
        .default_data = "",
        .data_help = "Data to train on, in a form that this program\n"
-                    "defines. part:auto and part:N request a partition of\n"
-                    "the run's data.",
+                    "defines. part:N requests partition N of the run's\n"
+                    "data; with part:auto, the coordinator assigns one.",
        .check_data = CheckAnyData,
        .factory = [&make](const Settings& settings) -> TrainerFactory {
          return

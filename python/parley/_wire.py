@@ -171,11 +171,12 @@ class Sink:
         data = chunk.data
         where = f"chunk of payload {chunk.payload} at byte {chunk.offset}: "
         if chunk.payload != 0 or chunk.offset != self.received:
-            raise WireError(f"{where}expected payload 0 at byte {self.received}")
+            raise WireError(f"protocol error: {where}expected payload 0 at byte {self.received}")
         if not 0 < len(data) <= MAX_CHUNK_BYTES or len(data) % self._size:
             raise WireError(f"{where}invalid size of {len(data)} bytes")
         if self.received + len(data) > self._bytes:
-            raise WireError(f"{where}its {len(data)} bytes exceed the rest of the payload")
+            raise WireError(f"protocol error: received {self.received + len(data)} bytes of a "
+                            f"model that has only {self._bytes}")
         if xxhash.xxh3_64_intdigest(data) != chunk.checksum:
             raise WireError(f"{where}checksum mismatch", passes=True)
         numbers = decode(data, self._encoding).astype(self.values.dtype)

@@ -154,7 +154,8 @@ TEST_F(PeerDialerTest, AnswersWhoeverDialsAndHangsUpAnOlderLink) {
   EXPECT_TRUE(Hear(4, HelloOf(0)));
   ASSERT_EQ(All<out::HangUp>().size(), 1);
   EXPECT_EQ(All<out::HangUp>()[0].link, kFromA);
-  EXPECT_THAT(Said(), HasSubstr("to a: the neighbour opened a new connection"));
+  EXPECT_THAT(Said(),
+              HasSubstr("to a: the neighbour replaced it with a new one"));
   EXPECT_THAT(lost_, ElementsAre(0));
   EXPECT_EQ(dialer_->PeerOf(4), 0);
   EXPECT_EQ(dialer_->PeerOf(kFromA), -1);
@@ -298,7 +299,7 @@ TEST_F(PeerDialerTest, SaysWhomItWaitsForAndWhetherAllRefuse) {
   dialer_->OnEarly(Dial(), Goodbye("wrong run", false));
   EXPECT_THAT(dialer_->RefusedByAll(),
               StatusIs(absl::StatusCode::kFailedPrecondition,
-                       "all 2 neighbours refused this peer: a: the peers have "
+                       "any of this peer's 2 neighbours: a: the peers have "
                        "different models; c: wrong run"));
   now_ += Dialer::kMaxDelay;
   EXPECT_TRUE(Hear(Dial(), HelloOf(2)));

@@ -289,7 +289,8 @@ TEST(RendezvousMachineTest, ARunThatEndsWithSeveralModelsHasFailed) {
              "use the model of a, which is the exact average; 2 peers kept "
              "their own models"},
         Case{true, true, true,
-             "yet each peer reports having the exact average"},
+             "this is unexpected, because each peer reports that the final "
+             "averaging succeeded"},
         Case{false, false, false, "the final exact averaging failed"}}) {
     SCOPED_TRACE(c.reason);
     RendezvousWorld world(GossipRun(3, 1));
@@ -453,7 +454,8 @@ TEST(RendezvousMachineTest, NonsenseCostsThePeerItsSessionAndNobodyElse) {
   world.Join("b", "h:2");
   for (int i = 0; i < 10; ++i) world.Report("b", 99);
   ASSERT_TRUE(world.peer("b").goodbye);
-  EXPECT_THAT(world.peer("b").goodbye->reason(), HasSubstr("no sense"));
+  EXPECT_THAT(world.peer("b").goodbye->reason(),
+              HasSubstr("too many invalid messages"));
   EXPECT_EQ(world.peer("b").session, 0u);
   EXPECT_NE(world.peer("a").session, 0u);
   v1::ClientMessage message;

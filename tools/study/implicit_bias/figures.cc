@@ -123,8 +123,8 @@ Figure CurveFigure(const StudyResults& results, const Quantity& x,
     Figure::Panel& panel =
         PanelOf(figure, {arm.sweep, {x.label, x.log}, {y.label, y.log}});
     if (y.name == "loss_product") panel.level = 1;
-    panel.series.push_back(
-        {arm.level, Style::kLine, CurveOf(results, arm, x.name, y.name)});
+    panel.series.push_back({SpelledOut(arm.level), Style::kLine,
+                            CurveOf(results, arm, x.name, y.name)});
   }
   return Trimmed(std::move(figure));
 }
@@ -135,7 +135,7 @@ Figure EndFigure(absl::Span<const Arm> arms,
   std::map<int64_t, double> places;
   for (const Arm& arm : arms) places[arm.point.local_steps] = 0;
   places.erase(0);
-  Figure::Axis x = {"local steps L"};
+  Figure::Axis x = {"local steps per round"};
   for (auto& [steps, place] : places) {
     place = static_cast<double>(x.categories.size());
     x.categories.push_back(absl::StrCat(steps));
@@ -169,10 +169,13 @@ Figure SweepFigure(absl::Span<const Arm> arms,
     const double x = exact ? -arm.point.log_lambda
                            : static_cast<double>(arm.point.local_steps);
     for (const Quantity& y : quantities) {
-      AddPoint(PanelOf(figure, {arm.sweep,
-                                {exact ? "|ln λ|" : "local steps L", true},
-                                {label, y.log}}),
-               y.label, {x, arm.Of(y.name)});
+      AddPoint(
+          PanelOf(figure, {arm.sweep,
+                           {exact ? "|ln λ| (larger is weaker regularization)"
+                                  : "local steps per round",
+                            true},
+                           {label, y.log}}),
+          y.label, {x, arm.Of(y.name)});
     }
   }
   return Trimmed(std::move(figure));
@@ -182,16 +185,20 @@ Figure HeterogeneityFigure(absl::Span<const Arm> arms) {
   Figure figure;
   const Arm* const first = Foremost(arms);
   for (const Quantity& y :
-       {Quantity{"gap", "to the max-margin direction"},
-        Quantity{"centralized_steps_gap", "to centralized descent"}}) {
+       {Quantity{"gap", "Distance to the max-margin direction"},
+        Quantity{"centralized_steps_gap",
+                 "Distance to the centralized model"}}) {
     for (const Arm& arm : arms) {
       if (arm.point.algorithm != first->point.algorithm ||
           arm.point.rule != first->point.rule || !arm.Has("heterogeneity") ||
           !arm.Has(y.name) || IsItsOwnComparator(arm, y.name)) {
         continue;
       }
-      AddPoint(PanelOf(figure, {y.label, {"heterogeneity"}, {"gap", true}}),
-               arm.level, {arm.Of("heterogeneity").mean, arm.Of(y.name)});
+      AddPoint(PanelOf(figure, {y.label,
+                                {"heterogeneity of the clients' data"},
+                                {"distance between weight directions", true}}),
+               SpelledOut(arm.level),
+               {arm.Of("heterogeneity").mean, arm.Of(y.name)});
     }
   }
   return Trimmed(std::move(figure));
@@ -230,7 +237,7 @@ Figure PlaneFigure(const StudyResults& results) {
              {{0, 0}, towards(set.limit[0], set.limit[1], 2)}});
       }
     }
-    Figure::Series way = {arm.level, Style::kLine};
+    Figure::Series way = {SpelledOut(arm.level), Style::kLine};
     const std::vector<double>& rounds = *cell.Find("round");
     for (size_t i = 0; i < rounds.size(); ++i) {
       way.points.push_back(towards(

@@ -15,7 +15,7 @@ namespace {
 
 using Section = ReportPage::Section;
 
-Quantity Rounds() { return {"round", "round k"}; }
+Quantity Rounds() { return {"round", "round"}; }
 
 void Show(Section& section, Figure figure, std::string name, std::string title,
           const std::string& caption = "") {
@@ -35,38 +35,60 @@ void Tell(Section& section, const StudyResults& results, const Arm* arm,
 
 Section CurvesSection(const StudyResults& results) {
   Section section = {.title = "More curves", .folded = true};
-  const Quantity gap = {"gap", "gap"};
-  Show(section, CurveFigure(results, {"steps", "local steps L·k"}, gap),
-       "gap-steps", "Gap to the max-margin direction, at equal gradient steps");
+  const Quantity gap = {"gap", "distance to max-margin direction"};
+  Show(section,
+       CurveFigure(results, {"steps", "total gradient steps per client"}, gap),
+       "gap-steps",
+       "Distance from the model's direction to the max-margin direction, at "
+       "equal gradient steps");
   Show(section, CurveFigure(results, {"bytes", "bytes sent and received"}, gap),
-       "gap-bytes", "Gap to the max-margin direction, at equal bytes");
+       "gap-bytes",
+       "Distance from the model's direction to the max-margin direction, at "
+       "equal bytes");
   const std::pair<Quantity, const char*> curves[] = {
-      {{"centralized_steps_gap", "gap"},
-       "Gap to centralized descent, at equal gradient steps"},
-      {{"centralized_rounds_gap", "gap"},
-       "Gap to centralized descent, at equal rounds"},
-      {{"norm", "‖w‖", false}, "Norm of the model"},
-      {{"margin_share", "margin/γ", false},
-       "Margin as a fraction of the maximum margin"},
-      {{"log_loss", "ln f", false}, "Logarithm of the loss"},
-      {{"drift_share", "drift"}, "Client drift relative to the mean update"},
-      {{"client_gap_median", "gap"}, "Median gap of the clients' local models"},
-      {{"client_gap_max", "gap"}, "Largest gap of the clients' local models"}};
+      {{"centralized_steps_gap", "distance between weight directions"},
+       "Distance between the federated and centralized models' directions, at "
+       "equal gradient steps"},
+      {{"centralized_rounds_gap", "distance between weight directions"},
+       "Distance between the federated and centralized models' directions, at "
+       "equal rounds"},
+      {{"norm", "weight norm ‖w‖", false}, "Norm of the model's weights"},
+      {{"margin_share", "margin / maximum margin", false},
+       "The model's classification margin as a fraction of the maximum margin"},
+      {{"log_loss", "ln(training loss)", false},
+       "Logarithm of the training loss"},
+      {{"drift_share", "client drift / size of mean update"},
+       "How far the clients' models drift apart in a round, relative to the "
+       "size of their mean update"},
+      {{"client_gap_median", "distance to max-margin direction"},
+       "Median distance of the clients' models to the max-margin direction"},
+      {{"client_gap_max", "distance to max-margin direction"},
+       "Largest distance of a client's model to the max-margin direction"}};
   for (const auto& [y, title] : curves) {
     const std::string name = absl::StrReplaceAll(y.name, {{"_", "-"}});
     Show(section, CurveFigure(results, Rounds(), y), name, title);
     Show(section, CurveFigure(results, Rounds(), y, true), name + "-exact",
-         std::string(title) + ": exact local solves");
+         std::string(title) + " (clients solve their local problems exactly)");
   }
   return section;
 }
 
+std::string TopicOf(const std::string& claim) {
+  if (claim == "end") return "final distance";
+  if (claim == "rounds") return "effect of more rounds";
+  if (claim == "slope") return "convergence rate";
+  if (claim == "limit slope") return "predicted convergence rate";
+  if (claim == "loss") return "predicted loss";
+  if (claim == "bias") return "predicted distance from the loss minimum";
+  return claim == "predictions" ? "test predictions" : "effect of the " + claim;
+}
+
 Section FindingsSection(const StudyResults& results) {
-  ReportPage::Table table = {.head = {"claim", "result", "details"}};
+  ReportPage::Table table = {.head = {"topic", "result", "details"}};
   for (const Arm& arm : results.arms) {
     for (const Sentence& found : FindingsOf(arm, results.arms)) {
       table.rows.push_back(
-          {found.claim, ConditionLabel(found.condition), found.words});
+          {TopicOf(found.claim), ConditionLabel(found.condition), found.words});
     }
   }
   return {
@@ -78,40 +100,55 @@ Section FindingsSection(const StudyResults& results) {
 Section EndSection(const StudyResults& results) {
   const std::vector<Arm>& arms = results.arms;
   Section section = {
-      .title = "Final distance to the limit",
+      .title =
+          "Final distance to the solution that centralized training converges "
+          "to",
       .tables = {EndTable(arms, "gap"), EndTable(arms, "distance")}};
   if (arms.empty()) return section;
-  const Quantity gap = {"gap", "gap"};
+  const Quantity gap = {"gap", "distance to max-margin direction"};
   Show(section, CurveFigure(results, Rounds(), gap), "gap",
-       "Gap to the max-margin direction, at equal rounds");
+       "Distance from the model's direction to the max-margin direction, at "
+       "equal rounds");
   Show(section,
-       CurveFigure(results, Rounds(), {"distance", "relative distance"}),
-       "distance", "Distance to the limit of centralized gradient descent");
+       CurveFigure(results, Rounds(),
+                   {"distance", "relative distance to the optimum"}),
+       "distance",
+       "Distance to the solution that centralized gradient descent converges "
+       "to");
   const std::string measure = Foremost(arms)->measure();
+  const std::string what = measure == "gap" ? "max-margin" : "optimum";
   Show(section,
-       EndFigure(arms, {{measure, measure + " to the limit"},
+       EndFigure(arms, {{measure, "distance: federated to " + what},
                         {"centralized_steps_reference_" + measure,
-                         "centralized " + measure + " to limit"},
+                         "distance: centralized to " + what},
                         {"centralized_steps_" + measure,
-                         measure + " to centralized"}}),
-       "end", "Final values against the number of local steps L",
-       "Values below 1e-10 in every seed are rounding error and are not "
-       "plotted.");
+                         "distance: federated to centralized"}}),
+       "end",
+       "Final distances between the federated model, the centralized model and "
+       "the solution that centralized training converges to",
+       "Each point is one configuration, averaged over seeds. Distances below "
+       "1e-10 in every seed are rounding error and are not plotted.");
   Show(section, CurveFigure(results, Rounds(), gap, true), "gap-exact",
-       "Gap to the max-margin direction: exact local solves");
+       "Distance from the model's direction to the max-margin direction "
+       "(clients solve their local problems exactly)");
+  Show(section,
+       SweepFigure(arms,
+                   {{"gap_tenth", "after a tenth of the rounds"},
+                    {"gap", "after the last round"}},
+                   "distance to max-margin direction", true),
+       "lambda",
+       "Distance to the max-margin direction against the regularization "
+       "strength λ",
+       "One line shows the distance after a tenth of the rounds, the other "
+       "after the last round. A gap between them means that the distance still "
+       "changes with more rounds.");
   Show(
-      section,
-      SweepFigure(
-          arms, {{"gap_tenth", "after K/10 rounds"}, {"gap", "after K rounds"}},
-          "gap", true),
-      "lambda", "Gap against the regularization strength λ",
-      "If the two lines differ, the gap depends on the number of rounds as "
-      "well as on λ.");
-  Show(section, PlaneFigure(results), "plane",
-       "The data and the path of the model's direction",
-       "The plot shows the first seed. Along each line, the angle is the "
-       "direction of w and the radius grows with the logarithm of the round. "
-       "The dashed line is the max-margin direction.");
+      section, PlaneFigure(results), "plane",
+      "The data and the direction of the model's weight vector during training",
+      "Points are the training rows of the first seed. Each solid line follows "
+      "one configuration's weight vector: its angle is the vector's direction, "
+      "and it moves outwards as the rounds pass (on a log scale). The dashed "
+      "line is the max-margin direction.");
   return section;
 }
 
@@ -120,44 +157,62 @@ Section PaceSection(const StudyResults& results) {
                      .tables = {PaceTable(results.arms)}};
   if (section.tables[0].rows.empty()) return {};
   section.paragraphs = {
-      "(derived, following Soudry et al. 2018 on centralized descent) For "
-      "almost all separable data and a small enough η, w approaches ŵ·ln t "
-      "plus a constant vector, where ŵ is the hard-margin SVM solution, so "
-      "1/gap becomes linear in ln t. How soon this happens depends on m, the "
-      "smallest margin of a row that is not a support vector (support vectors "
-      "have margin 1). For FedProx, t = k·(1 − (1 − ημ)^L)/μ; algorithms for "
-      "which t is not defined are not compared with any formula."};
+      "We expect 1/(distance to the max-margin direction) to grow linearly in "
+      "ln(step size × steps). We call the slope of that line the convergence "
+      "rate. This is our own derivation, not the paper's; it follows Soudry et "
+      "al. 2018 on centralized gradient descent. It applies to almost all "
+      "separable data if the step size is small enough. The growth becomes "
+      "linear later if other rows lie almost as close to the decision boundary "
+      "as the support vectors. For FedProx, the step size is reduced to an "
+      "effective one that accounts for the proximal term. Algorithms without "
+      "an equivalent of step size × steps are not compared with a prediction."};
   Tell(section, results, Foremost(results.arms), "limit slope");
   Show(section,
-       CurveFigure(results, {"t", "t"}, {"inverse_gap", "1/gap", false}),
-       "inverse-gap", "1/gap against t",
-       "Lines are arithmetic means over seeds.");
-  Show(section, CurveFigure(results, {"t", "t"}, {"loss_product", "f·t·γ²"}),
-       "loss-product", "f·t·γ², which tends to 1 (derived)");
+       CurveFigure(
+           results, {"t", "step size × steps"},
+           {"inverse_gap", "1 / distance to max-margin direction", false}),
+       "inverse-gap",
+       "Inverse distance to the max-margin direction against the amount of "
+       "training",
+       "Each line is one configuration (arithmetic mean over seeds). A steeper "
+       "line means faster convergence.");
+  Show(section,
+       CurveFigure(results, {"t", "step size × steps"},
+                   {"loss_product", "measured loss / predicted loss"}),
+       "loss-product", "Measured training loss divided by the predicted loss",
+       "Each line is one configuration; 1 means that the prediction is exact. "
+       "The prediction, from our own derivation, is 1/(step size × steps × "
+       "squared maximum margin).");
   return section;
 }
 
 Section BiasSection(const StudyResults& results) {
-  Section section = {.title = "Offset from the minimum of the loss",
+  Section section = {.title = "Final distance from the minimum of the loss",
                      .tables = {BiasTable(results.arms)}};
   if (section.tables[0].rows.empty()) return {};
   section.paragraphs = {
-      "(derived) If the data is not separable, Local-GD with L > 1 generally "
-      "ends at an offset from the minimum w* of the loss. To first order, the "
-      "offset is (η(L−1)/2)·H⁻¹ Σ pᵢHᵢ∇fᵢ(w*), where pᵢ, fᵢ and Hᵢ are the "
-      "weight, loss and Hessian of client i, and H = Σ pᵢHᵢ. The formula is "
-      "valid if ηLβ is well below 1, where β is the largest eigenvalue of any "
-      "Hᵢ."};
+      "If the data is not separable, Local-GD with more than one local step "
+      "generally misses the minimum w* of the loss. Our own first-order "
+      "approximation, which is not from the paper, predicts that it ends at w* "
+      "+ (η(L−1)/2)·H⁻¹ Σ pᵢHᵢ∇fᵢ(w*). Here η is the step size and L the "
+      "number of local steps. Client i has weight pᵢ, loss fᵢ and Hessian Hᵢ, "
+      "and H = Σ pᵢHᵢ. The approximation needs step size × local steps × "
+      "curvature to be well below 1. Curvature is the largest eigenvalue of "
+      "any client's Hessian."};
   Show(section,
-       SweepFigure(results.arms,
-                   {{"bias_measured", "measured"},
-                    {"bias_predicted", "first-order formula (derived)"},
-                    {"bias_missed", "error of the formula"}},
-                   "‖w − w*‖"),
-       "bias", "Final offset ‖w − w*‖ against the number of local steps L",
-       "The measured and predicted offsets can have the same length but "
-       "different directions, so the third line shows the distance between the "
-       "two vectors.");
+       SweepFigure(
+           results.arms,
+           {{"bias_measured", "measured distance from loss minimum"},
+            {"bias_predicted", "our predicted distance from loss minimum"},
+            {"bias_missed", "distance from predicted to actual weights"}},
+           "distance between weight vectors"),
+       "bias",
+       "Distance of the final weights from the loss minimum, by number of "
+       "local steps",
+       "Two lines show the distance from the minimum, as measured and as "
+       "predicted by our first-order approximation. The third shows how far "
+       "the predicted weights are from the actual ones; it also reveals errors "
+       "in direction.");
   return section;
 }
 
@@ -166,17 +221,19 @@ Section HeterogeneitySection(const StudyResults& results) {
   const Arm* most = Foremost(results.arms);
   ReportPage::Table table = {
       .caption =
-          "Heterogeneity is the mean gap between a client's own max-margin "
-          "direction and that of all rows. Partitions may also differ in other "
-          "ways, such as the clients' sizes.",
-      .head = {"", "heterogeneity", "gap", "gap to centralized"}};
+          "Heterogeneity measures how much the clients' data differ. It is the "
+          "mean distance from each client's own max-margin direction to that "
+          "of the pooled data. Partitions may also differ in other ways, such "
+          "as the clients' sizes. Brackets are 95 % confidence intervals.",
+      .head = {"", "data heterogeneity", "distance to max-margin direction",
+               "distance to centralized model's direction"}};
   for (const Arm& arm : results.arms) {
     if (arm.point.algorithm != most->point.algorithm ||
         arm.point.rule != most->point.rule || arm.level != most->level ||
         !arm.Has("heterogeneity")) {
       continue;
     }
-    table.rows.push_back({arm.name(), arm.Told("heterogeneity"),
+    table.rows.push_back({SpelledOut(arm.name()), arm.Told("heterogeneity"),
                           arm.Told("gap"), arm.Told("centralized_steps_gap")});
     if (arm.Of("heterogeneity").mean > most->Of("heterogeneity").mean) {
       most = &arm;
@@ -186,9 +243,10 @@ Section HeterogeneitySection(const StudyResults& results) {
   Tell(section, results, most, "partition");
   section.tables = {std::move(table)};
   Show(section, HeterogeneityFigure(results.arms), "heterogeneity",
-       "Gap against heterogeneity, for each L",
-       "Gaps are measured after the last round. Each point is one partition "
-       "from the table.");
+       "Error in the model's direction against data heterogeneity, by number "
+       "of local steps",
+       "Each line is one number of local steps, and each point one partition "
+       "of the data. Distances are measured after the last round.");
   return section;
 }
 
@@ -197,11 +255,12 @@ Section PredictionSection(const StudyResults& results) {
                      .tables = {PredictionTable(results.arms)}};
   if (section.tables[0].rows.empty()) return {};
   Show(section,
-       EndFigure(
-           results.arms,
-           {{"centralized_steps_distance", "relative distance of parameters"},
-            {"centralized_steps_agreement", "prediction agreement", false},
-            {"accuracy_difference", "difference in accuracy", false}}),
+       EndFigure(results.arms, {{"centralized_steps_distance",
+                                 "relative distance of parameters"},
+                                {"centralized_steps_agreement",
+                                 "fraction of identical predictions", false},
+                                {"accuracy_difference",
+                                 "accuracy minus centralized model's", false}}),
        "predictions",
        "The federated model compared with the centralized model");
   return section;
@@ -216,40 +275,44 @@ Section SourceSection(absl::Span<const Arm> arms) {
   }
   const std::pair<bool, const char*> texts[] = {
       {limits.contains(Limit::kMaxMargin),
-       "(paper, abstract of v2) On linearly separable data, Local-GD converges "
-       "in direction to the centralized model, with any number of local steps; "
-       "a modified Local-GD does so with a learning rate independent of that "
-       "number. Runs of finite length cannot show a limit, and these step "
-       "sizes were not checked against the conditions of the paper's "
-       "theorems."},
+       "The paper (abstract of version 2) claims that on linearly separable "
+       "data, Local-GD converges in direction to the centralized model, with "
+       "any number of local steps. It also claims that a modified Local-GD "
+       "does so with a learning rate independent of that number. Finite runs "
+       "cannot prove convergence, and we did not check our step sizes against "
+       "the conditions of the paper's theorems."},
       {limits.contains(Limit::kInterpolator),
-       "(paper, abstract of v1) In overparameterized linear regression, with "
-       "many local steps, the global model converges exactly to the "
-       "centralized one. (derived) That model is the interpolator nearest to "
-       "the initial model (the minimum-norm one if training starts from "
-       "zeros), because no step leaves the span of the rows."},
+       "The paper (abstract of version 1) claims that in overparameterized "
+       "linear regression with many local steps, the federated model converges "
+       "exactly to the centralized one. By our own derivation, that model is "
+       "the exact fit nearest to the initial model, because every step stays "
+       "in the span of the data rows. If training starts from zeros, it is the "
+       "exact fit of minimum norm."},
       {kinds.contains(Algorithm::kModifiedLocalGd) ||
            kinds.contains(Algorithm::kPpm) ||
            kinds.contains(Algorithm::kOneShot),
-       "In PPM, each client minimizes its exponential loss plus (λ/2)·‖w − "
-       "wₖ‖² exactly; One-shot is its first round. Modified Local-GD is PPM "
-       "with the mean pulled back towards the initial model. This aggregation "
-       "is our reconstruction, not a formula taken from the paper; it uses "
-       "exact local solves and has no learning rate, whereas the abstract "
-       "describes a learning rate that does not depend on L. Its gap depends "
-       "on λ and on the number of rounds; we claim no formula for a floor on "
-       "the gap. A round of exact solves and a round of L steps send the same "
-       "number of bytes but need different amounts of computation."},
+       "In the parallel projection method (PPM), each client exactly minimizes "
+       "its exponential loss plus a penalty, of strength λ, on the squared "
+       "distance from the global model. One-shot is a single round of PPM. "
+       "Modified Local-GD is PPM with the averaged model pulled back towards "
+       "the initial model. That rule is our reconstruction, not taken from the "
+       "paper: it has no learning rate, whereas the paper's abstract mentions "
+       "one. Its distance to the max-margin direction depends on λ and on the "
+       "number of rounds; we do not predict how small it can get. Exact "
+       "minimization sends as many bytes per round as gradient steps do, but "
+       "needs a different amount of computation."},
       {kinds.contains(Algorithm::kAnchoredLocalGd),
-       "Anchored Local-GD is our own algorithm: clients take L gradient steps, "
-       "and the mean is pulled back towards the initial model by 1/(k + 1). "
-       "(derived) Starting from zeros, a late round is a gradient step on f + "
-       "‖w‖²/(2ηLk), whose minimum tends to the max-margin direction for any η "
-       "and L, at a logarithmic rate. We have no proof that the rounds "
-       "converge."},
+       "Anchored Local-GD is our own algorithm. Clients take gradient steps, "
+       "and in round k the averaged model is pulled back towards the initial "
+       "model by a fraction 1/(k + 1). By our own derivation, if training "
+       "starts from zeros, late rounds act like gradient descent with a fading "
+       "L2 penalty. The minimum of that penalized loss tends to the max-margin "
+       "direction at a logarithmic rate, for any step size and number of local "
+       "steps. We have no proof that the algorithm converges."},
       {kinds.contains(Algorithm::kLossNormalised),
-       "Loss-normalised Local-GD is our own algorithm, with step size η = "
-       "c/(L·f). We have no proof of its limit."}};
+       "Loss-normalised Local-GD is our own algorithm. Its step size is a "
+       "constant c divided by (local steps × current loss). We have no proof "
+       "of what it converges to."}};
   Section section = {.title = "The paper's claims and our additions"};
   for (const auto& [applies, text] : texts) {
     if (applies) section.paragraphs.push_back(text);
