@@ -67,8 +67,8 @@ void ServiceManager::Tell(absl::string_view state, absl::string_view status) {
   if (Send(absl::StrCat(state, line), state == kReady ? 0 : MSG_DONTWAIT)) {
     if (news) status_ = std::string(status);
   } else if (errno != EAGAIN && !std::exchange(failed_, true)) {
-    LogWarning("cannot reach the service manager at ", kSocket, "=", socket_,
-               ": ", std::strerror(errno));
+    LogWarning("cannot report status to the service manager at ", kSocket, "=",
+               socket_, ": ", std::strerror(errno));
   }
 }
 

@@ -152,8 +152,8 @@ absl::StatusOr<ModelOptions> ModelOptionsOf(const v1::RunConfig& config,
     case v1::Model::kCustom:
     case v1::Model::KIND_NOT_SET:
       return absl::InvalidArgumentError(
-          "cannot build a custom model: only the clients' own training code "
-          "implements it");
+          "model.custom can only be run by your own training code, such as a "
+          "Python client");
   }
   if (options.features < 1) {
     return absl::InvalidArgumentError(
@@ -378,7 +378,8 @@ absl::StatusOr<Partitioned<T>> LoadAllParts(const v1::RunConfig& config,
 template <typename T>
 absl::StatusOr<Dataset<T>> LoadTest(const v1::RunConfig& config) {
   if (!config.data().has_test()) {
-    return absl::FailedPreconditionError("the run file has no data.test");
+    return absl::FailedPreconditionError(
+        "a test set is needed: set data.test in the run file");
   }
   DataSource test = SourceOf(config, config.data().test(), "test");
   PARLEY_RETURN_IF_ERROR(CheckImages(config, test));

@@ -124,8 +124,8 @@ absl::StatusOr<std::unique_ptr<CentralEvaluator>> Make(
   }
   if (!model->HasLoss(test.All())) {
     return absl::InvalidArgumentError(
-        "cannot evaluate on data.test: the model's loss ignores all of its "
-        "target values");
+        "cannot evaluate on data.test: the model's loss function is set to "
+        "skip (ignore_index) every label in it");
   }
   return MakeCentralEvaluator<T>(std::move(model), std::move(test), executor,
                                  Measures(config));

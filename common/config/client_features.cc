@@ -211,7 +211,7 @@ absl::Status CheckFeatures(const std::vector<ClientFeature>& required,
     return absl::FailedPreconditionError(
         absl::StrCat("the run uses ", feature.name,
                      ", which this client does not support: use parley-client "
-                     "from the coordinator's release"));
+                     "of the same Parley version as the coordinator"));
   }
   return absl::OkStatus();
 }
@@ -226,7 +226,7 @@ absl::Status CheckKnownFields(const v1::RunConfig& config) {
   if (unknown.empty()) return absl::OkStatus();
   return absl::FailedPreconditionError(absl::StrCat(
       "the run uses a setting that this client does not support (", unknown,
-      "): update the client to the coordinator's release"));
+      "): update the client to the same Parley version as the coordinator"));
 }
 
 }  // namespace parley

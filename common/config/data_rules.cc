@@ -121,10 +121,10 @@ class DataRules {
     CheckPrepared("data.train", data.train());
     CheckPrepared("data.test", data.test());
     if (data.partition().has_feature_shift() && data.held_out() > 0) {
-      complaints_.Conflict("data.prepare",
-                           "must not be set with both data.held_out and "
-                           "data.partition.feature_shift: preparation and "
-                           "partitioning would depend on each other");
+      complaints_.Conflict(
+          "data.prepare",
+          "cannot be used when data.held_out and data.partition.feature_shift "
+          "are both set: remove one of the three");
     }
     if (!prepare.has_auto_() && prepare.column().empty()) {
       complaints_.Missing(
@@ -212,9 +212,10 @@ class DataRules {
           absl::StrCat("is \"", column, "\": must not be the target column"));
     } else if (column == data.partition().by_column().column()) {
       complaints_.Conflict(
-          path, absl::StrCat("is \"", column,
-                             "\": must differ from data.partition.by_column, "
-                             "or only whole partitions could be held out"));
+          path, absl::StrCat(
+                    "is \"", column,
+                    "\": must differ from data.partition.by_column, "
+                    "because each client has only one value of that column"));
     }
   }
 

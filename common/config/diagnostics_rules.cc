@@ -32,8 +32,8 @@ void CheckAverageDirection(const v1::RunConfig& config,
   if (!asked.has_probe() && !config.data().has_test()) {
     complaints.Conflict(
         path,
-        "needs a data set in data.test or in its probe field, because all "
-        "peers' models must be measured on the same rows");
+        "needs a data set on which to compare the peers' models: set data.test "
+        "or diagnostics.average_direction.probe");
   }
   if (const int peers = config.data().partition().parts();
       peers > kMostMeasuredPeers) {
@@ -66,7 +66,8 @@ std::string WhyNotCentralized(const v1::LocalAlgorithm& local) {
   LocalSolverOptions solver = SolverOptionsOf(local);
   if (!solver.full_batch && solver.steps == 0 &&
       local.kind_case() != v1::LocalAlgorithm::KIND_NOT_SET) {
-    return "needs the same number of steps on every client: set "
+    return "the centralized baseline needs the same number of steps on every "
+           "client: set "
            "local.sgd.steps, or set centralized: false";
   }
   // It holds clients together; centralized descent is alone.
@@ -97,12 +98,12 @@ void CheckDiagnosticsRules(const v1::RunConfig& config,
                         "stalls long before the model's direction converges");
   }
   if (!config.data().has_train()) {
-    complaints.Conflict(
-        path,
-        "needs data.train, because clients never send their own data for a "
-        "diagnostic. Without it, a run with local.gd.steps 1 can serve as the "
-        "centralized baseline, and a run with local.exact_prox and "
-        "aggregation.anchored approximates the max-margin direction");
+    complaints.Conflict(path,
+                        "needs data.train, because the coordinator computes it "
+                        "from all training rows and clients never send theirs. "
+                        "Set data.train, or remove the diagnostic and compare "
+                        "the model yourself: a run with local.gd.steps 1 gives "
+                        "the centralized baseline (see docs/local-gd.md)");
   }
   if (config.has_gossip()) {
     complaints.Conflict(

@@ -74,22 +74,23 @@ absl::Status MatchPreparation(const v1::Data& earlier, v1::Data* data) {
   if (!earlier.has_prepare()) {
     if (!data->has_prepare()) return absl::OkStatus();
     return absl::InvalidArgumentError(
-        "was trained without data.prepare, which would rescale its inputs: "
-        "remove data.prepare");
+        "was trained without data.prepare: remove data.prepare from this run, "
+        "or the model would get differently scaled inputs");
   }
   const v1::Prepare& then = earlier.prepare();
   const v1::Prepare& now = data->prepare();
   if (!now.column().empty() && (now.has_auto_() != then.has_auto_() ||
                                 !SameMessages(now.column(), then.column()))) {
     return absl::InvalidArgumentError(
-        "was trained with different data.prepare.column settings: remove yours "
-        "to reuse the model's");
+        "was trained with different data.prepare.column settings: remove "
+        "data.prepare.column from this run to reuse the model's settings");
   }
   if (!now.prepared().empty() &&
       !SameMessages(now.prepared(), then.prepared())) {
     return absl::InvalidArgumentError(
-        "was trained with a different data.prepare.prepared: remove that "
-        "field, or submit this run after the earlier one has ended");
+        "was trained with different column scaling or encoding: remove "
+        "data.prepare.prepared from this run or, if the model was still being "
+        "trained, submit this run again");
   }
   *data->mutable_prepare() = then;
   return absl::OkStatus();
@@ -102,8 +103,9 @@ absl::Status MatchUnnamedColumns(const v1::Data& earlier, v1::Data* data) {
   const v1::Source& source = data->has_train() ? data->train() : data->test();
   if (alphabetical && source.has_csv()) {
     return absl::InvalidArgumentError(
-        "does not record its columns: list them in data.columns in the model's "
-        "order, which is alphabetical if clients used their own CSV files");
+        "does not record its columns: list them in data.columns in the order "
+        "used in training (alphabetical, if it was trained on the clients' own "
+        "CSV files)");
   }
   // It took columns by position, so clients must not sort them by name.
   if (!alphabetical && !data->has_train()) data->set_by_name(false);
@@ -141,7 +143,8 @@ absl::Status MatchAlphabet(const v1::Data& earlier, v1::Data* data) {
   } else if (std::set<char>(now.begin(), now.end()) !=
              std::set<char>(then.begin(), then.end())) {
     return absl::InvalidArgumentError(
-        "was trained with a different text alphabet");
+        "was trained with a different text alphabet (set of characters) than "
+        "this run's text.alphabet");
   }
   return absl::OkStatus();
 }

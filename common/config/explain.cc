@@ -263,11 +263,11 @@ std::string Explain(const v1::RunConfig& config, const RunCosts& costs) {
   }
   if (costs.gossip) {
     line("peers", absl::StrCat(costs.clients));
-    line("traffic per payload",
+    line("traffic per model transfer",
          absl::StrCat(FormatBytes(costs.payload_bytes),
                       " from one peer to one neighbour"));
     line("traffic per peer per round",
-         absl::StrFormat("%s sent in %.3g payloads",
+         absl::StrFormat("%s sent in %.3g transfers",
                          FormatBytes(costs.bytes_per_peer),
                          costs.payloads_per_peer));
     line("total traffic, all rounds", FormatBytes(costs.bytes_in_all));
@@ -277,28 +277,29 @@ std::string Explain(const v1::RunConfig& config, const RunCosts& costs) {
                      " model copies plus data", kNotCounted));
     line("extra memory on failure",
          absl::StrCat(FormatBytes(costs.doubt_memory),
-                      " per interrupted model exchange"));
+                      " on a peer, per interrupted model exchange"));
     if (costs.copy_memory > 0) {
-      line("extra memory on joining",
+      line("extra memory if peers join",
            absl::StrCat(FormatBytes(costs.copy_memory),
-                        " per new peer that copies the model"));
+                        " on a peer, per new peer that it sends its model to"));
     }
     if (costs.measuring_memory > 0) {
-      line("extra memory on first peer",
-           absl::StrCat(FormatBytes(costs.measuring_memory),
-                        " plus data, for diagnostics.average_direction"));
+      line(
+          "extra memory on one peer",
+          absl::StrCat(FormatBytes(costs.measuring_memory),
+                       " plus data, to compute diagnostics.average_direction"));
     }
     return text;
   }
   line("clients per round",
        absl::StrCat(costs.asked, " of ", costs.clients, " selected, ",
-                    costs.needed, " needed"));
+                    costs.needed, " needed to complete the round"));
   line("download traffic per client",
        absl::StrCat(FormatBytes(costs.bytes_down_per_client),
-                    " per training task"));
+                    " per round, if selected"));
   line("upload traffic per client",
        absl::StrCat(FormatBytes(costs.bytes_up_per_client),
-                    " per training task"));
+                    " per round, if selected"));
   line("download traffic per round", FormatBytes(costs.bytes_down_per_round));
   line("upload traffic per round", FormatBytes(costs.bytes_up_per_round));
   if (costs.evaluation_bytes_down > 0) {

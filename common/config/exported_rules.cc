@@ -35,9 +35,9 @@ absl::Status CheckExportedClassNames(absl::Span<const std::string> names,
           "not be set and the labels must not be text");
     }
     if (is_number && file.loss().Ignores(label)) {
-      return absl::InvalidArgumentError(
-          absl::StrCat("the model's loss ignores the target ", label,
-                       ", so model.class_names must not list it"));
+      return absl::InvalidArgumentError(absl::StrCat(
+          "the model's loss function is set to skip (ignore_index) the label ",
+          label, ", so model.class_names must not list it"));
     }
   }
   return absl::OkStatus();
@@ -63,7 +63,7 @@ absl::Status CheckExportedSettings(const v1::RunConfig& config,
     if (measure == nullptr || FileHasMeasure(file, measure->name)) continue;
     return absl::InvalidArgumentError(absl::StrCat(
         measure->name, " is not measured for this model's loss and targets, ",
-        "so it cannot be a stop condition or checkpoints.best_by; use loss "
+        "so it cannot be used in stop or in checkpoints.best_by; use loss "
         "instead"));
   }
   return CheckExportedClassNames(ClassNamesOf(config.model()), file);

@@ -34,7 +34,7 @@ std::vector<std::string> IneffectiveSettings(const v1::RunConfig& config) {
   }
 
   warn_if(config.evaluation().only() && config.has_local(), "local",
-          "with evaluation.only");
+          "with evaluation.only, which does not train");
 
   if (config.has_gossip()) {
     v1::RunConfig empty;

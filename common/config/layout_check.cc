@@ -84,10 +84,11 @@ absl::Status CheckExportedLayout(const std::string& path,
   for (size_t i = 0; i < shapes.inputs.size(); ++i) {
     const OnnxValue& input = file->inputs()[i];
     if (scaled && input.type != OnnxType::kFloat) {
-      return absl::InvalidArgumentError(
-          absl::StrCat("images are scaled to 0..1, but the model expects "
-                       "integers for its input ",
-                       input.name, ": supply the images as arrays"));
+      return absl::InvalidArgumentError(absl::StrCat(
+          "this data format scales pixels to floats from 0 to 1, but the model "
+          "expects "
+          "integers for its input ",
+          input.name, ": supply the images as integer arrays in an .npz file"));
     }
     PARLEY_RETURN_IF_ERROR(check(shapes.inputs[i], input));
   }
@@ -175,9 +176,9 @@ absl::Status CheckOwnColumnOrder(const v1::RunConfig& config,
     return absl::OkStatus();
   }
   return absl::InvalidArgumentError(
-      "the CSV columns would be sorted by name, which changes their order and "
-      "may not match the exported model: list them in the model's order in the "
-      "run file, as data { columns: [...] }");
+      "the order in which the exported model takes the CSV columns is unknown "
+      "(by default they would be sorted by name): list them in the model's "
+      "order in the run file, as data { columns: [...] }");
 }
 
 }  // namespace parley

@@ -172,9 +172,9 @@ absl::Status TakeExported(v1::RunConfig* config) {
   PARLEY_ASSIGN_OR_RETURN(const std::string hash,
                           HashFile(exported->path(), &bytes));
   if (!exported->hash().empty() && exported->hash() != hash) {
-    return absl::InvalidArgumentError(
-        absl::StrCat(exported->path(), " has the hash ", hash, ", expected ",
-                     exported->hash(), " (model.exported.hash)"));
+    return absl::InvalidArgumentError(absl::StrCat(
+        exported->path(), " is not the expected model file: it has the hash ",
+        hash, ", expected ", exported->hash(), " (model.exported.hash)"));
   }
   PARLEY_ASSIGN_OR_RETURN(const auto file,
                           ExportedFile::Read(exported->path()));
@@ -187,10 +187,12 @@ absl::Status TakeExported(v1::RunConfig* config) {
   }
   if (config->aggregation().has_fed_buff() &&
       file->learned() < file->spec().elements()) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        "aggregation.fed_buff cannot be combined with buffers such as ",
-        file->state().back().name, " in ", exported->path(),
-        ": stale updates can make a running variance negative"));
+    return absl::InvalidArgumentError(
+        absl::StrCat("aggregation.fed_buff cannot be combined with running "
+                     "statistics such as ",
+                     file->state().back().name, " in ", exported->path(),
+                     ": its delayed updates can make a running variance "
+                     "negative; use another aggregation, such as fed_avg"));
   }
   if (StepsBuffers(*config) && file->learned() < file->spec().elements()) {
     return absl::InvalidArgumentError(absl::StrCat(

@@ -59,9 +59,10 @@ absl::StatusOr<v1::RunConfig> ModelOfNotes(const FileNotes& notes) {
   google::protobuf::TextFormat::Parser parser;
   parser.AllowUnknownField(true);  // of a later release
   if (!parser.ParseFromString(model->second, &part)) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        "the model description in the file's metadata is malformed: ",
-        model->second.substr(0, 100)));
+    return absl::InvalidArgumentError(
+        absl::StrCat("the file is damaged: the model description in its "
+                     "metadata is malformed: ",
+                     model->second.substr(0, 100)));
   }
   return part;
 }

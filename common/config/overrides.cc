@@ -205,7 +205,9 @@ class Override {
                         Message* message) {
     if (depth + 1 != segments_.size() || segments_[depth].index >= 0) {
       return Invalid(
-          absl::StrCat(path_, " is invalid: nothing may follow a map key"));
+          absl::StrCat(path_, " is invalid: ", field.name(),
+                       " holds key-value pairs, so the path must end with ",
+                       field.name(), ".", segments_[depth].name));
     }
     const FieldDescriptor* value =
         field.message_type()->FindFieldByName("value");

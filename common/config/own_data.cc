@@ -196,8 +196,9 @@ absl::StatusOr<PartData<T>> LoadOwn(const std::string& spec,
   auto& [examples, targets] = loaded;
   if (MayBeShifted(config.data(), source, targets)) {
     targets.doubts.push_back(
-        "assuming that feature indices start at 1, but in the run's data they "
-        "start at 0: add zero_based=yes or zero_based=no to --data");
+        "assuming that this file's feature indices start at 1, although those "
+        "of the run file's data start at 0: add zero_based=yes to --data if "
+        "they start at 0, or zero_based=no to confirm");
   }
   LogNotes(absl::StrCat("--data ", spec), targets);
   return TakeOwn<T>(config, source, std::move(examples), targets);

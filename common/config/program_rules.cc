@@ -34,7 +34,7 @@ void CheckScaffold(const v1::RunConfig& config, Complaints& complaints) {
   exclude(config.wire().up() == v1::ENCODING_BFLOAT16 ||
               (config.precision() == v1::FLOAT64 &&
                config.wire().up() == v1::ENCODING_FLOAT32),
-          "uploads (wire.up) of lower precision than the model");
+          "an upload encoding (wire.up) of lower precision than the model");
 }
 
 void CheckFedBuff(const v1::RunConfig& config, Complaints& complaints) {
@@ -46,12 +46,12 @@ void CheckFedBuff(const v1::RunConfig& config, Complaints& complaints) {
   exclude(cohort.quorum() < 1, "cohort.quorum");
   exclude(cohort.too_few() == v1::Cohort::SKIP, "cohort.too_few: SKIP");
   exclude(cohort.too_few() == v1::Cohort::FAIL, "cohort.too_few: FAIL");
-  exclude.why = ": stale updates can make a running variance negative";
+  exclude.why = ": its delayed updates can make a running variance negative";
   exclude(absl::c_any_of(config.model().custom().spec().tensors(),
                          [](const v1::TensorSpec& tensor) {
                            return tensor.merge() == v1::BUFFER;
                          }),
-          "BUFFER tensors");
+          "running statistics (tensors with merge: BUFFER)");
   exclude.why = ", which assumes that all updates start from the same model";
   exclude(config.diagnostics().has_direction_gap(),
           "diagnostics.direction_gap");
@@ -72,7 +72,7 @@ void CheckEvaluationOnly(const v1::RunConfig& config, Complaints& complaints) {
                         "must not be set with gossip, which always trains");
   }
   exclude(!config.has_gossip() && !config.aggregation().has_fed_avg(),
-          "an aggregation strategy");
+          "an aggregation other than the default, fed_avg");
   exclude(config.diagnostics().has_direction_gap(),
           "diagnostics.direction_gap");
 }

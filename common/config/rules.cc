@@ -359,9 +359,10 @@ class Rules : private Complaints {
                  "local.step_size.loss_normalised");
       } else if (value.name() == "step_size" &&
                  config_.local().step_size().has_loss_normalised()) {
-        Conflict(path + ".name",
-                 "is \"step_size\": must not be set with "
-                 "local.step_size.loss_normalised, which it would replace");
+        Conflict(
+            path + ".name",
+            "is \"step_size\": must not be set with "
+            "local.step_size.loss_normalised, because both set the step size");
       }
       if (value.name() != "step_size") continue;
       if (value.initial() <= 0) {

@@ -43,7 +43,7 @@ void CheckAlgorithm(const v1::Gossip& gossip, const AlgorithmOptions& algorithm,
         "gossip.topology",
         absl::StrCat("is ", topology.directed ? "directed " : "", topology.kind,
                      ": must be undirected with ", algorithm.kind,
-                     " (for example, ring or base)"));
+                     " (for example, an undirected ring)"));
   } else if (traits.fixed && ChangesByRound(topology)) {
     complaints.Conflict("gossip.topology",
                         absl::StrCat("is ", topology.kind,
@@ -141,11 +141,15 @@ void CheckGossipRules(const v1::RunConfig& config, Complaints& complaints) {
   Refuse(config.has_aggregation(), "aggregation",
          ": peers average their models without the coordinator", complaints);
   CheckCohort(config.cohort(), complaints);
-  Refuse(config.has_wire(), "wire",
-         ": peers send models in the run's precision", complaints);
+  Refuse(
+      config.has_wire(), "wire",
+      ": peers always encode their models as the precision setting specifies",
+      complaints);
   Refuse(config.has_checkpoints(), "checkpoints", "", complaints);
   Refuse(!config.round_values().empty(), "round_values",
-         ": the coordinator sends no per-round tasks", complaints);
+         ": peers train on their own, so the coordinator cannot send them "
+         "values in each round",
+         complaints);
   Refuse(config.local().step_size().has_loss_normalised(),
          "local.step_size.loss_normalised", ": no peer knows the global loss",
          complaints);

@@ -50,8 +50,9 @@ absl::StatusOr<ParameterVector> StartOf(const v1::RunConfig& config) {
       [[fallthrough]];
     case v1::Start::kRun:
       return absl::FailedPreconditionError(
-          "only a coordinator can start from start.run or a checkpoint: "
-          "convert it with `parley model export` and set start.file to the "
+          "start.run and checkpoint files can only be loaded by a coordinator: "
+          "convert the model with `parley model export` and set start.file to "
+          "the "
           ".safetensors file");
     case v1::Start::kRandom:
     case v1::Start::kZeros:

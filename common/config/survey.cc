@@ -313,7 +313,7 @@ absl::StatusOr<std::vector<std::string>> StateColumns(
     if (!WayOf(data->prepare(), name)) continue;
     if (told == columns.end()) {
       return absl::InvalidArgumentError(
-          absl::StrCat("no client reports the column ", name));
+          absl::StrCat("no client's data has the column ", name));
     }
     PARLEY_ASSIGN_OR_RETURN(
         FittedColumn fitted,
@@ -343,8 +343,9 @@ absl::Status StateSharedNames(std::vector<ClientSummary> clients,
   PARLEY_ASSIGN_OR_RETURN(const auto columns, ColumnsOf(clients));
   const v1::DataSummary& first = clients[0].summary;
   if (std::ssize(columns) != first.column_size() || columns.contains("")) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        clients[0].client, " reports an empty or repeated column name"));
+    return absl::InvalidArgumentError(
+        absl::StrCat(clients[0].client,
+                     " has an empty or repeated column name in its data"));
   }
   PARLEY_RETURN_IF_ERROR(CheckFacts(*config, first.column_size(), 0));
   for (const ClientSummary& other : clients) {
@@ -434,7 +435,8 @@ absl::StatusOr<v1::DataSummary> SummarizeOwn(const std::string& spec,
   }
   if (summary.ByteSizeLong() > kMaxControlBytes - kEnvelope) {
     return absl::InvalidArgumentError(absl::StrCat(
-        "the summary of this data for the coordinator is ",
+        "the column statistics are too large to send to the coordinator: they "
+        "take ",
         summary.ByteSizeLong(), " bytes, but the maximum is ",
         kMaxControlBytes - kEnvelope,
         ": exclude columns with many distinct values with --data "

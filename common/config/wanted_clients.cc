@@ -141,7 +141,8 @@ absl::Status CheckWanted(
                      return MatchesPattern(name, pattern);
                    })) {
     return absl::FailedPreconditionError(
-        "the client's name does not match the run's cohort.clients");
+        "the client's name does not match the run's cohort.clients (the list "
+        "of allowed names); check the client's --name");
   }
   const auto has = [&labels](const auto& wanted) {
     const auto label = labels.find(wanted.first);

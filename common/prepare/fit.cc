@@ -36,7 +36,7 @@ absl::Status CheckRows(const ClientColumn& column) {
   for (const v1::TextCount& text : told.text()) add(text.rows());
   if (possible) return absl::OkStatus();
   return absl::InvalidArgumentError(absl::StrCat(
-      column.client,
+      "invalid column statistics (a bug in the client?): ", column.client,
       " reported a negative or impossibly large row count for column ",
       told.name()));
 }
@@ -55,7 +55,8 @@ struct Numbers {
     if (!column.has_sum()) return absl::OkStatus();
     if (column.numbers() < 1) {
       return absl::InvalidArgumentError(absl::StrCat(
-          "a client reported a sum without a positive row count for column ",
+          "invalid column statistics (a bug in the client?): a client reported "
+          "a sum without a positive row count for column ",
           column.name()));
     }
     rows += column.numbers();
@@ -156,9 +157,9 @@ absl::StatusOr<FittedColumn> FitNumber(const v1::PrepareColumn& as,
   }
   if (!std::isfinite(out.fill()) || !std::isfinite(offset) ||
       !std::isfinite(scale)) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("the statistics that clients reported for column ",
-                     as.name(), " are not finite"));
+    return absl::InvalidArgumentError(absl::StrCat(
+        "the statistics that clients reported for column ", as.name(),
+        " are not finite: check the column for extremely large values"));
   }
   out.set_offset(offset);
   out.set_scale(scale);

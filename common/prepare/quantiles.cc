@@ -60,7 +60,8 @@ v1::Quantiles Quantiles::ToProto(int64_t min_rows) const {
 absl::Status Quantiles::Add(const v1::Quantiles& other) {
   const auto wrong = [] {
     return absl::InvalidArgumentError(
-        "a client reported a malformed histogram for a column");
+        "invalid column statistics (a bug in the client?): a client reported a "
+        "malformed histogram");
   };
   if (other.level_size() > kLevels + 1) return wrong();
   int64_t sum = rows_;

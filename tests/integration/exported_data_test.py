@@ -94,7 +94,7 @@ class ExportedDataTest(unittest.TestCase):
         found = self.simulate(exported("next_token"), more="gossip {}",
                               x=np.asfortranarray(x), y=np.asfortranarray(y))
         self.assert_measures(found["test_set"], *expected)
-        self.assertIn("ignores all of its target values",
+        self.assertIn("skip (ignore_index) every label in it",
                       self.refusal(exported("next_token"), x=x, y=np.full_like(y, -100)))
 
     def test_one_ignored_target_a_row_in_a_file_without_a_record(self):

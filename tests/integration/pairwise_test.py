@@ -127,7 +127,7 @@ class PairwiseTest(PeersTest):
         self.assertIn("must be the same in all rounds with ad_psgd",
                       self.parley("explain", run, code=2))
         out = self.parley("explain", self.write(4))
-        self.assertRegex(out, r"2 payloads\n(.|\n)* 8 model copies")
+        self.assertRegex(out, r"2 transfers\n(.|\n)* 8 model copies")
 
 
 if __name__ == "__main__":

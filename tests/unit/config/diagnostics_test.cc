@@ -104,7 +104,7 @@ diagnostics { average_direction {} }
 )";
   EXPECT_THAT(ErrorsOf(run), HasSubstr("requires gossip"));
   EXPECT_THAT(ErrorsOf(run + "gossip {}"),
-              HasSubstr("data.test or in its probe field"));
+              HasSubstr("data.test or diagnostics.average_direction.probe"));
   const std::string at = "diagnostics.average_direction.";
   const auto errors = [&](const std::string& set) {
     return ErrorsOf(run + "gossip {}",

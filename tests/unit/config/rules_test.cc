@@ -377,7 +377,8 @@ stop { rounds: 3 }
   EXPECT_EQ(errors("precision",
                    "round_values { name: \"step_size\" initial: 1 } precision"),
             "x.textproto:5: round_values[0].name is \"step_size\": must not be "
-            "set with local.step_size.loss_normalised, which it would replace");
+            "set with local.step_size.loss_normalised, because both set the "
+            "step size");
   EXPECT_EQ(errors("precision",
                    "round_values { name: \"log_loss\" initial: 1 } precision"),
             "x.textproto:5: round_values[0].name is \"log_loss\": this name is "
