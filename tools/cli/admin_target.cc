@@ -126,7 +126,8 @@ absl::StatusOr<AdminTarget> TargetOf(const std::string& target) {
   if (queue) {
     return absl::FailedPreconditionError(absl::StrCat(
         "the queue in ", target,
-        " has no coordinator; resume it with: ", QueueCommand(target)));
+        " is not being served by a running coordinator; resume it with: ",
+        QueueCommand(target)));
   }
   return absl::FailedPreconditionError(absl::StrCat(
       "the run in ", target,
@@ -183,7 +184,8 @@ absl::StatusOr<v1::RunStatus> ShowRun(AdminClient& client,
   PARLEY_RETURN_IF_ERROR(client.Watch(run, show));
   if (HasEnded(last.state())) return last;
   return absl::UnavailableError(
-      "the coordinator disconnected before the run ended");
+      "the coordinator disconnected before the run ended; check that it is "
+      "still running");
 }
 
 int ReportEnd(const absl::StatusOr<v1::RunStatus>& last, bool json) {

@@ -84,8 +84,8 @@ int CertsInit(int argc, const char* const* argv) {
        "Creates a certificate authority, which signs the certificates of\n"
        "coordinators, clients and users.\n",
        "Anyone who has ca.key can issue certificates, so keep the folder\n"
-       "private and back it up. Other machines need only ca.pem or a kit\n"
-       "(see parley certs kit).\n"
+       "private and back it up. Other machines need only ca.pem or a\n"
+       "credentials bundle (see parley certs kit).\n"
        "\n"
        "Example:\n"
        "  $ parley certs init --name our-clinics\n",
@@ -178,19 +178,20 @@ absl::Status RenewAuthority(AuthorityFolder& folder,
   PARLEY_ASSIGN_OR_RETURN(const CertificateEntry made,
                           folder.RenewAuthority(lifetime));
   const std::string file = folder.Path("ca.pem");
-  absl::PrintF("renewed the authority, valid until %s\n",
+  absl::PrintF("renewed the certificate authority, valid until %s\n",
                MinuteOf(made.period.end));
   if (before.period.end > absl::Now()) {
     absl::PrintF(
-        "%s now contains the new and the previous CA certificate; sites that "
-        "have\nonly the previous one need the new file (or a new bundle from "
-        "`parley certs kit`) before "
-        "%s\n",
+        "%s now contains both the new and the previous CA certificate; copy it "
+        "to\n"
+        "every machine (or run `parley certs kit` again for each client) "
+        "before\n"
+        "the previous one expires at %s\n",
         file, MinuteOf(before.period.end));
   } else {
     absl::PrintF(
-        "the previous CA certificate has expired: all sites need the new %s "
-        "(or a new bundle from `parley certs kit`)\n",
+        "the previous CA certificate has expired: copy the new %s to every "
+        "machine (or run `parley certs kit` again for each client)\n",
         file);
   }
   return absl::OkStatus();

@@ -49,8 +49,9 @@ absl::StatusOr<Kit> MakeKit(const AuthorityFolder& folder,
   if (found->subject.role == "coordinator") {
     return absl::InvalidArgumentError(
         absl::StrCat(name,
-                     " is a coordinator, and kits are only for clients; start "
-                     "it with --tls-cert, --tls-key and --tls-ca"));
+                     " is a coordinator, and kits (credentials bundles) are "
+                     "only for clients; start the coordinator with --tls-cert, "
+                     "--tls-key and --tls-ca"));
   }
   Kit kit;
   kit.name = name;
@@ -106,7 +107,7 @@ int CertsKit(int argc, const char* const* argv) {
   AddAuthorityFlag(flags, &path);
   flags.Add("server", &servers, "HOST:PORT",
             "Address of the coordinator; may be repeated. Default: the\n"
-            "addresses in the kit being replaced.");
+            "addresses in the existing output file, if there is one.");
   flags.Add("out", &out, "FILE", "Output file. Default: DIR/NAME.kit.");
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   for (const std::string& server : servers) {
@@ -132,7 +133,8 @@ int CertsKit(int argc, const char* const* argv) {
     const std::string host = SplitAddress(server).host;
     if (host.empty() || (*folder)->HasServer(host)) continue;
     absl::PrintF(
-        "%s has no certificate yet, so clients will not trust it; run: parley "
+        "the coordinator %s has no certificate yet, so clients will not trust "
+        "it; run: parley "
         "certs add %s --role coordinator\n",
         host, host);
   }

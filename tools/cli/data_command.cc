@@ -31,7 +31,8 @@ absl::StatusOr<CsvOptions> SourceOf(const std::string& file,
   const auto* const csv = std::get_if<CsvOptions>(&*form);
   if (csv != nullptr && !target.empty() && target != csv->target) {
     return absl::InvalidArgumentError(absl::StrCat(
-        file, " specifies a target that differs from --target ", target));
+        file, " specifies a target column that differs from --target ",
+        target));
   }
   if (csv != nullptr) return *csv;
   return absl::InvalidArgumentError(
@@ -46,10 +47,10 @@ int PrintTold(const std::string& data, const std::string& run) {
     StateFacts(StatedFacts(config->model()), &*config);
   }
   if (!NeedsSurvey(*config) && !ComparesColumns(*config)) {
-    return Complain(absl::FailedPreconditionError(
-        absl::StrCat(run,
-                     ": this run collects no column names or statistics from "
-                     "clients before it starts")));
+    return Complain(absl::FailedPreconditionError(absl::StrCat(
+        run,
+        ": --told has nothing to print: in this run, clients send no column "
+        "names or statistics to the coordinator before training")));
   }
   const auto summary = SummarizeOwn(data, *config);
   if (!summary.ok()) return Complain(summary.status());

@@ -58,10 +58,12 @@ class Profiler final : public CsvListener {
                               std::move(*column).Finish());
       const v1::ColumnSummary& made = columns.back();
       if (made.texts() == 0 || made.numbers() < made.texts()) continue;
-      notes->push_back(absl::StrCat(
-          "warning: column ", made.name(), " has ", made.numbers(),
-          " numbers and ", made.texts(), " non-numeric values, such as ",
-          example, "; correct them, or declare the column as text"));
+      notes->push_back(
+          absl::StrCat("warning: column ", made.name(), " has ", made.numbers(),
+                       " numbers and ", made.texts(),
+                       " non-numeric values, such as ", example,
+                       "; correct them, or if they are categories, declare the "
+                       "column as text in the run file's data.prepare"));
     }
     return columns;
   }

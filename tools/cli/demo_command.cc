@@ -48,7 +48,10 @@ int DemoCommand(int argc, const char* const* argv) {
     }
   }
   const std::string run_file = absl::StrCat(folder, "/", DemoFiles()[0].name);
-  absl::PrintF("using %s; edit it and train again with parley run\n", run_file);
+  absl::PrintF(
+      "training with the run file %s; you can edit it and train again with "
+      "`parley run`\n",
+      run_file);
   const char* const run[] = {"run", run_file.c_str()};
   return RunCommand(2, run);
 }

@@ -36,25 +36,28 @@ absl::StatusOr<std::set<std::string>> ListMembers(
   }
   if (files.size() >= 2) return files;
   if (files.size() == 1) {
-    return absl::NotFoundError(absl::StrCat(
-        folder.string(),
-        " has only one model; copy the other peers' models into it"));
+    return absl::NotFoundError(
+        absl::StrCat(folder.string(),
+                     " has only one model, but --ensemble needs at least two; "
+                     "copy the other peers' models into it"));
   }
   const auto has = [&](const char* other) {
     return moment != other &&
            std::filesystem::exists(run / kEnsembleFolder / other, error);
   };
   const char* advice =
-      "train with gossip { keep_ensemble: true }; if the peers use separate "
-      "folders, copy their model files into this one";
+      "to save each peer's model for --ensemble, train with gossip { "
+      "keep_ensemble: true }; if the peers saved them elsewhere, copy the "
+      "files into this folder";
   if (has(kAtEnd)) {
     advice =
-        "before_decay models are saved only if the step size decays; use "
-        "--ensemble end";
+        "the peers save them just before the step size first decays, which did "
+        "not happen in this run; use --ensemble end";
   } else if (has(kBeforeDecay)) {
     advice =
-        "the run has not finished; for the models saved before the step size "
-        "decayed, use --ensemble before_decay";
+        "the run has not finished; for the models that the peers saved "
+        "earlier, just before the step size (learning rate) first decayed, use "
+        "--ensemble before_decay";
   }
   return absl::NotFoundError(
       absl::StrCat("there are no models in ", folder.string(), ": ", advice));
@@ -83,8 +86,8 @@ std::string SourcedEnsemble::Describe() const {
   if (rounds.size() == 1) {
     absl::StrAppend(&text, ", after round ", *rounds.begin());
   } else if (!rounds.empty()) {
-    absl::StrAppend(&text, ", after different rounds: ", *rounds.begin(),
-                    " to ", *rounds.rbegin());
+    absl::StrAppend(&text, ", saved in different rounds, from ",
+                    *rounds.begin(), " to ", *rounds.rbegin());
   }
   const uint64_t first = members[0].parameters.values.Hash();
   if (std::all_of(members.begin(), members.end(), [&](const auto& member) {
@@ -127,9 +130,11 @@ absl::StatusOr<SourcedEnsemble> ReadEnsemble(const std::string& run,
   for (const std::string& file : files) {
     PARLEY_ASSIGN_OR_RETURN(SourcedModel member, ReadModelOfRun(file, run));
     if (!member.model) {
-      return absl::InvalidArgumentError(absl::StrCat(
-          file, " has no model description; copy the run's run.textproto into ",
-          run));
+      return absl::InvalidArgumentError(
+          absl::StrCat(file,
+                       " has parameters but no model description "
+                       "(architecture); copy the run's run.textproto into ",
+                       run));
     }
     if (!member.parameters.values.AllFinite()) {
       return absl::InvalidArgumentError(absl::StrCat(

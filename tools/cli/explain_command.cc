@@ -42,8 +42,9 @@ int ExplainCommand(int argc, const char* const* argv) {
   if (NeedsSurvey(*config)) {
     if (json) {
       return Complain(absl::FailedPreconditionError(
-          "cannot estimate the costs of this run until its clients have "
-          "reported their columns and statistics"));
+          "cannot estimate this run's costs in advance: they depend on the "
+          "columns of the clients' data, which are known only after the run "
+          "starts"));
     }
     UseNewNames(config->mutable_evaluation());  // for people
     absl::PrintF("%s", ExplainSurvey(*config));

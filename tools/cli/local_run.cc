@@ -111,7 +111,8 @@ std::string LocalRun::LogOf(const std::string& name) const {
 absl::StatusOr<std::string> LocalRun::StartServer() {
   int ready[2];
   if (pipe2(ready, O_CLOEXEC) != 0) {
-    return absl::ErrnoToStatus(errno, "cannot create a pipe");
+    return absl::ErrnoToStatus(
+        errno, "cannot start the coordinator: cannot create a pipe");
   }
   absl::Cleanup close_read_end = [&ready] { close(ready[0]); };
   const std::string log = LogOf(kServerName);
@@ -158,8 +159,10 @@ absl::StatusOr<std::string> LocalRun::StartServer() {
     if (!exited) {
       const Supervisor::Event end = children_->Wait(options_.stop_grace);
       if (end.kind != Supervisor::Event::kExited) {
-        return absl::InternalError(
-            "the coordinator did not report its address");
+        return absl::InternalError(absl::StrCat(
+            "the coordinator failed to start: its process is running but never "
+            "reported that it is ready for clients",
+            Tail(log)));
       }
       status = end.status;
     }
@@ -185,9 +188,10 @@ absl::Status LocalRun::ChooseClients() {
   if (!config.ok()) config = v1::RunConfig();  // the coordinator says why
   PARLEY_ASSIGN_OR_RETURN(asked_, AskedHere(*config, options_.clients));
   if (asked_.size() < static_cast<size_t>(options_.clients)) {
-    printer_->Say(absl::StrCat(
-        "starting ", asked_.size(), " of ", options_.clients,
-        " clients: the run accepts only those", WantedText(config->cohort())));
+    printer_->Say(
+        absl::StrCat("starting ", asked_.size(), " of ", options_.clients,
+                     " clients, because the run file accepts only clients",
+                     WantedText(config->cohort())));
   }
   return absl::OkStatus();
 }

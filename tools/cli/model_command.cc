@@ -136,16 +136,17 @@ absl::Status SavePredictor(const std::string& path, const SourcedModel& model) {
   if (!model.model || !model.model->model().has_exported()) {
     return absl::InvalidArgumentError(absl::StrCat(
         path,
-        ": only an exported model (model.exported) can be written as "
-        ".onnx; use .safetensors or .npz"));
+        ": only a model that was exported from PyTorch (model.exported in the "
+        "run file) can be written as .onnx; use .safetensors or .npz"));
   }
   PARLEY_ASSIGN_OR_RETURN(
       const auto file,
       ExportedFile::Read(model.model->model().exported().path()));
   if (file->spec().elements() != model.parameters.values.elements()) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        model.file,
-        " does not match the parameters of the run's exported model"));
+    return absl::InvalidArgumentError(
+        absl::StrCat(model.file,
+                     " has a different number of parameters than the run's "
+                     "ONNX model (model.exported.path)"));
   }
   return ReplaceFile(path, file->Predictor(model.parameters.values));
 }
@@ -232,8 +233,9 @@ std::string DifferenceOf(const ParameterSpec& a, const ParameterSpec& b) {
     const TensorSpec& y = b.tensors()[i];
     if (x.name == y.name && x.shape == y.shape) continue;
     return absl::StrCat("tensor ", i + 1, " is \"", x.name, "\" [",
-                        absl::StrJoin(x.shape, ","), "] and \"", y.name, "\" [",
-                        absl::StrJoin(y.shape, ","), "]");
+                        absl::StrJoin(x.shape, ","), "] in the first but \"",
+                        y.name, "\" [", absl::StrJoin(y.shape, ","),
+                        "] in the second");
   }
   return "";
 }
@@ -244,9 +246,9 @@ int Average(int argc, const char* const* argv) {
       {"parley model average", "SOURCE...",
        absl::StrCat(
            "Averages several models into one .safetensors or .npz file. Use\n"
-           "it if the final averaging step of a gossip run failed. If the\n"
-           "files are in peer order, the result is exactly the model that\n"
-           "the step would have produced.\n",
+           "it if the peers of a gossip run failed to average their models\n"
+           "at the end. If the files are listed by peer number, the result\n"
+           "is exactly the model that the peers would have computed.\n",
            kSources),
        "Examples:\n"
        "  $ parley model average runs/ring-1/model.*.safetensors --out "

@@ -24,9 +24,10 @@ using Write = absl::FunctionRef<absl::Status(absl::string_view)>;
 
 absl::StatusOr<v1::RunConfig> ModelOf(const SourcedModel& model) {
   if (!model.model) {
-    return absl::FailedPreconditionError(absl::StrCat(
-        model.file,
-        " has no model description; specify the run folder instead"));
+    return absl::FailedPreconditionError(
+        absl::StrCat(model.file,
+                     " has parameters but no model description (architecture); "
+                     "specify the run folder instead"));
   }
   if (model.model->model().has_custom()) {
     return absl::FailedPreconditionError(absl::StrCat(
@@ -97,9 +98,11 @@ absl::StatusOr<std::unique_ptr<Model<T>>> Prepare(const SourcedModel& source,
   const NamedParameters& has = source.parameters;
   if (has.spec.elements() != model->spec().elements() ||
       has.spec.dtype() != DTypeOf<T>()) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        source.file, " does not match its model description: expected ",
-        model->spec().ToString(), ", got ", has.spec.ToString()));
+    return absl::InvalidArgumentError(
+        absl::StrCat(source.file,
+                     " is damaged or belongs to another run: its parameters do "
+                     "not match its model description: expected ",
+                     model->spec().ToString(), ", got ", has.spec.ToString()));
   }
   return model;
 }
@@ -184,8 +187,8 @@ absl::StatusOr<Evaluated> EvaluateAs(const SourcedModel& source,
   PARLEY_RETURN_IF_ERROR(model->CheckInputs(rows.train.All()));
   if (!model->HasLoss(rows.train.All())) {
     return absl::InvalidArgumentError(
-        "cannot evaluate the model: its loss function ignores every target in "
-        "the data");
+        "cannot evaluate the model: every label in the data is one that its "
+        "loss function ignores (such as PyTorch's ignore_index)");
   }
   Workspace<T> workspace;
   MeasureSink<T> sink;
@@ -257,9 +260,9 @@ class EnsembleMeter {
       return absl::OkStatus();
     }
     return absl::InvalidArgumentError(
-        "cannot evaluate an ensemble on ignored targets or soft labels, or "
-        "with a loss for which the outputs are not known to be probabilities "
-        "or estimates of the target");
+        "cannot evaluate an ensemble: --ensemble needs a model trained with a "
+        "standard loss, such as cross-entropy or MSE, and a plain label in "
+        "every row (no soft or ignored labels); evaluate without --ensemble");
   }
   static absl::Status CheckFinite(const PooledPredictions& said) {
     const Predictions<double> mean = said.mean();

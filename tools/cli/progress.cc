@@ -317,7 +317,9 @@ void ProgressPrinter::TellFailures(const v1::RunStatus& status) {
     }
     told_failures_.insert(std::move(line));
   }
-  if (untold > 0) SayLocked(absl::StrCat("and ", untold, " more clients"));
+  if (untold > 0) {
+    SayLocked(absl::StrCat("and ", untold, " more clients had problems"));
+  }
 }
 
 void ProgressPrinter::TellWaiting(const v1::RunStatus& status) {

@@ -80,9 +80,10 @@ int ReplayCommand(int argc, const char* const* argv) {
   const auto differs = FirstDifference(*run, &rounds);
   if (!differs.ok()) return Complain(differs.status());
   if (differs->has_value()) {
-    return Complain(absl::DataLossError(
-        absl::StrCat("round ", **differs,
-                     " produced a model that differs from the recorded one")));
+    return Complain(absl::DataLossError(absl::StrCat(
+        "round ", **differs,
+        " of the replay produced a model that differs from the recorded one; "
+        "an exact match needs the same data, Parley build and type of CPU")));
   }
   absl::PrintF("replayed %d rounds: every model is the same, bit for bit\n",
                rounds);

@@ -75,8 +75,8 @@ int Report(const std::string& folder, const absl::Status& ran, bool json) {
   if (!run.ok()) {
     const std::string log = absl::StrCat(folder, "/", kServerLog);
     return Complain(absl::InternalError(absl::StrCat(
-        "the coordinator left no record of the run: ", run.status().message(),
-        "\n", LastLines(log, 8))));
+        "the coordinator exited, but the run's results cannot be read: ",
+        run.status().message(), "\n", LastLines(log, 8))));
   }
   if (run->state == "finished") return kExitOk;
   return run->state == "stopped" ? kExitStopped : kExitFailed;
@@ -120,9 +120,10 @@ absl::StatusOr<v1::RunConfig> Configure(const std::string& file,
         "the clients yourself, or specify your own client program after --"));
   }
   if (!options->parts && !clients.has_value()) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        file,
-        " has no data.train; specify the number of clients with --clients"));
+    return absl::InvalidArgumentError(
+        absl::StrCat(file,
+                     " has no data.train from which to take the number of "
+                     "clients; specify it with --clients"));
   }
   const int64_t count =
       options->parts ? config.data().partition().parts() : *clients;

@@ -81,8 +81,8 @@ int SubmitCommand(int argc, const char* const* argv) {
   flags.Add("set", &sets, "FIELD=VALUE",
             "Override a field of the run file; may be repeated.");
   flags.Add("name", &name, "NAME",
-            "Name of the run, to which -N is appended; same as\n"
-            "--set name=NAME.");
+            "Name of the run; a sequence number is appended, as in\n"
+            "NAME-1. Same as --set name=NAME.");
   flags.Add("tag", &tags, "TAG",
             "Add a tag to the run, for parley ls --tag; may be\n"
             "repeated.");

@@ -52,7 +52,9 @@ absl::StatusOr<std::unique_ptr<Supervisor>> Supervisor::Create() {
   sigemptyset(&mask);
   for (const int s : {SIGINT, SIGTERM, SIGHUP, SIGCHLD}) sigaddset(&mask, s);
   const int fd = signalfd(-1, &mask, SFD_CLOEXEC | SFD_NONBLOCK);
-  if (fd < 0) return absl::ErrnoToStatus(errno, "cannot watch for signals");
+  if (fd < 0) {
+    return absl::ErrnoToStatus(errno, "cannot set up signal handling");
+  }
   sigprocmask(SIG_BLOCK, &mask, &old_mask);
   return absl::WrapUnique(new Supervisor(fd, old_mask));
 }

@@ -119,7 +119,8 @@ absl::StatusOr<Asked> FromRunFile(const std::string& file,
       arguments.probability || arguments.neighbours || arguments.rewire ||
       arguments.k || arguments.seed || !arguments.edges.empty()) {
     return absl::InvalidArgumentError(
-        "the run file defines the topology and seed; override them with --set "
+        "flags such as --degree and --seed cannot be used with a run file, "
+        "which defines the topology and seed; override them with --set "
         "FIELD=VALUE");
   }
   PARLEY_ASSIGN_OR_RETURN(const v1::RunConfig config,
@@ -138,8 +139,8 @@ absl::StatusOr<Asked> FromRunFile(const std::string& file,
     asked.key.peers = config.data().partition().parts();
   } else {
     return absl::InvalidArgumentError(
-        "--peers N is missing: the run file has no data.train that determines "
-        "the number of peers");
+        "--peers N is missing: specify the number of peers, because the run "
+        "file has no data.train from which to take it");
   }
   return asked;
 }
@@ -259,7 +260,8 @@ int TopologyCommand(int argc, const char* const* argv) {
   flags.Add("edges", &arguments.edges, "A-B,...",
             "List of edges, as pairs of peers numbered from 0.");
   flags.Add("k", &arguments.k, "N",
-            "Maximum neighbours per round in a base graph. Default: 1.");
+            "Maximum neighbours per peer and round in the Base-(k+1)\n"
+            "topology (kind base). Default: 1.");
   flags.Add("seed", &arguments.seed, "N",
             "Seed for random topologies. Default: 1.");
   flags.Add("set", &arguments.sets, "FIELD=VALUE",

@@ -60,7 +60,7 @@ std::string Matrices(const Schedule& schedule) {
   }
   std::string text;
   for (int64_t round = 0; round < rounds; ++round) {
-    absl::StrAppend(&text, "\nW",
+    absl::StrAppend(&text, "\nMixing matrix W",
                     rounds > 1 ? absl::StrCat(" of round ", round + 1) : "",
                     "\n", MatrixText(schedule, round));
   }
@@ -69,15 +69,15 @@ std::string Matrices(const Schedule& schedule) {
 
 std::string Kind(const TopologyFacts& facts) {
   const int64_t period = facts.schedule.period();
-  return absl::StrCat(facts.options.kind, ", ", facts.schedule.peers(),
-                      facts.schedule.peers() == 1 ? " peer" : " peers",
-                      facts.schedule.symmetric() ? "" : ", directed",
-                      facts.options.lazy ? ", lazy: (I + W)/2" : "",
-                      period == 0 ? ", resampled each round"
-                      : period > 1
-                          ? absl::StrCat(", repeats every ", period, " rounds")
-                          : "",
-                      "\n");
+  return absl::StrCat(
+      facts.options.kind, ", ", facts.schedule.peers(),
+      facts.schedule.peers() == 1 ? " peer" : " peers",
+      facts.schedule.symmetric() ? "" : ", directed",
+      facts.options.lazy ? ", mixing matrix W made lazy: (I + W)/2" : "",
+      period == 0  ? ", resampled each round"
+      : period > 1 ? absl::StrCat(", repeats every ", period, " rounds")
+                   : "",
+      "\n");
 }
 
 }  // namespace
@@ -89,8 +89,12 @@ int64_t ShownRounds(const Schedule& schedule) {
 std::string DescribeTopology(const TopologyFacts& facts) {
   const Spectrum& spectrum = facts.spectrum;
   std::string text = Kind(facts);
-  std::string how = " contraction of the distance between models per round";
-  if (facts.schedule.period() > 1) how += ", over a period";
+  std::string how =
+      " contraction factor: the fraction of the distance between the peers' "
+      "models that remains after each round";
+  if (facts.schedule.period() > 1) {
+    how += ", averaged over the repeating sequence of graphs";
+  }
   if (spectrum.estimated_rounds > 0) {
     how +=
         absl::StrCat(", estimated over ", spectrum.estimated_rounds, " rounds");

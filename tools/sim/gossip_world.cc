@@ -219,8 +219,12 @@ absl::Status GossipWorld::Run() {
     return error_;
   }
   if (error_.ok()) {
-    error_ = over ? absl::DeadlineExceededError("the simulated run is stuck")
-                  : absl::InternalError("the simulated run is stuck");
+    error_ = over ? absl::DeadlineExceededError(
+                        "the simulated run is stuck: it did not finish within "
+                        "the limit on simulated time")
+                  : absl::InternalError(
+                        "internal error (a bug in Parley): the simulated run "
+                        "is stuck, because all peers are waiting");
   }
   for (const auto& node : nodes_) {
     if (node != nullptr) node->Stop("the simulation ended");

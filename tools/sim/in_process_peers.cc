@@ -105,9 +105,10 @@ class PeerPipe : public std::enable_shared_from_this<PeerPipe> {
             : faults->BreaksPayloadAfter(ends_[end].peer, to.peer, begin);
     const std::shared_ptr<PayloadSink> sink = std::exchange(to.sink, nullptr);
     absl::Status status =
-        sink == nullptr
-            ? absl::FailedPreconditionError("received an unexpected payload")
-            : absl::OkStatus();
+        sink == nullptr ? absl::FailedPreconditionError(
+                              "protocol error (a bug in Parley): a simulated "
+                              "peer sent an unexpected payload (model data)")
+                        : absl::OkStatus();
     if (sink != nullptr) sink->Begin(begin);
     int64_t moved = 0;
     while (const auto chunk = source.Next()) {

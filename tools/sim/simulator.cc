@@ -107,7 +107,8 @@ absl::StatusOr<std::vector<Member>> MembersOf(const SimulatorOptions& options,
   for (auto& [name, part] : recorded) {
     if (has_parts && !(part.has_value() && *part >= 0 && *part < parts)) {
       return absl::FailedPreconditionError(absl::StrCat(
-          name, " trained on its own data, which is not available here"));
+          "cannot replay this run: client ", name,
+          " trained on its own data, which is not available here"));
     }
     members.push_back({name, part});
   }
@@ -341,7 +342,9 @@ absl::StatusOr<SimulatorResult> Simulate(SimulatorOptions options) {
   });
   federation.world.Finish();
   if (!over) {
-    return absl::InternalError("the simulated run is stuck");
+    return absl::InternalError(
+        "internal error (a bug in Parley): the simulated run is stuck, because "
+        "the coordinator and the clients are all waiting");
   }
   // Where the run failed, its clients were told so and that is all they say.
   if (federation.status.state() != v1::FAILED) {

@@ -161,7 +161,8 @@ TEST_F(ModelCommandTest, AveragesTheModelsOfPeers) {
   const std::string stranger = temp_.Path("x.npz");
   ASSERT_OK(SaveParameters(stranger, other, mean));
   EXPECT_EQ(Model({"average", files[0], stranger, "--out", out}), kExitFailed);
-  EXPECT_THAT(err_, testing::HasSubstr("tensor 1 is \"w\" [2] and \"x\" [2]"));
+  EXPECT_THAT(err_, testing::HasSubstr(
+                        "tensor 1 is \"w\" [2] in the first but \"x\" [2]"));
   mean.As<float>()[1] = std::numeric_limits<float>::infinity();
   ASSERT_OK(SaveParameters(stranger, spec, mean));
   EXPECT_EQ(Model({"average", files[0], stranger, "--out", out}), kExitFailed);

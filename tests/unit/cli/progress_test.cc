@@ -291,7 +291,7 @@ TEST(ProgressTest, ManyFailuresAreCounted) {
   });
   EXPECT_EQ(text, absl::StrCat("c1 failed: no\nc2 failed: no\nc3 failed: no\n"
                                "c4 failed: no\nc5 failed: no\n"
-                               "and 4 more clients\n",
+                               "and 4 more clients had problems\n",
                                FormatRoundLine(status), "\n"));
 }
 
