@@ -52,8 +52,8 @@ absl::StatusOr<DecadeSlope> FitDecade(absl::Span<const double> t,
   const absl::StatusOr<LineFit> line = FitLine(last.x, last.y);
   if (!line.ok()) {
     return absl::FailedPreconditionError(
-        "too few rounds to fit the convergence rate: the last 90 % of the "
-        "training time must contain at least 3 measurements");
+        "too few rounds to fit the convergence rate: the last 90 % of the run "
+        "has fewer than 3 measurements; run more rounds");
   }
   DecadeSlope slope;
   slope.line = *line;
@@ -118,7 +118,8 @@ absl::StatusOr<LimitOffset> FindLimitOffset(const SignedRows& rows,
                                             const MaxMargin& max_margin) {
   if (max_margin.verdict != Separability::kSeparable) {
     return absl::FailedPreconditionError(
-        "the data is not known to be linearly separable");
+        "cannot predict the convergence rate: the data is not known to be "
+        "linearly separable");
   }
   const std::vector<double>& alpha = max_margin.alpha;
   const double largest = *std::max_element(alpha.begin(), alpha.end());
@@ -129,9 +130,8 @@ absl::StatusOr<LimitOffset> FindLimitOffset(const SignedRows& rows,
       support.push_back(n);
     } else if (margins[n] < kBeyondMargin) {
       return absl::FailedPreconditionError(absl::StrCat(
-          "row ", n,
-          " lies on the SVM margin but has a dual variable of almost 0, so the "
-          "convergence rate cannot be predicted"));
+          "cannot predict the convergence rate for this data: row ", n,
+          " lies on the SVM margin, but its dual variable is almost 0"));
     }
   }
   const int64_t count = static_cast<int64_t>(support.size());
@@ -157,17 +157,18 @@ absl::StatusOr<LimitOffset> FindLimitOffset(const SignedRows& rows,
   if (solve.info() != Eigen::Success ||
       !(pivots.minCoeff() > 1e-10 * pivots.maxCoeff())) {
     return absl::FailedPreconditionError(
-        "the support vectors are linearly dependent, so the SVM dual variables "
-        "are not unique and the convergence rate cannot be predicted");
+        "cannot predict the convergence rate for this data: its support "
+        "vectors are linearly dependent, so the SVM dual variables are not "
+        "unique");
   }
   const Eigen::VectorXd offset = z * solve.solve(target);
   const Eigen::VectorXd unit = map(max_margin.w).normalized();
   const double across = (offset - offset.dot(unit) * unit).norm();
   if (!(across > 1e-9 * offset.norm())) {
     return absl::FailedPreconditionError(
-        "cannot predict the convergence rate: the model's limiting offset, as "
-        "far as the support vectors determine it, is parallel to the "
-        "max-margin direction");
+        "cannot predict the convergence rate for this data: its support "
+        "vectors are a degenerate case (they move the weights only parallel to "
+        "the max-margin direction)");
   }
   LimitOffset result;
   result.inverse_gap_slope = 1 / (max_margin.margin * across);
@@ -185,10 +186,10 @@ absl::StatusOr<std::vector<double>> FirstOrderBias(
     absl::Span<const double> minimum) {
   const int64_t features = static_cast<int64_t>(minimum.size());
   if (features > kMaxBiasFeatures) {
-    return absl::FailedPreconditionError(
-        absl::StrCat("computing the Hessian for ", features,
-                     " features would take too long (the maximum is ",
-                     kMaxBiasFeatures, ")"));
+    return absl::FailedPreconditionError(absl::StrCat(
+        "cannot predict the final weights: computing the Hessian for ",
+        features, " features would take too long (the maximum is ",
+        kMaxBiasFeatures, ")"));
   }
   Eigen::MatrixXd hessian = Eigen::MatrixXd::Zero(features, features);
   Eigen::VectorXd sum = Eigen::VectorXd::Zero(features);
@@ -215,7 +216,8 @@ absl::StatusOr<std::vector<double>> FirstOrderBias(
   if (solve.info() != Eigen::Success ||
       !(pivots.minCoeff() > 1e-14 * pivots.maxCoeff())) {
     return absl::FailedPreconditionError(
-        "the Hessian at the minimum of the loss is singular");
+        "cannot predict the final weights: the Hessian at the minimum of the "
+        "loss is singular");
   }
   const Eigen::VectorXd bias = solve.solve(sum);
   return std::vector<double>(bias.data(), bias.data() + bias.size());

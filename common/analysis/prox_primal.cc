@@ -68,9 +68,10 @@ absl::StatusOr<int64_t> ProxPrimal(const SignedRows& rows, double log_lambda,
       return steps;
     }
     if (idle >= kMostIdle) {
-      return absl::FailedPreconditionError(absl::StrCat(
-          "the proximal term with log_lambda ", log_lambda,
-          " is lost in rounding error; use a log_lambda closer to 0"));
+      return absl::FailedPreconditionError(
+          absl::StrCat("exact_prox cannot use log_lambda ", log_lambda,
+                       ": a penalty that weak is lost in rounding error; use a "
+                       "log_lambda closer to 0"));
     }
   }
   return absl::FailedPreconditionError(absl::StrCat(

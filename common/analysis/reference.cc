@@ -48,10 +48,13 @@ std::string ToString(const Reference& reference) {
           reference.margin_bound > 0
               ? absl::StrFormat(" above %.1e", reference.margin_bound)
               : "",
-          reference.loss, reference.w.empty() ? ", not attained" : "");
+          reference.loss,
+          reference.w.empty()
+              ? " (approached but not attained by finite weights)"
+              : "");
     default:
       return absl::StrFormat(
-          "of undecided separability (the margin, if there is one, is below "
+          "not known to be linearly separable (undecided: any margin is below "
           "%.3g)",
           reference.margin_bound);
   }

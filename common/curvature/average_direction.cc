@@ -48,7 +48,7 @@ class Measurement {
     MeasureSharpness();
     if (loss_.stopped())
       return absl::CancelledError(
-          "the measuring peer was interrupted before it finished");
+          "the peer that computes this diagnostic was interrupted");
     if (!path->mean.empty()) {
       const double way = DistanceBetween(spread_.mean(), path->mean);
       Number("gradient_change") =

@@ -83,7 +83,7 @@ class DecentralizationTest(unittest.TestCase):
         self.assertEqual((self.cwd / "a/study.json").read_text(), before)
 
     def test_quick_says_how_little_it_shows(self):
-        self.assertIn("and little else: after 2 steps", self.study("--quick"))
+        self.assertIn("do not rely on its results. After 2 steps", self.study("--quick"))
         self.assertEqual({run["seed"] for run in self.runs("studies/s-quick")}, set("1234"))
 
     def test_processes_make_the_same_models(self):

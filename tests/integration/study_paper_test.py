@@ -110,7 +110,7 @@ class StudyPaperTest(unittest.TestCase):
         (data / "colon.std.svm").write_text("".join(f"{i % 2} {i}:{i}\n" for i in range(1, 25)))
         words = ["--paper", "--data", "data", "--set", "run.stop.rounds=10", "--set",
                  "implicit_bias.repeats=2", "--set", "implicit_bias.local_steps=[2, 4]"]
-        self.assertIn("skipping rcv1", self.study(*words))
+        self.assertIn("skipping the rcv1 study", self.study(*words))
         found = self.found()
         self.assertEqual(len(found["verdict"]), 5)
         for sentence in found["verdict"]:

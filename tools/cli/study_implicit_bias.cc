@@ -71,9 +71,10 @@ int StudiesOfPaper(const std::string& data, StudyFlags asked) {
   int exit_code = kExitOk;
   for (implicit_bias::PaperPart& part : *parts) {
     if (!part.missing.empty()) {
-      absl::FPrintF(stderr,
-                    "skipping %s: it needs a --data folder that contains %s\n",
-                    part.name, part.missing);
+      absl::FPrintF(
+          stderr,
+          "skipping the %s study: it needs a --data folder that contains %s\n",
+          part.name, part.missing);
       continue;
     }
     StudyFlags own = asked;

@@ -127,11 +127,13 @@ class Expansion {
     Unset(run.has_local(), "run.local",
           "the study sets it from implicit_bias.algorithm, local_steps and "
           "step_size");
-    Unset(run.aggregation().optimizer_case() !=
-              v1::Aggregation::OPTIMIZER_NOT_SET,
+    if (run.aggregation().optimizer_case() !=
+        v1::Aggregation::OPTIMIZER_NOT_SET) {
+      complaints_.Conflict(
           "run.aggregation",
-          "the study sets the server optimizer from implicit_bias.algorithm, "
-          "so only a strategy is allowed here");
+          "must not set a server optimizer (plain, momentum, adam or "
+          "anchored): the study chooses it from implicit_bias.algorithm");
+    }
     Unset(sweep_.seed_size() > 0 && run.has_seed(), "run.seed",
           "implicit_bias.seed already lists the seeds");
     Unset(sweep_.seed_size() > 0 && sweep_.has_repeats(),
@@ -147,8 +149,10 @@ class Expansion {
     for (int i = 0; i < sweep_.algorithm_size(); ++i) CheckAlgorithm(i);
     for (int i = 0; i < sweep_.step_size_size(); ++i) {
       if (sweep_.step_size(i).kind_case() != StepRule::KIND_NOT_SET) continue;
-      complaints_.Missing(absl::StrCat("implicit_bias.step_size[", i, "]"),
-                          "must have fixed or over_steps");
+      complaints_.Missing(
+          absl::StrCat("implicit_bias.step_size[", i, "]"),
+          "set either fixed (the step size itself) or over_steps (a value to "
+          "divide by the number of local steps)");
     }
     std::set<std::string> labels;
     for (int i = 0; i < sweep_.partition_size(); ++i) {
@@ -293,7 +297,8 @@ class Expansion {
         if (other.cell == point.cell && other.rule == point.rule) {
           return complaints_.Conflict(
               absl::StrCat("implicit_bias.algorithm[", algorithm, "]"),
-              absl::StrCat("produces the duplicate run ", name));
+              absl::StrCat("produces the duplicate run ", name,
+                           "; remove the repeated algorithm or value"));
         }
       }
       result_.points.push_back(std::move(point));

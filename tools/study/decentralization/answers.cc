@@ -182,7 +182,9 @@ constexpr Rule kSharpness[] = {
      [](E e) { return Say(e, "No, it is sharper"); }},
     {"sharpness", "open", nullptr,
      [](E e) {
-       return Say(e, "Inconclusive for the main measure, scale-free sharpness");
+       return Say(e,
+                  "Inconclusive for the main measure, scale-free sharpness "
+                  "(Hessian trace × squared weight norm, summed over layers)");
      }},
 };
 
@@ -237,7 +239,7 @@ Evidence OfGrowth(const Subject& small, const Subject& large,
   return {absl::StrCat("Does a larger batch favour decentralized over "
                        "centralized SGD, at equal ",
                        equal, "?"),
-          absl::StrCat("Accuracy advantage of ", small.label(),
+          absl::StrCat("The accuracy advantage of ", small.label(),
                        " over centralized SGD, in percentage points, as the "
                        "total batch size grows from ",
                        small.setting->setting.batch, " to ",
@@ -247,8 +249,9 @@ Evidence OfGrowth(const Subject& small, const Subject& large,
 }
 
 constexpr char kCauseQuestion[] =
-    "If gossip changes accuracy, is the cause its step size, how much the "
-    "peers' models disagree, or the direction in which they disagree?";
+    "If gossip and centralized SGD differ in accuracy, is the cause their "
+    "separately tuned step sizes, how much the peers' models disagree, or the "
+    "direction in weight space in which they disagree?";
 
 // From tuned C-SGD to D-SGD, one thing at a time: the parts add up to the
 // whole.
@@ -258,10 +261,11 @@ Evidence OfCause(const Subject& s) {
     if (!IsTwinOf(s.arm->arm, control.arm)) continue;
     (control.arm.noise() == Arm::SHAPED ? shaped : isotropic) = &control;
   }
-  Evidence e = {kCauseQuestion,
-                absl::StrCat("Moving from centralized SGD to gossip (",
-                             s.label(), ") at ", s.setting->Name()),
-                {}};
+  Evidence e = {
+      kCauseQuestion,
+      absl::StrCat("The comparison is between centralized SGD and gossip (",
+                   s.label(), ") at ", s.setting->Name()),
+      {}};
   if (isotropic == nullptr && shaped == nullptr) return e;
   const ArmResult& centralized = s.setting->centralized();
   const Runs* before = &centralized.Tuned();
@@ -279,7 +283,9 @@ Evidence OfCause(const Subject& s) {
   step("Ξ's size", isotropic);
   step(isotropic != nullptr ? "Ξ's shape" : "Ξ's size with its shape", shaped);
   step(kRestOfGossip, s.arm);
-  e.subject += ", each factor adds these percentage points of accuracy";
+  e.subject +=
+      ". Control runs (centralized SGD with added noise) split the difference "
+      "in accuracy into these parts, in percentage points";
   return e;
 }
 
@@ -294,10 +300,11 @@ Evidence OfAmount(const SettingResult& setting) {
   Evidence e = {
       "Does more disagreement between the peers' models help accuracy, or only "
       "up to a point?",
-      absl::StrCat("Configurations are listed from least to most disagreement, "
-                   "after centralized SGD. Each one's accuracy gain over the "
-                   "previous one, in percentage points, at ",
-                   setting.Name()),
+      absl::StrCat(
+          "The list goes from least to most disagreement. It gives each "
+          "configuration's accuracy gain over the previous one (for the first, "
+          "over centralized SGD), in percentage points, at ",
+          setting.Name()),
       {}};
   const ArmResult* before = &setting.centralized();
   for (const auto& [trace, arm] : order) {

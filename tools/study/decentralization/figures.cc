@@ -89,11 +89,11 @@ std::vector<Figure> FiguresOf(const Results& results) {
   return {
       Draw(results,
            {"advantage", "Test accuracy relative to tuned centralized SGD",
-            "Each configuration uses its own best step size and is plotted "
-            "against the disagreement between its peers. A control "
-            "(centralized SGD with added noise) is plotted against the "
-            "disagreement of the gossip run that supplies its noise."},
-           {.x = {"mean disagreement between peers", true},
+            "Each point is one configuration at its best step size. The x axis "
+            "shows how much the peers' models differ. Control runs "
+            "(centralized SGD with noise that imitates a gossip run) use the x "
+            "value of that gossip run."},
+           {.x = {"mean disagreement of peers' weights", true},
             .y = {"test accuracy gain, % points"},
             .level = 0},
            kPoints, AdvantagePoint),
@@ -107,24 +107,25 @@ std::vector<Figure> FiguresOf(const Results& results) {
       Draw(results,
            {.name = "disagreement",
             .title = "Disagreement between the peers' models",
-            .caption = "Disagreement (Tr Ξ) is the mean squared distance of "
+            .caption = "Disagreement is the mean squared distance of "
                        "the peers' models from their mean.",
             .share_y = true},
            {.x = {"training step"},
             .y = {"mean squared distance to mean model", true}},
            kLine, ConsensusPoints),
-      Draw(
-          results,
-          {.name = "gap",
-           .title =
-               "Extra loss caused by disagreement between the peers' models",
-           .caption =
-               "The peers' mean training loss minus the loss of their mean "
-               "model. This is the penalty on sharpness, about ½ Tr(HΞ), where "
-               "H is the Hessian and Ξ is the covariance of the peers' models.",
-           .share_y = true},
-          {.x = {"training step"}, .y = {"extra training loss", true}}, kLine,
-          GapPoints),
+      Draw(results,
+           {.name = "gap",
+            .title =
+                "Extra loss caused by disagreement between the peers' models",
+            .caption =
+                "The peers' mean training loss minus the loss of their mean "
+                "model. The difference is larger where the loss is sharply "
+                "curved, so it acts as a penalty on sharpness. It is about ½ "
+                "Tr(HΞ), where H is the Hessian and Ξ is the covariance of the "
+                "peers' models.",
+            .share_y = true},
+           {.x = {"training step"}, .y = {"extra training loss", true}}, kLine,
+           GapPoints),
       Draw(results,
            {"tuning", "How step sizes were chosen",
             "One seed, evaluated on validation rows that are used for neither "
@@ -143,7 +144,7 @@ std::vector<Figure> FiguresOf(const Results& results) {
                 "step size to see how the batch size affects disagreement.",
             .share_y = true},
            {.x = {"step size", true},
-            .y = {"mean disagreement between peers", true}},
+            .y = {"mean disagreement of peers' weights", true}},
            kJoined,
            [&](const SettingResult&, const ArmResult& arm) {
              if (!IsGossip(arm.arm)) return Points();

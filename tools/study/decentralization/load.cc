@@ -104,8 +104,8 @@ void CheckShared(const v1::RunConfig& run, Complaints& complaints) {
 void CheckArms(const v1::Decentralization& sweep, Complaints& complaints) {
   if (absl::c_none_of(sweep.arm(), IsGossip)) {
     complaints.Missing("decentralization.arm",
-                       "add at least one arm (training configuration) with a "
-                       "topology and no noise");
+                       "add at least one arm (training configuration) that "
+                       "sets topology but not noise");
   }
   std::set<std::string> labels = {kCentralized};
   for (int i = 0; i < sweep.arm_size(); ++i) {

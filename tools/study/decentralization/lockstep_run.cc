@@ -58,8 +58,8 @@ class LockstepRun {
     status_.set_state(ran.ok() ? v1::FINISHED : v1::FAILED);
     status_.set_detail(absl::StrCat(
         ran.ok() ? "all rounds are done" : ran.message(),
-        twin_ ? "; this is a control (centralized SGD with noise), and its run "
-                "file describes the gossip run that supplies the noise"
+        twin_ ? "; this control run is centralized SGD with added noise, and "
+                "its run file describes the gossip run that the noise imitates"
               : ""));
     return ReplaceFile(PathOf(kStatusFile), StatusJson(status_));
   }

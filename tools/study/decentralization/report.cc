@@ -18,11 +18,12 @@ namespace {
 ReportPage::Table TableOf(const SettingResult& setting) {
   ReportPage::Table table = {
       .title = setting.Name(),
-      .head = {
-          "configuration", "step size", "seeds", "test accuracy, %",
-          "accuracy minus centralized SGD's, percentage points", "test loss",
-          "training loss", "disagreement between peers' models",
-          "scale-free sharpness divided by centralized SGD's, at equal loss"}};
+      .head = {"configuration", "step size", "seeds", "test accuracy, %",
+               "accuracy minus centralized SGD's, percentage points",
+               "test loss", "training loss",
+               "disagreement between peers' models",
+               "sharpness of the loss relative to centralized SGD's "
+               "(scale-free, at equal training loss)"}};
   const Runs& baseline = setting.centralized().Tuned();
   for (const ArmResult& arm : setting.arms) {
     for (const auto& [step_size, runs] : arm.seeds) {
@@ -57,12 +58,14 @@ std::vector<std::string> MethodOf(const v1::StudyConfig& study) {
           study.run().data().partition().parts(),
           " peers take steps of plain SGD. With centralized SGD (C-SGD), they "
           "average their models exactly after every step. With decentralized "
-          "SGD (D-SGD), each peer averages only with its neighbours, and Ξ is "
-          "the covariance of their models. A control is C-SGD whose gradients "
-          "are computed at the mean model plus fresh Gaussian noise. Shaped "
-          "noise has the covariance Ξ that D-SGD has at that step with the "
-          "same seed and step size; isotropic noise has the same trace. A "
-          "control counts as diverged if that D-SGD run diverged. Evaluation "
+          "SGD (D-SGD), each peer averages only with its neighbours, so the "
+          "peers' models differ. Control runs imitate these differences: they "
+          "are C-SGD with fresh Gaussian noise added to the weights at which "
+          "gradients are computed. Each control is paired with the D-SGD run "
+          "of the same seed and step size. Shaped noise has the same "
+          "covariance as that run's models at each step; isotropic noise "
+          "matches only their total variance. A control counts as diverged if "
+          "its D-SGD run diverged. Evaluation "
           "uses the mean of the peers' models."),
       absl::StrCat(
           "Each configuration's step size is the most accurate of ",
@@ -74,10 +77,10 @@ std::vector<std::string> MethodOf(const v1::StudyConfig& study) {
           sweep.repeats(),
           " other seeds. For a given seed, all configurations have the same "
           "initial model and the same batches. Training loss and sharpness are "
-          "measured on a sample of the training rows. Comparisons at equal "
-          "loss use the lowest loss that both runs of a pair reach, with "
-          "sharpness interpolated between measurements; the runs may be at "
-          "different points of their schedules there. A pair is excluded if "
+          "measured on a sample of the training rows. The sharpness of two "
+          "runs is compared at the lowest loss that both reach, interpolating "
+          "between measurements. The two runs may reach that loss at different "
+          "steps. A pair is excluded if "
           "one run is already below that loss at its first measurement."),
       "Brackets, bars and bands are 95 % confidence intervals (Student's t) "
       "over seeds, paired by seed in comparisons between configurations. They "

@@ -95,10 +95,11 @@ class Stage {
     }
     if (disturbed)
       return absl::AbortedError(
-          "some model exchanges between peers failed during the run");
+          "the study cannot use a run in which model exchanges between peers "
+          "failed");
     if (!run->consensus_curve.contains(config.stop().rounds())) {
-      return absl::DataLossError(
-          absl::StrCat(kMetricsFile, " has no record of the last round"));
+      return absl::DataLossError(absl::StrCat(
+          kMetricsFile, " is incomplete: it has no record of the last round"));
     }
     std::vector<double> curve;
     curve.reserve(run->consensus_curve.size());

@@ -117,6 +117,7 @@ std::string SpelledOut(const std::string& name) {
   }
   return absl::StrReplaceAll(words, {{"η = ", "step size "},
                                      {"/L", "/(local steps)"},
+                                     {", c = ", " Local-GD, scale c = "},
                                      {"ln λ = ", "regularization ln λ = "},
                                      {", limit ", ", reference solution: "}});
 }

@@ -81,7 +81,7 @@ const char* LimitWords(Limit limit) {
     case Limit::kMinimum:
       return "the minimum of the loss";
     case Limit::kInterpolator:
-      return "the exact fit nearest to the initial model";
+      return "the zero-loss solution nearest to the initial model";
     case Limit::kLeastSquares:
       return "the least-squares solution";
     case Limit::kNone:
@@ -138,52 +138,56 @@ std::string RoundsWords(E e, absl::string_view trend) {
 
 std::string SlopeWords(E e, absl::string_view trend) {
   return StrCat(
-      "the rate of convergence to the max-margin direction ", trend,
-      ". Over the last 90 % of the rounds, the rate is ", e.arm.Told("slope"),
+      "the convergence rate measures how fast the model approaches the "
+      "max-margin direction (the slope of 1/distance against ln(round)). This "
+      "rate ",
+      trend, ". Over the last 90 % of the rounds, the rate is ",
+      e.arm.Told("slope"),
       e.arm.Has("slope_change")
           ? StrCat(". That is a change of ", e.arm.Told("slope_change"),
-                   " from earlier in the run")
-          : "",
-      ". The rate is the slope of 1/distance plotted against ln(round)");
+                   " from the rate between 1 % and 10 % of the rounds")
+          : "");
 }
 
 bool IsBound(E e) { return e.arm.Least("spans_rows") == 0; }
 
 std::string LimitSlopeWords(E e, absl::string_view result) {
   return StrCat(
-      result, ". Our own derivation predicts a long-run rate of ",
-      IsBound(e) ? "at most " : "", e.arm.Told("limit_slope"),
+      "the convergence rate measures how fast the model approaches the "
+      "max-margin direction (the slope of 1/distance against ln(round)). ",
+      result, ". We predict a long-run rate of ", IsBound(e) ? "at most " : "",
+      e.arm.Told("limit_slope"),
       ". The measured rate minus the predicted rate is ",
       e.arm.Told("slope_excess"),
-      ". The rate is the slope of 1/(distance to the max-margin direction) "
-      "plotted against ln(round)",
       e.arm.Has("next_margin")
-          ? StrCat(". The nearest row that is not a support vector has margin ",
+          ? StrCat(". The support vectors have margin 1, and the next closest "
+                   "row has margin ",
                    e.arm.Range("next_margin"),
-                   "; the closer this is to 1, the more rounds the prediction "
-                   "needs")
+                   "; the nearer that is to 1, the more rounds it takes to "
+                   "reach the predicted rate")
           : "");
 }
 
 std::string LossWords(E e, absl::string_view result) {
-  return StrCat("the final loss is ", result,
+  return StrCat("we predict a training loss of 1/(", TimeWords(e.arm),
+                " × squared maximum margin). The final loss is ", result,
                 ". The ratio of measured to predicted loss is ",
-                e.arm.Told("loss_product"),
-                ". The prediction, from our own derivation, is 1/(",
-                TimeWords(e.arm), " × squared maximum margin)");
+                e.arm.Told("loss_product"));
 }
 
 std::string BiasWords(E e, absl::string_view result) {
-  return StrCat("our first-order approximation of where training ends ", result,
-                ". The final model's distance from the loss minimum is ",
-                e.arm.Told("bias_measured"), ". The predicted distance is ",
-                e.arm.Told("bias_predicted"),
-                ". The measured and predicted displacements from the minimum "
-                "have a cosine similarity of ",
-                e.arm.Told("cosine"),
-                ". The approximation needs step size × local steps × curvature "
-                "to be well below 1; here that product is ",
-                e.arm.Range("reach"));
+  return StrCat(
+      "with several local steps, training generally ends away from the minimum "
+      "of the loss. Our first-order approximation of where training ends ",
+      result, ". The final weights' distance from the minimum is ",
+      e.arm.Told("bias_measured"), ". The predicted distance is ",
+      e.arm.Told("bias_predicted"),
+      ". The measured and predicted displacements from the minimum "
+      "have a cosine similarity of ",
+      e.arm.Told("cosine"),
+      ". The approximation needs step size × local steps × curvature (the "
+      "largest Hessian eigenvalue) to be well below 1; here that product is ",
+      e.arm.Range("reach"));
 }
 
 // A comparison with a number that is not there is false.
@@ -199,7 +203,8 @@ constexpr SentenceRule<Evidence> kArmRules[] = {
        return StrCat(After(e.arm), " the log of the loss is ",
                      e.arm.Told("log_loss"),
                      e.arm.limit == Limit::kMaxMargin
-                         ? ", and the weight vector has no direction"
+                         ? ", and the weight vector has no direction to "
+                           "compare with the max-margin direction"
                          : "; no reference solution was computed to compare "
                            "the model with");
      }},
@@ -271,14 +276,16 @@ constexpr SentenceRule<Evidence> kArmRules[] = {
                                            e.arm.Least("time") < 1 / kNear);
      },
      [](E e) {
-       return LimitSlopeWords(
-           e, "the run is too short to test the predicted convergence rate");
+       return LimitSlopeWords(e,
+                              "The run is too short to test our theoretical "
+                              "prediction of this rate");
      }},
     {"limit slope", "one seed",
      [](E e) { return e.arm.Of("slope_excess").count == 1; },
      [](E e) {
-       return LimitSlopeWords(
-           e, "one seed is not enough to test the predicted convergence rate");
+       return LimitSlopeWords(e,
+                              "One seed is not enough to test our theoretical "
+                              "prediction of this rate");
      }},
     {"limit slope", "excludes it",
      [](E e) {
@@ -287,13 +294,13 @@ constexpr SentenceRule<Evidence> kArmRules[] = {
      },
      [](E e) {
        return LimitSlopeWords(e,
-                              "at this run length, the convergence rate "
-                              "differs significantly from the prediction");
+                              "At this run length, it differs significantly "
+                              "from our theoretical prediction");
      }},
     {"limit slope", "consistent", [](E e) { return e.arm.Has("slope_excess"); },
      [](E e) {
        return LimitSlopeWords(
-           e, "the convergence rate is consistent with the prediction");
+           e, "It is consistent with our theoretical prediction");
      }},
 
     {"loss", "near 1", [](E e) { return NearOne(e, "loss_product", kNear); },
@@ -304,8 +311,8 @@ constexpr SentenceRule<Evidence> kArmRules[] = {
      [](E e) {
        return LossWords(e,
                         "not yet within 10 % of the prediction in every seed") +
-              ". The prediction needs a long run, in which its denominator is "
-              "large; here it is only " +
+              ". The run is too short: the prediction holds only once the "
+              "product in its formula is large, and that product is only " +
               e.arm.Range("time");
      }},
     {"loss", "far below", [](E e) { return e.arm.Most("loss_product") < 0.5; },
@@ -384,8 +391,8 @@ constexpr SentenceRule<Interval> kRatioRules[] = {
 // What else differs between the two, so that a sentence can stand alone.
 std::string Beside(const Arm& arm, const Arm& other) {
   if (arm.point.local_steps == 0 && other.point.local_steps > 0) {
-    return ". Here clients minimize the exponential loss exactly, instead of "
-           "taking gradient steps";
+    return ". This model's clients minimize the exponential loss exactly, "
+           "whereas the other model's clients take gradient steps";
   }
   if (!arm.Has("t") || !other.Has("t")) return "";
   return arm.Range("t") == other.Range("t")
@@ -430,28 +437,31 @@ std::vector<Sentence> FindingsOf(const Arm& arm, absl::Span<const Arm> arms) {
     Compare("algorithm", arm, *e.local_gd,
             "that of " + SpelledOut(e.local_gd->name()), &sentences);
   }
-  Compare("partition", arm, *e.most_alike,
-          "the one trained on the partition " + e.most_alike->point.partition,
-          &sentences);
+  Compare(
+      "partition", arm, *e.most_alike,
+      "the one trained with the data split as " + e.most_alike->point.partition,
+      &sentences);
   if (!sentences.empty() && sentences.back().claim == "partition") {
     std::string& words = sentences.back().words;
     absl::StrAppend(&words, ". The heterogeneity of the clients' data is ",
-                    arm.Told("heterogeneity"), " here and ",
-                    e.most_alike->Told("heterogeneity"), " on that partition");
+                    arm.Told("heterogeneity"), " for this model and ",
+                    e.most_alike->Told("heterogeneity"), " for the other");
     // Much of a gap is centralized descent's own, whatever the partition.
     if (const char* own = "centralized_steps_gap"; arm.Has(own)) {
-      absl::StrAppend(
-          &words, ". The distance to the centralized model's direction is ",
-          arm.Told(own), " here and ", e.most_alike->Told(own), " there");
+      absl::StrAppend(&words,
+                      ". The distance to the centralized model's direction is ",
+                      arm.Told(own), " for this model and ",
+                      e.most_alike->Told(own), " for the other");
     }
   }
   const Algorithm::KindCase kind = arm.point.kind;
-  const char* const whose = kind == Algorithm::kModifiedLocalGd
-                                ? "our reconstruction; "
-                            : kind == Algorithm::kAnchoredLocalGd ||
-                                    kind == Algorithm::kLossNormalised
-                                ? "our own algorithm; "
-                                : "";
+  const char* const whose =
+      kind == Algorithm::kModifiedLocalGd
+          ? "our reconstruction of the paper's algorithm; "
+      : kind == Algorithm::kAnchoredLocalGd ||
+              kind == Algorithm::kLossNormalised
+          ? "our own algorithm; "
+          : "";
   for (Sentence& sentence : sentences) {
     sentence.words = StrCat(
         SpelledOut(arm.name()), " (", whose, arm.cells.size(),
@@ -480,7 +490,7 @@ std::string ConditionLabel(const std::string& condition) {
   if (condition == "settled since K/2") return "settled in the second half";
   if (condition == "one decade" || condition == "out of reach" ||
       condition == "early") {
-    return "run too short";
+    return "too few rounds to tell";
   }
   if (condition == "near 1") return "as predicted";
   if (condition == "not near 1") return "differs from prediction";

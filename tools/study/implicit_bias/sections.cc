@@ -39,19 +39,19 @@ Section CurvesSection(const StudyResults& results) {
   Show(section,
        CurveFigure(results, {"steps", "total gradient steps per client"}, gap),
        "gap-steps",
-       "Distance from the model's direction to the max-margin direction, at "
-       "equal gradient steps");
+       "Distance from the model's direction to the max-margin direction, by "
+       "number of gradient steps");
   Show(section, CurveFigure(results, {"bytes", "bytes sent and received"}, gap),
        "gap-bytes",
-       "Distance from the model's direction to the max-margin direction, at "
-       "equal bytes");
+       "Distance from the model's direction to the max-margin direction, by "
+       "bytes transferred");
   const std::pair<Quantity, const char*> curves[] = {
       {{"centralized_steps_gap", "distance between weight directions"},
-       "Distance between the federated and centralized models' directions, at "
-       "equal gradient steps"},
+       "Distance between the federated and centralized models' weight "
+       "directions, after equally many gradient steps"},
       {{"centralized_rounds_gap", "distance between weight directions"},
-       "Distance between the federated and centralized models' directions, at "
-       "equal rounds"},
+       "Distance between the federated and centralized models' weight "
+       "directions, with one centralized step per round"},
       {{"norm", "weight norm ‖w‖", false}, "Norm of the model's weights"},
       {{"margin_share", "margin / maximum margin", false},
        "The model's classification margin as a fraction of the maximum margin"},
@@ -107,8 +107,8 @@ Section EndSection(const StudyResults& results) {
   if (arms.empty()) return section;
   const Quantity gap = {"gap", "distance to max-margin direction"};
   Show(section, CurveFigure(results, Rounds(), gap), "gap",
-       "Distance from the model's direction to the max-margin direction, at "
-       "equal rounds");
+       "Distance from the model's direction to the max-margin direction, by "
+       "round");
   Show(section,
        CurveFigure(results, Rounds(),
                    {"distance", "relative distance to the optimum"}),
@@ -161,19 +161,19 @@ Section PaceSection(const StudyResults& results) {
       "ln(step size × steps). We call the slope of that line the convergence "
       "rate. This is our own derivation, not the paper's; it follows Soudry et "
       "al. 2018 on centralized gradient descent. It applies to almost all "
-      "separable data if the step size is small enough. The growth becomes "
-      "linear later if other rows lie almost as close to the decision boundary "
-      "as the support vectors. For FedProx, the step size is reduced to an "
-      "effective one that accounts for the proximal term. Algorithms without "
-      "an equivalent of step size × steps are not compared with a prediction."};
+      "separable data if the step size is small enough. It takes more rounds "
+      "to appear if other rows lie almost as close to the decision boundary as "
+      "the support vectors. For FedProx, the step size is reduced to an "
+      "effective one that accounts for the proximal term. We make no "
+      "prediction for algorithms that have no equivalent of step size × "
+      "steps."};
   Tell(section, results, Foremost(results.arms), "limit slope");
   Show(section,
        CurveFigure(
            results, {"t", "step size × steps"},
            {"inverse_gap", "1 / distance to max-margin direction", false}),
        "inverse-gap",
-       "Inverse distance to the max-margin direction against the amount of "
-       "training",
+       "Inverse distance to the max-margin direction against step size × steps",
        "Each line is one configuration (arithmetic mean over seeds). A steeper "
        "line means faster convergence.");
   Show(section,
@@ -295,9 +295,10 @@ Section SourceSection(absl::Span<const Arm> arms) {
        "its exponential loss plus a penalty, of strength λ, on the squared "
        "distance from the global model. One-shot is a single round of PPM. "
        "Modified Local-GD is PPM with the averaged model pulled back towards "
-       "the initial model. That rule is our reconstruction, not taken from the "
-       "paper: it has no learning rate, whereas the paper's abstract mentions "
-       "one. Its distance to the max-margin direction depends on λ and on the "
+       "the initial model. This is our reconstruction of the paper's algorithm "
+       "and may differ from it: ours has no learning rate, but the paper's "
+       "abstract mentions one. Its distance to the max-margin direction "
+       "depends on λ and on the "
        "number of rounds; we do not predict how small it can get. Exact "
        "minimization sends as many bytes per round as gradient steps do, but "
        "needs a different amount of computation."},

@@ -162,8 +162,9 @@ absl::Status Analyse(const v1::RunConfig& config, bool in_full, StudySet* set) {
   const bool separable =
       set->facts.has_value() && set->facts->margin.has_value();
   if (separable && rows.rows() > kMaxOffsetRows) {
-    set->without_offset =
-        absl::StrCat("the data has more than ", kMaxOffsetRows, " rows");
+    set->without_offset = absl::StrCat(
+        "the convergence rate is not predicted for data with more than ",
+        kMaxOffsetRows, " rows");
   } else if (separable) {
     const auto svm = FindMaxMargin(rows, {.tolerance = 1e-10});
     const auto offset = svm.ok() ? FindLimitOffset(rows, weights, *svm)

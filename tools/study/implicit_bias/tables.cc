@@ -106,26 +106,27 @@ ReportPage::Table PaceTable(absl::Span<const Arm> arms) {
       arms, "slope",
       {{"step size × steps", "t", Column::kRange},
        {"rate of convergence to the max-margin direction", "slope"},
-       {"change in convergence rate from earlier in the run", "slope_change"},
+       {"late minus early convergence rate", "slope_change"},
        {"trend of the convergence rate", "slope", Column::kFinding},
        {"does the convergence rate match our prediction?", "limit slope",
         Column::kFinding},
-       {"growth of the weight norm, measured / predicted", "norm_rate"},
-       {"final loss, measured / predicted", "loss_product"}},
+       {"measured / predicted growth rate of the weight norm", "norm_rate"},
+       {"measured / predicted final loss", "loss_product"}},
       "The convergence rate is the slope of 1/(distance to the max-margin "
-      "direction) plotted against ln(round). It is fitted over the last 90 % "
-      "of the rounds; \"earlier\" means from 1 % to 10 % of the rounds. "
-      "Predictions are our own derivation, not the paper's. The weight norm "
+      "direction) plotted against ln(round). The table shows the late rate, "
+      "fitted over the last 90 % of the rounds. The early rate is fitted "
+      "between 1 % and 10 % of the rounds. The predictions are our own, not "
+      "the paper's. The weight norm "
       "should grow like ln(round)/(maximum margin). The loss should approach "
-      "1/(step size × steps × squared maximum margin). The predicted rate is "
-      "tested only once the terms that it neglects are at most 0.1 in every "
-      "seed.");
+      "1/(step size × steps × squared maximum margin). The predicted rate "
+      "holds only for long runs, so it is not tested on short ones.");
 }
 
 ReportPage::Table BiasTable(absl::Span<const Arm> arms) {
   return ArmTable(
       arms, "bias_predicted",
-      {{"step size × local steps × curvature", "reach", Column::kRange},
+      {{"step size × local steps × largest Hessian eigenvalue", "reach",
+        Column::kRange},
        {"measured distance from the loss minimum", "bias_measured"},
        {"distance from the loss minimum predicted by our first-order "
         "approximation",
@@ -140,7 +141,8 @@ ReportPage::Table BiasTable(absl::Span<const Arm> arms) {
       "The displacement is the vector from the loss minimum to the final "
       "weights. \"Holds\" means that our approximation predicts it to within "
       "10 % in every seed. Otherwise the result is \"does not apply\" if step "
-      "size × local steps × curvature reaches 1 in any seed, \"not converged\" "
+      "size × local steps × largest Hessian eigenvalue reaches 1 in any seed, "
+      "\"not converged\" "
       "if the distance is still changing, or else \"inaccurate\".");
 }
 
@@ -164,8 +166,8 @@ ReportPage::Table DataTable(const StudyResults& results) {
   ReportPage::Table table = {
       .head = {"partition", "seed", "separability of the data",
                "heterogeneity of the clients' data",
-               "margin of the nearest non-support vector, minus the support "
-               "vectors' margin of 1",
+               "margin gap between the support vectors (margin 1) and the next "
+               "closest row",
                "long-run convergence rate predicted by our own derivation",
                "why values in this row are missing"}};
   std::set<int> told;
