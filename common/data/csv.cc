@@ -90,7 +90,8 @@ class Targets {
       return nullptr;
     }
     if (IsNumeral(text)) {
-      return "is a number, but the first row's target is text";
+      return "is a number, but the first row's target is text; labels must be "
+             "all numbers or all text";
     }
     texts_.Add(text);
     return nullptr;

@@ -123,10 +123,10 @@ class Finder {
         options_.header ? CsvRowSeems::kNames : LookAtCsvRow(sample_.rows, at);
     if (seems == CsvRowSeems::kData) return Error(header.line, IsData(header));
     if (seems == CsvRowSeems::kPerhaps) {
-      layout_.doubts.push_back(
-          absl::StrCat("using line ", header.line, " (", First(header),
-                       ") as the header, but it could be data; set header to "
-                       "true or false"));
+      layout_.doubts.push_back(absl::StrCat(
+          "using line ", header.line, " (", First(header),
+          ") as the header, but it could be data; set the header option to "
+          "true if it holds column names, or to false if not"));
     }
     if (at > 0) {
       Note("using line ", header.line,
@@ -253,7 +253,9 @@ class Finder {
     } else if (every) {
       layout_.names.emplace(layout_.names.begin());
       row_names_ = true;
-      Note("skipping the first field of each row, which is a row name");
+      Note(
+          "skipping the first field of each row: it has no column in the "
+          "header, so it is taken to be a row name");
     }
     return absl::OkStatus();
   }
@@ -336,10 +338,11 @@ class Finder {
         PARLEY_ASSIGN_OR_RETURN(feature, Column(name));
       }
       if (taken.contains(feature)) {
-        return Error(layout_.header,
-                     absl::StrCat("column ", name,
-                                  " is required as a feature, but in this file "
-                                  "it is the target or is ignored"));
+        return Error(
+            layout_.header,
+            absl::StrCat("column ", name,
+                         " is required as a feature by the run, but the target "
+                         "or ignore option for this file also names it"));
       }
       layout_.features.push_back(feature);
     }

@@ -68,7 +68,9 @@ absl::StatusOr<IdxFile> OpenIdx(const std::string& path, int dimensions,
     const uint64_t extent =
         uint64_t{b[0]} << 24 | b[1] << 16 | b[2] << 8 | b[3];
     if (extent == 0) {
-      return Bad(path, "the IDX header declares a dimension of size 0");
+      return Bad(
+          path,
+          "the file is damaged: the IDX header declares a dimension of size 0");
     }
     if (extent > kMaxBytes / total) {
       return Bad(path, absl::StrCat(
@@ -89,14 +91,16 @@ absl::Status ExpectEnd(InputFile& file) {
   char more;
   PARLEY_ASSIGN_OR_RETURN(const int64_t got, file.Read(&more, 1));
   if (got == 0) return absl::OkStatus();
-  return Bad(file.path(), "the file is longer than its header declares");
+  return Bad(file.path(),
+             "the file is damaged: it is longer than its header declares");
 }
 
 absl::Status ReadExactly(InputFile& file, uint8_t* out, int64_t n) {
   PARLEY_ASSIGN_OR_RETURN(const int64_t got,
                           file.Read(reinterpret_cast<char*>(out), n));
   if (got == n) return absl::OkStatus();
-  return Bad(file.path(), "the file is shorter than its header declares");
+  return Bad(file.path(),
+             "the file is truncated: it is shorter than its header declares");
 }
 
 struct Labels {

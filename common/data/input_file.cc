@@ -149,8 +149,8 @@ absl::Status InputFile::CheckHolds(uint64_t bytes) const {
   }
   if (held < bytes) {
     return absl::InvalidArgumentError(
-        absl::StrCat(path_, ": the header declares ", bytes,
-                     " bytes, but the file has only ", held));
+        absl::StrCat(path_, ": the file is truncated: its header declares ",
+                     bytes, " bytes, but the file has only ", held));
   }
   return absl::OkStatus();
 }

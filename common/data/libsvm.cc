@@ -68,8 +68,9 @@ absl::StatusOr<Examples<T>> Parse(const LibsvmOptions& options,
                                   RowFilter filter, SourceTargets* all) {
   PARLEY_ASSIGN_OR_RETURN(LineReader reader, LineReader::Open(options.path));
   if (options.features < 0 || options.features > kMaxIndex) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        "features must be from 0 to ", kMaxIndex, ", got ", options.features));
+    return absl::InvalidArgumentError(
+        absl::StrCat("libsvm.features must be from 0 to ", kMaxIndex, ", got ",
+                     options.features));
   }
   const int64_t limit = options.features > 0 ? options.features : kMaxIndex;
   Base base(options);
@@ -89,7 +90,7 @@ absl::StatusOr<Examples<T>> Parse(const LibsvmOptions& options,
             absl::StrCat("this comment says that indices start at ",
                          base.zero() ? 1 : 0, ", but ",
                          options.zero_based.has_value()
-                             ? "zero_based says they start at "
+                             ? "the zero_based option says they start at "
                              : "an earlier line shows that they start at ",
                          base.zero() ? 0 : 1));
       }
@@ -170,9 +171,10 @@ absl::StatusOr<Examples<T>> Parse(const LibsvmOptions& options,
   PARLEY_RETURN_IF_ERROR(filter.Check(rows));
   if (base.zero()) {
     if (highest >= limit && !(options.skip_others && options.zero_based)) {
-      return absl::InvalidArgumentError(
-          absl::StrCat(options.path, ": expected ", limit, " features, got ",
-                       highest + 1, " (indices 0 to ", highest, ")"));
+      return absl::InvalidArgumentError(absl::StrCat(
+          options.path, ": expected ", limit, " features, got ", highest + 1,
+          " (indices 0 to ", highest,
+          "); check the number of features and the zero_based option"));
     }
     for (int32_t& column : kept.column) ++column;
   }

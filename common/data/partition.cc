@@ -306,8 +306,8 @@ absl::StatusOr<Partition> Make(const GroupPartition& options, int64_t,
   const std::vector<int64_t>& groups = options.groups;
   if (groups.size() != targets.size()) {
     return absl::InvalidArgumentError(
-        absl::StrCat("expected a partition for each of the ", targets.size(),
-                     " rows, got ", groups.size()));
+        absl::StrCat("expected a partition number for each of the ",
+                     targets.size(), " rows, got ", groups.size()));
   }
   const int64_t highest = *std::max_element(groups.begin(), groups.end());
   if (highest >= kMaxParts) {

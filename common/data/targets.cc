@@ -64,9 +64,10 @@ absl::StatusOr<TargetMap> TargetMap::Create(TargetKind kind,
                        "is a third distinct label, but the model is binary");
     }
     if (labels.size() > kMaxClass) {
-      return BadTarget(y, row,
-                       absl::StrCat("exceeds the maximum of ", kMaxClass,
-                                    " distinct labels"));
+      return BadTarget(
+          y, row,
+          absl::StrCat("is a new label that exceeds the maximum of ", kMaxClass,
+                       " distinct labels"));
     }
   }
   if (kind == TargetKind::kReal) return map;
@@ -79,7 +80,7 @@ absl::StatusOr<TargetMap> TargetMap::Create(TargetKind kind,
     if (only != -1 && only != 0 && only != 1) {
       return BadTarget(only, 0,
                        "is the only label in the data, so a binary model "
-                       "requires it to be -1, 0 or 1");
+                       "cannot tell which class it is; use -1, 0 or 1");
     }
     labels.insert(only == 1 ? -1 : 1);
   }
@@ -218,9 +219,10 @@ absl::Status TargetMap::Apply(absl::Span<T> targets) const {
     }
     if (found + 1 != labels_.end() &&
         static_cast<T>(found[1]) == targets[row]) {
-      return BadTarget(y, row,
-                       "matches two labels after rounding to the model's "
-                       "floating-point precision");
+      return BadTarget(
+          y, row,
+          "matches two labels after rounding to the model's floating-point "
+          "precision; renumber the labels 0, 1, 2, ...");
     }
     const int64_t place = found - labels_.begin();
     const auto index =

@@ -77,12 +77,13 @@ absl::StatusOr<std::string> ReadAllText(const std::string& path) {
 
 absl::Status CheckOptions(const TextOptions& options) {
   if (options.context < 1 || options.context > kMaxContext) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        "context must be from 1 to ", kMaxContext, ", got ", options.context));
+    return absl::InvalidArgumentError(
+        absl::StrCat("text.context must be from 1 to ", kMaxContext, ", got ",
+                     options.context));
   }
   if (options.stride < 1) {
     return absl::InvalidArgumentError(
-        absl::StrCat("stride must be at least 1, got ", options.stride));
+        absl::StrCat("text.stride must be at least 1, got ", options.stride));
   }
   return absl::OkStatus();
 }
@@ -92,9 +93,10 @@ absl::StatusOr<Characters> Read(const TextOptions& options) {
   PARLEY_ASSIGN_OR_RETURN(const std::string text, ReadAllText(options.path));
   const auto length = static_cast<int64_t>(text.size());
   if (length <= options.context) {
-    return absl::InvalidArgumentError(
-        absl::StrCat(options.path, ": expected at least ", options.context + 1,
-                     " bytes of text (context + 1), got ", length));
+    return absl::InvalidArgumentError(absl::StrCat(
+        options.path, ": expected at least ", options.context + 1,
+        " bytes of text (text.context characters and one to predict), got ",
+        length));
   }
   Characters characters;
   characters.rows = (length - options.context - 1) / options.stride + 1;
@@ -113,7 +115,7 @@ absl::StatusOr<Characters> Read(const TextOptions& options) {
           text.begin(), text.begin() + characters.index.size(), '\n');
       return absl::InvalidArgumentError(absl::StrCat(
           options.path, ":", line + 1, ": expected one of the ",
-          characters.alphabet.size(), " characters of the alphabet, got \"",
+          characters.alphabet.size(), " characters in text.alphabet, got \"",
           absl::CEscape(absl::string_view(&c, 1)), "\" (byte ",
           static_cast<uint8_t>(c), ")"));
     }

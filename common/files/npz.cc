@@ -121,7 +121,8 @@ absl::StatusOr<NpyHeader> ReadNpyHeader(const std::string& file, uint64_t size,
   const int version = start[6];
   if (absl::string_view(start, kMagic.size()) != kMagic || version < 1 ||
       version > 3) {
-    return wrong("is not an .npy array of version 1 to 3");
+    return wrong(
+        "is not an .npy array of version 1 to 3; save it again with NumPy");
   }
   const uint64_t length_bytes = version == 1 ? 2 : 4;
   uint32_t length = 0;
@@ -129,7 +130,8 @@ absl::StatusOr<NpyHeader> ReadNpyHeader(const std::string& file, uint64_t size,
   PARLEY_RETURN_IF_ERROR(read(reinterpret_cast<char*>(&length), length_bytes));
   header.bytes = sizeof(start) + length_bytes + length;
   if (length > kMaxHeader || header.bytes > size) {
-    return wrong("has an .npy header that is truncated or too long");
+    return wrong(
+        "is damaged: it has an .npy header that is truncated or too long");
   }
   std::string text(length, '\0');
   PARLEY_RETURN_IF_ERROR(read(text.data(), length));
@@ -152,7 +154,8 @@ absl::StatusOr<NpyHeader> ReadNpyHeader(const std::string& file, uint64_t size,
   }
   tensor.elements = *elements;
   if (size - header.bytes != tensor.elements * tensor.type->size) {
-    return wrong("has a shape that does not match its size in bytes");
+    return wrong(
+        "is damaged: it has a shape that does not match its size in bytes");
   }
   return header;
 }

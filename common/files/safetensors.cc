@@ -93,7 +93,8 @@ absl::StatusOr<Placed> ReadEntry(const std::string& name, const Json& entry,
       !shape->is_array() || offsets == nullptr ||
       offsets->items().size() != 2) {
     return absl::InvalidArgumentError(
-        "needs dtype, shape and data_offsets in the header");
+        "is damaged: its header entry lacks a valid dtype, shape or "
+        "data_offsets");
   }
   placed.tensor.type = FindSafetensorsType(*dtype->AsString());
   if (placed.tensor.type == nullptr) {
@@ -105,7 +106,7 @@ absl::StatusOr<Placed> ReadEntry(const std::string& name, const Json& entry,
   for (const Json& extent : shape->items()) {
     if (!extent.AsInt64().has_value()) {
       return absl::InvalidArgumentError(
-          "has a dimension that is not an integer");
+          "is damaged: it has a dimension that is not an integer");
     }
     placed.tensor.shape.push_back(*extent.AsInt64());
   }
@@ -115,11 +116,11 @@ absl::StatusOr<Placed> ReadEntry(const std::string& name, const Json& entry,
   const auto end = offsets->items()[1].AsUint64();
   if (!begin.has_value() || !end.has_value() || *begin > *end || *end > bytes) {
     return absl::InvalidArgumentError(
-        "has data_offsets that are invalid or outside the file");
+        "is damaged: it has data_offsets that are invalid or outside the file");
   }
   if (*end - *begin != placed.tensor.elements * placed.tensor.type->size) {
     return absl::InvalidArgumentError(
-        "has a shape that does not match its size in bytes");
+        "is damaged: it has a shape that does not match its size in bytes");
   }
   placed.begin = *begin;
   placed.end = *end;
@@ -141,7 +142,7 @@ absl::StatusOr<Json> ReadHeader(const FileReader& file, uint64_t& length) {
   absl::StatusOr<Json> json = Json::Parse(header);
   if (!json.ok() || !json->is_object()) {
     return file.Invalid(absl::StrCat(
-        "invalid safetensors header: ",
+        "the file is damaged: invalid safetensors header: ",
         json.ok() ? "not a JSON object" : json.status().message()));
   }
   return json;
@@ -184,13 +185,14 @@ absl::StatusOr<std::unique_ptr<TensorFile>> OpenSafetensors(
   for (const Placed& p : placed) {
     if (p.begin != end) {
       return file->Invalid(absl::StrCat(
-          "tensor \"", p.tensor.name,
+          "the file is damaged: tensor \"", p.tensor.name,
           "\" overlaps the previous tensor or leaves a gap after it"));
     }
     end = p.end;
   }
   if (data + end != file->size()) {
-    return file->Invalid("unexpected data after the last tensor");
+    return file->Invalid(
+        "the file is damaged: unexpected data after the last tensor");
   }
   return std::make_unique<SafetensorsFile>(std::move(file), data,
                                            std::move(placed), *weight);

@@ -69,7 +69,9 @@ absl::Status ZipReader::ReadDirectory() {
     }
     end = at;
   }
-  if (end == tail_bytes) return file_->Invalid("not a zip file, or truncated");
+  if (end == tail_bytes)
+    return file_->Invalid(
+        "not a zip file, or truncated (an .npz file is a zip archive)");
   uint64_t limit = file_->size() - tail_bytes + end;
 
   if (limit >= zip::kLocator64Bytes) {
@@ -149,7 +151,8 @@ absl::Status ZipReader::AddMembers(absl::string_view directory,
     if (member.deflated ? member.size / kMaxRatio > member.packed
                         : member.size != member.packed) {
       return wrong(
-          "declares a size that is impossible for its compressed size");
+          "is damaged: it declares a size that is impossible for its "
+          "compressed size");
     }
     members_.push_back(std::move(member));
   }
@@ -168,7 +171,7 @@ absl::Status ZipReader::CheckPlaces(uint64_t limit) {
           absl::StrCat("zip entry \"", member.name, "\" ", what));
     };
     if (limit < zip::kLocalBytes || member.header > limit - zip::kLocalBytes) {
-      return wrong("is outside the file");
+      return wrong("is damaged: its data is outside the file");
     }
     char header[zip::kLocalBytes];
     PARLEY_RETURN_IF_ERROR(file_->Read(member.header, header, sizeof(header)));
@@ -180,7 +183,7 @@ absl::Status ZipReader::CheckPlaces(uint64_t limit) {
     member.data = member.header + zip::kLocalBytes + name_bytes + extra_bytes;
     if (!signature) return wrong("has a corrupt header");
     if (member.data > limit || member.packed > limit - member.data) {
-      return wrong("is outside the file");
+      return wrong("is damaged: its data is outside the file");
     }
     places.emplace_back(member.header, member.data + member.packed);
   }

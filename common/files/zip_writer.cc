@@ -49,7 +49,9 @@ std::string TakeZip64(uint64_t from, std::initializer_list<uint64_t*> values) {
 absl::Status ZipWriter::Add(absl::string_view name,
                             absl::Span<const absl::string_view> pieces) {
   if (name.size() > 0xFFFF) {
-    return absl::InvalidArgumentError("a zip entry's name exceeds 65535 bytes");
+    return absl::InvalidArgumentError(
+        "cannot write the zip (.npz) file: an entry's name exceeds 65535 "
+        "bytes");
   }
   ZipMember member;
   member.name = std::string(name);

@@ -16,7 +16,9 @@ constexpr uint64_t kMostExamples = uint64_t{1} << 53;
 
 absl::Status Wrong(const char* what) {
   return absl::InvalidArgumentError(
-      absl::StrCat("invalid classification measures: ", what));
+      absl::StrCat("malformed evaluation results (is the client a different "
+                   "Parley version?): ",
+                   what));
 }
 
 double Ratio(int64_t part, int64_t whole) {

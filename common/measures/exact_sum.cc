@@ -106,7 +106,8 @@ absl::StatusOr<ExactSum> ExactSum::FromProto(const v1::ExactSum& message) {
   if (message.first() > kDigits ||
       message.digit_size() > kDigits - static_cast<int>(message.first())) {
     return absl::InvalidArgumentError(
-        "invalid evaluation measures: a sum has too many digits");
+        "malformed evaluation results (is the client a different Parley "
+        "version?): a sum has too many digits");
   }
   for (int i = 0; i < message.digit_size(); ++i) {
     const auto digit = static_cast<int64_t>(message.digit(i));

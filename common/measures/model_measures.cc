@@ -79,7 +79,8 @@ absl::StatusOr<ModelMeasures> ModelMeasures::FromBytes(absl::string_view bytes,
   v1::Measures message;
   if (!message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
     return absl::InvalidArgumentError(
-        "invalid evaluation measures: cannot parse the message");
+        "malformed evaluation results (is the client a different Parley "
+        "version?): cannot parse the message");
   }
   ModelMeasures measures;
   if (message.has_of_classes() && classes > 0) {
@@ -93,8 +94,8 @@ absl::StatusOr<ModelMeasures> ModelMeasures::FromBytes(absl::string_view bytes,
     measures.measures_ = of_reals;
   } else if (message.kind_case() != v1::Measures::KIND_NOT_SET) {
     return absl::InvalidArgumentError(
-        "invalid evaluation measures: their kind (classification or "
-        "regression) does not match the run's model");
+        "the client's evaluation results are for a different kind of model "
+        "(classification or regression) than the run's");
   }
   return measures;
 }

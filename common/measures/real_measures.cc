@@ -72,7 +72,8 @@ absl::StatusOr<RealMeasures> RealMeasures::FromProto(
       message.absolute_error().negative() ||
       message.squared_error().negative()) {
     return absl::InvalidArgumentError(
-        "invalid regression measures: a negative error sum or too many rows");
+        "malformed evaluation results (is the client a different Parley "
+        "version?): the error sums or the row count are out of range");
   }
   RealMeasures measures;
   measures.examples_ = static_cast<int64_t>(message.examples());

@@ -142,7 +142,8 @@ absl::Status ScoreBins::ReadFrom(const v1::ClassMeasures& message,
   if (message.shift() >= kPlaceBits || bins > static_cast<int>(kMostBins) ||
       message.of_class_size() != bins || message.of_others_size() != bins) {
     return absl::InvalidArgumentError(
-        "invalid classification measures: the probability histogram is "
+        "malformed evaluation results (is the client a different Parley "
+        "version?): the probability histogram is "
         "malformed");
   }
   shift_ = message.shift();
@@ -160,7 +161,8 @@ absl::Status ScoreBins::ReadFrom(const v1::ClassMeasures& message,
         in > message.examples() || out > message.examples() ||
         (rows[of_class] += in + out) > message.examples()) {
       return absl::InvalidArgumentError(
-          "invalid classification measures: a bin of the probability histogram "
+          "malformed evaluation results (is the client a different Parley "
+          "version?): a bin of the probability histogram "
           "is out of range");
     }
     bins_[key] = {static_cast<int64_t>(in), static_cast<int64_t>(out)};
@@ -169,7 +171,8 @@ absl::Status ScoreBins::ReadFrom(const v1::ClassMeasures& message,
   for (const uint64_t sum : rows) {
     if (sum != 0 && sum != message.examples()) {
       return absl::InvalidArgumentError(
-          "invalid classification measures: the probability histogram is "
+          "malformed evaluation results (is the client a different Parley "
+          "version?): the probability histogram is "
           "missing rows");
     }
   }

@@ -147,9 +147,9 @@ absl::StatusOr<LocalResult> Solve(const Model<T>& model,
   const int64_t most =
       options.full_batch ? rows : std::min(options.batch_size, rows);
   if (most < model.fewest_rows()) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("the model needs batches of at least ",
-                     model.fewest_rows(), " rows, got ", most));
+    return absl::InvalidArgumentError(absl::StrCat(
+        "the model needs batches of at least ", model.fewest_rows(),
+        " rows, got ", most, "; increase the batch size or add training rows"));
   }
   Workspace<T> workspace;
   ParameterVector gradients(DTypeOf<T>(), n);

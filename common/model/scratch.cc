@@ -10,7 +10,8 @@ absl::Status CheckScratch(double bytes) {
   if (bytes <= memory / 2) return absl::OkStatus();
   return absl::ResourceExhaustedError(
       absl::StrFormat("a training step needs %.3g bytes of working memory, "
-                      "more than half of this machine's usable %.3g bytes",
+                      "more than half of this machine's usable %.3g bytes; use "
+                      "a smaller batch size or model",
                       bytes, memory));
 }
 

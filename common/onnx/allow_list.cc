@@ -70,8 +70,10 @@ constexpr UndeclaredField kUndeclaredFields[] = {
     {"Dimension", 3, nullptr},   // denotation
     {"Model", 25, "defines its own ONNX functions, which are not allowed"},
     {"Graph", 15, "has sparse initializers, which are not allowed"},
-    {"Attribute", 6, "has a subgraph, which is not allowed"},
-    {"Attribute", 11, "has a subgraph, which is not allowed"},
+    {"Attribute", 6,
+     "has a subgraph (control flow such as If or Loop), which is not allowed"},
+    {"Attribute", 11,
+     "has a subgraph (control flow such as If or Loop), which is not allowed"},
     {"Attribute", 22, "has a sparse tensor, which is not allowed"},
     {"Attribute", 23, "has a sparse tensor, which is not allowed"},
     {"Tensor", 13, "has a tensor with external data, which is not allowed"},
@@ -84,8 +86,9 @@ absl::Status CheckUndeclared(absl::string_view message, int number) {
                                     : absl::InvalidArgumentError(field.refusal);
   }
   return absl::InvalidArgumentError(
-      absl::StrCat("has an ONNX field that is not allowed: field ", number,
-                   " of ", message));
+      absl::StrCat("uses an ONNX feature that is not allowed in Parley (export "
+                   "the model again with parley.export_model): field ",
+                   number, " of ", message));
 }
 
 // The schema has no recursive message, which bounds the depth of this walk.
@@ -131,8 +134,9 @@ absl::Status CheckGraph(const onnx::Graph& graph) {
   absl::flat_hash_set<absl::string_view> names;
   for (const onnx::Tensor& tensor : graph.initializer()) {
     if (!names.insert(tensor.name()).second) {
-      return absl::InvalidArgumentError(
-          absl::StrCat("has two tensors named ", Printable(tensor.name())));
+      return absl::InvalidArgumentError(absl::StrCat(
+          "is damaged (export the model again): it has two tensors named ",
+          Printable(tensor.name())));
     }
     PARLEY_RETURN_IF_ERROR(CheckTensor(tensor));
   }

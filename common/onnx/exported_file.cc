@@ -157,12 +157,16 @@ absl::Status ExportedFile::ReadNotes() {
   const std::string& kind = notes["parley.targets"];
   has_classes_ = kind == "classes";
   if (!has_classes_ && kind != "reals") {
-    return Wrong(absl::StrCat("has targets of an unknown kind: ", kind));
+    return Wrong(
+        absl::StrCat("is damaged (export the model again): it has targets of "
+                     "an unknown kind: ",
+                     kind));
   }
   if (!absl::SimpleAtoi(notes["parley.fewest_rows"], &fewest_rows_) ||
       fewest_rows_ < 1 || fewest_rows_ > 2) {
     return Wrong(
-        "has a missing or invalid minimum batch size (parley.fewest_rows)");
+        "is damaged (export the model again): it has a missing or invalid "
+        "minimum batch size (parley.fewest_rows)");
   }
   return absl::OkStatus();
 }
@@ -178,7 +182,9 @@ absl::Status ExportedFile::ReadState() {
     starts[tensor.name()] = &tensor;
   }
   if (step.output().empty() || step.output(0).name() != "loss") {
-    return Wrong("has a training step without a loss");
+    return Wrong(
+        "is damaged (export the model again): it has a training step without a "
+        "loss");
   }
   std::vector<TensorSpec> tensors;
   for (int i = 1; i < step.output_size(); ++i) {
@@ -187,13 +193,16 @@ absl::Status ExportedFile::ReadState() {
     if ((!learned && !absl::ConsumePrefix(&name, kNew)) ||
         (learned && learned_ < static_cast<int64_t>(state_.size()))) {
       return Wrong(
-          absl::StrCat("has a training step with an unexpected output: ",
+          absl::StrCat("is damaged (export the model again): it has a training "
+                       "step with an unexpected output: ",
                        step.output(i).name()));
     }
     const auto input = inputs.find(name);
     const auto start = starts.find(name);
     if (input == inputs.end() || start == starts.end()) {
-      return Wrong(absl::StrCat("is missing the parameter ", name));
+      return Wrong(absl::StrCat(
+          "is damaged (export the model again): it is missing the parameter ",
+          name));
     }
     PARLEY_ASSIGN_OR_RETURN(OnnxValue value,
                             ReadValue(*input->second, /*rows=*/false));
@@ -203,13 +212,15 @@ absl::Status ExportedFile::ReadState() {
         from.data_type() != static_cast<int>(value.type) ||
         from.raw_data().size() != value.elements * SizeOf(value.type) ||
         (learned && value.type != OnnxType::kFloat)) {
-      return Wrong(absl::StrCat(
-          "has a parameter with an inconsistent shape or type: ", name));
+      return Wrong(
+          absl::StrCat("is damaged (export the model again): it has a "
+                       "parameter with an inconsistent shape or type: ",
+                       name));
     }
     if (!FitsInFloat(from)) {
-      return Wrong(
-          absl::StrCat("has integers above 16,777,216 in the buffer ", name,
-                       ", which would be rounded when stored as float32"));
+      return Wrong(absl::StrCat(
+          "has integers above 16,777,216 in the buffer ", name,
+          ", which Parley cannot store exactly (it uses float32)"));
     }
     tensors.push_back({.name = value.name,
                        .shape = value.shape,
@@ -249,19 +260,24 @@ absl::Status ExportedFile::ReadInputs() {
                 absl::StartsWith(value.name, "normal:"))) {
       draws_.push_back(std::move(value));
     } else {
-      return Wrong(absl::StrCat(
-          "has a training step with an unexpected input: ", value.name));
+      return Wrong(
+          absl::StrCat("is damaged (export the model again): it has a training "
+                       "step with an unexpected input: ",
+                       value.name));
     }
   }
   if (!targets || targets_.elements < 1 || inputs_.empty()) {
-    return Wrong("has a training step without inputs or targets");
+    return Wrong(
+        "is damaged (export the model again): it has a training step without "
+        "inputs or targets");
   }
   features_ += targets_.elements - 1;
   const onnx::Graph& evaluation = model_->training_info(1).algorithm();
   if (evaluation.output_size() != 2 || evaluation.output(0).name() != "loss" ||
       evaluation.output(1).name() != "said") {
     return Wrong(
-        "has an evaluation step that does not output the loss and predictions");
+        "is damaged (export the model again): it has an evaluation step that "
+        "does not output the loss and predictions");
   }
   PARLEY_ASSIGN_OR_RETURN(said_,
                           ReadValue(evaluation.output(1), /*rows=*/true));
@@ -270,7 +286,8 @@ absl::Status ExportedFile::ReadInputs() {
       (has_classes_ &&
        (said_.shape[1] != targets_.elements || classes() < 2))) {
     return Wrong(
-        "has predictions whose shape or type does not match its targets");
+        "is damaged (export the model again): it has predictions whose shape "
+        "or type does not match its targets");
   }
   return absl::OkStatus();
 }

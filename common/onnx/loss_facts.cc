@@ -130,7 +130,8 @@ absl::StatusOr<LossFacts> ReadLossFacts(const onnx::Model& model,
       (!facts.class_weights.empty() &&
        std::ssize(facts.class_weights) != classes)) {
     return absl::InvalidArgumentError(
-        "has malformed metadata about its loss function");
+        "is damaged (export the model again): it has malformed metadata about "
+        "its loss function");
   }
   return facts;
 }

@@ -113,10 +113,12 @@ std::string SayGap(const Found& found) {
             ". Perturbing the average model with noise that matches the peers' "
             "spread changes its loss by ",
             "gap_sampled", ""),
-      Clause(". The curvature at the average model predicts #, which ", curved),
+      Clause(". The loss's curvature at the average model predicts a "
+             "difference of #, which ",
+             curved),
       std::abs(gap - curved) <= 0.2 * std::abs(gap)
-          ? "is close: the loss that disagreement adds acts as a curvature "
-            "penalty"
+          ? "is close: the differences between the peers' models act as a "
+            "penalty on curvature"
           : "is off by more than 20 %: the peers are too far apart for a "
             "quadratic approximation, or the loss is not smooth between them");
 }
@@ -131,18 +133,18 @@ std::string SayTheorem(const Found& found) {
   }
   const double left = NumberIn(found, "gradient_residual") / shift;
   return absl::StrCat(
-      Clause("Disagreement changes the gradient that the average model follows "
-             "by # % of its norm",
+      Clause("The peers' mean gradient differs from the gradient at the "
+             "average model by # % of the latter's norm",
              100 * share),
       Clause(left <= 0.5
-                 ? ", much as training on a randomly perturbed model would (to "
-                   "within # % of the change)"
-                 : ", and training on a randomly perturbed model is a poor "
-                   "approximation of this (off by # % of the change)",
+                 ? ". Adding random noise to the average model reproduces this "
+                   "difference to within # %"
+                 : ". Adding random noise to the average model reproduces this "
+                   "difference poorly, with an error of # %",
              100 * left),
       Clause(
-          ". With half the disagreement, the approximation error is # times "
-          "smaller (theory predicts about 8 or more once the peers are close)",
+          ". That error is # times smaller if the models are moved halfway to "
+          "their average (theory predicts about 8 or more for similar models)",
           std::exp2(NumberIn(found, "residual_order"))));
 }
 
@@ -164,10 +166,10 @@ std::string SayPath(const Found& found) {
   const double change = NumberIn(found, "gradient_change");
   if (!std::isfinite(change)) return "";
   return absl::StrCat(
-      Clause("Since the previous measurement, per unit of weight change, the "
-             "average model's gradient changed by #",
+      Clause("Since the previous measurement, the average model's gradient "
+             "changed by # times as much as its weights",
              change),
-      Clause(" and the peers' mean gradient by #",
+      Clause(", and the peers' mean gradient by # times as much",
              NumberIn(found, "peers_gradient_change")),
       ". Lower values mean a smoother training path");
 }

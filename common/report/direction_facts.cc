@@ -59,9 +59,10 @@ double ReferenceError(const DirectionFacts& facts) {
 
 std::vector<std::string> SentencesOf(const DirectionFacts& facts) {
   std::vector<std::string> words;
-  words.push_back(absl::StrCat(
-      Count(facts.rows, "row"), " × ", Count(facts.features, "feature"), " of ",
-      Count(facts.clients, "client"), " are ", facts.verdict, "."));
+  words.push_back(absl::StrCat(Count(facts.rows, "row"), " × ",
+                               Count(facts.features, "feature"),
+                               ", pooled from ", Count(facts.clients, "client"),
+                               ", are ", facts.verdict, "."));
   if (facts.reference == "max-margin") {
     words.push_back(absl::StrFormat(
         "The model is compared with the max-margin direction, to which "

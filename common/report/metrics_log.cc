@@ -288,9 +288,7 @@ class ObjectReader {
     auto& [peer, sum, omega, in_doubt, doubt, doubt_omega] = out;
     const std::vector<Json>& items = value.items();
     if (items.size() != 3 && items.size() != 5) {
-      return Wrong(key,
-                   "a list of [peer, sum, omega] or [peer, sum, omega, doubt, "
-                   "doubt_omega]");
+      return Wrong(key, "a list of entries with 3 or 5 numbers each");
     }
     Read(key, items[0], peer);
     Read(key, items[1], sum);
@@ -305,7 +303,7 @@ class ObjectReader {
   void Wrong(const char* key, const char* expected) {
     if (status_->ok()) {
       *status_ = absl::InvalidArgumentError(
-          absl::StrCat("\"", key, "\" is not ", expected));
+          absl::StrCat("the field \"", key, "\" is not ", expected));
     }
   }
 
@@ -364,7 +362,8 @@ absl::Status ForEachNewRound(
     absl::StatusOr<RoundReport> report = FromJsonLine(line);
     if (!report.ok()) {
       return absl::InvalidArgumentError(
-          absl::StrCat(path, ", line ", position->lines + 1, ": ",
+          absl::StrCat(path, " is damaged at line ", position->lines + 1,
+                       " (restore the file or delete that line): ",
                        report.status().message()));
     }
     const int64_t begin = position->bytes;

@@ -55,9 +55,10 @@ std::string CompareWithShares(const EvaluationReport& found, double accuracy,
   for (const double p : shares) constant += p * (1 - p);
   if (shares.size() == 2) constant /= 2;
   if (*brier <= constant + kRoundingError) return "";
-  absl::StrAppendFormat(
-      &text, "; its Brier score is %.4g against %.4g for the constant", *brier,
-      constant);
+  absl::StrAppendFormat(&text,
+                        "; its Brier score is %.4g against %.4g for the "
+                        "constant predictor (lower is better)",
+                        *brier, constant);
   return text;
 }
 

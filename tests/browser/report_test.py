@@ -239,10 +239,10 @@ class ReportTest(unittest.TestCase):
         self.opens(page, [
             "Loss", "Accuracy", *measures("test set", "the peers' own models on the test set"),
             "Consensus distance: mean squared distance of the peers' models from their average",
-            "Factor by which one round of averaging shrinks the distance between models",
-            "Model exchanges between neighbours, counted by both peers",
+            "Fraction of the distance between the peers' models left after one round of averaging",
+            "Model exchanges between neighbours (each counts twice, once per peer)",
             "Relative error in the sum of all models, which averaging should preserve",
-            "Sum of all parameters of the peers' models", "Accuracy by peer",
+            "Sum of all peers' parameters, which averaging should preserve", "Accuracy by peer",
             "Time per round, by phase", "Total bytes transferred", "Number of clients",
             "first_loss, mean over the clients", "Confusion matrix: test set",
             "Bytes sent from peer to peer",
@@ -308,7 +308,8 @@ class ReportTest(unittest.TestCase):
         charts = lines[:1] + DIRECTION_LINES + lines[1:] + ["log_loss, mean over the clients"]
         self.opens(page, charts + ALL_MATRICES[2:4], "direction")
         dom = self.browser.dom(page)
-        self.assertIn("60 rows × 100 features of 5 clients are separable with margin", dom)
+        self.assertIn("60 rows × 100 features, pooled from 5 clients, are separable with margin",
+                      dom)
         self.assertIn("<span>Direction gap</span>", dom)
         pressed = pathlib.Path(self.cwd, "pressed.html")
         pressed.write_text(pathlib.Path(page).read_text().replace("</body>", PRESS + "</body>"))
@@ -318,7 +319,8 @@ class ReportTest(unittest.TestCase):
         self.assertEqual(seen["scales"][1], "linear linear")
         self.assertEqual(seen["scales"][3], "linear logarithmic")
         self.assertRegex(seen["tips"][1],
-                         r"^round 2  ·  0:\d\d  ·  [\d.]+ kB, model to centralized solution  \d")
+                         r"^round 2  ·  0:\d\d  ·  [\d.]+ kB, "
+                         r"this run vs\. centralized solution  \d")
         parley("report", "gap1", "gap2", cwd=self.cwd)
         told = self.browser.told(f"{self.cwd}/report.html")
         self.assertEqual((told["errors"], told["blank"]), ([], []))

@@ -41,10 +41,11 @@ absl::StatusOr<std::vector<ConvolutionPlan>> PlanConvolutions(
   if (!InRange(channels, kMaxChannels) || !InRange(height, kMaxSide) ||
       !InRange(width, kMaxSide) ||
       channels * height * width != options.features) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("the cnn's image shape ", channels, "×", height, "×",
-                     width, " (channels×height×width) is invalid for rows of ",
-                     options.features, " features"));
+    return absl::InvalidArgumentError(absl::StrCat(
+        "the cnn's image shape ", channels, "×", height, "×", width,
+        " (channels×height×width) is invalid for rows of ", options.features,
+        " features: the three must multiply to that number and be within their "
+        "limits"));
   }
   if (options.convolutions.empty()) {
     return absl::InvalidArgumentError("a cnn needs at least one convolution");

@@ -5,10 +5,10 @@ const DIRECTION_GAP = "‖w/‖w‖ − v/‖v‖‖, from 0 to 2";
 // Title, axes that are logarithmic, lines: [key, name in run.measured.numbers].
 const DIRECTION_CHARTS = [
   ["gap", "Distance between normalized weight vectors (direction gap)", "xy", [
-    ["model to centralized solution", "gap"], ["model to centralized, equal steps", "centralized_steps_gap"],
-    ["model to centralized, one step per round", "centralized_rounds_gap"]]],
+    ["this run vs. centralized solution", "gap"], ["this run vs. centralized, same number of steps", "centralized_steps_gap"],
+    ["this run vs. centralized, one step per round", "centralized_rounds_gap"]]],
   ["reference", "Distance of the normalized weights from the centralized solution", "xy", [
-    ["this run's model", "gap"], ["centralized training, equal steps", "centralized_steps_reference_gap"],
+    ["this run's model", "gap"], ["centralized training, same number of steps", "centralized_steps_reference_gap"],
     ["centralized training, one step per round", "centralized_rounds_reference_gap"]]],
   ["distance", "Relative distance of the weights from the optimum", "xy", [["model", "distance"]]],
   ["margin", "Classification margin, as a fraction of the maximum margin", "x",

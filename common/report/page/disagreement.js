@@ -2,9 +2,9 @@
 
 // Title, format, axes that are logarithmic, lines: [key, name of the number].
 const DISAGREEMENT_CHARTS = [
-  ["loss", "Loss on the diagnostic data sample", "number", "x", [
+  ["loss", "Loss on the data sample of diagnostics.average_direction", "number", "x", [
     ["one model with averaged weights", "loss"], ["each peer's own model (mean loss)", "peers_loss"]]],
-  ["accuracy", "Accuracy on the diagnostic data sample", "percent", "x", [
+  ["accuracy", "Accuracy on the data sample of diagnostics.average_direction", "percent", "x", [
     ["one model with averaged weights", "accuracy"],
     ["each peer's own model (mean accuracy)", "peers_accuracy"]]],
   ["gap", "Extra loss of the peers' own models over the averaged model", "number", "x", [
@@ -12,8 +12,8 @@ const DISAGREEMENT_CHARTS = [
     ["predicted from the loss's curvature", "gap_hessian"]]],
   ["gradient", "Effect of differences between the peers' models on the gradient", "number", "xy", [
     ["gradient norm at the averaged model", "gradient_norm"],
-    ["gradient change from the differences", "gradient_shift"],
-    ["part that random noise does not explain", "gradient_residual"]]],
+    ["its distance from the peers' mean gradient", "gradient_shift"],
+    ["part of the distance not explained by noise", "gradient_residual"]]],
   ["sharpness", "Sharpness (curvature of the loss) at the averaged model", "number", "xy", [
     ["largest Hessian eigenvalue", "largest_eigenvalue"], ["Hessian trace", "hessian_trace"],
     ["sharpness scaled by layer norms", "scale_free_sharpness"]]],

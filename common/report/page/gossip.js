@@ -49,25 +49,26 @@ function gossipSpecs(lines) {
      note: "Measured after each round. In runs with a coordinator it is an estimate, with a standard deviation of up to 4.4 %.",
      lines: lines([["measured", metric("consensus")],
                    ["predicted for averaging without training", ofGossip(mixedAlone)]])},
-    {id: "contraction", title: "Factor by which one round of averaging shrinks the distance between models",
+    {id: "contraction", title: "Fraction of the distance between the peers' models left after one round of averaging",
      format: "number",
      zero: true, lines: lines([
        ["measured", metric("contraction")],
        ["upper bound for this topology (ρ)", ofGossip(rhosOf)]])},
-    {id: "edges", title: "Model exchanges between neighbours, counted by both peers", format: "count", zero: true, lines: lines([
+    {id: "edges", title: "Model exchanges between neighbours (each counts twice, once per peer)", format: "count", zero: true, lines: lines([
       ["completed", metric("used_edges")], ["abandoned", metric("lost_edges")],
       ["unconfirmed", metricThatMoves("in_doubt")]])},
     {id: "conservation", title: "Relative error in the sum of all models, which averaging should preserve", format: "number",
      log: "y", lines: lines([["between pairs of neighbours", metricThatMoves("conservation_error")],
                              ["over all peers", metricThatMoves("balance_error")]])},
-    {id: "mass", title: "Sum of the peers' averaging weights (push-sum mass)",
+    {id: "mass", title: "Sum of the peers' averaging weights, which averaging should preserve",
      format: "number", zero: true, lines: lines([
-      ["peers that reported the round", metricThatMoves("mass")],
+      ["held by the peers that reported this round", metricThatMoves("mass")],
       ["lost with peers that dropped out", metricThatMoves("written_off")]])},
-    {id: "sum", title: "Sum of all parameters of the peers' models", format: "number", lines: lines([
-      ["peers that reported the round", metric("sum")],
+    {id: "sum", title: "Sum of all peers' parameters, which averaging should preserve",
+     format: "number", lines: lines([
+      ["held by the peers that reported this round", metric("sum")],
       ["lost with peers that dropped out", metricThatMoves("sum_written_off")],
-      ["initial sum plus local changes", metric("sum_added")]])},
+      ["expected: initial sum plus local training updates", metric("sum_added")]])},
   ];
 }
 
@@ -91,10 +92,10 @@ function conservation(run) {
   const doubts = lastOf("in_doubt"), off = lastOf("written_off");
   const parts = ["Averaging preserved the sum of the peers' models " +
       (most > 0 ? `to within ${most.toExponential(0)}` : "exactly")];
-  if (doubts > 0) parts.push(`${doubts} ${doubts === 1 ? "exchange" : "exchanges"} unconfirmed at the end`);
+  if (doubts > 0) parts.push(`${doubts} ${doubts === 1 ? "model exchange was" : "model exchanges were"} unconfirmed at the end`);
   if (own(run.metrics, "written_off") !== undefined) {  // else one peer tells for itself
-    parts.push(off > 0 ? `lost with peers that dropped out: averaging weight ${FORMATS.number(off)}, ` +
-        `parameter sum ${FORMATS.number(lastOf("sum_written_off"))}` : "nothing was lost to dropouts");
+    parts.push(off > 0 ? `peers that dropped out took with them an averaging weight of ${FORMATS.number(off)} ` +
+        `and parameters summing to ${FORMATS.number(lastOf("sum_written_off"))}` : "nothing was lost to dropouts");
   }
   return `${parts.join("; ")}.`;
 }

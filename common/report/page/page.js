@@ -274,8 +274,8 @@ function notesOf(runs) {
     const whose = runs.length > 1 ? `${run.name}: ` : "";
     if (run.round.length === 0) notes.push(`${whose}No round was completed, so there are no curves.`);
     if (run.stride > 1) {
-      notes.push(`${whose}The charts show one in ${run.stride} of ` +
-                 `${run.rounds_run.toLocaleString("en")} rounds, and the last.`);
+      notes.push(`${whose}The charts show one round in every ${run.stride}, and the last of the ` +
+                 `${run.rounds_run.toLocaleString("en")} rounds.`);
     }
     if (run.more_clients) {
       notes.push(`${whose}Only the first ${run.clients.length} selected clients are listed by name; ` +

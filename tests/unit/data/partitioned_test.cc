@@ -300,7 +300,7 @@ TEST_F(PartitionedTest, TestSetsTakeTheTrainingSetsColumnsLabelsAndAlphabet) {
   files_.Write("test.txt", "gib");
   EXPECT_THAT(LoadTestSet<float>(test, told, map),
               StatusIs(absl::StatusCode::kInvalidArgument,
-                       "characters of the alphabet, got \"b\""));
+                       "characters in text.alphabet, got \"b\""));
 }
 
 }  // namespace

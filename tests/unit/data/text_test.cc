@@ -121,28 +121,30 @@ TEST(TextTest, NamesTheCharacterThatIsNotInTheAlphabet) {
     return LoadText<float>(options);
   };
   EXPECT_OK(load("abab\nba"));
-  EXPECT_THAT(load("abab\nba\naXb\nY"),
-              StatusIs(kInvalid,
-                       "a:3: expected one of the 3 characters of the alphabet, "
-                       "got \"X\" (byte 88)"));
+  EXPECT_THAT(
+      load("abab\nba\naXb\nY"),
+      StatusIs(kInvalid,
+               "a:3: expected one of the 3 characters in text.alphabet, "
+               "got \"X\" (byte 88)"));
   EXPECT_THAT(load("ab\t"), StatusIs(kInvalid,
-                                     "a:1: expected one of the 3 characters of "
-                                     "the alphabet, got \"\\t\" (byte 9)"));
-  EXPECT_THAT(load("ab\n\xff"),
-              StatusIs(kInvalid,
-                       "a:2: expected one of the 3 characters of the alphabet, "
-                       "got \"\\377\" (byte 255)"));
+                                     "a:1: expected one of the 3 characters in "
+                                     "text.alphabet, got \"\\t\" (byte 9)"));
+  EXPECT_THAT(
+      load("ab\n\xff"),
+      StatusIs(kInvalid,
+               "a:2: expected one of the 3 characters in text.alphabet, "
+               "got \"\\377\" (byte 255)"));
 }
 
 TEST(TextTest, RefusesWhatDoesNotDo) {
   TempFiles files;
   const std::string path = files.Write("a", "abc");
-  EXPECT_THAT(
-      LoadText<float>({path, 3}),
-      StatusIs(kInvalid,
-               "a: expected at least 4 bytes of text (context + 1), got 3"));
+  EXPECT_THAT(LoadText<float>({path, 3}),
+              StatusIs(kInvalid,
+                       "a: expected at least 4 bytes of text (text.context "
+                       "characters and one to predict), got 3"));
   EXPECT_THAT(LoadText<float>({files.Write("b", ""), 1}),
-              StatusIs(kInvalid, "(context + 1), got 0"));
+              StatusIs(kInvalid, "one to predict), got 0"));
   for (const int64_t context : {-1, 0, 65537}) {
     EXPECT_THAT(LoadText<float>({path, context}),
                 StatusIs(kInvalid, "context must be"));

@@ -108,7 +108,7 @@ TEST(SafetensorsTest, RefusesHostileHeaders) {
   ASSERT_OK(one(Entry("a", "2,1", "0,8"), 8));
   EXPECT_THAT(Open("", 0), StatusIs(kInvalid, "header"));
   EXPECT_THAT(Open("[]", 0), StatusIs(kInvalid, "header"));
-  EXPECT_THAT(Open("{\"a\":1}", 0), StatusIs(kInvalid, "needs dtype"));
+  EXPECT_THAT(Open("{\"a\":1}", 0), StatusIs(kInvalid, "lacks a valid dtype"));
   EXPECT_THAT(one(Entry("a", "8", "0,8", "F8_E4M3"), 8),
               StatusIs(kInvalid, "F8_E4M3"));
   EXPECT_THAT(one(Entry("a", "2", "0,8"), 7), StatusIs(kInvalid, "outside"));

@@ -435,7 +435,7 @@ TEST_F(RefusedTest, SparseTensorsAndTensorLists) {
       [](onnx::Model& m) {
         AddField(Step(m).mutable_node(0)->add_attribute(), 10);
       },
-      "not allowed: field 10 of Attribute");
+      "export_model): field 10 of Attribute");
 }
 
 TEST_F(RefusedTest, OperatorsThatAreNotListed) {

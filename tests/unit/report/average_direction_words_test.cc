@@ -46,8 +46,8 @@ TEST(AverageDirectionWordsTest, TellWhatWasMeasuredAndNothingElse) {
                                "of 70.0 to 80.0 %"),
                      HasSubstr("distance of 2 from the average model (20 %"),
                      HasSubstr("most in b (75 %"),
-                     HasSubstr("by 25 % of its norm."), Not(HasSubstr("nan")),
-                     Not(HasSubstr("perturb")),
+                     HasSubstr("by 25 % of the latter's norm."),
+                     Not(HasSubstr("nan")), Not(HasSubstr("random noise")),
                      Not(HasSubstr("curvature of the loss"))));
   EXPECT_THAT(
       WordsWith({{"hessian_trace", 1234.4}, {"hessian_trace_error", 7}}),
@@ -62,10 +62,10 @@ TEST(AverageDirectionWordsTest, SayWhereTheTheoryHoldsAndWhereItDoesNot) {
   EXPECT_THAT(
       WordsWith({{"gradient_residual", 0.05}, {"residual_order", 2}}),
       HasSubstr(
-          "to within 10 % of the change). With half the disagreement, the "
-          "approximation error is 4 times smaller"));
+          "to within 10 %. That error is 4 times smaller if the models are "
+          "moved halfway"));
   EXPECT_THAT(WordsWith({{"gradient_residual", 0.4}}),
-              HasSubstr("poor approximation"));
+              HasSubstr("this difference poorly"));
   EXPECT_THAT(WordsWith({{"gradient_shift", 1e-15}}),
               HasSubstr("does not change the direction"));
   EXPECT_THAT(

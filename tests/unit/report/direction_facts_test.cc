@@ -86,8 +86,9 @@ TEST(DirectionFactsTest, AFolderWithoutThemHasNone) {
 
 TEST(DirectionFactsTest, SaysInWordsWhatIsHeldAgainstWhat) {
   const std::string words = Words(Separable());
-  EXPECT_THAT(words, HasSubstr("60 rows × 100 features of 5 clients are "
-                               "separable with margin 0.25."));
+  EXPECT_THAT(words,
+              HasSubstr("60 rows × 100 features, pooled from 5 clients, are "
+                        "separable with margin 0.25."));
   EXPECT_THAT(words, HasSubstr("compared with the max-margin"));
   // √(2·(1 − 0.25/0.2500001))
   EXPECT_THAT(words, HasSubstr("to within 8.9e-04."));

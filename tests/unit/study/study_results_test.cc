@@ -240,7 +240,7 @@ TEST(StudyResultsTest, OddDataIsSaidSo) {
       "local_steps: [1, 4] step_size { over_steps: 0.5 }";
   const Ran one("single", kPlane, "0\n0\n0\n0\n", 30, kSweep);
   EXPECT_GT(one.Of("local_gd-L4-over_steps0.5").Last("gap"), 0);
-  EXPECT_THAT(one.verdict(), HasSubstr("of 1 client are separable"));
+  EXPECT_THAT(one.verdict(), HasSubstr("from 1 client, are separable"));
   // The same row twice, one label on each client, a column of zeros.
   const Ran twice("twice",
                   "+1 1:1 3:1\n+1 1:1 3:1\n-1 1:-1 3:-2\n-1 1:-1 3:-2\n",
@@ -288,7 +288,7 @@ TEST(StudyResultsTest, DividesByNoGapThatIsNone) {
   const Ran ran("one_row", "+1 1:1 2:1\n", "0\n", 20,
                 "algorithm { local_gd {} } algorithm { modified_local_gd {} } "
                 "local_steps: [1, 4] step_size { fixed: 0.1 }");
-  EXPECT_THAT(ran.verdict(), HasSubstr("of 1 client are separable"));
+  EXPECT_THAT(ran.verdict(), HasSubstr("from 1 client, are separable"));
   EXPECT_THAT(ran.verdict(), HasSubstr("within the numerical accuracy"));
   EXPECT_THAT(ran.verdict(), Not(HasSubstr("nan")));
   EXPECT_THAT(ran.verdict(), Not(HasSubstr("inf ")));
