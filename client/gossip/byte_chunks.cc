@@ -26,14 +26,16 @@ absl::Status ByteSink::Write(const ChunkHeader& header,
   if (header.payload != payload_ || header.offset != bytes_.size() ||
       size == 0 || size > kMaxChunkBytes || size > size_ - bytes_.size()) {
     return absl::InvalidArgumentError(absl::StrCat(
-        "protocol error: unexpected chunk of payload ", header.payload,
-        " at byte ", header.offset, " with ", size, " bytes: expected payload ",
-        payload_, " at byte ", bytes_.size(), " of ", size_));
+        "protocol error (is the other side a different Parley version?): data "
+        "arrived out of order or with the wrong size: got part ",
+        header.payload, " at byte ", header.offset, " with ", size,
+        " bytes, expected part ", payload_, " at byte ", bytes_.size(), " of ",
+        size_));
   }
   if (Checksum(pieces) != header.checksum) {
     return absl::DataLossError(absl::StrCat(
-        "chunk of payload ", header.payload, " at byte ", header.offset,
-        ": corrupted in transit (checksum does not match)"));
+        "data was corrupted in transit: checksum does not match in part ",
+        header.payload, " at byte ", header.offset));
   }
   bytes_.reserve(size_);  // growing would take more for a while
   for (const absl::string_view piece : pieces) {

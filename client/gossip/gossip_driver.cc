@@ -325,8 +325,8 @@ class GossipDriver::Impl {
     if (exit_->ok() && !machine_.left() && state_->omega() == 0 &&
         machine_.round() > machine_.rounds()) {
       exit_ = absl::UnavailableError(
-          "this peer joined the run but never received a model from another "
-          "peer");
+          "the run ended before this client, which joined late, received the "
+          "model from another peer");
     }
     Done done = std::exchange(done_, nullptr);
     lifetime_.End();
@@ -367,13 +367,16 @@ absl::StatusOr<std::unique_ptr<GossipDriver>> GossipDriver::Create(
   const AlgorithmTraits traits = TraitsOf(options.algorithm);
   const Schedule& schedule = seams.plan->schedule();
   if (traits.symmetric && !schedule.symmetric()) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        options.algorithm.kind, " requires an undirected topology"));
+    return absl::InvalidArgumentError(
+        absl::StrCat(options.algorithm.kind,
+                     " requires an undirected topology; set gossip.topology to "
+                     "one, such as ring"));
   }
   if (traits.fixed && schedule.period() != 1) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        options.algorithm.kind,
-        " requires a static topology, one that is the same in every round"));
+    return absl::InvalidArgumentError(
+        absl::StrCat(options.algorithm.kind,
+                     " requires a static topology, one that is the same in "
+                     "every round; set gossip.topology to one, such as ring"));
   }
   if (traits.pairs && options.machine.joins) {
     return absl::InvalidArgumentError(absl::StrCat(
@@ -386,8 +389,8 @@ absl::StatusOr<std::unique_ptr<GossipDriver>> GossipDriver::Create(
       options.machine.names.size() != peers || hello.index() < 0 ||
       static_cast<size_t>(hello.index()) >= peers) {
     return absl::InvalidArgumentError(absl::StrCat(
-        "inconsistent peer list: index ", hello.index(), ", ",
-        options.addresses.size(), " addresses and ",
+        "internal error (please report it): inconsistent peer list: own index ",
+        hello.index(), ", ", options.addresses.size(), " addresses and ",
         options.machine.names.size(), " names for ", peers, " peers"));
   }
   options.machine.trains_first = traits.trains_first;

@@ -67,8 +67,8 @@ void GossipMachine::OnMessage(int peer, v1::PeerMessage& message) {
   const auto stale = [&](const v1::PeerStep& step) {
     if (step.epoch() == hello_.epoch()) return false;
     LoseLink(peer,
-             absl::StrCat("the neighbour has a different version of the peer "
-                          "list (membership epoch ",
+             absl::StrCat("peers joined or left, and one side does not know "
+                          "yet (the neighbour has peer list version ",
                           step.epoch(), ", expected ", hello_.epoch(), ")"));
     return true;
   };
@@ -88,7 +88,7 @@ void GossipMachine::OnMessage(int peer, v1::PeerMessage& message) {
         return LoseLink(
             peer,
             absl::StrCat("the neighbour fell behind: it is still in round ",
-                         n.ready->round(), ", but this peer is in round ",
+                         n.ready->round(), ", but this client is in round ",
                          round_));
       }
       if (n.ready->use() != v1::COPY_MODEL) n.earlier = 0;

@@ -15,7 +15,7 @@ void GossipMachine::AdvanceAverage() {
   Average& a = *average_;
   if (a.over) return;
   if (averages_.doubt && averages_.doubt->outcome) {
-    return FailAverage("the previous average is not confirmed yet");
+    return FailAverage("the previous average is still being completed");
   }
   Neighbour& previous = neighbours_[Previous()];
   Neighbour& next = neighbours_[Next()];
@@ -31,7 +31,7 @@ void GossipMachine::AdvanceAverage() {
     }
   }
   if (HasGoneOn(Previous()) || HasGoneOn(Next())) {
-    return FailAverage("the set of peers is changing");
+    return FailAverage("peers are joining or leaving the run");
   }
   // What this step brought is folded: the next one may come.
   if (a.in == Part::kWhole && !staging_busy_) {
@@ -107,7 +107,8 @@ void GossipMachine::OnAverageDecision(bool committed,
   if (committed && !average_->forwarded) return;  // nobody could know
   // Whoever gives it up before it passes the token on has the last word.
   if (average_->forwarded) return EndAverage(committed);
-  FailAverage("another peer gave up on it");
+  FailAverage(
+      "another peer cancelled it; see the other peers' logs for the reason");
 }
 
 // The doubt is over.

@@ -68,28 +68,34 @@ void GossipMachine::AdvanceEdges() {
 void GossipMachine::OnBegin(int peer, const v1::PeerBegin& begin) {
   if (begin.schedule_hash() != hello_.schedule_hash()) {
     return LoseLink(
-        peer, "the neighbour uses a different topology or averaging weights");
+        peer,
+        "the neighbour uses a different topology or averaging weights; use the "
+        "same run file and Parley version on all peers");
   }
   if (neighbours_[peer].link != armed_link_ ||
       !SameStep(begin.step(), armed_) || armed_begun_) {
     return LoseLink(
-        peer, absl::StrCat(
-                  "protocol error: received an unexpected payload for round ",
-                  begin.step().round()));
+        peer,
+        absl::StrCat("protocol error (is the other side a different Parley "
+                     "version?): received an unexpected model for round ",
+                     begin.step().round()));
   }
   if (options_.flows ? !IsOmega(begin.weight()) : begin.weight() != 1) {
     return LoseLink(
-        peer,
-        absl::StrCat("protocol error: received a payload with invalid weight ",
-                     begin.weight()));
+        peer, absl::StrCat(
+                  "protocol error (is the other side a different Parley "
+                  "version?): received a model with invalid averaging weight ",
+                  begin.weight()));
   }
   // 0 means 1.
   const double scale = begin.scale() == 0 ? 1 : begin.scale();
   if (!(scale >= 1 && scale <= MostScale(peer))) {
     return LoseLink(
-        peer, absl::StrCat(
-                  "protocol error: the neighbour sent ", scale,
-                  " times the averaging weight that the topology specifies"));
+        peer,
+        absl::StrCat(
+            "protocol error (is the other side a different Parley version?): "
+            "the neighbour sent ",
+            scale, " times the averaging weight that the topology specifies"));
   }
   armed_begun_ = true;
   armed_omega_ = begin.weight();
@@ -164,8 +170,8 @@ void GossipMachine::OnDecision(int peer, const v1::PeerDecision& decision) {
   if (edge == nullptr || !IsNow(step, Use())) return;
   if (!decision.committed()) {
     return FailEdge(
-        *edge, absl::StrCat(names_[peer],
-                            " cancelled the exchange: ", decision.reason()));
+        *edge, absl::StrCat(names_[peer], " cancelled the model exchange: ",
+                            decision.reason()));
   }
   if (options_.flows) {
     if (edge->out != Part::kUnderway) return;

@@ -36,8 +36,9 @@ void GossipMachine::On(gossip_event::MembershipChanged& event) {
     dialer_.TellLeaving("removed from the list of peers");
     return Exit(absl::FailedPreconditionError(absl::StrCat(
         "peer ", names_[self_],
-        " was removed from the run when the peer list changed to version ",
-        next_epoch_->epoch)));
+        " (this client) was removed from the run: it is not in the new peer "
+        "list (version ",
+        next_epoch_->epoch, "); see the coordinator's log for the reason")));
   }
 }
 
@@ -142,7 +143,7 @@ void GossipMachine::ChangeEpoch() {
                                 std::move(next.addresses),
                                 std::move(begins_anew)});
   Say(LogLevel::kInfo,
-      absl::StrCat("round ", round_, " uses a new peer list (membership epoch ",
+      absl::StrCat("round ", round_, " uses a new peer list (version ",
                    next.epoch, "): ", peers_, " peers"));
   // Of those that stay only the new graph's are neighbours.
   std::map<int, Neighbour> all = std::exchange(neighbours_, {});

@@ -38,7 +38,7 @@ void GossipMachine::BeginLastRound() {
     given += edge.plan.out;
     if (edge.in == Part::kNone) continue;
     edge.in = Part::kNone;
-    SendDecision(edge.plan.peer, StepOf(Use()), false, "leaving the run");
+    SendDecision(edge.plan.peer, StepOf(Use()), false, "it is leaving the run");
   }
   leave_->scale = given > 0 ? 1 / given : 1;
 }

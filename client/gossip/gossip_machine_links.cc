@@ -61,10 +61,12 @@ void GossipMachine::LinkUp(int peer, const v1::PeerHello& hello) {
   if (n.incarnation != 0 && n.incarnation != hello.incarnation() && n.doubt) {
     // Whoever knew is gone, and what it held with it.
     Say(LogLevel::kWarning,
-        absl::StrCat(names_[peer],
-                     " restarted before confirming the exchange of round ",
-                     n.doubt->step.round(),
-                     "; the exchange may have been applied on one side only"));
+        absl::StrCat(
+            names_[peer],
+            " restarted before confirming the model exchange of round ",
+            n.doubt->step.round(),
+            "; training continues, but only one of the two peers may have "
+            "applied that exchange"));
     Outcome(n, n.doubt->step.use() == v1::FLOW);
   }
   if (n.incarnation != hello.incarnation()) n.earlier = n.incarnation;
@@ -83,7 +85,7 @@ void GossipMachine::LinkUp(int peer, const v1::PeerHello& hello) {
   if (options_.flows && phase_ == Phase::kRound && edge != nullptr &&
       edge->in == Part::kFailed) {
     SendDecision(peer, StepOf(v1::FLOW), false,
-                 "its part was lost with an earlier connection");
+                 "an earlier connection broke during the transfer");
   }
   if (peer == Next() || peer == Previous()) {
     v1::PeerMessage message = AveragesMessage();
@@ -161,9 +163,11 @@ void GossipMachine::OnSettle(int peer, const v1::PeerSettle& settle) {
   if (!n.doubt || n.doubt->step.use() != settle.use()) return;
   const int64_t round = n.doubt->step.round();
   if (round > settle.decided()) {
-    return LoseLink(peer, absl::StrCat("the neighbour has not yet confirmed or "
-                                       "cancelled the exchange of round ",
-                                       round));
+    return LoseLink(
+        peer, absl::StrCat(
+                  "will reconnect, because the neighbour has not yet confirmed "
+                  "or cancelled the interrupted model exchange of round ",
+                  round));
   }
   Outcome(n, round == settle.committed());
 }

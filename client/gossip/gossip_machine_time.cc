@@ -11,7 +11,9 @@ void GossipMachine::CheckDeadlines() {
   if (phase_ != Phase::kRound || !prepared_) return;
   for (Edge& edge : edges_) {
     if (now_ >= DeadlineOf(edge)) {
-      FailEdge(edge, "the exchange timed out (gossip.edge_seconds)");
+      FailEdge(edge,
+               "the model exchange timed out; if the network or the neighbour "
+               "is slow, increase gossip.edge_seconds");
     }
   }
   if (average_ && !average_->over && now_ >= DeadlineOf(*average_)) {

@@ -64,7 +64,7 @@ absl::StatusOr<GossipRun> MakeGossipRun(const v1::RunConfig& config,
   if (!config.has_gossip()) {
     return absl::InvalidArgumentError(
         "the run file has no gossip { } block; add one, or run the file with a "
-        "coordinator");
+        "coordinator instead of --peers");
   }
   PARLEY_RETURN_IF_ERROR(CheckKnown(config));
   GossipRun run;

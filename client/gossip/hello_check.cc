@@ -10,8 +10,10 @@ std::string WhyHelloDoesNotFit(const v1::PeerHello& ours,
                                const v1::PeerHello& theirs,
                                const std::vector<std::string>& names) {
   if (theirs.protocol_version() != kProtocolVersion) {
-    return absl::StrCat("protocol version mismatch: expected ",
-                        kProtocolVersion, ", got ", theirs.protocol_version());
+    return absl::StrCat(
+        "the peers run incompatible Parley versions: protocol version "
+        "mismatch: expected ",
+        kProtocolVersion, ", got ", theirs.protocol_version());
   }
   if (theirs.run_id() != ours.run_id() || theirs.run() != ours.run()) {
     return absl::StrCat("the peers are in different runs (",
@@ -19,7 +21,8 @@ std::string WhyHelloDoesNotFit(const v1::PeerHello& ours,
                         "), or their run files or peer lists differ");
   }
   if (theirs.spec_hash() != ours.spec_hash()) {
-    return "the peers have different models";
+    return "the peers have different models (tensor names, shapes or types); "
+           "use the same run file on all peers";
   }
   if (theirs.columns_hash() != 0 && ours.columns_hash() != 0 &&
       theirs.columns_hash() != ours.columns_hash()) {
@@ -29,21 +32,25 @@ std::string WhyHelloDoesNotFit(const v1::PeerHello& ours,
   }
   if (theirs.epoch() != ours.epoch()) {
     return absl::StrCat(
-        "the peers have different versions of the peer list: expected "
-        "membership epoch ",
-        ours.epoch(), ", got epoch ", theirs.epoch());
+        "peers joined or left, and one side does not know yet (expected peer "
+        "list version ",
+        ours.epoch(), ", got ", theirs.epoch(), ")");
   }
   if (theirs.schedule_hash() != ours.schedule_hash()) {
-    return "the peers use different topologies or averaging weights";
+    return "the peers use different topologies or averaging weights; use the "
+           "same run file and Parley version on all peers";
   }
   if (theirs.incarnation() == 0) {
-    return "protocol error: the handshake has no process ID (incarnation is 0)";
+    return "protocol error (is the other side a different Parley version?): "
+           "the handshake has no process ID (incarnation is 0)";
   }
   const int index = theirs.index();
   if (index < 0 || index >= static_cast<int>(names.size()) ||
       index == ours.index() || names[index] != theirs.name()) {
-    return absl::StrCat("the peer list has no other peer named ",
-                        Printable(theirs.name()), " at index ", index);
+    return absl::StrCat(
+        "the peers disagree on who is in the run: the peer list has no other "
+        "peer named ",
+        Printable(theirs.name()), " at index ", index);
   }
   return "";
 }

@@ -50,7 +50,7 @@ absl::StatusOr<Membership> MembershipFromText(absl::string_view text,
         "\"HOST:PORT\" } for each");
   }
   if (list.peers_size() > kMostPeers) {
-    return wrong(list.peers_size(), " peers; at most ", kMostPeers,
+    return wrong(list.peers_size(), " peers are listed; at most ", kMostPeers,
                  " can take part");
   }
   Membership membership;

@@ -40,9 +40,10 @@ NumberSink::NumberSink(std::shared_ptr<ParameterVector> numbers,
 absl::Status NumberSink::Write(const ChunkHeader& header,
                                absl::Span<const absl::string_view> pieces) {
   if (header.payload != payload_) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        "protocol error: data arrived out of order (chunk of payload ",
-        header.payload, ", expected payload ", payload_, ")"));
+    return absl::InvalidArgumentError(
+        absl::StrCat("protocol error (is the other side a different Parley "
+                     "version?): data arrived out of order (got part ",
+                     header.payload, ", expected part ", payload_, ")"));
   }
   return sink_.Write({0, header.offset, header.checksum}, pieces);
 }

@@ -92,8 +92,8 @@ std::string PeerDialer<Neighbour>::WhyNot(uint64_t link,
                : "a different peer responded at the neighbour's address";
   }
   if (Dials(index)) {
-    return "protocol error: the peer with the lower index must open the "
-           "connection";
+    return "protocol error (is the other side a different Parley version?): of "
+           "two neighbours, the one listed first must open the connection";
   }
   if (!stranger->second.MayBe(hello.name())) {
     return absl::StrCat("the peer's certificate is for ",
@@ -152,7 +152,8 @@ void PeerDialer<Neighbour>::Take(uint64_t link, const v1::PeerHello& hello,
   Neighbour& n = (*options_.neighbours)[peer];
   if (strangers_.erase(link) > 0) {
     if (n.link != 0) {
-      options_.lose(peer, "the neighbour replaced it with a new one");
+      options_.lose(peer,
+                    "the neighbour opened a new connection, which replaces it");
     }
     n.link = link;
     Do(gossip_effect::Send{link, options_.hello_to(n)});
@@ -198,8 +199,11 @@ template <typename Neighbour>
 void PeerDialer<Neighbour>::OnEarly(uint64_t link,
                                     const v1::PeerMessage& message) {
   if (strangers_.contains(link)) {
-    return Refuse(link, "protocol error: the first message must be a PeerHello",
-                  false);
+    return Refuse(
+        link,
+        "protocol error (is the other side a different Parley version?): the "
+        "first message must be a handshake (PeerHello)",
+        false);
   }
   const int peer = Dialled(link);
   if (peer < 0 || !message.has_goodbye()) return;
@@ -295,7 +299,7 @@ absl::Status PeerDialer<Neighbour>::RefusedByAll() const {
   }
   if (reasons.empty()) return absl::OkStatus();
   return absl::FailedPreconditionError(absl::StrCat(
-      "cannot connect to any of this peer's ", options_.neighbours->size(),
+      "cannot connect to any of this client's ", options_.neighbours->size(),
       " neighbours: ", absl::StrJoin(reasons, "; ")));
 }
 

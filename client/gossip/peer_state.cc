@@ -60,7 +60,9 @@ absl::StatusOr<TrainResult> PeerState::Train(Trainer* trainer,
   PARLEY_ASSIGN_OR_RETURN(const TrainResult result,
                           trainer->Train(task, delta_));
   if (delta_.dtype() != x_.dtype() || delta_.elements() != x_.elements()) {
-    return absl::InternalError("the trainer changed the parameters' shape");
+    return absl::InternalError(
+        "bug in the training code: the trainer changed the parameters' shape "
+        "or data type");
   }
   if (!delta_.AllFinite()) {
     return absl::InternalError(

@@ -94,7 +94,8 @@ std::optional<EpochKeeper::Next> EpochKeeper::Decide(int64_t latest,
   }
   if (!peers_.AnyHasModel()) {
     stays_ =
-        "all peers with the model are lost; waiting for one of them to "
+        "all peers that have the model are disconnected; waiting for one of "
+        "them to "
         "reconnect";
     return std::nullopt;
   }
@@ -132,10 +133,11 @@ void EpochKeeper::StayWith(int staying, int wanted) {
   stays_ = absl::StrCat("keeping the current list of ", peers_.peers(),
                         " peers (", why, ")");
   if (fits.ok()) {  // but there is no round left for those that join
-    absl::StrAppend(&stays_, ": no rounds remain for new peers");
+    absl::StrAppend(&stays_, ": the run is too close to its end to add peers");
     return;
   }
-  absl::StrAppend(&stays_, ": cannot continue with ", wanted, ", because ",
+  absl::StrAppend(&stays_, ": cannot continue with ", wanted,
+                  wanted == 1 ? " peer" : " peers", ", because ",
                   fits.message());
   const int most = std::max(2 * wanted, peers_.peers());
   for (int more = 1; wanted + more <= most; ++more) {

@@ -25,7 +25,8 @@ std::string SayWhose(const PeerTable& peers) {
       averaged = entry.name;
     }
   }
-  if (averaged.empty()) return "the final exact averaging failed";
+  if (averaged.empty())
+    return "the final averaging failed (see the peers' logs)";
   if (alone == 0)
     return "this is unexpected, because each peer reports that the final "
            "averaging succeeded";

@@ -28,12 +28,12 @@ std::string SpreadOf(const RoundReport& report) {
   };
   const auto accuracies = range(&ClientEvaluation::accuracy);
   if (accuracies.size() > 1) {
-    return absl::StrFormat("peers' accuracy %.1f to %.1f %%",
+    return absl::StrFormat("peers' accuracy ranges from %.1f to %.1f %%",
                            100 * accuracies.front(), 100 * accuracies.back());
   }
   const auto losses = range(&ClientEvaluation::loss);
   if (losses.size() < 2) return "";
-  return absl::StrFormat("peers' loss %.4g to %.4g", losses.front(),
+  return absl::StrFormat("peers' loss ranges from %.4g to %.4g", losses.front(),
                          losses.back());
 }
 
@@ -138,7 +138,7 @@ void GossipProgress::DescribePeers(v1::RunStatus* status) const {
         entry.reason);
   }
   for (const PeerEntry& entry : peers_.waiting()) {
-    if (peers_.IndexOf(entry.name) < 0) add(entry.name, "waits to join", "");
+    if (peers_.IndexOf(entry.name) < 0) add(entry.name, "waiting to join", "");
   }
   for (const auto& [name, reason] : peers_.gone()) {
     if (!peers_.Waits(name)) add(name, "lost", reason);

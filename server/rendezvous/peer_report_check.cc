@@ -24,19 +24,16 @@ constexpr uint64_t kMaxBytes = uint64_t{1} << 53;
 template <typename Scalars>
 absl::Status CheckScalars(const Scalars& scalars, int most = kMaxPeerScalars) {
   if (scalars.size() > static_cast<size_t>(most)) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("peer report has ", scalars.size(), " metrics; at most ",
-                     most, " are allowed"));
+    return absl::InvalidArgumentError(absl::StrCat(
+        "it has ", scalars.size(), " metrics; at most ", most, " are allowed"));
   }
   for (const auto& [name, value] : scalars) {
     if (name.empty() || name.size() > kMaxScalarName) {
-      return absl::InvalidArgumentError(
-          absl::StrCat("a metric name in a peer report must have 1 to ",
-                       kMaxScalarName, " bytes"));
+      return absl::InvalidArgumentError(absl::StrCat(
+          "a metric name must have 1 to ", kMaxScalarName, " bytes"));
     }
     if (!std::isfinite(value)) {
-      return absl::InvalidArgumentError(
-          "peer report has a metric that is not finite");
+      return absl::InvalidArgumentError("it has a metric that is not finite");
     }
   }
   return absl::OkStatus();
@@ -46,14 +43,14 @@ absl::Status CheckMeasured(const v1::MeasuredPeers& measured) {
   for (const auto* const parts : {&measured.layers(), &measured.peers()}) {
     if (parts->size() > kMaxMeasuredParts) {
       return absl::InvalidArgumentError(absl::StrCat(
-          "peer report has measurements of ", parts->size(),
+          "it has measurements of ", parts->size(),
           " layers or peers; at most ", kMaxMeasuredParts, " are allowed"));
     }
     for (const v1::MeasuredPeers::Part& part : *parts) {
       if (part.name().size() > kMaxScalarName) {
-        return absl::InvalidArgumentError(absl::StrCat(
-            "a layer or peer name in a peer report must have at most ",
-            kMaxScalarName, " bytes"));
+        return absl::InvalidArgumentError(
+            absl::StrCat("a layer or peer name must have at most ",
+                         kMaxScalarName, " bytes"));
       }
       PARLEY_RETURN_IF_ERROR(CheckScalars(part.numbers(), kMaxMeasuredNumbers));
     }
@@ -68,8 +65,7 @@ template <typename Message>
 absl::Status CheckHeldOutOf(const Message& message) {
   PARLEY_RETURN_IF_ERROR(CheckScalars(message.held_out()));
   if (IsSize(message.held_out_rows())) return absl::OkStatus();
-  return absl::InvalidArgumentError(
-      "held_out_rows in a peer report must be finite and >= 0");
+  return absl::InvalidArgumentError("held_out_rows must be finite and >= 0");
 }
 
 // So that sums over all edges of all peers stay finite.
@@ -90,7 +86,8 @@ absl::Status CheckAddress(absl::string_view address) {
         return absl::ascii_isgraph(static_cast<unsigned char>(c));
       })) {
     return absl::InvalidArgumentError(
-        absl::StrCat("peer_address must be HOST:PORT and have at most ",
+        absl::StrCat("the address at which other peers reach this client must "
+                     "be HOST:PORT and have at most ",
                      kMaxAddress, " bytes"));
   }
   return absl::OkStatus();
@@ -102,45 +99,44 @@ absl::Status CheckPeerReport(const v1::PeerReport& report, int peers,
                              int64_t rounds, int64_t epoch) {
   if (report.round() < 1 || report.round() > rounds + 1) {
     return absl::InvalidArgumentError(
-        absl::StrCat("peer report is for round ", report.round(),
+        absl::StrCat("it is for round ", report.round(),
                      ", but the run has rounds 1 to ", rounds));
   }
   if (report.epoch() < 0 || report.epoch() > epoch) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("peer report is for membership epoch ", report.epoch(),
-                     ", but the latest epoch is ", epoch));
+    return absl::InvalidArgumentError(absl::StrCat(
+        "it refers to version ", report.epoch(),
+        " of the list of peers, but the latest version is ", epoch));
   }
   PARLEY_RETURN_IF_ERROR(CheckScalars(report.scalars()));
   if (!IsSize(report.examples()) || !IsSize(report.neighbour_distance()) ||
       !IsSize(report.seconds())) {
     return absl::InvalidArgumentError(
-        "examples, neighbour_distance and seconds in a peer report must be "
-        "finite and >= 0");
+        "examples, neighbour_distance and seconds must be finite and >= 0");
   }
   if (std::min(report.used_edges(), report.lost_edges()) < 0 ||
       std::max(report.used_edges(), report.lost_edges()) > peers) {
     return absl::InvalidArgumentError(absl::StrCat(
-        "used_edges and lost_edges in a peer report must be from 0 to ",
+        "its counts of completed and failed model exchanges must be from 0 to ",
         peers));
   }
   if (std::max(report.bytes_sent(), report.bytes_received()) > kMaxBytes) {
     return absl::InvalidArgumentError(
-        "bytes_sent or bytes_received in a peer report exceeds 2^53");
+        "bytes_sent or bytes_received exceeds 2^53");
   }
   std::set<int32_t> receivers;
   for (const v1::PeerReport::EdgeTraffic& edge : report.sent()) {
     if (edge.peer() < 0 || edge.peer() >= peers || edge.bytes() > kMaxBytes ||
         !receivers.insert(edge.peer()).second) {
       return absl::InvalidArgumentError(
-          "peer report lists traffic to an unknown or duplicate peer, or more "
+          "it lists traffic to an unknown or duplicate peer, or more "
           "than 2^53 bytes of traffic");
     }
     if (!IsBalance(edge.flow()) || !IsBalance(edge.flow_omega()) ||
         !IsBalance(edge.doubt()) || !IsBalance(edge.doubt_omega()) ||
         edge.doubt() < 0 || edge.doubt_omega() < 0) {
       return absl::InvalidArgumentError(
-          "peer report is invalid: the \"flow\" or \"doubt\" field of an edge "
-          "is not finite or out of range");
+          "a total that it lists for a neighbour is not finite or out of "
+          "range");
     }
   }
   if (!IsSize(report.omega()) || report.omega() > kMostBalance ||
@@ -148,27 +144,26 @@ absl::Status CheckPeerReport(const v1::PeerReport& report, int peers,
       !IsBalance(report.added_omega()) || !IsBalance(report.gone_flow()) ||
       !IsBalance(report.gone_flow_omega())) {
     return absl::InvalidArgumentError(
-        "peer report is invalid: a push-sum field (omega, sum, added or "
-        "gone_flow) is not finite or out of range");
+        "an averaging weight or sum in it is not finite or out of range");
   }
   PARLEY_RETURN_IF_ERROR(CheckScalars(report.evaluation()));
   PARLEY_RETURN_IF_ERROR(CheckHeldOutOf(report));
   if (report.sent_sketch_size() != report.mixed_sketch_size() ||
       report.sent_sketch_size() > kMaxSketchNumbers) {
     return absl::InvalidArgumentError(absl::StrCat(
-        "sent_sketch and mixed_sketch in a peer report have ",
+        "its two compressed summaries of the model have ",
         report.sent_sketch_size(), " and ", report.mixed_sketch_size(),
         " values; expected equal lengths of at most ", kMaxSketchNumbers));
   }
   if (report.model_sketch_size() > kMaxSketchNumbers) {
     return absl::InvalidArgumentError(absl::StrCat(
-        "model_sketch in a peer report has ", report.model_sketch_size(),
+        "its compressed summary of the model has ", report.model_sketch_size(),
         " values; at most ", kMaxSketchNumbers, " are allowed"));
   }
   if (!AllFinite(report.sent_sketch()) || !AllFinite(report.mixed_sketch()) ||
       !AllFinite(report.model_sketch())) {
     return absl::InvalidArgumentError(
-        "peer report has a model sketch (compressed summary) with a value that "
+        "its compressed summary of the model has a value that "
         "is not finite");
   }
   return CheckMeasured(report.average_direction());
@@ -196,9 +191,9 @@ absl::Status CheckPeer(const v1::Register& request, const v1::RunConfig& config,
                      "with --data part:auto"));
   }
   if (!peers.Takes(request.name())) {
-    return absl::FailedPreconditionError(
-        absl::StrCat("run ", config.name(), " already has ", peers.peers(),
-                     " peers and cannot admit '", request.name(), "'"));
+    return absl::FailedPreconditionError(absl::StrCat(
+        "run ", config.name(), " already has ", peers.peers(),
+        " peers, which is its limit, and cannot admit '", request.name(), "'"));
   }
   if (request.peer_address().empty()) return absl::OkStatus();
   return CheckAddress(request.peer_address());

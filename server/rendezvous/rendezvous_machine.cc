@@ -124,7 +124,8 @@ void RendezvousMachine::Impl::On(event::MessageReceived& e) {
     default:
       return reception_.Strike(
           e.session, *session,
-          "protocol error: unexpected message type for a gossip run");
+          "protocol error (is the other side a different Parley version?): "
+          "unexpected message type for a gossip run");
   }
 }
 
@@ -139,7 +140,8 @@ void RendezvousMachine::Impl::OnRegister(SessionId id, Session& session,
       back_by_ != absl::InfiniteFuture()) {
     // Only its peers know who has which part by now.
     fits = absl::UnavailableError(
-        "just restarted; new peers must wait while the previous ones "
+        "the coordinator has just restarted; new peers must wait while the "
+        "previous ones "
         "reconnect");
   }
   const auto admission = reception_.Admit(id, session, request, fits);

@@ -25,6 +25,9 @@ namespace {
 // In which peers have heard of something, with room to spare.
 constexpr double kHearSeconds = 2;
 
+constexpr char kInvalidReport[] =
+    "invalid progress report (is the peer a different Parley version?): ";
+
 }  // namespace
 
 // -------------------------------------------------------------------- rounds
@@ -33,13 +36,13 @@ void RendezvousMachine::Impl::OnReports(SessionId id, Session& session,
                                         const v1::PeerReports& reports) {
   if (!peers_.begun()) {
     return reception_.Strike(
-        id, session, "received peer reports, but the run has not started");
+        id, session, "received progress reports, but the run has not started");
   }
   if (reports.report_size() == 0 || reports.report_size() > kMaxPeerReports) {
-    return reception_.Strike(id, session,
-                             absl::StrCat("expected 1 to ", kMaxPeerReports,
-                                          " peer reports in a message, got ",
-                                          reports.report_size()));
+    return reception_.Strike(
+        id, session,
+        absl::StrCat(kInvalidReport, "expected 1 to ", kMaxPeerReports,
+                     " reports in a message, got ", reports.report_size()));
   }
   for (const v1::PeerReport& report : reports.report()) {
     const auto* const names = peers_.NamesIn(report.epoch());
@@ -47,7 +50,8 @@ void RendezvousMachine::Impl::OnReports(SessionId id, Session& session,
         report, static_cast<int>(names == nullptr ? kMostPeers : names->size()),
         rounds_, peers_.epoch());
     if (!fits.ok()) {
-      return reception_.Strike(id, session, Printable(fits.message()));
+      return reception_.Strike(
+          id, session, absl::StrCat(kInvalidReport, Printable(fits.message())));
     }
   }
   for (const v1::PeerReport& report : reports.report()) {
@@ -74,7 +78,8 @@ void RendezvousMachine::Impl::OnDone(SessionId id, Session& session,
   }
   const absl::Status fits = CheckPeerDone(done);
   if (!fits.ok()) {
-    return reception_.Strike(id, session, Printable(fits.message()));
+    return reception_.Strike(
+        id, session, absl::StrCat(kInvalidReport, Printable(fits.message())));
   }
   // One that was dropped has come to an end without the others.
   const int peer = peers_.IndexOf(session.client);
@@ -135,8 +140,8 @@ void RendezvousMachine::Impl::Tell(RoundReport report) {
   if (report.average_direction.empty() &&
       MeasuresAverageDirection(options_.config, report.round, rounds_)) {
     out_.Say(absl::StrCat("round ", report.round,
-                          " was not measured by diagnostics.average_direction; "
-                          "see the first peer's log for the reason"),
+                          ": diagnostics.average_direction was skipped; for "
+                          "the reason, see the peers' logs"),
              LogLevel::kWarning);
   }
   progress_.Take(report);
@@ -212,7 +217,7 @@ void RendezvousMachine::Impl::ChangeEpochIfDue() {
     }
     peers_.Advance(std::move(next->members), next->first_round);
     NoteContraction(next->first_round);
-    out_.Say(absl::StrCat("the peer list changed; membership epoch ",
+    out_.Say(absl::StrCat("peers joined or left; using peer list version ",
                           peers_.epoch(), " from round ", next->first_round,
                           ": ", peers_.peers(), " peer",
                           peers_.peers() == 1 ? "" : "s", "; ", next->what));

@@ -105,7 +105,7 @@ exec {BIN}/parley-client "$@"
 """)
             client.chmod(0o755)
             out = self.parley("run", run, "--dir", "run", "--", str(client), code=1)
-        several = "the peers ended with 3 different models: the final exact averaging failed"
+        several = "the peers ended with 3 different models: the final averaging failed"
         self.assertIn("run run failed after 8 of 8 rounds: all rounds are done; but " + several,
                       out)
         self.assertFalse((folder / "model.safetensors").exists())

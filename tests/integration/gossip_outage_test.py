@@ -16,7 +16,7 @@ from peers import LONG, PeersTest, name, rounds_of
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 PEERS = 3
-NO_AVERAGE = "the final average of all peers failed; this peer keeps its own model"
+NO_AVERAGE = "could not compute the final average of their models; this peer keeps its own model"
 
 
 class Run(PeersTest):
@@ -77,12 +77,12 @@ class Run(PeersTest):
 
     def as_it_tells_of_an_epoch(self):
         self.lose_one()
-        self.wait_for_rendezvous("epoch 1 from round")
+        self.wait_for_rendezvous("version 1 from round")
         self.kill_rendezvous()
 
     def as_the_first_begins_an_epoch(self):
         self.lose_one()
-        self.someone_says("new peer list (membership epoch 1)")
+        self.someone_says("new peer list (version 1)")
         self.kill_rendezvous()
 
     def in_the_last_average(self):
@@ -138,13 +138,13 @@ class OutageTest(PeersTest):
         with self.held(2):
             for i in (0, 1):
                 self.wait_until(lambda: len(lost(i)) >= 10, "ten rounds without it")
-                self.assertIn(f"connection to {name(2)}: the exchange timed out", self.log(i))
+                self.assertIn(f"connection to {name(2)}: the model exchange timed out", self.log(i))
             before = len(rounds_of(self.folder_of(2)))
         self.ends_well(*range(3))
         for i in range(3):
             rounds = rounds_of(self.folder_of(i))
             self.assertEqual([r["round"] for r in rounds], list(range(1, last + 2)))
-            self.assertIn("the exact average of all peers", self.log(i))
+            self.assertIn("the average of all peers' models is in", self.log(i))
         for i in (0, 1):
             # The edge between the two goes on, but where it waits for its turn behind
             # one that nobody has given up yet.

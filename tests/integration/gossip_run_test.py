@@ -158,7 +158,7 @@ class GossipRunTest(PeersTest):
                 self.assertEqual(len(self.saved_models(living)), 1)
                 self.assertFalse((self.folder / f"{victim}.safetensors").exists())
                 for i in living:
-                    self.assertIn("new peer list (membership epoch 1): 3 peers", self.log(i))
+                    self.assertIn("new peer list (version 1): 3 peers", self.log(i))
                     (self.folder / f"{i}.safetensors").unlink()
                     self.log_path(i).unlink()
 
@@ -225,15 +225,15 @@ class GossipRunTest(PeersTest):
                 self.join(3, server.address, data=data[3])
                 self.wait_for_rendezvous(f"4 peers; {name(3)} joins")
             self.finish(server, range(4))
-        self.assertIn("joining gossip with 4 peers, membership epoch 1, round ", self.log(3))
+        self.assertIn("joining gossip with 4 peers (peer list version 1) at round ", self.log(3))
         for i in range(3):
-            self.assertIn("new peer list (membership epoch 1): 4 peers", self.log(i))
+            self.assertIn("new peer list (version 1): 4 peers", self.log(i))
         self.assertEqual(len(self.saved_models(range(4))), 1)
         self.assertEqual(status_of(folder)["reason"], "all rounds are done")
         rounds = rounds_of(folder)
         self.assertEqual([r["round"] for r in rounds], list(range(1, LONG + 1)))
         self.assertEqual(rounds[0]["counted"], [name(i) for i in range(3)])
-        first = int(re.search(r"epoch 1 from round (\d+)", self.rendezvous_log())[1])
+        first = int(re.search(r"version 1 from round (\d+)", self.rendezvous_log())[1])
         self.assertEqual([len(r["asked"]) for r in rounds],
                          [3] * (first - 1) + [4] * (LONG + 1 - first))
         # It is counted from when it is there on, and what it knows is learnt.
@@ -268,13 +268,13 @@ class GossipRunTest(PeersTest):
             self.join(1, server.address)
             self.finish(server, range(3))
         self.assertIn(f"{name(1)} was restarted; {name(1)} rejoins", self.rendezvous_log())
-        self.assertIn("joining gossip with 3 peers, membership epoch 1, round ", self.log(1))
+        self.assertIn("joining gossip with 3 peers (peer list version 1) at round ", self.log(1))
         self.assertEqual(len(self.saved_models(range(3))), 1)
         self.assertEqual(status_of(folder)["reason"], "all rounds are done")
         rounds = rounds_of(folder)
         self.assertEqual([r["round"] for r in rounds], list(range(1, 2 * LONG + 1)))
         # Both of its edges, in each round until the epoch in which it is back.
-        first = int(re.search(r"epoch 1 from round (\d+)", self.rendezvous_log())[1])
+        first = int(re.search(r"version 1 from round (\d+)", self.rendezvous_log())[1])
         lost = [r["metrics"]["lost_edges"] for r in rounds]
         died = lost.index(2)
         self.assertGreater(first - died, 10)
@@ -291,7 +291,7 @@ class GossipRunTest(PeersTest):
             server.wait()
         self.ends_well(*range(3))
         for i in range(3):
-            self.assertIn("could not be reported", self.log(i))
+            self.assertIn("rounds could not be sent", self.log(i))
         models = self.saved_models(range(3))
         self.assertEqual(len(models), 1)
         self.parley("simulate", run, "--dir", "sim")

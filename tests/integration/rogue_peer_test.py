@@ -39,7 +39,7 @@ HELLOS = [
     (lambda h: {"protocol_version": h.protocol_version + 1}, "protocol version mismatch"),
     (lambda h: {"run": "other"}, "different runs (other and"),
     (lambda h: {"run_id": h.run_id ^ 1}, "different runs"),
-    (lambda h: {"epoch": 1}, "got epoch 1"),
+    (lambda h: {"epoch": 1}, "peer list version 0, got 1"),
     (lambda h: {"schedule_hash": h.schedule_hash ^ 1}, "averaging weights"),
     (lambda h: {"incarnation": 0}, "incarnation is 0"),
     (lambda h: {"name": name(5)}, f"named {name(5)} at index 0"),
@@ -92,11 +92,11 @@ DEEDS = [
     (payload(), REFUSED),
     (lambda step, hello: [begin(step, hello, schedule_hash=hello.schedule_hash ^ 1)],
      "averaging weights"),
-    (other_step(epoch=1), "membership epoch 1, expected"),
-    (other_step(round=1), "unexpected payload"),
-    (other_step(use=1), "unexpected payload"),
+    (other_step(epoch=1), "peer list version 1, expected"),
+    (other_step(round=1), "unexpected model"),
+    (other_step(use=1), "unexpected model"),
     (lambda step, hello: [chunk(ONES), pb.PeerMessage(end=pb.PeerEnd())], ""),
-    (a_decision_of_its_own, "the exchange timed out"),
+    (a_decision_of_its_own, "the model exchange timed out"),
     (honest(), None),
     (honest(), None),
 ]
@@ -203,7 +203,7 @@ class RoguePeerTest(PeersTest):
                 out.put(None)
         # Nobody is left who could fit.
         self.assertEqual(self.peers[1].wait(PATIENCE), 1)
-        self.assertIn(f"any of this peer's 1 neighbours: {name(0)}: {says}", self.log(1))
+        self.assertIn(f"any of this client's 1 neighbours: {name(0)}: {says}", self.log(1))
         self.assertEqual(rounds_of(self.folder_of(1)), [])
 
 

@@ -81,8 +81,9 @@ class Sparse final : public Compressor {
         place = p;
         if (place <= last || place >= elements_) {
           return absl::InvalidArgumentError(
-              absl::StrCat("invalid index ", place, " after ", last,
-                           " in the compressed model: indices must increase "
+              absl::StrCat("the compressed model is malformed: it has index ",
+                           place, " after ", last,
+                           ", but indices must increase "
                            "and be less than ",
                            elements_));
         }

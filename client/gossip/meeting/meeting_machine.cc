@@ -12,8 +12,7 @@
 namespace parley {
 namespace {
 
-constexpr char kNotHosted[] =
-    "this peer is not collecting models to measure for that round";
+constexpr char kNotHosted[] = "models for this round are no longer accepted";
 constexpr size_t kLongestGuestName = 128;
 
 }  // namespace
@@ -26,7 +25,9 @@ std::vector<meeting::Effect> MeetingMachine::Step(const meeting::Event& event,
   now_ = now;
   std::visit([this](const auto& e) { On(e); }, event);
   if (phase_ != Phase::kAway && now_ >= began_ + options_.longest) {
-    Finish("timed out after diagnostics.average_direction.wait_seconds");
+    Finish(
+        "the measurement timed out; to allow more time, increase "
+        "diagnostics.average_direction.wait_seconds");
   }
   if (phase_ == Phase::kDialling) Dial();
   if (phase_ == Phase::kGathering) Gather();
@@ -67,8 +68,8 @@ void MeetingMachine::On(const meeting::Passed& event) {
 
 void MeetingMachine::On(const meeting::Ended&) {
   DismissUpTo(std::numeric_limits<int64_t>::max(),
-              "the measuring peer has completed its rounds");
-  if (phase_ != Phase::kAway) Finish("the peer is shutting down");
+              "its training has ended, so it accepts no more models");
+  if (phase_ != Phase::kAway) Finish("this client is shutting down");
 }
 
 void MeetingMachine::On(const meeting::Measured& event) {
@@ -92,7 +93,7 @@ void MeetingMachine::On(const gossip_event::Accepted& event) {
   guests_[event.link] = {event.certificate_name};
   if (std::ssize(guests_) > kMostMeasuredPeers) {
     Dismiss(event.link,
-            "too many peers are waiting to have their models measured");
+            "too many peers are already waiting to send their models");
   }
 }
 
@@ -110,8 +111,10 @@ void MeetingMachine::On(const gossip_event::PayloadEnded& event) {
   if (it == guests_.end()) return;
   const Guest& guest = it->second;
   if (!guest.invited || !event.status.ok()) {
-    return Dismiss(event.link, absl::StrCat("rejected the model: ",
-                                            event.status.message()));
+    return Dismiss(
+        event.link,
+        absl::StrCat("the model that it received is invalid or unexpected: ",
+                     event.status.message()));
   }
   awaited_.erase(guest.name);
   whole_.insert(guest.name);
@@ -136,7 +139,8 @@ void MeetingMachine::On(const gossip_event::Closed& event) {
 void MeetingMachine::Dial() {
   if (now_ >= moved_ + options_.patience) {
     missed_.insert(host());
-    return Finish(absl::StrCat(host(), " does not respond"));
+    return Finish(
+        absl::StrCat(host(), " (the peer that computes it) does not respond"));
   }
   if (link_ != 0 || now_ < dial_at_) return;
   link_ = last_link_ += 2;
@@ -146,8 +150,8 @@ void MeetingMachine::Dial() {
 
 void MeetingMachine::HearHost(const v1::PeerMessage& message) {
   if (message.has_goodbye()) {
-    return Finish(
-        absl::StrCat(host(), " says: ", Printable(message.goodbye().reason())));
+    return Finish(absl::StrCat(host(), " (the peer that computes it) reports: ",
+                               Printable(message.goodbye().reason())));
   }
   if (phase_ == Phase::kDialling) {
     if (!IsOfThisRun(message.hello()) || message.hello().name() != host()) {
@@ -177,12 +181,15 @@ void MeetingMachine::Greet(uint64_t link, const v1::PeerHello& hello) {
   Guest& guest = guests_.at(link);
   const std::string& name = hello.name();
   if (!IsOfThisRun(hello) || name.empty() || name.size() > kLongestGuestName) {
-    return Dismiss(link, "the sender is not a peer of this run");
+    return Dismiss(
+        link,
+        "the connecting peer has a different run, model or Parley version");
   }
   if (!guest.certificate_name.empty() && guest.certificate_name != name) {
-    return Dismiss(link, absl::StrCat("the peer's certificate is for ",
-                                      guest.certificate_name, ", not for ",
-                                      Printable(name)));
+    return Dismiss(
+        link,
+        absl::StrCat("the connecting peer's certificate is for ",
+                     guest.certificate_name, ", not for ", Printable(name)));
   }
   missed_.erase(name);
   if (hello.round() <= past_) return Dismiss(link, kNotHosted);
@@ -190,7 +197,8 @@ void MeetingMachine::Greet(uint64_t link, const v1::PeerHello& hello) {
       guests_.begin(), guests_.end(),
       [&](const auto& other) { return other.second.name == name; });
   if (earlier != guests_.end()) {
-    Dismiss(earlier->first, "replaced by a newer connection");
+    Dismiss(earlier->first,
+            "another connection was opened with the same peer name");
   }
   guest.name = name;
   guest.round = hello.round();
@@ -221,7 +229,9 @@ void MeetingMachine::BeginMeasuring() {
     (whole_.contains(name) ? here : missing).push_back(name);
   }
   if (!missing.empty()) {
-    if (here.size() < 2) return Finish("fewer than two models arrived");
+    if (here.size() < 2)
+      return Finish(
+          "the models of at least two peers are needed, but fewer arrived");
     Warn(absl::StrCat(
         "measuring diagnostics.average_direction without the models of ",
         absl::StrJoin(missing, ", ")));

@@ -65,13 +65,16 @@ void PairwiseMachine::OnReady(int peer, const v1::PeerStep& step) {
   Neighbour& n = neighbours_[peer];
   if (!n.drawn || !SameStep(step, StepOf(step.round()))) {
     return LoseLink(peer,
-                    "protocol error: received an unexpected Ready message");
+                    "protocol error (is the other side a different Parley "
+                    "version?): received an unexpected Ready message");
   }
   if (IsLower(peer)) {
     if (!IsExchange(peer, step) || exchange_->stage != Stage::kOffered) {
       return LoseLink(
-          peer, absl::StrCat("protocol error: the neighbour accepted exchange ",
-                             step.round(), ", which was not offered"));
+          peer,
+          absl::StrCat("protocol error (is the other side a different Parley "
+                       "version?): the neighbour accepted exchange ",
+                       step.round(), ", which was not offered"));
     }
     exchange_->stage = Stage::kMoving;
     exchange_->moved = now_;
@@ -83,9 +86,9 @@ void PairwiseMachine::OnReady(int peer, const v1::PeerStep& step) {
        exchange_->stage != Stage::kClosing)) {
     return LoseLink(
         peer,
-        absl::StrCat(
-            "protocol error: the neighbour unexpectedly offered exchange ",
-            step.round(), " after exchange ", n.decided));
+        absl::StrCat("protocol error (is the other side a different Parley "
+                     "version?): the neighbour unexpectedly offered exchange ",
+                     step.round(), " after exchange ", n.decided));
   }
   n.offered = step.round();
   queue_.Add(peer);
@@ -95,21 +98,24 @@ void PairwiseMachine::OnReady(int peer, const v1::PeerStep& step) {
 void PairwiseMachine::OnBegin(int peer, const v1::PeerBegin& begin) {
   if (begin.schedule_hash() != options_.hello.schedule_hash()) {
     return LoseLink(
-        peer, "the neighbour uses a different topology or averaging weights");
+        peer,
+        "the neighbour uses a different topology or averaging weights; use the "
+        "same run file and Parley version on all peers");
   }
   if (!IsExchange(peer, begin.step()) || exchange_->stage != Stage::kMoving ||
       exchange_->begun) {
     return LoseLink(
         peer,
-        absl::StrCat(
-            "protocol error: received an unexpected payload for exchange ",
-            begin.step().round()));
+        absl::StrCat("protocol error (is the other side a different Parley "
+                     "version?): received an unexpected model for exchange ",
+                     begin.step().round()));
   }
   if (begin.weight() != 1) {
     return LoseLink(
-        peer,
-        absl::StrCat("protocol error: received a payload with invalid weight ",
-                     begin.weight()));
+        peer, absl::StrCat(
+                  "protocol error (is the other side a different Parley "
+                  "version?): received a model with invalid averaging weight ",
+                  begin.weight()));
   }
   exchange_->begun = true;
   exchange_->moved = now_;
@@ -138,16 +144,19 @@ void PairwiseMachine::On(const gossip_event::PayloadEnded& event) {
 void PairwiseMachine::OnDecision(int peer, const v1::PeerDecision& decision) {
   if (IsLower(peer)) {
     return LoseLink(peer,
-                    "protocol error: only the peer with the lower index may "
-                    "commit an exchange");
+                    "protocol error (is the other side a different Parley "
+                    "version?): the neighbour confirmed a model exchange, "
+                    "which only the peer listed first may do");
   }
   Neighbour& n = neighbours_[peer];
   if (!IsExchange(peer, decision.step()) || !decision.committed() ||
       exchange_->stage != Stage::kMoving || !exchange_->whole) {
     return LoseLink(
-        peer, absl::StrCat(
-                  "protocol error: the neighbour sent a decision on exchange ",
-                  decision.step().round(), ", which is not complete"));
+        peer,
+        absl::StrCat(
+            "protocol error (is the other side a different Parley version?): "
+            "the neighbour confirmed or cancelled model exchange ",
+            decision.step().round(), ", which is not complete"));
   }
   n.committed = n.decided = exchange_->number;
   EndExchange(true);
@@ -162,7 +171,8 @@ void PairwiseMachine::OnSettle(int peer, const v1::PeerSettle& settle) {
       return LoseLink(
           peer,
           absl::StrCat(
-              "the neighbour has not yet confirmed or cancelled exchange ",
+              "will reconnect, because the neighbour has not yet confirmed or "
+              "cancelled the interrupted model exchange number ",
               number));
     }
     Outcome(peer, number == settle.committed());
@@ -184,7 +194,8 @@ void PairwiseMachine::OnPairing(int peer, v1::PeerPairing::Kind kind) {
     case v1::PeerPairing::ASK:
       if (!n.drawn || !IsLower(peer)) {
         return LoseLink(peer,
-                        "protocol error: unexpected request for an exchange");
+                        "protocol error (is the other side a different Parley "
+                        "version?): unexpected request for an exchange");
       }
       if (offered) return;  // it has not seen the offer yet
       queue_.Add(peer);
@@ -195,7 +206,8 @@ void PairwiseMachine::OnPairing(int peer, v1::PeerPairing::Kind kind) {
       if (exchange_ && exchange_->peer == peer &&
           exchange_->stage == Stage::kMoving) {
         return LoseLink(peer,
-                        "protocol error: the neighbour withdrew an exchange "
+                        "protocol error (is the other side a different Parley "
+                        "version?): the neighbour withdrew an exchange "
                         "that was already accepted");
       }
       n.offered = 0;
@@ -217,7 +229,8 @@ void PairwiseMachine::OnPairing(int peer, v1::PeerPairing::Kind kind) {
       if (!OnRing(peer) || peer != Previous()) return;
       if (!forwarded_) {
         return LoseLink(peer,
-                        "protocol error: the neighbour started the final "
+                        "protocol error (is the other side a different Parley "
+                        "version?): the neighbour started the final "
                         "average before all "
                         "peers were ready");
       }
@@ -372,7 +385,9 @@ void PairwiseMachine::CheckExchange() {
       SendPairing(peer, v1::PeerPairing::WITHDRAW);
       ExchangeLost();
     } else {
-      LoseLink(peer, "the exchange timed out (gossip.edge_seconds)");
+      LoseLink(peer,
+               "the model exchange timed out; if the network or the neighbour "
+               "is slow, increase gossip.edge_seconds");
     }
   }
   if (!want_ || now_ < WantDeadline()) return;

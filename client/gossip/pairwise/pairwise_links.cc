@@ -28,10 +28,11 @@ void PairwiseMachine::OnHello(uint64_t link, const v1::PeerHello& hello) {
     // still was started anew itself, and comes too late.
     if (phase_ != Phase::kAnswering) {
       it->second.left = true;
-      return dialer_.Refuse(link,
-                            "one peer is already at the final average while "
-                            "the other is still training",
-                            false);
+      return dialer_.Refuse(
+          link,
+          "one peer has finished training and started the final averaging of "
+          "all models, while the other is still training",
+          false);
     }
     go_ = true;
     return dialer_.Drop(link);
@@ -46,10 +47,11 @@ void PairwiseMachine::LinkUp(int peer, const v1::PeerHello& hello) {
     if (n.doubt) {
       // Whoever knew is gone, and what it held with it.
       Say(LogLevel::kWarning,
-          absl::StrCat(
-              options_.names[peer], " restarted before confirming exchange ",
-              n.doubt->step.round(),
-              "; the exchange may have been applied on one side only"));
+          absl::StrCat(options_.names[peer],
+                       " restarted before confirming model exchange ",
+                       n.doubt->step.round(),
+                       "; training continues, but only one of the two peers "
+                       "may have applied that exchange"));
       Outcome(peer, false);
     }
     n.done = false;

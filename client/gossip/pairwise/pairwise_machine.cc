@@ -265,7 +265,8 @@ void PairwiseMachine::AdvanceEnd() {
   }
   if (late && !all_done) {
     Say(LogLevel::kWarning,
-        "exiting: the neighbours took too long to complete their steps");
+        "completed all rounds, but timed out waiting for the neighbours to "
+        "complete theirs; exiting");
   }
   dialer_.TellLeaving("completed all rounds");
   Exit(absl::OkStatus());

@@ -428,7 +428,7 @@ TEST_F(MachineTest, AnotherEpochMayBecomeOurs) {
   Hear(to2_, goodbye);
   v1::PeerHello hello = HelloOf(0);
   hello.set_epoch(3);
-  EXPECT_THAT(RefusalOf(hello), HasSubstr("epoch 3"));
+  EXPECT_THAT(RefusalOf(hello), HasSubstr("version 0, got 3"));
   Pass(absl::Seconds(300));
   EXPECT_FALSE(Has<out::Exit>());
 }

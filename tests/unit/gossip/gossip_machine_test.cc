@@ -38,14 +38,14 @@ TEST_F(MachineTest, RefusesWhoDoesNotFit) {
   EXPECT_THAT(RefusalOf(hello), HasSubstr("different models"));
   hello = HelloOf(0);
   hello.set_epoch(3);
-  EXPECT_THAT(RefusalOf(hello), HasSubstr("got epoch 3"));
+  EXPECT_THAT(RefusalOf(hello), HasSubstr("peer list version 0, got 3"));
   hello = HelloOf(0);
   hello.set_schedule_hash(5);
   EXPECT_THAT(RefusalOf(hello), HasSubstr("averaging weights"));
   hello = HelloOf(0);
   hello.set_name("z");
   EXPECT_THAT(RefusalOf(hello), HasSubstr("named z at index 0"));
-  EXPECT_THAT(RefusalOf(HelloOf(2)), HasSubstr("lower index"));
+  EXPECT_THAT(RefusalOf(HelloOf(2)), HasSubstr("listed first"));
   hello = HelloOf(0);
   hello.set_index(7);
   EXPECT_THAT(RefusalOf(hello), HasSubstr("at index 7"));
@@ -196,26 +196,26 @@ TEST_F(MachineTest, PayloadsOfAnotherRoundScheduleEpochOrWeightAreRefused) {
     EXPECT_THAT(All<out::Say>()[0].text, HasSubstr(why));
   };
   v1::PeerMessage begin = Begin(StepOf(2));
-  drops(begin, "unexpected payload for round 2");
+  drops(begin, "unexpected model for round 2");
   begin = Begin(StepOf(1));
   begin.mutable_begin()->set_schedule_hash(1);
   drops(begin, "averaging weights");
   begin = Begin(StepOf(1));
   begin.mutable_begin()->mutable_step()->set_epoch(4);
-  drops(begin, "membership epoch 4");
+  drops(begin, "peer list version 4");
   begin = Begin(StepOf(1));
   begin.mutable_begin()->set_weight(-1);
-  drops(begin, "invalid weight -1");
+  drops(begin, "invalid averaging weight -1");
   begin.mutable_begin()->set_weight(std::numeric_limits<double>::quiet_NaN());
-  drops(begin, "invalid weight nan");
+  drops(begin, "invalid averaging weight nan");
   // Nobody gives away in an exchange.
   for (const double weight : {0.0, 1e-320, 0.5, 2.0}) {
     begin.mutable_begin()->set_weight(weight);
-    drops(begin, "invalid weight ");
+    drops(begin, "invalid averaging weight ");
   }
   v1::PeerMessage ready = Ready(StepOf(1));
   ready.mutable_ready()->mutable_step()->set_epoch(9);
-  drops(ready, "membership epoch 9");
+  drops(ready, "peer list version 9");
 }
 
 TEST_F(MachineTest, ALatePeerCostsItsEdgeAndNotTheRun) {

@@ -143,10 +143,9 @@ TEST(MeetingMachineTest, StrangersGetNoRoomAndNoPeerGetsItTwice) {
   EXPECT_EQ(a.Model(8, absl::DataLossError("")), "goodbye 8; hang up 8");
   EXPECT_EQ(a.Visit(10, HelloOf("b", 1)), "hello 10");
   // It is ahead, and stays until its round has passed.
-  EXPECT_THAT(
-      a.Visit(12, HelloOf("c", 2)),
-      HasSubstr(
-          "fewer than two models arrived; goodbye 10; hang up 10; go on"));
+  EXPECT_THAT(a.Visit(12, HelloOf("c", 2)),
+              HasSubstr("two peers are needed, but fewer arrived; goodbye 10; "
+                        "hang up 10; go on"));
   EXPECT_EQ(a.Step(meeting::Passed{2}), "goodbye 12; hang up 12");
 }
 
@@ -174,7 +173,10 @@ TEST(MeetingMachineTest, AHostThatIsGoneIsDialledAgainInOneRoundOnly) {
   b.Arrive(1);
   EXPECT_EQ(b.Break(3), "hang up 3");
   EXPECT_EQ(b.Wake(), "dial 5; hello 5");
-  EXPECT_THAT(b.Wake(), HasSubstr("a does not respond; hang up 5; go on"));
+  EXPECT_THAT(
+      b.Wake(),
+      HasSubstr(
+          "a (the peer that computes it) does not respond; hang up 5; go on"));
   EXPECT_EQ(b.now, absl::FromUnixSeconds(10));
   b.Arrive(2);
   EXPECT_THAT(b.Break(7),

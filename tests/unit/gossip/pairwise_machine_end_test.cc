@@ -66,7 +66,7 @@ TEST_F(PairwiseTest, DoesNotWaitForEverForSlowOrDeadNeighbours) {
   EXPECT_EQ(machine_->wake_at(), now_ + absl::Seconds(1));
   Pass(absl::Seconds(1));
   EXPECT_TRUE(Has<out::Exit>());
-  EXPECT_THAT(Said(), HasSubstr("too long"));
+  EXPECT_THAT(Said(), HasSubstr("timed out waiting for the neighbours"));
 }
 
 // b has two neighbours on the path, and on the ring of all, too.

@@ -37,12 +37,12 @@ TEST_F(PairwiseTest, RefusesWhatDoesNotFit) {
       {kFromA, Ready(1), "offered exchange 1 after exchange 1"},
       {kFromA, other_epoch, "unexpected Ready"},
       {kFromA, other_use, "unexpected Ready"},
-      {kFromA, Begin(2), "unexpected payload"},
+      {kFromA, Begin(2), "unexpected model"},
       {kFromA, other_schedule, "averaging weights"},
       {kFromA, Decision(2), "which is not complete"},
       {kFromA, ask, "unexpected request"},
       {0, Ready(1), "accepted exchange 1"},
-      {0, Decision(1), "may commit"},
+      {0, Decision(1), "only the peer listed first may"},
   };
   for (const Case& c : cases) {
     SCOPED_TRACE(c.why);
@@ -80,11 +80,11 @@ TEST_F(PairwiseTest, RefusesForeignersWithAReason) {
   EXPECT_THAT(refusal(hello), HasSubstr("different runs"));
   hello = HelloOf(0);
   hello.set_epoch(1);
-  EXPECT_THAT(refusal(hello), HasSubstr("got epoch 1"));
+  EXPECT_THAT(refusal(hello), HasSubstr("peer list version 0, got 1"));
   hello = HelloOf(0);
   hello.set_name("x");
   EXPECT_THAT(refusal(hello), HasSubstr("named x at index 0"));
-  EXPECT_THAT(refusal(HelloOf(2)), HasSubstr("lower index"));
+  EXPECT_THAT(refusal(HelloOf(2)), HasSubstr("listed first"));
   Step(in::Accepted{8, "mallory"});
   HearHello(8, HelloOf(0));
   EXPECT_THAT(Sent(8, v1::PeerMessage::kGoodbye)[0].goodbye().reason(),
@@ -92,7 +92,7 @@ TEST_F(PairwiseTest, RefusesForeignersWithAReason) {
   Step(in::Accepted{10, ""});
   Hear(10, Ready(1));
   EXPECT_THAT(Sent(10, v1::PeerMessage::kGoodbye)[0].goodbye().reason(),
-              HasSubstr("must be a PeerHello"));
+              HasSubstr("must be a handshake"));
 }
 
 TEST_F(PairwiseTest, TakesLinksOfNeighboursAlone) {

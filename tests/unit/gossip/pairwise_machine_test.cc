@@ -204,7 +204,7 @@ TEST_F(PairwiseTest, OneThatWasStartedAnewCannotSettle) {
   HearHello(4, hello);
   ASSERT_EQ(All<out::Settle>().size(), 1);
   EXPECT_FALSE(All<out::Settle>()[0].committed);
-  EXPECT_THAT(Said(), HasSubstr("on one side only"));
+  EXPECT_THAT(Said(), HasSubstr("only one of the two peers"));
 }
 
 // x is frozen for one exchange at a time.

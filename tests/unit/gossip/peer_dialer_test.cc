@@ -154,15 +154,14 @@ TEST_F(PeerDialerTest, AnswersWhoeverDialsAndHangsUpAnOlderLink) {
   EXPECT_TRUE(Hear(4, HelloOf(0)));
   ASSERT_EQ(All<out::HangUp>().size(), 1);
   EXPECT_EQ(All<out::HangUp>()[0].link, kFromA);
-  EXPECT_THAT(Said(),
-              HasSubstr("to a: the neighbour replaced it with a new one"));
+  EXPECT_THAT(Said(), HasSubstr("to a: the neighbour opened a new connection"));
   EXPECT_THAT(lost_, ElementsAre(0));
   EXPECT_EQ(dialer_->PeerOf(4), 0);
   EXPECT_EQ(dialer_->PeerOf(kFromA), -1);
 }
 
 TEST_F(PeerDialerTest, RefusesStrangersThatDoNotFit) {
-  EXPECT_THAT(Refusal(HelloOf(2))->reason(), HasSubstr("lower index"));
+  EXPECT_THAT(Refusal(HelloOf(2))->reason(), HasSubstr("listed first"));
   EXPECT_THAT(Refusal(HelloOf(0), "mallory")->reason(),
               HasSubstr("certificate is for mallory"));
   EXPECT_THAT(Said(), HasSubstr("from a peer: the peer's certificate"));
@@ -193,7 +192,7 @@ TEST_F(PeerDialerTest, AnotherEpochMayComeAgain) {
 TEST_F(PeerDialerTest, AStrangerMustSayHelloFirstAndInTime) {
   dialer_->Accept(kFromA, "", now_);
   dialer_->OnEarly(kFromA, Goodbye("no", true));
-  EXPECT_THAT(GoodbyeTo(kFromA)->reason(), HasSubstr("must be a PeerHello"));
+  EXPECT_THAT(GoodbyeTo(kFromA)->reason(), HasSubstr("must be a handshake"));
   dialer_->Accept(4, "", now_);
   neighbours_[2].left = true;  // is not dialled
   EXPECT_EQ(dialer_->WakeAt(), now_ + Dialer::kDialTimeout);
@@ -299,8 +298,9 @@ TEST_F(PeerDialerTest, SaysWhomItWaitsForAndWhetherAllRefuse) {
   dialer_->OnEarly(Dial(), Goodbye("wrong run", false));
   EXPECT_THAT(dialer_->RefusedByAll(),
               StatusIs(absl::StatusCode::kFailedPrecondition,
-                       "any of this peer's 2 neighbours: a: the peers have "
-                       "different models; c: wrong run"));
+                       "any of this client's 2 neighbours: a: the peers have "
+                       "different models (tensor names, shapes or types); use "
+                       "the same run file on all peers; c: wrong run"));
   now_ += Dialer::kMaxDelay;
   EXPECT_TRUE(Hear(Dial(), HelloOf(2)));
   EXPECT_EQ(dialer_->RefusedByAll(), absl::OkStatus());

@@ -121,7 +121,7 @@ TEST_P(SinkTest, RefusesWhatDoesNotComeNext) {
   for (const uint32_t other : {payload_ + 1, payload_ - 1}) {
     EXPECT_THAT(after_a_half(other, 16),
                 StatusIs(StatusCode::kInvalidArgument,
-                         absl::StrCat("chunk of payload ", other)));
+                         absl::StrCat("got part ", other)));
   }
   for (const uint64_t offset : {0, 12, 15, 17, 20, 32}) {
     EXPECT_THAT(after_a_half(payload_, offset),

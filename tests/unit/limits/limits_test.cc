@@ -286,7 +286,7 @@ std::vector<Limit> Limits() {
            report.add_mixed_sketch(1);
          }
        }),
-       "sent_sketch and mixed_sketch"},
+       "two compressed summaries"},
       {"run file", 16 << 20,
        [=](int64_t n) { return CheckConfigText(text(n), "x.textproto"); },
        "too large for a run file"},
@@ -296,7 +296,7 @@ std::vector<Limit> Limits() {
        },
        "name is"},
       {"tags", 16, TagRun, "tags has"},
-      {"peers", kMostPeers, ListPeers, "peers; at most"},
+      {"peers", kMostPeers, ListPeers, "peers are listed; at most"},
       {"model of a client", 1000, JoinModel, "raise --max-model-bytes"},
       {"message between peers", kMaxPeerControlBytes, SendToPeer,
        "bytes in other fields"},

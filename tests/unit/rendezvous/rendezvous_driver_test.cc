@@ -156,7 +156,8 @@ TEST_F(RendezvousDriverTest, SeveralModelsAreToldWithWhatMakesOneOfThem) {
   const std::string reason = end_->detail();
   EXPECT_THAT(reason,
               testing::EndsWith(absl::StrCat(
-                  "2 different models: the final exact averaging failed; to "
+                  "2 different models: the final averaging failed (see the "
+                  "peers' logs); to "
                   "merge them into one model, run: parley model average ",
                   folder_, "/model.*.safetensors --out ", folder_,
                   "/model.safetensors")));

@@ -52,7 +52,7 @@ TEST_F(RendezvousEpochsTest, ALostPeerIsDroppedByANewEpoch) {
   Pass(absl::Seconds(18), {"a", "c", "d"});
   EXPECT_EQ(world.Told("a"), "epoch 1 from 11: 0=a@h:1 1=c@h:3 2=d@h:4");
   EXPECT_EQ(world.Told("d"), world.Told("a"));
-  EXPECT_TRUE(world.Said("epoch 1 from round 11: 3 peers; b is lost"));
+  EXPECT_TRUE(world.Said("version 1 from round 11: 3 peers; b is lost"));
   EXPECT_EQ(world.records.size(), 2u);
   Reports(12, {"a", "c", "d"}, 1);
   EXPECT_THAT(world.reports.back().asked, ElementsAre("a", "c", "d"));
@@ -73,7 +73,7 @@ TEST_F(RendezvousEpochsTest, EachRoundHasTheContractionOfItsGraph) {
   world.Leave("b", "Terminated");
   const std::vector<std::string> others = {"a", "c", "d", "e", "f"};
   Pass(absl::Seconds(2), others);
-  EXPECT_TRUE(world.Said("epoch 1 from round 12: 5 peers"));
+  EXPECT_TRUE(world.Said("version 1 from round 12: 5 peers"));
   for (const int64_t round : {12, 13}) Reports(round, others, 1);
   ASSERT_EQ(world.reports.back().round, 13);
   for (const RoundReport& report : world.reports) {
@@ -89,7 +89,8 @@ TEST_F(RendezvousEpochsTest, APeerThatLeavesIsDroppedSooner) {
   world.Leave("b", "Terminated");
   Pass(absl::Seconds(2), {"a", "c"});
   EXPECT_EQ(world.Told("c"), "epoch 1 from 11: 0=a@h:1 1=c@h:3");
-  EXPECT_TRUE(world.Said("epoch 1 from round 11: 2 peers; b left: Terminated"));
+  EXPECT_TRUE(
+      world.Said("version 1 from round 11: 2 peers; b left: Terminated"));
   world.Leave("c", "Terminated");
   Pass(absl::Seconds(3), {"a"});
   EXPECT_EQ(world.Told("a"), "epoch 2 from 11: 0=a@h:1");  // goes on alone
@@ -103,7 +104,8 @@ TEST_F(RendezvousEpochsTest, APeerThatLeavesIsDroppedSooner) {
 TEST_F(RendezvousEpochsTest, SilentPeersAreWaitedForUntilOthersHaveTheirNames) {
   RendezvousWorld& world = Begin(2);
   Pass(absl::Minutes(5), {});
-  EXPECT_EQ(world.TimesSaid("all peers with the model are lost"), 1);
+  EXPECT_EQ(world.TimesSaid("all peers that have the model are disconnected"),
+            1);
   world.Restart("a", "h:11");
   world.Restart("b", "h:22");
   Pass(absl::Seconds(5), {"a", "b"});
@@ -129,7 +131,7 @@ TEST_F(RendezvousEpochsTest, WhoeverHasJoinedWithoutAModelYetIsNoRun) {
     if (has) world.Report("new", 12, 1, 1, 0.5);
     world.Leave("a", "Terminated");
     Pass(absl::Seconds(5), {"new"});
-    EXPECT_EQ(world.TimesSaid("all peers with the model are lost"),
+    EXPECT_EQ(world.TimesSaid("all peers that have the model are disconnected"),
               has ? 0 : 1);
     EXPECT_EQ(world.records.size(), has ? 3u : 2u);
     world.Done("new");
@@ -403,7 +405,7 @@ TEST_F(RendezvousEpochsTest, AtTheEndOnlyTheLostStillCount) {
   world.Join("late", "h:9");
   Pass(absl::Seconds(3), {"a", "b", "c", "late"});
   EXPECT_EQ(world.records.size(), 1u);
-  EXPECT_EQ(world.TimesSaid("no rounds remain"), 1);
+  EXPECT_EQ(world.TimesSaid("too close to its end"), 1);
   // The exact average is over those that are left.
   world.Leave("b", "Terminated");
   Pass(absl::Seconds(3), {"a", "c", "late"});

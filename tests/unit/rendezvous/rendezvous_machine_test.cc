@@ -112,8 +112,9 @@ TEST(RendezvousMachineTest, SaysWhereAMeasurementIsMissing) {
   for (const int round : {1, 2, 3}) {
     for (const char* name : {"a", "b"}) world.Report(name, round);
   }
-  EXPECT_THAT(world.said,
-              testing::Contains(HasSubstr("was not measured")).Times(1));
+  EXPECT_THAT(
+      world.said,
+      testing::Contains(HasSubstr("average_direction was skipped")).Times(1));
 }
 
 TEST(RendezvousMachineTest, WhoCannotBeAPeerIsToldWhy) {
@@ -291,7 +292,8 @@ TEST(RendezvousMachineTest, ARunThatEndsWithSeveralModelsHasFailed) {
         Case{true, true, true,
              "this is unexpected, because each peer reports that the final "
              "averaging succeeded"},
-        Case{false, false, false, "the final exact averaging failed"}}) {
+        Case{false, false, false,
+             "the final averaging failed (see the peers' logs)"}}) {
     SCOPED_TRACE(c.reason);
     RendezvousWorld world(GossipRun(3, 1));
     JoinAll(world, 3);
