@@ -306,9 +306,9 @@ int Main(int argc, char** argv, const Program& program) {
             "Default: no limit, or 600 if the coordinator was\n"
             "stopped by SIGTERM.");
   flags.Add("lookahead", &lookahead, "BYTES",
-            "Receive window for gRPC; set it to the bandwidth\n"
-            "times the round-trip time. Direct connections adjust\n"
-            "their own window. Default: 1048576, which carries\n"
+            "Receive window for downloads over gRPC. On a fast,\n"
+            "distant link, raise it to the bandwidth times the\n"
+            "round-trip time. Default: 1048576, which carries\n"
             "8 MB/s at a round-trip time of 40 ms.");
   flags.Section("Identity");
   flags.Add("name", &settings.session.name, "NAME",
@@ -317,7 +317,7 @@ int Main(int argc, char** argv, const Program& program) {
             "or else a generated one.");
   flags.Add("state", &state, "DIR",
             "Folder in which to save this client's name and the\n"
-            "tensors that never leave it.");
+            "model tensors that it never shares.");
   flags.Add("label", &labels, "KEY=VALUE",
             "Label that describes this client to the coordinator.\n"
             "May be repeated.");
@@ -368,8 +368,8 @@ int Main(int argc, char** argv, const Program& program) {
             "use the same file, apart from data paths.");
   flags.Add("peers", &gossip.peers_file, "FILE",
             "File that lists all peers. --name or --index selects\n"
-            "this peer, which by default trains on the partition\n"
-            "with its index.");
+            "this peer. By default, peer N trains on partition N\n"
+            "of the data.");
   flags.Add("index", &gossip.index, "N",
             "This peer's position in --peers, starting at 0.");
   flags.Add("listen", &gossip.listen, "HOST:PORT",

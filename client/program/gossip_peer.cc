@@ -218,7 +218,7 @@ class Reporter {
 
   static void Say(int64_t round, const char* rows,
                   const EvaluationReport& found) {
-    LogInfo(absl::StrFormat("round %d: on %s", round, rows),
+    LogInfo(absl::StrFormat("round %d: evaluation on %s", round, rows),
             found.loss ? absl::StrFormat("  loss %.4g", *found.loss) : "",
             found.accuracy
                 ? absl::StrFormat("  accuracy %.1f %%", 100 * *found.accuracy)
@@ -233,7 +233,7 @@ class Reporter {
             report.train_loss
                 ? absl::StrFormat("  loss %.4g", *report.train_loss)
                 : "",
-            "  exchanges ", round.used_edges,
+            "  model exchanges ", round.used_edges,
             round.lost_edges > 0 ? absl::StrCat(", failed ", round.lost_edges)
                                  : "");
   }
@@ -461,15 +461,15 @@ absl::Status RunGossipPeer(GossipPart part, const TrainerFactory& factory,
   reporter.WriteRounds();
   for (const std::string& warning : warnings.Get()) LogWarning(warning);
   if (!averaged) {
-    return absl::UnavailableError(
-        absl::StrCat("all rounds are done, but the exact average of all peers "
-                     "failed; this peer's own model is in ",
-                     path,
-                     "; to average it with the other peers' models, run: "
-                     "parley model average ",
-                     ShellWord(path), " FILE... --out ", kModelFile));
+    return absl::UnavailableError(absl::StrCat(
+        "all rounds are done, but the peers could not compute the final "
+        "average of their models; this peer's own model is in ",
+        path,
+        "; to average it with the other peers' models, run: "
+        "parley model average ",
+        ShellWord(path), " FILE... --out ", kModelFile));
   }
-  LogInfo("all rounds are done; the exact average of all peers is in ", path);
+  LogInfo("all rounds are done; the average of all peers' models is in ", path);
   return absl::OkStatus();
 }
 

@@ -99,7 +99,8 @@ class PeerWatcher final : public RoundWatcher {
     if (const absl::Status loaded = LoadRows(); !loaded.ok()) {
       LogError(loaded.message());  // may quote a file: not for the others
       return absl::FailedPreconditionError(
-          "the measuring peer cannot read its data");
+          "the peer that computes this diagnostic cannot read its data; see "
+          "its log");
     }
     const v1::Site& site = options_.site;
     const absl::Time end =
@@ -114,8 +115,8 @@ class PeerWatcher final : public RoundWatcher {
     }
     if (clock_.Now() < end) return measured.status();
     return absl::FailedPreconditionError(
-        "the measurement exceeded max_task_minutes in the measuring peer's "
-        "--site file");
+        "the peer that computes this diagnostic exceeded max_task_minutes in "
+        "its --site file");
   }
 
   void Keep(const char* when, int64_t round, const PeerState& state) const {

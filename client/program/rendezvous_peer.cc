@@ -166,8 +166,8 @@ class RendezvousPeer final : public PeerHost {
       const int index = static_cast<int>(members.peers.size());
       if (member.index() != index) {
         return absl::InvalidArgumentError(
-            "protocol error: the coordinator's peer list has gaps in its "
-            "indices");
+            "protocol error (is the coordinator a different Parley version?): "
+            "the coordinator's peer list has gaps in its indices");
       }
       if (member.name() == setup.name) self = index;
       members.peers.push_back({member.name(), member.name()});
@@ -277,8 +277,8 @@ class RendezvousPeer final : public PeerHost {
     if (!schedule.ok()) {
       // The rendezvous has made it, too.
       return node_->Stop(absl::StrCat(
-          "cannot build the topology for the new peer list, membership epoch ",
-          next.epoch, ": ", schedule.status().message()));
+          "cannot build the topology for the new peer list (version ",
+          next.epoch, "): ", schedule.status().message()));
     }
     next.plan = std::make_shared<EdgePlan>(*std::move(schedule));
     node_->ChangeMembership(std::move(next));
@@ -352,8 +352,14 @@ class RendezvousPeer final : public PeerHost {
   }
 
   absl::StatusOr<v1::PeerDone> Finish() {
-    if (stopped_) return absl::CancelledError("the peer was stopped");
-    if (node_->left()) return absl::CancelledError("the peer left");
+    if (stopped_) {
+      return absl::CancelledError(
+          "this client was stopped before the gossip run ended");
+    }
+    if (node_->left()) {
+      return absl::CancelledError(
+          "this client left the gossip run before it ended");
+    }
     const ParameterVector model = node_->state().Model();
     v1::PeerDone done;
     done.set_model_hash(model.Hash());
@@ -361,8 +367,8 @@ class RendezvousPeer final : public PeerHost {
                       node_->machine().rounds());
     if (!done.averaged()) {
       LogWarning(
-          "the final average of all peers failed; this peer keeps its own "
-          "model");
+          "the peers could not compute the final average of their models; this "
+          "peer keeps its own model");
       KeepOwn(model);
     } else if (!options_.save_model.empty()) {
       PARLEY_RETURN_IF_ERROR(Save(model));

@@ -8,7 +8,8 @@ void DirectPayloads::Send(std::shared_ptr<ChunkSource> source) {
   Post([this, source = std::move(source)]() mutable {
     if (!closed()) sources_.push_back(std::move(source));
     if (sources_.size() <= kMostWaiting) return;
-    Close(absl::ResourceExhaustedError("the peer reads too slowly"));
+    Close(absl::ResourceExhaustedError(
+        "the other peer reads too slowly: the send buffer is full"));
   });
 }
 

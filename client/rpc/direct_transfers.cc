@@ -138,7 +138,8 @@ class DirectTransfers::Connection final : public DirectConnection {
     if (job_ == nullptr) return;
     if (stage_ == Stage::kNew) return std::exchange(job_, nullptr)->GoByGrpc();
     failure_.Update(absl::UnavailableError(
-        absl::StrCat("the direct connection was lost: ", why.message())));
+        absl::StrCat("the direct connection for model transfers was lost: ",
+                     why.message())));
     EndJob(failure_);
   }
 

@@ -81,7 +81,7 @@ void PeerStream::Open() {
     const std::shared_ptr<PeerStream> stream = weak.lock();
     if (!ok || stream == nullptr) return;
     stream->Close(absl::DeadlineExceededError(
-                      "timed out waiting for the peer's handshake"),
+                      "timed out waiting for the other peer's handshake"),
                   /*flush=*/false);
   });
   Read(&in_);
@@ -146,7 +146,9 @@ void PeerStream::OnEnded(const absl::Status& status) {
   }
   // gRPC knows best why a connection broke.
   if (why.ok() || (absl::IsUnavailable(why) && !status.ok())) why = status;
-  if (why.ok()) why = absl::UnavailableError("the peer closed the connection");
+  if (why.ok()) {
+    why = absl::UnavailableError("the other peer closed the connection");
+  }
   MutexLock taking(taking_);
   trust_watch_.reset();
   Tell([&](PeerLinkListener* listener) { listener->OnClosed(why); });
@@ -177,7 +179,7 @@ void PeerStream::Enqueue(Waiting waiting) {
   }
   if (!too_slow) return Advance();
   Close(absl::ResourceExhaustedError(
-            "the peer reads too slowly: the send buffer is full"),
+            "the other peer reads too slowly: the send buffer is full"),
         /*flush=*/false);
 }
 
@@ -243,9 +245,10 @@ void PeerStream::Advance(std::optional<bool> written) {
 
 void PeerStream::OnRead(bool ok) {
   if (!ok) {
-    return Close(absl::UnavailableError(
-                     "the peer closed the connection, or the network failed"),
-                 /*flush=*/false);
+    return Close(
+        absl::UnavailableError(
+            "the other peer closed the connection, or the network failed"),
+        /*flush=*/false);
   }
   absl::Status status;
   {
@@ -261,7 +264,8 @@ void PeerStream::OnRead(bool ok) {
 absl::Status PeerStream::WatchPeer() {
   const auto explain = [](const absl::Status& why) {
     return absl::Status(
-        why.code(), absl::StrCat("the peer is not trusted: ", why.message()));
+        why.code(),
+        absl::StrCat("the other peer is not trusted: ", why.message()));
   };
   auto watch = TrustWatch::Start(
       tls_, PeerAuthContext().get(), peer_role_,
@@ -281,8 +285,8 @@ absl::Status PeerStream::Take() {
   if (!status.ok()) return status;
   if (comes_directly_ && (chunk || message.has_end())) {
     return absl::InvalidArgumentError(
-        "protocol error: received a payload on both the gRPC and the direct "
-        "connection");
+        "protocol error (is the other side a different Parley version?): "
+        "received model data on two connections at once");
   }
   if (chunk) return TakeChunk(chunk->header, chunk->pieces);
   return TakeInTurn(std::move(message));
@@ -299,7 +303,8 @@ absl::Status PeerStream::TakeMessage(v1::PeerMessage message) {
     if (!introduced) {
       if (!message.has_hello()) {
         return absl::InvalidArgumentError(
-            "protocol error: the first message must be a PeerHello");
+            "protocol error (is the other side a different Parley version?): "
+            "the first message must be a handshake (PeerHello)");
       }
       PeerLinkListener* const listener = Introduce(message.hello());
       MutexLock lock(mu_);
@@ -314,16 +319,16 @@ absl::Status PeerStream::TakeMessage(v1::PeerMessage message) {
     if (kind == v1::PeerMessage::kBegin) {
       if (receiving_ != Receiving::kNothing) {
         return absl::InvalidArgumentError(
-            "protocol error: a new payload began before the previous one "
-            "ended");
+            "protocol error (is the other side a different Parley version?): a "
+            "new transfer began before the previous one ended");
       }
       receiving_ = Receiving::kPayload;
       begins = sink_ = std::move(next_sink_);
     } else if (kind == v1::PeerMessage::kEnd &&
                receiving_ == Receiving::kNothing) {
       return absl::InvalidArgumentError(
-          "protocol error: received an end-of-payload message outside a "
-          "payload");
+          "protocol error (is the other side a different Parley version?): "
+          "received the end of a transfer that had not begun");
     }
   }
   if (message.begin().direct()) {
@@ -347,7 +352,8 @@ absl::Status PeerStream::TakeChunk(const ChunkHeader& header,
     MutexLock lock(mu_);
     if (receiving_ == Receiving::kNothing) {
       return absl::InvalidArgumentError(
-          "protocol error: received a chunk outside a payload");
+          "protocol error (is the other side a different Parley version?): "
+          "received a chunk of data outside a transfer");
     }
     ++chunks_;
     if (receiving_ == Receiving::kPassingOver) return absl::OkStatus();
@@ -355,7 +361,8 @@ absl::Status PeerStream::TakeChunk(const ChunkHeader& header,
   }
   const absl::Status status =
       sink == nullptr ? absl::FailedPreconditionError(
-                            "protocol error: received an unexpected payload")
+                            "protocol error (is the other side a different "
+                            "Parley version?): received unexpected model data")
                       : sink->Write(header, pieces);
   if (!status.ok()) EndPayload(sink, Receiving::kPassingOver, status);
   return absl::OkStatus();
@@ -374,7 +381,8 @@ void PeerStream::FinishPayload() {
   EndPayload(sink, Receiving::kNothing,
              sink == nullptr
                  ? absl::FailedPreconditionError(
-                       "protocol error: received an unexpected payload")
+                       "protocol error (is the other side a different Parley "
+                       "version?): received unexpected model data")
                  : sink->Finish());
 }
 

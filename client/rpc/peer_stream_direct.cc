@@ -38,9 +38,10 @@ void PeerStream::DialDirectFor(const v1::PeerBegin& begin) {
   if (++long_payloads_ == 1) return;  // it may be the link's only one
   if (absl::Now() < not_before_) {
     if (long_payloads_ > 2) return;
-    return LogNoDirect(ticket_->address,
-                       absl::UnavailableError(
-                           "the last one broke; retrying in a few minutes"));
+    return LogNoDirect(
+        ticket_->address,
+        absl::UnavailableError(
+            "the previous connection broke; retrying in a few minutes"));
   }
   IoThread* const thread = IoThread::Next();
   if (thread == nullptr) return;
@@ -56,17 +57,16 @@ absl::Status PeerStream::TakeInTurn(v1::PeerMessage message) {
   held_.push_back(std::move(message));
   if (held_bytes_ <= kMaxQueuedBytes) return absl::OkStatus();
   return absl::ResourceExhaustedError(
-      "protocol error: too many messages are buffered behind an incomplete "
-      "payload");
+      "protocol error (is the other side a different Parley version?): too "
+      "many messages arrived during an unfinished model transfer");
 }
 
 absl::Status PeerStream::ReceiveDirectly() {
   MutexLock lock(mu_);
   if (direct_ == nullptr || (direct_->closed() && !direct_->was_opened())) {
     return absl::InvalidArgumentError(
-        "protocol error: the peer announced a direct transfer, but no direct "
-        "connection is "
-        "open");
+        "protocol error (is the other side a different Parley version?): a "
+        "model was announced on a separate connection that is not open");
   }
   comes_directly_ = true;
   direct_->Receive();
@@ -101,7 +101,8 @@ void PeerStream::OnDirectClosed(bool was_opened, const absl::Status& why) {
   }
   if (MutexLock taking(taking_); !was_opened && !comes_directly_) return;
   Close(absl::UnavailableError(
-            absl::StrCat("the direct connection was lost: ", why.message())),
+            absl::StrCat("the direct connection for model transfers was lost: ",
+                         why.message())),
         /*flush=*/true);
 }
 

@@ -61,7 +61,7 @@ class BuiltinTrainer final : public Trainer {
     if (sums.LossWeight() == 0 || sums.Counted() == 0) {
       return absl::UnimplementedError(
           "cannot evaluate: the loss function ignores every target in this "
-          "client's held-out rows");
+          "client's held-out rows; check their labels");
     }
     TrainResult result;
     result.examples = sums.Counted();
@@ -106,7 +106,7 @@ absl::StatusOr<std::unique_ptr<Trainer>> MakeBuiltinTrainer(
   if (!options.model->HasLoss(options.train.All())) {
     return absl::InvalidArgumentError(
         "cannot train: the loss function ignores every target in this client's "
-        "training rows");
+        "training rows; check their labels");
   }
   PARLEY_ASSIGN_OR_RETURN(std::unique_ptr<LocalMethod<T>> method,
                           MakeLocalMethod(options));

@@ -154,6 +154,7 @@ class MarginSteps final : public LocalMethod<double> {
       const auto f = task.values.find(kLogLoss);
       if (f == task.values.end() || !std::isfinite(f->second)) {
         return absl::InvalidArgumentError(
+            "protocol error (is the coordinator a different Parley version?): "
             "the coordinator sent no log_loss, which "
             "local.step_size.loss_normalised requires");
       }
@@ -213,8 +214,8 @@ absl::StatusOr<std::unique_ptr<LocalMethod<float>>> MakeLocalMethod(
     const BuiltinTrainerOptions<float>& options) {
   if (options.exact_prox || options.loss_normalised || options.margin_loss) {
     return absl::InvalidArgumentError(
-        "exact_prox, loss_normalised and log-losses require double precision; "
-        "set precision: FLOAT64");
+        "exact_prox, loss_normalised and margin_loss require double "
+        "precision; set precision: FLOAT64");
   }
   return std::make_unique<Steps<float>>(options, std::nullopt);
 }

@@ -54,7 +54,7 @@ std::string WhyNone(const v1::Membership& membership) {
   }
   if (std::min({membership.epoch(), membership.first_round(),
                 membership.last_round()}) < 0) {
-    return "the peer list has a negative epoch or round";
+    return "the peer list has a negative version or round number";
   }
   absl::flat_hash_set<absl::string_view> names;
   int index = 0;

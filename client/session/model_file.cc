@@ -76,7 +76,8 @@ absl::Status Fetch(CoordinatorTransport& transport, const std::string& run,
     if (!goes_on()) return absl::CancelledError("the client is shutting down");
     if (file->size() + bytes.size() > size) {
       return absl::DataLossError(
-          "the model file is larger than the coordinator announced");
+          "the download is damaged: the model file is larger than the "
+          "coordinator announced");
     }
     return file->Append(bytes);
   };
@@ -121,7 +122,8 @@ absl::StatusOr<std::shared_ptr<const ModelFile>> FetchModelFile(
   const v1::Exported& model = config.model().exported();
   if (model.bytes() < 1) {
     return absl::InvalidArgumentError(
-        absl::StrCat("the run's model file has an invalid size of ",
+        absl::StrCat("protocol error (is the coordinator a different Parley "
+                     "version?): the run's model file has an invalid size of ",
                      model.bytes(), " bytes"));
   }
   if (model.bytes() > options.max_bytes) {
@@ -133,7 +135,8 @@ absl::StatusOr<std::shared_ptr<const ModelFile>> FetchModelFile(
   if (model.hash().size() != 32 ||
       model.hash().find_first_not_of("0123456789abcdef") != std::string::npos) {
     return absl::InvalidArgumentError(
-        "the run's model file has an invalid hash: expected 32 hexadecimal "
+        "protocol error (is the coordinator a different Parley version?): the "
+        "run's model file has an invalid hash: expected 32 hexadecimal "
         "digits");
   }
   std::string folder, temporary;
@@ -169,8 +172,8 @@ absl::StatusOr<std::shared_ptr<const ModelFile>> FetchModelFile(
     std::filesystem::remove(part, error);
   }
   return absl::DataLossError(
-      "the downloaded model file does not match the hash in the run's "
-      "configuration");
+      "the download or the coordinator's copy is damaged: the model file does "
+      "not match the hash in the run's configuration");
 }
 
 }  // namespace parley

@@ -316,7 +316,7 @@ class SessionDriver::Impl {
     if (peer_ != Peer::kBegins || begins_ != number) return;  // is over already
     peer_ = Peer::kRuns;
     if (number != peer_number_ || exit_) {
-      return seams_.peer->Stop("the peer is shutting down");
+      return seams_.peer->Stop("the client is shutting down");
     }
     if (peer_update_) seams_.peer->Update(*peer_update_);
     if (peer_leaves_) seams_.peer->Leave(*peer_leaves_);
@@ -335,7 +335,7 @@ class SessionDriver::Impl {
     next_peer_.reset();
     ++peer_number_;
     if (peer_ == Peer::kRuns) {
-      seams_.peer->Stop("the peer was removed from the run");
+      seams_.peer->Stop("the coordinator removed this client from the run");
     }
   }
 
@@ -520,7 +520,8 @@ absl::StatusOr<std::unique_ptr<SessionDriver>> SessionDriver::Create(
   PARLEY_RETURN_IF_ERROR(CheckClientName(options.name));
   if (options.incarnation == 0) {
     return absl::InvalidArgumentError(
-        "the client's incarnation (the ID of this process) must not be 0");
+        "the session option `incarnation` must not be 0: set it to a random "
+        "number that identifies this process");
   }
   return std::unique_ptr<SessionDriver>(
       new SessionDriver(std::make_unique<Impl>(std::move(options), seams,

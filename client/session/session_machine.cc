@@ -72,9 +72,10 @@ void SessionMachine::On(session_event::Received& event) {
   v1::ServerMessage& message = event.message;
   if (const std::string wrong = WhyNotTaken(&message);
       !wrong.empty() && link_ != Link::kLeaving) {
-    return LoseLink(
-        absl::StrCat("invalid message from the coordinator: ", wrong),
-        /*try_next=*/true);
+    return LoseLink(absl::StrCat("invalid message from the coordinator (is it "
+                                 "a different Parley version?): ",
+                                 wrong),
+                    /*try_next=*/true);
   }
   if (link_ == Link::kLeaving) {
     if (message.has_goodbye()) return Exit(exit_status_);
@@ -96,18 +97,18 @@ void SessionMachine::On(session_event::Received& event) {
       !(message.has_goodbye() && message.term() == 0)) {
     return Say(
         LogLevel::kWarning,
-        absl::StrCat(
-            "ignoring a message from another start of the coordinator (term ",
-            message.term(), ", current term ", term_, ")"));
+        absl::StrCat("ignoring a message from another coordinator process (the "
+                     "run's coordinator no. ",
+                     message.term(), "; this client follows no. ", term_, ")"));
   }
   if (message.has_goodbye()) return OnGoodbye(message.run(), message.goodbye());
   if (link_ != Link::kUp) return;
   switch (message.kind_case()) {
     case v1::ServerMessage::kTask:
       if (registered_.config().has_gossip()) {  // its peer has the trainer
-        return Say(
-            LogLevel::kWarning,
-            "ignoring a task from the coordinator: gossip runs have no tasks");
+        return Say(LogLevel::kWarning,
+                   "ignoring an invalid request from the coordinator: it must "
+                   "not request training or evaluation in a gossip run");
       }
       return OnTask(*message.mutable_task());
     case v1::ServerMessage::kGrantUpload:
@@ -198,8 +199,7 @@ void SessionMachine::OnRegistered(v1::ServerMessage& message) {
   if (message.run() == run_ && message.term() < term_) {
     const std::string deposed =
         absl::StrCat("the coordinator at ", server,
-                     " is stale: a newer one has taken over the run (term ",
-                     message.term(), ", latest term ", term_, ")");
+                     " is stale: a newer one has taken over the run");
     deposed_since_ = std::min(deposed_since_, now_);
     if (now_ < deposed_since_ + kDeposedTime) {
       return LoseLink(deposed, /*try_next=*/true);
@@ -317,8 +317,9 @@ void SessionMachine::DoWhatIsDue() {
       peer_ == PeerStage::kDone &&
       now_ >= std::max(offline_since_, peer_done_at_) + kLastWord) {
     Say(LogLevel::kWarning,
-        absl::StrCat("all rounds are done, but the coordinator is gone: ",
-                     outbox_.kept(), " rounds could not be reported"));
+        absl::StrCat("all rounds are done, but the coordinator is unreachable: "
+                     "the metrics of ",
+                     outbox_.kept(), " rounds could not be sent to it"));
     return Exit(peer_averaged_ ? absl::OkStatus()
                                : absl::UnavailableError(
                                      "this peer did not obtain the final "
@@ -331,7 +332,8 @@ void SessionMachine::DoWhatIsDue() {
         "could not reach a coordinator at ",
         absl::StrJoin(options_.servers, ", "), " for ", Text(MaxOffline()),
         ": ", last_error_.empty() ? "no response" : last_error_,
-        farewell_.empty() ? "" : "; last message: ", farewell_)));
+        farewell_.empty() ? "" : "; the coordinator's last message: ",
+        farewell_)));
   }
   if (link_ == Link::kPausing && now_ >= link_deadline_) Dial();
   if (link_ == Link::kLeaving && now_ >= link_deadline_) Exit(exit_status_);

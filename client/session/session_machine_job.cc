@@ -115,9 +115,10 @@ void SessionMachine::OnTask(v1::Task& task) {
   const v1::TaskId& id = task.task();
   if (id.client() != options_.hello.name() || id.run() != run_ ||
       id.term() != term_) {
-    return Say(LogLevel::kWarning,
-               "ignoring a task that is meant for another client or run, or is "
-               "from before the coordinator restarted");
+    return Say(
+        LogLevel::kWarning,
+        "ignoring a training or evaluation request that is meant for "
+        "another client or run, or is from before the coordinator restarted");
   }
   if (IsCurrent(id)) return Answer();
   if (TakeOver(task)) return;
@@ -149,9 +150,11 @@ void SessionMachine::OnGrant(const v1::GrantUpload& grant) {
     case Stage::kFailed:
       return Answer();
     default:
-      return Say(LogLevel::kWarning,
-                 absl::StrCat("ignoring an upload request: the ", JobText(),
-                              " is not done yet"));
+      return Say(
+          LogLevel::kWarning,
+          absl::StrCat(
+              "ignoring the coordinator's request to upload a result: the ",
+              JobText(), " is not done yet"));
   }
   StopTransfer();
   job_->stage = Stage::kUploading;
@@ -171,8 +174,8 @@ void SessionMachine::OnVerdict(const v1::Verdict& verdict) {
                      ": ", verdict.reason()));
     FreeNumbers();
     job_->stage = Stage::kFailed;
-    job_->reason =
-        absl::StrCat("the result was already rejected: ", verdict.reason());
+    job_->reason = absl::StrCat(
+        "the coordinator already rejected this result: ", verdict.reason());
     job_->retry_at = absl::InfiniteFuture();
     return;
   }

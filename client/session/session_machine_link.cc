@@ -84,7 +84,7 @@ void SessionMachine::RetryRuns() {
   retry_runs_at_ = absl::InfiniteFuture();
   auto& excepted = *hello_.mutable_except_runs();
   for (const std::string& run : std::exchange(retry_runs_, {})) {
-    Say(LogLevel::kInfo, absl::StrCat("trying run ", run, " again"));
+    Say(LogLevel::kInfo, absl::StrCat("trying again to join run ", run));
     excepted.erase(std::remove(excepted.begin(), excepted.end(), run),
                    excepted.end());
   }

@@ -43,12 +43,12 @@ void SessionMachine::OnMembership(v1::Membership& membership) {
   const bool at_work = peer_ >= PeerStage::kRunning;
   if (self == members.end()) {
     if (at_work) EndPeer();
-    return Say(
-        at_work ? LogLevel::kWarning : LogLevel::kInfo,
-        absl::StrCat(
-            "the peer list of membership epoch ", membership.epoch(),
-            at_work ? " has dropped this peer" : " does not include this peer",
-            "; waiting to be admitted"));
+    return Say(at_work ? LogLevel::kWarning : LogLevel::kInfo,
+               absl::StrCat("the coordinator's peer list (version ",
+                            membership.epoch(),
+                            at_work ? ") has dropped this client"
+                                    : ") does not include this client",
+                            "; waiting to be admitted"));
   }
   if (at_work && self->since() != peer_since_) EndPeer();
   if (peer_ == PeerStage::kDone) return;
@@ -79,8 +79,8 @@ void SessionMachine::StartPeerIfReady() {
   Say(LogLevel::kInfo,
       absl::StrCat(
           peer_since_ > 0 ? "joining gossip with " : "starting gossip with ",
-          membership_.member_size(), " peers, membership epoch ",
-          membership_.epoch(), ", round ", membership_.first_round()));
+          membership_.member_size(), " peers (peer list version ",
+          membership_.epoch(), ") at round ", membership_.first_round()));
   effects_.push_back(session_effect::StartPeer{registered_, membership_});
 }
 
@@ -99,9 +99,10 @@ void SessionMachine::On(session_event::PeerReported& event) {
   const int64_t dropped = outbox_.dropped();
   outbox_.Add(std::move(event.report));
   if (dropped == 0 && outbox_.dropped() > 0) {
-    Say(LogLevel::kWarning, absl::StrCat("more than ", PeerOutbox::kMaxReports,
-                                         " round reports are waiting for the "
-                                         "coordinator; dropping the oldest"));
+    Say(LogLevel::kWarning,
+        absl::StrCat("the metrics of more than ", PeerOutbox::kMaxReports,
+                     " rounds are waiting to be sent to the coordinator; "
+                     "dropping the oldest"));
   }
 }
 

@@ -108,8 +108,10 @@ absl::StatusOr<ParameterSpec> ReadSpec(const v1::Registered& registered,
                                        int64_t max_bytes) {
   absl::StatusOr<ParameterSpec> spec = SpecFromProto(registered.spec());
   if (!spec.ok()) {
-    return absl::FailedPreconditionError(absl::StrCat(
-        "cannot read the coordinator's model: ", spec.status().message()));
+    return absl::FailedPreconditionError(
+        absl::StrCat("cannot read the coordinator's model (is the coordinator "
+                     "a different Parley version?): ",
+                     spec.status().message()));
   }
   if (spec->Hash() != registered.spec_hash()) {
     return absl::FailedPreconditionError(absl::StrCat(

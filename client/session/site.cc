@@ -82,7 +82,7 @@ absl::Status AllowsUpdate(const v1::Site& site, int64_t bytes) {
   if (!site.has_max_update_bytes() || bytes <= site.max_update_bytes()) {
     return absl::OkStatus();
   }
-  return OverLimit(absl::StrCat("a round sends ", bytes, " bytes"),
+  return OverLimit(absl::StrCat("each round would upload ", bytes, " bytes"),
                    "max_update_bytes", absl::StrCat(site.max_update_bytes()));
 }
 
@@ -111,7 +111,8 @@ class TimeLimit {
   absl::Status Check() const {
     if (!passed_) return absl::OkStatus();
     return OverLimit(
-        "the task was stopped because it took too long", "max_task_minutes",
+        "training or evaluation was stopped because it took too long",
+        "max_task_minutes",
         absl::StrCat(FormatNumber(site_.max_task_minutes()), " minutes"));
   }
 

@@ -31,7 +31,8 @@ absl::Status VersionedState::Read(const std::string& name, int64_t round,
   if (folder_.empty()) {
     const auto it = memory_.find({name, round});
     if (it == memory_.end()) {
-      return absl::NotFoundError("use --state to keep it across restarts");
+      return absl::NotFoundError(
+          "it was kept only in memory; use --state to keep it across restarts");
     }
     values = it->second.Clone();
     return absl::OkStatus();

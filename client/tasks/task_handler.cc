@@ -30,7 +30,8 @@ absl::StatusOr<TaskHandler> FindTaskHandler(const v1::Task& task) {
     if (row.kind == task.kind() && row.payloads == names) return row.handler;
   }
   return absl::InvalidArgumentError(
-      absl::StrCat("this client does not support a task with the payloads {",
+      absl::StrCat("this client does not support the coordinator's request, "
+                   "which has the inputs {",
                    absl::StrJoin(names, ", "),
                    "}; use the same Parley version as the coordinator"));
 }

@@ -281,10 +281,10 @@ absl::StatusOr<std::vector<Signer>> AuthorityFolder::Signers() const {
         });
     ERR_clear_error();
     if (key == keys.end()) {
-      return absl::FailedPreconditionError(
-          absl::StrCat(Path(kAuthorityKeys), " does not contain the key for ",
-                       signers.empty() ? "the" : "an earlier",
-                       " certificate in ", Path(kAuthorityFile)));
+      return absl::FailedPreconditionError(absl::StrCat(
+          Path(kAuthorityKeys), " does not contain the key for ",
+          signers.empty() ? "the" : "an earlier", " certificate in ",
+          Path(kAuthorityFile), "; restore both files from a backup"));
     }
     X509_up_ref(authority.get());
     EVP_PKEY_up_ref(key->get());

@@ -210,9 +210,10 @@ absl::Status DecodeChunk(grpc::ByteBuffer* buffer, ReceivedChunk* chunk) {
   grpc::ProtoBufferReader reader(buffer);
   CodedInputStream in(&reader);
   if (!reader.status().ok() || !ReadFields(&in, chunk)) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("invalid Chunk message: malformed, or more than ",
-                     kMaxChunkBytes, " bytes of data"));
+    return absl::InvalidArgumentError(absl::StrCat(
+        "protocol error (is the other side a different Parley version?): "
+        "invalid Chunk message: malformed, or more than ",
+        kMaxChunkBytes, " bytes of data"));
   }
   return absl::OkStatus();
 }
@@ -249,9 +250,11 @@ absl::Status DecodePeerMessage(grpc::ByteBuffer* buffer,
     }
   }
   if (ok) return absl::OkStatus();
-  return absl::InvalidArgumentError(absl::StrCat(
-      "invalid PeerMessage: malformed, or more than ", kMaxChunkBytes,
-      " bytes of data or ", kMaxPeerControlBytes, " bytes in other fields"));
+  return absl::InvalidArgumentError(
+      absl::StrCat("protocol error (is the other side a different Parley "
+                   "version?): invalid PeerMessage: malformed, or more than ",
+                   kMaxChunkBytes, " bytes of data or ", kMaxPeerControlBytes,
+                   " bytes in other fields"));
 }
 
 grpc::ByteBuffer EncodeSessionMessage(v1::ServerMessage message,
@@ -275,19 +278,22 @@ absl::Status DecodeSessionMessage(grpc::ByteBuffer* buffer,
   const size_t size = buffer->Valid() ? buffer->Length() : 0;
   if (size > kMaxControlBytes) {
     return absl::InvalidArgumentError(
-        absl::StrCat("protocol error: a control message has more than ",
+        absl::StrCat("protocol error (is the other side a different Parley "
+                     "version?): a control message has more than ",
                      kMaxControlBytes, " bytes"));
   }
   if (Parse(buffer, message)) return absl::OkStatus();
   return absl::InvalidArgumentError(
-      "protocol error: cannot parse the message as a ClientMessage");
+      "protocol error (is the other side a different Parley version?): cannot "
+      "parse the message as a ClientMessage");
 }
 
 absl::Status DecodeSessionMessage(grpc::ByteBuffer* buffer,
                                   v1::ServerMessage* message) {
   if (Parse(buffer, message)) return absl::OkStatus();
   return absl::InvalidArgumentError(
-      "protocol error: cannot parse the message as a ServerMessage");
+      "protocol error (is the other side a different Parley version?): cannot "
+      "parse the message as a ServerMessage");
 }
 
 }  // namespace parley

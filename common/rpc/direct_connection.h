@@ -55,7 +55,8 @@ class DirectConnection : public std::enable_shared_from_this<DirectConnection>,
   void DropIncoming() { reader_ = {}; }
   static absl::Status OutOfPlace() {
     return absl::InvalidArgumentError(
-        "protocol error: unexpected frame on the direct connection");
+        "protocol error (is the other side a different Parley version?): "
+        "unexpected frame on the direct connection for model transfers");
   }
 
   // Called once the previous frame is written and no longer referenced.

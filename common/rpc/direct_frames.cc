@@ -53,7 +53,8 @@ OutgoingFrame ChunkFrame(const ChunkView& chunk) {
 absl::Status IncomingFrame::status() const {
   if (body.size() == 0 || *body.begin() > grpc::StatusCode::UNAUTHENTICATED) {
     return absl::UnknownError(
-        "protocol error: received an END frame without a valid status code");
+        "protocol error (is the other side a different Parley version?): "
+        "received an END frame without a valid status code");
   }
   return {static_cast<absl::StatusCode>(*body.begin()),
           Printable(bytes().substr(1))};
@@ -65,8 +66,8 @@ absl::StatusOr<ChunkView> IncomingFrame::chunk() const {
   PARLEY_RETURN_IF_ERROR(DecodeChunk(&buffer, &chunk));
   if (chunk.transfer || chunk.pieces.size() != 1) {
     return absl::InvalidArgumentError(
-        "protocol error: received a CHUNK frame with a transfer header or "
-        "without data");
+        "protocol error (is the other side a different Parley version?): "
+        "received a CHUNK frame with a transfer header or without data");
   }
   return ChunkView{chunk.header, chunk.pieces[0]};
 }
@@ -91,7 +92,8 @@ absl::StatusOr<std::optional<IncomingFrame>> FrameReader::Advance(size_t bytes,
                           : size <= kMaxShortFrameBytes;
     if (kind < FrameKind::kHello || kind > FrameKind::kEnd || !fits) {
       return absl::InvalidArgumentError(
-          absl::StrCat("protocol error: received an unexpected frame of kind ",
+          absl::StrCat("protocol error (is the other side a different Parley "
+                       "version?): received an unexpected frame of kind ",
                        head_[0], " with ", size, " bytes"));
     }
     frame_ = {kind, AlignedAtEnd(size)};

@@ -59,7 +59,7 @@ std::optional<DirectTicket> TicketRequest::Answer() const {
   const std::string address = AddressOfPeer(context_->peer());
   if (bytes.size() != TicketBytes(true) && bytes.size() != TicketBytes(tls_)) {
     LogNoDirect(address, absl::UnavailableError(
-                             "the server does not offer one with TLS"));
+                             "the other side does not support it with TLS"));
     return std::nullopt;
   }
   DirectTicket ticket = TicketOf(bytes);
@@ -82,8 +82,8 @@ std::optional<DirectTicket> IssueTicket(grpc::CallbackServerContext* context,
 }
 
 void LogNoDirect(absl::string_view address, const absl::Status& why) {
-  LogInfo("no direct connection to ", address, " (", why.message(),
-          "); sending models over gRPC, which is slower");
+  LogInfo("no direct connection (for fast model transfers) to ", address, ": ",
+          why.message(), "; sending models over gRPC, which is slower");
 }
 
 }  // namespace parley

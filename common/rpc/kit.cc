@@ -84,7 +84,9 @@ absl::StatusOr<Kit> ParseKit(absl::string_view text) {
       kit.servers.push_back(value);
     } else if (words.first == "name" && !value.empty()) {
       if (!kit.name.empty()) {
-        return wrong("duplicate name; a kit is for one client");
+        return wrong(
+            "more than one \"name\" line; a kit holds the credentials of one "
+            "client");
       }
       kit.name = value;
     } else {

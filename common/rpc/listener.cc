@@ -268,14 +268,16 @@ void Listener::HandOver(const ConnectionSorter::Connection& connection) {
         fcntl(connection.fd, F_DUPFD_CLOEXEC, first_refused_ + kOwnDescriptors);
     if (moved >= 0) {
       if (!tickets_->Admit(connection.ticket, moved)) {
-        ReportRefusal(connection.fd,
-                      "the direct connection has no valid ticket (one-time "
-                      "access token)");
+        ReportRefusal(
+            connection.fd,
+            "a direct connection for model transfers presented no valid "
+            "ticket (one-time access token)");
       }
     } else if (!std::exchange(told_of_no_room_, true)) {
       LogInfo("`ulimit -n` is ", DescriptorLimit(),
-              ", too low for direct connections in addition to the client "
-              "limit; sending models over gRPC, which is slower");
+              ", too low to give each client a direct connection for model "
+              "transfers; sending models over gRPC, which is slower, until you "
+              "raise it and restart");
     }
   }
   close(connection.fd);

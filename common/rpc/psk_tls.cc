@@ -125,7 +125,8 @@ absl::StatusOr<bool> PskTls::Handshake() {
   }
   if (SSL_session_reused(ssl_.get()) == 1) return true;
   return absl::UnavailableError(
-      "TLS: the other end does not have the pre-shared key");
+      "TLS authentication failed: the other end does not have the key that was "
+      "agreed for this connection");
 }
 
 absl::StatusOr<size_t> PskTls::Read(absl::Span<char> into) {

@@ -51,19 +51,22 @@ void ParameterSink::SkipFullPayloads() {
 }
 
 absl::Status RefuseChunk(const ChunkHeader& header, absl::string_view why) {
-  return absl::InvalidArgumentError(
-      absl::StrCat("protocol error: chunk of payload ", header.payload,
-                   " at byte ", header.offset, ": ", why));
+  return absl::InvalidArgumentError(absl::StrCat(
+      "protocol error (a bug or a different Parley version at the "
+      "sender): got part ",
+      header.payload, " at byte ", header.offset, ", which ", why));
 }
 
 absl::StatusOr<uint64_t> CheckChunk(const ChunkHeader& header,
                                     absl::Span<const absl::string_view> pieces,
                                     uint32_t payload, uint64_t offset,
                                     uint64_t left, uint64_t number) {
-  if (left == 0) return RefuseChunk(header, "no more data is expected");
+  if (left == 0) {
+    return RefuseChunk(header, "arrived when no more data was expected");
+  }
   if (header.payload != payload || header.offset != offset) {
-    return RefuseChunk(header, absl::StrCat("expected payload ", payload,
-                                            " at byte ", offset));
+    return RefuseChunk(header, absl::StrCat("is out of order; expected part ",
+                                            payload, " at byte ", offset));
   }
   uint64_t size = 0;
   for (absl::string_view piece : pieces) size += piece.size();
@@ -75,12 +78,13 @@ absl::StatusOr<uint64_t> CheckChunk(const ChunkHeader& header,
   }
   if (size > left) {
     return RefuseChunk(header, absl::StrCat("has ", size, " bytes, but only ",
-                                            left, " are left in the payload"));
+                                            left, " are left in that part"));
   }
   if (Checksum(pieces) != header.checksum) {
-    return absl::DataLossError(absl::StrCat(
-        "chunk of payload ", header.payload, " at byte ", header.offset,
-        ": corrupted in transit (checksum does not match)"));
+    return absl::DataLossError(
+        absl::StrCat("the data was corrupted in transit: the checksum does not "
+                     "match at byte ",
+                     header.offset, " of part ", header.payload));
   }
   return size;
 }
@@ -88,7 +92,7 @@ absl::StatusOr<uint64_t> CheckChunk(const ChunkHeader& header,
 absl::Status ParameterSink::Write(const ChunkHeader& header,
                                   absl::Span<const absl::string_view> pieces) {
   if (payload_ == targets_.size()) {
-    return RefuseChunk(header, "no more data is expected");
+    return RefuseChunk(header, "arrived when no more data was expected");
   }
   const PayloadTarget& target = targets_[payload_];
   const uint64_t number = EncodedSize(target.encoding);
@@ -121,7 +125,7 @@ absl::Status ParameterSink::Write(const ChunkHeader& header,
 absl::StatusOr<uint64_t> ParameterSink::Finish() {
   if (payload_ < targets_.size()) {
     return absl::InvalidArgumentError(absl::StrCat(
-        "the transfer ended early, at byte ", offset_, " of payload ", payload_,
+        "the transfer ended early, at byte ", offset_, " of part ", payload_,
         ", which has ", BytesOf(targets_[payload_]), " bytes"));
   }
   return received_;

@@ -17,8 +17,9 @@ absl::StatusOr<std::unique_ptr<PayloadSource>> PayloadSource::Create(
     if (left < p.bytes()) {
       if (left % EncodedSize(p.encoding) != 0) {
         return absl::InvalidArgumentError(
-            absl::StrCat("cannot resume the transfer at byte ", offset,
-                         ": the offset is in the middle of a value"));
+            absl::StrCat("protocol error (is the other side a different Parley "
+                         "version?): cannot resume the transfer at byte ",
+                         offset, ": the offset is in the middle of a value"));
       }
       source->offset_ = left;
       return source;
@@ -28,8 +29,9 @@ absl::StatusOr<std::unique_ptr<PayloadSource>> PayloadSource::Create(
   }
   if (left > 0) {
     return absl::InvalidArgumentError(
-        absl::StrCat("cannot resume the transfer at byte ", offset,
-                     ": it has only ", offset - left, " bytes"));
+        absl::StrCat("protocol error (is the other side a different Parley "
+                     "version?): cannot resume the transfer at byte ",
+                     offset, ": it has only ", offset - left, " bytes"));
   }
   return source;
 }

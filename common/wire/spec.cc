@@ -129,23 +129,26 @@ absl::Status CheckPayload(const v1::Payload& payload,
                           const ParameterSpec& expected) {
   const auto refuse = [&](const auto&... what) {
     return absl::InvalidArgumentError(
-        absl::StrCat("payload \"", payload.name(), "\" ", what...));
+        absl::StrCat("the sender's model format does not match (different "
+                     "model or Parley version?): its \"",
+                     payload.name(), "\" data ", what...));
   };
   const ParameterSpec want = TravellingSpec(expected);
   if (payload.has_spec()) {
     const absl::StatusOr<ParameterSpec> got = SpecFromProto(payload.spec());
     if (!got.ok()) {
-      return refuse("has an invalid tensor spec: ", got.status().message());
+      return refuse("has an invalid tensor list: ", got.status().message());
     }
     if (*got != want) return refuse(Difference(*got, want));
   } else if (payload.spec_hash() != want.Hash()) {
     return refuse(
-        "has no tensor spec, and its spec hash does not match the model's");
+        "has no tensor list, and the hash of its tensor names and shapes does "
+        "not match the model's");
   }
   if (payload.spec_hash() != want.Hash()) {
-    return refuse("has spec hash ", payload.spec_hash(), ", expected ",
-                  want.Hash(),
-                  "; the specs are equal, so the sender does not compute the "
+    return refuse("has the tensor list hash ", payload.spec_hash(),
+                  ", expected ", want.Hash(),
+                  "; the lists are equal, so the sender does not compute the "
                   "hash as FORMAT.md specifies");
   }
   if (absl::Status s = CheckEncoding(payload.encoding()); !s.ok()) {
@@ -153,7 +156,7 @@ absl::Status CheckPayload(const v1::Payload& payload,
   }
   if (payload.elements() != static_cast<uint64_t>(want.elements())) {
     return refuse("declares ", payload.elements(),
-                  " elements, but its spec has ", want.elements());
+                  " elements, but its tensors have ", want.elements());
   }
   const uint64_t bytes = want.elements() * EncodedSize(payload.encoding());
   if (payload.bytes() != bytes) {

@@ -89,7 +89,7 @@ class GossipTest(PeersTest):
                 for i in range(peers):
                     apart = max(abs(a - b) for a, b in zip(first, self.numbers(i), strict=True))
                     self.assertLess(apart, 1e-6)
-                    self.assertIn("the exact average of all peers", self.log(i))
+                    self.assertIn("the average of all peers' models is in", self.log(i))
                     rounds = self.metrics(i)
                     self.assertEqual([r["round"] for r in rounds], list(range(1, 8)))
                     self.assertEqual(sum(r["metrics"]["lost_edges"] for r in rounds), 0)
@@ -151,7 +151,7 @@ class GossipTest(PeersTest):
             without = lost(i)
             self.assertEqual(without, list(range(without[0], without[-1] + 1)))
             self.assertLess(without[-1], rounds[0]["round"] + 3)
-            self.assertIn("the exact average of all peers", self.log(i))
+            self.assertIn("the average of all peers' models is in", self.log(i))
         self.assertEqual({(again / "model.safetensors").read_bytes(), self.model(1)},
                          {self.model(2)})
 

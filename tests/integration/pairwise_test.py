@@ -101,7 +101,7 @@ class PairwiseTest(PeersTest):
         self.start_list(3)
         self.ends_well(*range(3))
         for i in range(3):
-            self.assertIn("the exact average of all peers", self.log(i))
+            self.assertIn("the average of all peers' models is in", self.log(i))
             rounds = rounds_of(self.folder_of(i))
             self.assertEqual([r["round"] for r in rounds], list(range(1, 10)))  # and the average
             self.assertTrue(all(r["metrics"]["lost_edges"] == 0 for r in rounds))

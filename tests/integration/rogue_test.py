@@ -158,11 +158,11 @@ def turned_away(address):
     goodbye("protocol version 2, but the coordinator uses version 1", protocol_version=2)
     goodbye("1 to 128 characters", name="n" * 100_000)
     goodbye("1 to 128 characters", name="../../etc/passwd")
-    goodbye("incarnation must not be 0", incarnation=0)
-    goodbye("requires the encoding ENCODING_FLOAT32", encodings=[model_pb2.ENCODING_BFLOAT16])
-    goodbye("support TRAIN", kinds=[])
-    goodbye("1001 labels; at most 1000", labels={str(i): "x" for i in range(1001)})
-    goodbye("label's key or value has 5000 bytes", labels={"key": "x" * 5000})
+    goodbye("incarnation) must be a random number", incarnation=0)
+    goodbye("number format ENCODING_FLOAT32", encodings=[model_pb2.ENCODING_BFLOAT16])
+    goodbye("support training", kinds=[])
+    goodbye("1001 labels (--label); at most 1000", labels={str(i): "x" for i in range(1001)})
+    goodbye("--label key or value has 5000 bytes", labels={"key": "x" * 5000})
 
     with Rogue(address) as rogue:
         rogue.register(name="n" * (4 << 20))
@@ -211,7 +211,7 @@ def bad_payload(change, *wanted):
 
 
 def two_payloads(rogue, task):
-    told(rogue, task, rogue.update(task, payloads=[task.payloads[0]] * 2), "exactly the payloads")
+    told(rogue, task, rogue.update(task, payloads=[task.payloads[0]] * 2), "exactly the arrays")
 
 
 def bad_chunks(code, *wanted, chunks):
@@ -229,7 +229,7 @@ def bad_chunks(code, *wanted, chunks):
 def chunks_within(rogue, task):
     """In the answer, which this client's task did not allow."""
     told(rogue, task, rogue.update(task, chunks=[chunk(bytes(BYTES))]),
-         "the task did not allow")
+         "as inline chunks")
 
 
 def bad_chunks_within(*wanted, chunks):
@@ -254,7 +254,7 @@ def wrong_checksums(rogue, task):
             rogue.upload(task.task, chunk(bytes(BYTES), checksum=1))
     verdict = rogue.expect("verdict")
     assert not verdict.accepted
-    holds(verdict.reason, "4 chunks had a checksum mismatch")
+    holds(verdict.reason, "4 chunks of the upload had a checksum mismatch")
 
 
 def garbage_after_the_header(rogue, task):
@@ -272,14 +272,14 @@ def another_ones_token(rogue, task):
     victim.CopyFrom(task.task)
     victim.client = "a"
     for token in (rogue.token, b"", b"guess"):
-        with refused(grpc.StatusCode.PERMISSION_DENIED, "invalid session token"):
+        with refused(grpc.StatusCode.PERMISSION_DENIED, "this client's session token"):
             rogue.upload(victim, chunk(bytes(BYTES)), token=token)
-        with refused(grpc.StatusCode.PERMISSION_DENIED, "invalid session token"):
+        with refused(grpc.StatusCode.PERMISSION_DENIED, "this client's session token"):
             list(rogue.stub.Download(pb.DownloadRequest(task=victim, token=token),
                                      timeout=PATIENCE))
     for _ in range(10):  # in the other's name, without an upload
         rogue.send(update_ready=rogue.update(task, task=victim))
-    holds(rogue.expect("goodbye").reason, "about another client's task")
+    holds(rogue.expect("goodbye").reason, "not assigned to this client")
     rogue.expect(None)
     rogue.leave_anew()
 
@@ -298,8 +298,8 @@ def round_long_over(rogue, task):
     first.CopyFrom(task.task)
     first.round = 1
     assert task.task.round > 1
-    told(rogue, task, rogue.update(task, task=first), "late: the task has ended")
-    with refused(grpc.StatusCode.ABORTED, "no upload is expected"):
+    told(rogue, task, rogue.update(task, task=first), "late: the coordinator has ended")
+    with refused(grpc.StatusCode.ABORTED, "not waiting for this upload"):
         rogue.upload(first, chunk(bytes(BYTES)))
     with refused(grpc.StatusCode.ABORTED, "ended or restarted"):
         list(rogue.stub.Download(pb.DownloadRequest(task=first, token=rogue.token),
@@ -307,8 +307,8 @@ def round_long_over(rogue, task):
 
 
 def second_after_a_refusal(rogue, task):
-    told(rogue, task, rogue.update(task, weight=-1), "the weight is -1")
-    told(rogue, task, rogue.update(task), "the weight is -1")  # as before
+    told(rogue, task, rogue.update(task, weight=-1), "weight is -1")
+    told(rogue, task, rogue.update(task), "weight is -1")  # as before
 
 
 def second_after_it_counts(rogue, task):
@@ -319,36 +319,36 @@ def second_after_it_counts(rogue, task):
     assert rogue.expect("verdict").accepted
     rogue.send(update_ready=rogue.update(task, weight=999))
     assert rogue.expect("verdict").accepted  # the first one, told again
-    with refused(grpc.StatusCode.ABORTED, "no upload is expected"):
+    with refused(grpc.StatusCode.ABORTED, "not waiting for this upload"):
         rogue.upload(task.task, chunk(numbers(*[1e6] * (FEATURES + 1))))
 
 
 DEEDS = {
-    "no payload": bad_update("exactly the payloads", payloads=[]),
+    "no payload": bad_update("exactly the arrays", payloads=[]),
     "two payloads": two_payloads,
     "another shape": bad_payload(lambda p: p.spec.tensors[0].shape.append(2), "has tensor"),
     "a tensor too few": bad_payload(lambda p: p.spec.tensors.pop(), "missing the tensor"),
-    "another spec hash": bad_payload(lambda p: setattr(p, "spec_hash", 1), "has spec hash 1,"),
+    "another spec hash": bad_payload(lambda p: setattr(p, "spec_hash", 1), "list hash 1,"),
     "another dtype": bad_payload(lambda p: setattr(p.spec, "dtype", model_pb2.FLOAT64),
                                  "dtype float64, expected float32"),
     "another encoding": bad_payload(
         lambda p: setattr(p, "encoding", model_pb2.ENCODING_FLOAT64),
-        "encoding is ENCODING_FLOAT64, but the task requires ENCODING_FLOAT32"),
+        "encoding is ENCODING_FLOAT64, but the run requires ENCODING_FLOAT32"),
     "too many bytes": bad_payload(lambda p: setattr(p, "bytes", 1 << 40), f"declares {1 << 40}"),
     "another model version": bad_update("starts from model version 999", base_version=999),
-    "negative weight": bad_update("the weight is -1", weight=-1),
-    "zero weight": bad_update("the weight is 0", weight=0),
-    "NaN weight": bad_update("the weight is nan", weight=math.nan),
+    "negative weight": bad_update("weight is -1", weight=-1),
+    "zero weight": bad_update("weight is 0", weight=0),
+    "NaN weight": bad_update("weight is nan", weight=math.nan),
     "absurd weight": bad_update("exceeds limits.max_weight (1000)", weight=1e300),
-    "NaN loss": bad_update("the scalar 'loss' is nan", scalars={"loss": math.nan}),
+    "NaN loss": bad_update("metric 'loss' is nan", scalars={"loss": math.nan}),
     "chunk at a wrong offset": bad_chunks(
-        grpc.StatusCode.INVALID_ARGUMENT, "payload 0 at byte 0, got payload 0 at byte 8",
+        grpc.StatusCode.INVALID_ARGUMENT, "array 0 at byte 0, got array 0 at byte 8",
         chunks=[[bytes(8), 8]]),
     "overlapping chunks": bad_chunks(
-        grpc.StatusCode.INVALID_ARGUMENT, "payload 0 at byte 8, got payload 0 at byte 4",
+        grpc.StatusCode.INVALID_ARGUMENT, "array 0 at byte 8, got array 0 at byte 4",
         chunks=[[bytes(8)], [bytes(8), 4]]),
     "chunk beyond the end": bad_chunks(
-        grpc.StatusCode.INVALID_ARGUMENT, "exceeds payload", f"({BYTES} bytes)",
+        grpc.StatusCode.INVALID_ARGUMENT, "exceeds the size of array", f"({BYTES} bytes)",
         chunks=[[bytes(BYTES + 4)]]),
     "chunk within a number": bad_chunks(
         grpc.StatusCode.INVALID_ARGUMENT, "whole number of elements", chunks=[[bytes(7)]]),
@@ -395,7 +395,7 @@ def half_an_upload_then_silence(address, beats):
                 stop.wait(0.5)
             code, reason = grpc.StatusCode.DEADLINE_EXCEEDED, "stalled for 12s"
         else:
-            holds(rogue.expect("goodbye").reason, "lease expired")
+            holds(rogue.expect("goodbye").reason, "limits.lease_seconds")
             code, reason = grpc.StatusCode.ABORTED, "the coordinator cancelled the"
         error = upload.exception()
         stop.set()

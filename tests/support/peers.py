@@ -243,7 +243,7 @@ class PeersTest(unittest.TestCase):
         """They end by themselves, each with a model of its own, and say so."""
         for i in numbers:
             self.assertEqual(self.ends(i), 1, self.log(i))
-            self.assertRegex(self.log(i), "the (final|exact) average of all peers failed")
+            self.assertRegex(self.log(i), "could not compute the final average")
 
     def kill(self, i):
         self.peers[i].kill()

@@ -57,7 +57,7 @@ TEST(Kit, SaysWhichLineIsWrong) {
        "line 3: invalid address \"a.example\""},
       {"server a.example:7070", "server", "line 3: not a valid line"},
       {"server a.example:7070", "sever x:1", "line 3: not a valid line"},
-      {"name robot-1", "name robot-1\nname robot-2", "line 6: duplicate name"},
+      {"name robot-1", "name robot-1\nname robot-2", "line 6: more than one"},
       {"</tls-ca>", "", "<tls-cert> inside <tls-ca>"},
       {"<tls-cert>", "</tls-ca>\n<tls-ca>", "not a valid line"},
       {"tls-cert>", "tls-ca>", "duplicate <tls-ca>"},

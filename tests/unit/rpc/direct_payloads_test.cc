@@ -117,13 +117,14 @@ TEST_F(DirectPeerTest, WhatIsHeldBackIsBounded) {
 TEST_F(DirectPeerTest, TheLinkEndsWithItsDirectConnection) {
   ASSERT_TRUE(DirectByHand(ticket_).Opens());
   EXPECT_THAT(peer_.hears->AwaitClosed(),
-              StatusIs(StatusCode::kUnavailable, "direct connection was lost"));
+              StatusIs(StatusCode::kUnavailable, "model transfers was lost"));
 }
 
 TEST_F(DirectPeerTest, APayloadNeedsTheConnectionThatItNames) {
   BeginDirectly(1);
-  EXPECT_THAT(peer_.hears->AwaitClosed(),
-              StatusIs(StatusCode::kInvalidArgument, "no direct connection"));
+  EXPECT_THAT(
+      peer_.hears->AwaitClosed(),
+      StatusIs(StatusCode::kInvalidArgument, "connection that is not open"));
 }
 
 }  // namespace

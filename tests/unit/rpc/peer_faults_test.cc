@@ -41,8 +41,9 @@ TEST_F(PeerTest, ACorruptChunkCostsOnePayloadOfOneLink) {
 TEST_F(PeerTest, APayloadThatNobodyWaitsFor) {
   auto [a, b] = Connect();
   a.link->SendPayload(Begin(1), std::make_shared<NoiseSource>(5 << 20));
-  EXPECT_THAT(b.hears->AwaitPayload(0),
-              StatusIs(StatusCode::kFailedPrecondition, "unexpected payload"));
+  EXPECT_THAT(
+      b.hears->AwaitPayload(0),
+      StatusIs(StatusCode::kFailedPrecondition, "unexpected model data"));
   b.hears->AwaitMessages(3);
   EXPECT_EQ(b.hears->payloads(), 1);
 }
@@ -159,8 +160,8 @@ TEST_F(PeerTest, GarbageAndProtocolErrorsAreToldAndEndTheLink) {
   const std::pair<std::vector<std::string>, std::string> kCases[] = {
       {{"no protobuf at all"}, "invalid PeerMessage"},
       {{std::string(kMaxPeerControlBytes + 1, '\0')}, "invalid PeerMessage"},
-      {{chunk.SerializeAsString()}, "chunk outside a payload"},
-      {{end.SerializeAsString()}, "end-of-payload"},
+      {{chunk.SerializeAsString()}, "data outside a transfer"},
+      {{end.SerializeAsString()}, "transfer that had not begun"},
       {{Begin(1).SerializeAsString(), Begin(2).SerializeAsString()},
        "before the previous one ended"},
       {{Begin(1).SerializeAsString(), headed.SerializeAsString()},

@@ -81,8 +81,9 @@ TEST_F(PeerTest, ASecondPayloadWaitsForTheEndOfTheFirst) {
   a.link->SendPayload(Begin(1), std::make_shared<NoiseSource>(3 << 20));
   a.link->SendPayload(Begin(2), std::make_shared<NoiseSource>(3 << 20));
   EXPECT_OK(b.hears->AwaitPayload(0));
-  EXPECT_THAT(b.hears->AwaitPayload(1),
-              StatusIs(StatusCode::kFailedPrecondition, "unexpected payload"));
+  EXPECT_THAT(
+      b.hears->AwaitPayload(1),
+      StatusIs(StatusCode::kFailedPrecondition, "unexpected model data"));
   const auto messages = b.hears->AwaitMessages(5);
   EXPECT_TRUE(messages[2].has_end());
   EXPECT_EQ(messages[3].begin().step().round(), 2);

@@ -161,9 +161,11 @@ TEST_F(SessionMachineTest, LooksForTheNextCoordinatorForAsLongAsItIsAsked) {
     if (Wake() == Words{"dial a:1", "register"}) Lose();
   }
   EXPECT_EQ(now_, again + absl::Minutes(10));
-  EXPECT_THAT(*exit_, StatusIs(absl::StatusCode::kUnavailable,
-                               "for 600.0 s: broken; last message: the "
-                               "coordinator at a:1 says: stopped: Terminated"));
+  EXPECT_THAT(
+      *exit_,
+      StatusIs(absl::StatusCode::kUnavailable,
+               "for 600.0 s: broken; the coordinator's last message: the "
+               "coordinator at a:1 says: stopped: Terminated"));
 }
 
 TEST_F(SessionMachineTest, ItsOwnLimitCountsMoreThanTheCoordinators) {
@@ -271,7 +273,8 @@ TEST_F(SessionMachineTest, WaitsForTheVerdictOnARefusedUpload) {
               HasSubstr("rejected the result of the training of round 1"));
   EXPECT_THAT(
       Task(1),
-      ElementsAre("failed 1: the result was already rejected: has NaN"));
+      ElementsAre(
+          "failed 1: the coordinator already rejected this result: has NaN"));
   EXPECT_THAT(Over(1), IsEmpty());
   EXPECT_THAT(Task(2), ElementsAre("open 2", "download"));
 }

@@ -128,7 +128,7 @@ TEST_F(SessionMachinePeerTest, ItsLastWordIsWaitedForALittle) {
   Pass(SessionMachine::kLastWord + absl::Seconds(1));
   ASSERT_TRUE(exit_);
   EXPECT_OK(*exit_);
-  EXPECT_THAT(said_, Contains(HasSubstr("1 rounds could not be reported")));
+  EXPECT_THAT(said_, Contains(HasSubstr("1 rounds could not be sent")));
 }
 
 // Nobody says better: the others may have other models.
@@ -198,7 +198,8 @@ TEST_F(SessionMachinePeerTest, DroppedItBeginsAnew) {
   Wake();
   Receive(Gossip());
   EXPECT_THAT(MembersWithout(1), ElementsAre("end peer"));
-  EXPECT_THAT(said_, Contains(HasSubstr("epoch 1 has dropped this peer")));
+  EXPECT_THAT(said_,
+              Contains(HasSubstr("(version 1) has dropped this client")));
   EXPECT_THAT(MembersWithout(2), IsEmpty());  // nothing new
   EXPECT_THAT(Members("b:2", 3, 3), ElementsAre("start peer of 2"));
   // What the first one has done is not told any more.

@@ -75,7 +75,7 @@ TEST(PayloadTest, SaysWhatDiffers) {
                 p.mutable_spec()->mutable_tensors(0)->set_shape(1, 11);
               }),
               StatusIs(StatusCode::kInvalidArgument,
-                       "payload \"model\" has tensor \"weights\" [784,11] "
+                       "\"model\" data has tensor \"weights\" [784,11] "
                        "MEAN, expected \"weights\" [784,10] MEAN"));
   EXPECT_THAT(
       check([](auto& p) { p.mutable_spec()->set_dtype(v1::FLOAT64); }),
@@ -90,7 +90,7 @@ TEST(PayloadTest, SaysWhatDiffers) {
               }),
               StatusIs(StatusCode::kInvalidArgument, "\"more\" [] MEAN"));
   EXPECT_THAT(check([](auto& p) { p.set_spec_hash(1); }),
-              StatusIs(StatusCode::kInvalidArgument, "spec hash"));
+              StatusIs(StatusCode::kInvalidArgument, "list hash"));
   EXPECT_THAT(check([](auto& p) { p.clear_encoding(); }),
               StatusIs(StatusCode::kInvalidArgument, "encoding"));
   EXPECT_THAT(check([](auto& p) { p.set_elements(p.elements() + 1); }),

@@ -133,12 +133,12 @@ class ParameterSinkTest : public testing::Test {
 TEST_F(ParameterSinkTest, RefusesWhatDoesNotComeNext) {
   const std::string number(4, '\0');
   EXPECT_THAT(Write(1, 0, number),
-              StatusIs(StatusCode::kInvalidArgument, "payload 0 at byte 0"));
+              StatusIs(StatusCode::kInvalidArgument, "part 0 at byte 0"));
   EXPECT_THAT(Write(0, 4, number),
-              StatusIs(StatusCode::kInvalidArgument, "payload 0 at byte 0"));
+              StatusIs(StatusCode::kInvalidArgument, "part 0 at byte 0"));
   EXPECT_OK(Write(0, 0, number));
   EXPECT_THAT(Write(0, 0, number),
-              StatusIs(StatusCode::kInvalidArgument, "payload 0 at byte 4"));
+              StatusIs(StatusCode::kInvalidArgument, "part 0 at byte 4"));
   EXPECT_EQ(sink_.received(), 4u);
 }
 
