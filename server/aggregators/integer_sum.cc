@@ -11,7 +11,7 @@ absl::Status IntegerSum::Accumulate(const Contribution& contribution) {
   const size_t bytes = sum_.size() * sizeof(uint64_t);
   if (!blobs.contains(blob_) || blobs.at(blob_).size() != bytes) {
     return absl::InvalidArgumentError(absl::StrCat(
-        "the response's binary field '", blob_,
+        "invalid response from the client: its binary field '", blob_,
         "' is missing or has the wrong size (expected ", bytes, " bytes)"));
   }
   const char* next = blobs.at(blob_).data();

@@ -93,8 +93,8 @@ absl::StatusOr<Endpoint> ReadEndpoint(const std::string& folder) {
     const Json* const value = json->Find(member.name);
     if (value == nullptr && member.may_lack) continue;
     if (value == nullptr || value->AsString() == nullptr) {
-      return file->Invalid(
-          absl::StrCat("has no string field \"", member.name, "\""));
+      return file->Invalid(absl::StrCat(
+          "the file is damaged: it has no string field \"", member.name, "\""));
     }
     endpoint.*member.value = *value->AsString();
   }

@@ -79,12 +79,13 @@ const Guest* Lobby::Hear(SessionId id, v1::ClientMessage message,
   } else if (waits) {
     return nullptr;  // whatever it is, it is for no run
   } else if (!message.has_register_()) {
-    SendAway(
-        id,
-        Farewell(
-            "protocol error: the first message of a session must be Register",
-            false),
-        absl::FailedPreconditionError("not registered"), out);
+    SendAway(id,
+             Farewell("protocol error (a bug or a Parley version mismatch): "
+                      "the first message of a session must be Register",
+                      false),
+             absl::FailedPreconditionError(
+                 "the client sent a message before registering"),
+             out);
   } else {
     guest.hello = std::move(message);
     Admit(id, guest, now, out);
@@ -98,7 +99,7 @@ void Lobby::Admit(SessionId id, Guest& guest, absl::Time now, Answers* out) {
   if (const size_t bytes = guest.hello.ByteSizeLong();
       wrong.ok() && bytes > kMaxHelloBytes) {
     wrong = absl::InvalidArgumentError(
-        absl::StrCat("the Register message has ", bytes,
+        absl::StrCat("the client's registration is too large: it has ", bytes,
                      " bytes; the maximum is ", kMaxHelloBytes));
   }
   const std::string place = PlaceOf(guest.hello);
@@ -120,12 +121,13 @@ void Lobby::Admit(SessionId id, Guest& guest, absl::Time now, Answers* out) {
     return SendAway(id, Farewell(wrong.message(), retry), wrong, out);
   }
   if (known != places_.end()) {
-    SendAway(
-        known->second,
-        Farewell("a newer session of the same client replaced this one", true),
-        absl::AbortedError(
-            "a newer session of the same client replaced this one"),
-        out);
+    SendAway(known->second,
+             Farewell("the same client connected again, so its older "
+                      "connection was closed",
+                      true),
+             absl::AbortedError("the same client connected again, so its older "
+                                "connection was closed"),
+             out);
   }
   table_.Register(*table_.Find(id), hello.name());
   places_[place] = id;

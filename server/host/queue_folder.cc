@@ -89,8 +89,8 @@ absl::StatusOr<std::vector<v1::RunConfig>> QueueFolder::Unfinished() {
   for (absl::string_view name : absl::StrSplit(text, '\n', absl::SkipEmpty())) {
     const std::string folder = FolderOf(std::string(name));
     if (absl::StrContains(name, '/')) {
-      return file->Invalid(
-          absl::StrCat("\"", name, "\" is not a valid run folder name"));
+      return file->Invalid(absl::StrCat("the file is damaged: \"", name,
+                                        "\" is not a valid run folder name"));
     }
     if (SaysOver(folder)) {
       if (!HasStatus(folder)) to_complete_.emplace_back(name);

@@ -44,9 +44,10 @@ absl::StatusOr<Form> FormOf(v1::RunFile file) {
     case v1::RUN_FILE_EXPORTED:
       return Form{kExportedFile, false, true};
     default:
-      return absl::InvalidArgumentError(
-          absl::StrCat("ReadFileRequest.file is ", static_cast<int>(file),
-                       ", which this coordinator does not know"));
+      return absl::InvalidArgumentError(absl::StrCat(
+          "the requested kind of file (number ", static_cast<int>(file),
+          ") is unknown to this coordinator, which may be an older Parley "
+          "version"));
   }
 }
 
@@ -88,15 +89,17 @@ std::string FirstBest(const v1::RunConfig& config) {
   return absl::StrCat(
       "the file is written after the first evaluated round (evaluation.every "
       "is ",
-      evaluation.every(), "); models over 64 MiB require ",
+      evaluation.every(),
+      "); for a model over 64 MiB, it is written only if the run file has ",
       "checkpoints { best: true }");
 }
 
 // What there is instead of a file that is not there, and when it comes.
 std::string WhyMissing(const std::string& folder, v1::RunFile file) {
   if (!IsThere(folder, kJournalFile)) {
-    return IsThere(folder, kStatusFile) ? "the run ended before it started"
-                                        : "the run has not started yet";
+    return IsThere(folder, kStatusFile)
+               ? "the run was stopped or failed before training began"
+               : "the run has not started yet";
   }
   const bool over = IsThere(folder, kStatusFile);
   const auto config = LoadRunFile(absl::StrCat(folder, "/", kRunFile));
@@ -130,9 +133,10 @@ absl::StatusOr<std::unique_ptr<RunFileReader>> RunFileReader::Open(
     const std::string& folder, v1::RunFile file, uint64_t offset) {
   PARLEY_ASSIGN_OR_RETURN(const Form form, FormOf(file));
   if (offset > 0 && !form.grows && !form.stays) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        form.name,
-        " is not an append-only file, so it must be read from offset 0"));
+    return absl::InvalidArgumentError(
+        absl::StrCat(form.name,
+                     " can change at any time, so it must be downloaded whole, "
+                     "from offset 0"));
   }
   if (!IsThere(folder, kRunFile)) {
     return absl::NotFoundError(absl::StrCat("there is no run in ", folder));
@@ -160,9 +164,10 @@ absl::Status RunFileReader::OpenPlain(const std::string& path, bool grows,
   }
   at_ = offset;
   if (at_ <= end_) return absl::OkStatus();
-  return absl::OutOfRangeError(absl::StrCat(
-      path, " has ", end_, " bytes, fewer than the offset ", offset,
-      ": the file was restarted; read it again from the beginning"));
+  return absl::OutOfRangeError(
+      absl::StrCat(path, " became shorter while it was being read (it has ",
+                   end_, " bytes, but reading was to continue at byte ", offset,
+                   "); read it again from the beginning"));
 }
 
 absl::Status RunFileReader::OpenCheckpoint(const std::string& path) {

@@ -325,9 +325,10 @@ void RunHost::ReleaseFromStuckSurveys() {
         continue;
       }
       v1::Goodbye goodbye;
-      goodbye.set_reason(absl::StrCat("run ", routed.run->name,
-                                      " is waiting; reconnect for run ",
-                                      other->name));
+      goodbye.set_reason(absl::StrCat(
+          "run ", routed.run->name,
+          " cannot start yet, so the client should reconnect to join run ",
+          other->name));
       goodbye.set_retry(true);
       routed.run->driver->CloseSession(routed.id, absl::CancelledError());
       out.SendAway(routed.guest.sink, goodbye, absl::OkStatus());

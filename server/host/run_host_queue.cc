@@ -149,7 +149,8 @@ absl::StatusOr<v1::SubmitReply> RunHost::Enqueue(
   }
   if (!IsAbsolute(request.path()) || !IsAbsolute(request.folder())) {
     return absl::InvalidArgumentError(
-        "path and folder of a SubmitRequest must be absolute");
+        "protocol error (a bug or a Parley version mismatch): the path and "
+        "folder of a submitted run must be absolute");
   }
   v1::SubmitReply reply;
   absl::StatusOr<WrittenRun> submitted = ReadRun(request);

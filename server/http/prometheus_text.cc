@@ -55,10 +55,10 @@ constexpr Number kNumbers[] = {
        return s.state() == v1::RUNNING ? s.round() - 1 : s.round();
      }},
     {"parley_uploaded_bytes_total",
-     "Payload bytes that clients have sent to the coordinator.",
+     "Bytes of updates that clients have sent to the coordinator.",
      MetricType::Counter, Always<&v1::RunStatus::bytes_up>},
     {"parley_downloaded_bytes_total",
-     "Payload bytes that the coordinator has sent to clients.",
+     "Bytes of model data that the coordinator has sent to clients.",
      MetricType::Counter, Always<&v1::RunStatus::bytes_down>},
     {"parley_round", "Number of the current round, or of the last one.",
      MetricType::Gauge, Always<&v1::RunStatus::round>},
@@ -76,8 +76,9 @@ constexpr Number kNumbers[] = {
      MetricType::Gauge,
      [](const v1::RunStatus& s) { return If(s.has_accuracy(), s.accuracy()); }},
     {"parley_direction_gap",
-     "Latest distance between the model's direction and the reference "
-     "direction (diagnostics.direction_gap).",
+     "Latest distance between the model's weight vector and a centrally "
+     "computed solution (such as max-margin), both scaled to length 1 "
+     "(diagnostics.direction_gap).",
      MetricType::Gauge,
      [](const v1::RunStatus& s) {
        return If(s.has_direction_gap(), s.direction_gap());
@@ -120,7 +121,8 @@ constexpr Number kNumbers[] = {
     {"parley_clients", "Number of registered clients that have not timed out.",
      MetricType::Gauge, Always<&v1::RunStatus::clients>},
     {"parley_asked",
-     "Number of clients given a task in the current phase of the round.",
+     "Number of clients asked to train or evaluate in the current phase of the "
+     "round.",
      MetricType::Gauge, Always<&v1::RunStatus::asked>},
     {"parley_done",
      "Number of clients that have responded in the current phase of the round.",
@@ -175,8 +177,8 @@ std::string PrometheusText(absl::Span<const ScrapedRun> runs) {
   }
   MetricFamily& ends =
       family("parley_certificate_end_seconds",
-             "Certificate expiry as a Unix time: a client's if the client "
-             "label is set, otherwise the coordinator's.",
+             "Unix time at which a certificate expires. Series with a client "
+             "label are for clients; the others are for the coordinator.",
              MetricType::Gauge);
   for (const ScrapedRun& run : runs) {
     AddCertificateEnds(run.status, ends);

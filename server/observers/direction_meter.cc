@@ -93,8 +93,9 @@ absl::StatusOr<std::string> DirectionMeter::PrepareNext() {
       drift_ = std::make_unique<ClientDrift>(reference_);
       if (margin_ == 0) break;
       next_ = Stage::kSpread;
-      return absl::StrCat("computing the separate solution of each of ",
-                          facts_.clients, " clients");
+      return absl::StrCat(
+          "computing the max-margin solution separately for each of ",
+          facts_.clients, " clients");
     case Stage::kSpread:
       PARLEY_RETURN_IF_ERROR(MeasureSpread());
       break;
@@ -308,8 +309,9 @@ absl::Status DirectionMeter::Retake() {
   if (const auto lost = std::count_if(past.begin(), past.end(),
                                       [](const auto& p) { return !p; });
       lost > 0) {
-    LogWarning("direction_gap: the journal is missing ", lost,
-               " rounds; centralized descent continues without their steps");
+    LogWarning("direction_gap: the run's journal file is missing ", lost,
+               " rounds, so the centralized gradient descent that is used for "
+               "comparison skips them");
   }
   std::map<std::string, double> values;
   for (size_t i = 0; i < past.size(); ++i) {
@@ -330,7 +332,7 @@ absl::Status DirectionMeter::WriteFacts() {
     if (before.start_hash != facts_.start_hash) {
       return absl::FailedPreconditionError(
           "the initial model has changed since the run started; restore the "
-          "file or run that `start` names");
+          "original model at start.file or start.run");
     }
   }
   return ReplaceFile(path, ToJsonText(facts_));

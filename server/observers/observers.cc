@@ -67,7 +67,8 @@ class DirectionObserver final : public RoundObserver {
                 options.committed_rounds, options.parallel}) {}
 
   std::string Preparation() const override {
-    return "computing the reference direction for diagnostics.direction_gap";
+    return "computing the centralized solution with which "
+           "diagnostics.direction_gap compares the model";
   }
 
   void Prepare(const OnDone& done) override {

@@ -127,7 +127,8 @@ absl::Status InheritFlags(ServerSettings* settings) {
     std::string flag =
         absl::StrCat("--", guard.flag, " ", ShellWord(remembered));
     if (is_forgotten(guard.flag)) {
-      LogWarning("--forget removes the previous coordinator's ", flag);
+      LogWarning("--forget removes a setting of the previous coordinator: ",
+                 flag);
     } else {
       *guard.value = remembered;
       kept.push_back(std::move(flag));

@@ -84,7 +84,7 @@ std::optional<step::End> Evaluation::Finish(Round& round,
   if (outcome.asked == 0) {
     context_.out.Warn(absl::StrCat(
         "round ", round.number,
-        ": no client of the cohort has rows to evaluate the model on"));
+        ": none of the selected clients has rows to evaluate the model on"));
   }
   round.measures = sum_.Numbers();
   // The accuracy is a mean that clients without measures report too.

@@ -71,10 +71,11 @@ class ScaffoldProgram final : public TrainingProgram {
           (!first && it->second.weight() != task.weight())) {
         context().out.Warn(absl::StrCat(
             "round ", round.number, ": ", task.client(),
-            task.state_lost() ? " has lost its SCAFFOLD control variate (start "
-                                "the client with --state to keep it)"
-                              : " has a different number of examples",
-            "; all control variates restart from zero"));
+            task.state_lost()
+                ? " has lost its SCAFFOLD control variate (start "
+                  "the client with --state to keep it)"
+                : " has a different number of examples than in earlier rounds",
+            "; all SCAFFOLD control variates restart from zero"));
         states_.clear();
         return {{{kControlPayload, 0, 0}}};
       }

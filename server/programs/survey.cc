@@ -27,7 +27,8 @@ class SummaryCollector final : public Aggregator<ClientSummary&> {
     if (!blobs.contains(kSummaryBlob) ||
         !summary.summary.ParseFromString(blobs.at(kSummaryBlob))) {
       return absl::InvalidArgumentError(
-          "the client's response has no data summary");
+          "invalid response from the client: its data summary (column names "
+          "and statistics) is missing or unreadable");
     }
     summaries_.push_back(std::move(summary));
     return absl::OkStatus();
@@ -63,8 +64,8 @@ class SurveyProgram final : public RoundProgram {
       return absl::OkStatus();
     }
     return absl::FailedPreconditionError(
-        "this run starts with a survey of the clients' data, which this client "
-        "does not support; use parley-client 0.2 or later");
+        "this run starts by collecting column names and statistics, which this "
+        "client does not support; use parley-client 0.2 or later");
   }
 
   ProgramStep Begin(Round& round) override {
@@ -103,8 +104,9 @@ class SurveyProgram final : public RoundProgram {
     step::Wait wait;
     wait.awaited = std::max(1, missing);
     const std::string wanted = WantedText(config_.cohort());
-    wait.reason = absl::StrCat("surveying the clients' data: waiting for ",
-                               wait.awaited, " of ", min_, " clients", wanted);
+    wait.reason =
+        absl::StrCat("collecting column names and statistics: waiting for ",
+                     wait.awaited, " of ", min_, " clients", wanted);
     return wait;
   }
 
@@ -179,7 +181,8 @@ class SurveyProgram final : public RoundProgram {
         context_.out.Say(
             ComparesColumns(hand_over.config)
                 ? "starting the run without comparing column names, because a "
-                  "client has none (set data.columns to require them)"
+                  "client's data has no column names (set data.columns to "
+                  "require them)"
                 : absl::StrCat("starting the run: the clients' data has ",
                                hand_over.config.model().features(),
                                " features"));

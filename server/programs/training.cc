@@ -24,7 +24,7 @@ absl::Status TrainingProgram::Admits(const v1::Register& client) const {
     return absl::OkStatus();
   }
   return absl::FailedPreconditionError(
-      "this run needs clients that support TRAIN or EVALUATE tasks, but the "
+      "this run needs clients that support training or evaluation, but the "
       "client supports neither");
 }
 
@@ -53,9 +53,9 @@ ProgramStep TrainingProgram::Begin(Round& round) {
   if (next_values_.contains(kLogLoss)) {
     phase.check = [](const v1::UpdateReady& answer) {
       if (answer.scalars().contains(kLogLoss)) return absl::OkStatus();
-      return absl::InvalidArgumentError(absl::StrCat(
-          "the scalar '", kLogLoss,
-          "' is missing; local.step_size.loss_normalised requires it"));
+      return absl::InvalidArgumentError(
+          absl::StrCat("the client did not report the value '", kLogLoss,
+                       "', which local.step_size.loss_normalised requires"));
     };
   }
   AdaptTraining(round, phase);
@@ -120,7 +120,7 @@ ProgramStep TrainingProgram::AfterUpdate(Round& round) {
   if (phase.members.empty()) {
     context_.out.Warn(
         absl::StrCat("round ", round.number,
-                     ": no client of the cohort can evaluate the model"));
+                     ": none of the selected clients can evaluate the model"));
     return step::Commit{};
   }
   phase.policy =

@@ -34,15 +34,15 @@ absl::Status CheckAbilities(const v1::Register& request,
     if (std::find(request.encodings().begin(), request.encodings().end(),
                   needed) == request.encodings().end()) {
       return absl::FailedPreconditionError(absl::StrCat(
-          "this run requires the encoding ", v1::Encoding_Name(needed),
-          ", which the client does not support"));
+          "this run transfers models in the number format ",
+          v1::Encoding_Name(needed), ", which the client does not support"));
     }
   }
   if (options.admits) {
     PARLEY_RETURN_IF_ERROR(options.admits(request));
   } else if (!absl::c_linear_search(request.kinds(), v1::TRAIN)) {
     return absl::FailedPreconditionError(
-        "this run requires clients that support TRAIN tasks, and this client "
+        "this run requires clients that support training, and this client "
         "does not");
   }
   return CheckFeatures(options.required_features, request);
@@ -70,34 +70,34 @@ absl::Status CheckIdentity(const v1::Register& request,
   }
   if (request.incarnation() == 0) {
     return absl::InvalidArgumentError(
-        "protocol error: Register.incarnation must not be 0: choose a random "
-        "number at each "
-        "process start");
+        "protocol error (a bug or a Parley version mismatch): the client's "
+        "process ID (Register.incarnation) must be a random number other than "
+        "0");
   }
   if (request.labels_size() > kMaxLabels) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("the client has ", request.labels_size(),
-                     " labels; at most ", kMaxLabels, " are allowed"));
+    return absl::InvalidArgumentError(absl::StrCat(
+        "the client has ", request.labels_size(), " labels (--label); at most ",
+        kMaxLabels, " are allowed"));
   }
   size_t bytes = 0;
   for (const auto& [key, value] : request.labels()) {
     bytes += key.size() + value.size();
     if (std::max(key.size(), value.size()) > kMaxLabelBytes) {
-      return absl::InvalidArgumentError(
-          absl::StrCat("a client label's key or value has ",
-                       std::max(key.size(), value.size()), " bytes; at most ",
-                       kMaxLabelBytes, " are allowed"));
+      return absl::InvalidArgumentError(absl::StrCat(
+          "a --label key or value has ", std::max(key.size(), value.size()),
+          " bytes; at most ", kMaxLabelBytes, " are allowed"));
     }
   }
   if (bytes > kMaxLabelsBytes) {
     return absl::InvalidArgumentError(absl::StrCat(
-        "the client's labels have ", bytes, " bytes in total; at most ",
-        kMaxLabelsBytes, " are allowed"));
+        "the client's --label keys and values have ", bytes,
+        " bytes in total; at most ", kMaxLabelsBytes, " are allowed"));
   }
   if (request.except_runs_size() > kMaxExceptRuns) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("Register.except_runs has ", request.except_runs_size(),
-                     " entries; at most ", kMaxExceptRuns, " are allowed"));
+    return absl::InvalidArgumentError(absl::StrCat(
+        "the client's list of runs to skip (Register.except_runs) has ",
+        request.except_runs_size(), " entries; at most ", kMaxExceptRuns,
+        " are allowed"));
   }
   return absl::OkStatus();
 }
@@ -281,8 +281,9 @@ absl::Status Registry::PartsTaken(std::optional<int32_t> part, absl::Time now) {
   }
   for (const auto& [name, client] : clients_) {
     if (client->session == 0 && client->part && wanted(*client->part)) {
-      return absl::UnavailableError(
-          absl::StrCat(taken, "; '", name, "' has lost its connection"));
+      return absl::UnavailableError(absl::StrCat(
+          taken, "; '", name,
+          "' has lost its connection, so its partition may become free soon"));
     }
   }
   return absl::FailedPreconditionError(absl::StrCat(

@@ -60,7 +60,7 @@ bool CohortPhase::Excuse(size_t i, Client& client,
   const std::string reason = Printable(failure.reason());
   context().out.Say(absl::StrCat(
       spec().title, ": ", client.name,
-      " is excluded from this phase for the rest of the run: ", reason));
+      " will not be asked to do this again in this run: ", reason));
   client.kinds.erase(spec().task.kind());
   tasks().Cancel(i, reason);
   tasks()[i].excused = true;

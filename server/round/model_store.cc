@@ -164,7 +164,7 @@ std::vector<CheckpointSection> ModelStore::Sections() {
 absl::Status ModelStore::Restore(const CheckpointReader& checkpoint) {
   if (checkpoint.spec() != spec_) {
     return absl::InvalidArgumentError(
-        "the checkpoint belongs to a different model");
+        "cannot resume: the checkpoint's tensors do not match the run's model");
   }
   PARLEY_RETURN_IF_ERROR(checkpoint.Read(kModelSection, *model_));
   for (const NamedArray& array : optimizer_->state()) {

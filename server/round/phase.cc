@@ -52,7 +52,7 @@ bool Phase::IsBusy(const Client& client) const {
 
 void Phase::RefuseForSpace(size_t i) {
   tasks_.Refuse(
-      i, absl::StrCat("the coordinator has no staging space for an update of ",
+      i, absl::StrCat("the coordinator has no space to buffer an update of ",
                       tasks_[i].lane.total,
                       " bytes: raise limits.staging_bytes or "
                       "limits.staging_disk_bytes"));

@@ -73,8 +73,9 @@ void AnswerLate(Outbox& out, Client& client, const v1::TaskId& task) {
   const bool known =
       client.last_over && SameTask(client.last_over->task(), task);
   const bool counted = known && client.last_over->counted();
-  const std::string reason = known ? client.last_over->reason()
-                                   : "late: the task has ended or restarted";
+  const std::string reason =
+      known ? client.last_over->reason()
+            : "late: the coordinator has ended or restarted this work";
   SendVerdict(out, client, task, counted, reason);
   v1::ServerMessage message;
   *message.mutable_task_over() = MakeTaskOver(task, counted, reason);

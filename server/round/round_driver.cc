@@ -38,7 +38,8 @@ absl::StatusOr<std::unique_ptr<RoundDriver>> RoundDriver::Create(
     RoundDriverOptions options) {
   if (options.config.has_gossip()) {
     return absl::InvalidArgumentError(
-        "a gossip run cannot be run as federated rounds");
+        "internal error (a bug in Parley): a gossip run was started as a "
+        "federated run");
   }
   if (options.work == nullptr) options.work = options.control;
   std::unique_ptr<RunStore> store;
@@ -251,8 +252,8 @@ void RoundDriver::AggregateOnceUnread(bool patient) {
     }
     Say(LogLevel::kWarning,
         absl::StrCat(transfers_.readers(),
-                     " downloads have stalled; keeping a copy of the previous "
-                     "model for them"));
+                     " clients are still downloading the previous model; "
+                     "keeping a copy for them so that the run can continue"));
   }
   patience_timer_.Cancel();
   transfers_.ForgetReaders();

@@ -18,7 +18,8 @@
 namespace parley {
 namespace {
 
-constexpr char kForeignTask[] = "the message is about another client's task";
+constexpr char kForeignTask[] =
+    "it is about work that was not assigned to this client";
 
 RegistryOptions ToRegistryOptions(
     const RoundMachineOptions& options,
@@ -230,9 +231,10 @@ void RoundMachine::Impl::On(event::MessageReceived& e) {
       const v1::TaskProgress& progress = message.progress();
       if (!owns(progress.task())) break;
       if (!(progress.fraction() >= 0 && progress.fraction() <= 1)) {
-        reception_.Strike(e.session, *session,
-                          absl::StrCat("progress must be from 0 to 1, got ",
-                                       progress.fraction()));
+        reception_.Strike(
+            e.session, *session,
+            absl::StrCat("the reported progress must be from 0 to 1, got ",
+                         progress.fraction()));
       } else if (TaskTable* tasks = flow_.TasksOf(progress.task())) {
         tasks->OnProgress(progress);
       }
@@ -257,7 +259,8 @@ void RoundMachine::Impl::On(event::MessageReceived& e) {
     case v1::ClientMessage::kPeerDone:
     case v1::ClientMessage::KIND_NOT_SET:
       reception_.Strike(e.session, *session,
-                        "unexpected message type for a federated run");
+                        "its type is not used in a federated run (is the "
+                        "client a different Parley version?)");
       break;
   }
 }
@@ -364,9 +367,11 @@ TaskTable* RoundMachine::Impl::Authorize(TransferId transfer,
   TaskTable* const tasks = known && !ended_ ? flow_.TasksOf(task) : nullptr;
   if (tasks != nullptr) return tasks;
   context_.transfers.Refuse(
-      transfer, known ? absl::AbortedError("the client has no open task")
+      transfer, known ? absl::AbortedError("the coordinator is no longer "
+                                           "waiting for work from this client")
                       : absl::PermissionDeniedError(
-                            "invalid session token for this client"));
+                            "the coordinator does not recognize this client's "
+                            "session token; the client must register again"));
   return nullptr;
 }
 

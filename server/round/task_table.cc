@@ -251,8 +251,9 @@ void TaskTable::OnDownloadRequested(TransferId transfer,
     return transfers_.RequestDownload(slots_[*i].lane, transfer, *task_,
                                       request.offset());
   }
-  transfers_.Refuse(transfer,
-                    absl::AbortedError("the task has ended or restarted"));
+  transfers_.Refuse(
+      transfer,
+      absl::AbortedError("the coordinator has ended or restarted this work"));
   if (!asked) return;
   ++slots_[*i].missed_models;  // The task's model no longer exists.
   Restart(*i);
@@ -263,15 +264,16 @@ void TaskTable::OnUploadRequested(TransferId transfer, const v1::TaskId& task) {
   if (i && slots_[*i].state == State::kAnnounced) {
     return transfers_.RequestUpload(slots_[*i].lane, transfer);
   }
-  transfers_.Refuse(transfer,
-                    absl::AbortedError("no upload is expected for this task"));
+  transfers_.Refuse(
+      transfer,
+      absl::AbortedError("the coordinator is not waiting for this upload"));
 }
 
 absl::Status TaskTable::Check(const Slot& slot, v1::UpdateReady& update) const {
   if (update.chunks_size() > 0 && !slot.with_chunks) {
     return absl::InvalidArgumentError(
-        "protocol error: the response contains inline chunks, but the task did "
-        "not allow them");
+        "protocol error (a bug or a Parley version mismatch): the client sent "
+        "its update as inline chunks instead of uploading it");
   }
   PARLEY_RETURN_IF_ERROR(
       CheckUpdate(update, *slot.task, context_.options.spec,
@@ -324,7 +326,7 @@ void TaskTable::Refuse(size_t i, absl::string_view reason) {
     Blame(*client, context_.out.now);
   }
   ++failures_;
-  Fail(i, absl::StrCat("refused: ", reason));
+  Fail(i, absl::StrCat("its response was rejected: ", reason));
 }
 
 void TaskTable::OnTaskFailed(Client& client, const v1::TaskFailed& failure) {
@@ -377,7 +379,7 @@ void TaskTable::Evict(size_t i) {
   SetState(slot, State::kAnnounced);
   const Client* client = context_.registry.Find(slot.client);
   if (client == nullptr) {
-    Fail(i, "lost before its update was aggregated");
+    Fail(i, "the client was lost before its update was aggregated");
   } else if (client->incarnation != slot.incarnation) {
     Restart(i);
   }

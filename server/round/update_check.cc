@@ -23,38 +23,38 @@ absl::Status Bad(const Args&... args) {
 
 absl::Status CheckExtras(const v1::UpdateReady& update, size_t max_blob_bytes) {
   if (update.scalars_size() > kMaxEntries) {
-    return Bad("the response has ", update.scalars_size(),
-               " scalars; the maximum is ", kMaxEntries);
+    return Bad("the client reported ", update.scalars_size(),
+               " metrics; the maximum is ", kMaxEntries);
   }
   for (const auto& [name, value] : update.scalars()) {
     if (name.empty() || name.size() > kMaxNameBytes) {
-      return Bad("a scalar's name has ", name.size(),
+      return Bad("the name of a reported metric has ", name.size(),
                  " characters; expected 1 to ", kMaxNameBytes);
     }
     if (!std::isfinite(value)) {
-      return Bad("the scalar '", Printable(name), "' is ", value,
-                 "; scalars must be finite");
+      return Bad("the reported metric '", Printable(name), "' is ", value,
+                 "; metrics must be finite");
     }
     if (name == "accuracy" && (value < 0 || value > 1)) {
-      return Bad("the accuracy is ", value,
+      return Bad("the reported accuracy is ", value,
                  "; expected a fraction from 0 to 1");
     }
   }
   if (update.blobs_size() > kMaxEntries) {
     return Bad("the response has ", update.blobs_size(),
-               " blobs; the maximum is ", kMaxEntries);
+               " binary attachments (blobs); the maximum is ", kMaxEntries);
   }
   size_t bytes = 0;
   for (const auto& [name, value] : update.blobs()) {
     if (name.empty() || name.size() > kMaxNameBytes) {
-      return Bad("a blob's name has ", name.size(),
+      return Bad("the name of a binary attachment (blob) has ", name.size(),
                  " characters; expected 1 to ", kMaxNameBytes);
     }
     bytes += value.size();
   }
   if (bytes > max_blob_bytes) {
-    return Bad("the blobs have ", bytes, " bytes in total; the maximum is ",
-               max_blob_bytes);
+    return Bad("the response's binary attachments (blobs) have ", bytes,
+               " bytes in total; the maximum is ", max_blob_bytes);
   }
   return absl::OkStatus();
 }
@@ -63,17 +63,21 @@ absl::Status CheckPayloads(const v1::UpdateReady& update, const v1::Task& task,
                            const ParameterSpec& spec,
                            const std::vector<std::string>& names) {
   if (!std::ranges::equal(update.payloads(), names, {}, &v1::Payload::name)) {
-    return names.empty() ? Bad("the response must have no payloads, but has ",
-                               update.payloads_size())
-                         : Bad("the response must have exactly the payloads '",
-                               absl::StrJoin(names, "', '"), "'");
+    return names.empty()
+               ? Bad("protocol error (a bug or a Parley version mismatch): the "
+                     "response must have no model arrays, but has ",
+                     update.payloads_size())
+               : Bad("protocol error (a bug or a Parley version mismatch): the "
+                     "response must have exactly the arrays '",
+                     absl::StrJoin(names, "', '"), "'");
   }
   for (const v1::Payload& payload : update.payloads()) {
     if (payload.encoding() != task.update_encoding()) {
-      return Bad("the payload's encoding is ",
-                 v1::Encoding_Name(payload.encoding()),
-                 ", but the task requires ",
-                 v1::Encoding_Name(task.update_encoding()));
+      return Bad(
+          "protocol error (a bug or a Parley version mismatch): the update's "
+          "encoding is ",
+          v1::Encoding_Name(payload.encoding()), ", but the run requires ",
+          v1::Encoding_Name(task.update_encoding()));
     }
     PARLEY_RETURN_IF_ERROR(CheckPayload(payload, spec));
   }
@@ -88,28 +92,28 @@ absl::Status CheckUpdate(const v1::UpdateReady& update, const v1::Task& task,
                          size_t max_blob_bytes) {
   const double weight = update.weight();
   if (!std::isfinite(weight) || weight <= 0) {
-    return Bad("the weight is ", weight,
+    return Bad("the client's aggregation weight is ", weight,
                "; expected a positive number of examples");
   }
   if (weight > max_weight) {
-    return Bad("the weight is ", weight, ", which exceeds limits.max_weight (",
-               max_weight, ")");
+    return Bad("the client's aggregation weight is ", weight,
+               ", which exceeds limits.max_weight (", max_weight, ")");
   }
   if (update.local_steps() < 0) {
-    return Bad("local_steps is ", update.local_steps(),
+    return Bad("the reported number of local steps is ", update.local_steps(),
                "; expected at least 0");
   }
   if (update.contributors() < 1) {
-    return Bad("contributors is ", update.contributors(),
-               "; expected at least 1");
+    return Bad("the reported number of contributors to the update is ",
+               update.contributors(), "; expected at least 1");
   }
   if (update.base_version() != task.model_version()) {
     return Bad("the update starts from model version ", update.base_version(),
-               ", but the task has version ", task.model_version());
+               ", but the client was sent version ", task.model_version());
   }
   if (!(update.seconds() >= 0 && update.seconds() <= kMaxSeconds)) {
-    return Bad("seconds is ", update.seconds(), "; expected 0 to ",
-               kMaxSeconds);
+    return Bad("the reported computing time in seconds is ", update.seconds(),
+               "; expected 0 to ", kMaxSeconds);
   }
   PARLEY_RETURN_IF_ERROR(CheckExtras(update, max_blob_bytes));
   return CheckPayloads(update, task, spec, payloads);

@@ -32,7 +32,8 @@ DownloadReactor* DownloadReactor::Open(grpc::CallbackServerContext* context,
         });
   } else {
     reactor->Ready(absl::InvalidArgumentError(
-        "protocol error: cannot parse the DownloadRequest message"));
+        "protocol error (a bug or a Parley version mismatch): cannot parse the "
+        "DownloadRequest message"));
   }
   return reactor.get();
 }
@@ -160,8 +161,8 @@ void UploadReactor::OnReadDone(bool ok) {
   }
   if (chunk_.transfer.has_value() != first) {
     return Refuse(absl::InvalidArgumentError(
-        "protocol error: an upload must have a transfer header in "
-        "its first chunk and in no other"));
+        "protocol error (a bug or a Parley version mismatch): an upload must "
+        "have a transfer header in its first chunk and in no other"));
   }
   if (!first) return Consume();
   {
@@ -198,7 +199,8 @@ void UploadReactor::OnSendInitialMetadataDone(bool ok) {
   if (!ok) return Refuse(absl::CancelledError("the client disconnected"));
   if (sink_ == nullptr) {
     return Refuse(
-        absl::InvalidArgumentError("protocol error: the upload has no chunks"));
+        absl::InvalidArgumentError("protocol error (a bug or a Parley version "
+                                   "mismatch): the upload has no chunks"));
   }
   FinishUpload();
 }

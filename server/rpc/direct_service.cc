@@ -45,7 +45,8 @@ absl::Status DirectService::AskCoordinator(absl::string_view request) {
     v1::DownloadRequest download;
     if (!download.ParseFromArray(request.data(), size)) {
       return absl::InvalidArgumentError(
-          "protocol error: cannot parse the DownloadRequest message");
+          "protocol error (a bug or a Parley version mismatch): cannot parse "
+          "the DownloadRequest message");
     }
     coordinator_->OpenDownload(
         download,
@@ -59,7 +60,8 @@ absl::Status DirectService::AskCoordinator(absl::string_view request) {
   v1::TransferHeader header;
   if (!header.ParseFromArray(request.data(), size)) {
     return absl::InvalidArgumentError(
-        "protocol error: cannot parse the TransferHeader message");
+        "protocol error (a bug or a Parley version mismatch): cannot parse the "
+        "TransferHeader message");
   }
   coordinator_->OpenUpload(
       header,
@@ -124,8 +126,8 @@ void DirectService::OnClosed(const absl::Status& why) {
   TakeAnswer();
   if (was_opened() || absl::IsCancelled(why)) return End(why);
   End(absl::PermissionDeniedError(
-      absl::StrCat("a direct connection with this client's ticket failed its "
-                   "handshake: ",
+      absl::StrCat("a separate connection for transferring models, opened in "
+                   "this client's name, failed its handshake: ",
                    why.message())));
 }
 

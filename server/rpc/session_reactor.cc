@@ -192,8 +192,9 @@ void SessionReactor::OnReadDone(bool ok) {
     }
     return Break(
         too_slow ? absl::ResourceExhaustedError(
-                       "the client reads too slowly: its send queue is full")
-                 : absl::CancelledError("the stream ended"));
+                       "the client receives messages too slowly: too many are "
+                       "waiting to be sent to it")
+                 : absl::CancelledError("the connection to the client ended"));
   }
   v1::ClientMessage message;
   const absl::Status read = DecodeSessionMessage(&in_, &message);

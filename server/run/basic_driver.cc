@@ -155,12 +155,14 @@ void BasicDriver::CloseSession(SessionId session, const absl::Status& why) {
 
 void BasicDriver::OpenDownload(const v1::DownloadRequest&, DownloadReady ready,
                                BreakOff) {
-  std::move(ready)(absl::NotFoundError("the run has no task to download"));
+  std::move(ready)(
+      absl::NotFoundError("this run has no model for clients to download"));
 }
 
 void BasicDriver::OpenUpload(const v1::TransferHeader&, UploadReady ready,
                              BreakOff) {
-  std::move(ready)(absl::NotFoundError("the run expects no upload"));
+  std::move(ready)(
+      absl::NotFoundError("this run does not accept uploads from clients"));
 }
 
 void BasicDriver::Perform(effect::Send& e) {

@@ -72,13 +72,16 @@ void Reception::Refuse(SessionId id, const Session& session,
 }
 
 void Reception::Strike(SessionId id, Session& session, absl::string_view what) {
-  out_->Warn(
-      absl::StrCat(NameOf(session), ": ", what, "; ignoring the message"));
+  out_->Warn(absl::StrCat("ignoring an invalid message from ", NameOf(session),
+                          ": ", what));
   if (++session.strikes < kMaxStrikes) return;
-  out_->Goodbye(id,
-                absl::StrCat("too many invalid messages; the last one: ", what),
-                false, false);
-  End(id, absl::InvalidArgumentError("too many invalid messages"));
+  out_->Goodbye(
+      id,
+      absl::StrCat("the client sent too many invalid messages; the last one: ",
+                   what),
+      false, false);
+  End(id,
+      absl::InvalidArgumentError("the client sent too many invalid messages"));
 }
 
 Reception::Heard Reception::Hear(const event::MessageReceived& e) {
@@ -107,23 +110,23 @@ Reception::Heard Reception::Hear(const event::MessageReceived& e) {
       return {session, nullptr};
     }
     Refuse(e.session, *session,
-           absl::NotFoundError(absl::StrCat("this coordinator runs '",
+           absl::NotFoundError(absl::StrCat("this coordinator's run is '",
                                             out_->run(), "', not '",
                                             Printable(message.run()), "'")));
     return {};
   }
   Client* const client = registry_->Find(session->client);
   if (session->client.empty() || client == nullptr) {
-    Refuse(
-        e.session, *session,
-        absl::FailedPreconditionError(
-            "protocol error: the first message of a session must be Register"));
+    Refuse(e.session, *session,
+           absl::FailedPreconditionError(
+               "protocol error (a bug or a Parley version mismatch): the first "
+               "message of a session must be Register"));
     return {};
   }
   if (message.run() != out_->run() || message.term() != out_->term()) {
     Strike(e.session, *session,
-           "the message belongs to another run or to an earlier coordinator "
-           "process");
+           "it was meant for another run, or for the coordinator before its "
+           "restart");
     return {};
   }
   registry_->Renew(*client, out_->now);
@@ -142,7 +145,7 @@ std::optional<Admission> Reception::Admit(SessionId id, Session& session,
                                           const absl::Status& fits) {
   if (!session.client.empty() && session.client != request.name()) {
     Strike(id, session,
-           "the session sent a second Register with a different name");
+           "the client tried to register again under a different name");
     return std::nullopt;
   }
   const auto admission =
@@ -166,8 +169,8 @@ std::optional<Admission> Reception::Admit(SessionId id, Session& session,
   sessions_.Register(session, client.name);
   if (admission->displaced != 0) {
     End(admission->displaced,
-        absl::AbortedError(
-            "a newer session of the same client replaced this one"));
+        absl::AbortedError("the same client connected again, so its older "
+                           "connection was closed"));
   }
   SendWelcome(client);
   return *admission;
@@ -194,11 +197,12 @@ void Reception::Expire(
     const SessionId session = client->session;
     if (session != 0) {
       out_->Goodbye(session,
-                    "timed out: no heartbeat arrived from the client before "
-                    "its lease expired",
+                    "timed out: no heartbeat arrived from the client within "
+                    "limits.lease_seconds",
                     false, true);
       End(session,
-          absl::DeadlineExceededError("heartbeat timeout: the lease expired"));
+          absl::DeadlineExceededError("no heartbeat arrived from the client "
+                                      "within limits.lease_seconds"));
     }
     lose(name, absl::StrCat("is lost: no heartbeat for ",
                             absl::FormatDuration(lease_)));

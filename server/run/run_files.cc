@@ -100,7 +100,9 @@ absl::StatusOr<v1::RunStatus> ReadStatusJson(const std::string& text) {
   v1::RunState state;
   if (!v1::RunState_Parse(absl::AsciiStrToUpper(string("state")), &state)) {
     return absl::InvalidArgumentError(
-        absl::StrCat("unknown run state \"", string("state"), "\""));
+        absl::StrCat("the file is damaged or from a newer Parley version: "
+                     "unknown run state \"",
+                     string("state"), "\""));
   }
   status.set_run(string("run"));
   status.set_state(state);

@@ -89,14 +89,17 @@ absl::StatusOr<std::unique_ptr<CheckpointReader>> CheckpointReader::Open(
   }
   v1::Checkpoint head;
   if (!head.ParseFromString(text)) {
-    return file->Invalid("has an invalid checkpoint header");
+    return file->Invalid(
+        "the file is damaged: it has an invalid checkpoint header");
   }
   if (head.version() != kCheckpointVersion) {
     return absl::FailedPreconditionError(absl::StrCat(
         file->path(), " has checkpoint format version ", head.version(),
         "; this program reads version ", kCheckpointVersion));
   }
-  if (head.round() < 0) return file->Invalid("has a negative round number");
+  if (head.round() < 0) {
+    return file->Invalid("the file is damaged: it has a negative round number");
+  }
   absl::StatusOr<ParameterSpec> spec = SpecFromProto(head.spec());
   if (!spec.ok()) return file->Invalid(spec.status().message());
   uint64_t left = file->size() - kFixed - length;
@@ -108,7 +111,10 @@ absl::StatusOr<std::unique_ptr<CheckpointReader>> CheckpointReader::Open(
     if (section.bytes() > left) return file->Invalid("is truncated");
     left -= section.bytes();
   }
-  if (left > 0) return file->Invalid("has bytes after its last section");
+  if (left > 0) {
+    return file->Invalid(
+        "the file is damaged: it has bytes after its last section");
+  }
   return absl::WrapUnique(new CheckpointReader(
       std::move(file), std::move(head), *std::move(spec), kFixed + length));
 }
@@ -155,8 +161,9 @@ absl::StatusOr<uint64_t> CheckpointReader::FindWhole(
     }
     begin += section.bytes();
   }
-  return absl::NotFoundError(
-      absl::StrCat(file_->path(), " has no section \"", name, "\""));
+  return absl::NotFoundError(absl::StrCat(
+      file_->path(),
+      " is damaged or from a different run: it has no section \"", name, "\""));
 }
 
 absl::Status CheckpointReader::Read(absl::string_view name,
@@ -168,22 +175,23 @@ absl::Status CheckpointReader::Read(absl::string_view name,
       continue;
     }
     if (section.bytes() != static_cast<uint64_t>(values.bytes())) {
-      return file_->Invalid(absl::StrCat("section \"", name, "\" has ",
-                                         section.bytes(), " bytes, expected ",
-                                         values.bytes()));
+      return file_->Invalid(absl::StrCat(
+          "the file is damaged or from a different run: section \"", name,
+          "\" has ", section.bytes(), " bytes, expected ", values.bytes()));
     }
     PARLEY_RETURN_IF_ERROR(file_->Read(begin, values.data(), values.bytes()));
     if (values.Hash() != section.checksum()) {
       return Damaged(*file_, absl::StrCat("section \"", name, "\""));
     }
     if (!values.AllFinite()) {
-      return file_->Invalid(
-          absl::StrCat("section \"", name, "\" has a NaN or an infinity"));
+      return file_->Invalid(absl::StrCat("the file is damaged: section \"",
+                                         name, "\" has a NaN or an infinity"));
     }
     return absl::OkStatus();
   }
-  return absl::NotFoundError(
-      absl::StrCat(file_->path(), " has no section \"", name, "\""));
+  return absl::NotFoundError(absl::StrCat(
+      file_->path(),
+      " is damaged or from a different run: it has no section \"", name, "\""));
 }
 
 std::string CheckpointName(int64_t round) {

@@ -32,7 +32,7 @@ absl::StatusOr<RecordedRun> RecordedRunOf(
         const auto it = run.rounds.find(record.round_committed().round());
         if (it == run.rounds.end()) {
           return absl::InvalidArgumentError(absl::StrCat(
-              "the journal records the end of round ",
+              "the run's journal file is damaged: it records the end of round ",
               record.round_committed().round(), " but not its start"));
         }
         it->second.committed = record.round_committed();
@@ -63,7 +63,7 @@ absl::StatusOr<RecordedRun> RecordedRunOf(
   }
   if (!opened) {
     return absl::InvalidArgumentError(
-        "the journal records no run: the run never started");
+        "the run never started: its journal file records no run");
   }
   return run;
 }

@@ -194,8 +194,9 @@ absl::Status RunStore::TakeUp() {
   }
   if (begun && opened == nullptr) {
     LogWarning(
-        "the run's ID was lost with the journal: clients will reinitialize any "
-        "LOCAL tensors");
+        "the run's journal file is missing or damaged, so the run gets a new "
+        "ID and clients will reinitialize any parameters that they keep to "
+        "themselves (LOCAL tensors)");
   }
   return SyncFolder(options_.folder);
 }
@@ -244,7 +245,8 @@ absl::Status RunStore::FindCheckpoint(
           options_.config.local().step_size().has_loss_normalised()) {
         LogWarning(
             "skipping ", path,
-            ": the step-size state that it needs was lost with the journal");
+            ": resuming from this checkpoint needs the step size recorded in "
+            "the run's journal file, which is missing or damaged");
         continue;
       }
     }
@@ -270,8 +272,8 @@ absl::Status RunStore::OpenJournal(const absl::StatusOr<RunOutline>& run) {
   if (health.damaged_bytes > 0) {
     PARLEY_ASSIGN_OR_RETURN(const std::string aside, MendJournal(path));
     LogWarning(path, " is damaged: ", health.damaged_bytes,
-               " bytes belong to no intact record; saved the original as ",
-               aside, " and rewrote the journal from the intact records");
+               " bytes are unreadable; saved the original as ", aside,
+               " and rewrote the journal from the intact records");
     health = {.whole_bytes = std::filesystem::file_size(path)};
   }
   PARLEY_ASSIGN_OR_RETURN(journal_, Journal::Open(path, health));
@@ -318,8 +320,8 @@ absl::Status RunStore::CutMetrics(bool lost) {
   }
   PARLEY_ASSIGN_OR_RETURN(const std::string aside, SetAside(path));
   PARLEY_RETURN_IF_ERROR(file->Commit());
-  LogWarning(path, " was truncated after round ", committed_rounds_,
-             "; saved the original as ", aside);
+  LogWarning("removed the lines after round ", committed_rounds_, " from ",
+             path, " to resume from that round; saved the original as ", aside);
   return absl::OkStatus();
 }
 

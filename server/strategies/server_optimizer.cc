@@ -140,7 +140,9 @@ std::unique_ptr<ServerOptimizer> MakeServerOptimizer(
     case v1::Aggregation::OPTIMIZER_NOT_SET:
       break;
   }
-  Fatal(__FILE__, __LINE__, "the aggregation's defaults are not filled in");
+  Fatal(__FILE__, __LINE__,
+        "a bug in Parley: the aggregation settings were used before their "
+        "defaults were filled in");
 }
 
 }  // namespace parley

@@ -24,7 +24,9 @@ absl::StatusOr<int> UnnamedFile(const std::string& folder) {
   fd = mkostemp(name.data(), O_CLOEXEC);
   if (fd < 0) {
     return absl::ErrnoToStatus(
-        errno, absl::StrCat("cannot create a staging file in ", folder));
+        errno,
+        absl::StrCat("cannot create a temporary file for incoming updates in ",
+                     folder));
   }
   unlink(name.c_str());
   return fd;
@@ -53,7 +55,8 @@ RegionPool::~RegionPool() {
 absl::StatusOr<Region> RegionPool::Take(uint64_t bytes) {
   const bool files = !options_.folder.empty();
   if (bytes > (uint64_t{1} << 62)) {
-    return absl::ResourceExhaustedError("the update is too large to stage");
+    return absl::ResourceExhaustedError(
+        "the update is too large for the coordinator to buffer");
   }
   Region region;
   region.bytes_ = (std::max<uint64_t>(bytes, 1) + kPage - 1) / kPage * kPage;
@@ -79,10 +82,10 @@ absl::StatusOr<Region> RegionPool::Take(uint64_t bytes) {
     return region;
   }
   return absl::ResourceExhaustedError(absl::StrCat(
-      "no space to stage ", bytes, " more bytes: limits.staging_bytes is ",
-      options_.memory_bytes, ", limits.staging_disk_bytes is ",
-      options_.disk_bytes, ", and ", memory_.mapped + disk_.mapped,
-      " bytes are in use"));
+      "no space to buffer an incoming update of ", bytes,
+      " bytes: limits.staging_bytes is ", options_.memory_bytes,
+      ", limits.staging_disk_bytes is ", options_.disk_bytes, ", and ",
+      memory_.mapped + disk_.mapped, " bytes are in use"));
 }
 
 char* RegionPool::Reuse(Store& store, uint64_t bytes) {
@@ -112,8 +115,8 @@ absl::StatusOr<char*> RegionPool::MapMemory(uint64_t bytes) const {
   void* const data = mmap(nullptr, bytes, PROT_READ | PROT_WRITE,
                           MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
   if (data == MAP_FAILED) {
-    return absl::ResourceExhaustedError(
-        absl::StrCat("not enough memory to stage ", bytes, " more bytes"));
+    return absl::ResourceExhaustedError(absl::StrCat(
+        "not enough memory to buffer an incoming update of ", bytes, " bytes"));
   }
   madvise(data, bytes, MADV_HUGEPAGE);  // a hint: fewer page faults
   return static_cast<char*>(data);
@@ -132,7 +135,8 @@ absl::StatusOr<char*> RegionPool::MapFile(uint64_t bytes) const {
   if (data == MAP_FAILED) {
     return absl::ErrnoToStatus(
         error != 0 ? error : map_error,
-        absl::StrCat("cannot stage ", bytes, " bytes in ", options_.folder));
+        absl::StrCat("cannot buffer an incoming update of ", bytes,
+                     " bytes in ", options_.folder));
   }
   return static_cast<char*>(data);
 }

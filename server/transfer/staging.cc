@@ -51,7 +51,8 @@ absl::StatusOr<uint64_t> StagedUpdate::Begin(uint64_t offset) {
                      staged_, " bytes were received"));
   }
   if (staged_ == total_ && offset < total_) {  // may be in use already
-    return absl::InvalidArgumentError("the update is already complete");
+    return absl::InvalidArgumentError(
+        "the coordinator has already received the whole update");
   }
   staged_ = offset;
   payload_ = 0;
@@ -70,28 +71,33 @@ absl::Status StagedUpdate::Check(const ChunkHeader& chunk,
   };
   if (payload_ == begins_.size()) {
     return refuse(
-        "protocol error: received a chunk beyond the end of the update (",
+        "protocol error (a bug or a Parley version mismatch): received a chunk "
+        "beyond the end of the update (",
         total_, " bytes)");
   }
   if (chunk.payload != payload_ || chunk.offset != offset_) {
     return refuse(
-        "upload data arrived out of order: expected a chunk of payload ",
-        payload_, " at byte ", offset_, ", got payload ", chunk.payload,
+        "protocol error (a bug or a Parley version mismatch): upload data "
+        "arrived out of order: expected array ",
+        payload_, " at byte ", offset_, ", got array ", chunk.payload,
         " at byte ", chunk.offset);
   }
   if (size == 0 || size > static_cast<uint64_t>(kMaxChunkBytes)) {
-    return refuse("protocol error: a chunk has ", size,
-                  " bytes; expected 1 to ", kMaxChunkBytes);
+    return refuse(
+        "protocol error (a bug or a Parley version mismatch): a chunk has ",
+        size, " bytes; expected 1 to ", kMaxChunkBytes);
   }
   const v1::Payload& p = header_.payloads(payload_);
   if (size > p.bytes() - offset_) {
-    return refuse("a chunk of ", size, " bytes at byte ", offset_,
-                  " exceeds payload \"", p.name(), "\" (", p.bytes(),
-                  " bytes)");
+    return refuse(
+        "protocol error (a bug or a Parley version mismatch): a chunk of ",
+        size, " bytes at byte ", offset_, " exceeds the size of array \"",
+        p.name(), "\" (", p.bytes(), " bytes)");
   }
   if (size % EncodedSize(p.encoding()) != 0) {
-    return refuse("a chunk of ", size,
-                  " bytes does not hold a whole number of elements");
+    return refuse(
+        "protocol error (a bug or a Parley version mismatch): a chunk of ",
+        size, " bytes does not hold a whole number of elements");
   }
   return absl::OkStatus();
 }
@@ -123,15 +129,15 @@ absl::Status StagedUpdate::Write(uint64_t ticket, const ChunkHeader& chunk,
   }
   if (checksum.Value() != chunk.checksum) {
     return absl::DataLossError(
-        absl::StrCat("a chunk of payload ", payload_, " at byte ", offset_,
-                     " was corrupted in transit: checksum mismatch"));
+        absl::StrCat("part of the upload (array ", payload_, ", byte ", offset_,
+                     ") was corrupted in transit: checksum mismatch"));
   }
   if (!finite.ok()) {
     const int64_t number = EncodedSize(p.encoding());
     return absl::InvalidArgumentError(absl::StrCat(
-        "payload \"", p.name(), "\" has a NaN or an infinity among elements ",
-        offset_ / number, " to ", (offset_ + size) / number - 1,
-        ": training diverged"));
+        "the uploaded array \"", p.name(),
+        "\" has a NaN or an infinity among elements ", offset_ / number, " to ",
+        (offset_ + size) / number - 1, ": training diverged"));
   }
   // From here on the chunk counts.
   staged_ += size;

@@ -172,7 +172,7 @@ void TransferDriver::AbortStalled() {
     Abort(id,
           absl::DeadlineExceededError(absl::StrCat(
               "the transfer stalled for ", absl::FormatDuration(stall_time_),
-              "; if the link is slow, use smaller chunks")));
+              "; if the link is slow, raise limits.lease_seconds")));
   }
 }
 

@@ -46,9 +46,11 @@ void TransferScheduler::Refuse(TransferId transfer, absl::Status why) {
 void TransferScheduler::RequestDownload(Lane& lane, TransferId transfer,
                                         const v1::Task& task, uint64_t offset) {
   if (const uint64_t total = BytesOf(task.payloads()); offset > total) {
-    return Refuse(transfer, absl::InvalidArgumentError(absl::StrCat(
-                                "offset ", offset, " exceeds the ", total,
-                                " bytes of the task's payloads")));
+    return Refuse(transfer,
+                  absl::InvalidArgumentError(absl::StrCat(
+                      "protocol error (a bug or a Parley version mismatch): "
+                      "the download's offset ",
+                      offset, " exceeds the ", total, " bytes of model data")));
   }
   End(lane.download, lane.download_runs, /*cancel=*/true);
   lane.download = transfer;
@@ -78,8 +80,9 @@ void TransferScheduler::RequestUpload(Lane& lane, TransferId transfer) {
   if (lane.upload != 0 || lane.granted_offset != lane.staged) {
     return Refuse(transfer,
                   absl::FailedPreconditionError(
-                      "protocol error: upload not granted; wait for the next "
-                      "GrantUpload and start at its offset"));
+                      "the upload was not granted by the coordinator; the "
+                      "client must wait for its turn (GrantUpload) and start "
+                      "at the offset given there"));
   }
   lane.upload = transfer;
   if (std::exchange(lane.granted, false)) {
@@ -195,8 +198,10 @@ void TransferScheduler::OnUploadEnded(Lane& lane, const absl::Status& status,
   if (absl::IsDataLoss(status) && ++lane.bad_checksums > kMaxBadChecksums) {
     return lane.listener->OnUploadRefused(
         lane.slot,
-        absl::StrCat(lane.bad_checksums,
-                     " chunks had a checksum mismatch: ", status.message()));
+        absl::StrCat(
+            lane.bad_checksums,
+            " chunks of the upload had a checksum mismatch; the last error: ",
+            status.message()));
   }
   if (progress) {
     lane.misses = 0;
@@ -231,7 +236,8 @@ void TransferScheduler::End(TransferId& transfer, bool& runs, bool cancel) {
     if (cancel) emit_(effect::CancelTransfer{transfer});
     running_.at(transfer).lane = nullptr;
   } else if (transfer != 0) {
-    Refuse(transfer, absl::AbortedError("the task has ended or restarted"));
+    Refuse(transfer, absl::AbortedError(
+                         "the coordinator has ended or restarted this work"));
   }
   transfer = 0;
 }

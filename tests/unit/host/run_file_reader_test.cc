@@ -75,7 +75,7 @@ TEST_F(RunFileReaderTest, OfAFileThatGrowsTheWholeLinesFromAnOffsetOn) {
   EXPECT_EQ(*Read(folder_, v1::RUN_FILE_METRICS, text.size()), "");
   EXPECT_EQ(*Read(folder_, v1::RUN_FILE_LOG, 4), "two\n");
   EXPECT_THAT(Read(folder_, v1::RUN_FILE_LOG, 9),
-              StatusIs(StatusCode::kOutOfRange, "was restarted"));
+              StatusIs(StatusCode::kOutOfRange, "became shorter"));
   EXPECT_EQ(*Read(folder_, v1::RUN_FILE_CONFIG), kRunText);
   EXPECT_THAT(Read(folder_, v1::RUN_FILE_CONFIG, 1),
               StatusIs(StatusCode::kInvalidArgument, "append-only"));
@@ -127,7 +127,7 @@ TEST_F(RunFileReaderTest, SaysWhatIsMissingAndWhenItComes) {
   std::filesystem::remove(folder_ + "/run.textproto");
   expect(v1::RUN_FILE_METRICS, "there is no run in");
   EXPECT_THAT(Read(folder_, v1::RUN_FILE_UNSPECIFIED),
-              StatusIs(StatusCode::kInvalidArgument, "does not know"));
+              StatusIs(StatusCode::kInvalidArgument, "is unknown to"));
 }
 
 TEST_F(RunFileReaderTest, NoSymbolicLinkLeadsOutOfTheFolder) {

@@ -226,7 +226,7 @@ std::vector<Limit> Limits() {
            (*hello.mutable_labels())[absl::StrCat(i)] = "x";
          }
        }),
-       "labels; at most"},
+       "labels (--label); at most"},
       {"key or value of such a tag", 256,
        Registering([=](auto& hello, int64_t n) {
          (*hello.mutable_labels())["key"] = text(n);
@@ -238,18 +238,18 @@ std::vector<Limit> Limits() {
            (*hello.mutable_labels())[absl::StrCat(1000 + i)] = text(96);
          }
        }),
-       "labels"},
+       "--label keys and values"},
       {"queued runs that a client declines", kMaxExceptRuns,
        Registering([](auto& hello, int64_t n) {
          for (int64_t i = 0; i < n; ++i) hello.add_except_runs("x");
        }),
-       "except_runs has"},
+       "except_runs) has"},
       {"clients of a run", 100, RegisterClients, "limits.clients"},
       {"unregistered connections", SessionTable::kMaxUnregistered, OpenSessions,
        "connections have not registered"},
       {"burst of messages", 200, SendAtOnce, "messages per second"},
       {"registration message of a waiting client", Lobby::kMaxHelloBytes,
-       WaitWith, "Register message has"},
+       WaitWith, "registration is too large"},
       {"message of a client", kMaxControlBytes, SendControl,
        "a control message has more than"},
       {"chunk's data", kMaxChunkBytes, SendChunk, "must be from 1 to"},
@@ -258,15 +258,15 @@ std::vector<Limit> Limits() {
            (*update.mutable_scalars())[absl::StrCat(i)] = 1;
          }
        }),
-       "scalars; the maximum"},
+       "metrics; the maximum"},
       {"metric's name", 128, Answering([=](auto& update, int64_t n) {
          (*update.mutable_scalars())[text(n)] = 1;
        }),
-       "a scalar's name has"},
+       "name of a reported metric has"},
       {"blobs of an update", 64 << 10, Answering([=](auto& update, int64_t n) {
          (*update.mutable_blobs())["x"] = text(n);
        }),
-       "the blobs have"},
+       "(blobs) have"},
       {"weight of an update", 1'000'000'000,
        Answering([](auto& update, int64_t n) {
          update.set_weight(static_cast<double>(n));

@@ -65,7 +65,7 @@ TEST_F(Inline, ChunksThatWereNotAskedForAreRefused) {
   world.Ready("a", WithChunks("a"));
   EXPECT_FALSE(world.client("a").verdict->accepted());
   EXPECT_THAT(world.client("a").verdict->reason(),
-              HasSubstr("the task did not allow"));
+              HasSubstr("as inline chunks"));
 }
 
 TEST_F(Inline, BadNumbersAreRefusedAndAWrongChecksumIsAskedForAgain) {

@@ -100,13 +100,14 @@ TEST(Join, IsRefusedWithAReason) {
               HasSubstr("incarnation"));
   EXPECT_THAT(refusal([](auto& h) { h.clear_encodings(); }),
               HasSubstr("ENCODING_FLOAT32"));
-  EXPECT_THAT(refusal([](auto& h) { h.clear_kinds(); }), HasSubstr("TRAIN"));
+  EXPECT_THAT(refusal([](auto& h) { h.clear_kinds(); }),
+              HasSubstr("support training"));
   EXPECT_THAT(refusal([](auto& h) {
                 for (int i = 0; i < 1001; ++i) {
                   (*h.mutable_labels())[absl::StrCat(i)] = "x";
                 }
               }),
-              HasSubstr("1001 labels; at most 1000"));
+              HasSubstr("1001 labels (--label); at most 1000"));
   EXPECT_THAT(refusal([](auto& h) {
                 (*h.mutable_labels())["x"] = std::string(257, 'x');
               }),
@@ -205,7 +206,7 @@ TEST(Join, ARunThatFitsNobodySaysWhyAndFailsInTheEnd) {
   hello.clear_kinds();
   world.Join("b", hello);
   world.Advance(absl::Minutes(59));
-  EXPECT_TRUE(world.Said("b: this run needs clients that support TRAIN"));
+  EXPECT_TRUE(world.Said("b: this run needs clients that support training"));
   EXPECT_FALSE(world.end);
   world.Advance(absl::Minutes(1));
   ASSERT_TRUE(world.end);
@@ -306,7 +307,7 @@ TEST(Join, AnotherRunIsRefused) {
       reason = send->message.goodbye().reason();
     }
   }
-  EXPECT_THAT(reason, HasSubstr("runs 'test', not 'other'"));
+  EXPECT_THAT(reason, HasSubstr("run is 'test', not 'other'"));
 }
 
 TEST(Join, WhoeverDoesNotRegisterIsSentAway) {
@@ -423,10 +424,10 @@ TEST(Join, NonsenseIsPassedOverAndThenEnds) {
   wrong_term.set_term(6);
   wrong_term.mutable_heartbeat();
   world.Step(event::MessageReceived{id, wrong_term});
-  EXPECT_TRUE(world.Said("belongs to another run"));
+  EXPECT_TRUE(world.Said("meant for another run"));
   v1::UpdateReady not_mine = world.Update("b");
   world.Ready("a", not_mine);
-  EXPECT_TRUE(world.Said("another client's task"));
+  EXPECT_TRUE(world.Said("not assigned to this client"));
   EXPECT_FALSE(world.client("a").goodbye);
   for (int i = 0; i < 8; ++i) world.Say("a", v1::ClientMessage());
   EXPECT_TRUE(world.client("a").goodbye);
@@ -470,7 +471,7 @@ TEST(Join, ProgressIsShownWhileTheTaskLasts) {
   EXPECT_TRUE(world.Said("progress must be from 0 to 1, got 1.5"));
   EXPECT_TRUE(world.Said("from 0 to 1, got nan"));
   say(0.9, world.client("b").task->task());
-  EXPECT_TRUE(world.Said("another client's task"));
+  EXPECT_TRUE(world.Said("not assigned to this client"));
   EXPECT_EQ(row("a").progress(), 0.5);
   EXPECT_FALSE(world.client("a").goodbye);
 

@@ -349,7 +349,7 @@ TEST(NoRows, AnEvaluationForWhichNobodyIsLeftEnds) {
     if (round == 1) {
       SayUnable(world, "a");
       SayUnable(world, "b");
-      EXPECT_TRUE(world.Said("no client of the cohort has rows"));
+      EXPECT_TRUE(world.Said("none of the selected clients has rows"));
     }
   }
   ASSERT_TRUE(world.end);

@@ -64,7 +64,7 @@ TEST(NextValues, WhoDoesNotTellItIsRefused) {
   world.Ready("a");
   EXPECT_FALSE(world.client("a").verdict->accepted());
   EXPECT_THAT(world.client("a").verdict->reason(),
-              HasSubstr("'log_loss' is missing"));
+              HasSubstr("did not report the value 'log_loss'"));
 }
 
 TEST(NextValues, StayWhereARoundIsSkipped) {

@@ -126,7 +126,8 @@ TEST_F(ReceptionTest, TurnsAwayWithAReason) {
   Take();
   EXPECT_THAT(ended_, ElementsAre(1));
   EXPECT_EQ(sent_[0].goodbye().reason(),
-            "protocol error: the first message of a session must be Register");
+            "protocol error (a bug or a Parley version mismatch): the first "
+            "message of a session must be Register");
   EXPECT_THAT(said_, HasSubstr("1.2.3.4:5 was refused"));
   Open(2);
   v1::ClientMessage other;
@@ -135,7 +136,8 @@ TEST_F(ReceptionTest, TurnsAwayWithAReason) {
   EXPECT_EQ(Hear(2, other).session, nullptr);
   Take();
   EXPECT_THAT(ended_, ElementsAre(2));
-  EXPECT_THAT(sent_[0].goodbye().reason(), HasSubstr("runs 'r', not 'other'"));
+  EXPECT_THAT(sent_[0].goodbye().reason(),
+              HasSubstr("run is 'r', not 'other'"));
   Open(3);
   EXPECT_FALSE(Join(3, Hello("a"), absl::ResourceExhaustedError("later")));
   Open(4);
@@ -183,7 +185,7 @@ TEST_F(ReceptionTest, TooManyMessagesThatMakeNoSenseEndTheSession) {
   EXPECT_TRUE(Join(1, Hello("a")));
   EXPECT_FALSE(Join(1, Hello("b")));
   Take();
-  EXPECT_THAT(said_, HasSubstr("a: the session sent a second Register"));
+  EXPECT_THAT(said_, HasSubstr("a: the client tried to register again"));
   EXPECT_THAT(ended_, IsEmpty());
   for (int i = 0; i < 9; ++i) {
     Take();
@@ -192,7 +194,7 @@ TEST_F(ReceptionTest, TooManyMessagesThatMakeNoSenseEndTheSession) {
   }
   Take();
   EXPECT_THAT(ended_, ElementsAre(1));
-  EXPECT_THAT(sent_[0].goodbye().reason(), HasSubstr("belongs to another run"));
+  EXPECT_THAT(sent_[0].goodbye().reason(), HasSubstr("meant for another run"));
   EXPECT_THAT(disconnected_, ElementsAre("a"));
 }
 
@@ -225,7 +227,7 @@ TEST_F(ReceptionTest, LeasesAndPatienceEnd) {
   Take();
   EXPECT_THAT(lost, ElementsAre("a is lost: no heartbeat for 15s"));
   EXPECT_THAT(ended_, ElementsAre(1, 2));
-  EXPECT_THAT(sent_[0].goodbye().reason(), HasSubstr("lease expired"));
+  EXPECT_THAT(sent_[0].goodbye().reason(), HasSubstr("limits.lease_seconds"));
   EXPECT_THAT(sent_[1].goodbye().reason(),
               HasSubstr("waiting for the client to register"));
 }

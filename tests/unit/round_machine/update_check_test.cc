@@ -65,7 +65,7 @@ TEST_F(UpdateCheck, Weights) {
 
 TEST_F(UpdateCheck, Counts) {
   EXPECT_THAT(After([](auto& u) { u.set_local_steps(-1); }),
-              HasSubstr("local_steps"));
+              HasSubstr("local steps"));
   EXPECT_THAT(After([](auto& u) { u.set_contributors(0); }),
               HasSubstr("contributors"));
   EXPECT_THAT(After([](auto& u) { u.set_base_version(3); }),
@@ -86,7 +86,7 @@ TEST_F(UpdateCheck, Extras) {
                   (*u.mutable_scalars())[absl::StrCat(i)] = 1;
                 }
               }),
-              HasSubstr("1002 scalars"));
+              HasSubstr("1002 metrics"));
   EXPECT_THAT(After([](auto& u) { (*u.mutable_scalars())[""] = 1; }),
               HasSubstr("name"));
   EXPECT_THAT(
@@ -111,7 +111,7 @@ TEST_F(UpdateCheck, TheLogLossIsFinite) {
 TEST_F(UpdateCheck, Payloads) {
   EXPECT_THAT(After([](auto& u) { u.clear_payloads(); }), HasSubstr("model"));
   EXPECT_THAT(After([](auto& u) { *u.add_payloads() = u.payloads(0); }),
-              HasSubstr("exactly the payloads"));
+              HasSubstr("exactly the arrays"));
   EXPECT_THAT(After([](auto& u) { u.mutable_payloads(0)->set_name("x"); }),
               HasSubstr("model"));
   EXPECT_THAT(After([&](auto& u) {
@@ -132,7 +132,7 @@ TEST_F(UpdateCheck, Payloads) {
 
 TEST_F(UpdateCheck, AnEvaluationHasNoPayloads) {
   task.set_kind(v1::EVALUATE);
-  EXPECT_THAT(After([](auto&) {}), HasSubstr("no payloads"));
+  EXPECT_THAT(After([](auto&) {}), HasSubstr("no model arrays"));
   update.clear_payloads();
   EXPECT_OK(Check(update, task, spec));
 }

@@ -87,9 +87,9 @@ TEST_F(StagingTest, RefusesWhatIsNotTheNextChunk) {
                 StatusIs(StatusCode::kInvalidArgument, std::string(why)));
     EXPECT_EQ(update->staged(), 200);
   };
-  refused(Write(*update, t, 0, model, 0, 10), "got payload 0 at byte 0");
+  refused(Write(*update, t, 0, model, 0, 10), "got array 0 at byte 0");
   refused(Write(*update, t, 0, model, 51, 1), "at byte 200, got");
-  refused(Write(*update, t, 1, model, 50, 10), "got payload 1");
+  refused(Write(*update, t, 1, model, 50, 10), "got array 1");
   refused(Write(*update, t, 0, model, 50, 11), "\"model\" (240 bytes)");
   refused(Write(*update, t, 0, model, 50, 0), "has 0 bytes");
   const absl::string_view odd = Bytes(model, 50, 2).substr(0, 6);
@@ -145,7 +145,7 @@ TEST_F(StagingTest, GoesOnWhereItStopped) {
   ASSERT_OK_AND_ASSIGN(const uint64_t third, update->Begin(400));
   ASSERT_OK(Write(*update, third, 1, control, 0, 20));
   EXPECT_THAT(update->Begin(0).status(),
-              StatusIs(StatusCode::kInvalidArgument, "already complete"));
+              StatusIs(StatusCode::kInvalidArgument, "already received"));
   ASSERT_OK_AND_ASSIGN(const uint64_t fourth, update->Begin(480));
   EXPECT_OK(update->Finish(fourth));
   EXPECT_EQ(absl::string_view(update->payload(1), 80), Bytes(control, 0, 20));
