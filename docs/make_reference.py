@@ -43,7 +43,7 @@ MODEL_PROTO = {
     "TensorSpec": ("One tensor of a custom model.", {
         "name": ("Unique name of the tensor.", ""),
         "shape": ("Size of each dimension; empty for a scalar.", "0..2^40"),
-        "merge": ("How the clients' values are combined; see `model.custom.merge.rule`. "
+        "merge": ("How the tensor is combined across clients; see `model.custom.merge.rule`. "
                   "Default: from `model.custom.merge`.", "")}),
 }
 

@@ -27,7 +27,8 @@ class Adapter(Client):
         """
         for name in ("data", "target", "features", "check"):
             if name in options:
-                raise TypeError(f"the argument {name} is supported only by parley.Client")
+                raise TypeError(f"the argument {name} is supported only by parley.Client, not by "
+                                "parley.torch.client or parley.sklearn.client")
         super().__init__(train, evaluate, **own, **options)
         self.sgd = sgd or {}
         self.layout = layout or {}
@@ -67,7 +68,7 @@ def require_measures(config: Any, measured: Collection[str]) -> None:
         needed["evaluation.measures"] = "measures other than loss and accuracy"
     for path, name in needed.items():
         if name not in measured:
-            raise ValueError(f"{path} needs {name}, but this client reports only "
+            raise ValueError(f"the run file's {path} needs {name}, but this client reports only "
                              f"{' and '.join(measured) or 'its number of rows'}")
 
 

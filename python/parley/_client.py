@@ -29,7 +29,8 @@ def _check_feature(path: str) -> None:
     message = _proto.RunConfig.DESCRIPTOR
     for name in path.split("."):
         if message is None or name not in message.fields_by_name or "." not in path:
-            raise ValueError(f"features contains {path!r}, which is not a field of the run file; "
+            raise ValueError(f"the argument features lists the run-file options that this client "
+                             f"implements, but {path!r} is not a field of the run file; "
                              "expected a path such as 'local.clip_norm'")
         message = message.fields_by_name[name].message_type
 
@@ -98,7 +99,7 @@ class Client:
             raise ValueError(f"invalid client name {self.name[:128]!r}: expected 1 to 128 "
                              "letters, digits, dots, dashes or underscores")
         if not 0 <= part[0] < part[1]:
-            raise ValueError(f"part is {part}; it must be (i, n) with 0 <= i < n")
+            raise ValueError(f"part is {part}; it must be (index, count) with 0 <= index < count")
         if data is None and target is not None:
             raise ValueError("the argument target requires the argument data")
         for feature in features:
@@ -148,7 +149,7 @@ class Client:
         """
         servers = [server] if isinstance(server, str) else list(server)
         if not servers:
-            raise ValueError("server must contain at least one coordinator address")
+            raise ValueError("the argument server must contain at least one coordinator address")
         if max_model_bytes is None:
             max_model_bytes = usable_memory() // 4
         for address in servers:

@@ -89,7 +89,8 @@ class Keys:
             if self._credentials is None:
                 raise
             logging.getLogger("parley").warning(
-                "%s; continuing with the previously loaded certificates", error)
+                "cannot reload the TLS files: %s; continuing with the previously loaded "
+                "certificates", error)
         return self._credentials
 
 

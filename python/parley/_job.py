@@ -93,7 +93,7 @@ class Task:
         """
         done = float(fraction)
         if not 0 <= done <= 1:
-            raise ValueError(f"progress is {fraction}; it must be from 0 to 1")
+            raise ValueError(f"task.progress() needs a fraction from 0 to 1, got {fraction}")
         self._tell(done)
 
 
@@ -279,7 +279,8 @@ def _ready(examples: SupportsFloat, metrics: Mapping[str, SupportsFloat],
            local_steps: SupportsInt) -> Any:
     weight = float(examples)
     if not (math.isfinite(weight) and weight > 0):
-        raise ValueError(f"examples is {examples}; it must be a number > 0")
+        raise ValueError(f"examples is {examples}; it must be the number of rows that were used "
+                         "for training or evaluation, and greater than 0")
     scalars = {}
     for name, given in metrics.items():
         try:

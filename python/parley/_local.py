@@ -80,11 +80,12 @@ def run(train: Learner | Sequence[Learner] | None = None, evaluate: Evaluate | N
     if members:
         start = asked.start(members[0].given.parameters) if start is None else start
         if run is None and (start is None or rounds is None):
-            raise TypeError(f"{'start' if start is None else 'rounds'} is missing; pass it as an "
+            raise TypeError(f"{'start' if start is None else 'rounds'} is missing; pass "
+                            f"{'the initial model' if start is None else 'it'} as an "
                             "argument, or pass a run file that sets it")
     elif run is None or start is not None or evaluate is not None:
-        raise TypeError("train is missing; pass a function or a Client, or, for a built-in model, "
-                        "a run file without the arguments start and evaluate")
+        raise TypeError("train is missing: pass a training function or a Client. To train a "
+                        "built-in model instead, pass a run file and omit start and evaluate")
     elif retries:
         raise TypeError("the argument retries requires the argument train")
     path = _make_folder(folder, asked.name)
@@ -158,15 +159,16 @@ def _run_own(asked: Asked, folder: pathlib.Path, members: Sequence[Member],
     def check(config: Any) -> None:
         check_exact(start or {}, _proto.DType[config.precision].lower())
         if config.evaluation.federated and not evaluates:
-            raise ValueError("the run file asks for held-out rows (evaluation.held_out or "
-                             "data.held_out), but no client can evaluate")
+            raise ValueError("the run file asks for evaluation on held-out rows "
+                             "(evaluation.held_out or data.held_out), but no client can evaluate; "
+                             "give the clients an evaluate function or held-out data")
         if len(adapters) == len(members):
             if config.data.HasField("train"):
                 raise ValueError("the run file sets data.train, but the clients have their own "
                                  "data; remove data.train")
             if config.data.HasField("test") and config.model.HasField("custom"):
                 raise ValueError("the run file sets data.test, but the coordinator cannot evaluate "
-                                 "a custom model")
+                                 "a custom model; remove data.test and evaluate on the clients")
 
     words = [find("parley-server"), "--run", str(asked.save(folder)), "--dir", str(folder),
              *_words(asked.sets(start_file, len(members), rounds, evaluates),

@@ -141,8 +141,9 @@ class Machine(JobMachine):
         # A deposed coordinator may talk on; refusals may come without a term.
         elif (self._link is Link.UP and message.term != self._term
               and not (kind == "goodbye" and message.term == 0)):
-            self._say(logging.WARNING, f"ignoring a message from coordinator term {message.term}; "
-                                       f"the current term is {self._term}")
+            self._say(logging.WARNING, "ignoring a message from another coordinator process: this "
+                                       f"client is connected to process {self._term} of the run, "
+                                       f"but the message is from process {message.term}")
         elif kind == "goodbye":
             self._on_goodbye(message.run, message.goodbye)
         elif self._link is not Link.UP:
@@ -171,12 +172,13 @@ class Machine(JobMachine):
             self._run, self._term, self._link = message.run, message.term, Link.UP
             return self._leave(reason, Refused(reason))
         if message.run == self._run and message.term < self._term:
-            deposed = (f"the coordinator at {server} is stale: it is in term {message.term}, but "
-                       f"this client has already seen term {self._term}")
+            deposed = (f"the coordinator at {server} is out of date: this client has already "
+                       "been connected to a more recently started coordinator of the same run")
             self._deposed_since = min(self._deposed_since, self._now)
             if self._now < self._deposed_since + DEPOSED_TIME:
                 return self._lose_link(deposed, try_next=True)
-            self._say(logging.WARNING, f"{deposed}; using it because no newer coordinator responds")
+            self._say(logging.WARNING,
+                      f"{deposed}; using the older one because the newer one does not respond")
         self._deposed_since = math.inf
         other_run = message.run != self._run
         other_term = other_run or message.term != self._term
@@ -196,7 +198,8 @@ class Machine(JobMachine):
                                 f"term {self._term}")
         if self._job and (other_run or other_model
                           or (other_term and not self._job.may_outlive_term)):
-            self._say(logging.INFO, f"discarding the {self._job}: the coordinator or run changed")
+            self._say(logging.INFO,
+                      f"discarding the {self._job}: the coordinator restarted or the run changed")
             self._drop_job()
         elif self._job and other_term:
             self._job.wanted = False
@@ -220,7 +223,7 @@ class Machine(JobMachine):
             self._link_deadline = self._now + DIAL_TIMEOUT
 
     def _on_survey(self, run: str, config: Any) -> None:
-        self._on_notice(f"run {run} is surveying its clients' data")
+        self._on_notice(f"run {run} is collecting column names and statistics from its clients")
         if self._survey[:2] == (run, config):  # again, after a broken link
             return self._answer_survey()
         self._survey = (run, config, None)
@@ -316,7 +319,7 @@ class Machine(JobMachine):
         self._leave_reason, self._exit_error, self._declines = reason, error, declines
         if joins:
             self._link_deadline = self._now + JOIN_TIMEOUT
-            self._say(logging.INFO, "waiting for the coordinator to respond before leaving")
+            self._say(logging.INFO, "waiting for the coordinator to respond before leaving the run")
         else:
             self._send_leave(self._run, self._term)
 

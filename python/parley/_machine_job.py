@@ -20,7 +20,8 @@ class JobMachine(MachineState):
     def _on_task(self, task: Any) -> None:
         name = task.task
         if (name.client, name.run, name.term) != (self.hello.name, self._run, self._term):
-            return self._say(logging.WARNING, "ignoring a task for another client, run or term")
+            return self._say(logging.WARNING, "ignoring a request that is meant for another "
+                                              "client or run, or predates a coordinator restart")
         if self._job and self._job.task == name:
             return self._answer(self._job)
         if self._job and self._take_over(self._job, task):
@@ -86,7 +87,8 @@ class JobMachine(MachineState):
         if not self._job or self._job.task != over.task:
             return
         if not over.counted:
-            self._say(logging.INFO, f"the result of the {self._job} was not used: {over.reason}")
+            self._say(logging.INFO,
+                      f"the coordinator did not use the result of the {self._job}: {over.reason}")
         self._drop_job()
 
     # ---------------------------------------------------------- what becomes of it
@@ -101,7 +103,7 @@ class JobMachine(MachineState):
             return
         what = f"{'download' if download else 'upload'} for the {job} failed: {why}"
         if ended is Ended.OVER:
-            self._say(logging.INFO, f"{what}; discarding the task")
+            self._say(logging.INFO, f"{what}; abandoning this task, which is no longer needed")
             return self._drop_job()
         if not download:
             job.stage = Stage.ANSWERED

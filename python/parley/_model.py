@@ -98,7 +98,7 @@ def _as_csv(frame: Any) -> str:
     text = io.StringIO()
     writer = csv.writer(text)
     if len({len(column) for column in columns}) > 1:
-        raise ValueError("the columns of frame have different lengths")
+        raise ValueError("the columns of the argument frame have different lengths")
     writer.writerow([_ROW, *frame])
     writer.writerows(zip(range(len(columns[0]) if columns else 0), *columns))
     return text.getvalue()

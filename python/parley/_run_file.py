@@ -109,7 +109,8 @@ class Asked:
         if not asked.cohort.HasField("min"):
             sets["cohort.min"] = clients
         elif asked.cohort.min > clients:
-            raise ValueError(f"cohort.min is {asked.cohort.min}, but there are {clients} clients")
+            raise ValueError(f"cohort.min is {asked.cohort.min}, but there are {clients} clients; "
+                             "lower cohort.min or add clients")
         judged = asked.evaluation
         if evaluates and not (judged.HasField("held_out") or judged.HasField("federated")):
             sets["evaluation.held_out"] = True

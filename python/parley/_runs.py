@@ -49,12 +49,12 @@ class Run:
 
     @property
     def loss(self) -> float | None:
-        """The latest loss on the test set, or else on held-out rows, or else in training."""
+        """The latest test loss; if there is none, the held-out loss, or else the training loss."""
         return self.metrics.loss
 
     @property
     def accuracy(self) -> float | None:
-        """The latest accuracy on the test set, or else on held-out rows, or None."""
+        """The latest test accuracy; if there is none, the held-out accuracy, or else None."""
         return self.metrics.accuracy
 
     @property
@@ -71,7 +71,7 @@ class Run:
 
     @property
     def best(self) -> Parameters:
-        """The model of the round with the lowest loss, or the best `checkpoints.best_by`.
+        """The model of the best round: by lowest loss, or by the score in `checkpoints.best_by`.
 
         If no round was evaluated, this is the same as `parameters`.
 
@@ -141,7 +141,7 @@ def load_run(folder: Path) -> Run:
 
 def make_run(folder: pathlib.Path, text: str, metrics: str, state: RunState, reason: str,
              files: _files.Files) -> Run:
-    """Of a run file's and a metrics.jsonl's text. ValueError: one is damaged."""
+    """Build a Run from the text of its run file and metrics. Raises ValueError if damaged."""
     config = _proto.RunConfig()
     try:
         text_format.Parse(text, config, allow_unknown_field=True)

@@ -62,8 +62,9 @@ class Plan:
                 empty = False
                 yield batch
             if empty:
-                raise ValueError("the loader has no batch for this client; check its sampler and "
-                                 "drop_last, and that it can be read more than once")
+                raise ValueError("the loader has no batch for this client; check that drop_last or "
+                                 "the sampler does not drop all rows, and that the loader can be "
+                                 "iterated more than once")
 
 
 class Stepper:
@@ -144,8 +145,9 @@ def _optimizer(model: torch.nn.Module, make: MakeOptimizer | None,
                                              if key in accepted and key not in bound.keywords})
     for key, (path, value) in settings.items():
         if key != "lr" and not isinstance(optimizer, kind):
-            raise ValueError(f"the run file needs {kind.__name__} for {path}, but the argument "
-                             f"optimizer creates {type(optimizer).__name__}")
+            raise ValueError(f"the run file sets {path}, which needs the optimizer "
+                             f"{kind.__name__}, but the argument optimizer "
+                             f"creates {type(optimizer).__name__}")
         for group in optimizer.param_groups:
             if group.get(key) != value:
                 raise ValueError(f"{path} is {value}, but the optimizer's {key} is "

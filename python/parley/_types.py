@@ -16,14 +16,14 @@ _KNOWN = {"float16", "float32", "float64", "bool", *(
 
 
 def types_of(config: Any) -> dict[str, np.dtype[Any]]:
-    """By tensor, where the type is not that of the run's arithmetic."""
+    """Return the original dtype of each tensor whose dtype differs from the run's precision."""
     return {name[len(_PREFIX):]: np.dtype(value)
             for name, value in config.model.custom.params.items()
             if name.startswith(_PREFIX) and value in _KNOWN}
 
 
 def cast(values: npt.NDArray[Any], dtype: np.dtype[Any]) -> npt.NDArray[Any]:
-    """Whole numbers are rounded: they have been through an average."""
+    """Convert values to dtype, rounding to the nearest integer if it is an integer type."""
     rounded: npt.NDArray[Any] = np.asarray(np.rint(values)) if dtype.kind in "iu" else values
     return rounded.astype(dtype)
 

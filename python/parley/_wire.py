@@ -22,6 +22,8 @@ MAX_CHUNK_BYTES = 4 << 20  # what a receiver takes
 MAX_SERVER_MESSAGE_BYTES = 64 << 20
 MAX_SPEC_BYTES = 256 << 10  # of an update: where it is longer its hash does
 
+_PROTOCOL_ERROR = "protocol error (is the coordinator a different Parley version?)"
+
 _SIZES = {"ENCODING_FLOAT32": 4, "ENCODING_FLOAT64": 8, "ENCODING_BFLOAT16": 2}
 
 
@@ -42,7 +44,7 @@ def number_size(encoding: int) -> int:
     for name, size in _SIZES.items():
         if encoding == getattr(_proto, name):
             return size
-    raise WireError(f"unsupported tensor encoding {encoding}")
+    raise WireError(f"{_PROTOCOL_ERROR}: unsupported tensor encoding {encoding}")
 
 
 def encode(values: Array, encoding: int) -> bytes:
@@ -63,7 +65,7 @@ def encode(values: Array, encoding: int) -> bytes:
             bits |= single.astype("<f8") != values
         bits += 0x7FFF + ((bits >> np.uint32(16)) & np.uint32(1))
         return (bits >> np.uint32(16)).astype("<u2").tobytes()
-    raise WireError(f"unsupported tensor encoding {encoding}")
+    raise WireError(f"{_PROTOCOL_ERROR}: unsupported tensor encoding {encoding}")
 
 
 def decode(data: bytes, encoding: int) -> Array:
@@ -73,7 +75,7 @@ def decode(data: bytes, encoding: int) -> Array:
         return np.frombuffer(data, "<f8")
     if encoding == _proto.ENCODING_BFLOAT16:
         return (np.frombuffer(data, "<u2").astype("<u4") << np.uint32(16)).view("<f4")
-    raise WireError(f"unsupported tensor encoding {encoding}")
+    raise WireError(f"{_PROTOCOL_ERROR}: unsupported tensor encoding {encoding}")
 
 
 @dataclass(frozen=True)
@@ -99,14 +101,15 @@ class Spec:
         """WireError: a dtype or merge rule that is not known here."""
         dtype = _proto.DType.get(message.dtype, "")
         if dtype not in ("FLOAT32", "FLOAT64"):
-            raise WireError(f"the model has the unsupported dtype {message.dtype}")
+            raise WireError(f"{_PROTOCOL_ERROR}: the model has the unknown dtype {message.dtype}")
         tensors = []
         for tensor in message.tensors:
             merge = _proto.MergeRule.get(tensor.merge, "")
             if merge not in ("MEAN", "LOCAL", "COPY"):
-                raise WireError(f"tensor {tensor.name}: unsupported merge rule {tensor.merge}")
+                raise WireError(f"{_PROTOCOL_ERROR}: tensor {tensor.name} has the unknown "
+                                f"merge rule {tensor.merge}")
             if any(extent < 0 for extent in tensor.shape):
-                raise WireError(f"tensor {tensor.name}: the shape has a negative dimension")
+                raise WireError(f"{_PROTOCOL_ERROR}: tensor {tensor.name} has a negative dimension")
             tensors.append(Tensor(tensor.name, tuple(tensor.shape), merge.lower()))
         return cls(dtype.lower(), tensors)
 
@@ -156,39 +159,45 @@ class Sink:
         """WireError: payloads that this client does not know, or of another spec."""
         names = ", ".join(payload.name for payload in payloads)
         if names != "model":
-            raise WireError(f'expected a task with the single payload "model", got {{{names}}}')
+            raise WireError("the run uses an algorithm that Python clients do not support, such "
+                            f"as SCAFFOLD: expected only the model, but received [{names}]")
         (payload,) = payloads
         self._encoding = payload.encoding
         self._size = number_size(payload.encoding)
         if (payload.spec_hash != spec.hash or payload.elements != spec.elements
                 or payload.bytes != spec.elements * self._size):
-            raise WireError("the task's payload does not match the run's model")
+            raise WireError(f"{_PROTOCOL_ERROR}: the model sent for this round has different "
+                            "tensors than the run's model")
         self._bytes = payload.bytes
         self.values = np.zeros(spec.elements, spec.dtype)
         self.received = 0  # bytes
 
     def write(self, chunk: Any) -> None:
         data = chunk.data
-        where = f"chunk of payload {chunk.payload} at byte {chunk.offset}: "
         if chunk.payload != 0 or chunk.offset != self.received:
-            raise WireError(f"protocol error: {where}expected payload 0 at byte {self.received}")
+            raise WireError(f"{_PROTOCOL_ERROR}: data arrived out of order: got part "
+                            f"{chunk.payload} at byte {chunk.offset}, expected part 0 at byte "
+                            f"{self.received}")
         if not 0 < len(data) <= MAX_CHUNK_BYTES or len(data) % self._size:
-            raise WireError(f"{where}invalid size of {len(data)} bytes")
+            raise WireError(f"{_PROTOCOL_ERROR}: the chunk at byte {chunk.offset} has an invalid "
+                            f"size of {len(data)} bytes")
         if self.received + len(data) > self._bytes:
-            raise WireError(f"protocol error: received {self.received + len(data)} bytes of a "
+            raise WireError(f"{_PROTOCOL_ERROR}: received {self.received + len(data)} bytes of a "
                             f"model that has only {self._bytes}")
         if xxhash.xxh3_64_intdigest(data) != chunk.checksum:
-            raise WireError(f"{where}checksum mismatch", passes=True)
+            raise WireError("the data was damaged in transit (checksum mismatch in the chunk at "
+                            f"byte {chunk.offset})", passes=True)
         numbers = decode(data, self._encoding).astype(self.values.dtype)
         if not np.isfinite(numbers).all():
-            raise WireError(f"{where}contains NaN or infinite values")
+            raise WireError("the coordinator sent a model with NaN or infinite values")
         at = self.received // self._size
         self.values[at:at + len(numbers)] = numbers
         self.received += len(data)
 
     def finish(self) -> None:
         if self.received < self._bytes:
-            raise WireError(f"the transfer ended at byte {self.received} of {self._bytes}")
+            raise WireError(f"the transfer ended early, after {self.received} of {self._bytes} "
+                            "bytes")
 
 
 def chunks(header: Any, data: bytes, offset: int) -> Iterator[Any]:

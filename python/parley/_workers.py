@@ -71,7 +71,7 @@ class Worker:
                 self._process.join()
                 raise RuntimeError(
                     f"the process of client {self._name} exited with code "
-                    f"{self._process.exitcode}; to debug its functions in this process, use "
+                    f"{self._process.exitcode}; to debug its functions without subprocesses, use "
                     "parley.run(..., simulate=True)") from None
             if kind == "progress":
                 task.progress(value)

@@ -143,14 +143,15 @@ def _check(parts: Parts, batch: Batch) -> None:
                              "call model.float() first")
     for name, tensor in parts.buffers.items():
         if tensor.dtype == torch.int64 and (tensor.abs() > _LARGEST_INTEGER).any():
-            raise ValueError(f"the buffer {name} has integers above {_LARGEST_INTEGER:,}, which a "
-                             "run would round; register it with persistent=False if it is constant")
+            raise ValueError(f"the buffer {name} has integers above {_LARGEST_INTEGER:,}, which "
+                             "training in float32 would round; if the buffer is constant, "
+                             "register it with persistent=False")
     if not parts.learned:
         raise ValueError("no parameter of the model has requires_grad: there is nothing to train")
     taken = set(parts.names()) & {*batch.inputs, "targets", "loss"}
     if taken or len({*parts.names()}) < len(parts.names()):
         raise ValueError("a parameter or buffer has the same name as an input, the targets or "
-                         f"the loss: {', '.join(sorted(taken))}")
+                         f"the loss: {', '.join(sorted(taken))}; rename it in the model")
     for name in parts.names():
         if not re.fullmatch(r"[A-Za-z0-9._/:-]+", name):
             raise ValueError(f"invalid tensor name {name!r}: only letters, digits and . _ - / : "
@@ -177,8 +178,9 @@ def _draws_of(parts: Parts, loss: Loss, batch: Batch) -> dict[str, Tensor]:
     for i, (kind, shape) in enumerate(counted.wanted):
         count = int(np.prod(shape))
         if count % rows:
-            raise ValueError(f"cannot export a random tensor of shape {list(shape)}: its size "
-                             "must be proportional to the batch size")
+            raise ValueError(f"cannot export the model: it draws a random tensor of shape "
+                             f"{list(shape)}, but only random tensors whose size is proportional "
+                             "to the batch size are supported")
         make = torch.rand if kind == "uniform" else torch.randn
         drawn[f"{kind}:{i}"] = make(rows, count // rows)
     return drawn

@@ -70,19 +70,20 @@ def client(estimator: Any, x: Any, y: Any, *, classes: Any = None, held_out: flo
         for path, names, key in (("data.columns", config.data.columns, "columns"),
                                  ("model.class_names", config.model.class_names, "classes")):
             if names and key in layout and list(names) != list(map(str, layout[key])):
-                raise ValueError(f"{path} is {list(names)}, but this client has {layout[key]}")
+                raise ValueError(f"{path} is {list(names)} in the run file, but this client has "
+                                 f"the {key} {layout[key]}")
         if held_out != 0:
             require_measures(config, ["loss", "accuracy"] if "classes" in layout else ["loss"])
 
     def rows(task: Task) -> tuple[Any, Any]:
-        """To train on, and held out."""
+        """Return the indices of this client's training rows and of its held-out rows."""
         own = np.random.default_rng(task.config.seed).permutation(len(y))[task.part::task.parts]
         share = (task.config.data.held_out or _DEFAULT_HELD_OUT) if held_out is None else held_out
         judges = round(share * len(own))
         return own[judges:], own[:judges]
 
     def model_of(parameters: Parameters) -> Any:
-        """Returns a new model, so that no task leaves state behind for another client's."""
+        """Return a fresh copy of the estimator with the given parameters."""
         model = copy.deepcopy(template)
         write(model, parameters)
         return model
@@ -122,15 +123,17 @@ def _template(estimator: Any, x: Any, y: Any, classes: Any) -> tuple[Any, int]:
     for key in ("max_iter", "tol", "n_iter_no_change"):
         if key in settings and settings[key] != defaults[key].default:
             logging.getLogger("parley").warning(
-                "%s's %s has no effect on partial_fit; use epochs and rounds", name, key)
+                "%s's %s has no effect, because Parley trains with partial_fit; set the "
+                "arguments epochs and rounds instead", name, key)
     model.random_state = settings.get("random_state") or 0
     salt = int(utils.check_random_state(model.random_state).randint(2 ** 31))
     if base.is_classifier(model):
         model.partial_fit(x[:1], y[:1], classes=np.unique(y if classes is None else classes))
         if unknown := set(np.unique(y).tolist()) - set(model.classes_.tolist()):
-            raise ValueError(f"y has the labels {sorted(unknown)}, which are not in classes")
+            raise ValueError(f"y has the labels {sorted(unknown)}, which are not in classes; "
+                             "list every label in the argument classes")
     elif classes is not None:
-        raise ValueError(f"classes is given, but {name} is not a classifier")
+        raise ValueError(f"the argument classes is given, but {name} is not a classifier")
     elif base.is_regressor(model):
         model.partial_fit(x[:1], y[:1])
     if not read(model):

@@ -95,11 +95,13 @@ def client(model: torch.nn.Module, loss: Callable[..., torch.Tensor], loader: Da
 def _check_held_out(config: Any, has_test: bool) -> None:
     if not has_test or config.model.HasField("custom"):
         raise ValueError("the run file sets data.held_out, but parley.torch.client does not split "
-                         "its loader; pass the held-out rows as test, and for a custom model set "
-                         "evaluation.held_out instead")
+                         "its loader. Pass a loader of held-out rows as the argument test. If the "
+                         "run uses model.custom, also replace data.held_out with "
+                         "evaluation.held_out")
     # With a built-in model, data.held_out is the only way to have clients evaluate.
     logging.getLogger("parley").warning(
-        "data.held_out is %g; this client's held-out rows are those of its test loader",
+        "data.held_out is %g, but this client does not split its training data; it evaluates "
+        "on its test loader instead",
         config.data.held_out)
 
 

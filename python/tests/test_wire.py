@@ -68,7 +68,7 @@ def test_a_download_goes_on_where_it_stopped():
     sink = Sink(SPEC, [payload(SPEC)])
     sink.write(cut(data, 0, 1000))
     sink.write(cut(data, 1000, 4))
-    with pytest.raises(WireError, match="ended at byte 1004 of 31400"):
+    with pytest.raises(WireError, match="ended early, after 1004 of 31400"):
         sink.finish()
     sink.write(cut(data, sink.received, len(data)))
     sink.finish()
@@ -77,8 +77,8 @@ def test_a_download_goes_on_where_it_stopped():
 
 @pytest.mark.parametrize("break_it, why, passes", [
     (lambda c: c.MergeFrom(p.Chunk(checksum=1)), "checksum", True),
-    (lambda c: c.MergeFrom(p.Chunk(offset=8)), "byte 8: expected .* byte 0", False),
-    (lambda c: c.MergeFrom(p.Chunk(payload=1)), "expected payload 0 at byte 0", False),
+    (lambda c: c.MergeFrom(p.Chunk(offset=8)), "byte 8, expected .* byte 0", False),
+    (lambda c: c.MergeFrom(p.Chunk(payload=1)), "expected part 0 at byte 0", False),
     (lambda c: c.MergeFrom(p.Chunk(data=c.data + b"x")), "invalid size", False),
     (lambda c: c.ClearField("data"), "invalid size", False),
     (lambda c: c.MergeFrom(p.Chunk(data=bytes(4 * 7851))), "model that has only", False),
