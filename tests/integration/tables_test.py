@@ -269,7 +269,8 @@ class TablesTest(unittest.TestCase):
             self.write("train", rows(train), encoding)
             self.write("test", rows(test), encoding)
             self.assertEqual(self.last_round(run()), expected)
-        self.assertIn("but zero_based", self.simulate(run("zero_based: false"), code=1))
+        self.assertIn("but the zero_based option",
+                      self.simulate(run("zero_based: false"), code=1))
         self.write("train", rows(1), "utf-32-le")
         self.assertIn("UTF-32", self.simulate(run(), code=1))
 

@@ -157,7 +157,8 @@ class UncertaintyTest(unittest.TestCase):
         self.make("softmax")
         for peer in range(PEERS):
             self.save(peer, "softmax", 1e3 * self.weights[0], bits=32, after=5 + peer)
-        self.assertIn("different rounds: 5 to 7; they are identical", self.parley(EVALUATE).stdout)
+        self.assertIn("different rounds, from 5 to 7; they are identical",
+                      self.parley(EVALUATE).stdout)
         told = json.loads(self.parley(f"{EVALUATE} --json").stdout)["ensemble"]
         self.assertEqual((told["disagreement"], told["disagreement_auc_wrong"]), (0, 0.5))
         self.assertLess(told["nll"], (1 - told["accuracy"]) * np.log(1e30))

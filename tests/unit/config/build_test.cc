@@ -464,8 +464,8 @@ TEST(BuildTest, TheTestSetHasTheTrainingSetsAlphabet) {
   WriteFile("test.txt", "cab\nx");
   EXPECT_THAT(LoadTest<float>(config),
               StatusIs(absl::StatusCode::kInvalidArgument,
-                       "test.txt:1: expected one of the 4 characters of the "
-                       "alphabet, got \"\\n\" (byte 10)"));
+                       "test.txt:1: expected one of the 4 characters in "
+                       "text.alphabet, got \"\\n\" (byte 10)"));
 }
 
 TEST(BuildTest, Cifar10HasTenClassesWhateverItsRowsShow) {

@@ -79,8 +79,9 @@ TEST(DiagnosticsRulesTest, CentralizedStepsNeedStepsToTake) {
   const std::string on = "diagnostics.direction_gap.centralized=true";
   EXPECT_EQ(ErrorsSetting({on, "local.sgd.steps=3"}), "");
   EXPECT_THAT(ErrorsSetting({on, "local.sgd.epochs=1"}),
-              HasSubstr("direction_gap.centralized is true: needs the same "
-                        "number of steps on every client"));
+              HasSubstr("direction_gap.centralized is true: the centralized "
+                        "baseline needs the same number of steps on every "
+                        "client"));
   EXPECT_THAT(ErrorsSetting({on, "local.momentum=0.5"}),
               HasSubstr("must be false with momentum"));
   EXPECT_THAT(ErrorsOf(R"(

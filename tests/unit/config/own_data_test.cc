@@ -300,8 +300,8 @@ TEST_F(OwnDataTest, TextNeedsAnAlphabetThatAllShare) {
               ElementsAre(2, 0));
   EXPECT_THAT(LoadOwn<float>(spec, Run(kModel, with_test("ab"))),
               StatusIs(kInvalid,
-                       "a.txt:1: expected one of the 2 characters of the "
-                       "alphabet, got \"c\" (byte 99)"));
+                       "a.txt:1: expected one of the 2 characters in "
+                       "text.alphabet, got \"c\" (byte 99)"));
   EXPECT_THAT(
       LoadOwn<float>(spec, Run(kModel, with_test("abcdefgh"))),
       StatusIs(kInvalid,

@@ -111,11 +111,13 @@ TEST(MeetingMachineTest, WhoIsMissingIsWaitedForOnceAndAgainWhenItIsBack) {
   EXPECT_EQ(b_comes(1), "");
   EXPECT_EQ(
       a.Wake(1),
-      "round 1: measuring diagnostics.average_direction without c; measure ab");
+      "round 1: measuring diagnostics.average_direction without the models of "
+      "c; measure ab");
   EXPECT_EQ(a.now, absl::FromUnixSeconds(10));
   EXPECT_EQ(
       b_comes(2),
-      "round 2: measuring diagnostics.average_direction without c; measure ab");
+      "round 2: measuring diagnostics.average_direction without the models of "
+      "c; measure ab");
   EXPECT_EQ(a.Visit(100, HelloOf("c", 1)), "goodbye 100; hang up 100");
   EXPECT_EQ(b_comes(3), "");
 }

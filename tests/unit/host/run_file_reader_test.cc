@@ -78,7 +78,7 @@ TEST_F(RunFileReaderTest, OfAFileThatGrowsTheWholeLinesFromAnOffsetOn) {
               StatusIs(StatusCode::kOutOfRange, "became shorter"));
   EXPECT_EQ(*Read(folder_, v1::RUN_FILE_CONFIG), kRunText);
   EXPECT_THAT(Read(folder_, v1::RUN_FILE_CONFIG, 1),
-              StatusIs(StatusCode::kInvalidArgument, "append-only"));
+              StatusIs(StatusCode::kInvalidArgument, "downloaded whole"));
 }
 
 TEST_F(RunFileReaderTest, TheModelIsTheLatestWholeOne) {

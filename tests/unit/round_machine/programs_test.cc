@@ -193,7 +193,8 @@ TEST(RoundProgram, RunsSeveralPhasesWithItsOwnTasksAndAggregator) {
   EXPECT_TRUE(
       world.client("b").task.value_or(v1::Task()).values().contains("b"));
   answer("a", "short");
-  EXPECT_TRUE(world.Said("'count' of 8 bytes"));
+  EXPECT_TRUE(world.Said(
+      "'count' is missing or has the wrong size (expected 8 bytes)"));
   world.Advance(absl::Seconds(1));
   answer("a", std::string(8, '\xff'));  // -1
   answer("b", std::string("\x05\0\0\0\0\0\0\0", 8));

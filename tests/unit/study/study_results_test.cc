@@ -292,7 +292,7 @@ TEST(StudyResultsTest, DividesByNoGapThatIsNone) {
   EXPECT_THAT(ran.verdict(), HasSubstr("within the numerical accuracy"));
   EXPECT_THAT(ran.verdict(), Not(HasSubstr("nan")));
   EXPECT_THAT(ran.verdict(), Not(HasSubstr("inf ")));
-  EXPECT_THAT(ran.verdict(), Not(HasSubstr(" 0 times")));
+  EXPECT_THAT(ran.verdict(), Not(HasSubstr("their distances is 0 ")));
 }
 
 TEST(StudyResultsTest, TellsStepsThatAreTooLargeFromTooFew) {
