@@ -65,7 +65,10 @@ void SessionMachine::On(const session_event::TransferEnded& event) {
     return Say(LogLevel::kWarning,
                absl::StrCat(what, "; retrying in ", Text(delay)));
   }
-  if (download) return FailJob(what);
+  if (download) {
+    return FailJob(
+        absl::StrCat("cannot download the model: ", status.ToString()));
+  }
   Say(LogLevel::kWarning, what);  // the verdict follows
 }
 

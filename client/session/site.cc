@@ -184,8 +184,9 @@ absl::Status AllowsModel(const v1::Site& site, const v1::Model& model) {
   if (std::find(models.begin(), models.end(), kind) != models.end()) {
     return absl::OkStatus();
   }
-  return OverLimit(absl::StrCat("the run's model is ", kind), "models",
-                   absl::StrJoin(models, ", "));
+  return OverLimit(
+      absl::StrCat("the run's model is ", kind, ", which is not allowed"),
+      "models", absl::StrCat("the list [", absl::StrJoin(models, ", "), "]"));
 }
 
 absl::Status AllowsRun(const v1::Site& site, const v1::RunConfig& config,

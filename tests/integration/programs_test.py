@@ -73,7 +73,7 @@ class ProgramsTest(GuardTest):
         rest = "cohort { min: 3 } stop { rounds: 2 }"
         self.submit("refused", RUN.replace("softmax {}", "mlp { hidden: 4 }") + rest)
         self.finished(self.submit("fits", RUN + rest))
-        self.wait_until(lambda: "a: the run's model is mlp; this site's limit"
+        self.wait_until(lambda: "a: the run's model is mlp, which is not allowed"
                         in self.call(f"parley ls {address}").stdout)
 
     def test_a_temporary_failure_is_retried(self):

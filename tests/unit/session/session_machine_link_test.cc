@@ -258,10 +258,8 @@ TEST_F(SessionMachineTest, FailsATaskWhosePayloadsMakeNoSense) {
   Task(1);
   EXPECT_THAT(
       Transferred(absl::InvalidArgumentError("wrong shape")),
-      ElementsAre(
-          "drop",
-          HasSubstr("failed 1: download failed for the training of round 1: "
-                    "INVALID_ARGUMENT: wrong shape")));
+      ElementsAre("drop", HasSubstr("failed 1: cannot download the model: "
+                                    "INVALID_ARGUMENT: wrong shape")));
 }
 
 TEST_F(SessionMachineTest, WaitsForTheVerdictOnARefusedUpload) {

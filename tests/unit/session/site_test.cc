@@ -66,8 +66,8 @@ TEST(SiteTest, BoundsWhatARunAsksFor) {
   site.add_models("logistic");
   EXPECT_THAT(AllowsRun(site, config, spec),
               StatusIs(kRefused,
-                       "model is mlp; this site's limit is softmax, "
-                       "logistic (models"));
+                       "mlp, which is not allowed; this site's limit is the "
+                       "list [softmax, logistic] (models"));
 }
 
 class SiteSessionTest : public SessionDriverTest {

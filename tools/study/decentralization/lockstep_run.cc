@@ -58,8 +58,8 @@ class LockstepRun {
     status_.set_state(ran.ok() ? v1::FINISHED : v1::FAILED);
     status_.set_detail(absl::StrCat(
         ran.ok() ? "all rounds are done" : ran.message(),
-        twin_ ? "; this control run is centralized SGD with added noise, and "
-                "its run file describes the gossip run that the noise imitates"
+        twin_ ? "; note that this is a control experiment: it used centralized "
+                "SGD with added noise, not the gossip that its run file names"
               : ""));
     return ReplaceFile(PathOf(kStatusFile), StatusJson(status_));
   }
