@@ -232,8 +232,7 @@ TEST(ExplainTest, GossipCostsPeers) {
   EXPECT_EQ(pga.bytes_per_peer, (7 * model / 4 + 3 * model) / 4);
   const std::string text = Explain(config, pga);
   EXPECT_THAT(text, ::testing::HasSubstr("6 model copies"));
-  EXPECT_THAT(text,
-              ::testing::HasSubstr("80 B per interrupted model exchange"));
+  EXPECT_THAT(text, ::testing::HasSubstr("80 B on a peer, per interrupted"));
   EXPECT_TRUE(
       google::protobuf::util::MessageDifferencer::Equals(Load(text), config));
 }

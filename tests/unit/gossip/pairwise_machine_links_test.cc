@@ -63,7 +63,7 @@ TEST_F(PairwiseTest, RefusesWhatDoesNotFit) {
   Hear(kFromA, Ready(2));
   Hear(kFromA, Begin(2));
   Step(in::PayloadEnded{kFromA, absl::DataLossError("bad checksum")});
-  EXPECT_THAT(Said(), HasSubstr("payload: bad checksum"));
+  EXPECT_THAT(Said(), HasSubstr("model data: bad checksum"));
   EXPECT_EQ(All<out::HangUp>().size(), 1);
 }
 

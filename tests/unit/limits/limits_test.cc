@@ -238,7 +238,7 @@ std::vector<Limit> Limits() {
            (*hello.mutable_labels())[absl::StrCat(1000 + i)] = text(96);
          }
        }),
-       "--label keys and values"},
+       "--label"},
       {"queued runs that a client declines", kMaxExceptRuns,
        Registering([](auto& hello, int64_t n) {
          for (int64_t i = 0; i < n; ++i) hello.add_except_runs("x");

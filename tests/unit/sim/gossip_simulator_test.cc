@@ -154,8 +154,8 @@ TEST(GossipSimulator, SaysWhereItTookTheAverageItself) {
       Load(kMostAveragingPeers + 2, 2, "topology { ring {} }"), 2, &rounds);
   options.say = [&](LogLevel, const std::string& text) { said = text; };
   ASSERT_OK_AND_ASSIGN(const SimulatorResult many, Simulate(options));
-  EXPECT_THAT(said, testing::HasSubstr("more than 128 peers"));
-  EXPECT_THAT(many.status.detail(), testing::HasSubstr("more than 128 peers"));
+  EXPECT_THAT(said, testing::HasSubstr("more than 128"));
+  EXPECT_THAT(many.status.detail(), testing::HasSubstr("more than 128"));
   said.clear();
   options.config = Load(4, 2, "topology { ring {} }");
   ASSERT_OK_AND_ASSIGN(const SimulatorResult few, Simulate(options));
