@@ -22,8 +22,8 @@ ReportPage::Table TableOf(const SettingResult& setting) {
                "accuracy minus centralized SGD's, percentage points",
                "test loss", "training loss",
                "disagreement between peers' models",
-               "sharpness of the loss relative to centralized SGD's "
-               "(scale-free, at equal training loss)"}};
+               ("sharpness of the loss relative to centralized SGD's "
+                "(scale-free, at equal training loss)")}};
   const Runs& baseline = setting.centralized().Tuned();
   for (const ArmResult& arm : setting.arms) {
     for (const auto& [step_size, runs] : arm.seeds) {

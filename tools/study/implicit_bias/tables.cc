@@ -164,12 +164,13 @@ ReportPage::Table PredictionTable(absl::Span<const Arm> arms) {
 
 ReportPage::Table DataTable(const StudyResults& results) {
   ReportPage::Table table = {
-      .head = {"partition", "seed", "separability of the data",
-               "heterogeneity of the clients' data",
-               "margin gap between the support vectors (margin 1) and the next "
-               "closest row",
-               "long-run convergence rate predicted by our own derivation",
-               "why values in this row are missing"}};
+      .head = {
+          "partition", "seed", "separability of the data",
+          "heterogeneity of the clients' data",
+          ("margin gap between the support vectors (margin 1) and the next "
+           "closest row"),
+          "long-run convergence rate predicted by our own derivation",
+          "why values in this row are missing"}};
   std::set<int> told;
   for (const StudyPoint& point : results.study->cells.points) {
     const int index = results.cells[point.cell].set;
