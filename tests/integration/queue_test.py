@@ -6,6 +6,7 @@ usage: queue_test.py BIN_DIR
 import contextlib
 import json
 import pathlib
+import re
 import signal
 import subprocess
 import sys
@@ -295,9 +296,10 @@ class QueueTest(unittest.TestCase):
         self.await_listening()
         first = self.submit(odd)
         self.watch(self.submit(odd, "--set", "model.features=4"))
-        waits = self.ls()[first]
-        self.assertEqual(waits["state"], "WAITING")
-        self.assertRegex(waits["detail"], "site-1: .*7.*site-2: .*7")
+        # One refusal is enough to let the next run go first; the other may come later.
+        self.await_that("the refusals are not shown", lambda: re.search(
+            "site-1: .*7.*site-2: .*7", self.ls()[first]["detail"]))
+        self.assertEqual(self.ls()[first]["state"], "WAITING")
         self.assertIn("site-1: ", self.watch(
             self.submit(odd, "--set", "limits.unfit_seconds=1"), code=1))
         self.assertEqual([p.poll() for p in clients], [None] * 2)
