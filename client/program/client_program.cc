@@ -18,6 +18,7 @@
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
+#include "client/program/bridge_trainer.h"
 #include "client/program/builtin_client.h"
 #include "client/program/gossip_peer.h"
 #include "client/program/last_said.h"
@@ -38,6 +39,7 @@
 #include "common/base/service_manager.h"
 #include "common/base/status_macros.h"
 #include "common/base/stop_signals.h"
+#include "common/bridge/bridge.h"
 #include "common/config/own_data_form.h"
 #include "common/config/survey.h"
 #include "common/data/source.h"
@@ -88,6 +90,7 @@ struct Settings {
   std::string own_data;  // empty: a part of the run's, or none
   std::string log;
   OnnxRuntimeOptions onnx;
+  Bridge* bridge = nullptr;  // to the script that trains; null: there is none
 };
 
 // What makes one client program another.
@@ -102,6 +105,7 @@ struct Program {
   // SessionDriverOptions::survey; null: it takes part in no such run.
   std::function<decltype(SessionDriverOptions::survey)(const Settings&)>
       survey = {};
+  bool has_bridge = false;  // whether it takes --bridge-fd
 };
 
 // "part:auto", "part:3", or data of one's own.
@@ -197,6 +201,10 @@ absl::Status ReadSettings(const Program& program, const std::string& data,
     return absl::InvalidArgumentError("--max-model-bytes must be >= 1");
   }
   PARLEY_RETURN_IF_ERROR(ReadLabels(labels, settings));
+  // A script has its own rows. --data names them only for a survey.
+  if (settings->bridge != nullptr && data == program.default_data) {
+    return absl::OkStatus();
+  }
   return ReadData(program, data, settings);
 }
 
@@ -227,7 +235,10 @@ absl::Status Run(const Program& program, Settings settings,
   settings.peer.at_work = &peers_at_work;
   ThreadPool control(1), work(1);
   TrainerFactory factory = program.factory(settings);
-  if (program.survey) settings.session.survey = program.survey(settings);
+  if (program.survey &&
+      (settings.bridge == nullptr || !settings.own_data.empty())) {
+    settings.session.survey = program.survey(settings);
+  }
   PARLEY_ASSIGN_OR_RETURN(
       const std::unique_ptr<ClientRuns> runs,
       ClientRuns::Create(
@@ -258,6 +269,16 @@ absl::Status Run(const Program& program, Settings settings,
   return outcome.status();
 }
 
+// Returns the exit code for `status`, and reports an error.
+int Finish(const absl::Status& status, Bridge* bridge) {
+  if (bridge != nullptr) {
+    bridge->NotifyExit(status);
+  } else if (!status.ok()) {
+    LogError(status.message());
+  }
+  return status.ok() ? EXIT_SUCCESS : EXIT_FAILURE;
+}
+
 int GossipMain(const Program& program, const Settings& settings,
                const Flags& flags) {
   absl::StatusOr<GossipPart> part =
@@ -277,10 +298,41 @@ int GossipMain(const Program& program, const Settings& settings,
     status = RunGossipPeer(*std::move(part), program.factory(settings),
                            &signals, &manager);
   }
-  if (status.ok()) return EXIT_SUCCESS;
-  LogError(status.message());
-  return EXIT_FAILURE;
+  return Finish(status, settings.bridge);
 }
+
+// The flags with which a script provides the trainer.
+struct BridgeFlags {
+  std::optional<int64_t> socket;
+  std::vector<std::string> features;
+  bool train_only = false;
+
+  void AddTo(Flags* flags) {
+    flags->Section("Training by a script, such as the Python package");
+    flags->Add("bridge-fd", &socket, "FD",
+               "Socket to the process that trains and evaluates.");
+    flags->Add("bridge-feature", &features, "FIELD",
+               "A run-file option that the script implements, such\n"
+               "as local.clip_norm. May be repeated.");
+    flags->Add("bridge-train-only", &train_only, "",
+               "The script does not evaluate.");
+  }
+
+  // Returns null if there is no script. Errors are wrong usage.
+  absl::StatusOr<std::unique_ptr<Bridge>> Open(Settings* settings) const {
+    if (!socket) {
+      if (features.empty() && !train_only) return nullptr;
+      return absl::InvalidArgumentError(
+          "--bridge-feature and --bridge-train-only require --bridge-fd");
+    }
+    settings->session.trainer_features = features;
+    settings->session.train_only = train_only;
+    PARLEY_ASSIGN_OR_RETURN(std::unique_ptr<Bridge> bridge,
+                            Bridge::Create(*socket));
+    settings->bridge = bridge.get();
+    return bridge;
+  }
+};
 
 int Main(int argc, char** argv, const Program& program) {
   TuneProcess();
@@ -378,11 +430,15 @@ int Main(int argc, char** argv, const Program& program) {
   flags.Add("dir", &gossip.folder, "DIR",
             "Output folder for this peer's metrics.jsonl and\n"
             "model.safetensors.");
+  BridgeFlags script;
+  if (program.has_bridge) script.AddTo(&flags);
   flags.Section("Other");
   flags.Add("log", &settings.log, "FILE",
             "Write the log to this file instead of standard\n"
             "error. SIGHUP reopens it.");
   if (std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
+  const absl::StatusOr<std::unique_ptr<Bridge>> bridge = script.Open(&settings);
+  if (!bridge.ok()) return flags.UsageError(bridge.status());
   SessionDriverOptions& session = settings.session;
   absl::Status status =
       site.Apply(settings.gossip.any() ? nullptr : &session.servers,
@@ -397,15 +453,14 @@ int Main(int argc, char** argv, const Program& program) {
   settings.dial.lookahead_bytes =
       static_cast<int>(std::clamp<int64_t>(lookahead, 1 << 16, 1 << 30));
   if (settings.gossip.any()) return GossipMain(program, settings, flags);
-  settings.session.software = absl::StrCat(program.name, " ", kVersion);
+  settings.session.software = absl::StrCat(program.name, " ", kVersion,
+                                           *bridge ? " with a script" : "");
   settings.session.incarnation = NewIncarnation();
 
   StopSignals signals;     // before there are threads
   ServiceManager manager;  // likewise
   status = Run(program, std::move(settings), state, &signals, &manager);
-  if (status.ok()) return EXIT_SUCCESS;
-  LogError(status.message());
-  return EXIT_FAILURE;
+  return Finish(status, bridge->get());
 }
 
 // ---------------------------------------------------------- the two programs
@@ -450,6 +505,12 @@ int BuiltinClientMain(int argc, char** argv) {
                                              {"[,replace", "\n  [,replace"}})),
        .check_data = CheckBuiltinData,
        .factory = [](const Settings& settings) -> TrainerFactory {
+         if (Bridge* const bridge = settings.bridge) {
+           return
+               [bridge](const v1::RunConfig& config, std::optional<int32_t>) {
+                 return MakeBridgeTrainer(bridge, config);
+               };
+         }
          return [own_data = settings.own_data,
                  only = settings.session.evaluate_only](
                     const v1::RunConfig& config, std::optional<int32_t> part) {
@@ -463,7 +524,8 @@ int BuiltinClientMain(int argc, char** argv) {
                   site = settings.session.site](const v1::RunConfig& config) {
                    return SummarizeOwn(own_data, AsAsked(site, config));
                  };
-           }});
+           },
+       .has_bridge = true});
 }
 
 namespace {

@@ -371,6 +371,7 @@ absl::Status RunGossipPeer(GossipPart part, const TrainerFactory& factory,
   const std::unique_ptr<Trainer> trainer =
       TrainWithin(part.site, clock.get(), *std::move(made));
   PARLEY_RETURN_IF_ERROR(trainer->Accepts(run.spec));
+  PARLEY_RETURN_IF_ERROR(trainer->Begin({.spec = run.spec}));
   PARLEY_RETURN_IF_ERROR(AllowsSteps(part.site, trainer->PlannedSteps()));
   LastSaid said;
   run.node.log = said.log();

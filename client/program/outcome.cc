@@ -30,7 +30,7 @@ Outcome::End Outcome::Wait(
   const int first = WaitForSignal(beat);
   beat.TellStopping();
   if (first == 0) return End::kByItself;
-  const std::string reason = strsignal(first);
+  const std::string reason = StopSignals::Reason(first);
   const bool takes_a_while = leave(reason);
   const int second = takes_a_while ? WaitForSignal(beat) : 0;
   if (second != 0) {

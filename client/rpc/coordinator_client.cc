@@ -60,13 +60,13 @@ std::unique_ptr<Transfer> CoordinatorClient::Upload(
 }
 
 absl::Status CoordinatorClient::ReadModelFile(
-    const std::string& run, uint64_t offset,
+    const std::string& run, v1::RunFile file, uint64_t offset,
     absl::FunctionRef<absl::Status(absl::string_view bytes)> take) {
   const std::unique_ptr<v1::Admin::Stub> stub =
       v1::Admin::NewStub(latest().channel);
   v1::ReadFileRequest request;
   request.set_run(run);
-  request.set_file(v1::RUN_FILE_EXPORTED);
+  request.set_file(file);
   request.set_offset(offset);
   grpc::ClientContext context;
   context.set_deadline(absl::ToChronoTime(absl::Now() + kFileTime));

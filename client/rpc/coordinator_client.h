@@ -37,7 +37,7 @@ class CoordinatorClient final : public CoordinatorTransport {
                                    ChunkSource* source, Done done) override;
   // The same.
   absl::Status ReadModelFile(
-      const std::string& run, uint64_t offset,
+      const std::string& run, v1::RunFile file, uint64_t offset,
       absl::FunctionRef<absl::Status(absl::string_view bytes)> take) override;
 
  private:

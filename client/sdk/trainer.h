@@ -40,6 +40,17 @@ struct TrainResult {
   double step_size = 0;
 };
 
+// What a trainer learns about a run before its first task.
+struct TrainerStart {
+  const ParameterSpec& spec;
+  // A path at which the trainer may create a folder for state that outlives the
+  // process. It is specific to the run and the client; empty without --state.
+  std::string state_folder = {};
+  // If the model has LOCAL tensors and none are saved, this holds zeros for all
+  // tensors of `spec`. The LOCAL ones start from what Begin leaves in it.
+  ParameterVector* initial = nullptr;
+};
+
 // One call at a time. Results must depend on the arguments and the client's
 // data only, where runs are to be repeatable.
 class Trainer {
@@ -50,6 +61,12 @@ class Trainer {
   // not one that it can train, with what differs.
   virtual absl::Status Accepts(const ParameterSpec& spec) const {
     (void)spec;
+    return absl::OkStatus();
+  }
+
+  // Called once after Accepts. An error refuses the run.
+  virtual absl::Status Begin(const TrainerStart& start) {
+    (void)start;
     return absl::OkStatus();
   }
 

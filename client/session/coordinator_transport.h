@@ -14,6 +14,7 @@
 #include "absl/strings/string_view.h"
 #include "common/wire/chunk.h"
 #include "common/wire/inline_chunks.h"
+#include "parley/v1/admin.pb.h"
 #include "parley/v1/coordinator.pb.h"
 
 namespace parley {
@@ -66,13 +67,13 @@ class CoordinatorTransport {
   virtual std::unique_ptr<Transfer> Upload(const v1::TransferHeader& header,
                                            ChunkSource* source, Done done) = 0;
 
-  // Blocks while it hands over the file of the run's exported model, from
+  // Blocks while it hands over the run's exported model or start file, from
   // `offset` on, until `take` fails, whose error is returned. Unavailable: the
   // coordinator cannot be reached.
   virtual absl::Status ReadModelFile(
-      const std::string& run, uint64_t offset,
+      const std::string& run, v1::RunFile file, uint64_t offset,
       absl::FunctionRef<absl::Status(absl::string_view bytes)> take) {
-    (void)run, (void)offset, (void)take;
+    (void)run, (void)file, (void)offset, (void)take;
     return absl::UnimplementedError(
         "this transport cannot download model files");
   }

@@ -1,5 +1,5 @@
-// Downloads an exported model's file from the coordinator, once, resuming after
-// lost connections.
+// Downloads an exported model, or a gossip run's initial model, from the
+// coordinator, once, resuming after lost connections.
 #ifndef PARLEY_CLIENT_SESSION_MODEL_FILE_H_
 #define PARLEY_CLIENT_SESSION_MODEL_FILE_H_
 
@@ -48,6 +48,11 @@ struct ModelFileOptions {
 // system or the coordinator.
 absl::StatusOr<std::shared_ptr<const ModelFile>> FetchModelFile(
     CoordinatorTransport& transport, const v1::RunConfig& config,
+    const ModelFileOptions& options);
+
+// Fetches registered.start_file in the same way.
+absl::StatusOr<std::shared_ptr<const ModelFile>> FetchStartFile(
+    CoordinatorTransport& transport, const v1::Registered& registered,
     const ModelFileOptions& options);
 
 }  // namespace parley

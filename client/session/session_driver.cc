@@ -280,6 +280,10 @@ class SessionDriver::Impl {
           ->mutable_exported()
           ->set_path(bench_->model_file->path());
     }
+    if (bench_->start_file) {
+      setup.registered.mutable_config()->mutable_start()->set_file(
+          bench_->start_file->path());
+    }
     setup.membership = std::move(next_peer_->membership);
     next_peer_.reset();
     setup.name = options_.name;

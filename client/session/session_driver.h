@@ -52,6 +52,10 @@ struct SessionDriverOptions {
   // The subset of except_runs to retry after a while.
   std::vector<std::string> retry_runs;
   bool evaluate_only = false;  // accepts no training tasks
+  bool train_only = false;     // accepts no evaluation tasks
+  // The run-file options that the trainer implements (client_features.h). If
+  // this is not set, it implements all.
+  std::optional<std::vector<std::string>> trainer_features;
 
   // Summarizes this client's data for a run's survey. If null, the client
   // declines runs that have a survey. Called on `work`.

@@ -1,7 +1,9 @@
 #include "client/session/session_setup.h"
 
+#include <algorithm>
 #include <optional>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "client/session/model_file.h"
@@ -27,6 +29,32 @@ int64_t LocalElements(const ParameterSpec& spec) {
   return spec.elements() - TravellingSpec(spec).elements();
 }
 
+// Calls Trainer::Begin, and takes the first values of LOCAL tensors from it.
+absl::Status BeginTrainer(Workbench& bench, std::string state_folder) {
+  const ParameterSpec& spec = bench.spec;
+  const bool initializes = LocalElements(spec) > 0 && bench.local.round() == 0;
+  ParameterVector all(spec.dtype(), initializes ? spec.elements() : 0);
+  PARLEY_RETURN_IF_ERROR(
+      bench.trainer->Begin({.spec = spec,
+                            .state_folder = std::move(state_folder),
+                            .initial = initializes ? &all : nullptr}));
+  if (!initializes) return absl::OkStatus();
+  if (all.dtype() != spec.dtype() || all.elements() != spec.elements()) {
+    return absl::InternalError("the trainer changed the parameters' shape");
+  }
+  ParameterVector local(spec.dtype(), LocalElements(spec));
+  const size_t size = SizeOf(spec.dtype());
+  char* out = local.data();
+  for (size_t i = 0; i < spec.tensors().size(); ++i) {
+    const TensorSpec& tensor = spec.tensors()[i];
+    if (tensor.merge != MergeRule::kLocal) continue;
+    out = std::copy_n(all.data() + spec.offset(i) * size,
+                      tensor.elements() * size, out);
+  }
+  bench.local.StartFrom(std::move(local));
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 SessionMachineOptions MachineOptions(const SessionDriverOptions& options,
@@ -42,15 +70,20 @@ SessionMachineOptions MachineOptions(const SessionDriverOptions& options,
     hello.add_encodings(encoding);
   }
   if (!options.evaluate_only) hello.add_kinds(v1::TRAIN);
-  hello.add_kinds(v1::EVALUATE);
+  if (!options.train_only) hello.add_kinds(v1::EVALUATE);
+  const bool all = !options.trainer_features.has_value();
   hello.add_features(kInlineFeature);
   if (gossips) hello.add_features(kGossipFeature);
-  hello.add_features(kNamesFeature);
+  if (all) hello.add_features(kNamesFeature);
   if (options.survey) hello.add_features(kSurveyFeature);
-  hello.add_features(kMeasuresFeature);
+  if (all) hello.add_features(kMeasuresFeature);
   if (gossips) hello.add_features(kPeerModelsFeature);
   hello.add_features(kPartChangeFeature);
-  for (const std::string& name : ClientFeatureNames()) hello.add_features(name);
+  for (const auto& names :
+       {all ? ClientFeatureNames() : TrainerIndependentFeatureNames(),
+        options.trainer_features.value_or(std::vector<std::string>())}) {
+    hello.mutable_features()->Add(names.begin(), names.end());
+  }
   hello.set_software(options.software);
   hello.set_wants_part(options.wants_part);
   if (options.part) hello.set_part(*options.part);
@@ -71,25 +104,28 @@ absl::StatusOr<std::shared_ptr<Workbench>> MakeBench(
   std::optional<int32_t> part;
   if (registered.has_part()) part = registered.part();
   v1::RunConfig config = registered.config();
+  const ModelFileOptions fetch = {.state_folder = options.state_folder,
+                                  .max_bytes = options.max_model_bytes,
+                                  .goes_on = std::move(goes_on)};
+  if (registered.has_start_file()) {
+    PARLEY_ASSIGN_OR_RETURN(bench->start_file,
+                            FetchStartFile(transport, registered, fetch));
+  }
   if (config.model().has_exported() && options.fetches_model) {
-    PARLEY_ASSIGN_OR_RETURN(
-        bench->model_file, FetchModelFile(transport, config,
-                                          {.state_folder = options.state_folder,
-                                           .max_bytes = options.max_model_bytes,
-                                           .goes_on = std::move(goes_on)}));
+    PARLEY_ASSIGN_OR_RETURN(bench->model_file,
+                            FetchModelFile(transport, config, fetch));
     config.mutable_model()->mutable_exported()->set_path(
         bench->model_file->path());
   }
   PARLEY_ASSIGN_OR_RETURN(bench->trainer, factory(config, part));
   PARLEY_RETURN_IF_ERROR(bench->trainer->Accepts(spec));
-  if (!options.evaluate_only) {
-    PARLEY_RETURN_IF_ERROR(
-        AllowsSteps(options.site, bench->trainer->PlannedSteps()));
-  }
+  const auto state_path = [&](const char* kind) -> std::string {
+    if (!IsKept(registered, options)) return "";
+    return absl::StrCat(options.state_folder, "/", kind, "-", options.name, "-",
+                        absl::Hex(registered.run_id(), absl::kZeroPad16));
+  };
   if (IsKept(registered, options)) {
-    bench->state = VersionedState(
-        absl::StrCat(options.state_folder, "/state-", options.name, "-",
-                     absl::Hex(registered.run_id(), absl::kZeroPad16)));
+    bench->state = VersionedState(state_path("state"));
   }
   const int64_t local = LocalElements(spec);
   LocalTensors::Options keep = {
@@ -101,6 +137,11 @@ absl::StatusOr<std::shared_ptr<Workbench>> MakeBench(
   PARLEY_ASSIGN_OR_RETURN(
       bench->local, LocalTensors::Open(std::move(keep), spec.dtype(), local));
   bench->spec = spec;
+  PARLEY_RETURN_IF_ERROR(BeginTrainer(*bench, state_path("trainer")));
+  if (!options.evaluate_only) {
+    PARLEY_RETURN_IF_ERROR(
+        AllowsSteps(options.site, bench->trainer->PlannedSteps()));
+  }
   return bench;
 }
 
@@ -145,7 +186,7 @@ std::optional<std::pair<LogLevel, std::string>> LocalTensorsNote(
   }
   const std::string from =
       tensors.round() == 0
-          ? ", starting from zeros"
+          ? ", starting from their initial values"
           : absl::StrCat(", resuming from round ", tensors.round());
   return std::pair(
       LogLevel::kInfo,

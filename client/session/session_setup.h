@@ -36,7 +36,7 @@ absl::StatusOr<ParameterSpec> ReadSpec(const v1::Registered& registered,
 
 // The trainer, the LOCAL tensors and the file of an exported model, for which
 // it waits while `goes_on`. Errors are those of the factory, of
-// Trainer::Accepts, of AllowsSteps, of LocalTensors::Open and of
+// Trainer::Accepts and Begin, of AllowsSteps, of LocalTensors::Open and of
 // FetchModelFile.
 absl::StatusOr<std::shared_ptr<Workbench>> MakeBench(
     const v1::Registered& registered, const ParameterSpec& spec,

@@ -131,6 +131,9 @@ class LimitedTrainer final : public Trainer {
   absl::Status Accepts(const ParameterSpec& spec) const override {
     return trainer_->Accepts(spec);
   }
+  absl::Status Begin(const TrainerStart& start) override {
+    return trainer_->Begin(start);
+  }
   int64_t PlannedSteps() const override { return trainer_->PlannedSteps(); }
   absl::StatusOr<TrainResult> Train(const TrainTask& task,
                                     ParameterVector& parameters) override {

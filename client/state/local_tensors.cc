@@ -120,11 +120,11 @@ absl::Status LocalTensors::Write(int64_t round, const ParameterVector& before,
 }
 
 absl::Status LocalTensors::Refused(absl::string_view what) const {
-  return absl::FailedPreconditionError(
-      absl::StrCat(options_.path, " ", what,
-                   "; the file holds this client's LOCAL (never shared) "
-                   "tensors for the run: restore it "
-                   "from a backup, or delete it to reset them to zero"));
+  return absl::FailedPreconditionError(absl::StrCat(
+      options_.path, " ", what,
+      "; the file holds this client's LOCAL (never shared) "
+      "tensors for the run: restore it "
+      "from a backup, or delete it to reset them to their initial values"));
 }
 
 }  // namespace parley

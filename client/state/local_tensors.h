@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <string>
+#include <utility>
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
@@ -34,6 +35,9 @@ class LocalTensors {
   // version, and what to do. Any code of the file system.
   static absl::StatusOr<LocalTensors> Open(Options options, DType dtype,
                                            int64_t elements);
+
+  // Replaces the zeros. Requires round() == 0.
+  void StartFrom(ParameterVector initial) { latest_ = std::move(initial); }
 
   // What the training of `round` begins with.
   const ParameterVector& Before(int64_t round) const {

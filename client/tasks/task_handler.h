@@ -26,6 +26,7 @@ struct Workbench {
   LocalTensors local;
   VersionedState state = VersionedState();
   std::shared_ptr<const ModelFile> model_file = {};  // Of an exported model.
+  std::shared_ptr<const ModelFile> start_file = {};  // Of a gossip run.
 };
 
 struct TaskInput {

@@ -83,7 +83,11 @@ std::shared_ptr<const Root> TheRoot() {
 }
 
 bool IsOwnModel(const fs::path& place) {
-  if (!absl::StrContains(place.filename().string(), ".onnx")) return false;
+  const std::string name = place.filename().string();
+  if (!absl::StrContains(name, ".onnx") &&
+      !absl::StrContains(name, "start.safetensors")) {
+    return false;
+  }
   Rules& rules = TheRules();
   MutexLock lock(rules.mu);
   for (const std::string& folder : rules.own_models) {

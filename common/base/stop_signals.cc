@@ -15,8 +15,21 @@
 
 #include "common/base/executor.h"
 #include "common/base/log.h"
+#include "common/base/mutex.h"
 
 namespace parley {
+namespace {
+
+struct RaisedStop {
+  Mutex mu;
+  std::string reason GUARDED_BY(mu);  // of the first Raise
+};
+RaisedStop& Raised() {
+  static auto* const raised = new RaisedStop;
+  return *raised;
+}
+
+}  // namespace
 
 StopSignals::StopSignals() {
   sigset_t signals;
@@ -75,6 +88,17 @@ void StopSignals::Wake() {
   [[maybe_unused]] const auto written = write(wake_fd_, &one, sizeof(one));
 }
 
+void StopSignals::Raise(std::string reason) {
+  MutexLock lock(Raised().mu);
+  if (Raised().reason.empty()) Raised().reason = std::move(reason);
+  kill(getpid(), SIGTERM);
+}
+
+std::string StopSignals::Reason(int signal) {
+  MutexLock lock(Raised().mu);
+  return Raised().reason.empty() ? strsignal(signal) : Raised().reason;
+}
+
 void PrepareUnlessStopped(StopSignals& signals, absl::string_view what,
                           int exit_code, absl::FunctionRef<void()> prepare) {
   constexpr absl::Duration kSayEvery = absl::Seconds(10);
@@ -89,7 +113,7 @@ void PrepareUnlessStopped(StopSignals& signals, absl::string_view what,
   while (!done) {
     const int signal = signals.Wait(kSayEvery);
     if (signal != 0) {
-      LogInfo("exiting: ", strsignal(signal));
+      LogInfo("exiting: ", StopSignals::Reason(signal));
       std::_Exit(exit_code);
     }
     const absl::Duration taken =

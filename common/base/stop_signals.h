@@ -4,6 +4,8 @@
 
 #include <signal.h>
 
+#include <string>
+
 #include "absl/functional/function_ref.h"
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
@@ -27,6 +29,11 @@ class StopSignals {
 
   // Ends the present Wait, or else the next one. Thread-safe.
   void Wake();
+
+  // Sends this process a SIGTERM, whose Reason is `reason`. Thread-safe.
+  static void Raise(std::string reason);
+  // Returns the text that says why a signal stops the program.
+  static std::string Reason(int signal);
 
  private:
   sigset_t before_;

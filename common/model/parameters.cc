@@ -1,11 +1,15 @@
 #include "common/model/parameters.h"
 
+#include <fcntl.h>
 #include <sys/mman.h>
+#include <unistd.h>
 #include <xxhash.h>
 #if defined(__x86_64__)
 #include <xxh_x86dispatch.h>  // as in common/wire/checksum.cc
 #endif
 
+#include <algorithm>
+#include <cerrno>
 #include <cstdlib>
 #include <cstring>
 #include <utility>
@@ -176,7 +180,33 @@ ParameterVector ParameterVector::Uninitialized(DType dtype, int64_t elements) {
   return vector;
 }
 
-void ParameterVector::Free::operator()(char* p) const { Release(p); }
+void ParameterVector::Free::operator()(char* p) const {
+  if (descriptor < 0) return Release(p);
+  munmap(p, bytes);
+  close(descriptor);
+}
+
+absl::Status ParameterVector::Share() {
+  if (descriptor() >= 0) return absl::OkStatus();
+  const int64_t size = std::max<int64_t>(bytes(), 1);  // mmap refuses 0
+  const int file = memfd_create("parley", MFD_CLOEXEC | MFD_ALLOW_SEALING);
+  void* shared = MAP_FAILED;
+  // The seal keeps the other process from taking the memory away.
+  if (file >= 0 && ftruncate(file, size) == 0 &&
+      fcntl(file, F_ADD_SEALS, F_SEAL_SHRINK) == 0) {
+    shared = mmap(nullptr, size, PROT_READ | PROT_WRITE,
+                  MAP_SHARED | MAP_POPULATE, file, 0);
+  }
+  if (shared == MAP_FAILED) {
+    const int error = errno;
+    if (file >= 0) close(file);
+    return absl::ErrnoToStatus(error, absl::StrCat("cannot allocate ", size,
+                                                   " bytes of shared memory"));
+  }
+  if (elements_ > 0) std::memcpy(shared, data(), bytes());
+  data_ = {static_cast<char*>(shared), Free(file, size)};
+  return absl::OkStatus();
+}
 
 void ParameterVector::Expect(DType dtype) const {
   // An empty vector has no numbers that could be taken for others.

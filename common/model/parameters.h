@@ -100,6 +100,13 @@ class ParameterVector {
             static_cast<size_t>(elements_)};
   }
 
+  // Moves the numbers into memory that another process can map, unless they
+  // are there already. This changes data(). Returns the system's error if there
+  // is no such memory.
+  absl::Status Share();
+  // Returns the file descriptor of that memory, which this vector owns, or -1.
+  int descriptor() const { return data_ ? data_.get_deleter().descriptor : -1; }
+
   ParameterVector Clone() const;
   bool AllFinite() const;
   // XXH3-64 of the bytes.
@@ -107,7 +114,11 @@ class ParameterVector {
 
  private:
   struct Free {
+    Free() : Free(-1, 0) {}
+    Free(int file, size_t size) : descriptor(file), bytes(size) {}
     void operator()(char* p) const;
+    int descriptor;  // of shared memory, or -1
+    size_t bytes;    // of shared memory
   };
   void Expect(DType dtype) const;
 

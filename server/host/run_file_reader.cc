@@ -14,6 +14,7 @@
 #include "common/report/html_report.h"
 #include "common/report/metrics_log.h"
 #include "server/observers/best_model.h"
+#include "server/rendezvous/start_file.h"
 #include "server/run/run_files.h"
 #include "server/run/run_log.h"
 #include "server/store/run_store.h"
@@ -43,6 +44,8 @@ absl::StatusOr<Form> FormOf(v1::RunFile file) {
       return Form{kReportFile, false};
     case v1::RUN_FILE_EXPORTED:
       return Form{kExportedFile, false, true};
+    case v1::RUN_FILE_START:
+      return Form{kGossipStartFile, false, true};
     default:
       return absl::InvalidArgumentError(absl::StrCat(
           "the requested kind of file (number ", static_cast<int>(file),
@@ -122,6 +125,8 @@ std::string WhyMissing(const std::string& folder, v1::RunFile file) {
       return "the report is written when the run ends";
     case v1::RUN_FILE_EXPORTED:
       return "the run does not use an exported model";
+    case v1::RUN_FILE_START:
+      return "only a gossip run with start.file has this file";
     default:
       return "the run's coordinator did not write this file";
   }

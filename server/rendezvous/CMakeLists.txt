@@ -9,6 +9,7 @@ add_library(parley_server_rendezvous STATIC
   rendezvous_machine.cc
   rendezvous_machine_rounds.cc
   round_ledger.cc
+  start_file.cc
 )
 target_link_libraries(parley_server_rendezvous PUBLIC
   absl::any_invocable absl::flat_hash_map absl::statusor absl::strings

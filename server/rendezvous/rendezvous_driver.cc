@@ -12,6 +12,7 @@
 #include "common/report/gossip_facts.h"
 #include "common/wire/spec.h"
 #include "server/registry/registry.h"
+#include "server/rendezvous/start_file.h"
 #include "server/run/run_files.h"
 
 namespace parley {
@@ -60,6 +61,9 @@ absl::StatusOr<std::unique_ptr<RendezvousDriver>> RendezvousDriver::Create(
   PARLEY_ASSIGN_OR_RETURN(machine.token_key, NewTokenKey());
   PARLEY_ASSIGN_OR_RETURN(machine.model_features,
                           ModelFileFeatures(options.config));
+  PARLEY_ASSIGN_OR_RETURN(machine.start_file,
+                          KeepStartFile(options.config, machine.spec,
+                                        options.folder, options.resume));
   machine.config = options.config;
   machine.run = options.config.name();
   machine.term = store->term();

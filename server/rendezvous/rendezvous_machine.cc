@@ -33,6 +33,15 @@ RegistryOptions ToRegistryOptions(const RendezvousMachineOptions& options) {
   return registry;
 }
 
+v1::ServerMessage MakePeerWelcome(const RendezvousMachineOptions& options) {
+  v1::ServerMessage welcome =
+      MakeWelcome(options.config, options.spec, options.run_id);
+  if (options.start_file) {
+    *welcome.mutable_registered()->mutable_start_file() = *options.start_file;
+  }
+  return welcome;
+}
+
 }  // namespace
 
 RendezvousMachine::Impl::Impl(RendezvousMachineOptions options)
@@ -40,7 +49,7 @@ RendezvousMachine::Impl::Impl(RendezvousMachineOptions options)
       rounds_(options_.config.stop().rounds()),
       registry_(ToRegistryOptions(options_)),
       out_(options_.run, options_.term),
-      reception_(MakeWelcome(options_.config, options_.spec, options_.run_id),
+      reception_(MakePeerWelcome(options_),
                  absl::Seconds(options_.config.limits().lease_seconds()),
                  &registry_, &out_, /*on_disconnected=*/nullptr),
       peers_(options_.config.data().partition().parts(),

@@ -36,6 +36,7 @@ struct RendezvousMachineOptions {
   ParameterSpec spec;  // of the model
   std::string token_key;
   std::vector<ClientFeature> model_features;  // from ModelFileFeatures
+  std::optional<v1::StartFile> start_file;    // for Registered
   // Of a run that is taken up again: its latest membership, and the rounds that
   // were told.
   std::optional<v1::Membership> membership;

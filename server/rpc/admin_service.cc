@@ -72,22 +72,22 @@ class SubmitReactor final : public grpc::ServerUnaryReactor {
                 v1::SubmitReply* response)
       : live_(calls) {
     request.set_submitted_by(caller.name);
-    admin->Submit(std::move(request),
-                  [this, access, caller = std::move(caller),
-                   response](absl::StatusOr<v1::SubmitReply> reply) {
-                    if (reply.ok()) *response = *std::move(reply);
-                    MakeTextValid(response);
-                    if (!response->run().empty()) {
-                      access->Record("submitted", caller, response->run(), "");
-                    } else {
-                      access->RecordRefusal(
-                          caller, "",
-                          absl::StrCat("submission: ",
-                                       reply.ok() ? response->errors()
-                                                  : reply.status().message()));
-                    }
-                    Finish(ToGrpc(reply.status()));
-                  });
+    admin->Submit(
+        std::move(request), [this, access, caller = std::move(caller),
+                             response](absl::StatusOr<v1::SubmitReply> reply) {
+          if (reply.ok()) *response = *std::move(reply);
+          MakeTextValid(response);
+          if (!response->run().empty()) {
+            access->Record("submitted", caller, response->run(), "");
+          } else {
+            access->RecordRefusal(
+                caller, "",
+                absl::StrCat("submission: ", reply.ok()
+                                                 ? response->errors()
+                                                 : reply.status().message()));
+          }
+          Finish(ToGrpc(reply.status()));
+        });
   }
   void OnDone() override { delete this; }
 
@@ -289,8 +289,9 @@ grpc::ServerUnaryReactor* AdminService::ListRuns(
 
 grpc::ServerWriteReactor<v1::FileBytes>* AdminService::ReadFile(
     grpc::CallbackServerContext* context, const v1::ReadFileRequest* request) {
-  // Clients need the exported model to train it.
-  const Action action = request->file() == v1::RUN_FILE_EXPORTED
+  // Clients need these files to train.
+  const Action action = request->file() == v1::RUN_FILE_EXPORTED ||
+                                request->file() == v1::RUN_FILE_START
                             ? Action::kFetchModel
                             : Action::kView;
   Caller caller = WhoCalls(*context);

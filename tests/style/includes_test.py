@@ -27,6 +27,7 @@ COMMON = {
     "topology": {"base"},
     "files": {"base", "kernels", "model"},
     "wire": {"base", "kernels", "model"},
+    "bridge": {"base", "model", "wire"},
     "rpc": {"base", "wire"},
     "certs": {"base", "files", "rpc"},
     "config": {"base", "kernels", "model", "data", "analysis", "topology", "files", "wire",

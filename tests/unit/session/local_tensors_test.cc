@@ -96,7 +96,7 @@ TEST_F(LocalTensorsTest, AnyDamageIsSaidAndNothingIsReset) {
     std::string bytes = whole;
     bytes[i] ^= 1;
     Replace(bytes);
-    EXPECT_THAT(Open(), StatusIs(kRefused, "reset them to zero")) << i;
+    EXPECT_THAT(Open(), StatusIs(kRefused, "reset them")) << i;
     Replace(whole.substr(0, i));
     EXPECT_THAT(Open(), StatusIs(kRefused, options_.path)) << i;
     EXPECT_EQ(Bytes(), whole.substr(0, i));

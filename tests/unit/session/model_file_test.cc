@@ -33,7 +33,7 @@ class Sender final : public CoordinatorTransport {
     return nullptr;
   }
   absl::Status ReadModelFile(
-      const std::string& run, uint64_t offset,
+      const std::string& run, v1::RunFile, uint64_t offset,
       absl::FunctionRef<absl::Status(absl::string_view bytes)> take) override {
     EXPECT_EQ(run, "mine");
     offsets.push_back(offset);

@@ -173,8 +173,8 @@ TEST_F(SessionDriverTest, LocalTensorsOutliveItsProcess) {
   transport_.session->listener->OnClosed(absl::OkStatus());
   Settle();
   ASSERT_TRUE(done_);
-  EXPECT_THAT(*done_, StatusIs(absl::StatusCode::kFailedPrecondition,
-                               "reset them to zero"));
+  EXPECT_THAT(*done_,
+              StatusIs(absl::StatusCode::kFailedPrecondition, "reset them"));
 }
 
 TEST_F(SessionDriverTest, LocalTensorsOfAnotherRunAreOthers) {

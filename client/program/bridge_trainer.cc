@@ -1,0 +1,110 @@
+#include "client/program/bridge_trainer.h"
+
+#include <atomic>
+#include <cstdint>
+#include <utility>
+#include <vector>
+
+#include "common/base/status_macros.h"
+#include "common/wire/spec.h"
+
+namespace parley {
+namespace {
+
+// Returns `vector` if it is shared, and otherwise a shared `copy` of it.
+absl::StatusOr<const ParameterVector*> SharedOrCopy(
+    const ParameterVector& vector, ParameterVector& copy) {
+  if (vector.descriptor() >= 0) return &vector;
+  copy = vector.Clone();
+  PARLEY_RETURN_IF_ERROR(copy.Share());
+  return &copy;
+}
+
+class BridgeTrainer final : public Trainer {
+ public:
+  BridgeTrainer(Bridge* bridge, uint64_t run, v1::RunConfig config)
+      : bridge_(bridge), run_(run), config_(std::move(config)) {}
+
+  ~BridgeTrainer() override {
+    v1::BridgeRequest request;
+    request.mutable_end()->set_run(run_);
+    bridge_->Notify(request);
+  }
+
+  absl::Status Begin(const TrainerStart& start) override {
+    v1::BridgeRequest request;
+    v1::BridgeBegin& begin = *request.mutable_begin();
+    begin.set_run(run_);
+    *begin.mutable_config() = std::move(config_);
+    *begin.mutable_spec() = SpecToProto(start.spec);
+    begin.set_state_folder(start.state_folder);
+    std::vector<const ParameterVector*> memory;
+    if (start.initial != nullptr) {
+      PARLEY_RETURN_IF_ERROR(start.initial->Share());
+      memory.push_back(start.initial);
+    }
+    return bridge_->Call(request, {.memory = memory}).status();
+  }
+
+  absl::StatusOr<TrainResult> Train(const TrainTask& task,
+                                    ParameterVector& parameters) override {
+    PARLEY_RETURN_IF_ERROR(parameters.Share());
+    v1::BridgeRequest request;
+    return Call(task, parameters, *request.mutable_train(), request);
+  }
+
+  absl::StatusOr<TrainResult> Evaluate(
+      const TrainTask& task, const ParameterVector& parameters) override {
+    ParameterVector copy;
+    PARLEY_ASSIGN_OR_RETURN(const ParameterVector* const shared,
+                            SharedOrCopy(parameters, copy));
+    v1::BridgeRequest request;
+    return Call(task, *shared, *request.mutable_evaluate(), request);
+  }
+
+ private:
+  // Fills in `message`, which is a part of `request`, and makes the call.
+  absl::StatusOr<TrainResult> Call(const TrainTask& task,
+                                   const ParameterVector& parameters,
+                                   v1::BridgeTask& message,
+                                   const v1::BridgeRequest& request) {
+    message.set_run(run_);
+    message.set_round(task.round);
+    message.set_client(task.client);
+    message.mutable_values()->insert(task.values.begin(), task.values.end());
+    std::vector<const ParameterVector*> memory = {&parameters};
+    ParameterVector copy;
+    if (task.gradient_correction != nullptr) {
+      message.set_has_correction(true);
+      PARLEY_ASSIGN_OR_RETURN(memory.emplace_back(),
+                              SharedOrCopy(*task.gradient_correction, copy));
+    }
+    const absl::StatusOr<v1::BridgeResult> result =
+        bridge_->Call(request, {.memory = memory,
+                                .cancelled = task.cancelled,
+                                .fraction = task.fraction});
+    if (task.cancelled != nullptr && *task.cancelled) {
+      return absl::CancelledError("the task was cancelled");
+    }
+    PARLEY_RETURN_IF_ERROR(result.status());
+    return TrainResult{
+        .examples = result->examples(),
+        .local_steps = result->local_steps(),
+        .metrics = {result->metrics().begin(), result->metrics().end()},
+        .step_size = result->step_size()};
+  }
+
+  Bridge* const bridge_;
+  const uint64_t run_;
+  v1::RunConfig config_;  // Until Begin.
+};
+
+}  // namespace
+
+std::unique_ptr<Trainer> MakeBridgeTrainer(Bridge* bridge,
+                                           v1::RunConfig config) {
+  static std::atomic<uint64_t> runs = 0;
+  return std::make_unique<BridgeTrainer>(bridge, ++runs, std::move(config));
+}
+
+}  // namespace parley
