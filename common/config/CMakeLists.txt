@@ -35,6 +35,7 @@ add_library(parley_config STATIC
   client_features.cc
   ineffective_settings.cc
   exported_rules.cc
+  image_rules.cc
   layout_check.cc
   earlier_model.cc
 )

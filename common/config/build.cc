@@ -70,6 +70,15 @@ absl::StatusOr<Planned> PlanTrain(const v1::RunConfig& config) {
   return Planned{std::move(plan), std::move(data)};
 }
 
+// Maps the test set's labels to the model's classes as a client's own are.
+template <typename T>
+absl::StatusOr<Dataset<T>> LoadTestByName(const v1::RunConfig& config,
+                                          DataSource test) {
+  PARLEY_ASSIGN_OR_RETURN(const SourceTargets targets, LoadTargets(test));
+  PARLEY_ASSIGN_OR_RETURN(const TargetMap map, MapOfOwn(config, test, targets));
+  return LoadTestSet<T>(std::move(test), targets, map);
+}
+
 // The model refuses a name that it does not know.
 std::string ActivationName(v1::Mlp::Activation activation) {
   return absl::AsciiStrToLower(v1::Mlp::Activation_Name(activation));
@@ -387,15 +396,23 @@ absl::StatusOr<Dataset<T>> LoadTest(const v1::RunConfig& config) {
     const DataSource source = SourceOf(config, config.data().train(), "train");
     PARLEY_RETURN_IF_ERROR(CheckSameLayout(source, test));
     PARLEY_ASSIGN_OR_RETURN(const SourceTargets train, LoadTargets(source));
+    if (config.data().train().has_image_folder() ||
+        config.data().test().has_image_folder()) {
+      // The two sets number their labels independently.
+      v1::RunConfig named = config;
+      if (config.model().class_names().empty()) {
+        named.mutable_model()->mutable_class_names()->Assign(
+            train.labels.begin(), train.labels.end());
+      }
+      return LoadTestByName<T>(named, std::move(test));
+    }
     PARLEY_ASSIGN_OR_RETURN(
         const TargetMap map,
         TargetMap::CreateFor(LabelKindOf(config.model(), source), train,
                              ClassNamesOf(config.model())));
     return LoadTestSet<T>(std::move(test), train, map);
   }
-  PARLEY_ASSIGN_OR_RETURN(const SourceTargets targets, LoadTargets(test));
-  PARLEY_ASSIGN_OR_RETURN(const TargetMap map, MapOfOwn(config, test, targets));
-  return LoadTestSet<T>(std::move(test), targets, map);
+  return LoadTestByName<T>(config, std::move(test));
 }
 
 #define PARLEY_INSTANTIATE(T)                                                \

@@ -20,8 +20,13 @@ namespace {
 // The client evaluates an exported model as its LossFacts say.
 constexpr char kLossFactsFeature[] = "model.exported.loss_facts";
 
+// What carries a feature out: the client program whatever its trainer is, or
+// the trainer together with the data that it reads.
+enum class By { kProgram, kTrainer };
+
 struct FeatureUse {
   ClientFeature feature;
+  By by;
   std::function<bool(const v1::RunConfig&)> used;
 };
 
@@ -38,8 +43,10 @@ void AddSourceOption(const char* path, bool (*used)(const v1::Source&),
                      std::vector<FeatureUse>* table) {
   table->push_back(
       {{absl::StrCat("data.train.", path), {kMeasuresFeature}, true},
+       By::kTrainer,
        [used](const v1::RunConfig& c) { return used(c.data().train()); }});
   table->push_back({{absl::StrCat("data.test.", path), {kMeasuresFeature}},
+                    By::kProgram,
                     [used](const v1::RunConfig& c) {
                       return c.has_gossip() && used(c.data().test());
                     }});
@@ -69,50 +76,82 @@ std::vector<FeatureUse> MakeFeatureTable() {
   using C = const v1::RunConfig&;
   std::vector<FeatureUse> table = {
       {{"model.exported", {kMeasuresFeature}},
+       By::kTrainer,
        [](C c) { return c.model().has_exported(); }},
       {{"data.prepare", {kMeasuresFeature, kSurveyFeature}},
+       By::kTrainer,
        [](C c) { return c.data().has_prepare(); }},
       // Clients of 0.2 keep the incomplete rows, and so divide other rows.
       {{"data.prepare.skip_missing", {}, true},
+       By::kTrainer,
        [](C c) {
          return c.data().has_prepare() && c.data().train().csv().skip_missing();
        }},
+      {{"data.images"},
+       By::kTrainer,
+       [](C c) { return c.data().has_images(); }},
+      {{"data.train.image_folder", {}, true},
+       By::kTrainer,
+       [](C c) { return c.data().train().has_image_folder(); }},
+      {{"data.test.image_folder"},
+       By::kProgram,
+       [](C c) {
+         return c.has_gossip() && c.data().test().has_image_folder();
+       }},
+      {{"diagnostics.average_direction.probe.image_folder"},
+       By::kTrainer,
+       [](C c) {
+         return c.diagnostics().average_direction().probe().has_image_folder();
+       }},
       {{"data.held_out_by_column", {kMeasuresFeature}},
+       By::kTrainer,
        [](C c) { return !c.data().held_out_by_column().empty(); }},
       {{"data.held_out_by_class", {kMeasuresFeature}},
+       By::kTrainer,
        [](C c) { return c.data().held_out_by_class(); }},
       {{"local.clip_norm", {kMeasuresFeature}},
+       By::kTrainer,
        [](C c) { return c.local().has_clip_norm(); }},
       {{"local.adam_w", {kMeasuresFeature}},
+       By::kTrainer,
        [](C c) { return c.local().has_adam_w(); }},
       {{"local.class_weight", {kMeasuresFeature}},
+       By::kTrainer,
        [](C c) { return c.local().class_weight() != 0; }},
       {{"local.class_weights", {kMeasuresFeature}},
+       By::kTrainer,
        [](C c) { return c.local().class_weights_size() > 0; }},
       {{"aggregation.scaffold"},
+       By::kTrainer,
        [](C c) { return c.aggregation().has_scaffold(); }},
       // A custom model's clients choose the rows to evaluate on themselves.
       {{"evaluation.only"},
+       By::kTrainer,
        [](C c) { return c.evaluation().only() && !c.model().has_custom(); }},
       {{"gossip.d_sgd.adaptive_consensus", {kMeasuresFeature}},
+       By::kProgram,
        [](C c) { return c.gossip().d_sgd().has_adaptive_consensus(); }},
       {{"gossip.keep_ensemble", {kPeerModelsFeature}},
+       By::kProgram,
        [](C c) { return c.gossip().keep_ensemble(); }},
       {{"diagnostics.average_direction", {kPeerModelsFeature}},
+       By::kTrainer,
        [](C c) { return c.diagnostics().has_average_direction(); }}};
   AddSourceOptions(&table);
   for (const MeasureKind& kind : MeasureKinds()) {
     // Gossip peers have to stop by themselves, whatever the measure is.
-    table.push_back(
-        {{absl::StrCat("stop.", kind.name), {kMeasuresFeature}}, [&kind](C c) {
-           return absl::c_linear_search(GoalsOf(c.stop()), &kind) &&
-                  (c.has_gossip() || NeedsClientCounts(kind, c));
-         }});
+    table.push_back({{absl::StrCat("stop.", kind.name), {kMeasuresFeature}},
+                     By::kProgram,
+                     [&kind](C c) {
+                       return absl::c_linear_search(GoalsOf(c.stop()), &kind) &&
+                              (c.has_gossip() || NeedsClientCounts(kind, c));
+                     }});
   }
-  table.push_back({{"checkpoints.best_by", {kMeasuresFeature}}, [](C c) {
-                     const MeasureKind* const by = BestBy(c);
-                     return by != nullptr && NeedsClientCounts(*by, c);
-                   }});
+  table.push_back(
+      {{"checkpoints.best_by", {kMeasuresFeature}}, By::kProgram, [](C c) {
+         const MeasureKind* const by = BestBy(c);
+         return by != nullptr && NeedsClientCounts(*by, c);
+       }});
   return table;
 }
 
@@ -165,6 +204,14 @@ std::vector<std::string> ClientFeatureNames() {
   std::vector<std::string> names = {kLossFactsFeature};
   for (const FeatureUse& row : FeatureTable()) {
     names.push_back(row.feature.name);
+  }
+  return names;
+}
+
+std::vector<std::string> TrainerIndependentFeatureNames() {
+  std::vector<std::string> names;
+  for (const FeatureUse& row : FeatureTable()) {
+    if (row.by == By::kProgram) names.push_back(row.feature.name);
   }
   return names;
 }

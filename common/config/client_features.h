@@ -28,6 +28,10 @@ struct ClientFeature {
 // Returns the names of all features, which a client of this release announces.
 std::vector<std::string> ClientFeatureNames();
 
+// Returns the names of the features that the client program carries out by
+// itself, whatever its trainer is.
+std::vector<std::string> TrainerIndependentFeatureNames();
+
 // Returns the features that a run with this configuration uses.
 std::vector<ClientFeature> RequiredFeatures(const v1::RunConfig& config);
 

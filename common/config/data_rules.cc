@@ -7,6 +7,7 @@
 #include "absl/strings/string_view.h"
 #include "common/config/diagnostics_rules.h"
 #include "common/config/facts.h"
+#include "common/config/image_rules.h"
 #include "common/data/cifar10.h"
 
 namespace parley {
@@ -37,6 +38,7 @@ Stated StatedBy(const v1::Source& source) {
     case v1::Source::kIdx:
     case v1::Source::kCsv:
     case v1::Source::kArrays:
+    case v1::Source::kImageFolder:
     case v1::Source::KIND_NOT_SET:
       return {};
   }
@@ -63,6 +65,7 @@ class DataRules {
     CheckNames("data.columns", data.columns());
     CheckNames("model.class_names", config_.model().class_names());
     CheckHeldOut();
+    CheckImageRules(config_, complaints_);
     if (!data.has_train()) {
       // With gossip it says how many peers there are.
       if (data.has_partition() && !config_.has_gossip()) {
@@ -278,6 +281,10 @@ class DataRules {
         break;
       case v1::Source::kArrays:
         complaints_.NotEmpty(path + ".arrays.path", source.arrays().path());
+        break;
+      case v1::Source::kImageFolder:
+        complaints_.NotEmpty(path + ".image_folder.path",
+                             source.image_folder().path());
         break;
       case v1::Source::kSeparable:
       case v1::Source::kMixture:

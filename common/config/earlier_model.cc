@@ -96,6 +96,22 @@ absl::Status MatchPreparation(const v1::Data& earlier, v1::Data* data) {
   return absl::OkStatus();
 }
 
+absl::Status MatchImages(const v1::Data& earlier, v1::Data* data) {
+  if (!earlier.has_images()) return absl::OkStatus();
+  if (!data->has_images()) {
+    // Here data.train is in another format, to which they do not apply.
+    if (!data->has_train()) *data->mutable_images() = earlier.images();
+    return absl::OkStatus();
+  }
+  if (MessageDifferencer::Equals(earlier.images(), data->images())) {
+    return absl::OkStatus();
+  }
+  return absl::InvalidArgumentError(absl::StrCat(
+      "was trained on differently resized or normalized pictures: set data { "
+      "images { ",
+      earlier.images().ShortDebugString(), " } } in this run"));
+}
+
 // For an earlier model that does not record the names of its columns.
 absl::Status MatchUnnamedColumns(const v1::Data& earlier, v1::Data* data) {
   if (!data->columns().empty()) return absl::OkStatus();
@@ -196,6 +212,7 @@ absl::Status MatchClasses(const EarlierModel& earlier, v1::RunConfig* config) {
 absl::Status MatchAll(const EarlierModel& earlier, v1::RunConfig* config) {
   const v1::RunConfig& then = earlier.part;
   PARLEY_RETURN_IF_ERROR(MatchPreparation(then.data(), config->mutable_data()));
+  PARLEY_RETURN_IF_ERROR(MatchImages(then.data(), config->mutable_data()));
   PARLEY_RETURN_IF_ERROR(MatchColumns(then.data(), config->mutable_data()));
   PARLEY_RETURN_IF_ERROR(MatchAlphabet(then.data(), config->mutable_data()));
   if (!config->model().has_features() && then.model().has_features()) {

@@ -10,6 +10,7 @@
 #include "common/base/status_macros.h"
 #include "common/config/facts.h"
 #include "common/config/goals.h"
+#include "common/config/image_rules.h"
 #include "common/onnx/row_check.h"
 
 namespace parley {
@@ -57,6 +58,7 @@ absl::Status CheckExportedSettings(const v1::RunConfig& config,
                      takes_integers ? "integer inputs" : "targets",
                      " of the exported model"));
   }
+  PARLEY_RETURN_IF_ERROR(CheckExportedImages(config.data().images(), file));
   std::vector<const MeasureKind*> needed = GoalsOf(config.stop());
   needed.push_back(BestBy(config));
   for (const MeasureKind* measure : needed) {

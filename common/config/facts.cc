@@ -60,6 +60,14 @@ std::shared_ptr<const FeatureMaker> MakerOf(const v1::Data& data) {
   return std::make_shared<Preparer>(data.prepare().prepared());
 }
 
+ImageTransform TransformOf(const v1::Images& images) {
+  return {
+      .shape = {images.grayscale() ? 1 : 3, images.height(), images.width()},
+      .shorter_side = images.shorter_side(),
+      .mean = {images.mean().begin(), images.mean().end()},
+      .std = {images.std().begin(), images.std().end()}};
+}
+
 DataSource SourceOf(const v1::RunConfig& config, const v1::Source& source,
                     const char* split) {
   DataSource result;
@@ -152,6 +160,10 @@ DataSource SourceOf(const v1::RunConfig& config, const v1::Source& source,
                                   {config.model().exported().inputs().begin(),
                                    config.model().exported().inputs().end()}};
       break;
+    case v1::Source::kImageFolder:
+      result.kind = ImageFolderOptions{source.image_folder().path(),
+                                       TransformOf(config.data().images())};
+      break;
     case v1::Source::KIND_NOT_SET:
       break;  // refused by ValidateRun; the loader refuses its empty path
   }
@@ -190,7 +202,9 @@ bool GoesByName(const v1::Data& data) {
 // What data.test tells where clients bring all other data.
 void TakeNamesOfTest(const v1::RunConfig& config, DataFacts* facts) {
   const v1::Data& data = config.data();
-  if (!data.test().has_csv() || !GoesByName(data)) return;
+  const bool has_names =
+      data.test().has_csv() || data.test().has_image_folder();
+  if (!has_names || !GoesByName(data)) return;
   const absl::StatusOr<SourceTargets> test =
       LoadTargets(SourceOf(config, data.test(), "test"));
   if (!test.ok()) return;  // whoever evaluates says why
@@ -241,6 +255,12 @@ absl::StatusOr<DataFacts> ProbeData(const v1::RunConfig& given) {
   }
   PARLEY_ASSIGN_OR_RETURN(const SourceTargets targets, LoadTargets(train));
   LogNotes("data.train", targets);
+  if (config.data().test().has_image_folder()) {
+    // Whoever evaluates reports an error.
+    const auto test =
+        LoadTargets(SourceOf(config, config.data().test(), "test"));
+    if (test.ok()) LogNotes("data.test", *test);
+  }
   // An exported model gets numbers unchanged, but text labels need names.
   const TargetKind kind =
       targets.labels.empty() ? LabelKindOf(model, train) : TargetKindOf(model);
@@ -326,6 +346,14 @@ absl::Status CheckFacts(const v1::RunConfig& config, int64_t features,
 
 absl::Status CheckImages(const v1::RunConfig& config,
                          const DataSource& source) {
+  const v1::Images& images = config.data().images();
+  if ((images.mean_size() > 0 || images.std_size() > 0) &&
+      (std::holds_alternative<IdxOptions>(source.kind) ||
+       std::holds_alternative<Cifar10Options>(source.kind))) {
+    return absl::InvalidArgumentError(
+        "the run normalizes pictures with data.images.mean and std, which do "
+        "not apply to idx and cifar10 data; supply a folder of pictures");
+  }
   const ImageShape stated = StatedFacts(config.model()).image;
   if (stated.height == 0) return CheckLayout(config, source);
   PARLEY_ASSIGN_OR_RETURN(const std::optional<ImageShape> image,

@@ -40,6 +40,9 @@ std::optional<char> SeparatorOf(v1::Csv::Separator separator);
 // What is made of the columns of CSV files; null: they are the features.
 std::shared_ptr<const FeatureMaker> MakerOf(const v1::Data& data);
 
+// How the run's pictures become the input of its model.
+ImageTransform TransformOf(const v1::Images& images);
+
 // Where the rows of data.train or data.test come from. `split` is "train" or
 // "test". data.train may show fewer columns than its model.features.
 DataSource SourceOf(const v1::RunConfig& config, const v1::Source& source,

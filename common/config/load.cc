@@ -11,6 +11,8 @@
 
 #include "absl/functional/function_ref.h"
 #include "absl/strings/ascii.h"
+#include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/data_root.h"
@@ -20,10 +22,12 @@
 #include "common/config/defaults.h"
 #include "common/config/exported_rules.h"
 #include "common/config/facts.h"
+#include "common/config/image_rules.h"
 #include "common/config/run_gossip.h"
 #include "common/config/validate.h"
 #include "common/data/encoding.h"
 #include "common/data/line_reader.h"
+#include "common/files/file_io.h"
 #include "common/files/parameter_file.h"
 #include "common/onnx/exported_file.h"
 
@@ -124,6 +128,35 @@ absl::StatusOr<int32_t> CountValues(const v1::RunConfig& config) {
       *std::max_element(targets.groups.begin(), targets.groups.end()) + 1);
 }
 
+// Returns InvalidArgument, with the Python line that converts the file, if
+// torch.save wrote it. A checkpoint may have any name, so the first bytes
+// decide: those of a zip archive or, before PyTorch 1.6, of a pickle.
+absl::Status RefusePyTorchFile(const std::string& file) {
+  fs::path path(file);
+  const fs::path ending = path.extension();
+  if (ending != ".pt" && ending != ".pth" && ending != ".bin") {
+    return absl::OkStatus();
+  }
+  // An unreadable file is reported when the run loads it.
+  const auto reader = FileReader::OpenData(file);
+  if (!reader.ok()) return absl::OkStatus();
+  const std::string begin = (*reader)->Read(0, 2).value_or("");
+  if (begin != "PK" && !absl::StartsWith(begin, "\x80")) {
+    return absl::OkStatus();
+  }
+  const std::string npz = path.replace_extension(".npz").string();
+  return absl::InvalidArgumentError(absl::StrCat(
+      file,
+      " is a PyTorch file, but a run starts from a .safetensors or .npz file. "
+      "Convert the state dict with this line of Python, and set start.file to "
+      "the result: import numpy, torch; numpy.savez(\"",
+      absl::Utf8SafeCEscape(npz),
+      "\", **{k: (v.float() if v.dtype == torch.bfloat16 else v).numpy("
+      "force=True) for k, v in torch.load(\"",
+      absl::Utf8SafeCEscape(file),
+      "\", \"cpu\", weights_only=True).items()})"));
+}
+
 // Takes the tensors of a custom model from the file that it starts from, where
 // the run file lists none, and the precision, where the run file says nothing
 // of it. Tensors of types that no run has are told to the clients, as the
@@ -131,6 +164,7 @@ absl::StatusOr<int32_t> CountValues(const v1::RunConfig& config) {
 // averaged.
 absl::Status TakeSpec(v1::RunConfig* config) {
   const std::string& file = config->start().file();
+  PARLEY_RETURN_IF_ERROR(RefusePyTorchFile(file));
   if (!config->model().has_custom() || !IsParameterFile(file) ||
       config->model().custom().spec().tensors_size() > 0) {
     return absl::OkStatus();
@@ -339,6 +373,7 @@ std::vector<Problem> CompleteRun(v1::RunConfig* config) {
                           absl::StrCat("cannot be used: ", status.message())});
     }
   }
+  TakeImageSizes(config);
   FillDefaults(config);
   for (Problem& problem : ValidateRun(*config)) {
     problems.push_back(std::move(problem));

@@ -39,6 +39,8 @@ v1::RunConfig ModelPart(const v1::RunConfig& config) {
   if (config.data().has_prepare()) {
     *data.mutable_prepare() = config.data().prepare();
   }
+  if (config.data().has_images())
+    *data.mutable_images() = config.data().images();
   // What other data of the kind has in common with the run's.
   const v1::Data& from = config.data();
   const v1::Source& like = from.has_train() ? from.train() : from.test();

@@ -13,6 +13,7 @@
 #include "common/base/status_macros.h"
 #include "common/config/exported_rules.h"
 #include "common/config/facts.h"
+#include "common/config/image_rules.h"
 #include "common/config/own_data_form.h"
 #include "common/config/ranges.h"
 #include "common/data/csv_number.h"
@@ -65,9 +66,14 @@ absl::Status Complete(const v1::RunConfig& config, Kind& kind) {
     arrays.inputs = {inputs.begin(), inputs.end()};
     return absl::OkStatus();
   };
+  const auto complete_images = [&](ImageFolderOptions& folder) -> absl::Status {
+    PARLEY_ASSIGN_OR_RETURN(folder, OwnFolderOptions(data, folder.path));
+    return absl::OkStatus();
+  };
   return std::visit(
       KindVisitor{
           complete_libsvm, complete_text, complete_csv, complete_arrays,
+          complete_images,
           [](const OneOf<IdxOptions, Cifar10Options> auto&) {
             return absl::OkStatus();
           },
@@ -105,6 +111,10 @@ absl::StatusOr<RowSplit> SplitOwn(const v1::Data& data,
 absl::StatusOr<TargetMap> MapOfOwn(const v1::RunConfig& config,
                                    const DataSource& source,
                                    const SourceTargets& told) {
+  if (std::holds_alternative<ImageFolderOptions>(source.kind)) {
+    PARLEY_RETURN_IF_ERROR(CheckFacts(config, told.features, 0));
+    return MapOfSubfolders(config.model(), told);
+  }
   const TargetKind kind = TargetKindOf(config.model());
   std::vector<std::string> names = ClassNamesOf(config.model());
   // The alphabet of text is the run file's.
@@ -170,13 +180,14 @@ absl::StatusOr<PartData<T>> TakeOwn(const v1::RunConfig& config,
   PARLEY_ASSIGN_OR_RETURN(const TargetMap map,
                           MapOfOwn(config, source, targets));
   PARLEY_RETURN_IF_ERROR(map.Apply(absl::MakeSpan(examples.target)));
-  const Dataset<T> all(std::move(examples));
   if (config.data().held_out() == 0) {
+    const Dataset<T> all(std::move(examples));
     return PartData<T>{all, all.Slice(0, 0)};  // without a copy
   }
   PARLEY_ASSIGN_OR_RETURN(const RowSplit split,
                           SplitOwn(config.data(), targets, config.seed()));
-  return PartData<T>{all.Select(split.first), all.Select(split.second)};
+  const Partitioned<T> in_place(std::move(examples), {split}, {});
+  return PartData<T>{in_place.train(0), in_place.held_out(0)};
 }
 
 template <typename T>

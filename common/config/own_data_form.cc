@@ -186,6 +186,12 @@ std::optional<Kind> ReadArrays(absl::string_view rest) {
   return arrays;
 }
 
+std::optional<Kind> ReadImages(absl::string_view rest) {
+  ImageFolderOptions folder{.path = PathOf(rest)};
+  if (folder.path.empty()) return std::nullopt;
+  return folder;
+}
+
 struct Form {
   const char* name;
   const char* rest;
@@ -204,6 +210,7 @@ constexpr Form kForms[] = {
     {"cifar10", "PATH[,PATH]...", ReadCifar10},
     {"text", "PATH", ReadText},
     {"arrays", "PATH[,target=NAME]", ReadArrays},
+    {"images", "FOLDER", ReadImages},
 };
 
 }  // namespace

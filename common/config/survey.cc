@@ -16,6 +16,7 @@
 #include "common/base/status_macros.h"
 #include "common/config/build.h"
 #include "common/config/facts.h"
+#include "common/config/image_rules.h"
 #include "common/config/own_data.h"
 #include "common/config/ranges.h"
 #include "common/config/validate.h"
@@ -379,7 +380,7 @@ bool NeedsSurvey(const v1::RunConfig& config) {
 bool ComparesColumns(const v1::RunConfig& config) {
   const v1::Data& data = config.data();
   return data.by_name() && data.columns().empty() && !data.has_train() &&
-         !data.has_prepare() && !data.test().has_text() &&
+         !data.has_prepare() && !data.test().has_text() && !data.has_images() &&
          !config.model().has_custom() && !NeedsSurvey(config) &&
          config.model().features() <= kMostComparedColumns;
 }
@@ -413,6 +414,10 @@ absl::StatusOr<v1::DataSummary> SummarizeOwn(const std::string& spec,
   DataSource source;
   source.seed = config.seed();
   PARLEY_ASSIGN_OR_RETURN(source.kind, ReadOwnDataForm(spec));
+  if (auto* const folder = std::get_if<ImageFolderOptions>(&source.kind)) {
+    PARLEY_ASSIGN_OR_RETURN(*folder,
+                            OwnFolderOptions(config.data(), folder->path));
+  }
   v1::DataSummary summary;
   if (ComparesColumns(config)) {
     PARLEY_ASSIGN_OR_RETURN(summary, NameColumns(source, config));

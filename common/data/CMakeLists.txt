@@ -16,11 +16,17 @@ add_library(parley_data STATIC
   generators.cc
   held_out.cc
   idx.cc
+  image_folder.cc
+  image_transform.cc
   input_file.cc
   libsvm.cc
   line_reader.cc
   partition.cc
   partitioned.cc
+  picture.cc
+  picture_files.cc
+  picture_jpeg.cc
+  picture_png.cc
   source.cc
   spooled_pipe.cc
   targets.cc
@@ -31,5 +37,7 @@ add_library(parley_data STATIC
 target_link_libraries(parley_data
   PUBLIC parley_base parley_files parley_model absl::span absl::status absl::statusor
          ZLIB::ZLIB
-  PRIVATE absl::strings)
+  PRIVATE absl::cleanup absl::strings JPEG::JPEG PNG::PNG)
+# The headers of libjpeg and libpng define macros with common names.
+set_source_files_properties(picture_jpeg.cc picture_png.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 target_precompile_headers(parley_data REUSE_FROM parley_precompiled_common)

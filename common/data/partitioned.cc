@@ -138,9 +138,9 @@ absl::StatusOr<PartData<T>> LoadPart(const DataPlan& plan,
   const std::vector<int64_t>& rows = planned.partition[part];
   PARLEY_ASSIGN_OR_RETURN(Examples<T> examples,
                           Load<T>(plan, planned, RowFilter(rows), nullptr));
-  const Dataset<T> data(std::move(examples));
   auto [train, held] = SplitPart(plan, planned, part);
   if (held.empty()) {
+    const Dataset<T> data(std::move(examples));
     return PartData<T>{data, data.Slice(0, 0), planned.class_rows};
   }
   // Of the part alone, whose rows rise.
@@ -149,7 +149,8 @@ absl::StatusOr<PartData<T>> LoadPart(const DataPlan& plan,
       row = std::lower_bound(rows.begin(), rows.end(), row) - rows.begin();
     }
   }
-  return PartData<T>{data.Select(train), data.Select(held), planned.class_rows};
+  const Partitioned<T> split(std::move(examples), {{train, held}}, {});
+  return PartData<T>{split.train(0), split.held_out(0), planned.class_rows};
 }
 
 template <typename T>

@@ -13,8 +13,8 @@ std::vector<std::string> PathsOf(const DataSource& source) {
   using Paths = std::vector<std::string>;
   return std::visit(
       KindVisitor{
-          [](const OneOf<LibsvmOptions, CsvOptions, TextOptions,
-                         ArraysOptions> auto& o) { return Paths{o.path}; },
+          [](const OneOf<LibsvmOptions, CsvOptions, TextOptions, ArraysOptions,
+                         ImageFolderOptions> auto& o) { return Paths{o.path}; },
           [](const IdxOptions& o) {
             return Paths{o.images, o.labels};
           },
@@ -25,15 +25,17 @@ std::vector<std::string> PathsOf(const DataSource& source) {
 
 absl::StatusOr<SourceTargets> LoadTargets(const DataSource& source) {
   return std::visit(
-      KindVisitor{[](const LibsvmOptions& o) { return LoadLibsvmTargets(o); },
-                  [](const IdxOptions& o) { return LoadIdxTargets(o); },
-                  [](const CsvOptions& o) { return LoadCsvTargets(o); },
-                  [](const Cifar10Options& o) { return LoadCifar10Targets(o); },
-                  [](const TextOptions& o) { return LoadTextTargets(o); },
-                  [](const ArraysOptions& o) { return LoadArraysTargets(o); },
-                  [&](const GeneratorOptions auto& o) {
-                    return GenerateTargets(o, source.seed, source.split);
-                  }},
+      KindVisitor{
+          [](const LibsvmOptions& o) { return LoadLibsvmTargets(o); },
+          [](const IdxOptions& o) { return LoadIdxTargets(o); },
+          [](const CsvOptions& o) { return LoadCsvTargets(o); },
+          [](const Cifar10Options& o) { return LoadCifar10Targets(o); },
+          [](const TextOptions& o) { return LoadTextTargets(o); },
+          [](const ArraysOptions& o) { return LoadArraysTargets(o); },
+          [](const ImageFolderOptions& o) { return LoadImageFolderTargets(o); },
+          [&](const GeneratorOptions auto& o) {
+            return GenerateTargets(o, source.seed, source.split);
+          }},
       source.kind);
 }
 
@@ -45,6 +47,9 @@ absl::StatusOr<std::optional<ImageShape>> ImageShapeOf(
           [](const IdxOptions& o) -> Shape { return IdxImageShape(o); },
           [](const Cifar10Options&) -> Shape { return kCifar10Shape; },
           [](const ArraysOptions& o) -> Shape { return ArraysImageShape(o); },
+          [](const ImageFolderOptions& o) -> Shape {
+            return o.transform.shape;
+          },
           [](const OneOf<LibsvmOptions, CsvOptions, TextOptions> auto&)
               -> Shape { return std::nullopt; },
           [](const GeneratorOptions auto&) -> Shape { return std::nullopt; }},
@@ -62,6 +67,9 @@ absl::StatusOr<Examples<T>> LoadRows(const DataSource& source, RowFilter filter,
           [&](const Cifar10Options& o) { return LoadCifar10<T>(o, filter); },
           [&](const TextOptions& o) { return LoadText<T>(o, filter); },
           [&](const ArraysOptions& o) { return LoadArrays<T>(o, filter); },
+          [&](const ImageFolderOptions& o) {
+            return LoadImageFolder<T>(o, filter);
+          },
           [&](const GeneratorOptions auto& o) {
             return Generate<T>(o, source.seed, source.split, filter, executor);
           }},
@@ -77,6 +85,10 @@ absl::StatusOr<std::pair<Examples<T>, SourceTargets>> LoadWhole(
   PARLEY_ASSIGN_OR_RETURN(SourceTargets targets, LoadTargets(source));
   PARLEY_ASSIGN_OR_RETURN(Examples<T> examples,
                           LoadRows<T>(ReadLike(source, targets)));
+  if (examples.rows != std::ssize(targets.values)) {
+    return absl::FailedPreconditionError(
+        "the data changed while it was being read; try again");
+  }
   return std::pair(std::move(examples), std::move(targets));
 }
 
@@ -92,6 +104,7 @@ DataSource ReadLike(DataSource source, const SourceTargets& train) {
             o.columns = train.columns;
             o.labels = train.labels;
           },
+          [&](ImageFolderOptions& o) { o.labels = train.labels; },
           [&](TextOptions& o) { o.alphabet = absl::StrJoin(train.labels, ""); },
           [](const OneOf<IdxOptions, Cifar10Options, ArraysOptions> auto&) {},
           [](const GeneratorOptions auto&) {}},

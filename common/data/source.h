@@ -19,6 +19,7 @@
 #include "common/data/dataset.h"
 #include "common/data/generators.h"
 #include "common/data/idx.h"
+#include "common/data/image_folder.h"
 #include "common/data/image_shape.h"
 #include "common/data/libsvm.h"
 #include "common/data/row_filter.h"
@@ -30,7 +31,7 @@ namespace parley {
 struct DataSource {
   std::variant<LibsvmOptions, IdxOptions, CsvOptions, Cifar10Options,
                TextOptions, ArraysOptions, SeparableOptions, MixtureOptions,
-               RegressionOptions>
+               RegressionOptions, ImageFolderOptions>
       kind;
   // For generators: the run's seed, and which sample of it ("train", "test").
   uint64_t seed = 1;

@@ -15,6 +15,7 @@ from collections.abc import Callable, Iterable
 
 import numpy as np
 import xxhash
+from PIL import Image
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 RELEASED = ROOT / "tests" / "released" / "0.1.0"
@@ -48,6 +49,18 @@ def idx() -> bytes:
     pixels = 16 * int.from_bytes(images[8:12], "big") * int.from_bytes(images[12:16], "big")
     return (b"\x03" + labels[:4] + rows + labels[8:24]
             + images[:4] + rows + images[8:16 + pixels])
+
+
+def pictures() -> Iterable[bytes]:
+    image = Image.fromarray(np.random.default_rng(1).integers(0, 256, (11, 19, 3), dtype="u1"))
+    exif = Image.Exif()
+    exif[0x0112] = 6  # The orientation.
+    for kind, modes in (("jpeg", ("RGB", "L", "CMYK")), ("png", ("RGBA", "1", "P", "I"))):
+        for mode in modes:
+            for options in ({}, {"progressive": True, "exif": exif.tobytes()}):
+                file = io.BytesIO()
+                image.convert(mode).save(file, kind, **options)
+                yield file.getvalue()
 
 
 def messages() -> Iterable[bytes]:
@@ -107,6 +120,7 @@ SEEDS: dict[str, Callable[[], Iterable[bytes]]] = {
                         for log in files(RELEASED, "*/metrics.jsonl")],
     "npz": npz,
     "onnx": lambda: files(ROOT / "tests" / "exported", "*.onnx"),
+    "picture": pictures,
     "rendezvous": lambda: tapes(2),
     "round": lambda: tapes(3),
     "run_config": lambda: tapes(5),

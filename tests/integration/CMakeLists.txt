@@ -12,6 +12,7 @@ set_property(TEST ${outbound} APPEND PROPERTY FIXTURES_REQUIRED python_package)
 set_property(TEST ${outbound} APPEND PROPERTY
   ENVIRONMENT PYTHONPATH=${PROJECT_BINARY_DIR}/tests/python/site)
 parley_process_tests(tables)
+parley_process_tests(pictures ONNXRUNTIME)
 parley_process_tests(gossip_run BUT test_64_peers_on_an_exponential_graph)
 parley_process_tests(direction WITH ${PROJECT_SOURCE_DIR}/examples)
 parley_process_tests(service slurm decentralization)

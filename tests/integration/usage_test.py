@@ -123,7 +123,8 @@ SAYS = [
      "[,decimal_comma=yes|no][,header=yes|no][,skip_missing=yes]"
      "[,dates=day_first|month_first][,rename=OLD=NEW]...[,replace=COLUMN:OLD=NEW]..., "
      "cifar10:PATH[,PATH]..., "
-     "text:PATH, arrays:PATH[,target=NAME], or part:auto, part:NUMBER\nSee parley-client --help."),
+     "text:PATH, arrays:PATH[,target=NAME], images:FOLDER, or part:auto, part:NUMBER\n"
+     "See parley-client --help."),
     ("parley-client --server a:1 --max-offline -1", 2,
      "parley-client: --max-offline must be > 0\nSee parley-client --help."),
     ("parley-client --server localhost:1 --save-model nowhere/m.safetensors", 1,

@@ -30,6 +30,7 @@ add_library(parley_cli STATIC
   ls_command.cc
   model_command.cc
   model_source.cc
+  picture_summary.cc
   predict_command.cc
   predictor.cc
   progress.cc

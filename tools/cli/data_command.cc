@@ -18,7 +18,9 @@
 #include "common/files/parameter_file.h"
 #include "tools/cli/command.h"
 #include "tools/cli/data_profile.h"
+#include "tools/cli/picture_summary.h"
 #include "tools/cli/starter_run.h"
+#include "tools/cli/unlabelled_rows.h"
 
 namespace parley {
 namespace {
@@ -35,8 +37,8 @@ absl::StatusOr<CsvOptions> SourceOf(const std::string& file,
         target));
   }
   if (csv != nullptr) return *csv;
-  return absl::InvalidArgumentError(
-      absl::StrCat(file, ": only CSV files can be summarized"));
+  return absl::InvalidArgumentError(absl::StrCat(
+      file, ": only CSV files and folders of pictures can be summarized"));
 }
 
 // What a client with this data would tell before the run begins.
@@ -116,6 +118,12 @@ int DataCommand(int argc, const char* const* argv) {
        "csv:mine.csv,target=outcome,separator=semicolon. With several files,\n"
        "the run file expects one client per file.\n"
        "\n"
+       "FILE may also be a folder of JPEG or PNG pictures with one subfolder "
+       "per\n"
+       "class. The command then checks every picture, counts them by class "
+       "and\n"
+       "prints a run file.\n"
+       "\n"
        "Examples:\n"
        "  $ parley data mine.csv\n"
        "  $ parley data mine.csv --target outcome > mine.textproto\n"
@@ -152,6 +160,20 @@ int DataCommand(int argc, const char* const* argv) {
     if (!told.empty()) return PrintTold(data, told);
     const absl::Status written = WriteRows(data, rows, out);
     return written.ok() ? kExitOk : Complain(written);
+  }
+  for (const std::string& file : flags.arguments()) {
+    const std::optional<std::string> folder = PicturePathOf(file);
+    if (!folder) continue;
+    if (flags.arguments().size() > 1 || !target.empty()) {
+      return flags.UsageError(absl::InvalidArgumentError(
+          absl::StrCat(file,
+                       ": a folder of pictures cannot be combined with "
+                       "--target or another FILE")));
+    }
+    const absl::StatusOr<std::string> summary = SummarizePictures(*folder);
+    if (!summary.ok()) return Complain(summary.status());
+    absl::PrintF("%s", *summary);
+    return kExitOk;
   }
   std::vector<DataProfile> profiles;
   for (const std::string& file : flags.arguments()) {

@@ -34,6 +34,9 @@ int PredictCommand(int argc, const char* const* argv) {
            kDataToPredict),
        "The output uses the input's separator and decimal mark. Text that a\n"
        "spreadsheet would treat as a formula is prefixed with an apostrophe.\n"
+       "Pictures need no subfolders, and DATA may be a single one. Their "
+       "input\n"
+       "column is the file's path within the folder.\n"
        "\n"
        "With --ensemble, the prediction is the mean over the peers, and the\n"
        "last column is their disagreement: mutual information in nats for\n"

@@ -40,6 +40,12 @@ absl::StatusOr<v1::RunConfig> ModelOf(const SourcedModel& model) {
 // As ReadOwnDataForm, for what may be a path alone.
 absl::StatusOr<std::string> WordOf(const DataToPredict& data,
                                    const v1::RunConfig& run) {
+  if (const std::optional<std::string> path = PicturePathOf(data.data)) {
+    if (data.target.empty()) return absl::StrCat("images:", *path);
+    return absl::InvalidArgumentError(
+        "--target does not apply to pictures, whose labels are the names of "
+        "their subfolders");
+  }
   if (CheckOwnData(data.data).ok()) return data.data;
   const std::string& target =
       data.target.empty() ? run.data().test().csv().target() : data.target;
@@ -82,7 +88,9 @@ class Sayings {
 
  private:
   std::string Name(int64_t i) const {
-    return names_.empty() ? absl::StrCat(i) : names_[static_cast<size_t>(i)];
+    // A model may have more classes than its data had names.
+    return i < std::ssize(names_) ? names_[static_cast<size_t>(i)]
+                                  : absl::StrCat(i);
   }
 
   const TargetKind kind_;

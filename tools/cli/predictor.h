@@ -20,8 +20,8 @@ namespace parley {
 // Describes the arguments in the help of `parley predict` and `evaluate`.
 inline constexpr char kDataToPredict[] =
     "MODEL is a run folder, a coordinator's HOST:PORT, or a .safetensors\n"
-    "file from a run. DATA is a CSV file, or a data source as for\n"
-    "parley-client --data.\n";
+    "file from a run. DATA is a CSV file, a folder of pictures, or a data\n"
+    "source as for parley-client --data.\n";
 
 // Passes `write` a CSV header and a line per row: the input columns (for a CSV
 // file), the prediction and the class probabilities. Returns FailedPrecondition

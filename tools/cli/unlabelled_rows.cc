@@ -1,17 +1,22 @@
 #include "tools/cli/unlabelled_rows.h"
 
 #include <algorithm>
+#include <filesystem>
+#include <system_error>
 #include <utility>
 #include <variant>
 
 #include "absl/strings/str_cat.h"
+#include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/config/build.h"
 #include "common/config/facts.h"
+#include "common/config/image_rules.h"
 #include "common/config/own_data.h"
 #include "common/config/validate.h"
 #include "common/data/csv_rows.h"
 #include "common/data/encoding.h"
+#include "common/data/picture_files.h"
 
 namespace parley {
 namespace {
@@ -82,6 +87,53 @@ absl::Status ReadUnlabelledCsv(const v1::RunConfig& run, CsvOptions csv,
   }
 }
 
+// Reads one picture, or all below a folder, whether or not they have a class.
+template <typename T>
+absl::Status ReadUnlabelledPictures(const v1::RunConfig& run,
+                                    const std::string& path, bool alone,
+                                    TakeRows<T> take) {
+  constexpr size_t kPicturesAtOnce = 32;
+  PARLEY_ASSIGN_OR_RETURN(ImageFolderOptions folder,
+                          OwnFolderOptions(run.data(), path));
+  const ImageShape& shape = folder.transform.shape;
+  const int64_t features = shape.channels * shape.height * shape.width;
+  PARLEY_RETURN_IF_ERROR(CheckFacts(run, features, 0));
+  PictureFiles files;
+  if (std::error_code error; std::filesystem::is_regular_file(path, error)) {
+    const std::filesystem::path file = std::filesystem::path(".") / path;
+    folder.path = file.parent_path();
+    files.pictures = {file.filename()};
+  } else {
+    PARLEY_ASSIGN_OR_RETURN(files, ListPictures(path));
+    if (!files.others.empty())
+      LogWarning(path, ": ", DescribeOtherFiles(files));
+  }
+  UnlabelledRows<T> some;
+  if (!alone) AddCell(some.style, "file", &some.header);
+  std::vector<T> dense;
+  const std::vector<T> targets(kPicturesAtOnce, T{1});
+  for (size_t begin = 0; begin < files.pictures.size();
+       begin += kPicturesAtOnce) {
+    const auto names =
+        absl::MakeConstSpan(files.pictures).subspan(begin, kPicturesAtOnce);
+    dense.resize(names.size() * features);
+    some.lines.assign(names.size(), "");
+    for (size_t i = 0; i < names.size(); ++i) {
+      PARLEY_ASSIGN_OR_RETURN(
+          const Picture picture,
+          ReadPicture(folder.path, names[i], shape.channels));
+      TransformPicture(picture, folder.transform, &dense[i * features]);
+      if (!alone) AddCell(some.style, AsUtf8(names[i]), &some.lines[i]);
+    }
+    some.batch.rows = std::ssize(names);
+    some.batch.features = features;
+    some.batch.dense = dense.data();
+    some.batch.target = targets.data();
+    PARLEY_RETURN_IF_ERROR(take(some));
+  }
+  return absl::OkStatus();
+}
+
 // A run that loads the same rows but takes any number for a label, so that the
 // file may have classes that the model does not know.
 v1::RunConfig WithAnyLabels(v1::RunConfig run, const DataSource& source) {
@@ -99,9 +151,24 @@ v1::RunConfig WithAnyLabels(v1::RunConfig run, const DataSource& source) {
 
 }  // namespace
 
+std::optional<std::string> PicturePathOf(const std::string& data) {
+  if (const auto form = ReadOwnDataForm(data); form.ok()) {
+    const auto* const folder = std::get_if<ImageFolderOptions>(&*form);
+    if (folder == nullptr) return std::nullopt;
+    return folder->path;
+  }
+  std::error_code error;
+  if (HasPictureExtension(data) || std::filesystem::is_directory(data, error))
+    return data;
+  return std::nullopt;
+}
+
 template <typename T>
 absl::Status ReadUnlabelled(const v1::RunConfig& run, const DataToPredict& data,
                             TakeRows<T> take) {
+  if (const std::optional<std::string> path = PicturePathOf(data.data)) {
+    return ReadUnlabelledPictures<T>(run, *path, data.alone, take);
+  }
   const auto form = ReadOwnDataForm(data.data);
   if (!form.ok()) {
     return ReadUnlabelledCsv<T>(run, {.path = data.data, .target = data.target},

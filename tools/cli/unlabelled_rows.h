@@ -3,6 +3,7 @@
 #define PARLEY_TOOLS_CLI_UNLABELLED_ROWS_H_
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -16,8 +17,13 @@ namespace parley {
 
 inline constexpr int64_t kRowsAtOnce = 1024;
 
-// `data` is a CSV path or a --data argument of parley-client. If it names no
-// target column, `target` is used, or the run's target if that is empty.
+// Returns the path if `data` is images:PATH, a folder, or a file that is named
+// like a picture.
+std::optional<std::string> PicturePathOf(const std::string& data);
+
+// `data` is the path of a CSV file or of pictures, or a --data argument of
+// parley-client. If it names no target column, `target` is used, or the run's
+// target if that is empty.
 struct DataToPredict {
   std::string data;
   std::string target;
@@ -28,8 +34,9 @@ template <typename T>
 struct UnlabelledRows {
   Batch<T> batch;  // all targets are 1
   CsvStyle style;
-  // The input columns of a CSV file: the header and one line per row. The
-  // strings are empty for other formats, or if DataToPredict::alone is set.
+  // The input columns of a CSV file, or the pictures' paths: the header and one
+  // line per row. The strings are empty for other formats, or if
+  // DataToPredict::alone is set.
   std::string header;
   std::vector<std::string> lines;
 };

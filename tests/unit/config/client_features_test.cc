@@ -82,6 +82,8 @@ TEST(ClientFeaturesTest, EachOptionRequiresItsOwnFeature) {
 TEST(ClientFeaturesTest, ReleasedClientsAreRefusedForNewerPrograms) {
   for (const auto& [feature, run] : std::map<std::string, std::string>{
            {"aggregation.scaffold", "aggregation { scaffold {} }"},
+           {"data.images", "data { images {} }"},
+           {"data.train.image_folder", "data { train { image_folder {} } }"},
            {"evaluation.only", "evaluation { only: true }"}}) {
     const auto refused = StatusIs(StatusCode::kFailedPrecondition, feature);
     EXPECT_THAT(Check(run, {"inline", "gossip"}), refused);
@@ -89,6 +91,20 @@ TEST(ClientFeaturesTest, ReleasedClientsAreRefusedForNewerPrograms) {
     EXPECT_OK(Check(run, ClientFeatureNames()));
   }
   EXPECT_OK(Check("aggregation { fed_buff { size: 2 } }", {}));
+}
+
+TEST(ClientFeaturesTest, OnlySomeFeaturesAreIndependentOfTheTrainer) {
+  const std::vector<std::string> independent = TrainerIndependentFeatureNames();
+  for (const char* name :
+       {"gossip.d_sgd.adaptive_consensus", "gossip.keep_ensemble", "stop.auc",
+        "checkpoints.best_by", "data.test.arrays"}) {
+    EXPECT_TRUE(absl::c_linear_search(independent, name)) << name;
+  }
+  for (const char* name :
+       {"model.exported", "local.clip_norm", "aggregation.scaffold",
+        "data.images", "data.train.arrays", "diagnostics.average_direction"}) {
+    EXPECT_FALSE(absl::c_linear_search(independent, name)) << name;
+  }
 }
 
 TEST(ClientFeaturesTest, SourceOptionsConcernOnlyClientsThatReadTheSource) {

@@ -44,9 +44,10 @@ class OwnDataTest : public testing::Test {
 TEST_F(OwnDataTest, SaysWhichFormsThereAre) {
   for (const char* spec :
        {"", "svm:a", "libsvm", "libsvm:", "idx:a", "idx:a,", "idx:a,b,c",
-        "csv:a", "csv:a,target=", "csv:,target=y", "csv:a,target=y,ignore=",
-        "csv:a,target=y,separator=x", "csv:a,target=y,header=maybe",
-        "libsvm:a,zero_based=2", "cifar10:", "cifar10:a,", "text:"}) {
+        "csv:a", "csv:a,target=", "csv:,target=y",
+        "csv:a,target=y,ignore=", "csv:a,target=y,separator=x",
+        "csv:a,target=y,header=maybe", "libsvm:a,zero_based=2",
+        "cifar10:", "cifar10:a,", "text:", "images:"}) {
     EXPECT_THAT(
         CheckOwnData(spec),
         StatusIs(
@@ -178,7 +179,9 @@ TEST_F(OwnDataTest, ClientsMayBringEveryKindOfFile) {
   const std::string forms = absl::StrCat(", ", OwnDataForms());
   const auto& kinds = *v1::Source::descriptor()->FindOneofByName("kind");
   for (int i = 0; i < kinds.field_count(); ++i) {
-    const std::string form = absl::StrCat(", ", kinds.field(i)->name(), ":");
+    const std::string& name = kinds.field(i)->name();
+    const std::string form =
+        absl::StrCat(", ", name == "image_folder" ? "images" : name, ":");
     EXPECT_EQ(absl::StrContains(forms, form),
               IsOfFiles(*kinds.field(i)->message_type()))
         << kinds.field(i)->name()

@@ -106,7 +106,9 @@ using SourceKind = decltype(DataSource::kind);
 
 void NameFiles(const std::string& path, SourceKind* kind) {
   std::visit(KindVisitor{[&](OneOf<LibsvmOptions, CsvOptions, TextOptions,
-                                   ArraysOptions> auto& o) { o.path = path; },
+                                   ArraysOptions, ImageFolderOptions> auto& o) {
+                           o.path = path;
+                         },
                          [&](IdxOptions& o) { o.images = o.labels = path; },
                          [&](Cifar10Options& o) { o.paths = {path}; },
                          [](GeneratorOptions auto&) {}},
