@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import copy
 import operator
-from collections.abc import Callable, Iterable, Iterator, Sequence, Sized
+import os
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Sized
 from typing import Any
 
 import numpy as np
@@ -13,6 +14,7 @@ from torch.utils import data
 
 from ._job import Task
 from ._seeds import Stream, derive, seeded
+from ._torch_objective import rebuilt, rows_of
 
 Draw = Callable[[Iterable[Any]], list[Any]]  # runs a sampler for one epoch
 
@@ -27,6 +29,15 @@ class Batches:
         self._whole, self._task, self._streams = loader, task, streams
         self._loader = divide(loader, task, self._draw)
         self._set_epoch(0, 1)
+
+    def __enter__(self) -> Batches:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        # Ends the persistent workers of a divided loader. The garbage collector would do so
+        # only much later, and then wait five seconds for each.
+        if self._loader is not self._whole:
+            self._loader._iterator = None
 
     def epoch(self, index: int, epochs: int) -> Iterator[Any]:
         """Yields the batches of one of the round's `epochs`."""
@@ -46,19 +57,17 @@ class Batches:
         """Returns what size() does, if necessary by reading all batches."""
         if size := self.size():
             return size
-        rows = [len(y) for _, y in self.epoch(0, 1)]
+        rows = [rows_of(batch) for batch in self.epoch(0, 1)]
         return len(rows), sum(rows)
 
-    def joined(self) -> list[torch.Tensor]:
-        """Returns the inputs and targets of an epoch as one batch; [] if there are none."""
+    def joined(self) -> tuple[Any, int]:
+        """Returns an epoch as one batch, and its rows; (None, 0) if there are none."""
         batches = list(self.epoch(0, 1))
         size = self.size()
-        columns = list(zip(*batches))
-        if any(len({part.shape[1:] for part in column}) > 1
-               or (size and sum(map(len, column)) != size[1]) for column in columns):
-            raise ValueError("local.gd needs all rows in one batch, but the loader's batches "
-                             "cannot be joined along their first axis; use local.sgd")
-        return [torch.cat(column) for column in columns]
+        rows = size[1] if size else sum(map(rows_of, batches))
+        if len(batches) < 2:
+            return (batches[0], rows) if batches else (None, 0)
+        return _join(batches, rows), rows
 
     def _set_epoch(self, index: int, epochs: int) -> None:
         self._epoch = index
@@ -74,6 +83,28 @@ class Batches:
             return list(sampler)
 
 
+def _join(parts: Sequence[Any], rows: int) -> Any:
+    """Joins the values that the batches have in one place."""
+    first = parts[0]
+    if isinstance(first, torch.Tensor):
+        if (first.dim() and len({part.shape[1:] for part in parts}) == 1
+                and sum(map(len, parts)) == rows):
+            return torch.cat(list(parts))
+    elif isinstance(first, Mapping):
+        if all(part.keys() == first.keys() for part in parts):
+            return rebuilt(first, {key: _join([part[key] for part in parts], rows)
+                                   for key in first})
+    elif isinstance(first, (list, tuple)):
+        if all(isinstance(one, (str, int, float)) for one in first):  # one for each row
+            return [one for part in parts for one in part]
+        if len(set(map(len, parts))) == 1:
+            return rebuilt(first, [_join(column, rows) for column in zip(*parts)])
+    elif isinstance(first, (str, int, float, type(None))) and len(set(parts)) == 1:
+        return first
+    raise ValueError("local.gd needs all rows in one batch, but the loader's batches "
+                     "cannot be joined along their first axis; use local.sgd")
+
+
 def batch_size_of(loader: Any) -> int | None:
     """Returns None if the loader does not state it."""
     size: int | None = getattr(loader, "batch_size", None) or getattr(
@@ -85,6 +116,11 @@ def divide(loader: Any, task: Task, draw: Draw = list) -> Any:
     """Returns a loader with the same settings that yields only this client's rows. A row
     always belongs to the same client. Raises ValueError if the loader cannot be divided."""
     if task.parts == 1:
+        # A forked client cannot use the persistent workers of its parent.
+        workers = getattr(getattr(loader, "_iterator", None), "_workers", ())
+        if any(worker._parent_pid != os.getpid() for worker in workers):
+            loader = copy.copy(loader)
+            loader._iterator = None
         return loader
     if not isinstance(loader, data.DataLoader):
         raise ValueError(f"only a DataLoader can be divided among clients; {_USE_A_LIST}")

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable
 from typing import Any
 
 import torch
 from torch.nn import functional
 from torch.overrides import TorchFunctionMode
+
+from ._torch_objective import Objective, rows_of
 
 _OF_CLASSES = (functional.cross_entropy, functional.nll_loss)
 _OF_ELEMENTS = (functional.mse_loss, functional.l1_loss, functional.smooth_l1_loss,
@@ -18,26 +19,31 @@ _OF_ELEMENTS = (functional.mse_loss, functional.l1_loss, functional.smooth_l1_lo
 
 
 class Meter:
-    """Calls a loss on batch after batch and sums up its results.
+    """Computes the loss of batch after batch and sums up the results.
 
-    A loss is known if it returns the result of a function of torch.nn.functional unchanged.
-    The arguments of that call give the class axis, the alignment of the targets, the ignore
-    index and the reduction. Any other loss is averaged by rows and has no accuracy.
+    A loss is known if it is the unchanged result of a function of torch.nn.functional, whether
+    the model or the loss function called that. The arguments of the call give the class axis,
+    the alignment of the targets, the ignore index and the reduction. Any other loss is averaged
+    by rows and has no accuracy.
     """
 
-    def __init__(self, loss: Callable[..., torch.Tensor]) -> None:
-        self._loss = loss
+    def __init__(self, objective: Objective, accuracy: bool) -> None:
+        self._objective = objective
         self.batches = 0
         self.rows = 0
         self.examples = 0  # the rows, or for a loss over classes the targets that count
         self._total = self._weight = 0.0
-        self._right: int | None = 0  # None once a batch had no accuracy
+        self._right: int | None = 0 if accuracy else None  # None once a batch had none
 
-    def __call__(self, output: Any, target: torch.Tensor) -> torch.Tensor:
-        with _Recorder() as recorder:
-            value = self._loss(output, target)
+    def __call__(self, batch: Any) -> torch.Tensor:
+        recorder = _Recorder()
+        value = self._objective(batch, recorder)
+        if not isinstance(value, torch.Tensor) or value.numel() != 1:
+            got = (f"a tensor of shape {list(value.shape)}" if isinstance(value, torch.Tensor)
+                   else f"a {type(value).__name__}")
+            raise ValueError(f"the loss must return a tensor with one number, but returned {got}")
         with torch.no_grad():
-            self._add(value.item(), len(target), *recorder.call_of(value))
+            self._add(value.item(), rows_of(batch), *recorder.call_of(value))
         return value
 
     def metrics(self) -> dict[str, float]:
@@ -59,7 +65,8 @@ class Meter:
             else:
                 counts = labels != given["ignore_index"]
                 weight = examples = int(counts.sum())
-                right = int(((scores.argmax(axis) == labels) & counts).sum())
+                if self._right is not None:
+                    right = int(((scores.argmax(axis) == labels) & counts).sum())
                 if given["weight"] is not None:
                     weight = float(given["weight"][labels[counts].long()].sum())
         if given.get("reduction") == "sum":

@@ -2,19 +2,23 @@
 
 from __future__ import annotations
 
+import contextlib
+import copy
 import functools
 import inspect
 import itertools
 import math
 from collections.abc import Callable, Iterator
-from typing import Any
+from typing import Any, Union
 
 import torch
 
 from ._job import Task
 from ._torch_batches import Batches
+from ._torch_objective import map_tensors
+from ._torch_state import Tensors, tensor_like
 
-MakeOptimizer = Callable[..., torch.optim.Optimizer]
+MakeOptimizer = Union[Callable[..., torch.optim.Optimizer], torch.optim.Optimizer, None]
 
 DEFAULT_STEP_SIZE = 0.1
 
@@ -29,18 +33,46 @@ def check_batches(local: Any, batch_size: int | None, epochs: int | None) -> Non
                          "number of epochs or steps; remove the argument epochs")
 
 
+def check_optimizer(model: torch.nn.Module, make: MakeOptimizer) -> None:
+    """Raises TypeError or ValueError if the argument `optimizer` cannot train the model."""
+    if isinstance(make, torch.optim.Optimizer):
+        own = set(model.parameters())
+        if any(p not in own for group in make.param_groups for p in group["params"]):
+            raise ValueError("the optimizer has parameters that are not the model's, so they "
+                             "would not be averaged; create it from this model's parameters")
+    elif make is not None and not callable(make):
+        raise TypeError("optimizer must be an optimizer, or a class or function that creates "
+                        f"one, not {type(make).__name__}")
+
+
+def check_scaffold(model: torch.nn.Module, make: MakeOptimizer, config: Any) -> None:
+    """Raises ValueError unless the optimizer takes the plain steps that SCAFFOLD assumes."""
+    optimizer = _optimizer(model, make, config)
+    groups = optimizer.param_groups
+    if type(optimizer) is not torch.optim.SGD:
+        fault = f"is {type(optimizer).__name__}"
+    elif setting := next((key for key in ("momentum", "maximize")
+                          if any(group.get(key) for group in groups)), None):
+        fault = f"sets {setting}"
+    elif len({float(group["lr"]) for group in groups}) > 1:
+        fault = "has groups with different step sizes"
+    else:
+        return
+    raise ValueError("aggregation.scaffold needs plain SGD with one step size, but the "
+                     f"optimizer {fault}")
+
+
 class Plan:
     """The batches that a client trains on in one round."""
 
     def __init__(self, batches: Batches, config: Any, epochs: int) -> None:
         self._batches, self._epochs = batches, epochs
-        self._joined: list[torch.Tensor] = []
+        self._joined: Any = None
         self.steps: int | None = None  # None: as many as the epochs have
         self.rows: int | None = None  # of one epoch; None if they are not known in advance
         local = config.local
         if local.HasField("gd"):
-            self._joined = batches.joined()
-            self.rows = len(self._joined[1]) if self._joined else 0
+            self._joined, self.rows = batches.joined()
             self.steps = local.gd.steps
         elif local.HasField("sgd"):
             count, self.rows = batches.count()
@@ -50,9 +82,9 @@ class Plan:
             self.rows = size[1]
 
     def __iter__(self) -> Iterator[Any]:
-        if self._joined:
+        if self._joined is not None:
             # A model may change its input in place.
-            return ([part.clone() for part in self._joined] for _ in range(self.steps or 0))
+            return (map_tensors(self._joined, copy.deepcopy) for _ in range(self.steps or 0))
         return itertools.islice(self._by_epoch(), self.steps)
 
     def _by_epoch(self) -> Iterator[Any]:
@@ -67,30 +99,72 @@ class Plan:
                                  "iterated more than once")
 
 
+@contextlib.contextmanager
+def restoring(make: MakeOptimizer) -> Iterator[None]:
+    """Restores the state and the settings of a user's optimizer after a round."""
+    if not isinstance(make, torch.optim.Optimizer):
+        yield
+        return
+    before = copy.deepcopy(make.state_dict())
+    make.load_state_dict(make.state_dict())  # moves its state to the parameters' device
+    try:
+        yield
+    finally:
+        make.load_state_dict(before)
+
+
 class Stepper:
     """Takes the steps of one round, starting from the model's present parameters."""
 
-    def __init__(self, model: torch.nn.Module, make: MakeOptimizer | None, task: Task,
+    def __init__(self, model: torch.nn.Module, make: MakeOptimizer, task: Task,
                  steps: int | None) -> None:
-        """Raises ValueError if the run file contradicts the optimizer that `make` returns."""
+        """Raises ValueError if the run file contradicts the optimizer."""
         self._local = task.config.local
         self._optimizer = _optimizer(model, make, task.config)
+        groups = self._optimizer.param_groups
         if (rate := _step_size(task, steps)) is not None:
-            for group in self._optimizer.param_groups:
-                group["lr"] = rate
+            # Groups with a step size of their own keep its ratio to the run's.
+            _, initial = _settings(task.config).get("lr", ("", 0))
+            for group in groups:
+                group["lr"] = rate * (group["lr"] / initial) if initial else rate
         self._model = model
         self._learned = [p for p in model.parameters() if p.requires_grad]
         self._start = [p.detach().clone() for p in self._learned if self._local.proximal]
+        self._correction = _correction(model, task)
+        self.step_size = float(groups[0]["lr"]) if self._correction else 0.0  # for SCAFFOLD
+        closure = inspect.signature(self._optimizer.step).parameters.get("closure")
+        self._needs_closure = closure is not None and closure.default is closure.empty
 
-    def step(self, loss: torch.Tensor) -> None:
+    def step(self, first: Callable[[], torch.Tensor], again: Callable[[], torch.Tensor]) -> None:
+        """Both functions compute the batch's loss. Optimizers such as LBFGS call `again`."""
+        if self._needs_closure:
+            losses = itertools.chain([first], itertools.repeat(again))
+            self._optimizer.step(lambda: self._differentiate(next(losses)()))
+        else:
+            self._differentiate(first())
+            self._optimizer.step()
+
+    def _differentiate(self, loss: torch.Tensor) -> torch.Tensor:
         self._model.zero_grad()
         self._optimizer.zero_grad()
         for now, start in zip(self._learned, self._start):
-            loss = loss + self._local.proximal / 2 * (now - start).square().sum()
+            loss = loss + self._local.proximal / 2 * (now - start).abs().square().sum()
         loss.backward()
+        for now, correction in self._correction.items():
+            now.grad = correction.clone() if now.grad is None else correction + now.grad
         if self._local.HasField("clip_norm"):
             torch.nn.utils.clip_grad_norm_(self._learned, self._local.clip_norm)
-        self._optimizer.step()
+        return loss
+
+
+def _correction(model: torch.nn.Module, task: Task) -> dict[torch.Tensor, torch.Tensor]:
+    """Returns what SCAFFOLD adds to the gradient of each trainable parameter."""
+    if task.correction is None:
+        return {}
+    tensors = Tensors(model)
+    own = {name: tensors.dense[tensors.keys[name]] for name in task.correction}
+    return {p: tensor_like(p, task.correction[name]).to(p.device, p.dtype)
+            for name, p in own.items() if p.requires_grad}
 
 
 def _step_size(task: Task, steps: int | None) -> float | None:
@@ -131,25 +205,28 @@ def _settings(config: Any) -> dict[str, tuple[str, Any]]:
     return settings
 
 
-def _optimizer(model: torch.nn.Module, make: MakeOptimizer | None,
-               config: Any) -> torch.optim.Optimizer:
+def _optimizer(model: torch.nn.Module, make: MakeOptimizer, config: Any) -> torch.optim.Optimizer:
     settings = _settings(config)
     keywords = {key: value for key, (_, value) in settings.items()}
     kind = torch.optim.AdamW if config.local.HasField("adam_w") else torch.optim.SGD
     if make is None:
         return kind(model.parameters(), **{"lr": DEFAULT_STEP_SIZE, **keywords})
-    # A class, or a partial of one, gets the settings that the user has left open.
-    bound = functools.partial(make)
-    accepted = inspect.signature(bound.func).parameters if inspect.isclass(bound.func) else ()
-    optimizer = bound(model.parameters(), **{key: value for key, value in keywords.items()
-                                             if key in accepted and key not in bound.keywords})
+    if isinstance(make, torch.optim.Optimizer):
+        optimizer = make
+    else:
+        # A class, or a partial of one, gets the settings that the user has left open.
+        bound = functools.partial(make)
+        accepted = inspect.signature(bound.func).parameters if inspect.isclass(bound.func) else ()
+        optimizer = bound(model.parameters(), **{key: value for key, value in keywords.items()
+                                                 if key in accepted and key not in bound.keywords})
     for key, (path, value) in settings.items():
         if key != "lr" and not isinstance(optimizer, kind):
             raise ValueError(f"the run file sets {path}, which needs the optimizer "
                              f"{kind.__name__}, but the argument optimizer "
-                             f"creates {type(optimizer).__name__}")
-        for group in optimizer.param_groups:
-            if group.get(key) != value:
-                raise ValueError(f"{path} is {value}, but the optimizer's {key} is "
-                                 f"{group.get(key)}; set it in only one place")
+                             f"gives {type(optimizer).__name__}")
+        values = [group.get(key) for group in optimizer.param_groups]
+        if value not in values:
+            raise ValueError(f"{path} is {value}, but the optimizer's {key} is "
+                             f"{' or '.join(map(str, values))}; make them equal, or set it in "
+                             "only one place")
     return optimizer

@@ -2,54 +2,78 @@
 
 from __future__ import annotations
 
+import contextlib
+import functools
 import logging
-from collections.abc import Callable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 import torch
 from torch.utils.data import DataLoader
 
+from . import _proto
 from ._adapter import Adapter, check_epochs, refuse_unsupported, require_measures
 from ._client import Client
 from ._job import Evaluation, Task, Update
 from ._seeds import derive, seeded, streams_in
 from ._torch_batches import Batches, batch_size_of, divide
 from ._torch_measures import Meter
-from ._torch_steps import MakeOptimizer, Plan, Stepper, check_batches
+from ._torch_objective import Loss, Objective, map_tensors
+from ._torch_state import SharedState, Tensors, listed, to_array
+from ._torch_steps import (MakeOptimizer, Plan, Stepper, check_batches, check_optimizer,
+                           check_scaffold, restoring)
 from ._wire import Parameters
 
 _UNSUPPORTED = ("local.exact_prox", "local.step_size.loss_normalised", "local.class_weight",
                 "local.class_weights")
 
 
-def client(model: torch.nn.Module, loss: Callable[..., torch.Tensor], loader: DataLoader[Any], *,
-           test: DataLoader[Any] | None = None, epochs: int | None = None,
-           optimizer: MakeOptimizer | None = None, **options: Any) -> Client:
+def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[Any] | None = None, *,
+           test: Iterable[Any] | None = None, epochs: int | None = None,
+           optimizer: MakeOptimizer = None, device: torch.device | str | int | None = None,
+           **options: Any) -> Client:
     """Create a client that trains a PyTorch model.
+
+    Only trainable parameters and buffers travel, tied ones once; the result's `parameters`
+    has them. Every site must have the same frozen parameters.
 
     The run's seed determines shuffling and dropout. A run is refused if it contradicts an
     argument, or has a setting that this client cannot apply.
 
     Args:
         model: The model to train. Its current state is the client's initial parameters.
-        loss: Function of the model's output and the targets that returns the loss.
-        loader: DataLoader of this client's (inputs, targets). parley.run(client, clients=4)
-            divides the rows that its sampler selects among the clients.
+        loss: Function of the model's output and the targets that returns the loss. Default:
+            the model gets the targets too and returns its loss, as Hugging Face models do.
+        loader: DataLoader of this client's batches: (inputs, targets), longer tuples, or dicts.
+            parley.run(client, clients=4) divides the rows that its sampler selects among the
+            clients.
         test: DataLoader of the rows to evaluate on. Default: this client does not evaluate.
         epochs: Number of passes over the rows per round. Default: from the run file's `local`
             section, or else 1.
-        optimizer: Class or function that creates an optimizer from model.parameters(). It is
-            called in every round. Default: from `local`, or else SGD with a step size of 0.1.
+        optimizer: An optimizer, or a class or function that creates one from
+            model.parameters(). Its state does not carry over from round to round.
+            Default: from `local`, or else SGD with a step size of 0.1.
+        device: Where to train, such as "cuda". The model is moved there for its first task.
+            Default: where the model is. Batches are moved to the model's device.
         **options: Further arguments for parley.Client, such as name.
 
     Returns:
         A parley.Client.
 
+    Raises:
+        TypeError, ValueError: If an argument is invalid, or the model has nothing to train.
+
     Example:
         parley.torch.client(model, nn.CrossEntropyLoss(), loader).run("localhost:7070")
     """
+    if loader is None:
+        raise TypeError("the argument loader is missing; for a model that computes its own loss, "
+                        "call parley.torch.client(model, loader=loader)")
     if epochs is not None:
         check_epochs(epochs)
+    check_optimizer(model, optimizer)
+    place = None if device is None else torch.device(device)
+    shared, objective = SharedState(model), Objective(model, loss)
     streams = list(streams_in(loader, test, model, loss).values())
 
     def check(config: Any) -> None:
@@ -60,35 +84,50 @@ def client(model: torch.nn.Module, loss: Callable[..., torch.Tensor], loader: Da
             _check_held_out(config, test is not None)
         if test is not None:
             require_measures(config, ["loss", "accuracy"])
+        if config.aggregation.HasField("scaffold"):
+            check_scaffold(model, optimizer, config)
+        _check_gossip(config)
+        shared.check(config)
+
+    def prepare(parameters: Parameters, training: bool) -> Meter:
+        # Moving the model only now lets a forked client be the first to use the GPU.
+        if place is not None:
+            model.to(place)
+            if isinstance(loss, torch.nn.Module):
+                loss.to(place)
+        shared.load(parameters)
+        model.train(training)
+        return Meter(objective, accuracy=not training)
 
     def train(parameters: Parameters, task: Task) -> Update:
-        write(model, parameters)
-        model.train()
-        meter = Meter(loss)
-        with seeded(derive(task.seed, "train"), streams):
-            plan = Plan(Batches(loader, task, streams), task.config, epochs or 1)
+        meter = prepare(parameters, training=True)
+        with seeded(derive(task.seed, "train"), streams), restoring(optimizer), \
+                Batches(loader, task, streams) as batches:
+            plan = Plan(batches, task.config, epochs or 1)
             stepper = Stepper(model, optimizer, task, plan.steps)
-            for x, y in plan:
+            for batch in plan:
                 task.check()
-                stepper.step(meter(model(to(model, x)), to(model, y)))
-        metrics = {name: value for name, value in meter.metrics().items() if name == "loss"}
-        return Update(read(model), examples=plan.rows or meter.rows / (epochs or 1),
-                      local_steps=meter.batches, metrics=metrics)
+                stepper.step(functools.partial(meter, batch),
+                             functools.partial(objective, batch, contextlib.nullcontext()))
+        return Update(shared.trained(parameters), examples=plan.rows or meter.rows / (epochs or 1),
+                      metrics=meter.metrics(), local_steps=meter.batches,
+                      step_size=stepper.step_size)
 
     def evaluate(parameters: Parameters, task: Task) -> Evaluation:
-        write(model, parameters)
-        model.eval()
-        meter = Meter(loss)
-        with seeded(derive(task.seed, "evaluate"), streams), torch.no_grad():
-            for x, y in Batches(test, task, streams).epoch(0, 1):
-                meter(model(to(model, x)), to(model, y))
+        meter = prepare(parameters, training=False)
+        with seeded(derive(task.seed, "evaluate"), streams), torch.no_grad(), \
+                Batches(test, task, streams) as batches:
+            for batch in batches.epoch(0, 1):
+                meter(batch)
         if meter.examples:
             require_measures(task.config, meter.metrics())
         return Evaluation(meter.examples, meter.metrics())
 
     sgd = {"batch_size": batch_size_of(loader), "epochs": epochs}
-    return Adapter(train, None if test is None else evaluate, options, parameters=read(model),
-                   features=["local.clip_norm", "local.adam_w"], check=check,
+    return Adapter(train, None if test is None else evaluate, options, parameters=shared.initial,
+                   features=["local.clip_norm", "local.adam_w", "aggregation.scaffold"],
+                   check=check, select=shared.select, complete=shared.complete,
+                   model_params=shared.model_params(),
                    sgd={name: value for name, value in sgd.items() if value is not None})
 
 
@@ -105,20 +144,52 @@ def _check_held_out(config: Any, has_test: bool) -> None:
         config.data.held_out)
 
 
+def _check_gossip(config: Any) -> None:
+    """These algorithms take any change of a tensor for a gradient step, and extrapolate it."""
+    gossip = config.gossip
+    if gossip.d_sgd.momentum or gossip.WhichOneof("algorithm") in (
+            "decent_lam", "gradient_tracking", "d2"):
+        for tensor in config.model.custom.spec.tensors:
+            if tensor.merge == _proto.BUFFER:
+                raise ValueError(
+                    f"the model has running statistics, such as {tensor.name}, which this gossip "
+                    "algorithm would corrupt: use push_sum, choco, ad_psgd, exact_average, or "
+                    "d_sgd without momentum")
+
+
 def read(model: torch.nn.Module) -> Parameters:
-    """Return a copy of the model's state dict as numpy arrays of the same dtypes."""
-    return {name: tensor.detach().cpu().numpy().copy()
-            for name, tensor in model.state_dict().items()}
+    """Return a copy of the model's whole state dict as numpy arrays of the same dtypes.
+
+    bfloat16 becomes float32. Sparse tensors and entries that are not tensors are left out.
+    For only the tensors that travel, use the `parameters` of a client.
+    """
+    return {key: to_array(tensor).copy() for key, tensor in Tensors(model).dense.items()}
 
 
-def write(model: torch.nn.Module, parameters: Parameters) -> None:
-    """Load parameters, such as run.parameters, into the model."""
-    model.load_state_dict({name: torch.as_tensor(x) for name, x in parameters.items()})
+def write(model: torch.nn.Module, parameters: Mapping[str, Any]) -> None:
+    """Load parameters, such as run.parameters, into the model.
+
+    Tensors that are missing keep their values. A warning names those that training can change;
+    in a run's result, these are the LOCAL tensors.
+
+    Raises:
+        RuntimeError: If `parameters` is empty, or has a name or a shape that the model lacks.
+    """
+    if not parameters:
+        raise RuntimeError("there are no parameters to load into the model")
+    tensors = Tensors(model)
+    tensors.load(parameters)
+    covered = tensors.covered_by(parameters)
+    if missing := [key for key in tensors.travelling() if key not in covered]:
+        logging.getLogger("parley").warning(
+            "these tensors keep their values, because the parameters lack them, as is expected "
+            "only of LOCAL tensors: %s", listed(missing))
 
 
-def to(model: torch.nn.Module, batch: torch.Tensor) -> torch.Tensor:
-    """Return the batch on the model's device."""
-    return batch.to(next(model.parameters()).device)
+def to(model: torch.nn.Module, batch: Any) -> Any:
+    """Return the batch, which may be a tensor or have tensors in it, on the model's device."""
+    device = next(model.parameters()).device
+    return map_tensors(batch, lambda tensor: tensor.to(device))
 
 
 def part_of(loader: DataLoader[Any], task: Task) -> Iterator[Any]:

@@ -108,3 +108,51 @@ def test_an_optimizer_follows_local_if_they_agree(optimizer):
 def test_what_cannot_apply_is_refused(options, local, why):
     with pytest.raises(ValueError, match=why):
         call(client(**options), "train", f"local {{ {local} }}")
+
+
+def two_groups(model, kind=optim.Adagrad, **settings):
+    return kind([{"params": [model.weight]}, {"params": [model.bias], "lr": 0.25}], lr=0.5,
+                **settings)
+
+
+def client_with(make):
+    model = copy.deepcopy(MODEL)
+    optimizer = make(model)
+    return optimizer, parley.torch.client(model, nn.CrossEntropyLoss(), data.DataLoader(
+        data.TensorDataset(X, Y), 4), optimizer=optimizer)
+
+
+@pytest.mark.parametrize("text, factor", [
+    ("", 1), (f"local {{ {SGD} step_size {{ initial: 0.5 warmup_rounds: 4 }} }}", 0.2)])
+def test_an_optimizer_with_groups_starts_each_round_as_it_was_given(text, factor):
+    def reference(parameters, lr):
+        weight, bias = parameters
+        return optim.Adagrad([{"params": [weight]}, {"params": [bias], "lr": lr / 2}], lr=lr)
+
+    optimizer, own = client_with(two_groups)
+    for _ in range(2):
+        assert_trained(call(own, "train", text), kind=reference, lr=0.5 * factor)
+    assert [group["lr"] for group in optimizer.param_groups] == [0.5, 0.25]
+
+
+def test_an_optimizer_that_needs_a_closure():
+    update = call(client(optimizer=optim.LBFGS), "train", "local { gd { steps: 1 } step_size { "
+                  "initial: 1 } }")
+    model = copy.deepcopy(MODEL)
+    parley.torch.write(model, update.parameters)
+    before, after = (nn.functional.cross_entropy(one(X), Y) for one in (MODEL, model))
+    assert (update.local_steps, update.metrics["loss"]) == (1, pytest.approx(before.item()))
+    assert torch.autograd.grad(after, model.weight)[0].abs().max() < 1e-3
+
+
+def test_an_optimizer_of_another_model_is_refused():
+    with pytest.raises(ValueError, match="not the model's"):
+        client(optimizer=two_groups(MODEL))
+
+
+@pytest.mark.parametrize("make, why", [
+    (two_groups, "is Adagrad"), (partial(two_groups, kind=optim.SGD), "different step sizes"),
+    (partial(two_groups, kind=optim.SGD, momentum=0.9), "sets momentum")])
+def test_scaffold_needs_plain_sgd(make, why):
+    with pytest.raises(ValueError, match=f"aggregation.scaffold.*{why}"):
+        call(client_with(make)[1], "train", "aggregation { scaffold {} }")
