@@ -253,8 +253,17 @@ class PicturesTest(unittest.TestCase):
 
     def test_sites_that_lack_classes(self) -> None:
         self.train_at_sites(f"{CNN} {NAMES}", f"{IMAGES} held_out: 0.25")
-        self.train_at_sites("softmax {}", IMAGES)  # The survey finds the classes.
         self.train_at_sites(f"{CNN} classes: 3", f"{TEST} {IMAGES}")  # The test set names them.
+
+    def test_resume(self) -> None:
+        for model in (f"{CNN} {NAMES}", "softmax {}"):  # The survey finds the latter's classes.
+            self.train_at_sites(model, IMAGES)
+            with Server(BIN, None, self.folder / "out", "--resume",
+                        "--set", "stop.rounds=32") as server:
+                for site in ("north", "south"):
+                    self.client(server, site)
+                self.assertEqual(server.wait(), 0)
+                self.assertEqual(server.rounds()[-1]["round"], 32)
 
     def test_gossip(self) -> None:
         self.train_at_sites(f"softmax {{}} {NAMES}", f"{IMAGES} partition {{ parts: 2 }}",

@@ -146,7 +146,8 @@ TEST(ClientFeaturesTest, ClientsOf02MayNotEvaluateASequenceModel) {
 TEST(ClientFeaturesTest, EveryFieldAddedSince01HasAFeatureOrNeedsNone) {
   std::vector<std::string> covered = {
       // Only the coordinator acts on these.
-      "aggregation", "cohort", "checkpoints", "limits",
+      "aggregation", "cohort", "checkpoints", "limits", "evaluation.custom",
+      "stop.patience",
       // The coordinator passes these on under their names of 0.1.
       "evaluation.test_set", "evaluation.held_out",
       // Measures are left out if a client does not send its counts.

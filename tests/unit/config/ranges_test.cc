@@ -17,7 +17,8 @@ namespace {
 // Numbers whose sign is the user's business, as run.proto says.
 const std::set<std::string>& MayBeNegative() {
   static const auto& names =
-      *new std::set<std::string>{"local.exact_prox.log_lambda",
+      *new std::set<std::string>{"data.images.mean[0]",
+                                 "local.exact_prox.log_lambda",
                                  "stop.loss",
                                  "stop.r2",
                                  "round_values[0].initial",

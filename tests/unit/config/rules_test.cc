@@ -124,7 +124,7 @@ TEST(RulesTest, SourcesOfFilesMustBeWhole) {
   EXPECT_EQ(with(""),
             "x.textproto:3: data.train is missing: must have one of libsvm, "
             "idx, separable, mixture, regression, csv, cifar10, text, "
-            "arrays");
+            "arrays, image_folder");
   EXPECT_EQ(with("csv {}"),
             "x.textproto:3: data.train.csv.path is missing or empty\n"
             "x.textproto:3: data.train.csv.target is missing or empty");

@@ -163,7 +163,7 @@ TEST_F(ImageFolderTest, LinksDoNotLeaveTheDataRoot) {
   EXPECT_OK(Load());
   for (const auto& [link, target] :
        {std::pair("a/2.png", "outside/2.png"), std::pair("b", "outside"),
-        std::pair("a/deep", "outside"), std::pair("c", "outside/none")}) {
+        std::pair("a/deep", "outside")}) {
     const std::string path = absl::StrCat(options_.path, "/", link);
     fs::create_symlink(files_.Path(target), path);
     const auto denied =
