@@ -110,6 +110,7 @@ void FillSource(int32_t context, v1::Source* source) {
     case v1::Source::kIdx:
     case v1::Source::kCsv:
     case v1::Source::kCifar10:
+    case v1::Source::kImageFolder:
     case v1::Source::KIND_NOT_SET:
       break;
   }
@@ -287,7 +288,8 @@ void FillRounds(v1::RunConfig* config) {
   v1::Evaluation* evaluation = config->mutable_evaluation();
   UseOldNames(evaluation);
   DEFAULT(evaluation, every, 1);
-  DEFAULT(evaluation, central, config->data().has_test() && !custom);
+  DEFAULT(evaluation, central,
+          config->data().has_test() && !custom && !evaluation->custom());
   DEFAULT(evaluation, federated,
           config->data().held_out() > 0 || evaluation->only());
   if (evaluation->only()) DEFAULT(config->mutable_stop(), rounds, 1);

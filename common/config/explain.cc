@@ -8,9 +8,11 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/config/aggregation_traits.h"
 #include "common/config/build.h"
+#include "common/config/goals.h"
 #include "common/config/gossip_costs.h"
 #include "common/config/load.h"
 #include "common/config/saturating.h"
@@ -176,6 +178,14 @@ absl::StatusOr<RunCosts> ComputeCosts(const v1::RunConfig& given) {
     PARLEY_ASSIGN_OR_RETURN(const int64_t test, TestBytes(config));
     costs.coordinator_memory = Plus(costs.coordinator_memory, test);
   }
+  // In the memory that it shares with a script.
+  const int64_t shared_models =
+      (config.aggregation().custom().name() == kScriptStrategy
+           ? costs.needed + 2
+           : 0) +
+      (config.evaluation().custom() ? 1 : 0);
+  costs.coordinator_memory = Plus(
+      costs.coordinator_memory, Times(count.travelling, size * shared_models));
   if (config.diagnostics().has_direction_gap()) {
     PARLEY_ASSIGN_OR_RETURN(
         const int64_t train,
@@ -208,9 +218,37 @@ std::string FormatBytes(int64_t bytes) {
 
 namespace {
 
+// Returns comments on the settings whose effect the run file does not show.
+std::string Remarks(const v1::RunConfig& config) {
+  std::string text;
+  const MeasureKind measure = RankingMeasure(config);
+  if (config.checkpoints().has_best_by_metric() ||
+      config.stop().has_patience()) {
+    absl::StrAppend(
+        &text, "# The best round is the one with the ",
+        measure.lower ? "lowest " : "highest ", Printable(measure.name),
+        EvaluatesCentrally(config) ? " in the coordinator's evaluation.\n"
+                                   : " on held-out rows.\n");
+  }
+  if (config.stop().has_patience()) {
+    absl::StrAppend(
+        &text, "# The run stops early if that has not improved for ",
+        config.stop().patience(),
+        config.stop().patience() == 1 ? " evaluation.\n" : " evaluations.\n");
+  }
+  if (config.aggregation().custom().name() == kScriptStrategy) {
+    absl::StrAppend(&text, "# The run needs a Python function: aggregate.\n");
+  }
+  if (config.evaluation().custom()) {
+    absl::StrAppend(&text,
+                    "# The run needs a Python function: evaluate_central.\n");
+  }
+  return text.empty() ? text : absl::StrCat("\n", text);
+}
+
 std::string Filled(const v1::RunConfig& config) {
   return absl::StrCat("# The run with every default filled in.\n",
-                      PrintRun(config));
+                      PrintRun(config), Remarks(config));
 }
 
 }  // namespace

@@ -68,4 +68,36 @@ const MeasureKind* BestBy(const v1::RunConfig& config) {
   return nullptr;
 }
 
+MeasureKind RankingMeasure(const v1::RunConfig& config) {
+  if (config.checkpoints().has_best_by_metric()) {
+    const v1::BestByMetric& metric = config.checkpoints().best_by_metric();
+    return {.name = metric.name().c_str(),
+            .of = MeasureKind::kAll,
+            .lower = metric.lower_is_better()};
+  }
+  if (const MeasureKind* const by = BestBy(config)) return *by;
+  return {
+      .name = "loss", .of = MeasureKind::kAll, .lower = true, .always = true};
+}
+
+bool EvaluatesCentrally(const v1::RunConfig& config) {
+  return config.evaluation().central() || config.evaluation().custom();
+}
+
+void HideCoordinatorSettings(v1::RunConfig* config) {
+  if (config->stop().has_patience()) {
+    config->mutable_stop()->clear_patience();
+    // Without patience, `best: false` would conflict with best_by.
+    config->mutable_checkpoints()->clear_best();
+  }
+  if (!config->evaluation().custom()) return;
+  config->mutable_evaluation()->clear_custom();
+  config->mutable_checkpoints()->clear_best_by();
+  config->mutable_checkpoints()->clear_best_by_metric();
+  v1::Stop* const stop = config->mutable_stop();
+  for (const MeasureKind* const goal : GoalsOf(*stop)) {
+    stop->GetReflection()->ClearField(stop, &FieldOf(*goal));
+  }
+}
+
 }  // namespace parley

@@ -31,6 +31,23 @@ const MeasureKind* ReachedGoal(const v1::Stop& stop,
 // Returns the measure that checkpoints.best_by names, or null if it is unset.
 const MeasureKind* BestBy(const v1::RunConfig& config);
 
+// Returns the measure by which the best round is chosen and stop.patience
+// counts: that of checkpoints.best_by_metric or best_by, or else the loss. Its
+// name is valid as long as `config` is.
+MeasureKind RankingMeasure(const v1::RunConfig& config);
+
+// Returns whether the coordinator evaluates, on data.test or with a function.
+// If it does, its results take precedence over those of the clients.
+bool EvaluatesCentrally(const v1::RunConfig& config);
+
+// Removes stop.patience, evaluation.custom and the settings that need them.
+// Only the coordinator acts on these, and clients of Parley 0.2 would refuse
+// the run.
+void HideCoordinatorSettings(v1::RunConfig* config);
+
+// The aggregation.custom.name of the strategy that a script provides.
+inline constexpr char kScriptStrategy[] = "python";
+
 }  // namespace parley
 
 #endif  // PARLEY_COMMON_CONFIG_GOALS_H_

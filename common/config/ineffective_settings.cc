@@ -3,6 +3,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
 #include "common/config/defaults.h"
+#include "common/config/goals.h"
 
 namespace parley {
 
@@ -27,11 +28,20 @@ std::vector<std::string> IneffectiveSettings(const v1::RunConfig& config) {
             "because round_values \"step_size\" replaces it");
   }
 
-  if (!config.evaluation().central() && !config.evaluation().federated()) {
+  if (!EvaluatesCentrally(config) && !config.evaluation().federated()) {
     constexpr char kWhy[] = "without data.test or data.held_out";
     warn_if(config.evaluation().every() > 1, "evaluation.every", kWhy);
     warn_if(config.checkpoints().best(), "checkpoints.best", kWhy);
   }
+
+  warn_if(config.evaluation().custom() && config.data().has_test(), "data.test",
+          "on the evaluations, because evaluation.custom replaces it");
+  // The first evaluation always improves, and the last round ends the run.
+  const v1::Stop& stop = config.stop();
+  warn_if(
+      stop.has_patience() &&
+          (stop.patience() + 1) * config.evaluation().every() >= stop.rounds(),
+      "stop.patience", "because the run has too few evaluations to use it up");
 
   warn_if(config.evaluation().only() && config.has_local(), "local",
           "with evaluation.only, which does not train");

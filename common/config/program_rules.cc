@@ -66,6 +66,7 @@ void CheckEvaluationOnly(const v1::RunConfig& config, Complaints& complaints) {
   const Exclusion exclude{complaints, "evaluation.only",
                           ": the clients evaluate once and do not train"};
   exclude(config.stop().rounds() > 1, "stop.rounds above 1");
+  exclude(config.stop().has_patience(), "stop.patience");
   exclude(!config.evaluation().federated(), "evaluation.held_out: false");
   if (config.has_gossip()) {
     complaints.Conflict("evaluation.only",

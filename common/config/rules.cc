@@ -251,7 +251,11 @@ class Rules : private Complaints {
         evaluation.test_set() != evaluation.central()) {
       Contradiction("evaluation.test_set", evaluation.test_set());
     } else if (evaluation.central()) {
-      if (custom) {
+      if (evaluation.custom()) {
+        Conflict("evaluation.test_set",
+                 "is true: must be false with evaluation.custom, which "
+                 "replaces the evaluation on data.test");
+      } else if (custom) {
         Conflict("evaluation.test_set",
                  "is true: must be false with a custom model, which the "
                  "coordinator cannot evaluate");
@@ -283,19 +287,36 @@ class Rules : private Complaints {
     for (const MeasureKind* const goal : GoalsOf(config_.stop())) {
       CheckMeasured(absl::StrCat("stop.", goal->name), *goal);
     }
+    // Gossip refuses it for another reason.
+    if (config_.stop().has_patience() && !config_.has_gossip()) {
+      CheckEvaluated("stop.patience");
+    }
   }
 
   // A stop condition, and the choice of the best round, need somebody who
   // measures while the run goes on.
-  void CheckMeasured(const std::string& path, const MeasureKind& kind) {
+  bool CheckEvaluated(const std::string& path) {
     const v1::Evaluation& evaluation = config_.evaluation();
-    if (!evaluation.central() && !evaluation.federated()) {
-      Conflict(path,
-               "needs an evaluation: set data.test, or data.held_out > 0");
-    } else if (evaluation.every() == 0) {
-      Conflict(path, "needs evaluation.every >= 1");
-    } else if (!kind.always && !Measures(config_) &&
-               !config_.model().has_custom()) {
+    if (!EvaluatesCentrally(config_) && !evaluation.federated()) {
+      Conflict(
+          path,
+          config_.model().has_custom()
+              ? "needs an evaluation: set evaluation.held_out or "
+                "evaluation.custom (in Python, pass evaluate or "
+                "evaluate_central)"
+              : "needs an evaluation: set data.test, or data.held_out > 0");
+      return false;
+    }
+    if (evaluation.every() != 0) return true;
+    Conflict(path, "needs evaluation.every >= 1");
+    return false;
+  }
+
+  void CheckMeasured(const std::string& path, const MeasureKind& kind) {
+    const bool evaluated = CheckEvaluated(path);
+    if (config_.evaluation().custom()) return;  // It may report any measure.
+    if (evaluated && !kind.always && !Measures(config_) &&
+        !config_.model().has_custom()) {
       Conflict(path, "needs evaluation.measures: true");
     }
     if (kind.of == MeasureKind::kClasses && !MayHaveAccuracy(config_.model())) {
@@ -311,14 +332,43 @@ class Rules : private Complaints {
   }
 
   void CheckCheckpoints() {
+    const v1::Checkpoints& checkpoints = config_.checkpoints();
     const MeasureKind* const by = BestBy(config_);
-    if (by == nullptr) return;
-    CheckMeasured("checkpoints.best_by", *by);
-    if (config_.checkpoints().has_best() && !config_.checkpoints().best()) {
-      Conflict("checkpoints.best_by",
+    if (by == nullptr && !checkpoints.has_best_by_metric()) return;
+    const std::string path = checkpoints.has_best_by_metric()
+                                 ? "checkpoints.best_by_metric"
+                                 : "checkpoints.best_by";
+    if (!checkpoints.has_best_by_metric()) {
+      CheckMeasured(path, *by);
+    } else if (by != nullptr) {
+      Conflict(path,
+               "must not be set with checkpoints.best_by, because both choose "
+               "the best round");
+    } else {
+      CheckBestByMetric(path, checkpoints.best_by_metric());
+    }
+    if (checkpoints.has_best() && !checkpoints.best() &&
+        !config_.stop().has_patience()) {
+      Conflict(path,
                "must not be set with best: false, which disables saving the "
                "best model");
     }
+  }
+
+  void CheckBestByMetric(const std::string& path,
+                         const v1::BestByMetric& metric) {
+    NotEmpty(path + ".name", metric.name());
+    for (const MeasureKind& kind : MeasureKinds()) {
+      if (metric.name() != kind.name) continue;
+      if (metric.lower_is_better() != kind.lower) {
+        Conflict(path, absl::StrCat("names ", kind.name, ", for which ",
+                                    kind.lower ? "lower" : "higher",
+                                    " is better: lower_is_better must be ",
+                                    kind.lower ? "true" : "false"));
+      }
+      return CheckMeasured(path, kind);
+    }
+    CheckEvaluated(path);
   }
 
   void CheckStart() {

@@ -155,6 +155,11 @@ void CheckGossipRules(const v1::RunConfig& config, Complaints& complaints) {
          complaints);
   Refuse(config.stop().wall_seconds() > 0, "stop.wall_seconds",
          ": peers run their rounds without a shared clock", complaints);
+  Refuse(config.stop().has_patience(), "stop.patience",
+         ": peers run their rounds without waiting for evaluations",
+         complaints);
+  Refuse(config.evaluation().custom(), "evaluation.custom",
+         ": the coordinator does not have the peers' models", complaints);
   if (const int32_t peers = config.data().partition().parts();
       peers > config.limits().clients() &&
       complaints.InRange("limits.clients") &&

@@ -77,6 +77,12 @@ RunWarnings::RunWarnings(const v1::RunConfig& config)
   if (const MeasureKind* const by = BestBy(config)) {
     awaited_["checkpoints.best_by"] = by->name;
   }
+  if (config.checkpoints().has_best_by_metric()) {
+    awaited_["checkpoints.best_by_metric"] = RankingMeasure(config).name;
+  }
+  if (config.stop().has_patience()) {
+    awaited_["stop.patience"] = RankingMeasure(config).name;
+  }
 }
 
 void RunWarnings::Add(const RoundReport& report) {

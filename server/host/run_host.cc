@@ -163,6 +163,7 @@ absl::StatusOr<std::unique_ptr<RunDriver>> RunHost::DriverFor(
   }
   options.started = surveyed != nullptr && surveyed->started;
   options.strategies = options_.strategies;
+  options.bridge = options_.bridge;
   if (!has_queue()) options.linger = kLinger;
   return RoundDriver::Create(std::move(options));
 }

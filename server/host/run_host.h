@@ -30,12 +30,15 @@
 
 namespace parley {
 
+class Bridge;
+
 struct RunHostOptions {
   // Of the queue; empty: there is none, but one run, given by Host.
   std::string folder = "";
   int at_once = 1;          // runs
   int max_clients = 10000;  // that wait for a run
   std::vector<CustomStrategy> strategies = {};
+  Bridge* bridge = nullptr;  // As in RoundDriverOptions; null with a queue.
 
   // Borrowed; must outlive the host. All but `setup` as RoundDriverOptions has
   // them, shared by all runs. `setup` has a thread of its own: runs are read,

@@ -11,6 +11,7 @@
 #include "common/config/validate.h"
 #include "common/files/file_io.h"
 #include "common/report/run_status.h"
+#include "server/aggregators/script_functions.h"
 #include "server/host/run_host.h"
 #include "server/round/run_model.h"
 #include "server/run/dismissal.h"
@@ -24,7 +25,9 @@ bool IsAbsolute(const std::string& path) {
 }
 
 // All that is wrong with a submitted run file and its data.
-absl::StatusOr<WrittenRun> ReadRun(const v1::SubmitRequest& request) {
+absl::StatusOr<WrittenRun> ReadRun(
+    const v1::SubmitRequest& request,
+    absl::Span<const CustomStrategy> strategies) {
   const std::vector<std::string> sets(request.sets().begin(),
                                       request.sets().end());
   PARLEY_ASSIGN_OR_RETURN(
@@ -34,6 +37,7 @@ absl::StatusOr<WrittenRun> ReadRun(const v1::SubmitRequest& request) {
     config->mutable_tags()->MergeFrom(request.tags());
   }
   PARLEY_RETURN_IF_ERROR(CheckRun(run.config));
+  PARLEY_RETURN_IF_ERROR(CheckNeedsNoScript(run.config, strategies));
   PARLEY_RETURN_IF_ERROR(MatchStartModel(&run.config));
   PARLEY_ASSIGN_OR_RETURN(const DataFacts facts, ProbeData(run.config));
   StateFacts(facts, &run.config);
@@ -153,7 +157,7 @@ absl::StatusOr<v1::SubmitReply> RunHost::Enqueue(
         "folder of a submitted run must be absolute");
   }
   v1::SubmitReply reply;
-  absl::StatusOr<WrittenRun> submitted = ReadRun(request);
+  absl::StatusOr<WrittenRun> submitted = ReadRun(request, options_.strategies);
   absl::Status added = submitted.status();
   if (added.ok()) {
     added = queue_->Add(

@@ -58,8 +58,23 @@ bool IsBetter(const BestRound& a, const BestRound& than) {
   return measured && (loss == nullptr || *loss == 0);
 }
 
+// Returns the keys of the notes that hold measures, by the measures' names.
+std::map<std::string, std::string> NoteKeys(const MeasureKind* by) {
+  std::map<std::string, std::string> keys;
+  for (const MeasureKind& kind : MeasureKinds()) {
+    keys[kind.name] = absl::StrCat(kMeasureNotes, kind.name);
+  }
+  // A custom metric must not replace another note, such as the round.
+  if (by != nullptr) {
+    keys.try_emplace(by->name,
+                     absl::StrCat(kMeasureNotes, "metric_", by->name));
+  }
+  return keys;
+}
+
 // Nothing where it is no such file, or only the beginning of one.
-std::optional<BestRound> ReadBest(const std::string& path) {
+std::optional<BestRound> ReadBest(const std::string& path,
+                                  const MeasureKind* by) {
   if (!OpenSafetensors(path).ok()) return std::nullopt;
   const absl::StatusOr<FileNotes> notes = ReadFileNotes(path);
   if (!notes.ok()) return std::nullopt;
@@ -68,12 +83,12 @@ std::optional<BestRound> ReadBest(const std::string& path) {
   if (round == notes->end() || !absl::SimpleAtoi(round->second, &best.round)) {
     return std::nullopt;
   }
-  for (const MeasureKind& kind : MeasureKinds()) {
-    const auto note = notes->find(absl::StrCat(kMeasureNotes, kind.name));
+  for (const auto& [name, key] : NoteKeys(by)) {
+    const auto note = notes->find(key);
     double number;
     if (note != notes->end() && absl::SimpleAtod(note->second, &number) &&
         std::isfinite(number)) {
-      best.found[kind.name] = number;
+      best.found[name] = number;
     }
   }
   return best;
@@ -95,7 +110,8 @@ bool KeepsBest(const v1::RunConfig& config, const ParameterSpec& spec) {
   // Not filled in with the other defaults, as limits.unfit_seconds is not.
   return config.checkpoints().has_best()
              ? config.checkpoints().best()
-             : spec.elements() * SizeOf(spec.dtype()) <= kMostBytes;
+             : config.checkpoints().has_best_by_metric() ||
+                   spec.elements() * SizeOf(spec.dtype()) <= kMostBytes;
 }
 
 BestModel::BestModel(std::string folder, int64_t committed, FileNotes notes,
@@ -105,7 +121,7 @@ BestModel::BestModel(std::string folder, int64_t committed, FileNotes notes,
       notes_(std::move(notes)) {
   best_.by = by;
   for (const std::string& path : {path_, before_}) {
-    const std::optional<BestRound> best = ReadBest(path);
+    const std::optional<BestRound> best = ReadBest(path, by);
     // A later round is run again, and may come out otherwise.
     if (!best || best->round > committed) continue;
     best_ = *best;
@@ -142,9 +158,9 @@ absl::Status BestModel::Write(const BestRound& best, const ParameterSpec& spec,
   FileNotes notes = notes_;
   notes[kRoundNote] = absl::StrCat(best.round);
   // As JSON has them, so that they read back as they were.
-  for (const MeasureKind& kind : MeasureKinds()) {
-    if (const double* const value = Find(best, kind.name)) {
-      notes[absl::StrCat(kMeasureNotes, kind.name)] = Json(*value).ToString();
+  for (const auto& [name, key] : NoteKeys(best.by)) {
+    if (const double* const value = Find(best, name.c_str())) {
+      notes[key] = Json(*value).ToString();
     }
   }
   synced_ = false;

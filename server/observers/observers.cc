@@ -31,10 +31,13 @@ class BestModelObserver final : public RoundObserver {
   BestModelObserver(const ObserverOptions& options, ObserverHost* host)
       : host_(*host),
         spec_(options.spec),
-        best_(options.folder, options.committed_rounds, options.notes,
-              BestBy(options.config)) {}
+        central_(EvaluatesCentrally(options.config)),
+        by_(RankingMeasure(options.config)),
+        best_(options.folder, options.committed_rounds, options.notes, &by_) {}
 
   void OnCommit(const v1::RoundCommitted&, const RoundReport& report) override {
+    // The clients' results cannot be compared with the coordinator's.
+    if (central_ && report.test_set.empty()) return;
     if (!best_.Take(report)) return;
     host_.Write(
         [this, best = best_.best()] {
@@ -54,6 +57,8 @@ class BestModelObserver final : public RoundObserver {
  private:
   ObserverHost& host_;
   const ParameterSpec spec_;
+  const bool central_;
+  const MeasureKind by_;
   BestModel best_;
 };
 

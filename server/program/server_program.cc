@@ -28,6 +28,7 @@
 #include "common/base/service_manager.h"
 #include "common/base/status_macros.h"
 #include "common/base/stop_signals.h"
+#include "common/bridge/bridge.h"
 #include "common/config/facts.h"
 #include "common/config/load.h"
 #include "common/config/run_text.h"
@@ -36,6 +37,7 @@
 #include "common/rpc/certificate_watch.h"
 #include "common/rpc/process.h"
 #include "server/access/access_files.h"
+#include "server/aggregators/script_functions.h"
 #include "server/host/address_file.h"
 #include "server/host/endpoint.h"
 #include "server/host/run_host.h"
@@ -170,10 +172,17 @@ void WaitForEnd(const std::atomic<bool>& over, StopSignals& signals,
   if (!stopping) beat.TellStopping();
 }
 
-// Serves `run`, or the queue where there is none. The exit code.
-absl::StatusOr<int> Run(ServerSettings settings, std::optional<WrittenRun> run,
-                        AccessFiles& access, StopSignals& signals,
-                        ServiceManager& manager) {
+// How the program ends: its exit code, and the status that a script is told.
+struct ServerExit {
+  int code = EXIT_SUCCESS;
+  absl::Status status = absl::OkStatus();
+};
+
+// Serves `run`, or the queue where there is none. `bridge` may be null.
+absl::StatusOr<ServerExit> Run(ServerSettings settings,
+                               std::optional<WrittenRun> run, Bridge* bridge,
+                               AccessFiles& access, StopSignals& signals,
+                               ServiceManager& manager) {
   // What is wrong with these is told before the data is read, which may take
   // minutes.
   PARLEY_RETURN_IF_ERROR(CheckOutputFolder(settings.folder));
@@ -204,13 +213,14 @@ absl::StatusOr<int> Run(ServerSettings settings, std::optional<WrittenRun> run,
   ThreadPool control(1), setup(1);
   ThreadPool work(static_cast<int>(settings.threads));
   std::atomic<bool> over = false;
-  v1::RunState end = v1::FAILED;  // once over
+  v1::RunStatus end;  // once over
   RunHostOptions options;
   if (!config) options.folder = settings.folder;
   options.at_once = static_cast<int>(settings.at_once.value_or(1));
   options.max_clients =
       static_cast<int>(settings.max_clients.value_or(options.max_clients));
   options.strategies = std::move(settings.strategies);
+  options.bridge = bridge;
   options.clock = clock.get();
   options.control = &control;
   options.work = &work;
@@ -222,7 +232,7 @@ absl::StatusOr<int> Run(ServerSettings settings, std::optional<WrittenRun> run,
   };
   if (config) {
     options.on_end = [&](const v1::RunStatus& status) {
-      end = status.state();
+      end = status;
       over = true;
       signals.Wake();
     };
@@ -292,7 +302,7 @@ absl::StatusOr<int> Run(ServerSettings settings, std::optional<WrittenRun> run,
                    [&] { return ServiceStatus(host->Runs(), !config); });
 
   WaitForEnd(over, signals, beat, [&](int signal) {
-    const std::string reason = strsignal(signal);
+    const std::string reason = StopSignals::Reason(signal);
     if (config && signal != SIGINT) {
       // As service managers do it, who start it again.
       host->Suspend(absl::StrCat("stopped: ", reason));
@@ -311,8 +321,10 @@ absl::StatusOr<int> Run(ServerSettings settings, std::optional<WrittenRun> run,
   if (live.server != nullptr) live.server->Shutdown();
   server->Shutdown(kGrace);
   if (admin.ok()) (*admin)->Shutdown(kGrace);
-  if (!config || end == v1::FINISHED) return EXIT_SUCCESS;
-  return end == v1::STOPPED ? kExitStopped : EXIT_FAILURE;
+  if (!config || end.state() == v1::FINISHED) return ServerExit{};
+  return end.state() == v1::STOPPED
+             ? ServerExit{kExitStopped, absl::CancelledError(end.detail())}
+             : ServerExit{EXIT_FAILURE, absl::AbortedError(end.detail())};
 }
 
 absl::StatusOr<std::unique_ptr<AccessFiles>> OpenAccess(
@@ -338,6 +350,79 @@ absl::StatusOr<std::unique_ptr<AccessFiles>> OpenAccess(
       {.policy = settings.policy, .audit = settings.audit, .tls = tls});
 }
 
+// Checks the settings, reads the run file and serves. `bridge` may be null.
+ServerExit SetUpAndRun(const Flags& flags, ServerSettings& settings,
+                       Bridge* bridge) {
+  const auto usage_error = [&flags](const absl::Status& status) {
+    return ServerExit{flags.UsageError(status),
+                      absl::InvalidArgumentError(status.message())};
+  };
+  if (settings.resume && settings.run_file.empty() &&
+      !settings.folder.empty()) {
+    settings.run_file = absl::StrCat(settings.folder, "/", kRunFile);
+  }
+  if (absl::Status status = settings.Check(); !status.ok()) {
+    return usage_error(status);
+  }
+  // Before the run file is read, which names files, where the folder is known.
+  const auto take_up = [&] {
+    const absl::Status status = settings.TakeUpEndpoint();
+    return status.ok() ? SetDataRoot(settings.data_root) : status;
+  };
+  const bool has_folder = !settings.folder.empty();
+  if (absl::Status status =
+          has_folder ? take_up() : SetDataRoot(settings.data_root);
+      !status.ok()) {
+    return usage_error(status);
+  }
+  const OwnModels own(has_folder ? settings.folder : "runs");
+  std::optional<WrittenRun> run;
+  if (!settings.queue) {
+    absl::StatusOr<WrittenRun> loaded =
+        LoadWrittenRun(settings.run_file, settings.sets);
+    if (!loaded.ok()) return usage_error(loaded.status());
+    run = *std::move(loaded);
+    if (absl::Status status =
+            CheckNeedsNoScript(run->config, settings.strategies);
+        bridge == nullptr && !status.ok()) {
+      return usage_error(status);
+    }
+  }
+  if (!has_folder) {
+    settings.folder = run ? absl::StrCat("runs/", run->config.name()) : "runs";
+    if (absl::Status status = take_up(); !status.ok()) {
+      return usage_error(status);
+    }
+  }
+
+  const absl::StatusOr<std::unique_ptr<AccessFiles>> access =
+      OpenAccess(settings);
+  if (!access.ok()) return usage_error(access.status());
+
+  SetFailedHandshakeHandler([&access](const std::string& reason) {
+    (*access)->access()->RecordRefusal({}, "",
+                                       absl::StrCat("TLS handshake: ", reason));
+  });
+
+  // For logrotate, as with --log: it ends nothing.
+  if (!settings.audit.empty()) std::signal(SIGHUP, SIG_IGN);
+  StopSignals signals;     // before there are threads
+  ServiceManager manager;  // likewise
+  absl::StatusOr<ServerExit> ended;
+  if (absl::Status status =
+          settings.log.empty() ? absl::OkStatus() : LogToFile(settings.log);
+      !status.ok()) {
+    ended = status;
+  } else {
+    ended = Run(std::move(settings), std::move(run), bridge, **access, signals,
+                manager);
+  }
+  SetFailedHandshakeHandler(nullptr);
+  if (ended.ok()) return *ended;
+  LogError(ended.status().message());
+  return {EXIT_FAILURE, ended.status()};
+}
+
 }  // namespace
 
 int ServerMain(int argc, char** argv, std::vector<CustomStrategy> strategies) {
@@ -354,64 +439,17 @@ int ServerMain(int argc, char** argv, std::vector<CustomStrategy> strategies) {
                .notes = absl::StrReplaceAll(kNotes, {{"PROGRAM", program}})});
   settings.AddTo(&flags);
   if (std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
-  if (settings.resume && settings.run_file.empty() &&
-      !settings.folder.empty()) {
-    settings.run_file = absl::StrCat(settings.folder, "/", kRunFile);
+  if (!settings.bridge_fd) return SetUpAndRun(flags, settings, nullptr).code;
+  const auto bridge = Bridge::Create(static_cast<int>(*settings.bridge_fd));
+  if (!bridge.ok()) {
+    return flags.UsageError(absl::InvalidArgumentError(
+        absl::StrCat("--bridge-fd: ", bridge.status().message())));
   }
-  if (absl::Status status = settings.Check(); !status.ok()) {
-    return flags.UsageError(status);
-  }
-  // Before the run file is read, which names files, where the folder is known.
-  const auto take_up = [&] {
-    const absl::Status status = settings.TakeUpEndpoint();
-    return status.ok() ? SetDataRoot(settings.data_root) : status;
-  };
-  const bool has_folder = !settings.folder.empty();
-  if (absl::Status status =
-          has_folder ? take_up() : SetDataRoot(settings.data_root);
-      !status.ok()) {
-    return flags.UsageError(status);
-  }
-  const OwnModels own(has_folder ? settings.folder : "runs");
-  std::optional<WrittenRun> run;
-  if (!settings.queue) {
-    absl::StatusOr<WrittenRun> loaded =
-        LoadWrittenRun(settings.run_file, settings.sets);
-    if (!loaded.ok()) return flags.UsageError(loaded.status());
-    run = *std::move(loaded);
-  }
-  if (!has_folder) {
-    settings.folder = run ? absl::StrCat("runs/", run->config.name()) : "runs";
-    if (absl::Status status = take_up(); !status.ok()) {
-      return flags.UsageError(status);
-    }
-  }
-
-  const absl::StatusOr<std::unique_ptr<AccessFiles>> access =
-      OpenAccess(settings);
-  if (!access.ok()) return flags.UsageError(access.status());
-
-  SetFailedHandshakeHandler([&access](const std::string& reason) {
-    (*access)->access()->RecordRefusal({}, "",
-                                       absl::StrCat("TLS handshake: ", reason));
-  });
-
-  // For logrotate, as with --log: it ends nothing.
-  if (!settings.audit.empty()) std::signal(SIGHUP, SIG_IGN);
-  StopSignals signals;     // before there are threads
-  ServiceManager manager;  // likewise
-  absl::StatusOr<int> code = EXIT_FAILURE;
-  if (absl::Status status =
-          settings.log.empty() ? absl::OkStatus() : LogToFile(settings.log);
-      !status.ok()) {
-    code = status;
-  } else {
-    code = Run(std::move(settings), std::move(run), **access, signals, manager);
-  }
-  SetFailedHandshakeHandler(nullptr);
-  if (code.ok()) return *code;
-  LogError(code.status().message());
-  return EXIT_FAILURE;
+  const ServerExit ended = SetUpAndRun(flags, settings, bridge->get());
+  // The bridge raises it if the script hangs up at once on this notice.
+  std::signal(SIGTERM, SIG_IGN);
+  (*bridge)->NotifyExit(ended.status);
+  return ended.code;
 }
 
 }  // namespace parley

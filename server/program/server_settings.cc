@@ -108,6 +108,9 @@ void ServerSettings::AddTo(Flags* flags) {
   flags->Add("ready-fd", &ready_fd, "FD",
              "Write \"HOST:PORT\" and a newline to this file descriptor\n"
              "once the coordinator is listening.");
+  flags->Add("bridge-fd", &bridge_fd, "FD",
+             "Socket to the script that started the coordinator and\n"
+             "provides its functions. Set by the Python package.");
 }
 
 absl::Status ServerSettings::Check() const {
@@ -125,6 +128,11 @@ absl::Status ServerSettings::Check() const {
   }
   if (!forget.empty() && !resume && !queue) {
     return absl::InvalidArgumentError("--forget requires --resume or --queue");
+  }
+  if (queue && bridge_fd) {
+    return absl::InvalidArgumentError(
+        "--bridge-fd cannot be combined with --queue: a script provides the "
+        "functions of one run");
   }
   if (queue) {
     if (!run_file.empty() || !sets.empty() || resume) {

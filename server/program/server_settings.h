@@ -42,6 +42,7 @@ struct ServerSettings {
   std::string http_token;     // a file
   std::string data_root;      // a folder; empty: unrestricted
   int64_t ready_fd = -1;
+  std::optional<int64_t> bridge_fd;
   int64_t threads;
   std::string log;  // a file
 };

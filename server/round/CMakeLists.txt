@@ -2,6 +2,7 @@
 add_library(parley_server_round_machine STATIC
   buffered_phase.cc
   cohort_phase.cc
+  metric_watch.cc
   phase.cc
   round_context.cc
   round_flow.cc

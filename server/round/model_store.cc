@@ -9,16 +9,27 @@
 #include "common/wire/protocol.h"
 
 namespace parley {
+namespace {
+
+constexpr char kScriptStateSection[] = "script.state";
+
+}  // namespace
 
 absl::StatusOr<std::unique_ptr<ModelStore>> ModelStore::Create(
     const v1::Aggregation& config, absl::Span<const CustomStrategy> custom,
     ParameterSpec spec, ParameterVector start, Executor* executor,
-    std::vector<ElementRange> buffers) {
-  PARLEY_ASSIGN_OR_RETURN(auto strategy, MakeStrategy(config, custom));
+    std::vector<ElementRange> buffers, ScriptFunctions* script) {
+  // With a script, the strategy only weighs the updates for observers.
+  PARLEY_ASSIGN_OR_RETURN(auto strategy, script != nullptr
+                                             ? MakeFedAvg(config)
+                                             : MakeStrategy(config, custom));
   auto optimizer = MakeServerOptimizer(config, start);
-  return std::unique_ptr<ModelStore>(
+  std::unique_ptr<ModelStore> store(
       new ModelStore(std::move(strategy), std::move(optimizer), std::move(spec),
                      std::move(start), executor, std::move(buffers)));
+  store->script_ = script;
+  store->full_step_ = config.has_plain() && config.plain().step_size() == 1;
+  return store;
 }
 
 ModelStore::ModelStore(std::unique_ptr<Strategy> strategy,
@@ -55,6 +66,12 @@ UpdateView ModelStore::View(const StagedUpdate& update) const {
 }
 
 void ModelStore::Accumulate(const StagedUpdate& update, double scale) {
+  if (script_ != nullptr) {
+    for_script_.push_back({update.header(),
+                           update.header().payloads(0).encoding(),
+                           update.payload(0)});
+    return;
+  }
   for (int i = 0; i < update.header().payloads_size(); ++i) {
     const v1::Payload& payload = update.header().payloads(i);
     const auto state = states_.find(payload.name());
@@ -71,6 +88,7 @@ void ModelStore::Settle() {
 }
 
 void ModelStore::Discard() {
+  for_script_.clear();
   aggregator_.Reset();
   for (auto& [name, state] : states_) state.aggregator->Reset();
 }
@@ -124,10 +142,42 @@ bool ModelStore::Step(int64_t round) {
   return finite;
 }
 
+template <typename T>
+bool ModelStore::StepTo(int64_t round, const ParameterVector& next) {
+  constexpr int64_t kBlock = 2048;
+  const T* const target = next.As<T>().data();
+  T* const model = model_->As<T>().data();
+  for (size_t t = 0; t < spec_.tensors().size(); ++t) {
+    const int64_t first = spec_.offset(t);
+    const int64_t last = first + spec_.tensors()[t].elements();
+    // Adding the difference instead would round the script's numbers.
+    if (full_step_ || spec_.tensors()[t].merge == MergeRule::kCopy) {
+      std::copy(target + first, target + last, model + first);
+      continue;
+    }
+    for (int64_t begin = first; begin < last; begin += kBlock) {
+      const int64_t n = std::min(kBlock, last - begin);
+      double change[kBlock];
+      for (int64_t i = 0; i < n; ++i) {
+        change[i] = static_cast<double>(target[begin + i]) - model[begin + i];
+      }
+      Move<T>(round, begin, absl::MakeConstSpan(change, n));
+    }
+  }
+  return full_step_ || model_->AllFinite();
+}
+
 absl::StatusOr<uint64_t> ModelStore::Aggregate(
     int64_t round, const std::vector<StateRule>& rules) {
-  whole_ = spec_.dtype() == DType::kFloat32 ? Step<float>(round)
-                                            : Step<double>(round);
+  const bool narrow = spec_.dtype() == DType::kFloat32;
+  if (script_ == nullptr) {
+    whole_ = narrow ? Step<float>(round) : Step<double>(round);
+  } else {
+    PARLEY_ASSIGN_OR_RETURN(
+        const ParameterVector next,
+        script_->Aggregate(round, *model_, std::exchange(for_script_, {})));
+    whole_ = narrow ? StepTo<float>(round, next) : StepTo<double>(round, next);
+  }
   for (const StateRule& rule : rules) {
     State& state = states_.at(rule.name);
     const auto update = [&]<typename T>(absl::Span<T> values) {
@@ -158,6 +208,9 @@ std::vector<CheckpointSection> ModelStore::Sections() {
   }
   for (auto& [name, state] : states_)
     sections.push_back({name, state.values.get()});
+  if (script_ != nullptr) {
+    sections.push_back({kScriptStateSection, &script_->state()});
+  }
   return sections;
 }
 
@@ -173,7 +226,16 @@ absl::Status ModelStore::Restore(const CheckpointReader& checkpoint) {
   for (auto& [name, state] : states_) {
     PARLEY_RETURN_IF_ERROR(checkpoint.Read(name, *state.values));
   }
-  return absl::OkStatus();
+  if (script_ == nullptr) return absl::OkStatus();
+  PARLEY_ASSIGN_OR_RETURN(const uint64_t begin,
+                          checkpoint.FindWhole(kScriptStateSection));
+  const uint64_t bytes =
+      std::ranges::find(checkpoint.head().sections(), kScriptStateSection,
+                        &v1::Checkpoint::Section::name)
+          ->bytes();
+  return script_->LoadState(bytes, [&](char* out) {
+    return checkpoint.file().Read(begin, out, bytes);
+  });
 }
 
 }  // namespace parley

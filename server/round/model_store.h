@@ -15,6 +15,7 @@
 #include "common/config/build.h"
 #include "common/model/parameters.h"
 #include "parley/v1/run.pb.h"
+#include "server/aggregators/script_functions.h"
 #include "server/aggregators/strategy_aggregator.h"
 #include "server/round/round_events.h"
 #include "server/store/checkpoint.h"
@@ -33,11 +34,13 @@ class ModelStore {
   // `spec` has no LOCAL tensors; `start` is of it. InvalidArgument: the
   // strategy is unknown. A null executor: all on the caller's thread. `buffers`
   // are averaged whatever the server optimizer: with momentum a running
-  // variance could end below 0.
+  // variance could end below 0. If `script` is not null, it is borrowed and
+  // takes the place of the strategy.
   static absl::StatusOr<std::unique_ptr<ModelStore>> Create(
       const v1::Aggregation& config, absl::Span<const CustomStrategy> custom,
       ParameterSpec spec, ParameterVector start, Executor* executor,
-      std::vector<ElementRange> buffers = {});
+      std::vector<ElementRange> buffers = {},
+      ScriptFunctions* script = nullptr);
 
   // Adds a tensor of zeros with the model's shape, which payloads of that name
   // are aggregated into. Call it before anything is accumulated or restored.
@@ -48,7 +51,7 @@ class ModelStore {
   const ParameterSpec& spec() const { return spec_; }
   // Shared with downloads under way, some of which may be stuck.
   std::shared_ptr<const ParameterVector> model() const { return model_; }
-  // False once an Aggregate has failed.
+  // False once an Aggregate has left a model that is not finite.
   bool whole() const { return whole_; }
 
   // The update as the strategy weighs it.
@@ -57,11 +60,12 @@ class ModelStore {
   // or Discard.
   void Accumulate(const StagedUpdate& update, double scale = 1);
   // False: there is no Settle, the strategy combines all updates at once.
-  bool settles() const { return aggregator_.settles(); }
+  bool settles() const { return script_ == nullptr && aggregator_.settles(); }
   // Adds what was accumulated to the sum.
   void Settle();
   // Makes the model after `round`, from 1, in place, and returns its hash.
-  // FailedPrecondition: it is not finite any more.
+  // FailedPrecondition: it is not finite any more. If the script fails, returns
+  // its error, and the model stays whole and unchanged.
   absl::StatusOr<uint64_t> Aggregate(int64_t round,
                                      const std::vector<StateRule>& rules = {});
   void Discard();
@@ -85,6 +89,9 @@ class ModelStore {
              std::vector<ElementRange> buffers);
   template <typename T>
   bool Step(int64_t round);
+  // Steps towards the model that the script has returned.
+  template <typename T>
+  bool StepTo(int64_t round, const ParameterVector& next);
   template <typename T>
   void Move(int64_t round, int64_t begin, absl::Span<const double> change);
 
@@ -97,6 +104,10 @@ class ModelStore {
   std::shared_ptr<ParameterVector> model_;
   const std::vector<ElementRange> buffers_;
   bool whole_ = true;
+
+  ScriptFunctions* script_ = nullptr;
+  std::vector<Contribution> for_script_;  // The round's updates.
+  bool full_step_ = false;  // The optimizer adds exactly the change.
 };
 
 }  // namespace parley

@@ -6,9 +6,11 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
+#include "common/config/goals.h"
 #include "common/config/model_notes.h"
 #include "common/config/run_text.h"
 #include "common/files/safetensors.h"
+#include "common/report/evaluations.h"
 #include "common/wire/spec.h"
 #include "server/programs/programs.h"
 #include "server/registry/registry.h"
@@ -32,6 +34,28 @@ FileNotes NotesFor(const v1::RunConfig& config, const std::string& folder) {
   return notes;
 }
 
+// Returns a watch that has seen the rounds that the store's run has committed.
+MetricWatch ResumeWatch(const v1::RunConfig& config, const RunStore* store) {
+  MetricWatch watch(config);
+  if (!watch.active() || store == nullptr || store->committed_rounds() == 0) {
+    return watch;
+  }
+  const absl::Status read =
+      ForEachRound(store->Path(kMetricsFile), [&](const RoundReport& round) {
+        watch.Add(round.round,
+                  NumbersOf(EvaluatesCentrally(config) ? round.test_set
+                                                       : round.held_out));
+      });
+  if (read.ok()) return watch;
+  if (config.stop().has_patience()) {
+    LogWarning(
+        "stop.patience counts from the start again, because the earlier "
+        "evaluations cannot be read: ",
+        read.message());
+  }
+  return MetricWatch(config);
+}
+
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<RoundDriver>> RoundDriver::Create(
@@ -40,6 +64,16 @@ absl::StatusOr<std::unique_ptr<RoundDriver>> RoundDriver::Create(
     return absl::InvalidArgumentError(
         "internal error (a bug in Parley): a gossip run was started as a "
         "federated run");
+  }
+  const bool script_aggregates =
+      ScriptAggregates(options.config, options.strategies);
+  // A replay evaluates nothing.
+  const bool needs_script =
+      script_aggregates ||
+      (options.config.evaluation().custom() && options.script.empty());
+  if (needs_script && options.bridge == nullptr) {
+    PARLEY_RETURN_IF_ERROR(
+        CheckNeedsNoScript(options.config, options.strategies));
   }
   if (options.work == nullptr) options.work = options.control;
   std::unique_ptr<RunStore> store;
@@ -60,11 +94,18 @@ absl::StatusOr<std::unique_ptr<RoundDriver>> RoundDriver::Create(
       MakeRunModel(options.config, checkpoint == nullptr || measures,
                    options.parallel));
   ParameterVector start = measures ? model.start.Clone() : ParameterVector();
+  std::unique_ptr<ScriptFunctions> script;
+  if (needs_script) {
+    PARLEY_ASSIGN_OR_RETURN(
+        script, ScriptFunctions::Create(options.bridge, model.shared,
+                                        options.parallel));
+  }
   PARLEY_ASSIGN_OR_RETURN(
       auto model_store,
       ModelStore::Create(options.config.aggregation(), options.strategies,
                          model.shared, std::move(model.start), options.parallel,
-                         BuffersOf(options.config, model.shared.elements())));
+                         BuffersOf(options.config, model.shared.elements()),
+                         script_aggregates ? script.get() : nullptr));
   for (const std::string& name : StateTensorsOf(options.config)) {
     model_store->AddState(name);
   }
@@ -91,6 +132,7 @@ absl::StatusOr<std::unique_ptr<RoundDriver>> RoundDriver::Create(
     if (options.script.empty()) machine.parts = store->parts().parts();
   }
   FileNotes notes = NotesFor(options.config, options.folder);
+  machine.watch = ResumeWatch(options.config, store.get());
   machine.script = options.script;
   machine.linger = options.linger;
   machine.started = options.started;
@@ -99,6 +141,7 @@ absl::StatusOr<std::unique_ptr<RoundDriver>> RoundDriver::Create(
   std::unique_ptr<RoundDriver> driver(
       new RoundDriver(std::move(options), std::move(model),
                       std::move(model_store), std::move(store)));
+  driver->script_ = std::move(script);
   driver->notes_ = std::move(notes);
   driver->next_values_ = machine.next_values;
   if (driver->store() != nullptr) driver->parts_ = driver->store()->parts();
@@ -268,7 +311,9 @@ void RoundDriver::AggregateOnceUnread(bool patient) {
         held.clear();
         aggregate_.round = 0;
         aggregating_ = false;
-        Handle(event::Aggregated{hash->status(), hash->value_or(0)});
+        StopWithScript(hash->status());
+        Handle(event::Aggregated{hash->status(), hash->value_or(0),
+                                 /*unchanged=*/!hash->ok() && model_->whole()});
       });
 }
 
@@ -277,19 +322,41 @@ void RoundDriver::Perform(effect::DiscardAggregate&) {
              [held = std::exchange(pending_, {})]() mutable { held.clear(); });
 }
 
-void RoundDriver::Perform(effect::EvaluateCentrally&) {
-  if (evaluator_ == nullptr) {
+void RoundDriver::StopWithScript(const absl::Status& status) {
+  if (!IsInterruption(status) || run_over()) return;
+  Handle(event::StopRequested{absl::StrCat("stopped: ", status.message()),
+                              v1::STOPPED,
+                              /*resumes=*/absl::IsAborted(status)});
+}
+
+void RoundDriver::Perform(effect::EvaluateCentrally& e) {
+  if (evaluator_ == nullptr && !config().evaluation().custom()) {
     return Handle(event::CentrallyEvaluated{
         absl::FailedPreconditionError("data.test is not set")});
   }
   // Shared with the job, which fills it.
   const auto found = std::make_shared<event::CentrallyEvaluated>();
   compute_.Run(
-      [this, found] {
+      [this, found, round = e.round] {
+        if (evaluator_ == nullptr) {
+          found->metrics = script_->Evaluate(round, *model_->model());
+          return;
+        }
         found->metrics = evaluator_->Evaluate(*model_->model());
         found->confusion = evaluator_->confusion();
       },
-      [this, found] { Handle(std::move(*found)); });
+      [this, found, round = e.round] {
+        const absl::Status status = found->metrics.status();
+        StopWithScript(status);
+        // A script stops the run after its function has raised, and the request
+        // may overtake the failure.
+        if (run_over() && !status.ok() && !IsInterruption(status)) {
+          Fail({status.code(),
+                absl::StrCat("round ", round, ": central evaluation failed: ",
+                             status.message())});
+        }
+        Handle(std::move(*found));
+      });
 }
 
 // ------------------------------------------------------------------ observers
@@ -324,6 +391,17 @@ void RoundDriver::CallObservers(size_t first, const ObserverCall& call,
 
 void RoundDriver::OnStart() {
   if (run_over()) return;
+  if (script_ == nullptr) return PrepareObservers();
+  const auto begun = std::make_shared<absl::Status>();  // The job sets it.
+  compute_.Run([this, begun] { *begun = script_->Begin(config()); },
+               [this, begun] {
+                 StopWithScript(*begun);
+                 begun->ok() && !run_over() ? PrepareObservers()
+                                            : Handle(event::Ready{*begun});
+               });
+}
+
+void RoundDriver::PrepareObservers() {
   CallObservers(0, &RoundObserver::Prepare, [this](const absl::Status& status) {
     Handle(event::Ready{status});
   });

@@ -26,6 +26,7 @@ namespace parley {
 struct RoundDriverOptions : BasicDriverOptions {
   bool durable = true;  // If it is false, a power failure may lose the run.
   std::vector<CustomStrategy> strategies = {};
+  Bridge* bridge = nullptr;      // To the script, if there is one; borrowed.
   Executor* parallel = nullptr;  // Splits the work by range; may be null.
   // Runs on the driver's sequence and must not block.
   absl::AnyInvocable<void(const RoundReport&)> on_round = {};
@@ -46,7 +47,7 @@ class RoundDriver final : public BasicDriver,
                           private ObserverHost {
  public:
   // Makes or loads the start model, locks the folder, opens its files. Errors
-  // as MakeRunModel and RunStore::Open.
+  // as CheckNeedsNoScript, MakeRunModel and RunStore::Open.
   static absl::StatusOr<std::unique_ptr<RoundDriver>> Create(
       RoundDriverOptions options);
   ~RoundDriver() override;
@@ -101,10 +102,15 @@ class RoundDriver final : public BasicDriver,
   void RunFreeing(Closure job, Closure done);  // gives staging room back
   void SettleUpdates();
   void AggregateOnceUnread(bool patient);
+  // Stops the run if a call's status says that the script has ended or was
+  // interrupted. In the first case, clients wait for the run to be resumed.
+  void StopWithScript(const absl::Status& status);
+  void PrepareObservers();
   absl::Status WriteModel();
 
   absl::AnyInvocable<void(const RoundReport&)> on_round_;
   const std::unique_ptr<CentralEvaluator> evaluator_;  // may be null
+  std::unique_ptr<ScriptFunctions> script_;  // on compute_; may be null
   std::vector<std::unique_ptr<RoundObserver>> observers_;
   FileNotes notes_;                          // of the model's file
   const std::unique_ptr<ModelStore> model_;  // on compute_, read by downloads

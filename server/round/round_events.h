@@ -29,6 +29,11 @@ struct StateRule {
   double add = 1;
 };
 
+// Returns whether work was cut short by a request to stop, and did not fail.
+inline bool IsInterruption(const absl::Status& status) {
+  return absl::IsAborted(status) || absl::IsCancelled(status);
+}
+
 namespace event {
 
 // The driver has been started and prepared. No round opens before this.
@@ -39,6 +44,7 @@ struct Ready {
 struct Aggregated {
   absl::Status status;
   uint64_t model_hash = 0;
+  bool unchanged = false;  // It failed, and the previous model is intact.
 };
 struct CentrallyEvaluated {
   // "loss", "accuracy", ... as CentralEvaluator has them.

@@ -20,7 +20,8 @@ RoundFlow::RoundFlow(RoundContext* context, RoundProgram* program)
     : context_(*context),
       program_(*program),
       config_(context->options.config),
-      committed_(context->options.committed_rounds) {
+      committed_(context->options.committed_rounds),
+      watch_(context->options.watch) {
   round_.model_hash = context->options.model_hash;
   wait_.reason = context->options.preparing;
   wait_.expects_return = true;
@@ -37,6 +38,8 @@ void RoundFlow::Begin() {
     EndRun({v1::FINISHED, "all rounds are already done"});
   } else if (!context_.options.finished.empty()) {
     EndRun({v1::FINISHED, context_.options.finished});
+  } else if (const auto reason = watch_.OutOfPatience()) {
+    EndRun({v1::FINISHED, *reason});
   } else if (!wait_.reason.empty()) {
     context_.out.Say(wait_.reason);
   }
@@ -186,9 +189,11 @@ void RoundFlow::On(const event::Aggregated& aggregated) {
   if (stage_ != Stage::kAggregating) return;
   EndSection("aggregate");
   if (!aggregated.status.ok()) {
-    return EndRun({v1::FAILED, absl::StrCat("round ", round_.number,
-                                            ": aggregation failed: ",
-                                            aggregated.status.message())});
+    step::End end = {v1::FAILED, absl::StrCat("round ", round_.number,
+                                              ": aggregation failed: ",
+                                              aggregated.status.message())};
+    if (end_ && IsInterruption(aggregated.status)) end = *end_;
+    return EndRun(std::move(end), /*checkpoint=*/aggregated.unchanged);
   }
   round_.model_hash = aggregated.model_hash;
   progress_.changed = true;
@@ -211,7 +216,7 @@ void RoundFlow::StartMeasuring() {
     progress_.observers_pending = true;
     context_.out.Add(effect::Observe{round_.number, progress_.changed});
   }
-  if (config_.evaluation().central() &&
+  if (EvaluatesCentrally(config_) &&
       EvaluationIsDue(config_, round_.number, progress_.changed)) {
     progress_.test_set_pending = true;
     context_.out.Add(effect::EvaluateCentrally{round_.number});
@@ -223,7 +228,9 @@ void RoundFlow::On(const event::CentrallyEvaluated& evaluated) {
   if (!evaluated.metrics.ok()) {
     return Stop(v1::FAILED,
                 absl::StrCat("round ", round_.number,
-                             ": evaluation on the test set failed: ",
+                             config_.evaluation().custom()
+                                 ? ": central evaluation failed: "
+                                 : ": evaluation on the test set failed: ",
                              evaluated.metrics.status().message()));
   }
   progress_.report.test_set = *evaluated.metrics;
@@ -248,6 +255,10 @@ void RoundFlow::Commit() {
     EndSection(kMeasuringSection);
     round_.measures = *report.test_set;
   }
+  if (report.test_set || !EvaluatesCentrally(config_)) {
+    watch_.Add(round_.number, round_.measures);
+  }
+  const bool repeat = MustRepeatEvaluation();
   for (const auto& [name, value] : round_.measures) {
     latest_measures_[name] = value;
   }
@@ -267,7 +278,7 @@ void RoundFlow::Commit() {
   committed_ = round_.number;
 
   if (std::optional<step::End> end = end_ ? end_ : StopCondition()) {
-    return EndRun(*std::move(end));
+    return EndRun(*std::move(end), /*checkpoint=*/!repeat);
   }
   const int64_t every = config_.checkpoints().every();
   if (every > 0 && (committed_ % every == 0 ||
@@ -291,15 +302,37 @@ void RoundFlow::NextRound() {
   progress_.report.bytes_down = context_.transfers.bytes_down();
 }
 
+// A resumed run would never evaluate the round of its checkpoint, and might
+// then stop elsewhere or keep another best model. So a round whose evaluation
+// was cut short gets no checkpoint, unless the run has no others.
+bool RoundFlow::MustRepeatEvaluation() const {
+  if (!end_ || end_->state == v1::FINISHED ||
+      config_.checkpoints().every() == 0 ||
+      !(watch_.active() || config_.evaluation().custom()) ||
+      !EvaluationIsDue(config_, round_.number, progress_.changed)) {
+    return false;
+  }
+  return EvaluatesCentrally(config_) ? !progress_.report.test_set
+                                     : round_.measures.empty();
+}
+
 std::optional<step::End> RoundFlow::StopCondition() const {
   if (IsReplay()) return std::nullopt;
+  const bool last = committed_ >= config_.stop().rounds();
+  if (const auto error = watch_.Missing();
+      error && (last || !round_.measures.empty())) {
+    return step::End{v1::FAILED, *error};
+  }
   if (const MeasureKind* goal = ReachedGoal(config_.stop(), round_.measures)) {
     return step::End{v1::FINISHED,
                      absl::StrCat("stop.", goal->name, " was reached in round ",
                                   committed_)};
   }
-  if (committed_ < config_.stop().rounds()) return std::nullopt;
-  return step::End{v1::FINISHED, "all rounds are done"};
+  if (last) return step::End{v1::FINISHED, "all rounds are done"};
+  if (const auto reason = watch_.OutOfPatience()) {
+    return step::End{v1::FINISHED, *reason};
+  }
+  return std::nullopt;
 }
 
 void RoundFlow::WriteCheckpoint(bool last) {
@@ -328,12 +361,11 @@ void RoundFlow::Stop(v1::RunState state, std::string reason) {
   progress_.measuring ? Commit() : EndRun(*end_);
 }
 
-void RoundFlow::EndRun(step::End end) {
+void RoundFlow::EndRun(step::End end, bool checkpoint) {
   if (buffered_ != nullptr) buffered_->Abandon("the run ended", round_.record);
-  const bool model_is_consistent = stage_ != Stage::kAggregating;
   stage_ = Stage::kEnded;
   if (committed_ == round_.number) phase_ = nullptr;
-  if (committed_ > 0 && model_is_consistent) WriteCheckpoint(/*last=*/true);
+  if (committed_ > 0 && checkpoint) WriteCheckpoint(/*last=*/true);
   end_ = std::move(end);
 }
 

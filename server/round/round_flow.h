@@ -88,10 +88,11 @@ class RoundFlow {
   void AbandonPhase(absl::string_view reason);
   void StartMeasuring();
   void Commit();
+  bool MustRepeatEvaluation() const;
   std::optional<step::End> StopCondition() const;
   void NextRound();
   void WriteCheckpoint(bool last);
-  void EndRun(step::End end);
+  void EndRun(step::End end, bool checkpoint = true);
   void EndSection(const std::string& name);
   bool IsReplay() const { return !context_.options.script.empty(); }
 
@@ -108,6 +109,7 @@ class RoundFlow {
   absl::Time unsaved_since_ = absl::InfiniteFuture();
   int64_t committed_;
   std::map<std::string, double> latest_measures_;
+  MetricWatch watch_;
 
   Round round_;
   Progress progress_;

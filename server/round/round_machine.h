@@ -17,6 +17,7 @@
 #include "common/model/parameters.h"
 #include "parley/v1/journal.pb.h"
 #include "parley/v1/run.pb.h"
+#include "server/round/metric_watch.h"
 #include "server/round/round_events.h"
 
 namespace parley {
@@ -29,8 +30,8 @@ struct RoundMachineOptions {
   ParameterSpec spec;   // of the model
   // Rounds that are committed already, when a run is taken up again.
   int64_t committed_rounds = 0;
-  std::string finished;  // why the run had finished then; empty: it had not
-  absl::Duration elapsed;                     // that they took
+  std::string finished;    // why the run had finished then; empty: it had not
+  absl::Duration elapsed;  // that they took
   std::map<std::string, double> next_values;  // of the last one's record
   std::map<std::string, int32_t> parts;       // of data.train, that clients had
   // Later rounds as an earlier term opened them: their clients may hold answers
@@ -51,6 +52,7 @@ struct RoundMachineOptions {
   bool started = false;
   std::string preparing;  // What the run waits for until event::Ready.
   bool observed = false;  // Whether to issue effect::Observe.
+  MetricWatch watch;      // Has seen the evaluations of the committed rounds.
 };
 
 struct RoundContext;

@@ -150,7 +150,7 @@ absl::Status WriteEnd(const v1::RunConfig& config, const v1::RunEnded& ended,
       for (const auto& [section, taken] : round.seconds) seconds += taken;
       status.set_seconds(seconds);
       const EvaluationReport& evaluation =
-          round.test_set.loss ? round.test_set : round.held_out;
+          round.test_set.empty() ? round.held_out : round.test_set;
       SetEvaluation(evaluation, &status);
     }));
   }

@@ -34,7 +34,7 @@ function measureSpecs(lines, runs) {
     ["r2", "R²", ["r2"]],
     // What clients of a custom model tell; errors of bins are for people who read
     // the numbers.
-    ...[...known].filter((name) => !own(MEASURES, name) && !name.endsWith("_error"))
+    ...[...known].filter((name) => !own(MEASURES, name) && !/^(auc|average_precision)_error$/.test(name))
         .map((name) => [`measure/${name}`, `${shorten(name, 40)} (custom measure)`, [name]]),
   ];
   // A chart for each place, or there would be too many lines.

@@ -175,6 +175,58 @@ TEST(BestModelTest, IsWrittenWhileTheRunGoesOn) {
                   "the best model is from round ", BestOf(bench.reports)))));
 }
 
+TEST(BestModelTest, ResumesWithACustomMetric) {
+  v1::RunConfig config;
+  // The name of another note in the file.
+  config.mutable_checkpoints()->mutable_best_by_metric()->set_name("round");
+  const MeasureKind by = RankingMeasure(config);
+  const auto report = [](int64_t round, double value) {
+    RoundReport made = Report(round, value, std::nullopt);
+    made.held_out.measures["round"] = value;
+    return made;
+  };
+  const std::string folder = TestFolder();
+  BestModel best(folder, 0, {}, &by);
+  ASSERT_TRUE(best.Take(report(2, 0.5)));
+  const auto spec = ParameterSpec::Create(DType::kFloat32, {{"w", {65 << 18}}});
+  EXPECT_TRUE(KeepsBest(config, *spec));
+  ASSERT_OK(best.Write(best.best(),
+                       *ParameterSpec::Create(DType::kFloat32, {{"w", {1}}}),
+                       ParameterVector(DType::kFloat32, 1)));
+  BestModel again(folder, 2, {}, &by);
+  EXPECT_EQ(ToText(again.best()), "round 2 (round 0.5)");
+  EXPECT_FALSE(again.Take(report(3, 0.4)));
+  EXPECT_TRUE(again.Take(report(4, 0.6)));
+}
+
+TEST(BestModelTest, PatienceStopsInTheSameRoundAfterACrash) {
+  v1::RunConfig config = Evaluated(100);
+  config.mutable_stop()->set_patience(6);
+  config.mutable_checkpoints()->set_best(false);
+  const std::string whole = TestFolder() + "/whole";
+  Bench uninterrupted({.config = config, .folder = whole});
+  Join(uninterrupted);
+  uninterrupted.Run();
+  ASSERT_TRUE(uninterrupted.end.has_value());
+  const int64_t last = uninterrupted.end->round();
+  EXPECT_EQ(last, BestOf(uninterrupted.reports) + 6);
+  for (int64_t dies_in = last - 6; dies_in <= last; ++dies_in) {
+    const std::string folder = absl::StrCat(whole, "-", dies_in);
+    const std::string crashed = folder + "-crashed";
+    {
+      Bench first({.config = config, .folder = folder});
+      Join(first, folder, crashed, dies_in);
+      first.Run();
+    }
+    Bench resumed({.config = config, .folder = crashed, .resume = true});
+    Join(resumed);
+    resumed.Run();
+    ASSERT_TRUE(resumed.end.has_value());
+    EXPECT_EQ(resumed.end->round(), last);
+    EXPECT_EQ(resumed.end->detail(), uninterrupted.end->detail());
+  }
+}
+
 TEST(BestModelTest, WaitsForRoomOnTheDisk) {
   std::vector<RoundReport> reports;
   for (int64_t room = 0; room < 20000; room += 1500) {

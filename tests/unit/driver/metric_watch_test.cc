@@ -1,0 +1,140 @@
+#include "server/round/metric_watch.h"
+
+#include <gmock/gmock.h>
+
+#include <cmath>
+#include <optional>
+#include <string>
+
+#include "common/config/explain.h"
+#include "common/config/goals.h"
+#include "common/config/ineffective_settings.h"
+#include "common/config/load.h"
+#include "common/config/validate.h"
+#include "tests/support/status_matchers.h"
+
+namespace parley {
+namespace {
+
+using ::testing::AllOf;
+using ::testing::HasSubstr;
+using ::testing::Optional;
+
+absl::StatusOr<v1::RunConfig> WatchedRun(const std::string& more) {
+  return LoadRunText(
+      "model { softmax {} } data { train { mixture { rows: 40 features: 2 } } "
+      "partition { parts: 2 } held_out: 0.2 } "
+      "local { gd {} step_size { initial: 0.1 } } " +
+          more,
+      "x.textproto");
+}
+
+TEST(MetricWatchTest, CountsEvaluationsWithoutStrictImprovement) {
+  MetricWatch watch(*WatchedRun("stop { rounds: 99 patience: 3 }"));
+  watch.Add(1, {{"loss", 2}});
+  watch.Add(2, {{"loss", 3}});
+  watch.Add(3, {{"loss", 1}});
+  watch.Add(4, {{"loss", 1}, {"accuracy", 1}});
+  watch.Add(5, {});  // It was not evaluated.
+  watch.Add(6, {{"loss", NAN}});
+  EXPECT_EQ(watch.OutOfPatience(), std::nullopt);
+  watch.Add(7, {{"accuracy", 1}});
+  EXPECT_THAT(
+      watch.OutOfPatience(),
+      Optional(AllOf(HasSubstr("round 3"), HasSubstr("3 evaluations"))));
+  EXPECT_EQ(watch.Missing(), std::nullopt);
+}
+
+TEST(MetricWatchTest, FollowsTheRankingMeasureAndItsDirection) {
+  for (const auto& [checkpoints, name, stops] :
+       {std::tuple("best_by: F1", "f1", false),
+        std::tuple("best_by: ECE", "ece", true),
+        std::tuple("best_by_metric { name: 'dice' }", "dice", false),
+        std::tuple("best_by_metric { name: 'wer' lower_is_better: true }",
+                   "wer", true)}) {
+    MetricWatch watch(*WatchedRun(
+        std::string(
+            "stop { rounds: 9 patience: 1 } checkpoints { best: false ") +
+        checkpoints + " }"));
+    watch.Add(1, {{name, 0.1}, {"loss", 1}});
+    watch.Add(2, {{name, 0.2}, {"loss", 1}});
+    EXPECT_EQ(watch.OutOfPatience().has_value(), stops) << name;
+  }
+}
+
+TEST(MetricWatchTest, NamesTheMissingMetricAndTheReportedOnes) {
+  MetricWatch watch(*WatchedRun(
+      "stop { rounds: 9 } checkpoints { best_by_metric { name: 'dice' } }"));
+  watch.Add(1, {{"Dice", 1}, {"loss", 1}});
+  EXPECT_THAT(watch.Missing(),
+              Optional(AllOf(HasSubstr("\"dice\""), HasSubstr("Dice, loss"))));
+  EXPECT_EQ(MetricWatch(*WatchedRun("stop { rounds: 9 }")).Missing(),
+            std::nullopt);
+}
+
+TEST(MetricWatchTest, IsRefusedWhereItCannotWork) {
+  for (const auto& [more, error] :
+       {std::pair("stop { rounds: 9 patience: 2 } gossip {}",
+                  "stop.patience must not be set with gossip"),
+        std::pair("stop { rounds: 9 } gossip {} evaluation { custom: true }",
+                  "evaluation.custom must not be set with gossip"),
+        std::pair(
+            "stop { rounds: 9 patience: 2 } evaluation { held_out: false }",
+            "stop.patience needs an evaluation"),
+        std::pair("stop { rounds: 9 patience: 2 } evaluation { every: 0 }",
+                  "stop.patience needs evaluation.every"),
+        std::pair(
+            "stop { patience: 2 } evaluation { only: true } start { run: 'r' }",
+            "combined with stop.patience"),
+        std::pair(
+            "stop { rounds: 9 } evaluation { custom: true test_set: true }",
+            "false with evaluation.custom"),
+        std::pair("stop { rounds: 9 } checkpoints { best_by_metric {} }",
+                  "best_by_metric.name"),
+        std::pair("stop { rounds: 9 } checkpoints { best_by: F1 best_by_metric "
+                  "{ name: 'x' } }",
+                  "with checkpoints.best_by"),
+        std::pair("stop { rounds: 9 } checkpoints { best: false best_by_metric "
+                  "{ name: 'x' } }",
+                  "with best: false"),
+        std::pair("stop { rounds: 9 } checkpoints { best_by_metric { name: "
+                  "'loss' } }",
+                  "lower_is_better must be true")}) {
+    EXPECT_THAT(std::string(WatchedRun(more).status().message()),
+                HasSubstr(error));
+  }
+}
+
+TEST(MetricWatchTest, WarnsOfPatienceThatCannotRunOut) {
+  EXPECT_THAT(
+      IneffectiveSettings(*WatchedRun("stop { rounds: 3 patience: 2 }")),
+      ::testing::ElementsAre(HasSubstr("stop.patience")));
+  EXPECT_TRUE(IneffectiveSettings(*WatchedRun("stop { rounds: 4 patience: 2 }"))
+                  .empty());
+}
+
+TEST(MetricWatchTest, TheRunFileStaysValidWithoutWhatOlderClientsRefuse) {
+  for (const char* more :
+       {"stop { rounds: 9 patience: 2 } checkpoints { best: false best_by: F1 "
+        "}",
+        "stop { rounds: 9 rmse: 1 } evaluation { custom: true held_out: false "
+        "} checkpoints { best_by_metric { name: 'x' } }"}) {
+    ASSERT_OK_AND_ASSIGN(v1::RunConfig config, WatchedRun(more));
+    HideCoordinatorSettings(&config);
+    EXPECT_FALSE(config.stop().has_patience() || config.evaluation().custom());
+    EXPECT_OK(CheckRun(config));
+  }
+}
+
+TEST(MetricWatchTest, IsExplained) {
+  ASSERT_OK_AND_ASSIGN(const v1::RunConfig config,
+                       WatchedRun("stop { rounds: 9 patience: 2 } checkpoints "
+                                  "{ best_by_metric { name: 'dice' } }"));
+  ASSERT_OK_AND_ASSIGN(const RunCosts costs, ComputeCosts(config));
+  EXPECT_THAT(Explain(config, costs),
+              AllOf(HasSubstr("highest dice on held-out rows"),
+                    HasSubstr("for 2 evaluations")));
+}
+
+}  // namespace
+}  // namespace parley
