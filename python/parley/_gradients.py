@@ -1,199 +1,197 @@
-"""PyTorch's gradient operators in terms of those that ONNX has.
+"""Translates normalization layers and activations to ONNX, with their gradients.
 
-A training step holds operators such as convolution_backward, which no runtime
-for ONNX knows. Each is written here as the layers' own mathematics; PyTorch's
-decompositions serve for the others.
+PyTorch can decompose these into simpler operators, but the forms here are quicker to export and
+make fewer passes over memory. Throughout, `g` is the gradient of the layer's output.
 """
 
 from __future__ import annotations
 
-import itertools
 import math
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import Any
 
 import torch
-from torch import Tensor
 
-aten: Any = torch.ops.aten
-Mask = Sequence[bool]
+from ._onnx_graph import Call, Rules, Value, is_static, product
 
-
-def convolution(g: Tensor, x: Tensor, w: Tensor, bias: Any, stride: list[int], padding: list[int],
-                dilation: list[int], transposed: bool, out_padding: list[int], groups: int,
-                mask: Mask) -> tuple[Tensor | None, Tensor | None, Tensor | None]:
-    """Of the input, the weights and the bias, as far as `mask` wants them."""
-    to_bias = g.sum([0, *range(2, g.dim())]) if mask[2] else None
-    to_x = to_w = None
-    if transposed:  # the plain convolution's other half, with the two sides exchanged
-        if mask[0]:
-            to_x = aten.convolution(g, w, None, stride, padding, dilation, False,
-                                    [0 for _ in stride], groups)
-        if mask[1]:
-            to_w = _of_weights(x, g, w, stride, padding, dilation, groups)
-        return to_x, to_w, to_bias
-    if mask[0]:
-        # What the stride left over at the end gets its zeros back.
-        left = [x.shape[i + 2] - ((g.shape[i + 2] - 1) * stride[i] - 2 * padding[i]
-                                  + dilation[i] * (w.shape[i + 2] - 1) + 1)
-                for i in range(x.dim() - 2)]
-        to_x = aten.convolution(g, w, None, stride, padding, dilation, True, left, groups)
-    if mask[1]:
-        to_w = _of_weights(g, x, w, stride, padding, dilation, groups)
-    return to_x, to_w, to_bias
+RULES = Rules()
+Mask = Sequence[bool]  # Which gradients are wanted.
+_TANH_SCALE, _TANH_CUBIC = math.sqrt(2 / math.pi), 0.044715  # Of GELU's approximation.
 
 
-def _of_weights(g: Tensor, x: Tensor, w: Tensor, stride: list[int], padding: list[int],
-                dilation: list[int], groups: int) -> Tensor:
-    """For each place of the kernel the product of what it saw with what came of it.
-
-    A convolution whose kernel is the whole of `g` would do, but takes runtimes twice
-    as long.
-    """
-    places = list(itertools.product(*[range(k) for k in w.shape[2:]]))
-    if any(padding):
-        x = aten.constant_pad_nd(x, [p for p in reversed(padding) for _ in "12"])
-    seen = []
-    for place in places:
-        part = x
-        for d, (at, step, apart) in enumerate(zip(place, stride, dilation)):
-            begin = at * apart
-            part = aten.slice(part, d + 2, begin, begin + step * (g.shape[d + 2] - 1) + 1, step)
-        seen.append(part.flatten(2))
-    made = g.flatten(2)
-    if groups == 1:
-        return _products(made, seen).reshape(w.shape)
-    made = made.unflatten(1, (groups, -1))
-    return _products(made, [part.unflatten(1, (groups, -1)) for part in seen]).reshape(w.shape)
+def _between(x: Value, low: float, high: float) -> Value:
+    return x.op("Greater", low).op("And", x.op("Less", high))
 
 
-def _products(made: Tensor, seen: list[Tensor]) -> Tensor:
-    """Summed over the rows: [..., of made, of seen, place]."""
-    if len(seen) == 1 or seen[0].shape[-2] >= 8:
-        return torch.stack([(made @ part.transpose(-1, -2)).sum(0) for part in seen], -1)
-    # One large product, not many small ones.
-    product = (made @ torch.cat(seen, -2).transpose(-1, -2)).sum(0)
-    return product.unflatten(-1, (len(seen), -1)).transpose(-1, -2)
+def _hard_sigmoid(x: Value) -> Value:
+    return x.op("HardSigmoid", alpha=1 / 6, beta=0.5)
 
 
-def relu(g: Tensor, y: Tensor, threshold: float) -> Tensor:
-    return g * (y > threshold).to(g.dtype)
+RULES.update(
+    # This steep ramp from 0 to 1 is faster than a comparison and a cast.
+    threshold_backward=lambda c, g, x, threshold: g * (x - threshold).op(
+        "HardSigmoid", alpha=1e38, beta=0.0),
+    hardtanh_backward=lambda c, g, x, low, high: g * _between(x, low, high),
+    hardsigmoid=lambda c, x: _hard_sigmoid(x),
+    hardsigmoid_backward=lambda c, g, x: g * _between(x, -3, 3) * (1 / 6),
+    hardswish=lambda c, x: x * _hard_sigmoid(x),
+    hardswish_backward=lambda c, g, x: g * (_hard_sigmoid(x) + x * _between(x, -3, 3) * (1 / 6)),
+    silu=lambda c, x: x * x.op("Sigmoid"),
+    silu_backward=lambda c, g, x: g * x.op("Sigmoid") * (x - x * x.op("Sigmoid") + 1),
+    sigmoid_backward=lambda c, g, y: g * (y - y * y),
+    tanh_backward=lambda c, g, y: g * (1 - y * y),
+    native_dropout_backward=lambda c, g, kept, scale: g * (c.value(kept) * scale),
+    _softmax_backward_data=lambda c, g, y, dim, _: y * (g - (g * y).sum(dim, keep=True)),
+    _log_softmax_backward_data=lambda c, g, y, dim, _: g - y.op("Exp") * g.sum(dim, keep=True))
 
 
-def average_pool(g: Tensor, x: Tensor, kernel: list[int], stride: list[int], padding: list[int],
-                 ceil: bool, counts_padding: bool, divisor: int | None) -> Tensor:
-    if ceil or (any(padding) and not counts_padding):
-        raise NotImplementedError("cannot export the gradient of average pooling with "
-                                  "ceil_mode=True, or with padding and count_include_pad=False")
-    stride = stride or kernel
-    left = [x.shape[i + 2] - ((g.shape[i + 2] - 1) * stride[i] - 2 * padding[i] + kernel[i])
-            for i in range(x.dim() - 2)]
-    share = torch.full([x.shape[1], 1, *kernel], 1 / (divisor or math.prod(kernel)), dtype=x.dtype)
-    return aten.convolution(g, share, None, stride, padding, [1 for _ in kernel], True, left,
-                            x.shape[1])
+def _gelu_gate(x: Value, approximate: str) -> Value:
+    if approximate == "tanh":  # (1 + tanh(u)) / 2 is sigmoid(2u).
+        return (x * (x * x * (2 * _TANH_SCALE * _TANH_CUBIC) + 2 * _TANH_SCALE)).op("Sigmoid")
+    return (x * math.sqrt(0.5)).op("Erf").op("HardSigmoid", alpha=0.5, beta=0.5)
 
 
-def max_pool(g: Tensor, x: Tensor, kernel: list[int], stride: list[int], padding: list[int],
-             dilation: list[int], ceil: bool, where: Tensor) -> Tensor:
-    (a, b), (height, width) = kernel, x.shape[2:]
-    beside = (stride or kernel) == kernel and not any(padding) and dilation == [1, 1]
-    if not beside or height % a or width % b:
-        flat = torch.zeros_like(x).flatten(2)
-        return flat.scatter_add(2, where.flatten(2), g.flatten(2)).view(x.shape)
-    # Windows side by side: each gradient goes to the first place with the largest number.
-    # Runtimes take longer for the places' numbers than for all of this.
-    parts = [[x[:, :, i::a, j::b] for j in range(b)] for i in range(a)]
-    largest = aten.amax(torch.stack([part for row in parts for part in row]), [0])
-    rows = []
-    for row in parts:
-        columns = []
-        for part in row:
-            here = (part == largest).to(g.dtype) * g
-            columns.append(here)
-            g = g - here
-        rows.append(torch.stack(columns, -1).flatten(-2))
-    return torch.stack(rows, 3).reshape(x.shape)
+@RULES.of("gelu")
+def _gelu(c: Call, x: Value, approximate: str) -> Value:
+    return x * _gelu_gate(x, approximate)
 
 
-def _numbers_per_channel(x: Tensor) -> Tensor:
-    """A tensor, as a number would be taken for that of the example."""
-    first = x[(slice(None), *[0] * (x.dim() - 1))]
-    return torch.ones_like(first).sum() * math.prod(x.shape[2:])
-
-
-def batch_norm(x: Tensor, weight: Tensor | None, bias: Tensor | None, running_mean: Tensor | None,
-               running_var: Tensor | None, training: bool, momentum: float,
-               eps: float) -> tuple[Tensor, Tensor, Tensor]:
-    """With the running statistics changed in place, as PyTorch does."""
-    dims, shape = [0, *range(2, x.dim())], [1, -1, *[1] * (x.dim() - 2)]
-    if training:
-        mean = x.mean(dims, keepdim=True)
-        apart = x - mean
-        variance = (apart * apart).mean(dims, keepdim=True)
-        if running_mean is not None and running_var is not None:
-            rows = _numbers_per_channel(x)
-            unbiased = variance.flatten() * (rows / (rows - 1))
-            running_mean.copy_(momentum * mean.flatten() + (1 - momentum) * running_mean)
-            running_var.copy_(momentum * unbiased + (1 - momentum) * running_var)
+@RULES.of("gelu_backward")
+def _gelu_gradient(c: Call, g: Value, x: Value, approximate: str) -> Value:
+    gate = _gelu_gate(x, approximate)
+    if approximate == "tanh":
+        slope = (gate - gate * gate) * (x * x * (6 * _TANH_SCALE * _TANH_CUBIC) + 2 * _TANH_SCALE)
     else:
-        assert running_mean is not None and running_var is not None
-        mean, variance = running_mean.reshape(shape), running_var.reshape(shape)
-        apart = x - mean
-    scale = (variance + eps).rsqrt()
-    y = apart * (scale if weight is None else scale * weight.reshape(shape))
-    if bias is not None:
-        y = y + bias.reshape(shape)
-    return (y, mean.flatten(), scale.flatten()) if training else (y, x.new_zeros(0),
-                                                                  x.new_zeros(0))
+        slope = (x * x * -0.5 - math.log(2 * math.pi) / 2).op("Exp")
+    return g * (gate + x * slope)
 
 
-def batch_norm_gradient(
-        g: Tensor, x: Tensor, weight: Tensor | None, running_mean: Tensor | None,
-        running_var: Tensor | None, saved_mean: Tensor | None, saved_scale: Tensor | None,
-        training: bool, eps: float, mask: Mask) -> tuple[Tensor | None, Tensor, Tensor]:
-    dims, shape = [0, *range(2, x.dim())], [1, -1, *[1] * (x.dim() - 2)]
+@RULES.of("_safe_softmax")
+def _attention_softmax(c: Call, x: Value, dim: int, _: Any) -> Value:
+    """Gives zeros where a mask hides a whole row, and an ordinary softmax would give NaN."""
+    if (x.source("Reshape") or x).source("MatMul"):  # No mask was added.
+        return x.op("Softmax", axis=dim)
+    visible = x.op("ReduceMax", [dim]).op("Greater", -math.inf)
+    return x.op("Clip", torch.finfo(x.dtype).min).op("Softmax", axis=dim) * visible
+
+
+def _channels(x: Value) -> Value:
+    return x.reshape(*x.shape[:2], product(x.shape[2:]))
+
+
+def _per_channel(x: Value, scale: Value, shift: Value) -> Value:
+    """Returns x * scale + shift in one pass."""
+    zeros, ones = [x.graph.full([x.shape[1]], n, x.dtype) for n in (0, 1)]
+    return x.op("BatchNormalization", scale, shift, zeros, ones, epsilon=0.0)
+
+
+def _channel_dot(a: Value, b: Value) -> Value:
+    """Sums a * b for each channel. `b` has a shape."""
+    rows, channels, places = b.shape
+    if not is_static(places) or places < 1024:
+        return (a * b).sum(0, 2)
+    a, b = (x.reshape(rows * channels, 1, places) for x in (a, b))
+    return (a @ b.permute(0, 2, 1)).reshape(rows, channels).sum(0)
+
+
+def _centred(x: Value, mean: Value) -> Value:
+    return (x - mean.reshape(x.shape[1], 1)).with_shape(x.shape)
+
+
+@RULES.of("native_batch_norm _native_batch_norm_legit.default")
+def _batch_norm(c: Call, x: Value, weight: Value | None, bias: Value | None, running_mean: Any,
+                running_variance: Any, training: bool, momentum: float, eps: float) -> list[Value]:
+    x = _channels(x)
+    mean, variance = running_mean, running_variance
     if training:
-        assert saved_mean is not None and saved_scale is not None
-        mean, scale = saved_mean.reshape(shape), saved_scale.reshape(shape)
-    else:
-        assert running_mean is not None and running_var is not None
-        mean, scale = running_mean.reshape(shape), (running_var.reshape(shape) + eps).rsqrt()
-    apart = x - mean
-    to_bias = g.sum(dims, keepdim=True)
-    to_weight = (g * apart).sum(dims, keepdim=True) * scale
-    to_x = None
-    if mask[0]:
-        by = scale if weight is None else scale * weight.reshape(shape)
-        if training:
-            rows = _numbers_per_channel(x)
-            g = g - (apart * (to_weight * scale / rows) + to_bias / rows)
-        to_x = g * by
-    return to_x, to_weight.flatten(), to_bias.flatten()
+        count = x.shape[0] * x.shape[2]
+        mean = x.sum(0, 2) / count
+        x = _centred(x, mean)
+        squares = _channel_dot(x, x)
+        variance = squares / count
+        if running_mean:
+            c.writes[running_mean] = running_mean * (1 - momentum) + mean * momentum
+            c.writes[running_variance] = (running_variance * (1 - momentum)
+                                          + squares / (count - 1) * momentum)
+    inverse = (variance + eps).op("Sqrt").op("Reciprocal")
+    scale = inverse * (weight or 1)
+    shift = bias or c.graph.full([x.shape[1]], 0, x.dtype)
+    y = _per_channel(x, scale, shift if training else shift - mean * scale)
+    return [y.reshape(*c.shape), *([mean, inverse] if training else [c.value([])] * 2)]
 
 
-def table() -> dict[Any, Callable[..., Any]]:
-    """For make_fx and run_decompositions."""
-    import torch._decomp as decomposed
-    ours = {
-        aten.convolution_backward.default: convolution,
-        aten.max_pool2d_with_indices_backward.default: max_pool,
-        aten.avg_pool2d_backward.default: average_pool,
-        aten.threshold_backward.default: relu,
-        aten.native_batch_norm.default: batch_norm,
-        aten._native_batch_norm_legit.default: batch_norm,
-        aten.native_batch_norm_backward.default: batch_norm_gradient,
-    }
-    core = {k: v for k, v in decomposed.core_aten_decompositions().items()
-            if "backward" in str(k)}
-    more = decomposed.get_decompositions([
-        aten._native_batch_norm_legit_functional, aten._native_batch_norm_legit,
-        aten.native_batch_norm, aten.native_batch_norm_backward, aten.cudnn_batch_norm,
-        aten.cudnn_batch_norm_backward, aten._batch_norm_with_update,
-        aten._batch_norm_with_update_functional, aten.batch_norm_backward,
-        aten.native_layer_norm_backward, aten.native_group_norm_backward,
-        aten.embedding_dense_backward, aten.nll_loss_forward,
-        aten.nll_loss_backward, aten.nll_loss2d_forward, aten.nll_loss2d_backward,
-        aten._log_softmax_backward_data, aten._softmax_backward_data, aten.threshold_backward,
-        aten.native_dropout_backward, aten.gelu_backward, aten.sigmoid_backward,
-        aten.tanh_backward, aten.detach, aten.addmm, aten.linear_backward])
-    return {**core, **more, **ours}
+RULES["_native_batch_norm_legit.no_stats"] = lambda c, x, weight, bias, *rest: _batch_norm(
+    c, x, weight, bias, None, None, *rest)
+RULES["_native_batch_norm_legit_no_training"] = lambda c, *args: _batch_norm(
+    c, *args[:5], False, *args[5:])
+
+
+@RULES.of("native_batch_norm_backward")
+def _batch_norm_gradient(c: Call, g: Value, x: Value, weight: Value | None, running_mean: Value,
+                         running_variance: Value, mean: Value, inverse: Value, training: bool,
+                         eps: float, mask: Mask) -> list[Value]:
+    shape, g, x = x.shape, _channels(g), _channels(x)
+    if not training:
+        mean, inverse = running_mean, (running_variance + eps).op("Sqrt").op("Reciprocal")
+    x = _centred(x, mean)
+    to_bias, to_weight = g.sum(0, 2), _channel_dot(g, x) * inverse
+    scale = inverse * (weight or 1)
+    to_x = g * scale.reshape(x.shape[1], 1)
+    if training:
+        share = scale / (x.shape[0] * x.shape[2])
+        to_x = to_x - _per_channel(x, to_weight * inverse * share, to_bias * share)
+    return [to_x.reshape(*shape), to_weight, to_bias]
+
+
+def _rows(x: Value, normalized: Sequence[int]) -> Value:
+    return x.reshape(product(x.shape[:-len(normalized)]), product(normalized))
+
+
+@RULES.of("native_layer_norm")
+def _layer_norm(c: Call, x: Value, normalized: Sequence[int], weight: Value | None,
+                bias: Value | None, eps: float) -> list[Value]:
+    x = _rows(x, normalized)
+    mean = x.op("ReduceMean", [1]).with_shape([x.shape[0], 1])
+    centred = x - mean
+    inverse = ((centred * centred).op("ReduceMean", [1]) + eps).op("Sqrt").op("Reciprocal")
+    y = centred * inverse.with_shape(mean.shape)
+    y = y * weight.reshape(x.shape[1]) if weight else y
+    y = y + bias.reshape(x.shape[1]) if bias else y
+    return [value.reshape(*shape) for value, shape in zip((y, mean, inverse), c.shapes)]
+
+
+@RULES.of("native_layer_norm_backward")
+def _layer_norm_gradient(c: Call, g: Value, x: Value, normalized: Sequence[int], mean: Value,
+                         inverse: Value, weight: Value | None, bias: Any,
+                         mask: Mask) -> list[Value]:
+    shape, g, x = x.shape, _rows(g, normalized), _rows(x, normalized)
+    count, width = x.shape
+    inverse = inverse.reshape(count, 1)
+    standard = (x - mean.reshape(count, 1)) * inverse
+    weight = weight.reshape(width) if weight else c.graph.full([width], 1, x.dtype)
+    both = g * standard
+    share = (weight / width).reshape(width, 1)  # A product with it is a weighted mean.
+    to_x = (g * weight - g @ share - standard * (both @ share)) * inverse
+    return [to_x.reshape(*shape), both.sum(0).reshape(*normalized), g.sum(0).reshape(*normalized)]
+
+
+@RULES.of("native_group_norm")
+def _group_norm(c: Call, x: Value, weight: Value | None, bias: Value | None, rows: Any,
+                channels: int, places: int, groups: int, eps: float) -> list[Value]:
+    x = x.reshape(rows, groups, channels // groups * places)
+    mean = x.op("ReduceMean", [2])
+    centred = x - mean
+    inverse = ((centred * centred).op("ReduceMean", [2]) + eps).op("Sqrt").op("Reciprocal")
+    y = _per_channel((centred * inverse).reshape(rows, channels, places),
+                     weight or c.graph.full([channels], 1, x.dtype),
+                     bias or c.graph.full([channels], 0, x.dtype))
+    return [value.reshape(*shape) for value, shape in zip((y, mean, inverse), c.shapes)]
+
+
+@RULES.of("_weight_norm_interface_backward")
+def _weight_norm_gradient(c: Call, g: Value, direction: Value, length: Value, norm: Value,
+                          dim: int) -> list[Value]:
+    norm = norm.reshape(*length.shape)
+    others = [d for d in range(len(direction.shape)) if d != dim]
+    to_length = (g * direction).sum(*others, keep=True) / norm
+    return [(g - direction * (to_length / norm)) * (length / norm), to_length]

@@ -11,65 +11,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 
-import numpy as np
-import numpy.typing as npt
 import onnx
 import torch
 from onnx import numpy_helper
 
 OPSET = 18  # which ONNX Runtime has since 1.14
 IR_VERSION = 8  # the same
-Array = npt.NDArray[np.generic]
-
-
-def graph_of(program: torch.export.ExportedProgram, inputs: Sequence[str],
-             outputs: Sequence[str]) -> onnx.GraphProto:
-    """Its values are called as said, all others by numbers."""
-    exported = torch.onnx.export(program, dynamo=True, verbose=False, opset_version=OPSET)
-    assert exported is not None
-    model = exported.model_proto
-    assert not model.functions
-    graph = model.graph
-    names = dict(zip([v.name for v in graph.output], outputs))
-    # An output that is an input as it came has two names: one of them is a copy.
-    for value, name in zip(graph.input, inputs):
-        if value.name in names:
-            copy = graph.node.add(op_type="Identity", input=[name], output=[names[value.name]])
-            copy.name = f"copy:{name}"
-        names[value.name] = name
-    inner = (name for node in graph.node for name in node.output)
-    for name in [*inner, *[t.name for t in graph.initializer]]:
-        names.setdefault(name, f"%{len(names)}")
-    names[""] = ""  # an output or input that is left out
-    for value, name in zip(graph.output, outputs):
-        value.name = name
-    for value in [*graph.input, *graph.initializer]:
-        value.name = names[value.name]
-    for node in graph.node:
-        if node.name.startswith("copy:"):
-            continue
-        node.input[:] = [names[k] for k in node.input]
-        node.output[:] = [names[k] for k in node.output]
-        node.name = ""
-        del node.metadata_props[:]
-        node.doc_string = ""
-    used = {name for node in graph.node for name in node.input} | set(outputs)
-    for node in graph.node:  # an output that nobody takes, such as a pool's places, costs time
-        while len(node.output) > 1 and node.output[-1] not in used:
-            node.output.pop()
-    del graph.value_info[:]
-    for value in [*graph.input, *graph.output]:
-        for dim in value.type.tensor_type.shape.dim:
-            if dim.dim_param:  # there is but one
-                dim.dim_param = "rows"
-    return graph
-
-
-def count_rows_of(graph: onnx.GraphProto, other: str, name: str) -> None:
-    """Takes the number of rows, which both have, from `name` instead of `other`."""
-    for node in graph.node:
-        if node.op_type == "Shape" and node.input[0] == other:
-            node.input[0] = name
 
 
 def needed(graph: onnx.GraphProto, outputs: Iterable[str]) -> onnx.GraphProto:
@@ -98,23 +45,30 @@ def without_inputs(graph: onnx.GraphProto, names: Iterable[str]) -> onnx.GraphPr
 
 
 def put_together(predict: onnx.GraphProto, steps: Sequence[onnx.GraphProto],
-                 state: Mapping[str, Array], constants: Iterable[str], notes: Mapping[str, str],
-                 producer: str) -> onnx.ModelProto:
-    """`state` are the parameters by name, of which those constants stay that are used."""
+                 state: Mapping[str, torch.Tensor], constants: Iterable[str],
+                 notes: Mapping[str, str], producer: str) -> onnx.ModelProto:
+    """`state` has all tensors by name. Constants that no graph uses are left out."""
     predict.name = "predict"
     used = {name for graph in (predict, *steps) for node in graph.node for name in node.input}
     unused = set(constants) - used
-    predict.initializer.extend(numpy_helper.from_array(np.asarray(values, order="C"), name)
-                               for name, values in state.items() if name not in unused)
     model = onnx.ModelProto(ir_version=IR_VERSION, producer_name="parley",
                             producer_version=producer, graph=predict)
     model.opset_import.add(domain="", version=OPSET)
+    for name, tensor in state.items():
+        if name not in unused:
+            model.graph.initializer.add().CopyFrom(_initializer(name, tensor.detach().contiguous()))
     for key, value in notes.items():
         model.metadata_props.add(key=key, value=value)
     for step in steps:
         model.training_info.add(algorithm=step)
-    onnx.checker.check_model(model)
     return model
+
+
+def _initializer(name: str, tensor: torch.Tensor) -> onnx.TensorProto:
+    if tensor.dtype != torch.bfloat16:  # NumPy lacks that type.
+        return numpy_helper.from_array(tensor.numpy(), name)
+    return onnx.TensorProto(name=name, data_type=onnx.TensorProto.BFLOAT16, dims=tensor.shape,
+                            raw_data=tensor.view(torch.int16).numpy().tobytes())
 
 
 def runnable(model: onnx.ModelProto, step: int) -> onnx.ModelProto:

@@ -1,188 +1,259 @@
-"""A model's training step, and its evaluation, as functions of plain tensors.
+"""A model's training step and its evaluation, as ONNX graphs.
 
 parameters..., buffers..., inputs..., targets -> loss, gradients..., new buffers...
 
-That is all that a client needs which has no Python. Random numbers come from
-outside, so that the run's seed decides what dropout drops.
+That is all that a client without Python needs. Random numbers are further inputs, so that the
+run's seed decides what dropout drops.
 """
 
 from __future__ import annotations
 
 import contextlib
+import itertools
 import warnings
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+import onnx
 import torch
 from torch import Tensor
 from torch.func import functional_call
-from torch._dispatch.python import enable_python_dispatcher
-from torch._subclasses.fake_tensor import FakeTensorMode
-from torch.fx.experimental.proxy_tensor import make_fx
-from torch.fx.experimental.symbolic_shapes import (
-    DimDynamic, ShapeEnv, StatelessSymbolicContext)
 from torch.nn.attention import SDPBackend, sdpa_kernel
 from torch.utils._python_dispatch import TorchDispatchMode
 
-from . import _gradients
+from ._blame import Blame
+from ._onnx_graph import Unsupported
+from ._tracer import Tracer
 
 aten: Any = torch.ops.aten
 Loss = Callable[..., Tensor]
+HALF = (torch.bfloat16, torch.float16)
 
 
 class Draws(TorchDispatchMode):  # type: ignore[misc]
-    """Gives random operators numbers from outside; without any it counts them."""
+    """Makes random operators take their numbers from `draw`.
 
-    def __init__(self, given: Sequence[Tensor] | None = None) -> None:
+    `draw` gets the name of the step's input, such as "uniform:0" or "normal:1", and the shape.
+    """
+
+    def __init__(self, draw: Callable[[str, Sequence[Any]], Tensor]) -> None:
         super().__init__()
-        self.wanted: list[tuple[str, tuple[int, ...]]] = []  # "uniform" or "normal", of what shape
-        self._given = None if given is None else iter(given)
+        self._source, self._numbers = draw, itertools.count()
 
-    def _draw(self, kind: str, shape: Sequence[int]) -> Tensor:
-        self.wanted.append((kind, tuple(shape)))
-        if self._given is None:
-            return torch.rand(shape) if kind == "uniform" else torch.randn(shape)
-        return next(self._given).reshape(shape)
+    def _draw(self, kind: str, shape: Sequence[Any]) -> Tensor:
+        return self._source(f"{kind}:{next(self._numbers)}", shape)
 
     def __torch_dispatch__(self, op: Any, types: Any, args: Any = (), kwargs: Any = None) -> Any:
+        if torch.Tag.nondeterministic_seeded not in op.tags:
+            return op(*args, **(kwargs or {}))
+        x, *rest = [args[i] if i < len(args) else (kwargs or {}).get(a.name, a.default_value)
+                    for i, a in enumerate(op._schema.arguments)]
         if op is aten.native_dropout.default:
-            x, p, train = args
+            p, train = rest
             if train is False:
-                return x, torch.ones_like(x, dtype=torch.bool)
+                return x.clone(), torch.ones_like(x, dtype=torch.bool)
             kept = self._draw("uniform", x.shape) < 1 - p
-            return x * kept * (1 / (1 - p) if p < 1 else 0), kept
-        if op in (aten.bernoulli_.float, aten.bernoulli.p):
-            drawn = self._draw("uniform", args[0].shape) < (args[1] if len(args) > 1 else 0.5)
-            drawn = drawn.to(args[0].dtype)
-            return args[0].copy_(drawn) if op is aten.bernoulli_.float else drawn
-        if op is aten.bernoulli.default:
-            return (self._draw("uniform", args[0].shape) < args[0]).to(args[0].dtype)
-        if op in (aten.rand_like.default, aten.randn_like.default):
-            return self._draw("uniform" if op is aten.rand_like.default else "normal",
-                              args[0].shape)
-        if op in (aten.rand.default, aten.randn.default):
-            return self._draw("uniform" if op is aten.rand.default else "normal", args[0])
-        if torch.Tag.nondeterministic_seeded in op.tags:
-            raise NotImplementedError(f"cannot export the random operator {op}; only dropout, "
-                                      "rand, randn and bernoulli are supported")
-        return op(*args, **(kwargs or {}))
+            return aten.native_dropout_backward(x, kept, 1 / (1 - p) if p < 1 else 0), kept
+        if op in (aten.bernoulli_.float, aten.bernoulli_.Tensor):
+            return x.copy_(self._draw("uniform", x.shape) < rest[0])
+        if op in (aten.bernoulli.p, aten.bernoulli.default):
+            p = rest[0] if op is aten.bernoulli.p else x
+            return (self._draw("uniform", x.shape) < p).to(x.dtype)
+        if op is aten.uniform_.default:
+            return x.copy_(self._draw("uniform", x.shape) * (rest[1] - rest[0]) + rest[0])
+        if op is aten.exponential_.default:
+            return x.copy_(-self._draw("uniform", x.shape).clamp(min=2 ** -25).log() / rest[0])
+        if op is aten.normal_.default:
+            return x.copy_(self._draw("normal", x.shape) * rest[1] + rest[0])
+        if op in (aten.rand_like.default, aten.rand.default):
+            return self._draw("uniform", x.shape if isinstance(x, Tensor) else x)
+        if op in (aten.randn_like.default, aten.randn.default):
+            return self._draw("normal", x.shape if isinstance(x, Tensor) else x)
+        with self:
+            result = op.decompose(*args, **(kwargs or {}))
+        if result is NotImplemented:
+            raise Unsupported(f"uses the random operator {op}; only dropout, rand, randn, "
+                              "bernoulli, uniform_, normal_ and exponential_ can be exported")
+        return result
 
 
 @dataclass
 class Parts:
-    """What a model is made of, by PyTorch's names."""
+    """A model's tensors, by PyTorch's names."""
 
     model: torch.nn.Module
     learned: dict[str, Tensor] = field(default_factory=dict)
-    buffers: dict[str, Tensor] = field(default_factory=dict)  # that the state dict has
-    constant: dict[str, Tensor] = field(default_factory=dict)  # frozen, or not saved
+    buffers: dict[str, Tensor] = field(default_factory=dict)  # Those in the state dict.
+    constant: dict[str, Tensor] = field(default_factory=dict)  # Frozen, or not saved.
+    stored: dict[str, torch.dtype] = field(default_factory=dict)  # The constants' types in a file.
 
     @classmethod
     def of(cls, model: torch.nn.Module) -> Parts:
         parts = cls(model)
         for name, parameter in model.named_parameters():
             (parts.learned if parameter.requires_grad else parts.constant)[name] = parameter
-        saved = model.state_dict().keys()
+        saved = model.state_dict(keep_vars=True).keys()
         for name, buffer in model.named_buffers():
             (parts.buffers if name in saved else parts.constant)[name] = buffer
+        parts.stored = {name: tensor.dtype for name, tensor in parts.constant.items()}
+        return parts
+
+    @classmethod
+    def in_float32(cls, model: torch.nn.Module) -> Parts:
+        """Widens the model's 16-bit tensors in place. Its constants are stored as they were."""
+        parts = cls.of(model)
+        for tensor in parts.tensors():
+            if tensor.dtype in HALF:
+                tensor.data = tensor.data.float()
         return parts
 
     def names(self) -> list[str]:
         return [*self.learned, *self.buffers, *self.constant]
 
     def tensors(self) -> list[Tensor]:
-        return [t.detach().clone() for part in (self.learned, self.buffers, self.constant)
-                for t in part.values()]
+        return [*self.learned.values(), *self.buffers.values(), *self.constant.values()]
+
+    def as_stored(self) -> dict[str, Tensor]:
+        return {name: tensor.detach().to(self.stored.get(name, tensor.dtype))
+                for name, tensor in zip(self.names(), self.tensors())}
 
 
 @dataclass
 class Batch:
-    """An example of what a loader gives, taken apart."""
+    """What a loader yields, taken apart."""
 
     inputs: dict[str, Tensor]
     targets: Tensor
-    by_name: bool  # the model is called with names
+    by_name: bool  # The inputs are keyword arguments.
 
-    def tensors(self) -> list[Tensor]:
-        return [*self.inputs.values(), self.targets]
+    def tensors(self) -> dict[str, Tensor]:
+        return {**self.inputs, "targets": self.targets}
 
-    def call(self, model: torch.nn.Module, state: dict[str, Tensor],
-             inputs: Sequence[Tensor]) -> Any:
+    def resized(self, rows: int) -> Batch:
+        chosen = torch.arange(rows) % len(self.targets)
+        return Batch({k: v[chosen] for k, v in self.inputs.items()}, self.targets[chosen],
+                     self.by_name)
+
+    def call(self, model: torch.nn.Module, state: dict[str, Tensor] | None = None) -> Any:
+        """Calls the model with `state` in place of its tensors, and with copies of its buffers."""
+        if state is None:
+            state = {name: buffer.clone() for name, buffer in model.named_buffers()}
+        inputs = {name: x.clone() for name, x in self.inputs.items()}
         if self.by_name:
-            return functional_call(model, state, (), dict(zip(self.inputs, inputs)))
-        return functional_call(model, state, tuple(inputs))
+            return functional_call(model, state, (), inputs)
+        return functional_call(model, state, tuple(inputs.values()))
 
 
-def training_step(parts: Parts, loss: Loss, batch: Batch) -> Callable[..., tuple[Tensor, ...]]:
-    """Of the parts' tensors, the batch's, and what `Draws` wants."""
-    names, learned, held = parts.names(), len(parts.learned), len(parts.buffers)
-    end = len(names) + len(batch.tensors())
-
-    def step(*args: Tensor) -> tuple[Tensor, ...]:
-        parameters = [p.detach().requires_grad_() for p in args[:learned]]
-        buffers = [b.clone() for b in args[learned:learned + held]]
-        state = [*parameters, *buffers, *args[learned + held:len(names)]]
-        with Draws(args[end:]):
-            output = batch.call(parts.model, dict(zip(names, state)), args[len(names):end - 1])
-            error = loss(output, args[end - 1])
-            # One that the loss does not depend on stays as it is.
-            gradients = torch.autograd.grad(error, parameters, allow_unused=True)
-        gradients = tuple(torch.zeros_like(p) if g is None else g
-                          for g, p in zip(gradients, parameters))
-        return (error.detach(), *gradients, *[b.detach() for b in buffers])
-    return step
+def tensor_of(output: Any) -> Tensor:
+    """Returns the predictions among a model's outputs."""
+    if isinstance(output, Tensor):
+        return output
+    if hasattr(output, "logits"):  # As in Hugging Face's models.
+        return tensor_of(output.logits)
+    if isinstance(output, (Mapping, list, tuple)) and output:
+        return tensor_of(next(iter(output.values() if isinstance(output, Mapping) else output)))
+    raise ValueError(f"the model returns a {type(output).__name__}; it must return a tensor, or a "
+                     "tuple or dict whose first entry is the predictions")
 
 
-def evaluation(parts: Parts, loss: Loss, batch: Batch,
-               say: Callable[[Any], tuple[Tensor, ...]]) -> Callable[..., tuple[Tensor, ...]]:
-    """Of the parts' tensors and the batch's: the loss, and what the model says."""
-    names = parts.names()
+def step(parts: Parts, loss: Loss, batch: Batch, state: dict[str, Tensor]) -> dict[str, Tensor]:
+    """Computes the outputs of the training step from `state`, whose buffers it changes."""
+    parameters = {k: state[k].detach().requires_grad_() for k in parts.learned}
+    state = {**state, **parameters}
+    with torch.enable_grad():
+        error = loss(batch.call(parts.model.train(), state), batch.targets)
+        gradients = torch.autograd.grad(error, list(parameters.values()), allow_unused=True)
+    return {"loss": error.detach().reshape(()).float(),
+            **{f"gradient:{k}": torch.zeros_like(p) if g is None else g
+               for (k, p), g in zip(parameters.items(), gradients)},
+            **{f"new:{k}": state[k].detach() for k in parts.buffers}}
 
-    def evaluate(*args: Tensor) -> tuple[Tensor, ...]:
-        output = batch.call(parts.model, dict(zip(names, args)), args[len(names):-1])
-        return loss(output, args[-1]), *say(output)
-    return evaluate
+
+def evaluate(parts: Parts, loss: Loss, batch: Batch, state: dict[str, Tensor],
+             predictions: Callable[[Tensor], Tensor]) -> dict[str, Tensor]:
+    with torch.no_grad():
+        output = batch.call(parts.model.eval(), state)
+        return {"loss": loss(output, batch.targets).reshape(()).float(),
+                "said": predictions(tensor_of(output)).float(), "output": tensor_of(output)}
 
 
-class _Flat(torch.nn.Module):  # type: ignore[misc]
-    def __init__(self, function: Callable[..., Any]) -> None:
-        super().__init__()
-        self.function = function
-
-    def forward(self, *args: Tensor) -> Any:
-        return self.function(*args)
+def copied_state(parts: Parts) -> dict[str, Tensor]:
+    """Returns a state with which `step` and `evaluate` leave the model unchanged."""
+    return {**parts.learned, **{k: b.clone() for k, b in parts.model.named_buffers()}}
 
 
 @contextlib.contextmanager
 def portable() -> Iterator[None]:
-    """Operators that are not of this machine alone."""
-    with warnings.catch_warnings(), sdpa_kernel(SDPBackend.MATH), \
-            torch.backends.mkldnn.flags(enabled=False):
+    """Makes PyTorch use plain operators instead of fused kernels that have no ONNX form."""
+    fast_path = torch.backends.mha.get_fastpath_enabled()
+    with warnings.catch_warnings():
         warnings.simplefilter("ignore")
-        yield
+        with sdpa_kernel(SDPBackend.MATH), torch.backends.mkldnn.flags(enabled=False):
+            torch.backends.mha.set_fastpath_enabled(False)
+            try:
+                yield
+            finally:
+                torch.backends.mha.set_fastpath_enabled(fast_path)
 
 
-def trace(function: Callable[..., Any], args: Sequence[Tensor],
-          fixed: int) -> torch.export.ExportedProgram:
-    """Its graph for any number of rows; the first `fixed` arguments have none."""
-    # A first pass through autograd leaves plain operators, which export takes.
-    sizes_alone = FakeTensorMode(shape_env=ShapeEnv(), allow_non_fake_inputs=True)
-    with enable_python_dispatcher(), sizes_alone:
-        graph = make_fx(function, decomposition_table=_gradients.table())(
-            *_with_any_rows(sizes_alone, args, fixed))
-    rows = torch.export.Dim("rows", min=2, max=1 << 20)
-    sizes = ((*[None] * fixed, *[{0: rows}] * (len(args) - fixed)),)
-    with torch.no_grad():
-        return torch.export.export(_Flat(graph), tuple(args), dynamic_shapes=sizes, strict=False)
+class Recorder:
+    """Traces a model's steps. `show` is told the stage and the module that is being traced."""
+
+    def __init__(self, parts: Parts, loss: Loss, example: Batch,
+                 show: Callable[[str, str], None]) -> None:
+        self._parts, self._loss, self._example, self._show = parts, loss, example, show
+        self.other_branches: dict[int, str] = {}  # See Tracer.other_branches.
+        # The number of rows is no other size, so that none is mistaken for it.
+        sizes = {n for t in [*parts.tensors(), *example.tensors().values()] for n in t.shape}
+        self.batch = example.resized(next(
+            n for n in itertools.chain((5, 7, 11, 13, 17, 19, 23, 29), itertools.count(31))
+            if n not in sizes))
+
+    def output(self, training: bool) -> Any:
+        """Returns the model's real output for `batch`, once the loss has accepted it."""
+        def compute(batch: Batch) -> Any:
+            with torch.no_grad(), torch.random.fork_rng(devices=[]):
+                output = batch.call(self._parts.model.train(training))
+                self._loss(output, batch.targets)
+            return output
+        with Blame(self._parts.model).watching(lambda: compute(self._example)):
+            return compute(self.batch)
+
+    def training_step(self) -> onnx.GraphProto:
+        def compute(batch: Batch, state: dict[str, Tensor]) -> dict[str, Tensor]:
+            return step(self._parts, self._loss, batch, state)
+        self.output(training=True)  # Modules that cache a tensor at first use get a real one.
+        return self._trace("tracing the training step", compute, is_random=True)
+
+    def evaluation(self, predictions: Callable[[Tensor], Tensor]) -> onnx.GraphProto:
+        def compute(batch: Batch, state: dict[str, Tensor]) -> dict[str, Tensor]:
+            return evaluate(self._parts, self._loss, batch, state, predictions)
+        return self._trace("tracing the evaluation", compute, is_random=False)
+
+    def _trace(self, stage: str, compute: Callable[[Batch, dict[str, Tensor]], dict[str, Tensor]],
+               is_random: bool) -> onnx.GraphProto:
+        parts, blame = self._parts, Blame(self._parts.model)
+
+        def place() -> str:
+            self._show(stage, blame.place())
+            return blame.place()
+        tracer = Tracer(place)
+        blame.before_switch = tracer.check_rows
+        state = {name: tracer.state(name, tensor, parts.stored.get(name))
+                 for name, tensor in zip(parts.names(), parts.tensors())}
+        *inputs, targets = tracer.batch(self.batch.tensors())
+        batch = Batch(dict(zip(self.batch.inputs, inputs)), targets, self.batch.by_name)
+        with blame.watching(lambda: compute(self._example, copied_state(parts))), \
+                tracer.tracing(), Draws(tracer.random if is_random else _refuse_draw):
+            outputs = compute(batch, state)
+        if "said" in outputs and not tracer.has_rows(outputs["said"]):
+            raise ValueError("the first dimension of the model's output must be the batch, and the "
+                             "others must not depend on the batch")
+        self.other_branches.update(tracer.other_branches())
+        return tracer.finish(outputs)
 
 
-def _with_any_rows(mode: FakeTensorMode, args: Sequence[Tensor], fixed: int) -> list[Tensor]:
-    """Without numbers, and all sizes as they are but one: that of the batch."""
-    fakes = []
-    for i, tensor in enumerate(args):
-        sizes = [DimDynamic.DYNAMIC if i >= fixed and d == 0 else DimDynamic.STATIC
-                 for d in range(tensor.dim())]
-        context = StatelessSymbolicContext(dynamic_sizes=sizes)
-        fakes.append(mode.from_tensor(tensor, symbolic_context=context))
-    return fakes
+def _refuse_draw(name: str, shape: Sequence[Any]) -> Tensor:
+    raise Unsupported("draws random numbers in evaluation mode, which cannot be exported; draw "
+                      "them only if self.training is true")

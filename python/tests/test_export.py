@@ -1,11 +1,9 @@
-"""parley.export_model against PyTorch, layer by layer.
+"""parley.export_model against PyTorch. Models combine many layers, since each export takes time."""
 
-    python3 python/tests/test_export.py    # with parley-fl[export]: the table of docs/pytorch.md
-
-Beyond that it takes minutes, so ./check, which has no PyTorch, passes it over.
-"""
-
+import io
 import json
+import pathlib
+import runpy
 import subprocess
 import sys
 
@@ -20,9 +18,10 @@ pytest.importorskip("onnxscript", reason="onnxscript is not installed")
 
 from torch import nn  # noqa: E402
 from torch.nn import functional  # noqa: E402
+from torch.utils.checkpoint import checkpoint  # noqa: E402
 
 from conftest import BIN  # noqa: E402
-from parley import _onnx_file, _training_step, export  # noqa: E402
+from parley import _export_check, _training_step, export  # noqa: E402
 
 ROWS = 6
 
@@ -50,109 +49,242 @@ class Language(nn.Module):
         return self.say(self.block(self.embed(symbols), src_mask=mask, is_causal=True))
 
 
-def ending(*layers):
-    return nn.Sequential(*layers, nn.Flatten(), nn.LazyLinear(10))
+class Branches(nn.Module):
+    """Applies each layer or function to the same input, and classifies all their outputs."""
+
+    def __init__(self, *layers, first=None):
+        super().__init__()
+        self.layers, self.first, self.last = layers, first or nn.Identity(), nn.LazyLinear(10)
+        self.modules_ = nn.ModuleList(m for m in layers if isinstance(m, nn.Module))
+
+    def forward(self, x):
+        x = self.first(x)
+        return self.last(torch.cat([layer(x).flatten(1) for layer in self.layers], 1))
 
 
 def per_symbol(said, y):
     return functional.cross_entropy(said.flatten(0, 1), y.flatten())
 
 
+def volume(layer):
+    return nn.Sequential(nn.Unflatten(1, (2, 8)), layer)
+
+
+def line(layer):
+    return nn.Sequential(nn.Flatten(2), layer)
+
+
+def in_place(x):
+    y = torch.zeros(x.shape[0], 3, 16)
+    view = y[:, 1]  # It must see the later changes.
+    y[:, 1:] = x[:, :2]
+    y[:, 0] += 2 * view
+    y.transpose(1, 2).mul_(2)
+    y[y < 0] = 0.5
+    y[:, :, [0, 2]] = y[:, :, [1, 3]]
+    return y + view.unsqueeze(1)
+
+
+def attend(x):
+    q = x.unflatten(2, (4, 4)).transpose(1, 2)
+    hidden_rows = (torch.arange(x.shape[1]) > 0).unsqueeze(1).expand(-1, x.shape[1])
+    return (functional.scaled_dot_product_attention(q, q, q)
+            + functional.scaled_dot_product_attention(q, q, q, hidden_rows)
+            + functional.scaled_dot_product_attention(q, q[:, :2], q[:, 2:], is_causal=True,
+                                                      enable_gqa=True))
+
+
+def many_losses(z, y):
+    t = functional.one_hot(y, 10).float()
+    return (functional.nll_loss(z.log_softmax(1), y) + functional.mse_loss(z, t)
+            + functional.cross_entropy(z, y, torch.linspace(1, 2, 10), label_smoothing=0.1)
+            + functional.l1_loss(z, t) + functional.huber_loss(z, t)
+            + functional.smooth_l1_loss(z, t) + functional.binary_cross_entropy_with_logits(z, t)
+            + functional.binary_cross_entropy(z.sigmoid(), t)
+            + functional.kl_div(z.log_softmax(1), t.softmax(1), reduction="batchmean")
+            + z[t > 0].square().mean() + z.sum() / z.shape[0] ** 0.5)
+
+
 def cases():
-    """By what the table says of them: model, inputs, targets, loss."""
+    """The layers that docs/pytorch.md lists: model, inputs, targets, loss."""
     torch.manual_seed(1)
-    image, series = torch.randn(ROWS, 8, 10, 10), torch.randn(ROWS, 9, 16)
-    row, label = torch.randn(ROWS, 16), torch.randint(0, 10, (ROWS,))
-    symbols = torch.randint(0, 20, (ROWS, 9))
-    entropy = nn.CrossEntropyLoss()
-    one = nn.Linear(16, 1)
+    image, series = torch.randn(ROWS, 16, 10, 12), torch.randn(ROWS, 3, 16)
+    label, entropy = torch.randint(0, 10, (ROWS,)), nn.CrossEntropyLoss()
+
+    def of_image(*layers):  # The first layer makes the others' input gradients count.
+        return Branches(*layers, first=nn.Conv2d(16, 16, 1)), image, label, entropy
+
+    def of_series(*layers):
+        return Branches(*layers, first=nn.Linear(16, 16)), series, label, entropy
     return {
-        "Conv2d: strides, groups, depthwise, dilation": (ending(
-            nn.Conv2d(8, 8, 3, 2, 1, groups=8), nn.SiLU(), nn.Conv2d(8, 16, 3, 1, 2, 2, 2),
-            nn.ELU(), nn.Conv2d(16, 4, 1)), image, label, entropy),
-        "Conv1d, Conv3d, ConvTranspose2d": (ending(
-            nn.ConvTranspose2d(8, 4, 2, 2), nn.Unflatten(1, (1, 4)), nn.Conv3d(1, 2, 3),
-            nn.Flatten(2), nn.Conv1d(2, 2, 5)), image, label, entropy),
-        "Max pools, average pools, Upsample": (ending(
-            nn.MaxPool2d(3, 2, 1), nn.Upsample(scale_factor=2), nn.MaxPool2d(2), nn.AvgPool2d(2),
-            nn.AdaptiveAvgPool2d(1)), image, label, entropy),
-        "BatchNorm, GroupNorm, InstanceNorm": (ending(
-            nn.Conv2d(8, 8, 3), nn.BatchNorm2d(8), nn.GroupNorm(2, 8), nn.InstanceNorm2d(8)),
-            image, label, entropy),
-        "LayerNorm, RMSNorm, Dropout": (nn.Sequential(
-            nn.LayerNorm(16), nn.Linear(16, 16), nn.RMSNorm(16), nn.Dropout(0.2),
-            nn.Linear(16, 10)), row, label, entropy),
-        "GELU, LeakyReLU, PReLU, ReLU6, Hardswish, Mish, Softplus, Tanh": (nn.Sequential(
-            nn.Linear(16, 16), nn.GELU(), nn.LeakyReLU(), nn.PReLU(), nn.ReLU6(), nn.Hardswish(),
-            nn.Mish(), nn.Softplus(), nn.Tanh(), nn.Linear(16, 10)), row, label, entropy),
-        "Embedding, attention, TransformerEncoderLayer": (
-            Language(), symbols, torch.randint(0, 20, (ROWS, 9)), per_symbol),
-        "LSTM of two layers with dropout": (ending(
-            First(nn.LSTM(16, 8, num_layers=2, dropout=0.1, batch_first=True))), series, label,
-            entropy),
-        "GRU, RNN": (ending(First(nn.GRU(16, 8, batch_first=True)),
-                            First(nn.RNN(8, 8, batch_first=True))), series, label, entropy),
-        "CrossEntropyLoss with weights and smoothing": (
-            nn.Linear(16, 10), row, label,
-            nn.CrossEntropyLoss(weight=torch.rand(10) + 0.5, label_smoothing=0.1)),
-        "CrossEntropyLoss of each pixel": (
-            nn.Conv2d(8, 5, 3, padding=1), image, torch.randint(0, 5, (ROWS, 10, 10)), entropy),
-        "NLLLoss": (nn.Sequential(nn.Linear(16, 10), nn.LogSoftmax(1)), row, label, nn.NLLLoss()),
-        "MSELoss": (one, row, torch.randn(ROWS, 1), nn.MSELoss()),
-        "L1Loss": (one, row, torch.randn(ROWS, 1), nn.L1Loss()),
-        "HuberLoss": (one, row, torch.randn(ROWS, 1), nn.HuberLoss()),
-        "BCEWithLogitsLoss": (one, row, torch.randint(0, 2, (ROWS, 1)).float(),
-                              nn.BCEWithLogitsLoss()),
+        "convolutions": of_image(
+            nn.Conv2d(16, 18, 3, padding=1), nn.Conv2d(16, 16, 3, padding=(0, 3)),
+            nn.Conv2d(16, 4, 3, 1, 2, 2, 2), nn.Conv2d(16, 4, (3, 2), (2, 3), 1, groups=2),
+            nn.Conv2d(16, 128, 3, 2), nn.Conv2d(16, 16, (5, 3), 2, (2, 1), groups=16),
+            nn.Conv2d(16, 2, 3, padding="same", padding_mode="reflect"),
+            nn.ConvTranspose2d(16, 4, 3, 2, 1, 1), nn.ConvTranspose2d(16, 16, 3),
+            line(nn.Conv1d(16, 16, 5, groups=16)), line(nn.ConvTranspose1d(16, 2, 2, 2)),
+            volume(nn.Conv3d(2, 2, 3)), volume(nn.ConvTranspose3d(2, 1, 2))),
+        "pooling": of_image(
+            nn.MaxPool2d(3, 2, 1), nn.MaxPool2d(3, 2, ceil_mode=True), line(nn.MaxPool1d(3)),
+            nn.Sequential(nn.Hardtanh(), nn.Upsample(scale_factor=2), nn.MaxPool2d(2)),  # Ties.
+            volume(nn.MaxPool3d(2)), nn.AvgPool2d(2), nn.AvgPool2d(3, 2, 1, True, False),
+            line(nn.AvgPool1d(7)), volume(nn.AvgPool3d(2)), nn.AdaptiveAvgPool2d(1),
+            nn.AdaptiveAvgPool2d((4, 5)), nn.AdaptiveMaxPool2d((4, 5)),
+            line(nn.AdaptiveMaxPool1d(1)), volume(nn.AdaptiveAvgPool3d(3))),
+        "resizing": of_image(
+            nn.Upsample((7, 15), mode="bilinear"), nn.Upsample(scale_factor=1.5, mode="bicubic"),
+            nn.PixelShuffle(2), nn.ZeroPad2d(1), nn.ReplicationPad2d((1, 2, 0, -1)),
+            nn.CircularPad2d(1), nn.Unfold(2)),
+        "normalization": of_image(
+            nn.BatchNorm2d(16), line(nn.BatchNorm1d(16, affine=False)), nn.GroupNorm(2, 16),
+            nn.Sequential(nn.Upsample(scale_factor=3), nn.BatchNorm2d(16)),
+            nn.InstanceNorm2d(16, affine=True, track_running_stats=True), nn.LayerNorm((10, 12)),
+            nn.RMSNorm(12), nn.Dropout(0.2), nn.Dropout2d(0.2),
+            nn.utils.parametrizations.weight_norm(nn.Linear(12, 3)),
+            nn.utils.parametrizations.spectral_norm(nn.Linear(12, 3))),
+        "activations": of_series(
+            nn.ReLU(), nn.ReLU6(), nn.LeakyReLU(), nn.PReLU(), nn.ELU(), nn.SELU(), nn.GELU(),
+            nn.GELU("tanh"), nn.SiLU(), nn.Mish(), nn.Hardswish(), nn.Hardsigmoid(), nn.Sigmoid(),
+            nn.Tanh(), nn.Softplus(), nn.GLU(), nn.Softmax(1), nn.LogSoftmax(2)),
+        "tensor operations": of_series(
+            in_place, attend, lambda x: x.flip(1).roll(2, -1)[:, ::2, -5:], lambda x: x.sort()[0],
+            lambda x: x[torch.arange(x.shape[0]), x[:, :, 0].argmax(1)], lambda x: x.std(1),
+            lambda x: x.max(2)[0], lambda x: x.cumsum(1).tril(), lambda x: x.diagonal(1, 1, 2),
+            lambda x: torch.einsum("bij,bkj->bik", x, x), lambda x: functional.normalize(x),
+            lambda x: x / x.detach().abs().max().item()),
+        "an operator that PyTorch's exporter translates": of_series(
+            lambda x: torch.atan2(x, x * x + 1)),
+        "transformer": (Language(), torch.randint(0, 20, (ROWS, 9)),
+                        torch.randint(0, 20, (ROWS, 9)), per_symbol),
+        "recurrent": of_series(
+            First(nn.LSTM(16, 4, num_layers=2, dropout=0.1, batch_first=True)),
+            First(nn.GRU(16, 4, batch_first=True, bidirectional=True)),
+            First(nn.RNN(16, 4, batch_first=True))),
+        "losses": (nn.Linear(16, 10), series[:, 0], label, many_losses),
     }
 
 
-def difference(path, model, x, y, loss):
-    """The largest, over loss, gradients and buffers, relative to the largest of each."""
-    exported = onnx.load(path)
-    options = onnxruntime.SessionOptions()
-    options.log_severity_level = 3
-    session = onnxruntime.InferenceSession(_onnx_file.runnable(exported, 0).SerializeToString(),
-                                           options, providers=["CPUExecutionProvider"])
-    model.train()
-    parts, batch = _training_step.Parts.of(model), export._batch_of(model, (x, y))
-    draws = export._draws_of(parts, loss, batch)
-    args = dict(zip([*parts.names(), *batch.inputs, "targets", *draws],
-                    [*parts.tensors(), *batch.tensors(), *draws.values()]))
-    wanted = {value.name for value in session.get_inputs()}
-    got = session.run(None, {k: v.numpy() for k, v in args.items() if k in wanted})
-    want = export.in_pytorch(parts, loss, batch, draws)
-    return max(float(np.abs(a - b.numpy()).max() / max(1e-3, np.abs(b.numpy()).max()))
-               for a, b in zip(got, want))
+def assert_trains_as_in_pytorch(folder, model, loss, example, rows):
+    """Exports the model, and compares a step with another number of rows than was traced."""
+    parley.export_model(model, loss, example, folder / "a.onnx")
+    parts = _training_step.Parts.in_float32(model)
+    want, got = _export_check.step_results(
+        _export_check.Session(onnx.load(folder / "a.onnx"), 0), parts, loss,
+        export._batch_of(model, example).resized(rows), parts.learned)
+    assert list(want) == list(got)
+    floor = 1e-5 * max(float(t.abs().max()) for k, t in want.items() if k.startswith("gradient:"))
+    for name, tensor in want.items():
+        assert (got[name] - tensor).abs().max() <= 1e-4 * tensor.abs().max() + floor, name
+    # The programs allow every field and operator in the file.
+    (folder / "run.textproto").write_text("""model { exported { path: "a.onnx" } }
+        local { sgd {} step_size { initial: 0.1 } } cohort { min: 1 } stop { rounds: 1 }""")
+    subprocess.run([f"{BIN}/parley", "explain", "run.textproto"], cwd=folder, check=True)
 
 
 @pytest.mark.parametrize("name", list(cases()))
 def test_gradients_are_pytorchs(name, tmp_path):
     model, x, y, loss = cases()[name]
-    model(x)  # gives lazy layers their size
-    parley.export_model(model, loss, (x, y), tmp_path / "a.onnx")
-    # Other batches may have other numbers of rows.
-    assert difference(tmp_path / "a.onnx", model, x[:4], y[:4], loss) < 1e-4
-    # The programs allow every field and operator in the file.
-    (tmp_path / "run.textproto").write_text("""model { exported { path: "a.onnx" } }
-        local { sgd {} step_size { initial: 0.1 } } cohort { min: 1 } stop { rounds: 1 }""")
-    subprocess.run([f"{BIN}/parley", "explain", "run.textproto"], cwd=tmp_path, check=True)
+    model(x)  # Gives the lazy layer its size.
+    assert_trains_as_in_pytorch(tmp_path, model, loss, (x, y), rows=1)
 
 
-def test_what_has_no_gradient_is_named_with_its_module(tmp_path):
-    class Odd(nn.Module):
-        def forward(self, x):
-            return torch.linalg.eigvalsh(x.unsqueeze(-1) @ x.unsqueeze(-2))
-    model = nn.Sequential(nn.Linear(4, 3), nn.Sequential(Odd()))
-    with pytest.raises(NotImplementedError, match=r"eigh.*1\.0 \(Odd\)"):
+@pytest.mark.parametrize("name", ["resnet18", "mobilenet_v3", "unet", "vit", "distilbert",
+                                  "distilgpt2_lora", "smollm2_lora"])
+def test_small_versions_of_real_models(name, tmp_path):
+    for package in ("timm", "transformers", "peft"):
+        pytest.importorskip(package, reason=f"{package} is not installed")
+    models = runpy.run_path(pathlib.Path(__file__).parents[2] / "tests/bench/exported_models.py")
+    torch.manual_seed(1)
+    assert_trains_as_in_pytorch(tmp_path, *models[name](small=True), rows=3)
+
+
+def test_frozen_bfloat16_weights_stay_small_and_the_model_unchanged(tmp_path):
+    model = nn.Sequential(nn.Linear(100, 500).requires_grad_(False), nn.Linear(500, 2)).bfloat16()
+    x, y = torch.randn(8, 100), torch.randint(0, 2, (8,))
+    found = evaluated(tmp_path, model, nn.CrossEntropyLoss(), x, y)
+    assert (tmp_path / "net.onnx").stat().st_size < 3 * 100 * 500
+    assert {p.dtype for p in model.parameters()} == {torch.bfloat16}
+    assert found["loss"] == pytest.approx(functional.cross_entropy(model.float()(x), y).item(),
+                                          rel=1e-5)
+
+
+class Odd(nn.Module):
+    def __init__(self, function):
+        super().__init__()
+        self.function = function
+
+    def forward(self, x):
+        return self.function(x)
+
+
+@pytest.mark.parametrize("function, why", [
+    (lambda x: torch.linalg.eigvalsh(x.unsqueeze(-1) @ x.unsqueeze(-2)), "operator .*eigh"),
+    (lambda x: x if x.sum() > 0 else -x, r"by the values of a tensor(?s:.*)x\.sum\(\) > 0"),
+    (lambda x: x / len(x), "fixed batch size"),
+    (lambda x: x if x.shape[0] < 16 else 2 * x, "branches on the batch size.* 16 rows"),
+    (lambda x: x if x.shape[0] > 4 else 2 * x, "branches on the batch size.* 2 rows"),
+    (lambda x: x + torch.from_numpy(x.detach().numpy()), "numpy"),
+    (lambda x: x.bfloat16().float(), "computes in torch.bfloat16"),
+    (lambda x: x + torch.randperm(3), "random operator aten.randperm"),
+    (lambda x: x + torch.rand(3), r"random tensor of shape \[3\]"),
+    (lambda x: x + torch.rand_like(x), "random numbers in evaluation mode"),
+    (lambda x: checkpoint(functional.dropout, x, use_reentrant=False), "gradient checkpointing"),
+])
+def test_what_cannot_work_is_named_with_its_module(function, why, tmp_path):
+    model = nn.Sequential(nn.Linear(4, 3), nn.Sequential(Odd(function)))
+    with pytest.raises(NotImplementedError, match=rf"module 1\.0 \(Odd\) .*{why}"):
         parley.export_model(model, nn.CrossEntropyLoss(),
                             (torch.randn(5, 4), torch.tensor([0, 1, 2, 0, 1])), tmp_path / "a.onnx")
     assert not (tmp_path / "a.onnx").exists()
 
 
+def test_a_loss_that_selects_rows_is_named(tmp_path):
+    with pytest.raises(NotImplementedError, match="the loss selects rows"):
+        parley.export_model(nn.Linear(8, 1), lambda z, y: functional.mse_loss(z[y > 0], y[y > 0]),
+                            (torch.rand(4, 8), torch.rand(4, 1)), tmp_path / "a.onnx")
+
+
+def test_a_model_that_changes_between_calls_fails_the_comparison(tmp_path):
+    calls = iter(range(1, 100))
+    model = nn.Sequential(nn.Linear(4, 3), Odd(lambda x: x * next(calls)))
+    with pytest.raises(RuntimeError, match="differs by"):
+        parley.export_model(model, nn.MSELoss(), (torch.randn(5, 4), torch.randn(5, 3)),
+                            tmp_path / "a.onnx")
+    assert not (tmp_path / "a.onnx").exists()
+
+
+@pytest.mark.parametrize("is_terminal", [True, False])
+def test_only_a_terminal_shows_progress(is_terminal, tmp_path, monkeypatch):
+    stream = io.StringIO()
+    stream.isatty = lambda: is_terminal
+    monkeypatch.setattr(sys, "stderr", stream)
+    parley.export_model(nn.Linear(4, 1), nn.MSELoss(), (torch.randn(2, 4), torch.randn(2, 1)),
+                        tmp_path / "a.onnx")
+    shown = stream.getvalue()
+    assert ("tracing the training step" in shown and shown.endswith("\n")) if is_terminal \
+        else not shown
+
+
+@pytest.mark.skipif(torch.cuda.is_available(), reason="with a GPU, autograd always has threads")
+def test_a_process_forked_after_an_export_computes_gradients(tmp_path):
+    subprocess.run([sys.executable, "-c", """if True:
+        import os, parley, torch
+        model, x = torch.nn.Linear(2, 2), torch.randn(3, 2)
+        parley.export_model(model, torch.nn.MSELoss(), (x, x), "a.onnx")
+        if os.fork() == 0:
+            model(x).sum().backward()
+            os._exit(0)
+        assert os.wait()[1] == 0"""], cwd=tmp_path, check=True)
+
+
 @pytest.mark.parametrize("change, why", [
     ({"x": torch.randn(1, 4), "y": torch.tensor([1])}, "2 or more"),
     ({"x": torch.randn(5, 4).double()}, "must be float32, int64 or bool"),
-    ({"model": nn.Linear(4, 2).half()}, "model.float()"),
+    ({"model": nn.Linear(4, 2).double()}, "model.float()"),
+    ({"model": nn.LazyLinear(2)}, "weight has no values yet"),
+    ({"model": nn.Sequential(nn.Linear(3, 2))}, "module 0 (Linear) fails on the example batch"),
+    ({"batch": ({"input": ["a", "b"]}, [0, 1])}, "input must be a tensor"),
     ({"model": nn.Linear(4, 2).requires_grad_(False)}, "nothing to train"),
     ({"batch": torch.randn(5, 4)}, "must be (inputs, targets)"),
 ])
@@ -230,19 +362,3 @@ def test_a_buffer_that_float32_would_round_is_refused(tmp_path):
     with pytest.raises(ValueError, match="hashes has integers above 16,777,216"):
         parley.export_model(model, nn.CrossEntropyLoss(),
                             (torch.randn(3, 4), torch.tensor([0, 1, 1])), tmp_path / "a.onnx")
-
-
-def table():
-    """What docs/pytorch.md says of the layers."""
-    import tempfile
-    print("| layers and losses | differ from PyTorch's gradients by |\n|---|---|")
-    for name, (model, x, y, loss) in cases().items():
-        with tempfile.NamedTemporaryFile(suffix=".onnx") as file:
-            model(x)
-            parley.export_model(model, loss, (x, y), file.name)
-            apart = difference(file.name, model, x, y, loss)
-            print(f"| {name} | {apart:.0e} |", flush=True)
-
-
-if __name__ == "__main__":
-    sys.exit(table())

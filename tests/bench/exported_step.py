@@ -1,17 +1,20 @@
 #!/usr/bin/env python3
-"""What a training step of an exported model costs a native client, beside PyTorch.
+"""What exporting a model costs, and its training step beside PyTorch's.
 
-    tests/bench/exported_step.py [--steps 200] [--bin build/release/bin]
+    tests/bench/exported_step.py [--seconds 10] [--bin build/release/bin] [MODEL ...]
 
-Processor time a step on one thread, of parley-client in a run and of PyTorch in eager
-mode, the client's most memory, and the seconds from its start to the end of a round
-with one step. Needs parley-fl[export], and PARLEY_ONNXRUNTIME where the programs do
+Exports each model of exported_models.py, which includes the comparison with one eager step, and
+prints the CPU time of that. Then ONNX Runtime and PyTorch in eager mode take turns at computing
+the loss and gradients, in float32 on one thread; the median CPU time counts. Finally parley-client
+trains the model for one step, which gives its peak memory and the seconds until the round's end.
+
+Needs parley-fl[export], timm, transformers and peft, and PARLEY_ONNXRUNTIME where the programs do
 not find ONNX Runtime.
 """
 
 import argparse
-import os
 import pathlib
+import statistics
 import subprocess
 import sys
 import tempfile
@@ -19,102 +22,79 @@ import time
 
 import numpy as np
 import parley
+import onnx
 import torch
-from torch import nn
-from torch.nn import functional
+from exported_models import MODELS
+from parley import _export_check, _training_step, export
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from processes import PeakAnonymous, Server  # noqa: E402
 
-ROWS, SYMBOLS, LENGTH, WIDTH = 32, 100, 32, 64
 
-
-class Language(nn.Module):
-    """A transformer's block, or two layers of LSTM."""
-
-    def __init__(self, block):
-        super().__init__()
-        self.embed, self.say = nn.Embedding(SYMBOLS, WIDTH), nn.Linear(WIDTH, SYMBOLS)
-        self.block = block
-
-    def forward(self, symbols):
-        x = self.block(self.embed(symbols))
-        return self.say(x[0] if isinstance(x, tuple) else x)
-
-
-def models():
-    pictures = torch.randn(ROWS, 1, 28, 28), torch.randint(0, 10, (ROWS,))
-    text = torch.randint(0, SYMBOLS, (ROWS, LENGTH)), torch.randint(0, SYMBOLS, (ROWS, LENGTH))
-    yield "CNN", nn.Sequential(
-        nn.Conv2d(1, 16, 3, padding=1), nn.BatchNorm2d(16), nn.ReLU(), nn.MaxPool2d(2),
-        nn.Conv2d(16, 32, 3, padding=1), nn.BatchNorm2d(32), nn.ReLU(), nn.MaxPool2d(2),
-        nn.Flatten(), nn.Dropout(0.25), nn.Linear(32 * 7 * 7, 10)), pictures
-    yield "transformer", Language(nn.TransformerEncoderLayer(
-        WIDTH, 4, 128, 0.1, batch_first=True, norm_first=True)), text
-    # Of 12 symbols: what is unrolled takes long to export.
-    yield "LSTM", Language(nn.LSTM(WIDTH, WIDTH, 2, dropout=0.1, batch_first=True)), tuple(
-        part[:, :12] for part in text)
-
-
-def loss(said, y):
-    return functional.cross_entropy(said.flatten(0, -2), y.flatten())
-
-
-def in_pytorch(model, x, y, steps):
-    """Processor ms a step."""
-    moves = torch.optim.SGD(model.parameters(), 0.01, 0.9)
-
-    def step():
-        moves.zero_grad()
-        loss(model(x), y).backward()
-        moves.step()
-    for _ in range(5):
-        step()
+def cpu_seconds(function, *args):
     begin = time.process_time()
-    for _ in range(steps):
-        step()
-    return 1e3 * (time.process_time() - begin) / steps
+    function(*args)
+    return time.process_time() - begin
 
 
-def native(programs, folder, steps):
-    """Of the client: processor seconds, most memory in MB, seconds."""
-    run = folder / f"run{steps}"
-    flags = ["--set", f"local.sgd.steps={steps}"]
-    with Server(programs, folder / "run.textproto", run, *flags) as server:
+def step_times(path, model, loss, batch, seconds):
+    """Returns the milliseconds of a step in ONNX Runtime and in PyTorch."""
+    session = _export_check.Session(onnx.load(path), 0)
+    parts = _training_step.Parts.in_float32(model.train())
+
+    def exported():
+        session.run({**parts.learned, **parts.buffers, **batch.tensors(),
+                     **session.draws(len(batch.targets))})
+
+    def eager():
+        model.zero_grad()
+        output = model(**batch.inputs) if batch.by_name else model(*batch.inputs.values())
+        loss(output, batch.targets).backward()
+    turns = []
+    while len(turns) < 5 or sum(map(sum, turns)) < seconds:
+        turns.append((cpu_seconds(exported), cpu_seconds(eager)))
+    return [1e3 * statistics.median(times) for times in zip(*turns[2:])]  # The first warm up.
+
+
+def first_round(programs, folder, batch):
+    """Returns the client's peak memory in MB, and the seconds for which it ran."""
+    np.savez(folder / "rows.npz", y=batch.targets, **batch.inputs)
+    (folder / "run.textproto").write_text(f"""
+        model {{ exported {{ path: "net.onnx" }} }}
+        data {{ train {{ arrays {{ path: "rows.npz" }} }} partition {{ parts: 1 }} }}
+        local {{ sgd {{ batch_size: {len(batch.targets)} steps: 1 }}
+                step_size {{ initial: 0.01 }} }}
+        stop {{ rounds: 1 }}""")
+    with Server(programs, folder / "run.textproto", folder / "run") as server:
         begin = time.monotonic()
         client = subprocess.Popen([programs / "parley-client", "--server", server.address])
         memory = PeakAnonymous(client.pid)
-        _, status, usage = os.wait4(client.pid, 0)
-        client.returncode = os.waitstatus_to_exitcode(status)
-        assert client.returncode == 0
-        return (usage.ru_utime + usage.ru_stime, memory.stop() / 1e6, time.monotonic() - begin)
+        assert client.wait() == 0
+        return memory.stop() / 1e6, time.monotonic() - begin
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("--steps", type=int, default=200)
+    parser.add_argument("models", nargs="*", metavar="MODEL", help=", ".join(MODELS))
+    parser.add_argument("--seconds", type=float, default=10, help="CPU time of each comparison.")
     parser.add_argument("--bin", type=pathlib.Path, default=pathlib.Path("build/release/bin"))
     words = parser.parse_args()
+    if set(words.models) - set(MODELS):
+        parser.error(f"the models are {', '.join(MODELS)}")
     torch.set_num_threads(1)
-    print("| | ms a step | PyTorch | speed | memory | first step |\n|---|---|---|---|---|---|")
-    for name, model, (x, y) in models():
+    print("| model | export, CPU s | step, ms | PyTorch, ms | ratio | client's memory "
+          "| first round |\n|---|---|---|---|---|---|---|")
+    for name in words.models or MODELS:
+        torch.manual_seed(1)
+        model, loss, example = MODELS[name]()
+        batch = export._batch_of(model, example)
         with tempfile.TemporaryDirectory() as made:
-            folder = pathlib.Path(made)
-            parley.export_model(model, loss, (x, y), folder / "net.onnx")
-            (folder / "rows").mkdir()
-            np.save(folder / "rows/x.npy", x.numpy())
-            np.save(folder / "rows/y.npy", y.numpy())
-            (folder / "run.textproto").write_text(f"""
-                model {{ exported {{ path: "net.onnx" }} }}
-                data {{ train {{ arrays {{ path: "rows" }} }} partition {{ parts: 1 }} }}
-                local {{ sgd {{ batch_size: {ROWS} }} step_size {{ initial: 0.01 }} momentum: 0.9 }}
-                stop {{ rounds: 1 }}""")
-            first, _, seconds = native(words.bin, folder, 1)
-            all_steps, memory, _ = native(words.bin, folder, 1 + words.steps)
-            here = 1e3 * (all_steps - first) / words.steps
-            there = in_pytorch(model.train(), x, y, words.steps)
-            print(f"| {name} | {here:.1f} | {there:.1f} | {there / here:.2f} × | {memory:.0f} MB | "
-                  f"{seconds:.1f} s |", flush=True)
+            path = pathlib.Path(made) / "net.onnx"
+            exporting = cpu_seconds(parley.export_model, model, loss, example, path)
+            here, there = step_times(path, model, loss, batch, words.seconds)
+            memory, seconds = first_round(words.bin, path.parent, batch)
+        print(f"| {name} | {exporting:.0f} | {here:.1f} | {there:.1f} | {here / there:.2f} | "
+              f"{memory:.0f} MB | {seconds:.1f} s |", flush=True)
 
 
 if __name__ == "__main__":
