@@ -285,7 +285,7 @@ def test_a_slow_function_blocks_neither_status_nor_registration(tmp_path, client
         join(address[0], "late")
         with parley.connect(address[0]) as coordinator:
             wait_until(lambda: "late joined" in (tmp_path / "log").read_text(), "a registration")
-            assert coordinator.status().state.name == "RUNNING"
+            wait_until(lambda: coordinator.status().phase == "aggregate", "the round's status")
         return updates[0].parameters
 
     result = parley.serve(start={"w": np.zeros(3)}, clients=1, rounds=1, listen="127.0.0.1:0",
