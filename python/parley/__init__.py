@@ -2,12 +2,14 @@
 
     parley.run(train, start=parameters, clients=4, rounds=20)  train on this machine
     parley.Client(train, evaluate).run("host:port")            join a run as a client
+    parley.serve(start=parameters, clients=3, rounds=20)       coordinate remote clients
     parley.connect("host:port").watch()                        monitor a run
     parley.load_run("runs/mine-1").metrics.plot()              plot a run's metrics
     parley.load("runs/mine-1").predict(frame)                  predict with a built-in model
     parley.config.RunConfig(...)                               build a run file in Python
     parley.sklearn.client(model, x, y)                         wrap a scikit-learn estimator
     parley.torch.client(model, loss, loader)                   wrap a PyTorch model
+    parley.flower.client(app)                                  wrap a Flower client
     parley.export_model(model, loss, batch, "mine.onnx")       export a PyTorch model to ONNX
 
 The package logs to logging.getLogger("parley"). Warnings are shown by default; call
@@ -19,27 +21,30 @@ from typing import TYPE_CHECKING, Any
 
 from . import config
 from ._client import Client
-from ._coordinator import ClientStatus, Coordinator, RunStatus, connect
 from ._dial import Refused, Tls, Unreachable
 from ._job import Cancelled, Evaluation, Task, Update
 from ._local import run
 from ._metrics import Metrics
 from ._model import Model, load
 from ._run_state import RunState
-from ._runs import Run, load_run
+from ._runs import Run, load_parameters, load_run
+from ._serve import serve
+from ._strategy import ClientUpdate, Round
 from ._version import VERSION as __version__
 from ._version import warn_of_namesake
 from ._wire import Parameters
 
 if TYPE_CHECKING:
+    from . import flower as flower  # noqa: F401
     from . import sklearn as sklearn  # noqa: F401
     from . import torch as torch  # noqa: F401
+    from ._coordinator import ClientStatus, Coordinator, RunStatus, connect
     from .export import export_model as export_model  # noqa: F401
 
-__all__ = ["Cancelled", "Client", "ClientStatus", "Coordinator", "Evaluation", "Metrics", "Model",
-           "Parameters", "Refused", "Run", "RunState", "RunStatus", "Task", "Tls", "Unreachable",
-           "Update", "__version__", "config", "connect", "load", "load_run",
-           "run"]
+__all__ = ["Cancelled", "Client", "ClientStatus", "ClientUpdate", "Coordinator", "Evaluation",
+           "Metrics", "Model", "Parameters", "Refused", "Round", "Run", "RunState", "RunStatus",
+           "Task", "Tls", "Unreachable", "Update", "__version__", "config", "connect", "load",
+           "load_parameters", "load_run", "run", "serve"]
 
 # ONNX Runtime reads this when it is imported. Without it, it stores a device id and
 # sends usage data to its vendor. None of the modules above imports it.
@@ -52,10 +57,12 @@ def __getattr__(name: str) -> Any:
     import importlib  # only now are the packages of these names needed
     if name == "export_model":
         return importlib.import_module(f"{__name__}.export").export_model
-    if name in ("sklearn", "torch"):
+    if name in ("ClientStatus", "Coordinator", "RunStatus", "connect"):
+        return getattr(importlib.import_module(f"{__name__}._coordinator"), name)
+    if name in ("flower", "sklearn", "torch"):
         return importlib.import_module(f"{__name__}.{name}")
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
 
 def __dir__() -> list[str]:
-    return [*__all__, "export_model", "sklearn", "torch"]
+    return [*__all__, "export_model", "flower", "sklearn", "torch"]

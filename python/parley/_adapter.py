@@ -1,37 +1,59 @@
-"""What parley.torch.client and parley.sklearn.client have in common."""
+"""What the clients of parley.torch, parley.sklearn and parley.flower have in common."""
 
 from __future__ import annotations
 
+import dataclasses
 import numbers
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any
 
 from ._client import Client
 from ._job import Evaluate, Train
+from ._wire import Parameters
 
 
 class Adapter(Client):
-    """A client that parley.torch.client or parley.sklearn.client created.
+    """A client that parley.torch, parley.sklearn or parley.flower created.
 
     No user code sees the run file, so this client applies or refuses each setting itself.
     """
 
     def __init__(self, train: Train, evaluate: Evaluate | None, options: Mapping[str, Any], *,
                  sgd: Mapping[str, int] | None = None, layout: Mapping[str, Any] | None = None,
-                 **own: Any) -> None:
+                 select: Callable[[Collection[str]], Mapping[str, Any]] | None = None,
+                 start: Callable[[bool], Mapping[str, Any]] | None = None,
+                 complete: Callable[[Parameters], Parameters] | None = None,
+                 model_params: Mapping[str, str] | None = None, **own: Any) -> None:
         """
         options, own: the user's and the adapter's arguments for Client.
         sgd: the values that parley.run uses for fields that `local.sgd` leaves out.
         layout: what the parameters mean, such as the classes. parley.run refuses clients
             that differ in an entry.
+        select: returns the initial parameters for a run that has tensors of these names.
+        start: returns the parameters that a run starts from by default. Its argument is true if
+            the clients' `model_params` differ, so that nothing can stay at the sites.
+        complete: adds the tensors that did not travel to a result of parley.run.
+        model_params: what parley.run and parley.serve add to model.custom.params.
         """
         for name in ("data", "target", "features", "check"):
             if name in options:
                 raise TypeError(f"the argument {name} is supported only by parley.Client, not by "
-                                "parley.torch.client or parley.sklearn.client")
+                                "the clients of parley.torch, parley.sklearn and parley.flower")
         super().__init__(train, evaluate, **own, **options)
         self.sgd = sgd or {}
         self.layout = layout or {}
+        self.start, self.complete = start, complete
+        self.model_params = model_params or {}
+        self._bench = dataclasses.replace(self._bench, select=select)
+
+
+def default_start(clients: Sequence[Client]) -> Mapping[str, Any] | None:
+    """Returns the first client's parameters, for a run of these clients."""
+    first = clients[0]
+    if not isinstance(first, Adapter) or first.start is None:
+        return first.parameters
+    return first.start(any(getattr(other, "model_params", {}) != first.model_params
+                           for other in clients))
 
 
 def check_epochs(epochs: Any) -> None:
@@ -44,7 +66,7 @@ def refuse_unsupported(config: Any, who: str, paths: Collection[str],
     """Raises ValueError if the run sets a field in `paths` or one that no adapter supports,
     or has a round value that is not in `round_values`."""
     for path in (*paths, "data.prepare", "data.held_out_by_column", "data.held_out_by_class",
-                 "model.exported", "diagnostics.direction_gap", "gossip"):
+                 "model.exported", "diagnostics.direction_gap"):
         if _is_set(config, path):
             raise ValueError(f"the run file sets {path}, which {who} does not support")
     for value in config.round_values:
@@ -64,6 +86,8 @@ def require_measures(config: Any, measured: Collection[str]) -> None:
         measures = config.checkpoints.DESCRIPTOR.fields_by_name["best_by"].enum_type
         if best := measures.values_by_number.get(config.checkpoints.best_by):
             needed["checkpoints.best_by"] = best.name.lower()
+    if name := config.checkpoints.best_by_metric.name:
+        needed["checkpoints.best_by_metric"] = name
     if config.evaluation.measures:
         needed["evaluation.measures"] = "measures other than loss and accuracy"
     for path, name in needed.items():

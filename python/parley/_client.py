@@ -2,22 +2,34 @@
 
 from __future__ import annotations
 
+import functools
+import logging
 import math
+import os
 import re
 import secrets
 import socket
 import threading
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, SupportsFloat, SupportsInt, Union
+from typing import Any, Protocol, SupportsFloat, SupportsInt, Union
 
 from . import _proto
-from ._dial import Tls, check_address
+from ._dial import Path, Tls, check_address
 from ._job import Evaluate, Train, Workbench
 from ._memory import usable_memory
+from ._native import NativeSession, find_client
 from ._own_data import OwnData
-from ._session import DATA_FEATURES, Session, register
 from ._version import VERSION
 from ._wire import encodings
+
+# Parley's programs survey the rows of a client with data, and hold some out.
+_DATA_FEATURES = ("survey", "data.held_out_by_column", "data.held_out_by_class")
+_NATIVE_ONLY_FEATURES = ("aggregation.scaffold",)
+
+
+class _Session(Protocol):
+    def run(self) -> None: ...
+    def stop(self, reason: str) -> None: ...
 
 
 def _new_name() -> str:
@@ -33,6 +45,29 @@ def _check_feature(path: str) -> None:
                              f"implements, but {path!r} is not a field of the run file; "
                              "expected a path such as 'local.clip_norm'")
         message = message.fields_by_name[name].message_type
+
+
+def _find_program(native: bool | None, needed_by: Sequence[str]) -> str | None:
+    """Returns the path of parley-client, or None to use the pure-Python client."""
+    try:
+        if native is not False:
+            return find_client()
+    except (FileNotFoundError, RuntimeError) as error:
+        if native or needed_by:
+            raise type(error)(f"the argument {(*needed_by, 'native')[0]} requires the native "
+                              f"client: {error}") from None
+        level = logging.INFO if isinstance(error, FileNotFoundError) else logging.WARNING
+        logging.getLogger("parley").log(level, "using the pure-Python client: %s", error)
+    if needed_by:
+        raise ValueError(f"the argument {needed_by[0]} requires the native client, but native is "
+                         "False")
+    return None
+
+
+def _host_and_port(address: str) -> str:
+    """Also accepts gRPC's spellings "dns:///host:port" and "host", whose port is 443."""
+    address = address.removeprefix("dns:///")
+    return address if ":" in address.rpartition("]")[2] else f"{address}:443"
 
 
 class Client:
@@ -72,7 +107,8 @@ class Client:
             evaluate: Function that evaluates the model and returns an Evaluation. If None,
                 the client receives no evaluation tasks.
             name: Client name, of letters, digits, dots, dashes and underscores. Use the same
-                name after a restart. Default: the host name with a random suffix.
+                name after a restart. Default: the name in run()'s kit or state folder, or else
+                the host name with a random suffix.
             labels: Key-value pairs by which a run can select clients (cohort.label).
             parameters: This client's initial model. If given, its tensor names and shapes are
                 checked against the run's before the first task. It also initializes the LOCAL
@@ -86,8 +122,8 @@ class Client:
             features: The run-file options that the functions implement, such as
                 "local.clip_norm". A coordinator admits a client to a run with such an
                 option only if the client lists it.
-            check: Function that is called with the run's configuration before the first task,
-                on another thread. It raises ValueError to refuse the run.
+            check: Function that is called with the run's configuration before the first task.
+                It raises ValueError to refuse the run.
 
         Raises:
             ValueError: If neither function is given, or an argument is invalid.
@@ -105,24 +141,28 @@ class Client:
         for feature in features:
             _check_feature(feature)
         self._given_name, self._features = name, tuple(features)
-        kinds = [_proto.TRAIN] * (train is not None) + [_proto.EVALUATE] * (evaluate is not None)
+        self._labels = dict(labels or {})
         own = data if data is None or isinstance(data, OwnData) else OwnData(data, target)
-        self._hello = register(self.name, labels or {}, kinds, encodings(),
-                               f"parley for Python {VERSION}",
-                               [*features, *(DATA_FEATURES if own else ())])
         self._bench = Workbench(train, evaluate, parameters, part=part, data=own, check=check)
-        self._lock = threading.Lock()
-        self._session: Session | None = None
+        self._lock = threading.RLock()  # A signal handler may call stop().
+        self._session: _Session | None = None
 
     @property
     def parameters(self) -> Mapping[str, Any] | None:
         """The initial parameters that were passed to the constructor, or None."""
         return self._bench.initial
 
-    def run(self, server: Union[str, Sequence[str]], *, tls: Tls | None = None,
+    def run(self, server: Union[str, Sequence[str], None] = None, *, tls: Tls | None = None,
             insecure: bool = False, max_offline: SupportsFloat = math.inf,
-            max_model_bytes: SupportsInt | None = None, retries: int | None = None) -> None:
+            max_model_bytes: SupportsInt | None = None, retries: int | None = None,
+            kit: Path | None = None, site: Path | None = None, state: Path | None = None,
+            save_model: Path | None = None, flags: Sequence[Path] = (),
+            native: bool | None = None) -> None:
         """Connect to a coordinator and process its tasks until the run ends.
+
+        If Parley's programs are installed, a parley-client process does everything but call the
+        functions. Otherwise a pure-Python client is used, which does not support gossip,
+        SCAFFOLD or the arguments from `kit` to `flags`.
 
         If the coordinator has a queue, the client serves one run after another until stop()
         or Ctrl-C, and skips with a warning any run whose model it cannot train.
@@ -133,6 +173,7 @@ class Client:
 
         Args:
             server: Coordinator address as "host:port", or a list of addresses to try in turn.
+                Default: the addresses in `kit`.
             tls: TLS files. Required for other machines, unless `insecure` is true.
             insecure: Allow unencrypted connections to other machines.
             max_offline: Seconds without a connection after which to give up. Default: no
@@ -141,21 +182,52 @@ class Client:
                 memory that this process may use, or 4 GiB if that is unknown (Windows).
             retries: Number of consecutive function failures to tolerate before the exception
                 is raised. Default: 0 until the function has succeeded once, then no limit.
+            kit: Credentials file from `parley certs kit`, in place of `tls`.
+            site: File of limits on what runs may do here, as for `parley-client --site`.
+            state: Folder that keeps this client's name, LOCAL tensors, control variates and
+                task.state across restarts.
+            save_model: In a gossip run, the .safetensors file for the final model, which
+                parley.load_parameters reads.
+            flags: Further arguments for parley-client, such as ["--tls-crl", "crl.pem"].
+            native: True requires parley-client, and False selects the pure-Python client.
 
         Raises:
             Refused: If the client is incompatible with the run, or the coordinator rejects it.
             Unreachable: If no coordinator responds for `max_offline` seconds.
-            OSError, ValueError: If an address or a TLS file is invalid.
+            OSError, ValueError: If an argument or a file that it names is invalid.
+            RuntimeError: If the parley-client process dies.
         """
-        servers = [server] if isinstance(server, str) else list(server)
-        if not servers:
+        servers = [server] if isinstance(server, str) else list(server or ())
+        if not (servers or kit or flags):
             raise ValueError("the argument server must contain at least one coordinator address")
-        if max_model_bytes is None:
-            max_model_bytes = usable_memory() // 4
-        for address in servers:
-            check_address(address, tls, insecure)
-        session = Session(self._bench, self._hello, servers, tls, float(max_offline),
-                          int(max_model_bytes), retries)
+        if isinstance(flags, str):
+            raise TypeError(f"flags must be a list of words, such as {flags.split()}")
+        if not (kit or flags):
+            for address in servers:
+                check_address(address, tls, insecure)
+        files: dict[str, Any] = {"kit": kit, "site": site, "state": state,
+                                 "save_model": save_model}
+        program = _find_program(native, [name for name, value in {**files, "flags": flags}.items()
+                                         if value])
+        session: _Session
+        if program is None:
+            from ._session import Session
+            limit = usable_memory() // 4 if max_model_bytes is None else int(max_model_bytes)
+            session = Session(self._bench, self._hello, servers, tls, float(max_offline), limit,
+                              retries)
+        else:
+            values: dict[str, Any] = {**files, "insecure": "true" if insecure else None}
+            if tls is not None:
+                tls._read()  # for its errors
+                values.update(tls_ca=tls.ca, tls_cert=tls.cert, tls_key=tls.key)
+            if float(max_offline) < math.inf:
+                values["max_offline"] = max(float(max_offline), 0.001)
+            if max_model_bytes is not None:
+                values["max_model_bytes"] = int(max_model_bytes)
+            values["name"] = self._given_name if kit or state or flags else self.name
+            words = [program, *(f"--server={_host_and_port(address)}" for address in servers),
+                     *self._flags(values), *(os.fspath(flag) for flag in flags)]
+            session = NativeSession(self._bench, words, retries)
         try:
             with self._lock:
                 if self._session is not None:
@@ -176,3 +248,28 @@ class Client:
         with self._lock:
             if self._session is not None:
                 self._session.stop("the client was stopped")
+
+    def _all_features(self) -> list[str]:
+        return [*self._features, *(_DATA_FEATURES if self._bench.data else ())]
+
+    def _flags(self, values: Mapping[str, Any]) -> list[str]:
+        """Returns parley-client's flags for this client and for the `values` that are not None."""
+        bench = self._bench
+        pairs = [*values.items(), ("data", bench.data.word if bench.data else None),
+                 ("evaluate_only", None if bench.train else "true"),
+                 ("bridge_train_only", None if bench.evaluate else "true"),
+                 *(("label", f"{key}={value}") for key, value in self._labels.items()),
+                 *(("bridge_feature", feature) for feature in self._all_features())]
+        return [f"--{name.replace('_', '-')}="
+                f"{os.fspath(value) if isinstance(value, os.PathLike) else value}"
+                for name, value in pairs if value is not None]
+
+    @functools.cached_property
+    def _hello(self) -> Any:
+        """The pure-Python client's Register message."""
+        from ._session import register
+        kinds = [kind for kind, function in ((_proto.TRAIN, self._bench.train),
+                                             (_proto.EVALUATE, self._bench.evaluate)) if function]
+        features = [name for name in self._all_features() if name not in _NATIVE_ONLY_FEATURES]
+        return register(self.name, self._labels, kinds, encodings(),
+                        f"parley for Python {VERSION}", features)

@@ -5,20 +5,19 @@ from __future__ import annotations
 import logging
 import os
 import pathlib
-import ssl
 from dataclasses import dataclass
 from os import PathLike
 from typing import Any, Union
+
+from ._proxy import goes_by_proxy, is_loopback
+from ._wire import MAX_CHUNK_BYTES, MAX_SERVER_MESSAGE_BYTES
 
 # gRPC's own handlers of a fork break connections that are in use, and processes that
 # never use gRPC, as those of a DataLoader and of run(), need none.
 os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "0")
 # Its own way to look up names asks DNS alone. The system's knows those of mDNS, too.
 os.environ.setdefault("GRPC_DNS_RESOLVER", "native")
-import grpc  # noqa: E402
-
-from ._proxy import goes_by_proxy, is_loopback  # noqa: E402
-from ._wire import MAX_CHUNK_BYTES, MAX_SERVER_MESSAGE_BYTES  # noqa: E402
+# gRPC itself is imported only where it is used: a client behind parley-client does without.
 
 Path = Union[str, "PathLike[str]"]
 
@@ -48,6 +47,11 @@ class Tls:
 
     def credentials(self) -> Any:
         """Read the files and return gRPC channel credentials."""
+        import grpc
+        return grpc.ssl_channel_credentials(*self._read())
+
+    def _read(self) -> tuple[bytes, bytes | None, bytes | None]:
+        import ssl
         if (self.cert is None) != (self.key is None):
             raise ValueError("parley.Tls: cert and key must be given together")
         if self.cert is not None and self.key is not None:
@@ -58,7 +62,7 @@ class Tls:
             except ssl.SSLError as error:
                 raise ValueError(f"cannot load certificate {self.cert} with key {self.key} (the "
                                  f"key must match and have no passphrase): {error}") from error
-        return grpc.ssl_channel_credentials(
+        return (
             pathlib.Path(self.ca).read_bytes(),
             None if self.key is None else pathlib.Path(self.key).read_bytes(),
             None if self.cert is None else pathlib.Path(self.cert).read_bytes())
@@ -97,6 +101,7 @@ class Keys:
 def dial(address: str, credentials: Any) -> Any:
     """A channel with a connection of its own, encrypted if there are credentials. Nothing is
     sent yet."""
+    import grpc
     options = [
         ("grpc.keepalive_time_ms", 30000),
         ("grpc.keepalive_timeout_ms", 10000),

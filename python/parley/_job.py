@@ -7,9 +7,9 @@ import functools
 import logging
 import math
 import threading
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import Any, Optional, SupportsFloat, SupportsInt
+from typing import Any, NamedTuple, Optional, SupportsFloat, SupportsInt
 
 import numpy as np
 
@@ -17,6 +17,7 @@ from . import _proto
 from ._dial import Refused
 from ._own_data import OwnData, Rows
 from ._seeds import derive
+from ._task_state import TaskState
 from ._types import cast, check_exact, types_of
 from ._wire import (MAX_SPEC_BYTES, Array, Parameters, Sink, Spec, Tensor, chunks, encode,
                     number_size)
@@ -45,6 +46,9 @@ class Task:
             task.config.model.custom.params["depth"].
         part, parts: Index (from 0) and count of the clients that share a data set. This
             client's partition is rows[task.part::task.parts]. Default: 0 and 1 (all rows).
+        correction: SCAFFOLD's gradient correction by tensor name, or None in other runs. A
+            client that lists the feature "aggregation.scaffold" adds it to the gradient of
+            every step, and reports local_steps and step_size in its Update.
     """
 
     round: int
@@ -56,6 +60,19 @@ class Task:
     part: int = 0
     parts: int = 1
     _rows: Optional[Callable[[], Rows]] = field(default=None, repr=False, compare=False)
+    correction: Optional[Mapping[str, Array]] = field(default=None, repr=False, compare=False)
+    _state: Callable[[], Any] = field(default_factory=lambda: functools.cache(lambda: {}),
+                                      repr=False, compare=False)
+
+    @property
+    def state(self) -> dict[str, Any]:
+        """A dict that this client keeps from task to task in this run. It never leaves the client.
+
+        Its values must be picklable. Changes are dropped if the task fails, and undone if the
+        round is repeated. With Client.run(state=...), the dict survives a restart.
+        """
+        state: dict[str, Any] = self._state()
+        return state
 
     @property
     def seed(self) -> int:
@@ -108,12 +125,14 @@ class Update:
         metrics: Numbers by name. The run records their weighted means over the clients. NaN
             and infinite values are dropped with a warning.
         local_steps: Number of local steps taken. Optional.
+        step_size: Size of those steps. Required only if task.correction was applied.
     """
 
     parameters: Mapping[str, Any]
     examples: SupportsFloat
     metrics: Mapping[str, SupportsFloat] = field(default_factory=dict)
     local_steps: SupportsInt = 0
+    step_size: SupportsFloat = 0
 
 
 @dataclass(frozen=True)
@@ -136,6 +155,16 @@ Train = Callable[[Parameters, Task], Update]
 Evaluate = Callable[[Parameters, Task], Evaluation]
 
 
+class Request(NamedTuple):
+    """The parts of a Task that change from call to call."""
+
+    round: int
+    client: str
+    values: Mapping[str, float]
+    cancelled: threading.Event
+    progress: Callable[[float], None]
+
+
 @dataclass(frozen=True)
 class Workbench:
     """What stays with a client from task to task."""
@@ -151,30 +180,82 @@ class Workbench:
     data: Optional[OwnData] = None
     rows: Optional[Callable[[], Rows]] = None  # of data, for this run
     check: Optional[Callable[[Any], None]] = None  # raises ValueError to refuse a run file
+    # Returns the client's model for a run with these tensors, in place of `initial`.
+    select: Optional[Callable[[Collection[str]], Mapping[str, Any]]] = None
+    state: TaskState = field(default_factory=TaskState)
 
-    def adopt(self, spec: Spec, config: Any) -> Workbench:
+    def adopt(self, spec: Spec, config: Any, state_folder: str = "") -> Workbench:
         """For a run. Refused: its model is not this client's. ValueError: its settings
         do not suit this client."""
-        if self.initial is not None and (wrong := spec.difference(self.initial)):
+        initial = (self.initial if self.select is None
+                   else self.select([tensor.name for tensor in spec.tensors]))
+        if initial is not None and (wrong := spec.difference(initial)):
             raise Refused(f"this client's model does not match the run's model: {wrong}")
-        check_exact(self.initial or {}, spec.dtype)
+        check_exact(initial or {}, spec.dtype)
         if self.check is not None:
             self.check(config)
         local = {}
         for tensor in spec.tensors:
             if tensor.merge == "local":
-                begin = None if self.initial is None else self.initial[tensor.name]
+                begin = None if initial is None else initial[tensor.name]
                 local[tensor.name] = (np.zeros(tensor.shape, spec.dtype) if begin is None
                                       else np.array(begin, spec.dtype))
         rows = None if self.data is None else functools.cache(
             functools.partial(self.data.rows, config))
         return dataclasses.replace(self, spec=spec, config=config, local=local,
-                                   types=types_of(config), rows=rows)
+                                   types=types_of(config), rows=rows, state=TaskState(state_folder))
 
     def given(self, tensor: Tensor, values: Array) -> Array:
         """As the user's functions get them: of the type that the run's start had."""
         dtype = self.types.get(tensor.name)
         return values if dtype is None else cast(values, dtype)
+
+    def run_evaluate(self, parameters: Parameters, request: Request) -> dict[str, Any]:
+        """Calls the evaluate function, and returns the fields of a BridgeResult. Raises NoRows,
+        the function's exception, or an error that says what is wrong with its result."""
+        assert self.evaluate is not None
+        with self.state.use(None) as state:
+            told = self.evaluate(parameters, self._task(request, None, state))
+            _expect(told, Evaluation, "evaluate")
+            if float(told.examples) == 0:
+                raise NoRows("this client has no rows to evaluate on")
+            return _result(told.examples, told.metrics)
+
+    def run_train(self, parameters: Parameters, request: Request,
+                  correction: Parameters | None = None) -> tuple[dict[str, Any], Parameters]:
+        """The same for the train function. Also returns its tensors, in the run's precision."""
+        assert self.train is not None
+        with self.state.use(request.round) as state:
+            task = self._task(request, correction, state)
+            update = self.train(parameters, task)
+            task.check()
+            _expect(update, Update, "train")
+            result = _result(update.examples, update.metrics)
+            result.update(local_steps=int(update.local_steps), step_size=float(update.step_size))
+            if correction is not None and not (result["local_steps"] > 0 < result["step_size"]):
+                raise ValueError("in a run with aggregation.scaffold, train must apply "
+                                 "task.correction, and report local_steps and step_size")
+            return result, self._checked(update.parameters)
+
+    def _task(self, request: Request, correction: Parameters | None,
+              state: Callable[[], dict[str, Any]]) -> Task:
+        task = Task(request.round, request.client, request.values, self.config, request.cancelled,
+                    request.progress, *self.part, self.rows, correction, state)
+        task.check()
+        return task
+
+    def _checked(self, trained: Mapping[str, Any]) -> Parameters:
+        if wrong := self.spec.difference(trained):
+            raise ValueError(f"train returned parameters that do not match the model: {wrong}")
+        check_exact(trained, self.spec.dtype)
+        new = {name: np.asarray(values, self.spec.dtype) for name, values in trained.items()}
+        for name, values in new.items():
+            with np.errstate(all="ignore"):  # The sum is the faster test, but may overflow.
+                finite = np.isfinite(values.sum()) or np.isfinite(values).all()
+            if not finite:
+                raise ValueError(f"training diverged: {name} contains NaN or infinite values; "
+                                 "try a smaller step size")
+        return new
 
 
 class Job:
@@ -204,30 +285,17 @@ class Job:
     def work(self) -> Any:
         """An UpdateReady without task and version; or what the user's function
         raised, or that it gave back what cannot be."""
-        if self.cancelled.is_set():
-            raise Cancelled("the task was cancelled")
         assert self._sink is not None
         base, self._sink = self._sink.values, None
-        ask = Task(self.task.task.round, self.task.task.client, dict(self.task.values),
-                   self._bench.config, self.cancelled,
-                   lambda fraction: setattr(self, "fraction", fraction), *self._bench.part,
-                   self._bench.rows)
+        request = Request(self.task.task.round, self.task.task.client, dict(self.task.values),
+                          self.cancelled, lambda fraction: setattr(self, "fraction", fraction))
         if self.task.kind == _proto.EVALUATE:
-            assert self._bench.evaluate is not None
-            told = self._bench.evaluate(self._parameters(base), ask)
-            _expect(told, Evaluation, "evaluate")
-            if float(told.examples) == 0:
-                raise NoRows("this client has no rows to evaluate on")
-            return _ready(told.examples, told.metrics, 0)
-        assert self._bench.train is not None
+            return _ready(self._bench.run_evaluate(self._parameters(base), request))
         encoding = self.task.update_encoding
         size = number_size(encoding)
-        trained = self._bench.train(self._parameters(base), ask)
-        if self.cancelled.is_set():
-            raise Cancelled("the task was cancelled")
-        _expect(trained, Update, "train")
-        ready = _ready(trained.examples, trained.metrics, trained.local_steps)
-        self._update = encode(self._change(base, trained.parameters), encoding)
+        result, trained = self._bench.run_train(self._parameters(base), request)
+        ready = _ready(result)
+        self._update = encode(self._change(base, trained), encoding)
         payload = ready.payloads.add()
         payload.CopyFrom(self.task.payloads[0])  # its name, spec and hash
         if payload.spec.ByteSize() > MAX_SPEC_BYTES:
@@ -244,17 +312,9 @@ class Job:
                     if tensor.merge == "local" else travelled[tensor.name])
                 for tensor in self._bench.spec.tensors}
 
-    def _change(self, base: Array, trained: Mapping[str, Any]) -> Array:
+    def _change(self, base: Array, new: Parameters) -> Array:
         """New minus old; the new value itself of COPY tensors."""
         spec = self._bench.spec
-        if wrong := spec.difference(trained):
-            raise ValueError(f"train returned parameters that do not match the model: {wrong}")
-        check_exact(trained, spec.dtype)
-        new = {name: np.asarray(values, spec.dtype) for name, values in trained.items()}
-        for name, values in new.items():
-            if not np.isfinite(values).all():
-                raise ValueError(f"training diverged: {name} contains NaN or infinite values; "
-                                 "try a smaller step size")
         change = np.empty_like(base)
         old, out = spec.travelling.split(base), spec.travelling.split(change)
         for tensor in spec.tensors:
@@ -275,8 +335,12 @@ def _expect(given: Any, kind: type, function: str) -> None:
                         f"not {type(given).__name__}")
 
 
-def _ready(examples: SupportsFloat, metrics: Mapping[str, SupportsFloat],
-           local_steps: SupportsInt) -> Any:
+def _ready(result: Mapping[str, Any]) -> Any:
+    return _proto.UpdateReady(weight=result["examples"], scalars=result["metrics"],
+                              local_steps=result.get("local_steps", 0))
+
+
+def _result(examples: SupportsFloat, metrics: Mapping[str, SupportsFloat]) -> dict[str, Any]:
     weight = float(examples)
     if not (math.isfinite(weight) and weight > 0):
         raise ValueError(f"examples is {examples}; it must be the number of rows that were used "
@@ -292,4 +356,4 @@ def _ready(examples: SupportsFloat, metrics: Mapping[str, SupportsFloat],
             scalars[name] = value
         else:
             _log.warning("ignoring the metric %s because its value is %s", name, value)
-    return _proto.UpdateReady(weight=weight, scalars=scalars, local_steps=int(local_steps))
+    return {"examples": weight, "metrics": scalars}

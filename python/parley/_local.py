@@ -4,34 +4,36 @@ from __future__ import annotations
 
 import contextlib
 import pathlib
-import shutil
 import subprocess
 import tempfile
 from collections.abc import Mapping, Sequence
 from typing import Any
 
 from . import _proto
-from ._adapter import Adapter
+from ._adapter import Adapter, default_start
 from ._dial import Path
 from ._job import Evaluate
+from ._launch import BestBy, Launch
 from ._members import Learner, Member, members_of, run_members
 from ._programs import Program, find
 from ._progress import Progress
-from ._run_file import Asked, RunFile
-from ._run_state import RunState
+from ._run_file import RunFile
 from ._runs import Run, load_run
-from ._tensors import write_start
+from ._strategy import Aggregate, CoordinatorFunctions, EvaluateCentral
 from ._types import check_exact
-from .config import as_sets
 
 TICK = 0.05  # seconds between looks at the program
+_LISTEN = ("--listen", "127.0.0.1:0")
 
 
 def run(train: Learner | Sequence[Learner] | None = None, evaluate: Evaluate | None = None, *,
         start: Mapping[str, Any] | None = None, clients: int | None = None,
         rounds: int | None = None, run: RunFile | None = None,
         sets: Mapping[str, object] | None = None, folder: Path | None = None,
-        simulate: bool = False, retries: int = 0, progress: bool = True) -> Run:
+        simulate: bool = False, retries: int = 0, progress: bool = True,
+        gossip: str | None = None, aggregate: Aggregate | None = None,
+        evaluate_central: EvaluateCentral | None = None, patience: int | None = None,
+        best_by: BestBy | None = None, resume: bool = False) -> Run:
     """Train a model with a coordinator and several clients on this machine.
 
     Before each function call, the generators of random, NumPy and PyTorch are seeded from
@@ -52,11 +54,24 @@ def run(train: Learner | Sequence[Learner] | None = None, evaluate: Evaluate | N
         run: The run file, for all other settings: a path, text, a parley.config.RunConfig or
             a dict. Default: federated averaging.
         sets: Run-file fields to override, such as {"aggregation.adam.step_size": 0.1}.
-        folder: Run folder, which must be new or empty. Default: runs/NAME-N.
-        simulate: Do not start client processes. Functions are called one at a time on this
+        folder: Run folder, which must be new or empty unless `resume` is true.
+            Default: runs/NAME-N.
+        simulate: Do not fork. The clients' functions are called one at a time on this
             thread, so they can use a debugger or a GPU. Built-in clients run in virtual time.
         retries: Number of consecutive failures of a client's function to tolerate.
         progress: Show a progress bar in a terminal or a notebook.
+        gossip: A topology, such as "ring". The clients then average their models with their
+            neighbours, and the result is the mean of their final models.
+        aggregate: Function (parameters, updates, round) that returns the next model, given the
+            current one, a list of parley.ClientUpdate and a parley.Round.
+        evaluate_central: Function (parameters, round) that evaluates the model at the
+            coordinator and returns a dict of metrics.
+        patience: Stop after this many evaluations in a row without a new best round.
+        best_by: Name of the metric by which the best round is chosen, or a
+            parley.config.BestByMetric if lower values of your own metric are better.
+            Default: the loss.
+        resume: Continue the run in `folder` from its last checkpoint, or start it if there is
+            none. Pass the same arguments as before.
 
     Returns:
         A Run with the final model and the metrics.
@@ -70,15 +85,16 @@ def run(train: Learner | Sequence[Learner] | None = None, evaluate: Evaluate | N
         run = parley.run(train, start={"w": np.zeros(3)}, clients=4, rounds=20)
         run.metrics.plot()
     """
-    asked = Asked(run)
-    planned = rounds or int(asked.config.stop.rounds)
+    launch = Launch(run, sets, CoordinatorFunctions(aggregate, evaluate_central), rounds=rounds,
+                    gossip=gossip, patience=patience, best_by=best_by, resume=resume)
     if clients is not None and clients < 1:
         raise ValueError(f"clients is {clients}; it must be at least 1")
     if isinstance(train, Sequence) and clients not in (None, len(train)):
         raise ValueError(f"clients is {clients}, but train is a list of length {len(train)}")
-    members = members_of(train, evaluate, clients or asked.config.cohort.min or 4)
+    members = members_of(train, evaluate, clients or launch.clients or 4)
     if members:
-        start = asked.start(members[0].given.parameters) if start is None else start
+        if start is None:
+            start = launch.asked.start(default_start([member.given for member in members]))
         if run is None and (start is None or rounds is None):
             raise TypeError(f"{'start' if start is None else 'rounds'} is missing; pass "
                             f"{'the initial model' if start is None else 'it'} as an "
@@ -88,52 +104,28 @@ def run(train: Learner | Sequence[Learner] | None = None, evaluate: Evaluate | N
                         "built-in model instead, pass a run file and omit start and evaluate")
     elif retries:
         raise TypeError("the argument retries requires the argument train")
-    path = _make_folder(folder, asked.name)
-    try:
-        with Progress(asked.name, path / "metrics.jsonl", planned, progress) as shown:
-            if members:
-                _run_own(asked, path, members, start, rounds, sets, simulate, retries, shown)
-            else:
-                _run_native(asked, path, clients, rounds, sets, simulate, shown)
-    except BaseException:
-        if not (path / "run.textproto").exists():  # nothing has begun
-            shutil.rmtree(path)
-        raise
-    ended = load_run(path)
-    if ended.state is RunState.FAILED:
-        raise RuntimeError(f"the run failed: {ended.reason}; its files are in {path}")
-    return ended
+    elif simulate and (aggregate or evaluate_central or resume):
+        raise TypeError("the simulator of built-in clients does not support aggregate, "
+                        "evaluate_central or resume; remove simulate=True")
+    with launch.running(folder, progress) as (path, shown):
+        if members:
+            _run_own(launch, path, members, start, simulate, retries, shown)
+        elif aggregate or evaluate_central or resume:
+            _run_built_in(launch, path, clients, shown)
+        else:
+            _run_command(launch, path, clients, simulate, shown)
+    return launch.result(path, members[0].given if members else None)
 
 
-def _make_folder(asked: Path | None, name: str) -> pathlib.Path:
-    if asked is not None:
-        path = pathlib.Path(asked).absolute()
-        path.mkdir(parents=True, exist_ok=True)
-        if any(path.iterdir()):
-            raise FileExistsError(f"the run folder {path} is not empty; use a new or empty folder")
-        return path
-    number = 1
-    while True:
-        path = pathlib.Path.cwd() / "runs" / f"{name}-{number}"
-        with contextlib.suppress(FileExistsError):
-            path.mkdir(parents=True)
-            return path
-        number += 1
-
-
-def _words(*sets: Mapping[str, object] | None) -> list[str]:
-    return [word for some in sets for one in as_sets(some) for word in ("--set", one)]
-
-
-def _run_native(asked: Asked, folder: pathlib.Path, clients: int | None, rounds: int | None,
-                sets: Mapping[str, object] | None, simulate: bool, shown: Progress) -> None:
-    """Parley's own clients, by its own command."""
+def _run_command(launch: Launch, folder: pathlib.Path, clients: int | None, simulate: bool,
+                 shown: Progress) -> None:
+    """Runs built-in clients with `parley run` or `parley simulate`."""
     with tempfile.TemporaryDirectory() as scratch, tempfile.TemporaryFile("w+") as said:
         words = [find("parley"), "simulate" if simulate else "run",
-                 str(asked.save(pathlib.Path(scratch))), "--dir", str(folder), "--json"]
+                 str(launch.asked.save(pathlib.Path(scratch))), "--dir", str(folder), "--json"]
         words += [] if clients is None else ["--clients", str(clients)]
-        words += _words({} if rounds is None else {"stop.rounds": rounds}, sets)
-        with Program(words, stdout=subprocess.DEVNULL, stderr=said) as program:
+        with Program([*words, *launch.set_flags()], stdout=subprocess.DEVNULL,
+                     stderr=said) as program:
             while program.process.poll() is None:
                 shown.update()
                 with contextlib.suppress(subprocess.TimeoutExpired):
@@ -145,14 +137,34 @@ def _run_native(asked: Asked, folder: pathlib.Path, clients: int | None, rounds:
             raise RuntimeError(said.read().strip())
 
 
-def _run_own(asked: Asked, folder: pathlib.Path, members: Sequence[Member],
-             start: Mapping[str, Any] | None, rounds: int | None,
-             sets: Mapping[str, object] | None, simulate: bool, retries: int,
+def _run_built_in(launch: Launch, folder: pathlib.Path, clients: int | None,
+                  shown: Progress) -> None:
+    """Runs built-in clients for a coordinator that this process controls."""
+    sets = {} if clients is None else {"data.partition.parts": clients}
+    with contextlib.ExitStack() as stack, launch.coordinator(folder, _LISTEN, sets) as coordinator:
+        config = load_run(folder).config
+        if not config.data.HasField("train"):
+            raise ValueError("built-in clients need data.train in the run file")
+        programs, parts = {}, config.data.partition.parts
+        for part in range(parts):
+            name = f"client-{part + 1:0{max(4, len(str(parts)))}}"  # as `parley run` has them
+            log = folder / f"{name}.log"
+            programs[log] = stack.enter_context(Program(
+                [find("parley-client"), "--server", coordinator.address, "--name", name,
+                 "--data", f"part:{part}", "--state", str(folder / "clients" / name),
+                 "--log", str(log),
+                 *(["--save-model", str(folder / "model.safetensors")] * launch.gossips)]))
+        while coordinator.step():
+            shown.update()
+            for log, program in programs.items():
+                if program.process.poll():
+                    raise RuntimeError(f"a client failed: {log.read_text().splitlines()[-1]}")
+
+
+def _run_own(launch: Launch, folder: pathlib.Path, members: Sequence[Member],
+             start: Mapping[str, Any] | None, simulate: bool, retries: int,
              shown: Progress) -> None:
-    """A coordinator, and clients with functions of their own."""
-    start_file = None if start is None else folder / "start.npz"
-    if start_file is not None and start is not None:
-        write_start(start_file, start)
+    """Runs a coordinator, and clients with functions of their own."""
     evaluates = any("evaluate" in member.functions for member in members)
     adapters = [member.given for member in members if isinstance(member.given, Adapter)]
 
@@ -168,9 +180,10 @@ def _run_own(asked: Asked, folder: pathlib.Path, members: Sequence[Member],
                                  "data; remove data.train")
             if config.data.HasField("test") and config.model.HasField("custom"):
                 raise ValueError("the run file sets data.test, but the coordinator cannot evaluate "
-                                 "a custom model; remove data.test and evaluate on the clients")
+                                 "a custom model; remove data.test, and evaluate on the clients "
+                                 "or with evaluate_central")
 
-    words = [find("parley-server"), "--run", str(asked.save(folder)), "--dir", str(folder),
-             *_words(asked.sets(start_file, len(members), rounds, evaluates),
-                     asked.sgd_sets(adapters[0].sgd if adapters else {}, sets), sets)]
-    run_members(members, words, folder / "server.log", simulate, retries, check, shown.update)
+    sets = launch.own_model(folder, start, len(members), evaluates, *adapters[:1])
+    with launch.coordinator(folder, _LISTEN, sets) as coordinator:
+        run_members(members, coordinator, folder, simulate=simulate, retries=retries,
+                    gossips=launch.gossips, check=check, tick=shown.update)

@@ -3,59 +3,54 @@
 from __future__ import annotations
 
 import contextlib
-import os
+import dataclasses
 import pathlib
-import queue
 import threading
 from collections import Counter
 from collections.abc import Callable, Sequence
 from concurrent import futures
-from dataclasses import dataclass
 from functools import partial
 from typing import Any, Union
 
 from ._adapter import Adapter
 from ._client import Client
+from ._coordinator_process import CoordinatorProcess
 from ._dial import Refused
-from ._job import Evaluate, Task, Train
-from ._programs import Program
-from ._queues import take
+from ._job import Cancelled, Evaluate, Task, Train
 from ._seeds import Stream, derive, seeded, streams_in
 from ._wire import Parameters
-from ._workers import ClientTraceback, Functions, Worker
+from ._workers import Worker
 
 Learner = Union[Train, Client]
-Call = Callable[[str, Parameters, Task], Any]  # of the function with this name
-Calls = queue.SimpleQueue[Callable[[], None]]
-
-TICK = 0.05  # seconds between looks at the coordinator
+Function = Callable[[Parameters, Task], Any]
 
 
 class Unsuitable(Refused, ValueError):
     """A client and the run file that were passed to parley.run() are incompatible."""
 
 
-@dataclass(frozen=True)
+@dataclasses.dataclass(frozen=True)
 class Member:
     name: str
-    functions: Functions  # "train", "evaluate"
+    functions: dict[str, Function]  # "train", "evaluate"
     given: Client  # has all other settings
     part: tuple[int, int]
 
-    def client(self, call: Call, check: Callable[[Any], None]) -> Client:
-        """Has `call` do the work."""
-        def function(name: str) -> Any:
-            return partial(call, name) if name in self.functions else None
-
+    def client(self, check: Callable[[Any], None],
+               wrap: Callable[[Function], Function] = lambda function: function) -> Client:
+        """Returns a client that calls its functions through `wrap`, and also applies `check`."""
         def check_both(config: Any) -> None:
             if bench.check is not None:
                 bench.check(config)
             check(config)
 
         bench = self.given._bench
-        return Client(function("train"), function("evaluate"), name=self.name,
-                      labels=self.given._hello.labels, parameters=bench.initial, part=self.part,
-                      data=bench.data, features=self.given._features, check=check_both)
+        functions: dict[str, Any] = {kind: wrap(f) for kind, f in self.functions.items()}
+        client = Client(**functions, name=self.name, labels=self.given._labels,
+                        parameters=bench.initial, part=self.part, data=bench.data,
+                        features=self.given._features, check=check_both)
+        client._bench = dataclasses.replace(client._bench, select=bench.select)
+        return client
 
 
 def members_of(train: Learner | Sequence[Learner] | None, evaluate: Evaluate | None,
@@ -99,84 +94,78 @@ def _check_layouts(clients: Sequence[Client]) -> None:
                                  f"must have the same {key}, in the same order")
 
 
-def _call_seeded(function: Callable[[Parameters, Task], Any], kind: str,
+def _call_seeded(function: Function, kind: str,
                  streams: Sequence[Stream], parameters: Parameters, task: Task) -> Any:
     with seeded(derive(task.seed, kind), streams):
         return function(parameters, task)
 
 
-def run_members(members: Sequence[Member], coordinator: Sequence[str], log: pathlib.Path,
-                simulate: bool, retries: int, check: Callable[[Any], None],
+def run_members(members: Sequence[Member], coordinator: CoordinatorProcess, folder: pathlib.Path,
+                *, simulate: bool, retries: int, gossips: bool, check: Callable[[Any], None],
                 tick: Callable[[], None]) -> None:
-    """Until the coordinator has ended. Raises what a client's function did, or
-    ValueError if the coordinator, a client or `check` refuses the run file."""
-    calls: Calls = queue.SimpleQueue()
+    """Runs the clients until the coordinator has ended. Raises the exception of a client's
+    function, or Unsuitable if a client or `check` refuses the run file."""
     with contextlib.ExitStack() as stack:
-        clients = []
+        workers: list[Worker | _Thread] = []
         for member in members:
-            if simulate:
-                clients.append(member.client(partial(_call_here, member.functions, calls), check))
-            else:
-                worker = Worker(member.name, member.functions, member.given._bench.data)
-                stack.callback(worker.stop)
-                clients.append(member.client(worker.call, check))
-        ready, write = os.pipe()
-        with open(ready) as pipe, open(log, "w") as out:
-            program = stack.enter_context(Program(
-                [*coordinator, "--listen", "127.0.0.1:0", "--ready-fd", str(write)],
-                stdout=out, stderr=out, pass_fds=[write]))
-            os.close(write)
-            address = pipe.readline().strip()
-        if not address:
-            code, said = program.process.wait(), log.read_text(errors="replace").strip()
-            raise ValueError(said) if code == 2 else RuntimeError(said)
-        _work(program, clients, address, retries, calls, tick)
-
-
-def _work(program: Program, clients: Sequence[Client], address: str, retries: int, calls: Calls,
-          tick: Callable[[], None]) -> None:
-    failures: list[Exception] = []
-
-    def join(client: Client) -> None:
+            client = (member.client(check, lambda f: partial(_call_as_job, coordinator, f))
+                      if simulate else member.client(check))
+            work = partial(client.run, coordinator.address, retries=retries, native=True,
+                           state=folder / "clients" / member.name,
+                           save_model=folder / "model.safetensors" if gossips else None)
+            workers.append(_Thread(work, client.stop) if simulate
+                           else Worker(member.name, work, client.stop))
+            stack.callback(workers[-1].join)
+        for worker in workers:
+            stack.callback(worker.stop)
+        stack.callback(coordinator.interrupt)  # first, so that the run ends as a stopped one
         try:
-            client.run(address, retries=retries)
-        except Exception as error:
-            failures.append(error)
+            while coordinator.step():
+                tick()
+                for worker in workers:
+                    worker.poll()
+        except Refused as refused:
+            raise Unsuitable(str(refused)) from None
 
-    for client in clients:
-        threading.Thread(target=join, args=(client,), daemon=True).start()
+
+class _Thread:
+    """Like a Worker, in this process."""
+
+    def __init__(self, work: Callable[[], None], stop: Callable[[], None]) -> None:
+        self.stop = stop
+        self._result: futures.Future[None] = futures.Future()
+        threading.Thread(target=_settle, args=(self._result, work), daemon=True).start()
+
+    def poll(self) -> None:
+        if self._result.done():
+            self._result.result()
+
+    def join(self) -> None:
+        while not futures.wait([self._result], timeout=0.1).done:
+            self.stop()  # Again, in case the client had not started yet.
+
+
+def _settle(result: futures.Future[Any], work: Callable[[], Any]) -> None:
     try:
-        while program.process.poll() is None and not failures:
-            tick()
-            with contextlib.suppress(queue.Empty):
-                take(calls, TICK)()
-    finally:
-        program.interrupt()
-        for client in clients:
-            client.stop()
-    program.process.wait()
-    if failures:
-        failure = failures[0]
-        if isinstance(failure, Refused):
-            raise Unsuitable(str(failure)) from None
-        if isinstance(failure.__cause__, ClientTraceback):  # which tells where it was
-            failure = failure.with_traceback(None)
-        raise failure
+        result.set_result(work())
+    except Exception as error:
+        result.set_exception(error)
+    except BaseException:  # Ctrl-C, which belongs to this thread
+        result.set_exception(Cancelled("the run was interrupted"))
+        raise
 
 
-def _call_here(functions: Functions, calls: Calls, name: str, parameters: Parameters,
-               task: Task) -> Any:
-    """Leaves it to the thread that takes the calls."""
+def _call_as_job(coordinator: CoordinatorProcess, function: Function, parameters: Parameters,
+                 task: Task) -> Any:
+    """Has the thread that called parley.run call the function."""
     result: futures.Future[Any] = futures.Future()
 
-    def work() -> None:
-        try:
-            task.check()
-            result.set_result(functions[name](parameters, task))
-        except Exception as error:
-            result.set_exception(error)
+    def job() -> None:
+        if result.set_running_or_notify_cancel():
+            _settle(result, partial(function, parameters, task))
 
-    calls.put(work)
-    while not futures.wait([result], timeout=0.2).done:
-        task.check()
+    coordinator.jobs.put(job)
+    while not futures.wait([result], timeout=0.1).done:
+        if task.cancelled and result.cancel():
+            task.check()
     return result.result()

@@ -18,12 +18,12 @@ class Patience:
         self.failure: Exception | None = None  # of the last task
         self._retries = retries
         self._failures = 0  # in a row
-        self._can: set[int] = set()  # kinds of tasks that have worked
+        self._can: set[object] = set()  # kinds of tasks that have worked
         self._task = 0
         self._works = False
         self._told = False
 
-    def ended(self, kind: int, failure: Exception | None) -> None:
+    def ended(self, kind: object, failure: Exception | None) -> None:
         """After each task that counts. Raises its failure where there is no point
         in trying again."""
         self.failure = failure

@@ -95,7 +95,7 @@ class Asked:
                    for field, _ in local.sgd.ListFields()}
         return {f"local.sgd.{name}": value for name, value in sgd.items() if name not in written}
 
-    def sets(self, start: pathlib.Path | None, clients: int, rounds: int | None,
+    def sets(self, start: pathlib.Path | None, clients: int | None, gossips: bool,
              evaluates: bool) -> dict[str, object]:
         """What it lacks for clients with functions of their own."""
         asked = self.config
@@ -104,9 +104,14 @@ class Asked:
             sets["model.custom.name"] = self.name
         if start is not None:
             sets["start.file"] = str(start)
-        if rounds is not None:
-            sets["stop.rounds"] = rounds
-        if not asked.cohort.HasField("min"):
+        if clients is None:
+            pass
+        elif gossips:
+            if asked.data.partition.parts not in (0, clients):
+                raise ValueError(f"data.partition.parts is {asked.data.partition.parts}, but there "
+                                 f"are {clients} peers; they must be equal")
+            sets["data.partition.parts"] = clients
+        elif not asked.cohort.HasField("min"):
             sets["cohort.min"] = clients
         elif asked.cohort.min > clients:
             raise ValueError(f"cohort.min is {asked.cohort.min}, but there are {clients} clients; "

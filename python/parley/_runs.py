@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import html
 import pathlib
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -41,6 +42,7 @@ class Run:
     state: RunState = RunState.UNKNOWN
     reason: str = ""
     _source: _files.Files = field(default=_files.Folder(pathlib.Path()), compare=False)
+    _complete: Callable[[Parameters], Parameters] = field(default=dict, compare=False)
 
     @property
     def rounds(self) -> int:
@@ -79,8 +81,11 @@ class Run:
             FileNotFoundError: If the best model was not saved. To save it, set
                 `checkpoints { best: true }` in the run file.
         """
+        if self.config.HasField("gossip"):
+            raise FileNotFoundError("a gossip run keeps no best model; use run.parameters")
         evaluated = (self.metrics.latest("loss"), self.metrics.latest("accuracy"))
-        chosen = evaluated != (None, None) or self.config.checkpoints.best_by
+        chosen = (evaluated != (None, None) or self.config.checkpoints.best_by
+                  or self.config.checkpoints.HasField("best_by_metric"))
         return self._model(_files.BEST if chosen else _files.MODEL)
 
     @property
@@ -96,9 +101,10 @@ class Run:
     def _model(self, name: str) -> Parameters:
         data = self._source.read(name)
         try:
-            return read_safetensors(data, types_of(self.config))
+            tensors = read_safetensors(data, types_of(self.config))
         except ValueError as error:
             raise ValueError(f"{self.folder / name} {error}") from None
+        return self._complete(tensors)
 
     def _summary(self) -> str:
         words = [f"{self.state.name.lower()} after {self.rounds} of "
@@ -137,6 +143,17 @@ def load_run(folder: Path) -> Run:
         metrics = ""
     state, reason = state_of(path)
     return make_run(path, text, metrics, state, reason, _files.Folder(path))
+
+
+def load_parameters(path: Path) -> Parameters:
+    """Read a model file that Parley wrote, such as the one of Client.run's save_model.
+
+    All tensors have the run's precision. Raises ValueError if the file is damaged.
+    """
+    try:
+        return read_safetensors(pathlib.Path(path).read_bytes(), {})
+    except ValueError as error:
+        raise ValueError(f"{path} {error}") from None
 
 
 def make_run(folder: pathlib.Path, text: str, metrics: str, state: RunState, reason: str,

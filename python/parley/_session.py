@@ -313,8 +313,6 @@ class Session:
 # Whoever holds the interpreter's lock holds up the heartbeats, too: the connection
 # is to speak for this client.
 FEATURES = ("quiet",)
-# Of a client with data: Parley's programs survey its rows and hold some out.
-DATA_FEATURES = ("survey", "data.held_out_by_column", "data.held_out_by_class")
 
 
 def register(name: str, labels: Mapping[str, str], kinds: Sequence[int],

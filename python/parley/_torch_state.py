@@ -138,13 +138,19 @@ class SharedState:
         return {name: self.initial[run_name(key)] if run_name(key) in self.initial
                 else to_array(_real(tensors.dense[key])) for name, key in keys.items()}
 
+    def start(self, with_frozen: bool) -> Parameters:
+        """Returns the initial values of what travels now, which includes layers that were
+        unfrozen after this object was created."""
+        keys = [*Tensors(self._model).travelling(), *(self._frozen if with_frozen else ())]
+        return self.select(dict.fromkeys([*self.initial, *map(run_name, keys)]))
+
     def load(self, parameters: Parameters) -> None:
         """Loads a task's parameters. Raises ValueError if they lack a trainable tensor."""
         tensors = Tensors(self._model)
         covered = tensors.covered_by(parameters)
         if missing := sorted(tensors.trainable() - covered):
-            raise ValueError(f"the run lacks trainable tensors: {listed(missing)}. Create the "
-                             "client again after you unfreeze or add layers")
+            raise ValueError(f"the run lacks trainable tensors: {listed(missing)}. Unfreeze or add "
+                             "layers before the run starts")
         self._overwritten |= not covered.isdisjoint(self._frozen)
         tensors.load(parameters)
 

@@ -1,34 +1,31 @@
-"""Processes that call a client's functions.
+"""The client processes of parley.run().
 
-They are forked, so they have all that the functions refer to, whether or not it can
-be pickled: notebooks' functions, lambdas, closures, data. The network stays with the
-process that they come from, as gRPC does not go through a fork.
+They are forked, so they have everything that a client's functions refer to, whether or not it
+can be pickled: a notebook's functions, lambdas, closures and data.
 """
 
 from __future__ import annotations
 
-import functools
+import contextlib
 import gc
+import logging
 import multiprocessing
 import os
 import pickle
-import queue
 import signal
 import sys
 import threading
+import time
 import traceback
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from multiprocessing import connection
-from typing import Any, Optional
+from typing import Any
 
-import numpy as np
+_log = logging.getLogger("parley")
 
-from . import _proto
-from ._job import Task, Update
-from ._own_data import OwnData
-from ._wire import Parameters
-
-Functions = Mapping[str, Callable[[Parameters, Task], Any]]
+_GRACE = 1.0  # seconds
+_NO_FORK = ("; forked clients cannot use CUDA or PyTorch's autograd threads once this process has "
+            "started them, so pass simulate=True to parley.run")
 
 
 class ClientTraceback(Exception):
@@ -39,13 +36,15 @@ class ClientTraceback(Exception):
 
 
 class Worker:
-    def __init__(self, name: str, functions: Functions, data: OwnData | None) -> None:
-        self._name = name
+    """A process that calls `work`, and `stop` on another thread when it is asked to end."""
+
+    def __init__(self, name: str, work: Callable[[], None], stop: Callable[[], None]) -> None:
+        self._name, self._done, self._deadline = name, False, 0.0
         self._pipe, theirs = multiprocessing.Pipe()
         self._process = multiprocessing.get_context("fork").Process(
-            target=_serve, args=(theirs, functions, data, os.getpid()), name=name)
+            target=_main, args=(theirs, work, stop, os.getpid()), name=name)
         collects = gc.isenabled()
-        gc.disable()  # until the process has gone over to _serve()
+        gc.disable()  # until the new process is in _main()
         try:
             self._process.start()
         finally:
@@ -53,107 +52,99 @@ class Worker:
                 gc.enable()
         theirs.close()
 
-    def call(self, function: str, parameters: Parameters, task: Task) -> Any:
-        """What the function returns or raises there."""
-        self._send((function, parameters, task.config.SerializeToString(),
-                    (task.round, task.client, dict(task.values)), (task.part, task.parts)))
-        told = False
-        while True:
-            ready = connection.wait([self._pipe, self._process.sentinel], timeout=0.2)
-            if task.cancelled and not told:
-                told = True
-                self._send(None)
-            if not ready:
+    def poll(self) -> None:
+        """Passes on the process's log. Raises the exception of `work`, or RuntimeError if the
+        process died."""
+        alive = self._process.is_alive()
+        while not self._done and (message := self._receive()) is not None:
+            if isinstance(message, logging.LogRecord):
+                _log.handle(message)
                 continue
-            try:
-                kind, value = pickle.loads(self._pipe.recv_bytes())
-            except (EOFError, OSError):
-                self._process.join()
-                raise RuntimeError(
-                    f"the process of client {self._name} exited with code "
-                    f"{self._process.exitcode}; to debug its functions without subprocesses, use "
-                    "parley.run(..., simulate=True)") from None
-            if kind == "progress":
-                task.progress(value)
-            elif kind == "returned":
-                return value
-            else:
-                error, text = value
+            self._done = True
+            error, text = message
+            if error is not None:
                 raise error from ClientTraceback(text)
+        if not (alive or self._done):
+            self._done = True
+            raise RuntimeError(
+                f"the process of client {self._name} exited with code {self._process.exitcode}; to "
+                "debug its functions without subprocesses, use parley.run(..., simulate=True)")
 
     def stop(self) -> None:
-        """At once, whatever it does."""
+        """Asks the process to end."""
+        self._deadline = time.monotonic() + _GRACE
+        with contextlib.suppress(OSError):
+            self._pipe.send(None)
+
+    def join(self) -> None:
+        """Waits briefly for the end after stop(), then kills the process."""
+        while not self._done and time.monotonic() < self._deadline:
+            connection.wait([self._pipe, self._process.sentinel], 0.1)
+            with contextlib.suppress(Exception):  # The run is over.
+                self.poll()
         self._process.kill()
         self._process.join()
         self._pipe.close()
 
-    def _send(self, message: Any) -> None:
+    def _receive(self) -> Any:
         try:
-            self._pipe.send_bytes(pickle.dumps(message, 5))
-        except OSError:
-            pass  # it has ended, as call() finds out
+            return self._pipe.recv() if self._pipe.poll() else None
+        except (EOFError, OSError):
+            return None
 
 
-def _serve(pipe: connection.Connection, functions: Functions, data: OwnData | None,
-           parent: int) -> None:
-    # Garbage of the parent may be connections, which cannot be closed from here.
+class _Forward(logging.Handler):
+    """Sends messages to the parent process."""
+
+    def __init__(self, pipe: connection.Connection) -> None:
+        super().__init__()
+        self._pipe, self._sending = pipe, threading.Lock()
+
+    def emit(self, record: logging.LogRecord) -> None:
+        self.send(logging.makeLogRecord({**vars(record), "msg": self.format(record), "args": None,
+                                         "exc_info": None, "exc_text": None}))
+
+    def send(self, message: Any) -> None:
+        with self._sending, contextlib.suppress(OSError):
+            self._pipe.send(message)
+
+
+def _main(pipe: connection.Connection, work: Callable[[], None], stop: Callable[[], None],
+          parent: int) -> None:
+    # The parent's garbage may include connections, which must not be closed from here.
     gc.freeze()
     gc.enable()
-    signal.signal(signal.SIGINT, signal.SIG_IGN)  # the parent's business
+    signal.signal(signal.SIGINT, signal.SIG_IGN)  # The parent handles it.
     _use_one_thread()
-    tasks: queue.SimpleQueue[tuple[Any, threading.Event]] = queue.SimpleQueue()
-    sending = threading.Lock()
-
-    def send(data: bytes) -> None:
-        with sending:
-            pipe.send_bytes(data)
+    forward = _Forward(pipe)
+    _log.handlers, _log.propagate = [forward], False
 
     def listen() -> None:
-        cancelled: Optional[threading.Event] = None
-        while True:
-            # Others of its children hold this end too, so that nothing but the
-            # parent's number tells its end for sure.
-            if not pipe.poll(1):
-                if os.getppid() != parent:
-                    os._exit(1)
-                continue
-            try:
-                message = pickle.loads(pipe.recv_bytes())
-            except EOFError:
-                os._exit(0)
-            if message is not None:
-                cancelled = threading.Event()
-                tasks.put((message, cancelled))
-            elif cancelled:
-                cancelled.set()
+        # Other children hold the parent's end of the pipe too, so it may stay open.
+        while os.getppid() == parent:
+            if pipe.poll(1):
+                try:
+                    pipe.recv()
+                except (EOFError, OSError):
+                    break
+                stop()
+        os._exit(1)
 
     threading.Thread(target=listen, daemon=True).start()
-    rows = None
-    while True:
-        (function, parameters, config, (round_, client, values), part), cancelled = tasks.get()
-        config = _proto.RunConfig.FromString(config)
-        if data is not None and rows is None:
-            rows = functools.cache(functools.partial(data.rows, config))
-        task = Task(round_, client, values, config, cancelled,
-                    lambda done: send(pickle.dumps(("progress", done))), part[0], part[1], rows)
-        try:
-            answer = pickle.dumps(("returned", _plain(functions[function](parameters, task))), 5)
-        except Exception as error:
-            answer = pickle.dumps(("raised", (_portable(error), traceback.format_exc())))
-        sys.stdout.flush()  # before whoever gets the answer ends this process
-        sys.stderr.flush()
-        send(answer)
-
-
-def _plain(result: Any) -> Any:
-    """PyTorch's tensors would travel as files in shared memory."""
-    if isinstance(result, Update):
-        arrays = {name: np.asarray(values) for name, values in result.parameters.items()}
-        return Update(arrays, result.examples, result.metrics, result.local_steps)
-    return result
+    outcome: tuple[Exception | None, str] = (None, "")
+    try:
+        work()
+    except Exception as error:
+        outcome = (_portable(error), traceback.format_exc())
+    sys.stdout.flush()  # before the parent ends this process
+    sys.stderr.flush()
+    forward.send(outcome)
 
 
 def _portable(error: Exception) -> Exception:
+    if isinstance(error, RuntimeError) and any(
+            words in str(error) for words in ("in combination with fork", "in forked subprocess")):
+        return RuntimeError(f"{str(error).rstrip('.')}{_NO_FORK}")
     try:
         pickle.loads(pickle.dumps(error))
         return error
@@ -162,8 +153,8 @@ def _portable(error: Exception) -> Exception:
 
 
 def _use_one_thread() -> None:
-    """The processes share the cores; and threads of OpenMP, which PyTorch and
-    scikit-learn use, would wait for those that the fork left behind."""
+    """The processes share the cores. OpenMP, which PyTorch and scikit-learn use, would also wait
+    for threads that the fork left behind."""
     if "torch" in sys.modules:
         sys.modules["torch"].set_num_threads(1)
     if "threadpoolctl" in sys.modules:

@@ -11,7 +11,6 @@ from typing import Any
 import torch
 from torch.utils.data import DataLoader
 
-from . import _proto
 from ._adapter import Adapter, check_epochs, refuse_unsupported, require_measures
 from ._client import Client
 from ._job import Evaluation, Task, Update
@@ -86,7 +85,6 @@ def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[An
             require_measures(config, ["loss", "accuracy"])
         if config.aggregation.HasField("scaffold"):
             check_scaffold(model, optimizer, config)
-        _check_gossip(config)
         shared.check(config)
 
     def prepare(parameters: Parameters, training: bool) -> Meter:
@@ -126,7 +124,7 @@ def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[An
     sgd = {"batch_size": batch_size_of(loader), "epochs": epochs}
     return Adapter(train, None if test is None else evaluate, options, parameters=shared.initial,
                    features=["local.clip_norm", "local.adam_w", "aggregation.scaffold"],
-                   check=check, select=shared.select, complete=shared.complete,
+                   check=check, select=shared.select, start=shared.start, complete=shared.complete,
                    model_params=shared.model_params(),
                    sgd={name: value for name, value in sgd.items() if value is not None})
 
@@ -142,19 +140,6 @@ def _check_held_out(config: Any, has_test: bool) -> None:
         "data.held_out is %g, but this client does not split its training data; it evaluates "
         "on its test loader instead",
         config.data.held_out)
-
-
-def _check_gossip(config: Any) -> None:
-    """These algorithms take any change of a tensor for a gradient step, and extrapolate it."""
-    gossip = config.gossip
-    if gossip.d_sgd.momentum or gossip.WhichOneof("algorithm") in (
-            "decent_lam", "gradient_tracking", "d2"):
-        for tensor in config.model.custom.spec.tensors:
-            if tensor.merge == _proto.BUFFER:
-                raise ValueError(
-                    f"the model has running statistics, such as {tensor.name}, which this gossip "
-                    "algorithm would corrupt: use push_sum, choco, ad_psgd, exact_average, or "
-                    "d_sgd without momentum")
 
 
 def read(model: torch.nn.Module) -> Parameters:

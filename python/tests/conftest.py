@@ -19,13 +19,13 @@ BIN = os.environ["PARLEY_BIN"]
 class Clients:
     """Runs clients in threads; join() gives what each ended with."""
 
-    def __init__(self):
-        self._threads, self.errors = [], {}
+    def __init__(self, native=None):
+        self._threads, self.errors, self.native = [], {}, native
 
     def start(self, client, *args, **kwargs):
         def run():
             try:
-                client.run(*args, **kwargs)
+                client.run(*args, **{"native": self.native, **kwargs})
                 self.errors[client.name] = None
             except BaseException as error:
                 self.errors[client.name] = error
@@ -44,6 +44,12 @@ class Clients:
 @pytest.fixture
 def clients():
     return Clients()
+
+
+@pytest.fixture(params=[True, False], ids=["native", "pure"])
+def both(request):
+    """Like `clients`, once behind parley-client and once with the pure-Python client."""
+    return Clients(request.param)
 
 
 @pytest.fixture

@@ -36,6 +36,11 @@ stop { rounds: 3 }
 NEVER_LOST = ["--set", "limits.lease_seconds=3600"]
 
 
+@pytest.fixture
+def clients(both):
+    return both
+
+
 def make_data(seed, rows):
     rng = np.random.default_rng(seed)
     x = rng.normal(size=(rows, FEATURES)).astype("f4").astype("f8")
@@ -170,8 +175,8 @@ def test_a_client_of_another_model_is_refused_at_once(serve, native, clients, tm
     other = probe("p1", parameters={"w": np.zeros((2, 2)), "mine": [0, 0], "seen": 0})
     with pytest.raises(parley.Refused, match=r"w has shape \[2, 2\], expected \[2, 3\]"):
         other.run(server.address)
-    with pytest.raises(parley.Refused, match="36 bytes.* 35 bytes.*max_model_bytes"):
-        probe("p1").run(server.address, max_model_bytes=35)
+    with pytest.raises(parley.Refused, match="36 bytes.* 35.*max_model_bytes"):
+        probe("p1").run(server.address, max_model_bytes=35, native=clients.native)
     # Nor does a client that only knows the built-in models take it on.
     write_libsvm(tmp_path / "data.svm", *make_data(1, 5))
     process = native(server.address, "native", "--data", f"libsvm:{tmp_path}/data.svm")
@@ -326,11 +331,12 @@ def test_stop_and_cancelled(serve, clients):
         wait_until(lambda: coordinator.status().connected == 0, "the client to be gone")
 
 
-def test_ctrl_c_takes_leave(serve, tmp_path):
+@pytest.mark.parametrize("native", [True, False])
+def test_ctrl_c_takes_leave(serve, native):
     server = serve(CUSTOM, *NEVER_LOST)
     script = ("import parley, sys\n"
               "client = parley.Client(lambda p, t: parley.Update(p, 1), name='p1')\n"
-              "try: client.run(sys.argv[1])\n"
+              f"try: client.run(sys.argv[1], native={native})\n"
               "except KeyboardInterrupt: print('interrupted'); raise SystemExit(130)\n")
     process = subprocess.Popen([sys.executable, "-c", script, server.address],
                                stdout=subprocess.PIPE, text=True)
@@ -350,7 +356,7 @@ def test_ctrl_c_while_it_joins_takes_leave(serve):
               "_machine.JOIN_TIMEOUT = _machine.LEAVE_TIMEOUT = 60  # however slow the test is\n"
               "logging.basicConfig(level=logging.INFO, stream=sys.stdout)\n"
               "client = parley.Client(lambda p, t: parley.Update(p, 1), name='joiner')\n"
-              "try: client.run(sys.argv[1])\n"
+              "try: client.run(sys.argv[1], native=False)\n"
               "except KeyboardInterrupt: print('interrupted')\n")
     process = subprocess.Popen([sys.executable, "-c", script, door.address],
                                stdout=subprocess.PIPE, text=True)

@@ -6,6 +6,11 @@ import pytest
 from test_client import CUSTOM, NEVER_LOST, probe
 
 
+@pytest.fixture
+def clients(both):
+    return both
+
+
 @pytest.mark.parametrize("fail, reason", [
     (lambda p: 1 / 0, "ZeroDivisionError: division by zero"),
     (lambda p: parley.Update({**p, "w": p["w"][0]}, 1), "w has shape [3], expected [2, 3]"),

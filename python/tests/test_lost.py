@@ -23,11 +23,11 @@ def train(parameters, task):
         ctypes.PyDLL(None).sleep(4)  # and no other thread of Python runs
     return parley.Update(parameters, examples=1)
 
-parley.Client(train, name="held").run(sys.argv[1])
+parley.Client(train, name="held").run(sys.argv[1], native="native" in sys.argv)
 """
 
 
-@pytest.mark.parametrize("release", ["released", "today"])
+@pytest.mark.parametrize("release", ["released", "pure", "native"])
 def test_work_that_holds_the_interpreters_lock_counts(serve, clients, tmp_path, release):
     server = serve(CUSTOM, "--set", "limits.lease_seconds=1")
     held = subprocess.Popen([sys.executable, "-c", HOLDS_THE_LOCK, server.address,
@@ -41,8 +41,8 @@ def test_work_that_holds_the_interpreters_lock_counts(serve, clients, tmp_path, 
     assert [sorted(r["counted"]) for r in server.rounds()] == [["held", "p1"]] * 3
 
 
-def test_a_coordinator_that_is_back_takes_what_was_done_without_it(serve, native, clients,
-                                                                   tmp_path):
+def test_a_coordinator_that_is_back_takes_what_was_done_without_it(serve, native, both, tmp_path):
+    clients = both
     write_libsvm(tmp_path / "data.svm", *make_data(1, 60))
     begun, may_end, trained = threading.Event(), threading.Event(), []
 
@@ -72,7 +72,8 @@ def test_a_coordinator_that_is_back_takes_what_was_done_without_it(serve, native
     assert log.read_text().count(done) == 1
 
 
-def test_a_client_without_rows_is_left_out_of_evaluations(serve, clients):
+def test_a_client_without_rows_is_left_out_of_evaluations(serve, both):
+    clients = both
     asked = []
 
     def evaluate(parameters, task):

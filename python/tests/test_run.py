@@ -100,7 +100,7 @@ def test_nothing_is_left_of_a_script_that_is_interrupted(tmp_path, how):
                               stderr=subprocess.PIPE, text=True, start_new_session=True)
     assert script.stdout.readline() == "third\n"
     processes = children_of(script.pid)
-    assert len(processes) >= 4  # the coordinator, its guard, two clients
+    assert len(processes) >= 4  # the coordinator, and two clients with their programs
     os.killpg(script.pid, how)  # as a terminal and a notebook do it
     said = script.communicate(timeout=90)[1]
     wait_until(lambda: not any(pathlib.Path(f"/proc/{p}").exists() for p in processes),

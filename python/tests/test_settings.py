@@ -70,15 +70,17 @@ TABLE = {
                                     "data.held_out_by_class"),
     "data.prepare": alike("data { prepare { auto {} } }", "data.prepare"),
     "aggregation": alike("aggregation { median {} }", other_model),
-    "aggregation.scaffold": alike(
-        "aggregation { scaffold {} } local { sgd {} step_size { initial: 0.1 } }",
-        "aggregation.scaffold"),
+    "aggregation.scaffold": (f"aggregation {{ scaffold {{}} }} local {{ {STEPS} }}",
+                             "aggregation.scaffold", other_model, "aggregation.scaffold"),
     "cohort": alike("cohort { max: 2 }", lambda run, _: len(run.metrics[-1]["counted"]) == 2),
     "evaluation": alike("evaluation { held_out: false }",
                         lambda run, plain: "held_out.loss" not in run.metrics[-1]
                         and "held_out.loss" in plain.metrics[-1]),
     "stop.loss": alike("stop { loss: 100 }", lambda run, _: run.rounds == 1),
     "stop.auc": ("stop { auc: 0.9 }", lambda run, _: run.rounds == 1, "stop.auc", "stop.auc"),
+    "checkpoints.best_by_metric": (
+        'checkpoints { best_by_metric { name: "auc" } }', lambda run, _: "auc" in run.log,
+        "best_by_metric", "best_by_metric"),
     "start": alike("start { zeros {} }", other_model),
     "seed": alike("seed: 2", other_model),
     "precision": alike("precision: FLOAT64", lambda run, plain: run.metrics[-1]["bytes_down"]
@@ -92,7 +94,7 @@ TABLE = {
                          and not (run.folder / "best.safetensors").exists()),
     "limits": alike("limits { clients: 2 }", "limits.clients"),
     "diagnostics": alike("diagnostics { direction_gap {} }", "diagnostics.direction_gap"),
-    "gossip": alike("gossip {}", "gossip"),
+    "gossip": alike("gossip {}", lambda run, _: "metrics.consensus" in run.metrics[-1]),
     "local.gd": local("gd {} step_size { initial: 0.1 }"),
     "local.sgd": local("sgd { epochs: 2 } step_size { initial: 0.1 }"),
     "local.sgd.batch_size": local("sgd { batch_size: 5 } step_size { initial: 0.1 }",

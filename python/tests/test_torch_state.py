@@ -71,7 +71,10 @@ def test_only_trainable_tensors_travel_and_the_result_is_a_whole_state_dict():
 def test_sites_with_different_frozen_weights_are_refused_unless_these_travel():
     clients = [client_of(partly_frozen(seed)) for seed in (0, 1)]
     with pytest.raises(ValueError, match="frozen.weights"):
-        parley.run(clients, rounds=1, simulate=True)
+        parley.run(clients, start=clients[0].parameters, rounds=1, simulate=True)
+    run = parley.run(clients, rounds=1, simulate=True)  # which sends the first client's
+    np.testing.assert_array_equal(parley.load_run(run.folder).parameters["0.weight"],
+                                  partly_frozen(0)[0].weight)
     start = parley.torch.read(partly_frozen(2))
     run = parley.run(clients, start=start, rounds=1, simulate=True)
     np.testing.assert_array_equal(run.parameters["0.weight"], start["0.weight"])
@@ -102,12 +105,14 @@ def test_a_run_of_another_model_is_refused(change, why):
         parley.run(client, start=start, clients=1, rounds=1, simulate=True)
 
 
-def test_unfreezing_needs_a_new_client():
+def test_unfrozen_layers_travel_from_the_next_run_on():
     model = partly_frozen()
     client = client_of(model)
     model.requires_grad_(True)
     with pytest.raises(ValueError, match="0.bias, 0.weight"):
         call(client, "train")
+    run = parley.run(client, clients=2, rounds=1)
+    assert not np.array_equal(run.parameters["0.weight"], partly_frozen()[0].weight)
 
 
 def test_a_frozen_parameter_that_training_changes_is_named(caplog):

@@ -47,6 +47,7 @@ if(NOT is_fuzzing)
   set_tests_properties(fuzz_test PROPERTIES FIXTURES_REQUIRED fuzz_seeds TIMEOUT 300)
 endif()
 
+parley_fuzz(bridge LIBS parley_bridge)
 parley_fuzz(checkpoint LIBS parley_server_store)
 parley_fuzz(chunks LIBS parley_rpc)
 parley_fuzz(client_state LIBS parley_client_state)

@@ -97,6 +97,9 @@ MIIB
 REQUESTS = [f"GET {path} HTTP/1.1\r\nHost: localhost:80".encode() for path in
             ("/", "/events", "/api/runs", "/api/runs/a/rounds?after=3", "/run/a", "/metrics")]
 SEEDS: dict[str, Callable[[], Iterable[bytes]]] = {
+    # Progress, then a result; a failure; a request to stop.
+    "bridge": lambda: [b"\x09\0\0\0\x19" + bytes(8) + b"\x02\0\0\0\x0a\0",
+                       b"\x04\0\0\0\x12\x02no", b"\x04\0\0\0\x22\x02go"],
     "checkpoint": lambda: files(RELEASED, "*/checkpoint-*"),
     "chunks": messages,
     "client_state": lambda: files(RELEASED / "client_state", "local-*"),

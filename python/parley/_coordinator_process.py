@@ -1,0 +1,85 @@
+"""The parley-server process of parley.run() and parley.serve()."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import pathlib
+import queue
+from collections.abc import Callable, Sequence
+from functools import partial
+
+from ._bridge import Bridge, Call
+from ._programs import find
+from ._queues import take
+from ._strategy import CoordinatorFunctions
+
+_TICK = 0.05  # seconds
+_USAGE_ERROR, _STOPPED = 2, 3  # exit codes
+
+
+class CoordinatorProcess:
+    """Use it in a with statement, which ends the process, and call step() until that is False.
+
+    Attributes:
+        address: Where the coordinator listens.
+        jobs: Work that step() does on its caller's thread.
+    """
+
+    def __init__(self, flags: Sequence[str], functions: CoordinatorFunctions,
+                 folder: pathlib.Path) -> None:
+        """Starts the coordinator. Raises ValueError if it refuses the flags or the run file,
+        and RuntimeError if it cannot start for another reason."""
+        self.jobs: queue.SimpleQueue[Callable[[], None]] = queue.SimpleQueue()
+        self._functions, self._folder = functions, folder
+        self._running = True
+        log = folder / "server.log"
+        ready, write = os.pipe()
+        with open(ready) as pipe:
+            with open(write, "w"), open(log, "ab") as out:
+                begin = out.tell()
+                self._bridge = Bridge([find("parley-server"), *flags, "--ready-fd", str(write)],
+                                      self._receive, stdout=out, stderr=out, pass_fds=[write])
+            with contextlib.ExitStack() as stack:
+                stack.enter_context(self)
+                self.address = pipe.readline().strip()
+                if not self.address:
+                    code = self._bridge.wait()
+                    said = log.read_bytes()[begin:].decode(errors="replace").strip()
+                    raise (ValueError if code == _USAGE_ERROR else RuntimeError)(
+                        said or self._describe_end())
+                stack.pop_all()
+
+    def _receive(self, call: Call | None) -> None:
+        if call is None:
+            self.jobs.put(partial(setattr, self, "_running", False))
+        else:
+            self.jobs.put(partial(self._functions.answer, call))
+
+    def step(self) -> bool:
+        """Does the next job, or waits briefly for one. Returns whether the coordinator is still
+        running. Raises a job's exception, or RuntimeError if the coordinator died."""
+        try:
+            job = take(self.jobs, _TICK)
+        except queue.Empty:
+            return self._running
+        job()
+        if not self._running and self._bridge.wait() not in (0, _STOPPED):
+            if not (self._folder / "status.json").exists():  # which would have the reason
+                raise RuntimeError(f"{self._describe_end()}; the run's files are in {self._folder}")
+        return self._running
+
+    def _describe_end(self) -> str:
+        status = self._bridge.status
+        return str(status.message) if status and status.message else self._bridge.describe_end()
+
+    def interrupt(self) -> None:
+        """Stops the run as Ctrl-C does, so that the clients do not wait for a restart."""
+        self._bridge.interrupt()
+
+    def __enter__(self) -> CoordinatorProcess:
+        return self
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        self.interrupt()
+        self._bridge.__exit__(kind, error, traceback)

@@ -1,0 +1,144 @@
+"""What parley.run() and parley.serve() share: the run's settings, folder and result."""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import json
+import pathlib
+import shutil
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Union
+
+from . import _proto
+from ._adapter import Adapter
+from ._client import Client
+from ._coordinator_process import CoordinatorProcess
+from ._dial import Path
+from ._progress import Progress
+from ._run_file import Asked, RunFile
+from ._run_state import RunState
+from ._runs import Run, load_run
+from ._strategy import CoordinatorFunctions
+from ._tensors import write_start
+from .config import Message, as_sets
+
+BestBy = Union[str, Message]
+
+
+class Launch:
+    """A run file, and the arguments that add to it. Raises ValueError for an invalid argument.
+
+    Attributes:
+        asked: The run file.
+        gossips: Whether this is a gossip run.
+        clients: The number of clients that the run file states, or 0.
+    """
+
+    def __init__(self, run: RunFile | None, sets: Mapping[str, object] | None,
+                 functions: CoordinatorFunctions, *, rounds: int | None, gossip: str | None,
+                 patience: int | None, best_by: BestBy | None, resume: bool) -> None:
+        self.asked = Asked(run)
+        config = self.asked.config
+        self._functions, self._resume, self._sets = functions, resume, sets or {}
+        self._rounds = rounds or int(config.stop.rounds)
+        numbers: dict[str, object] = {"stop.rounds": rounds, "stop.patience": patience}
+        self._arguments = {**{path: value for path, value in numbers.items() if value is not None},
+                           **_gossip_sets(gossip), **_best_by_sets(best_by), **functions.sets()}
+        strategy = config.aggregation.WhichOneof("strategy")
+        replaced = strategy not in (None, "fed_avg", "custom")
+        if replaced and "aggregation.custom.name" in self._arguments:
+            raise ValueError(f"the argument aggregate would replace the run file's "
+                             f"aggregation.{strategy}; remove one of them")
+        self.gossips = config.HasField("gossip") or any(
+            path.split(".")[0] == "gossip" for path in (*self._arguments, *self._sets))
+        self.clients: int = config.data.partition.parts if self.gossips else config.cohort.min
+
+    def set_flags(self, sets: Mapping[str, object] | None = None) -> list[str]:
+        """Returns the --set flags for `sets`, the arguments and the user's own overrides."""
+        return [word for some in (sets, self._arguments, self._sets) for one in as_sets(some)
+                for word in ("--set", one)]
+
+    def own_model(self, folder: pathlib.Path, start: Mapping[str, Any] | None,
+                  clients: int | None, evaluates: bool,
+                  client: Client | None = None) -> dict[str, object]:
+        """Saves `start`, and returns the settings that clients like `client` need."""
+        file = None if start is None else folder / "start.npz"
+        if file is not None and start is not None and not (folder / "journal").exists():
+            write_start(file, start)
+        sets = self.asked.sets(file, clients, self.gossips, evaluates)
+        if isinstance(client, Adapter):
+            sets.update(self.asked.sgd_sets(client.sgd, self._sets))
+            if self.asked.config.model.WhichOneof("kind") in (None, "custom"):
+                sets.update((f"model.custom.params.{key}", json.dumps(value, ensure_ascii=False))
+                            for key, value in client.model_params.items())
+        return sets
+
+    def coordinator(self, folder: pathlib.Path, flags: Sequence[str],
+                    sets: Mapping[str, object]) -> CoordinatorProcess:
+        return CoordinatorProcess(
+            ["--run", str(self.asked.save(folder)), "--dir", str(folder), *flags,
+             *self.set_flags(sets), *["--resume"] * self._resume], self._functions, folder)
+
+    @contextlib.contextmanager
+    def running(self, folder: Path | None,
+                progress: bool) -> Iterator[tuple[pathlib.Path, Progress]]:
+        """Yields the run folder and its progress bar. If the block raises before the run has
+        begun, a folder that was new or empty is removed."""
+        if self._resume and folder is None:
+            raise TypeError("the argument resume requires the argument folder")
+        path = _make_folder(folder, self.asked.name)
+        was_empty = not any(path.iterdir())
+        if not (was_empty or self._resume):
+            raise FileExistsError(f"the run folder {path} is not empty; use a new or empty folder, "
+                                  "or pass resume=True to continue its run")
+        try:
+            with Progress(self.asked.name, path / "metrics.jsonl", self._rounds, progress) as shown:
+                yield path, shown
+        except BaseException:
+            if was_empty and not (path / "run.textproto").exists():
+                shutil.rmtree(path)
+            raise
+
+    def result(self, folder: pathlib.Path, client: Client | None) -> Run:
+        """Returns the ended run. Raises RuntimeError if it failed."""
+        ended = load_run(folder)
+        if ended.state is RunState.FAILED:
+            raise RuntimeError(f"the run failed: {ended.reason}; its files are in {folder}")
+        if isinstance(client, Adapter) and client.complete is not None:
+            return dataclasses.replace(ended, _complete=client.complete)
+        return ended
+
+
+def _make_folder(asked: Path | None, name: str) -> pathlib.Path:
+    if asked is not None:
+        path = pathlib.Path(asked).absolute()
+        path.mkdir(parents=True, exist_ok=True)
+        return path
+    number = 1
+    while True:
+        path = pathlib.Path.cwd() / "runs" / f"{name}-{number}"
+        with contextlib.suppress(FileExistsError):
+            path.mkdir(parents=True)
+            return path
+        number += 1
+
+
+def _gossip_sets(topology: str | None) -> dict[str, object]:
+    if topology is None:
+        return {}
+    known = list(_proto.Topology.DESCRIPTOR.fields_by_name)
+    if topology not in known:
+        raise ValueError(f"gossip is {topology!r}; it must be one of {', '.join(known)}")
+    return {f"gossip.topology.{topology}": "{}"}
+
+
+def _best_by_sets(best_by: BestBy | None) -> dict[str, object]:
+    if best_by is None:
+        return {}
+    if not isinstance(best_by, str):
+        return {"checkpoints.best_by_metric": best_by}
+    measures = _proto.Checkpoints.DESCRIPTOR.fields_by_name["best_by"].enum_type.values
+    if best_by in (measure.name.lower() for measure in measures):
+        return {"checkpoints.best_by": best_by.upper()}
+    return {"checkpoints.best_by_metric.name": json.dumps(best_by, ensure_ascii=False)}

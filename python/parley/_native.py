@@ -1,0 +1,182 @@
+"""Runs a client's functions behind parley-client, which does everything else."""
+
+from __future__ import annotations
+
+import functools
+import os
+import queue
+import subprocess
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+import numpy as np
+
+from ._bridge import Bridge, Call, describe
+from ._dial import Refused, Unreachable
+from ._job import NoRows, Request, Workbench
+from ._patience import Patience
+from ._programs import find
+from ._shared_memory import Loan
+from ._unknown_fields import config_refusal
+from ._version import VERSION
+from ._wire import Array, Parameters, Spec
+
+_USAGE_ERROR = 2  # an exit code
+_UNAVAILABLE = 14  # a status code
+
+
+def find_client() -> str:
+    """Returns the path of parley-client.
+
+    Raises:
+        FileNotFoundError: If it is not installed.
+        RuntimeError: If it does not run, or is not of this package's version.
+    """
+    path = find("parley-client")
+    said = _version_of(path, os.stat(path).st_mtime_ns)
+    if said != f"parley-client {VERSION}":
+        raise RuntimeError(f"the Python package {VERSION} needs parley-client of the same "
+                           f"version, but `{path} --version` printed: {said}")
+    return path
+
+
+@functools.cache
+def _version_of(path: str, modified: int) -> str:
+    return subprocess.run([path, "--version"], stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                          text=True, errors="replace", check=False).stdout.strip()
+
+
+class NativeSession:
+    """One parley-client process. Call run() once; stop() may be called from any thread."""
+
+    def __init__(self, bench: Workbench, words: Sequence[str], retries: int | None) -> None:
+        self._bench, self._words = bench, words
+        self._runs: dict[int, Workbench] = {}
+        self._patience = Patience(retries)
+        self._bridge: Bridge | None = None
+        self._stop_reason: str | None = None
+
+    def run(self) -> None:
+        """Answers the program's calls on this thread until the program ends."""
+        calls: queue.SimpleQueue[Call | None] = queue.SimpleQueue()
+        with Bridge(self._words, calls.put, self._patience.cancelled) as bridge:
+            self._bridge = bridge
+            if self._stop_reason is not None:
+                bridge.stop(self._stop_reason)
+            while (call := calls.get()) is not None:
+                self._answer(call)
+            code = bridge.wait()
+        if code == 0 or (bridge.status is None and self._stop_reason is not None):
+            return
+        if code == _USAGE_ERROR:
+            raise ValueError(bridge.output())
+        if bridge.status is None:
+            raise RuntimeError(bridge.describe_end())
+        if bridge.status.code == _UNAVAILABLE:
+            raise Unreachable(bridge.status.message)
+        refused = Refused(bridge.status.message.replace("--max-model-bytes", "max_model_bytes"))
+        if self._patience.failure is not None:  # the cause, which the user can fix
+            raise self._patience.failure from refused
+        raise refused
+
+    def stop(self, reason: str) -> None:
+        self._stop_reason = reason
+        if self._bridge is not None:
+            self._bridge.stop(reason)
+
+    def _answer(self, call: Call) -> None:
+        if call.kind == "begin":
+            self._begin(call, call.request.begin)
+        elif call.kind == "end":
+            self._runs.pop(call.request.end.run, None)
+        else:
+            self._work(call, getattr(call.request, call.kind))
+
+    def _begin(self, call: Call, begin: Any) -> None:
+        try:
+            if why := config_refusal(begin.config):
+                raise Refused(why)
+            bench = self._bench.adopt(Spec.from_proto(begin.spec), begin.config, begin.state_folder)
+        except (Refused, ValueError) as error:
+            return call.fail(str(error) or type(error).__name__)
+        if call.memory:
+            _write(call.memory[0], bench.spec, bench.local)
+        bench.local.clear()  # The program keeps them.
+        self._runs[begin.run] = bench
+        call.result()
+
+    def _work(self, call: Call, task: Any) -> None:
+        bench = self._runs[task.run]
+        request = Request(task.round, task.client, dict(task.values), call.cancelled, call.progress)
+        failure = None
+        try:
+            with self._patience.working():
+                work = _train if call.kind == "train" else _evaluate
+                ready = work(bench, request, call.memory)
+        except NoRows:
+            call.result()
+        except Exception as error:
+            cancelled = call.cancelled.is_set()
+            call.fail(describe(error))
+            if cancelled:
+                return
+            failure = error
+        else:
+            call.result(**ready)
+        self._patience.ended(call.kind, failure)
+
+
+def _evaluate(bench: Workbench, request: Request, memory: Sequence[int]) -> dict[str, Any]:
+    if bench.evaluate is None:  # Gossip peers are asked even so.
+        raise NoRows
+    with Loan(memory[0], bench.spec, write_through=False) as loan:
+        return bench.run_evaluate(_given(bench, loan), request)
+
+
+def _train(bench: Workbench, request: Request, memory: Sequence[int]) -> dict[str, Any]:
+    with Loan(memory[0], bench.spec, write_through=True) as loan:
+        ready, changed = _train_in_place(bench, request, loan, _correction(bench, memory[1:]))
+    # Only now, because the function may have kept the arrays that it received.
+    _write(memory[0], bench.spec, changed)
+    return ready
+
+
+def _train_in_place(bench: Workbench, request: Request, loan: Loan,
+                    correction: Parameters | None) -> tuple[dict[str, Any], Parameters]:
+    """Returns the answer, and the trained tensors that are not in the shared memory yet."""
+    ready, trained = bench.run_train(_given(bench, loan), request, correction)
+    shared, changed = loan.tensors(), {}
+    for tensor in bench.spec.tensors:
+        old, new = shared[tensor.name], trained[tensor.name]
+        if tensor.merge == "mean" and tensor.name in bench.types:
+            # The function started from a rounded value, and the rounding is not an update.
+            changed[tensor.name] = new + (old - bench.given(tensor, old))
+        elif not _same_memory(old, new):
+            changed[tensor.name] = new
+    return ready, changed
+
+
+def _same_memory(a: Array, b: Array) -> bool:
+    return bool(a.ctypes.data == b.ctypes.data and a.strides == b.strides)
+
+
+def _given(bench: Workbench, loan: Loan) -> Parameters:
+    tensors = loan.tensors()
+    return {tensor.name: bench.given(tensor, tensors[tensor.name]) for tensor in bench.spec.tensors}
+
+
+def _correction(bench: Workbench, memory: Sequence[int]) -> Parameters | None:
+    if not memory:
+        return None
+    with Loan(memory[0], bench.spec, write_through=False) as loan:
+        return loan.tensors()
+
+
+def _write(descriptor: int, spec: Spec, tensors: Mapping[str, Array]) -> None:
+    if not tensors:
+        return
+    with Loan(descriptor, spec, write_through=True) as loan:
+        shared = loan.tensors()
+        for name, values in tensors.items():
+            np.copyto(shared[name], values)
+        del shared
