@@ -33,7 +33,7 @@ struct FeatureUse {
 // Whether the measure can only be computed from what clients count in their
 // held-out rows.
 bool NeedsClientCounts(const MeasureKind& kind, const v1::RunConfig& config) {
-  return !kind.always && !config.evaluation().central() &&
+  return !kind.always && !EvaluatesCentrally(config) &&
          !config.model().has_custom();
 }
 

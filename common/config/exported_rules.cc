@@ -62,7 +62,10 @@ absl::Status CheckExportedSettings(const v1::RunConfig& config,
   std::vector<const MeasureKind*> needed = GoalsOf(config.stop());
   needed.push_back(BestBy(config));
   for (const MeasureKind* measure : needed) {
-    if (measure == nullptr || FileHasMeasure(file, measure->name)) continue;
+    if (measure == nullptr || config.evaluation().custom() ||
+        FileHasMeasure(file, measure->name)) {
+      continue;
+    }
     return absl::InvalidArgumentError(absl::StrCat(
         measure->name, " is not measured for this model's loss and targets, ",
         "so it cannot be used in stop or in checkpoints.best_by; use loss "

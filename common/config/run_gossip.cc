@@ -185,6 +185,17 @@ void CheckGossipRules(const v1::RunConfig& config, Complaints& complaints) {
                      " with merge: LOCAL, but gossip averages all tensors"));
     break;
   }
+  for (const v1::TensorSpec& tensor :
+       config.model().custom().spec().tensors()) {
+    if (tensor.merge() != v1::BUFFER || !StepsBuffers(config)) continue;
+    complaints.Conflict(
+        "model.custom.spec",
+        absl::StrCat("has running statistics, such as ", tensor.name(),
+                     ", which this gossip algorithm would corrupt: use "
+                     "push_sum, choco, ad_psgd, exact_average, or d_sgd "
+                     "without momentum"));
+    break;
+  }
 }
 
 }  // namespace parley

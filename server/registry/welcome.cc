@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/config/client_features.h"
+#include "common/config/goals.h"
 #include "common/wire/protocol.h"
 #include "common/wire/spec.h"
 
@@ -37,6 +38,7 @@ v1::ServerMessage MakeWelcome(const v1::RunConfig& config,
   const double lease_seconds = config.limits().lease_seconds();
   welcome.set_protocol_version(kProtocolVersion);
   *welcome.mutable_config() = config;
+  HideCoordinatorSettings(welcome.mutable_config());
   // Peers of Parley 0.1 check what they get, and refuse it beside gossip.
   if (config.has_gossip()) welcome.mutable_config()->clear_cohort();
   welcome.set_lease_ms(static_cast<int64_t>(lease_seconds * 1000));

@@ -5,6 +5,7 @@
 
 #include "absl/algorithm/container.h"
 #include "common/base/printable.h"
+#include "common/config/goals.h"
 #include "common/wire/protocol.h"
 
 namespace parley {
@@ -15,7 +16,9 @@ SurveyMachine::SurveyMachine(v1::RunConfig config,
     : config_(std::move(config)),
       term_(options.term),
       machine_(options, make_program) {
-  if (config_.has_gossip()) config_.clear_cohort();  // As in MakeWelcome.
+  // As in MakeWelcome.
+  HideCoordinatorSettings(&config_);
+  if (config_.has_gossip()) config_.clear_cohort();
 }
 
 std::vector<RoundEffect> SurveyMachine::Step(RoundEvent event, absl::Time now) {

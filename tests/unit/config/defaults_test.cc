@@ -81,6 +81,8 @@ std::map<std::string, const char*> MeansSomething() {
           {"stop.rmse", kNoStop},
           {"stop.mae", kNoStop},
           {"stop.r2", kNoStop},
+          {"stop.patience", kNoStop},
+          {"data.images.shorter_side", "the whole picture is resized"},
           {"evaluation.measures", "more is measured than loss and accuracy"},
           {"checkpoints.best", "it is kept of models up to 64 MiB"},
           {"checkpoints.best_by", "the loss"},

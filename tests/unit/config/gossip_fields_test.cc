@@ -35,6 +35,7 @@ const std::map<std::string, Use>& Uses() {
       {"data.held_out", kHonoured},
       {"data.held_out_by_column", kHonoured},
       {"data.held_out_by_class", kHonoured},
+      {"data.images", kHonoured},
       {"data.columns", kHonoured},
       {"data.by_name", kHonoured},
       {"data.prepare", kHonoured},  // before the run begins
@@ -60,6 +61,7 @@ const std::map<std::string, Use>& Uses() {
       {"cohort.min", kRefused},
       {"cohort.min_to_continue", kRefused},
       {"evaluation.only", kRefused},
+      {"evaluation.custom", kRefused},
       {"cohort.max", kRefused},
       {"cohort.over_selection", kRefused},
       {"cohort.deadline_seconds", kRefused},
@@ -86,6 +88,7 @@ const std::map<std::string, Use>& Uses() {
       {"stop.rmse", kHonoured},
       {"stop.mae", kHonoured},
       {"stop.r2", kHonoured},
+      {"stop.patience", kRefused},
       {"start", kHonoured},  // run, and a checkpoint, by the simulator alone
       {"seed", kHonoured},
       {"precision", kHonoured},

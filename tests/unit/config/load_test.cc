@@ -219,7 +219,7 @@ TEST(LoadTest, UnknownNamesAreErrorsWithASuggestion) {
             "too_few, clients, label");
   EXPECT_EQ(ErrorsAdding("checkpoints { xyz { a: 1 } }"),
             "x.textproto:8: Checkpoints has no field xyz; it has every, keep, "
-            "best, best_by");
+            "best, best_by, best_by_metric");
   EXPECT_EQ(ErrorsWith("softmax {}", "mlp { activation: RELO }"),
             "x.textproto:1: Mlp.Activation has no value RELO; did you mean "
             "RELU? It has RELU, TANH");
@@ -355,16 +355,17 @@ TEST(LoadTest, ACustomModelIsOfTheTypesOfItsStart) {
 // So that a new field that holds a path does not start at another folder.
 TEST(LoadTest, EveryTextIsAPathOrKnownNotToBe) {
   const std::set<std::string> no_paths = {
-      "RunConfig.name",     "RunConfig.tags",
-      "Custom.name",        "MergeOf.tensors",
-      "TensorSpec.name",    "Csv.target",
-      "Csv.ignore",         "Text.alphabet",
-      "Arrays.target",      "Exported.hash",
-      "Exported.inputs",    "ByColumn.column",
-      "RoundValue.name",    "Data.columns",
-      "Model.class_names",  "Data.held_out_by_column",
-      "PrepareColumn.name", "PreparedColumn.name",
-      "PreparedText.text",  "Cohort.clients"};
+      "RunConfig.name",      "RunConfig.tags",
+      "Custom.name",         "MergeOf.tensors",
+      "TensorSpec.name",     "Csv.target",
+      "Csv.ignore",          "Text.alphabet",
+      "Arrays.target",       "Exported.hash",
+      "Exported.inputs",     "ByColumn.column",
+      "RoundValue.name",     "Data.columns",
+      "Model.class_names",   "Data.held_out_by_column",
+      "BestByMetric.name",   "PrepareColumn.name",
+      "PreparedColumn.name", "PreparedText.text",
+      "Cohort.clients"};
   for (const FieldPath& path : AllFields()) {
     const FieldDescriptor* field = path.back();
     if (field->cpp_type() != FieldDescriptor::CPPTYPE_STRING) continue;
