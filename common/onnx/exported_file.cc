@@ -1,5 +1,6 @@
 #include "common/onnx/exported_file.h"
 
+#include <google/protobuf/unknown_field_set.h>
 #include <xxhash.h>
 
 #include <algorithm>
@@ -96,6 +97,18 @@ absl::StatusOr<OnnxValue> ReadValue(const onnx::Value& value, bool rows) {
                               " without a batch dimension"));
   }
   return result;
+}
+
+// The allow list drops the nodes' names, but ONNX Runtime 1.20 derives the name
+// of a fused node from them, and then rejects the duplicates.
+void NumberNodes(onnx::Graph* graph) {
+  constexpr int kNameField = 3;
+  int number = 0;
+  for (onnx::Node& node : *graph->mutable_node()) {
+    onnx::Node::GetReflection()
+        ->MutableUnknownFields(&node)
+        ->AddLengthDelimited(kNameField, absl::StrCat(number++));
+  }
 }
 
 }  // namespace
@@ -365,6 +378,7 @@ std::string ExportedFile::Predictor(const ParameterVector& parameters) const {
     kept.Add(std::move(tensor));
   }
   graph.mutable_initializer()->Swap(&kept);
+  NumberNodes(&graph);
   return model.SerializeAsString();
 }
 
@@ -387,6 +401,7 @@ std::string ExportedFile::Runnable(int step) const {
       *graph.add_initializer() = t;
     }
   }
+  NumberNodes(&graph);
   return alone.SerializeAsString();
 }
 

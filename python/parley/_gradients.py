@@ -122,8 +122,8 @@ def _batch_norm(c: Call, x: Value, weight: Value | None, bias: Value | None, run
 
 RULES["_native_batch_norm_legit.no_stats"] = lambda c, x, weight, bias, *rest: _batch_norm(
     c, x, weight, bias, None, None, *rest)
-RULES["_native_batch_norm_legit_no_training"] = lambda c, *args: _batch_norm(
-    c, *args[:5], False, *args[5:])
+RULES["_native_batch_norm_legit_no_training"] = lambda c, x, weight, bias, mean, variance, *rest: (
+    _batch_norm(c, x, weight, bias, mean, variance, False, *rest))
 
 
 @RULES.of("native_batch_norm_backward")

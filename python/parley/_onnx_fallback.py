@@ -47,7 +47,6 @@ class Fallback:
         nodes = [helper.make_node("Constant", [], [t.name], value=t) for t in graph.initializer]
         nodes += graph.node
         for inner in nodes:
-            inner.name = ""
             del inner.metadata_props[:]
             for field in (inner.input, inner.output):
                 field[:] = [names.get(name, prefix + name) for name in field]
@@ -60,19 +59,19 @@ def _export(op: Any, operands: Any) -> onnx.GraphProto:
     values = [x for x in leaves if isinstance(x, Value)]
 
     class Operator(torch.nn.Module):  # type: ignore[misc]
-        def forward(self, *tensors: torch.Tensor) -> Any:
+        def forward(self, tensors: list[torch.Tensor]) -> Any:
             given = iter(tensors)
             args, kwargs = tree_unflatten(
                 [next(given) if isinstance(x, Value) else x for x in leaves], structure)
             return [t for t in tree_flatten(op(*args, **kwargs))[0] if t is not None]
-    examples = tuple(torch.zeros([example_size(n) for n in x.shape], dtype=x.dtype) for x in values)
-    dynamic = tuple({d: torch.export.Dim.DYNAMIC for d, n in enumerate(x.shape) if not is_static(n)}
-                    for x in values)
+    examples = [torch.zeros([example_size(n) for n in x.shape], dtype=x.dtype) for x in values]
+    dynamic = [{d: torch.export.Dim.DYNAMIC for d, n in enumerate(x.shape) if not is_static(n)}
+               for x in values]
     logged = logging.root.manager.disable
     logging.disable(logging.ERROR)  # It logs what it then raises, and every missing package.
     try:
         with contextlib.redirect_stderr(io.StringIO()):
-            program = torch.export.export(Operator().eval(), examples, strict=False,
+            program = torch.export.export(Operator().eval(), (examples,), strict=False,
                                           dynamic_shapes=(dynamic,) if values else None)
             model = torch.onnx.export(program, dynamo=True, verbose=False,
                                       opset_version=OPSET).model_proto

@@ -229,6 +229,8 @@ class Graph:
                 node.op, [x.name if x else "" for x in node.inputs], names, **node.attributes)])
         graph.node.extend(helper.make_node("Identity", [value.name], [name])
                           for name, value in outputs.items())
+        for number, proto in enumerate(graph.node):  # Some of ONNX Runtime's fusions need names.
+            proto.name = str(number)
         for (dtype, shape, data), value in self._constants.items():
             if value in used:
                 array = np.frombuffer(data, helper.tensor_dtype_to_np_dtype(TYPES[dtype]))

@@ -174,7 +174,7 @@ def _scatter(c: Call, x: Value, dim: int, index: Value, source: Any,
     return scatter(x, dim, index, source, reduction)
 
 
-RULES["scatter_add"] = lambda c, *args: _scatter(c, *args, reduction="add")
+RULES["scatter_add"] = lambda c, x, dim, index, source: _scatter(c, x, dim, index, source, "add")
 RULES["index_add"] = lambda c, x, dim, index, source, alpha: _scatter_along(
     x, dim, index, (source * alpha).with_shape(source.shape), "add")
 

@@ -1,7 +1,7 @@
 """The models of exported_step.py: each function returns (model, loss, (inputs, targets)).
 
 Weights are random, so nothing is downloaded. With small=True an architecture keeps its kinds of
-layers but shrinks, for python/tests/test_export_models.py.
+layers but shrinks, for python/tests/test_export.py.
 """
 
 import torch
