@@ -2,7 +2,9 @@
 
 #include <algorithm>
 #include <atomic>
+#include <csignal>
 #include <cstdlib>
+#include <cstring>
 #include <functional>
 #include <map>
 #include <memory>
@@ -258,10 +260,15 @@ absl::Status Run(const Program& program, Settings settings,
       beat,
       [&](const std::string& reason) {
         const bool hands_over = peers_at_work > 0;
-        LogInfo(hands_over
+        // A script may not know of a signal that only this process got.
+        const bool unasked =
+            settings.bridge != nullptr && reason == strsignal(SIGTERM);
+        Log(unasked ? LogLevel::kWarning : LogLevel::kInfo,
+            absl::StrCat(
+                hands_over
                     ? "leaving the run (a second signal exits immediately): "
                     : "exiting: ",
-                reason);
+                reason));
         runs->Leave(reason);
         return hands_over;
       },

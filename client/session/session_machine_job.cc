@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "client/session/discretion.h"
 #include "client/session/same_work.h"
 #include "client/session/session_machine.h"
 #include "client/session/site.h"
@@ -260,7 +261,7 @@ void SessionMachine::Answer() {
   v1::ClientMessage message;
   if (job_->stage == Stage::kFailed) {
     *message.mutable_task_failed()->mutable_task() = job_->task;
-    message.mutable_task_failed()->set_reason(job_->reason);
+    message.mutable_task_failed()->set_reason(WithoutValues(job_->reason));
     message.mutable_task_failed()->set_unable(job_->unable);
   } else if (job_->stage >= Stage::kAnswered) {
     *message.mutable_update_ready() = job_->result;

@@ -317,7 +317,12 @@ void FillServer(v1::RunConfig* config) {
   FillStrategy(config->mutable_aggregation());
   FillOptimizer(config->mutable_aggregation());
   FillCohort(config);
-  DEFAULT(config->mutable_checkpoints(), every, 10);
+  // These runs repeat a round whose evaluation was interrupted, and clients can
+  // roll their state back by one round only.
+  const bool repeats = config->evaluation().custom() ||
+                       config->stop().has_patience() ||
+                       config->checkpoints().has_best_by_metric();
+  DEFAULT(config->mutable_checkpoints(), every, repeats ? 1 : 10);
   DEFAULT(config->mutable_checkpoints(), keep, 2);
 }
 

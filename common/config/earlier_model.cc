@@ -99,8 +99,15 @@ absl::Status MatchPreparation(const v1::Data& earlier, v1::Data* data) {
 absl::Status MatchImages(const v1::Data& earlier, v1::Data* data) {
   if (!earlier.has_images()) return absl::OkStatus();
   if (!data->has_images()) {
-    // Here data.train is in another format, to which they do not apply.
-    if (!data->has_train()) *data->mutable_images() = earlier.images();
+    if (data->has_train()) {
+      LogWarning(
+          "data.train must already be scaled like the pictures that the "
+          "initial "
+          "model was trained on: values from 0 to 1, then ",
+          earlier.images().ShortDebugString());
+    } else {
+      *data->mutable_images() = earlier.images();
+    }
     return absl::OkStatus();
   }
   if (MessageDifferencer::Equals(earlier.images(), data->images())) {

@@ -269,7 +269,14 @@ absl::StatusOr<DataFacts> ProbeData(const v1::RunConfig& given) {
   if (names.empty() && GoesByName(config.data()) &&
       !config.data().train().has_text() && !model.has_embedding_mlp()) {
     names = ClassNamesOf(kind, targets, model.classes());
-    if (!Fit(names)) names.clear();
+    if (!Fit(names)) {
+      if (config.data().train().has_image_folder()) {
+        return absl::InvalidArgumentError(
+            "data.train: the subfolders' names are too long in total to be the "
+            "run's class names; use fewer classes or shorter names");
+      }
+      names.clear();
+    }
     facts.class_names = names;
     if (kind == TargetKind::kClass && !names.empty() &&
         targets.labels.empty()) {
@@ -353,6 +360,13 @@ absl::Status CheckImages(const v1::RunConfig& config,
     return absl::InvalidArgumentError(
         "the run normalizes pictures with data.images.mean and std, which do "
         "not apply to idx and cifar10 data; supply a folder of pictures");
+  }
+  if (config.data().has_images() &&
+      std::holds_alternative<ArraysOptions>(source.kind)) {
+    return absl::InvalidArgumentError(
+        "the run scales pictures as data.images specifies, which does not "
+        "apply "
+        "to arrays; supply a folder of pictures");
   }
   const ImageShape stated = StatedFacts(config.model()).image;
   if (stated.height == 0) return CheckLayout(config, source);

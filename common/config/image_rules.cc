@@ -133,6 +133,12 @@ void CheckImageRules(const v1::RunConfig& config, Complaints& complaints) {
         "data.images",
         "must not be set with data.prepare, which is for CSV data");
   }
+  if (data.has_by_name() && !data.by_name()) {
+    return complaints.Conflict(
+        "data.by_name",
+        "must not be false with data.images: subfolders are matched to classes "
+        "by name");
+  }
   if (!HasImageSize(data.images())) return;
   CheckImageTransform(data.images(), complaints);
   CheckImageModel(config.model(), data.images(), complaints);

@@ -54,7 +54,7 @@ def _find_program(native: bool | None, needed_by: Sequence[str]) -> str | None:
             return find_client()
     except (FileNotFoundError, RuntimeError) as error:
         if native or needed_by:
-            raise type(error)(f"the argument {(*needed_by, 'native')[0]} requires the native "
+            raise type(error)(f"the argument {'native' if native else needed_by[0]} requires the native "
                               f"client: {error}") from None
         level = logging.INFO if isinstance(error, FileNotFoundError) else logging.WARNING
         logging.getLogger("parley").log(level, "using the pure-Python client: %s", error)
@@ -65,8 +65,8 @@ def _find_program(native: bool | None, needed_by: Sequence[str]) -> str | None:
 
 
 def _host_and_port(address: str) -> str:
-    """Also accepts gRPC's spellings "dns:///host:port" and "host", whose port is 443."""
-    address = address.removeprefix("dns:///")
+    """Also accepts gRPC's spellings such as "dns:///host:port", and "host", whose port is 443."""
+    address = re.sub(r"^(dns|ipv4|ipv6):(///)?(?!\d+$)", "", address)
     return address if ":" in address.rpartition("]")[2] else f"{address}:443"
 
 

@@ -347,6 +347,8 @@ def _result(examples: SupportsFloat, metrics: Mapping[str, SupportsFloat]) -> di
                          "for training or evaluation, and greater than 0")
     scalars = {}
     for name, given in metrics.items():
+        if not isinstance(name, str):
+            raise TypeError(f"a metric is named {name!r:.60}; names must be strings")
         try:
             value = float(given)
         except (TypeError, ValueError, RuntimeError):  # the last is PyTorch's

@@ -15,6 +15,7 @@ from ._dial import Path
 from ._job import Evaluate
 from ._launch import BestBy, Launch
 from ._members import Learner, Member, members_of, run_members
+from ._native import find_client
 from ._programs import Program, find
 from ._progress import Progress
 from ._run_file import RunFile
@@ -71,7 +72,7 @@ def run(train: Learner | Sequence[Learner] | None = None, evaluate: Evaluate | N
             parley.config.BestByMetric if lower values of your own metric are better.
             Default: the loss.
         resume: Continue the run in `folder` from its last checkpoint, or start it if there is
-            none. Pass the same arguments as before.
+            none. Pass the same arguments as before. A gossip run cannot be resumed.
 
     Returns:
         A Run with the final model and the metrics.
@@ -108,6 +109,9 @@ def run(train: Learner | Sequence[Learner] | None = None, evaluate: Evaluate | N
         raise TypeError("the simulator of built-in clients does not support aggregate, "
                         "evaluate_central or resume; remove simulate=True")
     with launch.running(folder, progress) as (path, shown):
+        if launch.gossips and (path / "journal").exists():
+            raise ValueError(f"the gossip run in {path} cannot be resumed, because its models "
+                             "ended with its peers; use a new folder")
         if members:
             _run_own(launch, path, members, start, simulate, retries, shown)
         elif aggregate or evaluate_central or resume:
@@ -183,6 +187,7 @@ def _run_own(launch: Launch, folder: pathlib.Path, members: Sequence[Member],
                                  "a custom model; remove data.test, and evaluate on the clients "
                                  "or with evaluate_central")
 
+    find_client()  # for its errors
     sets = launch.own_model(folder, start, len(members), evaluates, *adapters[:1])
     with launch.coordinator(folder, _LISTEN, sets) as coordinator:
         run_members(members, coordinator, folder, simulate=simulate, retries=retries,

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import dataclasses
 import pathlib
 import threading
@@ -15,7 +14,7 @@ from typing import Any, Union
 from ._adapter import Adapter
 from ._client import Client
 from ._coordinator_process import CoordinatorProcess
-from ._dial import Refused
+from ._dial import Refused, Unreachable
 from ._job import Cancelled, Evaluate, Task, Train
 from ._seeds import Stream, derive, seeded, streams_in
 from ._wire import Parameters
@@ -105,8 +104,9 @@ def run_members(members: Sequence[Member], coordinator: CoordinatorProcess, fold
                 tick: Callable[[], None]) -> None:
     """Runs the clients until the coordinator has ended. Raises the exception of a client's
     function, or Unsuitable if a client or `check` refuses the run file."""
-    with contextlib.ExitStack() as stack:
-        workers: list[Worker | _Thread] = []
+    workers: list[Worker | _Thread] = []
+    refusal, late = None, []
+    try:
         for member in members:
             client = (member.client(check, lambda f: partial(_call_as_job, coordinator, f))
                       if simulate else member.client(check))
@@ -115,17 +115,27 @@ def run_members(members: Sequence[Member], coordinator: CoordinatorProcess, fold
                            save_model=folder / "model.safetensors" if gossips else None)
             workers.append(_Thread(work, client.stop) if simulate
                            else Worker(member.name, work, client.stop))
-            stack.callback(workers[-1].join)
+        while coordinator.step():
+            tick()
+            if all([worker.poll() for worker in workers]) and (folder / "status.json").exists():
+                coordinator.interrupt()  # It would wait for further clients to tell of the end.
+    except Refused as refused:
+        refusal = refused
+    finally:
+        coordinator.interrupt()  # First, so that the run ends as a stopped one.
         for worker in workers:
-            stack.callback(worker.stop)
-        stack.callback(coordinator.interrupt)  # first, so that the run ends as a stopped one
-        try:
-            while coordinator.step():
-                tick()
-                for worker in workers:
-                    worker.poll()
-        except Refused as refused:
-            raise Unsuitable(str(refused)) from None
+            worker.stop()
+        for worker in workers:
+            try:
+                worker.join()
+            except (Refused, Unreachable, Cancelled):
+                pass
+            except Exception as error:
+                late.append(error)
+    if late:  # The coordinator or another client can be faster to report the consequence.
+        raise late[0]
+    if refusal is not None:
+        raise Unsuitable(str(refusal))
 
 
 class _Thread:
@@ -136,13 +146,13 @@ class _Thread:
         self._result: futures.Future[None] = futures.Future()
         threading.Thread(target=_settle, args=(self._result, work), daemon=True).start()
 
-    def poll(self) -> None:
-        if self._result.done():
-            self._result.result()
+    def poll(self) -> bool:
+        return self._result.done() and self._result.result() is None
 
     def join(self) -> None:
         while not futures.wait([self._result], timeout=0.1).done:
             self.stop()  # Again, in case the client had not started yet.
+        self._result.result()
 
 
 def _settle(result: futures.Future[Any], work: Callable[[], Any]) -> None:

@@ -6,17 +6,15 @@ import functools
 import os
 import queue
 import subprocess
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import Any
-
-import numpy as np
 
 from ._bridge import Bridge, Call, describe
 from ._dial import Refused, Unreachable
 from ._job import NoRows, Request, Workbench
 from ._patience import Patience
 from ._programs import find
-from ._shared_memory import Loan
+from ._shared_memory import Loan, store
 from ._unknown_fields import config_refusal
 from ._version import VERSION
 from ._wire import Array, Parameters, Spec
@@ -33,17 +31,21 @@ def find_client() -> str:
         RuntimeError: If it does not run, or is not of this package's version.
     """
     path = find("parley-client")
-    said = _version_of(path, os.stat(path).st_mtime_ns)
+    try:
+        said, errors = _version_of(path, os.stat(path).st_mtime_ns)
+    except OSError as error:
+        raise RuntimeError(f"cannot run {path}: {error}") from None
     if said != f"parley-client {VERSION}":
         raise RuntimeError(f"the Python package {VERSION} needs parley-client of the same "
-                           f"version, but `{path} --version` printed: {said}")
+                           f"version, but `{path} --version` printed: {said or errors}")
     return path
 
 
 @functools.cache
-def _version_of(path: str, modified: int) -> str:
-    return subprocess.run([path, "--version"], stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                          text=True, errors="replace", check=False).stdout.strip()
+def _version_of(path: str, modified: int) -> tuple[str, str]:
+    done = subprocess.run([path, "--version"], capture_output=True, text=True, errors="replace",
+                          check=False)
+    return done.stdout.strip(), done.stderr.strip()
 
 
 class NativeSession:
@@ -66,12 +68,14 @@ class NativeSession:
             while (call := calls.get()) is not None:
                 self._answer(call)
             code = bridge.wait()
-        if code == 0 or (bridge.status is None and self._stop_reason is not None):
-            return
-        if code == _USAGE_ERROR:
-            raise ValueError(bridge.output())
         if bridge.status is None:
+            if self._stop_reason is not None or (code == 0 and not bridge.output()):
+                return  # It was stopped, and did not wait for a function to end.
+            if code in (0, _USAGE_ERROR):  # All codes are 0 if SIGCHLD is ignored.
+                raise ValueError(bridge.output())
             raise RuntimeError(bridge.describe_end())
+        if bridge.status.code == 0:
+            return
         if bridge.status.code == _UNAVAILABLE:
             raise Unreachable(bridge.status.message)
         refused = Refused(bridge.status.message.replace("--max-model-bytes", "max_model_bytes"))
@@ -100,7 +104,7 @@ class NativeSession:
         except (Refused, ValueError) as error:
             return call.fail(str(error) or type(error).__name__)
         if call.memory:
-            _write(call.memory[0], bench.spec, bench.local)
+            store(call.memory[0], bench.spec, bench.local)
         bench.local.clear()  # The program keeps them.
         self._runs[begin.run] = bench
         call.result()
@@ -137,7 +141,7 @@ def _train(bench: Workbench, request: Request, memory: Sequence[int]) -> dict[st
     with Loan(memory[0], bench.spec, write_through=True) as loan:
         ready, changed = _train_in_place(bench, request, loan, _correction(bench, memory[1:]))
     # Only now, because the function may have kept the arrays that it received.
-    _write(memory[0], bench.spec, changed)
+    store(memory[0], bench.spec, changed)
     return ready
 
 
@@ -151,7 +155,7 @@ def _train_in_place(bench: Workbench, request: Request, loan: Loan,
         if tensor.merge == "mean" and tensor.name in bench.types:
             # The function started from a rounded value, and the rounding is not an update.
             changed[tensor.name] = new + (old - bench.given(tensor, old))
-        elif not _same_memory(old, new):
+        elif not (loan.write_through and _same_memory(old, new)):
             changed[tensor.name] = new
     return ready, changed
 
@@ -170,13 +174,3 @@ def _correction(bench: Workbench, memory: Sequence[int]) -> Parameters | None:
         return None
     with Loan(memory[0], bench.spec, write_through=False) as loan:
         return loan.tensors()
-
-
-def _write(descriptor: int, spec: Spec, tensors: Mapping[str, Array]) -> None:
-    if not tensors:
-        return
-    with Loan(descriptor, spec, write_through=True) as loan:
-        shared = loan.tensors()
-        for name, values in tensors.items():
-            np.copyto(shared[name], values)
-        del shared

@@ -15,7 +15,7 @@ import numpy as np
 from ._bridge import Call, describe
 from ._job import Evaluation
 from ._seeds import derive
-from ._shared_memory import Loan
+from ._shared_memory import Loan, store
 from ._strategy_state import read_state, write_state
 from ._types import cast, types_of
 from ._wire import Parameters, Spec, Tensor
@@ -165,8 +165,7 @@ class CoordinatorFunctions:
         if wrong := expected.difference(parameters):
             raise ValueError("aggregate returned parameters that do not match those that it "
                              f"received: {wrong}")
-        with Loan(descriptor, self._spec, write_through=True) as loan:
-            _fill(loan.tensors(), parameters)
+        store(descriptor, self._spec, _checked(parameters, self._spec.dtype))
 
     def _answer_evaluate(self, request: Any, model: int, state: int) -> dict[str, float]:
         with _open(state, "rb") as file:
@@ -187,17 +186,19 @@ def _open(descriptor: int, mode: str) -> IO[bytes]:
     return file
 
 
-def _fill(out: Parameters, parameters: Mapping[str, Any]) -> None:
+def _checked(parameters: Mapping[str, Any], dtype: str) -> Parameters:
+    out = {}
     for name, given in parameters.items():
         values = np.asarray(given)
         if values.dtype.kind not in "fiub":
             raise TypeError(f"aggregate returned {name} with the dtype {values.dtype}; expected "
                             "real numbers")
         with np.errstate(over="ignore"):
-            out[name][...] = values
+            out[name] = values.astype(dtype, copy=False)
         if not np.isfinite(out[name]).all():
             raise ValueError(f"aggregate returned NaN or infinite values in {name}, in the "
-                             f"run's precision ({out[name].dtype})")
+                             f"run's precision ({dtype})")
+    return out
 
 
 def _metrics_of(result: Any) -> dict[str, float]:

@@ -23,7 +23,7 @@ from typing import Any
 
 _log = logging.getLogger("parley")
 
-_GRACE = 1.0  # seconds
+_GRACE = 2.0  # seconds
 _NO_FORK = ("; forked clients cannot use CUDA or PyTorch's autograd threads once this process has "
             "started them, so pass simulate=True to parley.run")
 
@@ -52,9 +52,9 @@ class Worker:
                 gc.enable()
         theirs.close()
 
-    def poll(self) -> None:
-        """Passes on the process's log. Raises the exception of `work`, or RuntimeError if the
-        process died."""
+    def poll(self) -> bool:
+        """Passes on the process's log, and returns whether `work` has ended. Raises its
+        exception, or RuntimeError if the process died."""
         alive = self._process.is_alive()
         while not self._done and (message := self._receive()) is not None:
             if isinstance(message, logging.LogRecord):
@@ -69,6 +69,7 @@ class Worker:
             raise RuntimeError(
                 f"the process of client {self._name} exited with code {self._process.exitcode}; to "
                 "debug its functions without subprocesses, use parley.run(..., simulate=True)")
+        return self._done
 
     def stop(self) -> None:
         """Asks the process to end."""
@@ -77,14 +78,16 @@ class Worker:
             self._pipe.send(None)
 
     def join(self) -> None:
-        """Waits briefly for the end after stop(), then kills the process."""
-        while not self._done and time.monotonic() < self._deadline:
-            connection.wait([self._pipe, self._process.sentinel], 0.1)
-            with contextlib.suppress(Exception):  # The run is over.
+        """Waits briefly for the end after stop(), then kills the process. Raises as poll() does."""
+        try:
+            while not self._done and time.monotonic() < self._deadline:
+                connection.wait([self._pipe, self._process.sentinel], 0.1)
                 self.poll()
-        self._process.kill()
-        self._process.join()
-        self._pipe.close()
+        finally:
+            self._done = True
+            self._process.kill()
+            self._process.join()
+            self._pipe.close()
 
     def _receive(self) -> Any:
         try:

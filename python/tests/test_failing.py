@@ -18,6 +18,7 @@ def clients(both):
     (lambda p: parley.Update({**p, "w": p["w"] + np.inf}, 1), "training diverged: w"),
     (lambda p: parley.Update(p, 0), "examples is 0"),
     (lambda p: parley.Update(p, 1, {"auc": [1]}), "the metric auc is [1], of type list"),
+    (lambda p: parley.Update(p, 1, {1: 1}), "names must be strings"),
     (lambda p: p, "train must return a parley.Update, not dict"),
     (lambda p: parley.Update(p, 1e30), "weight"),  # refused by the coordinator
 ])
@@ -53,7 +54,9 @@ def test_what_never_worked_is_raised_at_once(serve, clients, tmp_path):
     clients.start(parley.Client(train, name="p1"), server.address)
     assert server.wait() == 0
     assert clients.join()["p1"] is None and broken == [2]
-    assert "NameError: name 'parameter' is not defined" in (tmp_path / "run.log").read_text()
+    # Quoted text may be a value of the site's data.
+    log = (tmp_path / "run.log").read_text()
+    assert "NameError: name" in log and ("'parameter'" in log) == (not clients.native)
 
 
 def test_a_run_that_fails_by_a_function_ends_with_what_that_raises(serve):

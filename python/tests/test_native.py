@@ -134,6 +134,23 @@ def test_a_function_may_keep_its_arrays(in_place):
     assert len(os.listdir("/proc/self/fd")) <= descriptors
 
 
+def test_a_forked_process_has_its_own_arrays():
+    def train(parameters, task):
+        parameters["w"] += 1
+        changed, tell = os.pipe()
+        if (child := os.fork()) == 0:
+            os.read(changed, 1)
+            parameters["w"][0] += 100
+            os._exit(int(parameters["w"][-1]))
+        parameters["w"] += 1
+        os.write(tell, b"!")
+        assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 2 * task.round - 1
+        return parley.Update(parameters, 1)
+
+    run = parley.run(train, start={"w": np.zeros(5000)}, clients=1, rounds=3)
+    assert (run.parameters["w"] == 6).all()
+
+
 def test_swapped_and_transposed_views_are_results_like_any_other():
     def train(parameters, task):
         return parley.Update({"a": parameters["b"], "b": parameters["a"], "m": parameters["m"].T}, 1)
@@ -221,6 +238,18 @@ def test_a_failing_peer_raises_its_exception():
         parley.run(train, start={"w": np.zeros(7)}, rounds=1000, gossip="ring")
 
 
+def test_an_exception_at_the_very_end_is_not_lost():
+    def evaluate(parameters, task):
+        raise KeyError("mine")
+
+    arguments = dict(start={"w": np.zeros(7)}, clients=2, rounds=1, gossip="ring")
+    for i in range(5):
+        with pytest.raises(KeyError, match="mine"):
+            parley.run(step, evaluate, **arguments, folder=f"run-{i}")
+    with pytest.raises(ValueError, match="cannot be resumed"):
+        parley.run(step, **arguments, folder="run-0", resume=True)
+
+
 def test_scaffold_reaches_the_pooled_solution():
     def train(parameters, task):
         for _ in range(10):
@@ -270,6 +299,16 @@ def test_a_local_run_resumes_with_its_clients_state():
         parley.run(train, **arguments)
     run = parley.run(train, **arguments, resume=True)
     assert run.rounds == 6 and run.parameters["w"] == 1 + 2 + 3 + 4 + 5 + 6
+    assert parley.run(train, **arguments, resume=True).parameters == run.parameters
+
+
+@pytest.mark.parametrize("scheme", ["dns:///", "dns:", "ipv4:"])
+def test_unusual_addresses_and_environments(serve, monkeypatch, scheme):
+    server = serve(CUSTOM, *ALONE)
+    monkeypatch.setenv("LD_PRELOAD", "/no/such/library.so")  # The loader warns.
+    parley._native._version_of.cache_clear()
+    probe("p1").run(scheme + server.address, insecure=True, native=True)
+    assert server.wait() == 0
 
 
 def test_a_default_socket_timeout_does_not_end_the_client():

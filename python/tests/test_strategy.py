@@ -314,3 +314,27 @@ def test_the_example_of_the_manual(tmp_path):
     done = subprocess.run([sys.executable, "-B", "-c", code], cwd=tmp_path, capture_output=True,
                           text=True, timeout=90)
     assert "stop.patience was reached" in done.stdout, done.stderr
+
+
+def test_an_interrupted_evaluation_repeats_only_what_clients_can_undo(tmp_path):
+    def train(parameters, task):
+        task.state["calls"] = task.state.get("calls", 0) + 1
+        return parley.Update({"w": parameters["w"] + task.state["calls"]}, 1)
+
+    def evaluate_central(parameters, round):
+        if round.number == interrupted:
+            raise KeyboardInterrupt
+        return {"loss": 1}
+
+    arguments = dict(start={"w": np.zeros(1)}, clients=1, rounds=8, folder=tmp_path,
+                     evaluate_central=evaluate_central, resume=True)
+    interrupted = 5
+    with pytest.raises(KeyboardInterrupt):
+        parley.run(train, **arguments)
+    interrupted = None
+    assert parley.run(train, **arguments).parameters["w"] == sum(range(1, 9))
+
+
+def test_aggregate_does_not_silently_replace_a_strategy():
+    with pytest.raises(ValueError, match="aggregation.median"):
+        parley.run(print, start={"w": 0}, rounds=1, run="aggregation { median {} }", aggregate=print)

@@ -440,11 +440,8 @@ int ServerMain(int argc, char** argv, std::vector<CustomStrategy> strategies) {
   settings.AddTo(&flags);
   if (std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   if (!settings.bridge_fd) return SetUpAndRun(flags, settings, nullptr).code;
-  const auto bridge = Bridge::Create(static_cast<int>(*settings.bridge_fd));
-  if (!bridge.ok()) {
-    return flags.UsageError(absl::InvalidArgumentError(
-        absl::StrCat("--bridge-fd: ", bridge.status().message())));
-  }
+  const auto bridge = Bridge::Create(*settings.bridge_fd);
+  if (!bridge.ok()) return flags.UsageError(bridge.status());
   const ServerExit ended = SetUpAndRun(flags, settings, bridge->get());
   // The bridge raises it if the script hangs up at once on this notice.
   std::signal(SIGTERM, SIG_IGN);

@@ -35,5 +35,5 @@ set_tests_properties(python_install python_test python_typed_use PROPERTIES LABE
 set_tests_properties(python_types PROPERTIES LABELS "python;style")
 parley_needs_pypi(${torch_tests})
 parley_needs_onnxruntime(${torch_tests})
-set_tests_properties(pytorch.test_export PROPERTIES COST 200)
+set_tests_properties(pytorch.test_export PROPERTIES COST 100)
 set_property(TEST ${torch_tests} APPEND PROPERTY ENVIRONMENT OMP_NUM_THREADS=1)
