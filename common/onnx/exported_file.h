@@ -1,6 +1,6 @@
 // Reads and validates, without running it, an ONNX file with a training step as
-// written by parley.export_model. python/parley/_onnx_file.py describes the
-// layout.
+// written by parley.export_model. python/parley/_exporter/_onnx_file.py
+// describes the layout.
 #ifndef PARLEY_COMMON_ONNX_EXPORTED_FILE_H_
 #define PARLEY_COMMON_ONNX_EXPORTED_FILE_H_
 

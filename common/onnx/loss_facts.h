@@ -1,6 +1,6 @@
 // How the loss of an exported model treats its targets, and so which measures
-// are right for it. python/parley/_loss_facts.py establishes and records these
-// facts.
+// are right for it. python/parley/_exporter/_loss_facts.py establishes and
+// records these facts.
 #ifndef PARLEY_COMMON_ONNX_LOSS_FACTS_H_
 #define PARLEY_COMMON_ONNX_LOSS_FACTS_H_
 

@@ -21,10 +21,10 @@ import onnx
 import torch
 from torch import Tensor
 
-from . import _export_check, _loss_facts, _onnx_file, _recurrent, _training_step
+from ._exporter import _export_check, _loss_facts, _onnx_file, _recurrent, _training_step
 from ._dial import Path
-from ._status_line import StatusLine
-from ._training_step import Batch, Loss, Parts
+from ._exporter._status_line import StatusLine
+from ._exporter._training_step import Batch, Loss, Parts
 from ._version import VERSION
 
 FORMAT = "1"

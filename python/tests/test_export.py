@@ -21,7 +21,8 @@ from torch.nn import functional  # noqa: E402
 from torch.utils.checkpoint import checkpoint  # noqa: E402
 
 from conftest import BIN  # noqa: E402
-from parley import _export_check, _training_step, export  # noqa: E402
+from parley import export  # noqa: E402
+from parley._exporter import _export_check, _training_step  # noqa: E402
 
 ROWS = 6
 

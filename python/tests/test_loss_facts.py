@@ -7,7 +7,7 @@ torch = pytest.importorskip("torch", reason="PyTorch is not installed")
 from torch import nn  # noqa: E402
 from torch.nn import functional as F  # noqa: E402
 
-from parley._loss_facts import establish  # noqa: E402
+from parley._exporter._loss_facts import establish  # noqa: E402
 
 ROWS = 5
 WEIGHTS = torch.tensor([1.0, 2.0, 0.5, 8.0])

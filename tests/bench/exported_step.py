@@ -25,7 +25,8 @@ import parley
 import onnx
 import torch
 from exported_models import MODELS
-from parley import _export_check, _training_step, export
+from parley import export
+from parley._exporter import _export_check, _training_step
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from processes import PeakAnonymous, Server  # noqa: E402

@@ -7,7 +7,7 @@ import shutil
 import sys
 import time
 
-from ._progress import REDRAW, _display
+from .._progress import REDRAW, _display
 
 
 class StatusLine:

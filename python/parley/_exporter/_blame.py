@@ -18,7 +18,8 @@ from ._onnx_graph import Unsupported
 
 _DATA_DEPENDENT = (GuardOnDataDependentSymNode, fake_tensor.DataDependentOutputException,
                    fake_tensor.DynamicOutputShapeException)
-_LIBRARIES = tuple(os.path.dirname(file) + os.sep for file in (torch.__file__, __file__))
+_LIBRARIES = tuple(os.path.dirname(path) + os.sep  # the folders of PyTorch and of Parley
+                   for path in (torch.__file__, os.path.dirname(__file__)))
 
 
 class Blame:

@@ -1,0 +1,1 @@
+"""The parts of parley.export_model, which translate a training step to ONNX."""
