@@ -153,7 +153,8 @@ def test_a_forked_process_has_its_own_arrays():
 
 def test_swapped_and_transposed_views_are_results_like_any_other():
     def train(parameters, task):
-        return parley.Update({"a": parameters["b"], "b": parameters["a"], "m": parameters["m"].T}, 1)
+        a, b, m = parameters.values()
+        return parley.Update({"a": b, "b": a, "m": m.T}, 1)
 
     start = {"a": np.zeros(2), "b": np.ones(2), "m": np.arange(4.0).reshape(2, 2)}
     got = parley.run(train, start=start, clients=1, rounds=1, simulate=True).parameters
@@ -183,7 +184,7 @@ def ring_average(start, rounds):
 @pytest.mark.parametrize("simulate", [False, True])
 def test_gossip_on_this_machine(simulate):
     def evaluate(parameters, task):
-        return parley.Evaluation(30, {"loss": np.square(gradient(parameters["w"], task.part)).sum()})
+        return parley.Evaluation(30, {"loss": abs(gradient(parameters["w"], task.part)).sum()})
 
     start = np.linspace(-1, 1, 7)
     run = parley.run(step, evaluate, start={"w": start}, rounds=8, gossip="ring", simulate=simulate)

@@ -169,7 +169,7 @@ def test_wrong_use_is_told_at_once_and_leaves_nothing():
 
 def test_missing_programs_are_told_with_how_to_get_them(monkeypatch, tmp_path):
     monkeypatch.setenv("PARLEY_BIN", str(tmp_path))
-    with pytest.raises(FileNotFoundError, match="parley-server in PARLEY_BIN.*quickstart"):
+    with pytest.raises(FileNotFoundError, match="parley-client in PARLEY_BIN.*quickstart"):
         parley.run(lambda p, t: None, start=START, rounds=1)
 
 

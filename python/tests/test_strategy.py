@@ -337,4 +337,5 @@ def test_an_interrupted_evaluation_repeats_only_what_clients_can_undo(tmp_path):
 
 def test_aggregate_does_not_silently_replace_a_strategy():
     with pytest.raises(ValueError, match="aggregation.median"):
-        parley.run(print, start={"w": 0}, rounds=1, run="aggregation { median {} }", aggregate=print)
+        parley.run(print, start={"w": 0}, rounds=1, run="aggregation { median {} }",
+                   aggregate=print)
