@@ -319,8 +319,8 @@ struct BridgeFlags {
     flags->Add("bridge-fd", &socket, "FD",
                "Socket to the process that trains and evaluates.");
     flags->Add("bridge-feature", &features, "FIELD",
-               "A run-file option that the script implements, such\n"
-               "as local.clip_norm. May be repeated.");
+               "A run-file option that the script implements, by\n"
+               "the path of its field. May be repeated.");
     flags->Add("bridge-train-only", &train_only, "",
                "The script does not evaluate.");
   }

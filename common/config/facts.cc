@@ -361,13 +361,6 @@ absl::Status CheckImages(const v1::RunConfig& config,
         "the run normalizes pictures with data.images.mean and std, which do "
         "not apply to idx and cifar10 data; supply a folder of pictures");
   }
-  if (config.data().has_images() &&
-      std::holds_alternative<ArraysOptions>(source.kind)) {
-    return absl::InvalidArgumentError(
-        "the run scales pictures as data.images specifies, which does not "
-        "apply "
-        "to arrays; supply a folder of pictures");
-  }
   const ImageShape stated = StatedFacts(config.model()).image;
   if (stated.height == 0) return CheckLayout(config, source);
   PARLEY_ASSIGN_OR_RETURN(const std::optional<ImageShape> image,

@@ -126,6 +126,13 @@ absl::Status CheckLayout(const v1::RunConfig& config,
   }
   PARLEY_ASSIGN_OR_RETURN(const RowShapes shapes, RowShapesOf(as_read));
   if (shapes.inputs.empty()) return absl::OkStatus();
+  if (config.data().has_images() && shapes.inputs[0].integers) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        "the array ", shapes.inputs[0].name,
+        " holds integers, but the run scales pictures as data.images "
+        "specifies, which does not apply to arrays; supply a folder of "
+        "pictures, or floats that are already scaled"));
+  }
   if (model.has_exported()) {
     return CheckExportedLayout(
         model.exported().path(), shapes,

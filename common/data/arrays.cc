@@ -236,7 +236,11 @@ absl::StatusOr<RowShapes> ArraysRowShapes(const ArraysOptions& options) {
   PARLEY_ASSIGN_OR_RETURN(const Arrays set, Open(options));
   RowShapes shapes;
   for (const Array& input : set.inputs) {
-    shapes.inputs.push_back({input.name, input.shape});
+    const bool integers =
+        std::ranges::any_of(input.pieces, [](const auto& piece) {
+          return piece.first->tensors()[piece.second].type->whole;
+        });
+    shapes.inputs.push_back({input.name, input.shape, integers});
   }
   shapes.targets = {set.target.name, set.target.shape};
   return shapes;

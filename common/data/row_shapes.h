@@ -11,6 +11,7 @@ namespace parley {
 struct RowShape {
   std::string name;
   std::vector<int64_t> extents;  // Without the dimension of the rows.
+  bool integers = false;         // Whether an input array has an integer type.
 };
 
 struct RowShapes {

@@ -17,12 +17,14 @@ namespace parley {
 namespace {
 
 // ONNX's operators up to opset 18 that only compute on numbers. The list omits
-// those that take a subgraph or a type, draw random numbers, or handle text
-// (StringNormalizer loads a locale). It also excludes the operators that ONNX
-// Runtime itself adds to the default domain.
+// those that take a subgraph or a type, or handle text (StringNormalizer loads
+// a locale). Random numbers occur only in evaluations that Parley 0.2 exported.
+// It also excludes the operators that ONNX Runtime itself adds to the default
+// domain.
 constexpr char kOperators[] =
     "Abs Acos Acosh Add And ArgMax ArgMin Asin Asinh Atan Atanh AveragePool "
     "BatchNormalization BitShift BitwiseAnd BitwiseNot BitwiseOr BitwiseXor "
+    "Bernoulli RandomNormal RandomNormalLike RandomUniform RandomUniformLike "
     "BlackmanWindow Cast CastLike Ceil Celu CenterCropPad Clip Col2Im "
     "Compress Concat ConcatFromSequence Constant ConstantOfShape Conv "
     "ConvInteger ConvTranspose Cos Cosh CumSum DFT DepthToSpace "

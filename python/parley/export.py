@@ -99,6 +99,13 @@ def _export(parts: Parts, loss: Loss, example: Batch, status: StatusLine) -> onn
                 f"something else for {rows} rows than for {len(recorder.batch.targets)}") from error
         except Exception:  # The model does not accept that size, as by an assertion.
             continue
+    try:  # Tracing assumes two rows or more, and records no branch on that.
+        if few == 1:
+            _export_check.check(exported, parts, loss, example.resized(1), facts.predictions)
+    except _export_check.Mismatch:
+        next(p for p in exported.metadata_props if p.key == "parley.fewest_rows").value = "2"
+    except Exception:  # PyTorch fails on one row too.
+        pass
     # Another number of rows than was traced shows that the graphs work for any.
     batch = recorder.batch if recorder.other_branches else example.resized(4)
     _export_check.check(exported, parts, loss, batch, facts.predictions)

@@ -363,3 +363,47 @@ def test_a_buffer_that_float32_would_round_is_refused(tmp_path):
     with pytest.raises(ValueError, match="hashes has integers above 16,777,216"):
         parley.export_model(model, nn.CrossEntropyLoss(),
                             (torch.randn(3, 4), torch.tensor([0, 1, 1])), tmp_path / "a.onnx")
+
+
+class Cached(nn.Linear):
+    """Caches a function of its parameters in evaluation mode, as LeViT's attention does."""
+
+    def train(self, mode=True):
+        self.cache = None if mode else self.__dict__.get("cache")
+        return super().train(mode)
+
+    def forward(self, x):
+        if self.training or self.cache is None:
+            self.cache = self.bias.flip(0)
+        return super().forward(x) + self.cache
+
+
+def test_an_evaluation_does_not_keep_cached_parameters(tmp_path):
+    model, loss = Cached(4, 3), nn.CrossEntropyLoss()
+    batch = torch.randn(4, 4), torch.arange(4) % 3
+    parley.export_model(model, loss, batch, tmp_path / "a.onnx")
+    model.bias.data = torch.tensor([3.0, 0, -3])
+    parts = _training_step.Parts.in_float32(model.train())
+    _export_check.check(onnx.load(tmp_path / "a.onnx"), parts, loss,
+                        export._batch_of(model, batch), lambda output: output.argmax(1))
+
+
+def test_what_the_example_batch_does_not_show(tmp_path):
+    model = Branches(lambda x: x + 0.1 * torch.randn_like(x), lambda x: functional.dropout(x, 0.2),
+                     lambda x: x * -(-x.shape[0] // 2), lambda x: functional.relu6(x).sqrt(),
+                     lambda x: functional.softplus(x - 18).log(), first=nn.Linear(4, 4))
+    x, y = torch.randn(ROWS, 4), torch.arange(ROWS)
+    model(x)
+    assert_trains_as_in_pytorch(tmp_path, model, nn.CrossEntropyLoss(), (x, y), rows=7)
+
+
+def test_zero_biases_on_a_black_background_and_a_branch_on_one_row(tmp_path):
+    model = Branches(lambda x: x - x.mean(0) if x.shape[0] > 1 else x, first=nn.Sequential(
+        nn.Conv2d(1, 16, 3), nn.ReLU(), nn.Conv2d(16, 32, 3), nn.ReLU(), nn.MaxPool2d(2)))
+    for layer in model.first[0], model.first[2]:
+        nn.init.zeros_(layer.bias)
+    x = functional.pad(torch.rand(ROWS, 1, 16, 4), (12, 12, 6, 6))
+    model(x)
+    parley.export_model(model, nn.CrossEntropyLoss(), (x, torch.arange(ROWS)), tmp_path / "a.onnx")
+    notes = {note.key: note.value for note in onnx.load(tmp_path / "a.onnx").metadata_props}
+    assert notes["parley.fewest_rows"] == "2"

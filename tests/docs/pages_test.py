@@ -31,7 +31,8 @@ USERS = {"[Aa]nchored": {"common/config/diagnostics_rules.cc"},
          "train_loss": {"server/rendezvous/gossip_progress.cc", "server/observers/loss_watch.cc",
                         "tools/cli/simulate_command.cc", "common/report/run_warnings.cc",
                         "common/report/run_warnings.h"},
-         "EmbeddingMlp|embedding_mlp": {"common/config/earlier_model.cc"},
+         "EmbeddingMlp|embedding_mlp": {"common/config/earlier_model.cc",
+                                        "common/config/image_rules.cc"},
          "brier": {"common/report/run_warnings.cc", "server/observers/best_model.cc"}}
 
 

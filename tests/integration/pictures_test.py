@@ -250,6 +250,9 @@ class PicturesTest(unittest.TestCase):
         of_arrays = json.loads(self.parley("evaluate", "out", "arrays:test.npz", "--json"))
         self.assertAlmostEqual(rounds_of(self.folder / "out")[-1]["test_set"]["loss"],
                                of_arrays["loss"], places=5)
+        np.savez(self.folder / "raw.npz", x=x.astype("u1"), y=np.arange(12))
+        self.assertIn("does not apply to arrays",
+                      self.parley("evaluate", "out", "arrays:raw.npz", fails=True))
 
     def test_sites_that_lack_classes(self) -> None:
         self.train_at_sites(f"{CNN} {NAMES}", f"{IMAGES} held_out: 0.25")
@@ -324,8 +327,6 @@ class PicturesTest(unittest.TestCase):
                 (CNN, f"{TRAIN} {cifar} images {{ height: 32 width: 32 std: [1, 1, 2] }}",
                  "do not apply"),
                 (CNN, f"{TRAIN} images {{ {size} }} by_name: false", "data.by_name"),
-                (CNN, f'{TRAIN} test {{ arrays {{ path: "none" }} }} images {{ {size} }}',
-                 "does not apply to arrays"),
                 ("softmax {}", f"{generated} images {{ {size} }}", "applies only to pictures"),
                 ("softmax {}", f"{IMAGES} prepare {{ auto {{}} }}", "data.prepare"),
                 ("softmax {} features: 65", IMAGES, "gives 64 features"),

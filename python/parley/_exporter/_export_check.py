@@ -94,7 +94,8 @@ def _check_step(session: Session, parts: Parts, loss: Loss, batch: Batch) -> Non
         if not difference:
             return
         before = want
-        parameters = {k: p.detach() * (1 + _NUDGE * torch.randn(p.shape, generator=generator))
+        parameters = {k: p.detach() + _NUDGE * torch.randn(p.shape, generator=generator)
+                      * torch.where(p == 0, 1, p.detach())
                       for k, p in parts.learned.items()}
     raise Mismatch(f"the training step's {difference}")
 

@@ -12,6 +12,7 @@ from typing import Any
 
 import torch
 
+from ._onnx_arithmetic import where
 from ._onnx_graph import Call, Rules, Value, is_static, product
 
 RULES = Rules()
@@ -31,7 +32,7 @@ RULES.update(
     # This steep ramp from 0 to 1 is faster than a comparison and a cast.
     threshold_backward=lambda c, g, x, threshold: g * (x - threshold).op(
         "HardSigmoid", alpha=1e38, beta=0.0),
-    hardtanh_backward=lambda c, g, x, low, high: g * _between(x, low, high),
+    hardtanh_backward=lambda c, g, x, low, high: where(c, _between(x, low, high), g, 0),
     hardsigmoid=lambda c, x: _hard_sigmoid(x),
     hardsigmoid_backward=lambda c, g, x: g * _between(x, -3, 3) * (1 / 6),
     hardswish=lambda c, x: x * _hard_sigmoid(x),

@@ -65,7 +65,6 @@ RULES.update(
     isinf=lambda c, x: x.cast(torch.float32).op("IsInf"),
     isneginf=lambda c, x: x.cast(torch.float32).op("IsInf", detect_positive=0),
     rsqrt=lambda c, x: c.value(x).op("Sqrt").op("Reciprocal"),
-    log1p=lambda c, x: (c.value(x) + 1).op("Log"),
     log2=lambda c, x: c.value(x).op("Log") / math.log(2),
     log10=lambda c, x: c.value(x).op("Log") / math.log(10),
     fmod=lambda c, a, b: c.value(a).op("Mod", b, fmod=1),
@@ -83,6 +82,12 @@ RULES.update(
 
 def _scaled(c: Call, x: Any, alpha: Any) -> Any:
     return x if alpha == 1 else c.value(x) * alpha
+
+
+@RULES.of("log1p")
+def _log1p(c: Call, x: Value) -> Value:
+    x = c.value(x)
+    return where(c, x.op("Abs").op("Less", 0.01), x * (1 - x * (0.5 - x / 3)), (x + 1).op("Log"))
 
 
 @RULES.of("pow.Tensor_Scalar")

@@ -208,6 +208,8 @@ class Graph:
         whole = all(x.is_integer for x in (size, *size.args))
         first, *others = [self.value(x, torch.int64 if whole else torch.float32)
                           for x in size.args]
+        if whole and type(size).__name__ == "FloorDiv":  # Div rounds towards zero.
+            first = first - first.op("Mod", others[0])
         result = functools.reduce(lambda a, b: a.op(op, b), others, first) if others \
             else first.op(op)
         return result.cast(torch.int64) if size.is_integer else result

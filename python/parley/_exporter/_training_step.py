@@ -78,6 +78,19 @@ class Draws(TorchDispatchMode):  # type: ignore[misc]
         return result
 
 
+class _Means(TorchDispatchMode):  # type: ignore[misc]
+    """Replaces dropout and normal noise with their means, so that evaluations are repeatable."""
+
+    def __torch_dispatch__(self, op: Any, types: Any, args: Any = (), kwargs: Any = None) -> Any:
+        if op is aten.native_dropout.default:
+            return args[0].clone(), torch.ones_like(args[0], dtype=torch.bool)
+        if op is aten.bernoulli_.float:
+            return args[0].fill_(args[1] if len(args) > 1 else 0.5)
+        if op in (aten.randn_like.default, aten.randn.default):
+            return torch.zeros(getattr(args[0], "shape", args[0]))
+        return op(*args, **(kwargs or {}))
+
+
 @dataclass
 class Parts:
     """A model's tensors, by PyTorch's names."""
@@ -172,7 +185,7 @@ def step(parts: Parts, loss: Loss, batch: Batch, state: dict[str, Tensor]) -> di
 
 def evaluate(parts: Parts, loss: Loss, batch: Batch, state: dict[str, Tensor],
              predictions: Callable[[Tensor], Tensor]) -> dict[str, Tensor]:
-    with torch.no_grad():
+    with torch.no_grad(), _Means():
         output = batch.call(parts.model.eval(), state)
         return {"loss": loss(output, batch.targets).reshape(()).float(),
                 "said": predictions(tensor_of(output)).float(), "output": tensor_of(output)}
@@ -229,6 +242,7 @@ class Recorder:
     def evaluation(self, predictions: Callable[[Tensor], Tensor]) -> onnx.GraphProto:
         def compute(batch: Batch, state: dict[str, Tensor]) -> dict[str, Tensor]:
             return evaluate(self._parts, self._loss, batch, state, predictions)
+        self._parts.model.train()  # Drops what modules cached of their parameters in eval mode.
         return self._trace("tracing the evaluation", compute, is_random=False)
 
     def _trace(self, stage: str, compute: Callable[[Batch, dict[str, Tensor]], dict[str, Tensor]],
