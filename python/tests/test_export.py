@@ -373,7 +373,9 @@ class Cached(nn.Linear):
         return super().train(mode)
 
     def forward(self, x):
-        if self.training or self.cache is None:
+        if self.training:
+            return super().forward(x) + self.bias.flip(0)
+        if self.cache is None:
             self.cache = self.bias.flip(0)
         return super().forward(x) + self.cache
 
@@ -382,10 +384,11 @@ def test_an_evaluation_does_not_keep_cached_parameters(tmp_path):
     model, loss = Cached(4, 3), nn.CrossEntropyLoss()
     batch = torch.randn(4, 4), torch.arange(4) % 3
     parley.export_model(model, loss, batch, tmp_path / "a.onnx")
+    facts = export._facts_of(model(batch[0]).detach(), loss, batch[1])
     model.bias.data = torch.tensor([3.0, 0, -3])
     parts = _training_step.Parts.in_float32(model.train())
     _export_check.check(onnx.load(tmp_path / "a.onnx"), parts, loss,
-                        export._batch_of(model, batch), lambda output: output.argmax(1))
+                        export._batch_of(model, batch), facts.predictions)
 
 
 def test_what_the_example_batch_does_not_show(tmp_path):
