@@ -46,8 +46,10 @@ class CoordinatorProcess:
                 if not self.address:
                     code = self._bridge.wait()
                     said = log.read_bytes()[begin:].decode(errors="replace").strip()
-                    raise (ValueError if code == _USAGE_ERROR else RuntimeError)(
-                        said or self._describe_end())
+                    if code == _USAGE_ERROR:
+                        raise ValueError(said)
+                    raise RuntimeError(self._describe_end() if self._bridge.status or not said
+                                       else said)
                 stack.pop_all()
 
     def _receive(self, call: Call | None) -> None:
