@@ -87,7 +87,7 @@ class Run(PeersTest):
 
     def in_the_last_average(self):
         # In which the others are, as one of them stands still.
-        self.start(steps=20, lease=60, edge=1)
+        self.start(steps=20, lease=3600, edge=1)  # It must not be dropped, however long that takes.
         self.wait_for_rounds(self.folder / "run", 3)
         with self.held(2):
             self.someone_says(f"round {LONG + 1}: skipping the exact average")
