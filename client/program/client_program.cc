@@ -203,7 +203,7 @@ absl::Status ReadSettings(const Program& program, const std::string& data,
     return absl::InvalidArgumentError("--max-model-bytes must be >= 1");
   }
   PARLEY_RETURN_IF_ERROR(ReadLabels(labels, settings));
-  // A script has its own rows. --data names them only for a survey.
+  // A script has its own rows, so by default it asks for no partition.
   if (settings->bridge != nullptr && data == program.default_data) {
     return absl::OkStatus();
   }

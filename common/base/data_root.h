@@ -41,9 +41,9 @@ class DataPath {
   int fd_;  // -1 if the path is unrestricted
 };
 
-// Exempts the program's own exported models from the data root. While this
-// object lives, DataPath also finds X.onnx and X.onnx.part below `folder`,
-// which need not exist yet.
+// Exempts the program's own model files from the data root. While this object
+// lives, DataPath also finds files below `folder` (which need not exist yet)
+// whose names contain ".onnx" or "start.safetensors".
 class OwnModels {
  public:
   explicit OwnModels(std::string folder);
