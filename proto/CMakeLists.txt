@@ -3,8 +3,8 @@
 find_program(PROTOC protoc REQUIRED)
 find_program(GRPC_CPP_PLUGIN grpc_cpp_plugin REQUIRED)
 
-set(messages model run measures summary coordinator peer admin journal event_file study
-    decentralization access site bridge)
+set(messages model run measures summary privacy coordinator peer admin journal event_file study
+    decentralization access site bridge ledger survey)
 set(services coordinator peer admin)
 set(out ${CMAKE_CURRENT_BINARY_DIR})
 
@@ -27,6 +27,7 @@ foreach(name IN LISTS messages)
     DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/parley/v1/model.proto
             ${CMAKE_CURRENT_SOURCE_DIR}/parley/v1/run.proto
             ${CMAKE_CURRENT_SOURCE_DIR}/parley/v1/summary.proto
+            ${CMAKE_CURRENT_SOURCE_DIR}/parley/v1/privacy.proto
             ${CMAKE_CURRENT_SOURCE_DIR}/parley/v1/coordinator.proto
             ${CMAKE_CURRENT_SOURCE_DIR}/parley/v1/${name}.proto
     VERBATIM)

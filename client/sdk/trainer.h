@@ -51,6 +51,8 @@ struct TrainerStart {
   ParameterVector* initial = nullptr;
 };
 
+class PrivateTrainer;
+
 // One call at a time. Results must depend on the arguments and the client's
 // data only, where runs are to be repeatable.
 class Trainer {
@@ -83,6 +85,10 @@ class Trainer {
   // to evaluate on: the client is left out of evaluations then.
   virtual absl::StatusOr<TrainResult> Evaluate(
       const TrainTask& task, const ParameterVector& parameters) = 0;
+
+  // Returns the trainer's row-level differential privacy, or null if it has
+  // none. Only Parley's built-in trainer has it; a wrapper passes the call on.
+  virtual PrivateTrainer* AsPrivate() { return nullptr; }
 };
 
 }  // namespace parley

@@ -23,6 +23,7 @@
 #include "common/base/clock.h"
 #include "common/base/executor.h"
 #include "common/base/log.h"
+#include "common/privacy/identity.h"
 #include "parley/v1/run.pb.h"
 #include "parley/v1/site.pb.h"
 #include "parley/v1/summary.pb.h"
@@ -46,6 +47,8 @@ struct SessionDriverOptions {
   int64_t max_model_bytes = std::numeric_limits<int64_t>::max();
   // Runs and tasks that exceed these limits are refused.
   v1::Site site;
+  // Signs and verifies the keys of secure sums; null without a certificate.
+  std::shared_ptr<const Identity> identity;
 
   // Runs to decline if the coordinator has several.
   std::vector<std::string> except_runs;

@@ -93,6 +93,9 @@ class Workspace {
   absl::Status failure_;
 };
 
+template <typename T>
+class ClippingModel;
+
 // Immutable and thread-safe: all state is in the arguments. T is float or
 // double. `w` holds spec().elements() parameters; a batch has features()
 // columns.
@@ -149,6 +152,9 @@ class Model {
   // Returns false if the loss ignores every target of the batch. Its mean is
   // then undefined, although LossAndGradient still writes a gradient.
   virtual bool HasLoss(const Batch<T>&) const { return true; }
+
+  // Returns the model's per-row gradient clipping, or null if it has none.
+  virtual const ClippingModel<T>* clipping() const { return nullptr; }
 };
 
 // A convolution with stride 1 and its max-pooling.

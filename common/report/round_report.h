@@ -171,6 +171,8 @@ struct RoundReport {
   // Since the run started; one that was resumed goes on from what stood here
   // for the round before.
   double elapsed_seconds = 0;
+  // With privacy.dp: the privacy loss of the run up to and including this round.
+  std::optional<double> epsilon = {};
 
   // That of `evaluations`.
   const EvaluationReport& mean_evaluation() const {

@@ -1,0 +1,8 @@
+# Keys, shares, masks, noise and the accountant: no I/O, threads or clock.
+add_library(parley_privacy STATIC
+  crypto.cc
+  tally.cc
+)
+target_link_libraries(parley_privacy
+  PUBLIC parley_base parley_measures parley_model parley_proto OpenSSL::Crypto)
+target_precompile_headers(parley_privacy REUSE_FROM parley_precompiled_messages)
