@@ -6,6 +6,7 @@ add_library(parley_config STATIC
   data_rules.cc
   defaults.cc
   diagnostics_rules.cc
+  dp_plan.cc
   earlier_defaults.cc
   explain.cc
   facts.cc
@@ -29,6 +30,7 @@ add_library(parley_config STATIC
   start.cc
   suggest.cc
   survey.cc
+  privacy_rules.cc
   program_rules.cc
   validate.cc
   wanted_clients.cc
@@ -40,6 +42,6 @@ add_library(parley_config STATIC
   earlier_model.cc
 )
 target_link_libraries(parley_config
-  PUBLIC parley_base parley_data parley_prepare parley_analysis parley_files parley_measures parley_model parley_onnx parley_topology parley_wire parley_proto
+  PUBLIC parley_base parley_data parley_prepare parley_analysis parley_files parley_measures parley_model parley_onnx parley_privacy parley_topology parley_wire parley_proto
          absl::span absl::status absl::statusor absl::str_format absl::strings)
 target_precompile_headers(parley_config REUSE_FROM parley_precompiled_messages)

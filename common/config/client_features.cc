@@ -8,8 +8,10 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
+#include "common/config/build.h"
 #include "common/config/goals.h"
 #include "common/onnx/exported_file.h"
 #include "common/wire/protocol.h"
@@ -75,12 +77,31 @@ void AddSourceOptions(std::vector<FeatureUse>* table) {
 std::vector<FeatureUse> MakeFeatureTable() {
   using C = const v1::RunConfig&;
   std::vector<FeatureUse> table = {
+      {{"privacy.secure_sum"},
+       By::kProgram,
+       [](C c) { return c.privacy().has_secure_sum(); }},
+      {{"privacy.dp"}, By::kProgram, [](C c) { return c.privacy().has_dp(); }},
+      {{"privacy.dp.rows"}, By::kTrainer, ProtectsRows},
       {{"model.exported", {kMeasuresFeature}},
        By::kTrainer,
        [](C c) { return c.model().has_exported(); }},
       {{"data.prepare", {kMeasuresFeature, kSurveyFeature}},
        By::kTrainer,
        [](C c) { return c.data().has_prepare(); }},
+      {{"data.prepare.range"},
+       By::kTrainer,
+       [](C c) {
+         return absl::c_any_of(c.data().prepare().column(), [](const auto& x) {
+           return x.number().has_low();
+         });
+       }},
+      {{"data.prepare.categories"},
+       By::kTrainer,
+       [](C c) {
+         return absl::c_any_of(c.data().prepare().column(), [](const auto& x) {
+           return !x.text().categories().empty();
+         });
+       }},
       // Clients of 0.2 keep the incomplete rows, and so divide other rows.
       {{"data.prepare.skip_missing", {}, true},
        By::kTrainer,
@@ -198,6 +219,18 @@ std::string FindUnknown(const google::protobuf::Message& message,
   return "";
 }
 
+// Returns what else the user of a client that lacks the feature needs to know.
+const char* WayToSupport(const std::string& feature) {
+  if (feature == "privacy.dp.rows") {
+    return ", with --data instead of training code of your own";
+  }
+  if (absl::StartsWith(feature, "privacy.")) {
+    return "; a Python client needs that program to be installed, and must "
+           "not pass native=False";
+  }
+  return "";
+}
+
 }  // namespace
 
 std::vector<std::string> ClientFeatureNames() {
@@ -255,10 +288,11 @@ absl::Status CheckFeatures(const std::vector<ClientFeature>& required,
     if (listed(feature.name) || absl::c_any_of(feature.bundles, listed)) {
       continue;
     }
-    return absl::FailedPreconditionError(
-        absl::StrCat("the run uses ", feature.name,
-                     ", which this client does not support: use parley-client "
-                     "of the same Parley version as the coordinator"));
+    return absl::FailedPreconditionError(absl::StrCat(
+        "the run uses ", feature.name,
+        ", which this client does not support: use parley-client of the same "
+        "Parley version as the coordinator",
+        WayToSupport(feature.name)));
   }
   return absl::OkStatus();
 }

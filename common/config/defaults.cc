@@ -8,6 +8,7 @@
 
 #include "absl/strings/match.h"
 #include "common/config/diagnostics_rules.h"
+#include "common/config/privacy_rules.h"
 #include "common/config/renamed.h"
 #include "common/prepare/fit.h"
 #include "common/wire/protocol.h"
@@ -287,11 +288,13 @@ void FillRounds(v1::RunConfig* config) {
   const bool custom = config->model().has_custom();
   v1::Evaluation* evaluation = config->mutable_evaluation();
   UseOldNames(evaluation);
-  DEFAULT(evaluation, every, 1);
   DEFAULT(evaluation, central,
           config->data().has_test() && !custom && !evaluation->custom());
   DEFAULT(evaluation, federated,
           config->data().held_out() > 0 || evaluation->only());
+  // Each evaluation by the clients uses privacy budget.
+  DEFAULT(evaluation, every,
+          config->privacy().has_dp() && evaluation->federated() ? 0 : 1);
   if (evaluation->only()) DEFAULT(config->mutable_stop(), rounds, 1);
 
   if (config->start().kind_case() == v1::Start::KIND_NOT_SET) {
@@ -322,7 +325,8 @@ void FillServer(v1::RunConfig* config) {
   const bool repeats = config->evaluation().custom() ||
                        config->stop().has_patience() ||
                        config->checkpoints().has_best_by_metric();
-  DEFAULT(config->mutable_checkpoints(), every, repeats ? 1 : 10);
+  DEFAULT(config->mutable_checkpoints(), every,
+          repeats || config->has_privacy() ? 1 : 10);
   DEFAULT(config->mutable_checkpoints(), keep, 2);
 }
 
@@ -387,6 +391,15 @@ void FillAverageDirection(int32_t context, v1::AverageDirection* asked) {
   DEFAULT(asked, wait_seconds, 240);  // less than a service gets to stop
 }
 
+void FillDp(v1::RunConfig* config) {
+  v1::Dp* const dp = config->mutable_privacy()->mutable_dp();
+  DEFAULT(dp, delta, 1e-5);
+  DEFAULT_ENUM(dp, unit, v1::Dp::ROW);
+  DEFAULT(dp, clip_norm, 1);
+  DEFAULT(dp, survey_share, DefaultSurveyShare(*config));
+  DEFAULT(dp, evaluation_share, kDefaultEvaluationShare);
+}
+
 void FillLimits(int32_t parts, v1::Limits* limits) {
   DEFAULT(limits, lease_seconds, 15);
   DEFAULT(limits, staging_bytes, int64_t{64} << 20);
@@ -442,6 +455,7 @@ void FillDefaults(v1::RunConfig* config) {
     FillAverageDirection(
         context, config->mutable_diagnostics()->mutable_average_direction());
   }
+  if (config->privacy().has_dp()) FillDp(config);
   FillLimits(data->partition().parts(), config->mutable_limits());
 }
 

@@ -249,6 +249,13 @@ std::optional<EarlierModel> ReadEarlierModel(const v1::Start& start) {
   return earlier;
 }
 
+bool InheritPreparation(v1::RunConfig* config) {
+  const std::optional<EarlierModel> earlier = ReadEarlierModel(config->start());
+  return earlier && !config->model().has_custom() &&
+         !earlier->part.data().prepare().prepared().empty() &&
+         MatchPreparation(earlier->part.data(), config->mutable_data()).ok();
+}
+
 absl::Status MatchEarlierModel(const std::optional<EarlierModel>& earlier,
                                v1::RunConfig* config) {
   const v1::Start& start = config->start();

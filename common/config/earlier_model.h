@@ -21,6 +21,11 @@ struct EarlierModel {
 // loading its parameters reports why.
 std::optional<EarlierModel> ReadEarlierModel(const v1::Start& start);
 
+// Copies only the earlier model's fitted preparation into *config, which must
+// be filled. Returns false, and changes nothing, if there is none or the config
+// states another.
+bool InheritPreparation(v1::RunConfig* config);
+
 // Copies the earlier model's columns, preparation, class names and sizes into
 // *config, which must be filled and checked. Returns InvalidArgument if the
 // config states others. Calling it again changes nothing.

@@ -1,18 +1,30 @@
 #include "common/config/facts.h"
 
 #include <algorithm>
+#include <cmath>
 #include <optional>
+#include <set>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
+#include "common/config/build.h"
 #include "common/config/exported_rules.h"
 #include "common/config/layout_check.h"
 #include "common/config/survey.h"
 #include "common/prepare/preparer.h"
 
 namespace parley {
+namespace {
+
+// Returns the column that groups rows and is no feature, or an empty string.
+const std::string& IdColumnOf(const v1::RunConfig& config) {
+  const std::string& unit = config.privacy().dp().unit_column();
+  return unit.empty() ? config.data().held_out_by_column() : unit;
+}
+
+}  // namespace
 
 TargetKind TargetKindOf(const v1::Model& model) {
   switch (model.kind_case()) {
@@ -138,8 +150,8 @@ DataSource SourceOf(const v1::RunConfig& config, const v1::Source& source,
       options.maker = MakerOf(config.data());
       if (&source == &config.data().train()) {
         options.group = config.data().partition().by_column().column();
-        if (!config.data().held_out_by_column().empty()) {
-          options.ignore.push_back(config.data().held_out_by_column());
+        if (const std::string& ids = IdColumnOf(config); !ids.empty()) {
+          options.ignore.push_back(ids);
         }
       }
       result.kind = std::move(options);
@@ -211,7 +223,7 @@ void TakeNamesOfTest(const v1::RunConfig& config, DataFacts* facts) {
   LogNotes("data.test", *test);
   if (data.columns().empty() && Fit(test->columns)) {
     facts->columns = test->columns;
-    std::erase(facts->columns, data.held_out_by_column());
+    std::erase(facts->columns, IdColumnOf(config));
   }
   if (!config.model().class_names().empty()) return;
   if (config.model().has_exported() && test->labels.empty()) return;
@@ -221,6 +233,33 @@ void TakeNamesOfTest(const v1::RunConfig& config, DataFacts* facts) {
   if (Fit(names) && static_cast<int64_t>(names.size()) == facts->classes) {
     facts->class_names = std::move(names);
   }
+}
+
+absl::StatusOr<int64_t> CountPersons(const v1::RunConfig& config) {
+  PARLEY_ASSIGN_OR_RETURN(const DataPlan plan, DataPlanOf(config));
+  PARLEY_ASSIGN_OR_RETURN(
+      const PlannedData planned,
+      PlanData(plan, LabelKindOf(config.model(), plan.source)));
+  int64_t persons = 0;
+  for (const auto& rows : planned.partition) {
+    std::set<int64_t> of_part;
+    for (const int64_t row : rows) {
+      of_part.insert(planned.groups.empty() ? row : planned.groups[row]);
+    }
+    persons += std::ssize(of_part);
+  }
+  return persons;
+}
+
+void StateDpRows(const DataFacts& facts, v1::RunConfig* config) {
+  const v1::Dp& dp = config->privacy().dp();
+  if (!ProtectsRows(*config) || dp.has_rows() || facts.parts == 0) return;
+  const int64_t units = dp.unit_column().empty() ? facts.rows : facts.persons;
+  const double rows = static_cast<double>(units) *
+                      (1 - config->data().held_out()) /
+                      static_cast<double>(facts.parts);
+  config->mutable_privacy()->mutable_dp()->set_rows(
+      std::llround(std::clamp(rows, 1.0, 1e9)));
 }
 
 }  // namespace
@@ -297,6 +336,9 @@ absl::StatusOr<DataFacts> ProbeData(const v1::RunConfig& given) {
   facts.classes = std::max(facts.classes, map.classes());
   facts.rows = static_cast<int64_t>(targets.values.size());
   facts.parts = config.data().partition().parts();
+  if (!config.privacy().dp().unit_column().empty()) {
+    PARLEY_ASSIGN_OR_RETURN(facts.persons, CountPersons(config));
+  }
   if (GoesByName(config.data()) && Fit(targets.columns)) {
     facts.columns = targets.columns;
   }
@@ -305,6 +347,7 @@ absl::StatusOr<DataFacts> ProbeData(const v1::RunConfig& given) {
 
 void StateFacts(const DataFacts& facts, v1::RunConfig* config) {
   if (config->model().has_custom()) return;
+  StateDpRows(facts, config);
   if (facts.features > 0) config->mutable_model()->set_features(facts.features);
   if (facts.classes > 0) config->mutable_model()->set_classes(facts.classes);
   if (config->model().has_cnn() && facts.image.height > 0) {
@@ -328,7 +371,7 @@ void StateFacts(const DataFacts& facts, v1::RunConfig* config) {
   // Earlier releases go on with runs that do not say it, and go by numbers, as
   // all do that were begun without names.
   if (data->has_by_name() && !data->by_name()) {
-    data->clear_by_name();
+    if (!config->has_privacy()) data->clear_by_name();
   } else if (!data->has_train() || data->columns_size() > 0 ||
              config->model().class_names_size() > 0) {
     data->set_by_name(true);

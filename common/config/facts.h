@@ -29,6 +29,8 @@ struct DataFacts {
   std::vector<std::string> class_names = {};
   std::vector<std::string> columns = {};
   std::vector<v1::PreparedColumn> prepared = {};
+  // With privacy.dp.unit_column: the persons of each part, added up.
+  int64_t persons = 0;
 };
 
 // The labels that a run's model takes; kReal, which is any, for a custom one.
@@ -67,8 +69,8 @@ absl::StatusOr<DataFacts> ProbeData(const v1::RunConfig& config);
 void LogNotes(absl::string_view file, const SourceTargets& read);
 
 // Writes the facts into config->model, where clients find them that have no
-// access to data.train, and where ProbeData checks them; and data.by_name,
-// where it matters.
+// access to data.train, and where ProbeData checks them; and data.by_name
+// and privacy.dp.rows, where they matter.
 void StateFacts(const DataFacts& facts, v1::RunConfig* config);
 
 // InvalidArgument unless data of so many columns and classes fits what `config`

@@ -4,11 +4,12 @@
 #include "absl/strings/string_view.h"
 #include "common/config/defaults.h"
 #include "common/config/goals.h"
+#include "common/config/privacy_rules.h"
 
 namespace parley {
 
 std::vector<std::string> IneffectiveSettings(const v1::RunConfig& config) {
-  std::vector<std::string> warnings;
+  std::vector<std::string> warnings = PrivacyWarnings(config);
   const auto warn_if = [&warnings](bool condition, absl::string_view setting,
                                    absl::string_view why) {
     if (!condition) return;

@@ -20,6 +20,7 @@
 #include "common/config/config_errors.h"
 #include "common/config/config_text.h"
 #include "common/config/defaults.h"
+#include "common/config/earlier_model.h"
 #include "common/config/exported_rules.h"
 #include "common/config/facts.h"
 #include "common/config/image_rules.h"
@@ -374,7 +375,14 @@ std::vector<Problem> CompleteRun(v1::RunConfig* config) {
     }
   }
   TakeImageSizes(config);
+  const bool has_survey_share = config->privacy().dp().has_survey_share();
   FillDefaults(config);
+  // Columns that the initial model has prepared need no privacy budget.
+  if (config->privacy().has_dp() && InheritPreparation(config) &&
+      !has_survey_share) {
+    config->mutable_privacy()->mutable_dp()->clear_survey_share();
+    FillDefaults(config);
+  }
   for (Problem& problem : ValidateRun(*config)) {
     problems.push_back(std::move(problem));
   }

@@ -64,6 +64,8 @@ constexpr Range kRanges[] = {
     Between("Prepare.min_rows", 1, kBillion),
     Between("PrepareNumber.constant", -kAny, kAny),
     Above0("PrepareNumber.clip"),
+    Between("PrepareNumber.low", -kAny, kAny),
+    Between("PrepareNumber.high", -kAny, kAny),
     Between("PrepareText.most", 1, 65536),
     Between("PreparedNumber.fill", -kAny, kAny),
     Between("PreparedNumber.offset", -kAny, kAny),
@@ -146,6 +148,14 @@ constexpr Range kRanges[] = {
     {"Anchored.power", 0, 1, true},
     Required(Between("FedBuff.size", 1, kMillion)),
     Between("FedBuff.staleness_power", 0, 10),
+
+    Required(Between("Dp.epsilon", 0.01, 1000)),
+    Between("Dp.delta", 1e-12, 0.01),
+    Between("Dp.clip_norm", 1e-9, kBillion),
+    Between("Dp.rows", 1, kBillion),
+    Between("Dp.rounds_per_client", 1, kBillion),
+    Between("Dp.survey_share", 0, 0.9),
+    Between("Dp.evaluation_share", 0.001, 0.9),
 
     {"Cohort.fraction", 0, 1, true},
     Between("Cohort.min", 1, kMillion),

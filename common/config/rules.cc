@@ -14,6 +14,7 @@
 #include "common/config/facts.h"
 #include "common/config/goals.h"
 #include "common/config/local_rules.h"
+#include "common/config/privacy_rules.h"
 #include "common/config/program_rules.h"
 #include "common/config/renamed.h"
 #include "common/config/run_gossip.h"
@@ -69,6 +70,7 @@ class Rules : private Complaints {
     CheckRoundValues();
     CheckTags();
     CheckDiagnosticsRules(config_, *this);
+    CheckPrivacyRules(config_, *this);
     CheckWire("wire.down", config_.wire().down());
     CheckWire("wire.up", config_.wire().up());
   }

@@ -104,6 +104,7 @@ const std::map<std::string, Use>& Uses() {
       {"limits.staging_disk_bytes", kWithoutEffect},
       {"limits.transfers", kWithoutEffect},
       {"limits.max_weight", kWithoutEffect},
+      {"privacy", kRefused},
       {"tags", kHonoured},
       {"diagnostics.direction_gap", kRefused},
       {"diagnostics.average_direction", kHonoured},
