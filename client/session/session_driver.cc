@@ -12,6 +12,7 @@
 #include "client/session/session_machine.h"
 #include "client/session/session_setup.h"
 #include "client/session/site.h"
+#include "client/session/survey_job.h"
 #include "client/session/task_job.h"
 #include "client/state/identity.h"
 #include "common/base/inflow.h"
@@ -182,9 +183,9 @@ class SessionDriver::Impl {
     RunWork(Kind::kTrainer,
             [this, trainer, spec = spec_,
              registered = std::move(e.registered)]() -> Closure {
-              auto bench =
-                  MakeBench(registered, spec, options_, factory_,
-                            *seams_.transport, [this] { return !ends_; });
+              auto bench = MakeBench(registered, spec, options_, factory_,
+                                     *seams_.transport, privacy_,
+                                     [this] { return !ends_; });
               if (bench.ok() && registered.config().has_gossip()) {
                 std::unique_ptr<Trainer>& trainer = (*bench)->trainer;
                 trainer = TrainWithin(options_.site, seams_.clock,
@@ -210,16 +211,12 @@ class SessionDriver::Impl {
           absl::FailedPreconditionError("this client cannot report column "
                                         "names or statistics of its data")});
     }
-    RunWork(
-        Kind::kSurvey,
-        [this, survey = e.survey, config = std::move(e.config)]() -> Closure {
-          absl::Status joins = CheckKnownFields(config);
-          joins.Update(AllowsModel(options_.site, config.model()));
-          auto summary = joins.ok() ? options_.survey(config) : joins;
-          return [this, survey, summary = std::move(summary)]() mutable {
-            Handle(session_event::Surveyed{survey, std::move(summary)});
-          };
-        });
+    RunWork(Kind::kSurvey, [this, e = std::move(e)]() -> Closure {
+      auto answer = AnswerSurvey(e.request, options_, privacy_);
+      return [this, survey = e.survey, answer = std::move(answer)]() mutable {
+        Handle(session_event::Surveyed{survey, std::move(answer)});
+      };
+    });
   }
 
   void Perform(session_effect::OpenJob& e) {
@@ -485,6 +482,8 @@ class SessionDriver::Impl {
   const SessionDriverOptions options_;
   const SessionDriverSeams seams_;
   const TrainerFactory factory_;
+
+  RunPrivacy privacy_;  // Of the work.
 
   // Of the sequence.
   SessionMachine machine_;

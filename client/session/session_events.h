@@ -34,7 +34,7 @@ struct TrainerMade {
 // Answers Survey.
 struct Surveyed {
   uint64_t survey;
-  absl::StatusOr<v1::DataSummary> summary;
+  absl::StatusOr<v1::Surveyed> answer;
 };
 // Answers StartDownload or StartUpload: all bytes moved, or why not.
 struct TransferEnded {
@@ -112,7 +112,7 @@ struct MakeTrainer {
 // Finds out what a run wants to know of this client's data.
 struct Survey {
   uint64_t survey;
-  v1::RunConfig config;
+  v1::Survey request;
 };
 // A new task; there is one at a time.
 struct OpenJob {

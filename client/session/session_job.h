@@ -39,6 +39,7 @@ struct SessionJob {
   v1::UpdateReady result = {};
   std::string reason = {};
   bool unable = false;  // kFailed: there are no rows to evaluate on
+  bool keys_lost = false;  // kFailed: as in TaskFailed
   bool open = false;    // the driver holds numbers of it
   std::optional<double> fraction = {};  // of its work, as last heard
 };

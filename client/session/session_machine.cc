@@ -224,7 +224,7 @@ void SessionMachine::OnRegistered(v1::ServerMessage& message) {
   deposed_since_ = absl::InfiniteFuture();
   registered_ = std::move(registered);
   survey_run_.clear();
-  survey_config_.Clear();
+  survey_request_.Clear();
   surveyed_.reset();
   if (link_ == Link::kDialing) up_since_ = now_;
   link_ = Link::kUp;

@@ -216,7 +216,7 @@ class SessionMachine {
   // What a run that it waits for asked last, and the answer.
   uint64_t survey_ = 0;
   std::string survey_run_;
-  v1::RunConfig survey_config_;
+  v1::Survey survey_request_;
   std::optional<v1::Surveyed> surveyed_;
 
   uint64_t trainer_ = 0;

@@ -9,6 +9,7 @@
 #include "client/session/same_work.h"
 #include "client/session/session_machine.h"
 #include "client/session/site.h"
+#include "client/tasks/failure_marks.h"
 
 namespace parley {
 namespace {
@@ -94,22 +95,29 @@ void SessionMachine::On(session_event::Worked& event) {
   if (!event.result.ok()) {
     const absl::Status& why = event.result.status();
     job_->unable = job_->kind == v1::EVALUATE && absl::IsUnimplemented(why);
+    job_->keys_lost = HasMark(why, kKeysLostMark);
     FailJob(why.message());
     over_limit_ = IsOverLimit(why) ? over_limit_ + 1 : 0;
     if (over_limit_ >= kMostOverLimit) Leave(why.message(), why);
     return;
   }
-  over_limit_ = 0;
+  const bool computed = job_->kind != v1::SECURE_SUM;
+  // A site that refuses the sum's clients still offers keys for the next sum.
+  if (computed) over_limit_ = 0;
   job_->result = *std::move(event.result);
   *job_->result.mutable_task() = job_->task;
   job_->result.set_base_version(job_->model_version);
   job_->result.set_contributors(1);
   job_->stage = Stage::kAnswered;
-  Say(LogLevel::kInfo,
-      absl::StrCat("done: ", JobText(), ", ",
-                   Text(absl::Seconds(job_->result.seconds())), ", ",
-                   absl::StrJoin(job_->result.scalars(), ", ",
-                                 absl::PairFormatter(" "))));
+  if (computed) {
+    const auto& scalars = job_->result.scalars();
+    Say(LogLevel::kInfo,
+        absl::StrCat("done: ", JobText(), ", ",
+                     Text(absl::Seconds(job_->result.seconds())),
+                     scalars.empty() ? "" : ", ",
+                     absl::StrJoin(scalars, ", ", absl::PairFormatter(" "))));
+  }
+  if (registered_.config().has_privacy()) job_->result.clear_seconds();
   Answer();
 }
 
@@ -133,14 +141,18 @@ void SessionMachine::OnTask(v1::Task& task) {
              .model_version = task.model_version(),
              .work = WorkOf(task)};
   const auto& kinds = options_.hello.kinds();
-  if (std::find(kinds.begin(), kinds.end(), task.kind()) == kinds.end()) {
+  const bool computes = task.kind() != v1::SECURE_SUM;
+  if (computes &&
+      std::find(kinds.begin(), kinds.end(), task.kind()) == kinds.end()) {
     return FailJob(absl::StrCat(
         "this client does not support the requested type of task (kind ",
         task.kind(), "); use the same Parley version as the coordinator"));
   }
   job_->open = true;
   effects_.push_back(session_effect::OpenJob{job_->number, std::move(task)});
-  StartDownload();
+  if (computes) return StartDownload();
+  job_->stage = Stage::kFetched;
+  WorkIfReady();
 }
 
 void SessionMachine::OnGrant(const v1::GrantUpload& grant) {
@@ -263,6 +275,7 @@ void SessionMachine::Answer() {
     *message.mutable_task_failed()->mutable_task() = job_->task;
     message.mutable_task_failed()->set_reason(WithoutValues(job_->reason));
     message.mutable_task_failed()->set_unable(job_->unable);
+    message.mutable_task_failed()->set_keys_lost(job_->keys_lost);
   } else if (job_->stage >= Stage::kAnswered) {
     *message.mutable_update_ready() = job_->result;
   } else {
@@ -302,7 +315,9 @@ void SessionMachine::FreeNumbers() {
 }
 
 std::string SessionMachine::JobText() const {
-  return absl::StrCat(job_->kind == v1::EVALUATE ? "evaluation" : "training",
+  return absl::StrCat(job_->kind == v1::SECURE_SUM ? "secure sum"
+                      : job_->kind == v1::EVALUATE ? "evaluation"
+                                                   : "training",
                       " of round ", job_->task.round());
 }
 

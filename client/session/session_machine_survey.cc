@@ -15,25 +15,28 @@ void SessionMachine::OnSurvey(const std::string& run, v1::Survey& survey) {
   if (link_ != Link::kWaiting) return;
   // After a broken link it may ask again.
   if (run == survey_run_ && google::protobuf::util::MessageDifferencer::Equals(
-                                survey.config(), survey_config_)) {
+                                survey, survey_request_)) {
     return AnswerSurvey();
   }
   survey_run_ = run;
-  survey_config_ = std::move(*survey.mutable_config());
+  survey_request_ = std::move(survey);
   surveyed_.reset();
-  Say(LogLevel::kInfo, notice.text());
-  effects_.push_back(session_effect::Survey{++survey_, survey_config_});
+  if (!survey_request_.has_task()) Say(LogLevel::kInfo, notice.text());
+  effects_.push_back(session_effect::Survey{++survey_, survey_request_});
 }
 
 void SessionMachine::On(session_event::Surveyed& event) {
   if (event.survey != survey_ || survey_run_.empty()) return;
   surveyed_.emplace();
-  if (event.summary.ok()) {
-    *surveyed_->mutable_summary() = *std::move(event.summary);
+  if (event.answer.ok()) {
+    surveyed_ = *std::move(event.answer);
+    if (surveyed_->has_failed()) {
+      Say(LogLevel::kWarning, surveyed_->failed().reason());
+    }
   } else {
-    const absl::string_view why = event.summary.status().message();
+    const absl::string_view why = event.answer.status().message();
     surveyed_->set_failure(WithoutValues(why));
-    if (MayBeTemporary(event.summary.status())) {
+    if (MayBeTemporary(event.answer.status())) {
       retry_runs_.push_back(survey_run_);
     }
     Say(LogLevel::kError,

@@ -12,6 +12,7 @@
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/config/client_features.h"
+#include "common/files/file_io.h"
 #include "common/wire/protocol.h"
 #include "common/wire/spec.h"
 
@@ -55,7 +56,29 @@ absl::Status BeginTrainer(Workbench& bench, std::string state_folder) {
   return absl::OkStatus();
 }
 
+absl::Status ConfigurePrivacy(const v1::RunConfig& config, Workbench& bench) {
+  if (bench.privacy.dp != nullptr) {
+    PARLEY_RETURN_IF_ERROR(
+        bench.privacy.dp->Configure(config, bench.trainer.get()));
+  }
+  if (bench.privacy.secure == nullptr) return absl::OkStatus();
+  // The run file's hash of the model could be forged.
+  std::string model_file;
+  if (bench.model_file != nullptr) {
+    PARLEY_ASSIGN_OR_RETURN(model_file, ReadWhole(bench.model_file->path()));
+  }
+  bench.privacy.secure->Configure(config, bench.spec, model_file);
+  return absl::OkStatus();
+}
+
 }  // namespace
+
+PrivacySetup PrivacySetupOf(const SessionDriverOptions& options,
+                            const v1::RunConfig& config, uint64_t run_id,
+                            const std::string& submitted_by) {
+  return {options.name,  options.site, options.state_folder, options.identity,
+          config.name(), run_id,       submitted_by};
+}
 
 SessionMachineOptions MachineOptions(const SessionDriverOptions& options,
                                      bool gossips) {
@@ -99,7 +122,8 @@ SessionMachineOptions MachineOptions(const SessionDriverOptions& options,
 absl::StatusOr<std::shared_ptr<Workbench>> MakeBench(
     const v1::Registered& registered, const ParameterSpec& spec,
     const SessionDriverOptions& options, const TrainerFactory& factory,
-    CoordinatorTransport& transport, std::function<bool()> goes_on) {
+    CoordinatorTransport& transport, RunPrivacy& privacy,
+    std::function<bool()> goes_on) {
   auto bench = std::make_shared<Workbench>();
   std::optional<int32_t> part;
   if (registered.has_part()) part = registered.part();
@@ -142,6 +166,12 @@ absl::StatusOr<std::shared_ptr<Workbench>> MakeBench(
     PARLEY_RETURN_IF_ERROR(
         AllowsSteps(options.site, bench->trainer->PlannedSteps()));
   }
+  PARLEY_ASSIGN_OR_RETURN(
+      bench->privacy,
+      privacy.StagesFor(config,
+                        PrivacySetupOf(options, config, registered.run_id(),
+                                       registered.submitted_by())));
+  PARLEY_RETURN_IF_ERROR(ConfigurePrivacy(registered.config(), *bench));
   return bench;
 }
 

@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "absl/status/statusor.h"
+#include "client/privacy/run_privacy.h"
 #include "client/session/session_driver.h"
 #include "client/session/session_machine.h"
 #include "client/session/task_job.h"
@@ -34,14 +35,19 @@ std::optional<std::pair<LogLevel, std::string>> LocalTensorsNote(
 absl::StatusOr<ParameterSpec> ReadSpec(const v1::Registered& registered,
                                        int64_t max_bytes);
 
+PrivacySetup PrivacySetupOf(const SessionDriverOptions& options,
+                            const v1::RunConfig& config, uint64_t run_id,
+                            const std::string& submitted_by);
+
 // The trainer, the LOCAL tensors and the file of an exported model, for which
 // it waits while `goes_on`. Errors are those of the factory, of
-// Trainer::Accepts and Begin, of AllowsSteps, of LocalTensors::Open and of
-// FetchModelFile.
+// Trainer::Accepts and Begin, of AllowsSteps, of LocalTensors::Open, of
+// FetchModelFile and of the privacy stages.
 absl::StatusOr<std::shared_ptr<Workbench>> MakeBench(
     const v1::Registered& registered, const ParameterSpec& spec,
     const SessionDriverOptions& options, const TrainerFactory& factory,
-    CoordinatorTransport& transport, std::function<bool()> goes_on);
+    CoordinatorTransport& transport, RunPrivacy& privacy,
+    std::function<bool()> goes_on);
 
 }  // namespace parley
 

@@ -1,10 +1,13 @@
 #include "client/session/task_job.h"
 
 #include <algorithm>
+#include <cmath>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "client/privacy/dp_client.h"
+#include "client/privacy/secure_client.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/wire/encoding.h"
@@ -63,10 +66,36 @@ SharedChunks TaskJob::ChunksFor(const v1::UpdateReady& announcement) {
   return std::make_shared<InlineChunks>(ReadAll(**source));
 }
 
+absl::StatusOr<TaskOutput> TaskJob::Compute(Workbench& bench) {
+  const PrivacyStages& privacy = bench.privacy;
+  const auto compute = [&](const NoiseSharing& sharing) {
+    TaskInput input{task_, received_, ForTrainer(), bench, *spares_};
+    absl::StatusOr<TaskOutput> output =
+        privacy.dp ? privacy.dp->Answer(handler_, input, sharing)
+                   : handler_(input);
+    if (output.ok()) local_steps_ = output->answer.local_steps();
+    return output;
+  };
+  discreet_ = privacy.dp || privacy.secure;
+  if (privacy.secure) {
+    if (!task_.payloads().empty() &&
+        task_.update_encoding() != NativeEncoding(bench.spec.dtype())) {
+      return absl::InvalidArgumentError(
+          "a secure sum requires updates in the model's precision");
+    }
+    return privacy.secure->Answer(task_, received_, compute);
+  }
+  if (task_.has_secure() || handler_ == nullptr) {
+    return absl::InvalidArgumentError(
+        "the coordinator requests a secure sum, but the run does not set "
+        "privacy.secure_sum");
+  }
+  return compute({});
+}
+
 absl::StatusOr<v1::UpdateReady> TaskJob::Work(Workbench& bench) {
   if (cancelled_) return absl::CancelledError("the task was cancelled");
-  TaskInput input{task_, received_, ForTrainer(), bench, *spares_};
-  absl::StatusOr<TaskOutput> output = handler_(input);
+  absl::StatusOr<TaskOutput> output = Compute(bench);
   for (ParameterVector& values : std::exchange(received_, {})) {
     spares_->Keep(std::move(values));
   }
@@ -77,6 +106,7 @@ absl::StatusOr<v1::UpdateReady> TaskJob::Work(Workbench& bench) {
     v1::Payload& payload = *output->answer.add_payloads();
     payload = PayloadFor(sent.name, bench.spec, task_.update_encoding());
     if (payload.spec().ByteSizeLong() > kMaxSpecBytes) payload.clear_spec();
+    payload.set_masked(bench.privacy.secure != nullptr);
   }
   return std::move(output->answer);
 }
@@ -85,7 +115,8 @@ std::optional<double> TaskJob::Fraction() const {
   const double fraction = fraction_.load(std::memory_order_relaxed);
   // A trainer of one's own may overshoot.
   if (!(fraction >= 0)) return std::nullopt;
-  return std::min(fraction, 1.0);
+  // The exact fraction would reveal the number of steps, and so that of rows.
+  return std::min(discreet_ ? std::floor(4 * fraction) / 4 : fraction, 1.0);
 }
 
 TrainTask TaskJob::ForTrainer() {

@@ -53,6 +53,9 @@ class TaskJob {
   // upload can go on where it stopped.
   SharedChunks ChunksFor(const v1::UpdateReady& announcement);
 
+  // The local steps that Work took, even if its result does not state them.
+  int64_t local_steps() const { return local_steps_; }
+
   void Cancel() { cancelled_ = true; }
 
   // How much of the work is done, 0..1, while the trainer is at it and says so.
@@ -60,6 +63,8 @@ class TaskJob {
   std::optional<double> Fraction() const;
 
  private:
+  // Passes the task through its handler and the privacy stages.
+  absl::StatusOr<TaskOutput> Compute(Workbench& bench);
   TrainTask ForTrainer();
 
   const uint64_t number_;
@@ -69,6 +74,8 @@ class TaskJob {
   bool gave_chunks_ = false;
   std::atomic<bool> cancelled_ = false;
   std::atomic<double> fraction_ = -1;  // below 0: not known
+  std::atomic<bool> discreet_ = false;  // The run has privacy settings.
+  int64_t local_steps_ = 0;
 
   TaskHandler handler_ = nullptr;          // set by Sink
   int64_t elements_ = 0;                   // of each payload

@@ -4,5 +4,5 @@ add_library(parley_client_tasks STATIC
   task_handler.cc
   trainer_tasks.cc
 )
-target_link_libraries(parley_client_tasks PUBLIC parley_client_state parley_kernels parley_proto)
+target_link_libraries(parley_client_tasks PUBLIC parley_client_state parley_kernels parley_privacy parley_proto)
 target_precompile_headers(parley_client_tasks REUSE_FROM parley_precompiled_messages)

@@ -8,6 +8,7 @@
 #include "client/tasks/task_handler.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
+#include "common/privacy/tally.h"
 #include "common/wire/protocol.h"
 
 namespace parley {
@@ -25,6 +26,27 @@ void Combine(double a, const ParameterVector& x, double b,
   };
   out.dtype() == DType::kFloat32 ? combine(out.As<float>())
                                  : combine(out.As<double>());
+}
+
+// In a secure sum, the coordinator cannot follow the client's weight. So the
+// client sends it the first time, and reports a change as a lost state.
+absl::Status TrackWeight(TaskInput& input, v1::UpdateReady& answer) {
+  constexpr char kWeightState[] = "weight";
+  VersionedState& state = input.bench.state;
+  const int64_t from = input.task.state_round();
+  ParameterVector weight(DType::kFloat64, 1);
+  if (from != 0 && (!state.Read(kWeightState, from, weight).ok() ||
+                    weight.As<double>()[0] != answer.weight())) {
+    answer.set_state_lost(true);
+  }
+  ExactSum new_weight;
+  new_weight.Add(from == 0 ? answer.weight() : 0);
+  Tally tally;
+  tally.SetReals(kNewWeightEntry, {new_weight});
+  *answer.mutable_tally() = tally.ToProto();
+  weight.As<double>()[0] = answer.weight();
+  return state.Write(kWeightState, input.task.task().round(), std::move(weight),
+                     [&input] { return input.WaitForDiskSpace(); });
 }
 
 }  // namespace
@@ -78,6 +100,9 @@ absl::StatusOr<TaskOutput> HandleScaffold(TaskInput& input) {
                         [&input] { return input.WaitForDiskSpace(); }));
   output.payloads.push_back({kControlPayload, std::move(change)});
   output.answer.set_state_lost(lost);
+  if (bench.privacy.secure != nullptr) {
+    PARLEY_RETURN_IF_ERROR(TrackWeight(input, output.answer));
+  }
   return output;
 }
 

@@ -17,7 +17,16 @@
 
 namespace parley {
 
+class DpClient;
 class ModelFile;
+class SecureClient;
+
+// What a result passes through after its handler. Each is null unless the run
+// uses it.
+struct PrivacyStages {
+  std::shared_ptr<DpClient> dp = {};
+  std::shared_ptr<SecureClient> secure = {};
+};
 
 // What a client keeps from task to task. One task uses it at a time.
 struct Workbench {
@@ -27,6 +36,7 @@ struct Workbench {
   VersionedState state = VersionedState();
   std::shared_ptr<const ModelFile> model_file = {};  // Of an exported model.
   std::shared_ptr<const ModelFile> start_file = {};  // Of a gossip run.
+  PrivacyStages privacy = {};
 };
 
 struct TaskInput {
@@ -51,6 +61,9 @@ struct TaskOutput {
   v1::UpdateReady answer;  // The weight, steps, scalars and blobs.
   std::vector<NamedPayload> payloads = {};
   double step_size = 0;  // As in TrainResult.
+  // If it is not 0, the payloads hold integers for a secure sum, each of which
+  // stands for this much.
+  double unit = 0;
 };
 
 // Returns Cancelled if the task was cancelled, and Internal if the trainer's

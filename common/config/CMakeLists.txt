@@ -9,6 +9,7 @@ add_library(parley_config STATIC
   dp_plan.cc
   earlier_defaults.cc
   explain.cc
+  explain_privacy.cc
   facts.cc
   field_path.cc
   goals.cc
@@ -30,7 +31,9 @@ add_library(parley_config STATIC
   start.cc
   suggest.cc
   survey.cc
+  pooled_answer.cc
   privacy_rules.cc
+  privacy_text.cc
   program_rules.cc
   validate.cc
   wanted_clients.cc

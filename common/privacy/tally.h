@@ -15,6 +15,9 @@
 
 namespace parley {
 
+// SCAFFOLD's entry: the weight of a client that has no control variate yet.
+inline constexpr char kNewWeightEntry[] = "new_weight";
+
 // The names and sizes of the entries are public even in a secure sum, so they
 // must not depend on a client's data. A sum keeps only the entries that all its
 // terms have. Thread-compatible.

@@ -1,8 +1,9 @@
 add_library(parley_server_aggregators STATIC
   held_out_measures.cc
-  integer_sum.cc
+  masked_sum.cc
   script_functions.cc
   strategy_aggregator.cc
+  tally_sum.cc
 )
 target_link_libraries(parley_server_aggregators PUBLIC
   parley_bridge parley_config parley_measures parley_server_strategies)

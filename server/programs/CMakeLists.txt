@@ -6,7 +6,13 @@ add_library(parley_server_programs STATIC
   next_values.cc
   programs.cc
   scaffold.cc
+  secure/key_exchange.cc
+  secure/masked_answers.cc
+  secure/opening.cc
+  secure/secure_program.cc
+  secure/secure_sum.cc
   survey.cc
+  totals.cc
   training.cc
 )
 target_link_libraries(parley_server_programs PUBLIC

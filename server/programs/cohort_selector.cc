@@ -6,6 +6,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "common/config/wanted_clients.h"
+#include "common/privacy/sum_graph.h"
 #include "common/wire/encoding.h"
 #include "common/wire/protocol.h"
 #include "common/wire/spec.h"
@@ -99,6 +100,11 @@ std::optional<step::Wait> CohortSelector::Gate(int64_t round) {
 
 void CohortSelector::Select(int64_t round, step::RunPhase& phase) {
   CohortSize size = SizeCohort(cohort_, context_.pool.size());
+  if (context_.options.config.privacy().has_secure_sum()) {
+    const auto least = static_cast<int32_t>(
+        std::min<int64_t>(kMinSumClients, context_.pool.size()));
+    size = {std::max(size.needed, least), std::max(size.asked, least)};
+  }
   const v1::RoundOpened* earlier = Earlier(round);
   if (earlier != nullptr && MissingFrom(*earlier) == 0) {
     for (const v1::CohortMember& member : earlier->cohort()) {
@@ -126,8 +132,8 @@ PhasePolicy CohortSelector::PolicyFor(int32_t needed) const {
     policy.enough = stated ? policy.quorum : ShareOf(kEnough, needed);
   }
   if (cohort_.deadline_seconds() > 0) {
-    policy.deadline =
-        context_.out.now + absl::Seconds(cohort_.deadline_seconds());
+    policy.time_limit = absl::Seconds(cohort_.deadline_seconds());
+    policy.deadline = context_.out.now + policy.time_limit;
   }
   policy.wait = policy.replace = cohort_.too_few() != v1::Cohort::SKIP &&
                                  cohort_.too_few() != v1::Cohort::FAIL;

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "server/programs/cohort_selector.h"
 #include "server/programs/programs.h"
+#include "server/programs/totals.h"
 
 namespace parley {
 namespace {
@@ -55,7 +56,7 @@ std::unique_ptr<RoundProgram> MakeEvaluationProgram(RoundContext* context) {
 
 step::RunPhase Evaluation::Plan(const Round& round, int64_t version) {
   step::RunPhase phase;
-  phase.name = "evaluate";
+  phase.name = phase.purpose = "evaluate";
   phase.title = absl::StrCat("round ", round.number, ": evaluation");
   phase.activity = "evaluating";
   phase.task = ModelTask(context_, round, v1::EVALUATE, version);
@@ -92,17 +93,7 @@ std::optional<step::End> Evaluation::Finish(Round& round,
   round.confusion = sum_.confusion();
   round.record.mutable_held_out()->insert(round.measures.begin(),
                                           round.measures.end());
-  std::map<std::string, std::pair<double, double>> sums;
-  for (const v1::TaskOutcome& task : round.record.outcomes()) {
-    if (task.kind() != v1::EVALUATE || !task.counted()) continue;
-    for (const auto& [name, value] : task.scalars()) {
-      sums[name].first += task.weight() * value;
-      sums[name].second += task.weight();
-    }
-  }
-  for (const auto& [name, sum] : sums) {
-    round.measures.try_emplace(name, sum.first / sum.second);
-  }
+  round.measures.merge(WeightedMeans(round.record, v1::EVALUATE));
   return std::nullopt;
 }
 

@@ -1,11 +1,13 @@
 #include "server/programs/programs.h"
 
 #include "common/wire/protocol.h"
+#include "server/programs/secure/secure_program.h"
 #include "server/programs/training.h"
 
 namespace parley {
+namespace {
 
-std::unique_ptr<RoundProgram> MakeProgram(RoundContext* context) {
+std::unique_ptr<RoundProgram> MakeNamedProgram(RoundContext* context) {
   const v1::RunConfig& config = context->options.config;
   if (config.evaluation().only() && context->options.script.empty()) {
     return MakeEvaluationProgram(context);
@@ -13,6 +15,12 @@ std::unique_ptr<RoundProgram> MakeProgram(RoundContext* context) {
   if (config.aggregation().has_scaffold()) return MakeScaffoldProgram(context);
   if (config.aggregation().has_fed_buff()) return MakeFedBuffProgram(context);
   return std::make_unique<TrainingProgram>(context);
+}
+
+}  // namespace
+
+std::unique_ptr<RoundProgram> MakeProgram(RoundContext* context) {
+  return WithSecureSums(MakeNamedProgram(context), context);
 }
 
 std::vector<std::string> StateTensorsOf(const v1::RunConfig& config) {

@@ -11,10 +11,12 @@
 #include <map>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "common/wire/protocol.h"
 #include "server/programs/programs.h"
+#include "server/programs/totals.h"
 #include "server/programs/training.h"
 
 namespace parley {
@@ -41,6 +43,15 @@ class ScaffoldProgram final : public TrainingProgram {
     control.set_name(kControlPayload);
     *phase.task.add_payloads() = std::move(control);
     phase.payloads.emplace_back(kControlPayload);
+    // A client's first change of its variate is the whole variate.
+    phase.new_range = std::ranges::any_of(
+        phase.members, [this](auto& name) { return !states_.contains(name); });
+    phase.check = [this, check = phase.check](v1::UpdateReady& answer) {
+      const auto tally = Tally::FromProto(answer.tally()).value_or(Tally());
+      const std::vector<ExactSum> weight = tally.Reals(kNewWeightEntry);
+      new_weight_ = weight.empty() ? 0 : weight[0].ToDouble();
+      return check ? check(answer) : absl::OkStatus();
+    };
     phase.customize = [this](const std::string& client, v1::Task& task) {
       if (const auto it = states_.find(client); it != states_.end()) {
         // No client has a state of round -1.
@@ -61,7 +72,38 @@ class ScaffoldProgram final : public TrainingProgram {
            });
   }
 
+  // A secure sum reveals only the new clients' total weight, which is all that
+  // TotalWeight needs. So they are recorded with equal parts of it.
+  step::UpdateModel PlanFromTotal(const Round& round,
+                                  const v1::TaskOutcome& total) {
+    if (total.state_lost()) {
+      context().out.Warn(absl::StrCat(
+          "round ", round.number,
+          ": a client has lost its SCAFFOLD control variate (start the clients "
+          "with --state to keep it), has a different number of examples, or "
+          "was scaled down; all control variates restart from zero"));
+      states_.clear();
+      return {{{kControlPayload, 0, 0}}};
+    }
+    const double before = TotalWeight();
+    std::vector<v1::Checkpoint::ClientState*> added;
+    for (const v1::TaskOutcome& task : round.record.outcomes()) {
+      if (!task.counted()) continue;
+      const auto [it, first] = states_.try_emplace(task.client());
+      it->second.set_round(round.number);
+      if (first) added.push_back(&it->second);
+    }
+    for (auto* state : added) {
+      state->set_weight(new_weight_ / static_cast<double>(added.size()));
+    }
+    const double after = TotalWeight();
+    return {{{kControlPayload, before / after, total.weight() / after}}};
+  }
+
   step::UpdateModel PlanUpdate(const Round& round) override {
+    if (const v1::TaskOutcome* total = TotalOf(round.record, v1::TRAIN)) {
+      return PlanFromTotal(round, *total);
+    }
     const double before = TotalWeight();
     double counted = 0;
     for (const v1::TaskOutcome& task : round.record.outcomes()) {
@@ -94,6 +136,7 @@ class ScaffoldProgram final : public TrainingProgram {
   }
 
   States states_;
+  double new_weight_ = 0;  // Of the latest secure sum.
   // As in the last two checkpoints; the newer one may not be on disk yet.
   std::array<States, 2> saved_;
 };

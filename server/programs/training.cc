@@ -34,7 +34,7 @@ ProgramStep TrainingProgram::Begin(Round& round) {
     if (auto wait = selector_.Gate(round.number)) return *std::move(wait);
     selector_.Select(round.number, phase);
   } else if (replayed_ < script.size()) {
-    recorded_ = &script[replayed_++];
+    round.recorded = recorded_ = &script[replayed_++];
     round.number = recorded_->round();
     for (const v1::CohortMember& member : recorded_->cohort()) {
       phase.members.push_back(member.client());
@@ -44,7 +44,7 @@ ProgramStep TrainingProgram::Begin(Round& round) {
   } else {
     return step::End{v1::FINISHED, "all recorded rounds were replayed"};
   }
-  phase.name = "train";
+  phase.name = phase.purpose = "train";
   phase.title = absl::StrCat("round ", round.number);
   phase.activity = "training";
   phase.task = ModelTask(context_, round, v1::TRAIN, round.number - 1);

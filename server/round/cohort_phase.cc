@@ -18,6 +18,12 @@ CohortPhase::CohortPhase(step::RunPhase spec, RoundContext* context)
       quorum_(policy().quorum),
       enough_(policy().enough) {
   for (const std::string& name : this->spec().members) tasks().Add(name);
+  // A resumed secure sum may have members that have not returned.
+  for (size_t i = 0; i < tasks().size() && policy().threshold > 0; ++i) {
+    if (context->registry.Find(tasks()[i].client) == nullptr) {
+      tasks().OnGone(tasks()[i].client, "has not reconnected", /*lost=*/true);
+    }
+  }
 }
 
 void CohortPhase::OnComplete(size_t) { FoldPrefix(); }
@@ -53,6 +59,13 @@ void CohortPhase::OnAvailable(Client& client, std::optional<size_t> i) {
 
 bool CohortPhase::Excuse(size_t i, Client& client,
                          const v1::TaskFailed& failure) {
+  if (failure.keys_lost() && policy().threshold > 0) {
+    keyless_.insert(client.name);
+    tasks().Cancel(i, "it no longer has the keys of the secure sum");
+    FoldPrefix();
+    Refill();
+    return true;
+  }
   // Clients of Parley 0.1 that have no rows just fail every time.
   const bool always = enough_ > 0 && tasks().complete() > 0 &&
                       client.failures + 1 >= kMaxFailures;
@@ -66,9 +79,11 @@ bool CohortPhase::Excuse(size_t i, Client& client,
   tasks()[i].excused = true;
   ++excused_;
   if (i < spec().members.size() && needed_ > 0) {  // It is no replacement.
-    --needed_;
+    needed_ = std::max(needed_ - 1, policy().threshold);
     const auto share = [this](int32_t count) {
-      return (count * needed_ + policy().needed - 1) / policy().needed;
+      return std::max(
+          std::min(count, policy().threshold),
+          (count * needed_ + policy().needed - 1) / policy().needed);
     };
     quorum_ = share(policy().quorum);
     enough_ = share(policy().enough);
@@ -126,7 +141,8 @@ void CohortPhase::Refill() {
     const size_t i = retryable_.extract(retryable_.begin()).value();
     const Slot& slot = tasks()[i];
     if (slot.state != State::kFailed || tasks().Find(slot.client) != i ||
-        context().registry.Find(slot.client) == nullptr) {
+        context().registry.Find(slot.client) == nullptr || slot.excused ||
+        keyless_.contains(slot.client)) {
       continue;
     }
     slot.closed ? tasks().Add(slot.client) : tasks().Restart(i);
@@ -151,8 +167,9 @@ std::optional<std::string> CohortPhase::DrawReplacement() {
 void CohortPhase::Pump() {
   if (closed_) return;
   tasks().Pump();
-  if (enough_ == 0) return;
-  const bool may_end = tasks().complete() >= enough_ || policy().optional;
+  if (enough_ == 0 && !policy().impatient) return;
+  const bool may_end =
+      tasks().complete() >= enough_ || policy().optional || policy().impatient;
   idle_since_ = may_end && Idle() ? std::min(idle_since_, context().out.now)
                                   : absl::InfiniteFuture();
 }
@@ -174,7 +191,13 @@ Phase::Verdict CohortPhase::verdict() const {
     return Verdict::kComplete;
   }
   if (OutOfPatience()) {
-    return complete >= enough_ ? Verdict::kComplete : Verdict::kTooFew;
+    const bool suffices =
+        complete >= enough_ && (enough_ > 0 || !policy().impatient);
+    return suffices ? Verdict::kComplete : Verdict::kTooFew;
+  }
+  if (policy().threshold > 0 &&
+      std::ssize(spec().members) - excused_ - std::ssize(keyless_) < quorum_) {
+    return Verdict::kTooFew;
   }
   const bool gives_up =
       !policy().wait && (late || complete + tasks().open() < quorum_);
@@ -205,7 +228,7 @@ void CohortPhase::Abandon(absl::string_view reason,
 
 void CohortPhase::Finish(absl::string_view reason, bool count,
                          v1::RoundCommitted& record) {
-  if (OutOfPatience()) WarnOfMissing();
+  if (OutOfPatience() && (count || !policy().impatient)) WarnOfMissing();
   closed_ = true;
   for (size_t i = 0; i < tasks().size(); ++i) {
     if (!count || tasks()[i].state != State::kComplete)

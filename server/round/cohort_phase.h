@@ -55,6 +55,7 @@ class CohortPhase final : public Phase {
   // Both may hold slots whose state has changed since.
   std::set<size_t> failed_;
   std::set<size_t> retryable_;
+  std::set<std::string> keyless_;  // They have lost their secure sum's keys.
   bool no_spare_ = false;  // Every registered client has a slot.
 };
 

@@ -73,6 +73,10 @@ void ModelStore::Accumulate(const StagedUpdate& update, double scale) {
     return;
   }
   for (int i = 0; i < update.header().payloads_size(); ++i) {
+    if (masked_) {
+      masked_->Add(i, update.payload(i));
+      continue;
+    }
     const v1::Payload& payload = update.header().payloads(i);
     const auto state = states_.find(payload.name());
     (state == states_.end() ? aggregator_ : *state->second.aggregator)
@@ -89,6 +93,7 @@ void ModelStore::Settle() {
 
 void ModelStore::Discard() {
   for_script_.clear();
+  if (masked_) masked_->Clear();
   aggregator_.Reset();
   for (auto& [name, state] : states_) state.aggregator->Reset();
 }
@@ -121,11 +126,23 @@ void ModelStore::Move(int64_t round, int64_t begin,
   if (next < end) optimizer_->Step(round, next, part(end), *model_);
 }
 
+void ModelStore::Report(
+    size_t payload, StrategyAggregator& aggregator,
+    absl::Span<const double> factors,
+    absl::FunctionRef<void(MergeRule, int64_t, absl::Span<double>)> take) {
+  if (!masked_) return aggregator.Report(take);
+  masked_->Report(payload, factors, executor_,
+                  [take](int64_t begin, absl::Span<double> mean) {
+                    take(MergeRule::kMean, begin, mean);
+                  });
+}
+
 template <typename T>
-bool ModelStore::Step(int64_t round) {
+bool ModelStore::Step(int64_t round, absl::Span<const double> factors) {
   std::atomic<bool> finite = true;
   const absl::Span<T> model = model_->As<T>();
-  aggregator_.Report(
+  Report(
+      0, aggregator_, factors,
       [&](MergeRule rule, int64_t begin, absl::Span<double> change) {
         if (rule == MergeRule::kCopy) {
           for (size_t i = 0; i < change.size(); ++i) {
@@ -168,26 +185,29 @@ bool ModelStore::StepTo(int64_t round, const ParameterVector& next) {
 }
 
 absl::StatusOr<uint64_t> ModelStore::Aggregate(
-    int64_t round, const std::vector<StateRule>& rules) {
+    int64_t round, const std::vector<StateRule>& rules,
+    absl::Span<const double> factors) {
   const bool narrow = spec_.dtype() == DType::kFloat32;
   if (script_ == nullptr) {
-    whole_ = narrow ? Step<float>(round) : Step<double>(round);
+    whole_ =
+        narrow ? Step<float>(round, factors) : Step<double>(round, factors);
   } else {
     PARLEY_ASSIGN_OR_RETURN(
         const ParameterVector next,
         script_->Aggregate(round, *model_, std::exchange(for_script_, {})));
     whole_ = narrow ? StepTo<float>(round, next) : StepTo<double>(round, next);
   }
+  size_t payload = 0;
   for (const StateRule& rule : rules) {
     State& state = states_.at(rule.name);
     const auto update = [&]<typename T>(absl::Span<T> values) {
-      state.aggregator->Report(
-          [&](MergeRule, int64_t begin, absl::Span<double> mean) {
-            for (size_t i = 0; i < mean.size(); ++i) {
-              T& value = values[begin + i];
-              value = static_cast<T>(rule.keep * value + rule.add * mean[i]);
-            }
-          });
+      Report(++payload, *state.aggregator, factors,
+             [&](MergeRule, int64_t begin, absl::Span<double> mean) {
+               for (size_t i = 0; i < mean.size(); ++i) {
+                 T& value = values[begin + i];
+                 value = static_cast<T>(rule.keep * value + rule.add * mean[i]);
+               }
+             });
     };
     spec_.dtype() == DType::kFloat32 ? update(state.values->As<float>())
                                      : update(state.values->As<double>());

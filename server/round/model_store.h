@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -15,6 +16,7 @@
 #include "common/config/build.h"
 #include "common/model/parameters.h"
 #include "parley/v1/run.pb.h"
+#include "server/aggregators/masked_sum.h"
 #include "server/aggregators/script_functions.h"
 #include "server/aggregators/strategy_aggregator.h"
 #include "server/round/round_events.h"
@@ -45,6 +47,11 @@ class ModelStore {
   // Adds a tensor of zeros with the model's shape, which payloads of that name
   // are aggregated into. Call it before anything is accumulated or restored.
   void AddState(const std::string& name);
+  // From now on, updates are masked, and their states follow the model's change
+  // in the order of the rules. Returns their sum, which the store owns.
+  MaskedSum* ExpectMasked(SumLayout layout) {
+    return &masked_.emplace(std::move(layout));
+  }
   // Returns the model, or a state, for each name.
   SharedTensors Tensors(const std::vector<std::string>& names) const;
 
@@ -65,9 +72,11 @@ class ModelStore {
   void Settle();
   // Makes the model after `round`, from 1, in place, and returns its hash.
   // FailedPrecondition: it is not finite any more. If the script fails, returns
-  // its error, and the model stays whole and unchanged.
+  // its error, and the model stays whole and unchanged. `factors` are as in
+  // effect::Aggregate.
   absl::StatusOr<uint64_t> Aggregate(int64_t round,
-                                     const std::vector<StateRule>& rules = {});
+                                     const std::vector<StateRule>& rules = {},
+                                     absl::Span<const double> factors = {});
   void Discard();
 
   // Goes on in a copy: whoever reads the present one keeps it.
@@ -87,8 +96,13 @@ class ModelStore {
              std::unique_ptr<ServerOptimizer> optimizer, ParameterSpec spec,
              ParameterVector start, Executor* executor,
              std::vector<ElementRange> buffers);
+  // Reports the aggregate of the payload of that index, as Aggregator::Report.
+  void Report(
+      size_t payload, StrategyAggregator& aggregator,
+      absl::Span<const double> factors,
+      absl::FunctionRef<void(MergeRule, int64_t, absl::Span<double>)> take);
   template <typename T>
-  bool Step(int64_t round);
+  bool Step(int64_t round, absl::Span<const double> factors);
   // Steps towards the model that the script has returned.
   template <typename T>
   bool StepTo(int64_t round, const ParameterVector& next);
@@ -101,6 +115,7 @@ class ModelStore {
   Executor* const executor_;
   StrategyAggregator aggregator_;
   std::map<std::string, State> states_;
+  std::optional<MaskedSum> masked_;  // It takes the place of the aggregators.
   std::shared_ptr<ParameterVector> model_;
   const std::vector<ElementRange> buffers_;
   bool whole_ = true;

@@ -33,6 +33,17 @@ bool Phase::Hopeless() const {
       });
 }
 
+std::vector<std::string> Phase::Failing() const {
+  std::vector<std::string> names;
+  for (size_t i = 0; i < tasks_.size() && tasks_.failures() > 0; ++i) {
+    const Client* client = context_.registry.Find(tasks_[i].client);
+    if (client != nullptr && client->failures >= kMaxFailures) {
+      names.push_back(client->name);
+    }
+  }
+  return names;
+}
+
 bool Phase::Idle() const {
   if (tasks_.open() == 0) return true;
   if (tasks_.failures() == 0) return false;

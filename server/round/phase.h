@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <string>
+#include <vector>
 
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
@@ -41,6 +42,8 @@ class Phase : protected TaskTable::Listener {
 
   // Whether no answer is good, and every client has failed kMaxFailures times.
   bool Hopeless() const;
+  // Returns the clients that have failed kMaxFailures times.
+  std::vector<std::string> Failing() const;
   // Whether no client is working on a task, other than hopeless ones.
   bool Idle() const;
   bool IsBusy(const Client& client) const;

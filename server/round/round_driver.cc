@@ -8,6 +8,7 @@
 #include "common/base/status_macros.h"
 #include "common/config/goals.h"
 #include "common/config/model_notes.h"
+#include "common/config/pooled_answer.h"
 #include "common/config/run_text.h"
 #include "common/files/safetensors.h"
 #include "common/report/evaluations.h"
@@ -15,6 +16,7 @@
 #include "server/programs/programs.h"
 #include "server/registry/registry.h"
 #include "server/round/round_summary.h"
+#include "server/store/sealed_sum_file.h"
 
 namespace parley {
 namespace {
@@ -110,6 +112,10 @@ absl::StatusOr<std::unique_ptr<RoundDriver>> RoundDriver::Create(
     model_store->AddState(name);
   }
   RoundMachineOptions machine;
+  MaskedSum* masked = nullptr;
+  if (options.config.privacy().has_secure_sum()) {
+    masked = model_store->ExpectMasked(SumLayoutOf(options.config, model.spec));
+  }
   if (checkpoint != nullptr) {
     PARLEY_RETURN_IF_ERROR(model_store->Restore(*checkpoint));
     machine.checkpoint = checkpoint->head();
@@ -130,7 +136,12 @@ absl::StatusOr<std::unique_ptr<RoundDriver>> RoundDriver::Create(
     machine.opened = store->opened();
     machine.next_values = store->next_values();
     if (options.script.empty()) machine.parts = store->parts().parts();
+    if (masked != nullptr) machine.sealed = ReadSealedSums(options.folder);
+    std::erase_if(machine.sealed, [&machine](const v1::SealedSum& sum) {
+      return sum.run_id() != machine.run_id;
+    });
   }
+  machine.submitted_by = options.submitted_by;
   FileNotes notes = NotesFor(options.config, options.folder);
   machine.watch = ResumeWatch(options.config, store.get());
   machine.script = options.script;
@@ -141,6 +152,7 @@ absl::StatusOr<std::unique_ptr<RoundDriver>> RoundDriver::Create(
   std::unique_ptr<RoundDriver> driver(
       new RoundDriver(std::move(options), std::move(model),
                       std::move(model_store), std::move(store)));
+  driver->masked_ = masked;
   driver->script_ = std::move(script);
   driver->notes_ = std::move(notes);
   driver->next_values_ = machine.next_values;
@@ -305,7 +317,7 @@ void RoundDriver::AggregateOnceUnread(bool patient) {
   RunFreeing(
       [this, hash, copy, wanted = aggregate_] {
         if (copy) model_->LeaveToReaders();
-        *hash = model_->Aggregate(wanted.round, wanted.rules);
+        *hash = model_->Aggregate(wanted.round, wanted.rules, wanted.factors);
       },
       [this, hash, held = std::exchange(pending_, {})]() mutable {
         held.clear();
@@ -320,6 +332,42 @@ void RoundDriver::AggregateOnceUnread(bool patient) {
 void RoundDriver::Perform(effect::DiscardAggregate&) {
   RunFreeing([this] { model_->Discard(); },
              [held = std::exchange(pending_, {})]() mutable { held.clear(); });
+}
+
+void RoundDriver::Perform(effect::SealSum& e) {
+  const auto sum = std::make_shared<v1::SealedSum>(std::move(e.sum));
+  const auto write = [this, sum] {
+    return WriteSealedSum(folder(), *sum,
+                          masked_->payloads(sum->payloads_size()),
+                          store()->durable());
+  };
+  // The file follows the latest checkpoint, which replaces the sum before it.
+  RunFreeing([] {},
+             [this, write, held = std::exchange(pending_, {})]() mutable {
+               held.clear();
+               if (store() == nullptr || run_over())
+                 return Handle(event::SumDone{});
+               WriteFile(write, [this](const absl::Status& written) {
+                 written.ok() ? Handle(event::SumDone{}) : Fail(written);
+               });
+             });
+}
+
+void RoundDriver::Perform(effect::OpenSum& e) {
+  const auto done = std::make_shared<event::SumDone>();  // The job fills it.
+  compute_.Run(
+      [this, done, e = std::move(e)] {
+        absl::Status read;
+        if (e.stored && !e.sum.payloads().empty()) {
+          const auto file = FileReader::Open(SealedSumPath(folder(), e.sum));
+          const auto payloads = masked_->payloads(e.sum.payloads_size());
+          read = file.ok() ? ReadSealedSum(**file, payloads).status()
+                           : file.status();
+        }
+        done->result = read.ok() ? masked_->Open(e.sum, e.shares)
+                                 : absl::NotFoundError(read.message());
+      },
+      [this, done] { Handle(std::move(*done)); });
 }
 
 void RoundDriver::StopWithScript(const absl::Status& status) {

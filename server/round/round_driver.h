@@ -87,6 +87,8 @@ class RoundDriver final : public BasicDriver,
   void Perform(effect::Fold& e);
   void Perform(effect::Aggregate& e);
   void Perform(effect::DiscardAggregate& e);
+  void Perform(effect::SealSum& e);
+  void Perform(effect::OpenSum& e);
   void Perform(effect::EvaluateCentrally& e);
   void Perform(effect::Observe& e);
   void Perform(effect::Record& e);
@@ -114,6 +116,7 @@ class RoundDriver final : public BasicDriver,
   std::vector<std::unique_ptr<RoundObserver>> observers_;
   FileNotes notes_;                          // of the model's file
   const std::unique_ptr<ModelStore> model_;  // on compute_, read by downloads
+  MaskedSum* masked_ = nullptr;              // of model_, in a secure run
   const v1::Encoding down_;
 
   // On the sequence only, down to compute_.

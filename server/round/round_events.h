@@ -14,6 +14,8 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "common/privacy/shamir.h"
+#include "common/privacy/tally.h"
 #include "parley/v1/coordinator.pb.h"
 #include "parley/v1/journal.pb.h"
 #include "server/run/run_events.h"
@@ -56,6 +58,11 @@ struct Observed {
   absl::Status status;
   v1::RoundCommitted findings = {};
 };
+// Answers effect::SealSum, and effect::OpenSum with the unmasked tally.
+// NotFound means that a stored sum cannot be read.
+struct SumDone {
+  absl::StatusOr<Tally> result = Tally();
+};
 
 }  // namespace event
 
@@ -64,7 +71,7 @@ using RoundEvent = std::variant<
     event::DownloadRequested, event::UploadRequested, event::TransferEnded,
     event::ChunksStaged, event::Aggregated, event::CentrallyEvaluated,
     event::Ready, event::Observed, event::TimerFired, event::MisfitNoted,
-    event::StopRequested, event::RunWritten>;
+    event::StopRequested, event::RunWritten, event::SumDone>;
 
 namespace effect {
 
@@ -82,6 +89,19 @@ struct Aggregate {
   std::vector<StateRule> rules = {};
   // Downloads of the old model are to continue, so they get a copy at once.
   bool in_use = false;
+  // After a secure sum, these turn its integers into the mean of the updates:
+  // one for each group of each payload.
+  std::vector<double> factors = {};
+};
+// Stores a secure sum durably, with the sum of the folded updates.
+struct SealSum {
+  v1::SealedSum sum;
+};
+// Removes the masks from a sealed sum.
+struct OpenSum {
+  v1::SealedSum sum;
+  std::vector<KeyShares> shares;  // By their owner's index.
+  bool stored = false;            // Its payloads are only in its file.
 };
 // Forgets what was folded: the round is skipped.
 struct DiscardAggregate {};
@@ -127,7 +147,8 @@ using RoundEffect =
                  effect::EvaluateCentrally, effect::Observe, effect::HandOver,
                  effect::Record, effect::ReportRound, effect::WriteCheckpoint,
                  effect::SetTimer, effect::StatusChanged, effect::Say,
-                 effect::EndRun, effect::Dismissed>;
+                 effect::EndRun, effect::Dismissed, effect::SealSum,
+                 effect::OpenSum>;
 
 }  // namespace parley
 

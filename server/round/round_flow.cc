@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "common/config/goals.h"
 #include "server/round/cohort_phase.h"
@@ -111,7 +112,7 @@ void RoundFlow::Take(step::Wait& wait) {
 }
 
 void RoundFlow::Take(step::RunPhase& spec) {
-  if (progress_.phases == 0) OpenRound(spec);
+  if (progress_.phases == 0) OpenRound(spec.serves ? *spec.serves : spec);
   v1::TaskId& id = *spec.task.mutable_task();
   id.set_run(context_.options.run);
   id.set_term(context_.options.term);
@@ -155,7 +156,8 @@ void RoundFlow::ClosePhase() {
       .hopeless = phase_->Hopeless(),
       .last_failure = phase_->tasks().last_failure(),
       .asked = phase_->counts().asked,
-      .answered = phase_->counts().answered};
+      .answered = phase_->counts().answered,
+      .failing = phase_->Failing()};
   if (outcome.complete) {
     phase_->Close(round_.record);
     EndSection(phase_->spec().name);
@@ -165,9 +167,8 @@ void RoundFlow::ClosePhase() {
   stage_ = Stage::kMeasuring;  // No phase is running any more.
   ProgramStep next = program_.AfterPhase(round_, outcome);
   // Updates have counted only once the new model exists.
-  if (outcome.complete && !std::holds_alternative<step::UpdateModel>(next)) {
-    phase_->TellCounted();
-  }
+  progress_.untold = std::holds_alternative<step::UpdateModel>(next);
+  if (outcome.complete && !progress_.untold) phase_->TellCounted();
   Follow(std::move(next));
 }
 
@@ -182,7 +183,24 @@ void RoundFlow::AbandonPhase(absl::string_view reason) {
 void RoundFlow::Take(step::UpdateModel& update) {
   stage_ = Stage::kAggregating;
   context_.out.Add(effect::Aggregate{round_.number, std::move(update.rules),
-                                     /*in_use=*/buffered_ != nullptr});
+                                     /*in_use=*/buffered_ != nullptr,
+                                     std::move(update.factors)});
+}
+
+void RoundFlow::Take(step::SealSum& seal) {
+  stage_ = Stage::kSumming;
+  context_.out.Add(std::move(seal));
+}
+
+void RoundFlow::Take(step::OpenSum& open) {
+  stage_ = Stage::kSumming;
+  context_.out.Add(std::move(open));
+}
+
+void RoundFlow::On(const event::SumDone& done) {
+  if (stage_ != Stage::kSumming) return;
+  EndSection(kSecureSumSection);
+  Follow(program_.AfterSum(round_, done.result));
 }
 
 void RoundFlow::On(const event::Aggregated& aggregated) {
@@ -197,7 +215,7 @@ void RoundFlow::On(const event::Aggregated& aggregated) {
   }
   round_.model_hash = aggregated.model_hash;
   progress_.changed = true;
-  phase_->TellCounted();
+  if (progress_.untold) phase_->TellCounted();
   stage_ = Stage::kMeasuring;
   if (end_) return Commit();
   StartMeasuring();
@@ -371,10 +389,12 @@ void RoundFlow::EndRun(step::End end, bool checkpoint) {
 
 void RoundFlow::EndSection(const std::string& name) {
   auto& sections = progress_.report.phase_seconds;
-  if (sections.empty() || sections.back().first != name) {
-    sections.emplace_back(name, 0);
+  auto section = absl::c_find_if(
+      sections, [&name](const auto& known) { return known.first == name; });
+  if (section == sections.end()) {
+    section = sections.emplace(section, name, 0);
   }
-  sections.back().second += absl::ToDoubleSeconds(
+  section->second += absl::ToDoubleSeconds(
       context_.out.now -
       std::exchange(progress_.section_start, context_.out.now));
 }
@@ -393,6 +413,8 @@ std::string RoundFlow::WaitsFor() const {
       return wait_.reason;
     case Stage::kPhase:
       return phase_->WaitsFor();
+    case Stage::kSumming:
+      return "waiting for the secure sum to be stored or opened";
     case Stage::kAggregating:
       return absl::StrCat("round ", round_.number,
                           ": waiting for aggregation to complete");
@@ -426,6 +448,7 @@ v1::RunStatus RoundFlow::Status() const {
     status.set_state(v1::RUNNING);
     status.set_round(round_.number);
     status.set_phase(stage_ == Stage::kPhase         ? phase_->spec().name
+                     : stage_ == Stage::kSumming     ? kSecureSumSection
                      : stage_ == Stage::kAggregating ? "aggregate"
                                                      : kMeasuringSection);
   }

@@ -31,6 +31,7 @@ class RoundFlow {
   void On(const event::Aggregated& aggregated);
   void On(const event::CentrallyEvaluated& evaluated);
   void On(const event::Observed& observed);
+  void On(const event::SumDone& done);
   // Ends the run as soon as the model is consistent.
   void Stop(v1::RunState state, std::string reason);
 
@@ -58,6 +59,7 @@ class RoundFlow {
   enum class Stage {
     kWaiting,
     kPhase,
+    kSumming,  // The driver stores or opens a secure sum.
     kAggregating,
     kMeasuring,
     kHandingOver,
@@ -69,6 +71,7 @@ class RoundFlow {
     effect::ReportRound report;
     int32_t phases = 0;
     bool changed = false;  // The model has been updated.
+    bool untold = false;   // The clients do not know yet that they counted.
     bool measuring = false;
     bool test_set_pending = false;
     bool observers_pending = false;
@@ -83,6 +86,8 @@ class RoundFlow {
   void Take(step::Wait& wait);
   void Take(step::End& end);
   void Take(step::HandOver& hand_over);
+  void Take(step::SealSum& seal);
+  void Take(step::OpenSum& open);
   void OpenRound(const step::RunPhase& first);
   void ClosePhase();
   void AbandonPhase(absl::string_view reason);

@@ -49,6 +49,15 @@ RegistryOptions ToRegistryOptions(
   return registry;
 }
 
+v1::ServerMessage WelcomeOf(const RoundMachineOptions& options) {
+  v1::ServerMessage welcome =
+      MakeWelcome(options.config, options.spec, options.run_id);
+  if (options.config.privacy().has_dp()) {
+    welcome.mutable_registered()->set_submitted_by(options.submitted_by);
+  }
+  return welcome;
+}
+
 }  // namespace
 
 // Brings together those who come (Reception), the rounds (RoundFlow) and what
@@ -63,8 +72,7 @@ class RoundMachine::Impl {
         program_(make_program(&context_)),
         out_(context_.out),
         reception_(
-            MakeWelcome(context_.options.config, context_.options.spec,
-                        context_.options.run_id),
+            WelcomeOf(context_.options),
             absl::Seconds(context_.options.config.limits().lease_seconds()),
             &context_.registry, &out_,
             [this](Client& client) {
@@ -101,6 +109,7 @@ class RoundMachine::Impl {
   void On(event::Aggregated& e) { flow_.On(e); }
   void On(event::CentrallyEvaluated& e) { flow_.On(e); }
   void On(event::Ready& e) { flow_.On(e); }
+  void On(event::SumDone& e) { flow_.On(e); }
   void On(event::Observed& e) { flow_.On(e); }
   void On(event::TimerFired&) {}
   void On(event::MisfitNoted& e) {

@@ -48,6 +48,8 @@ struct RoundMachineOptions {
   // itself, so that they hear of it.
   absl::Duration linger;
   v1::Checkpoint checkpoint;  // The head of the one that the run resumes from.
+  std::vector<v1::SealedSum> sealed;  // The secure sums in the run's folder.
+  std::string submitted_by;           // As in RunStatus.
   // A survey has had cohort.min clients, so the run counts as started.
   bool started = false;
   std::string preparing;  // What the run waits for until event::Ready.

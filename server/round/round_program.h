@@ -32,6 +32,12 @@ struct PhasePolicy {
   // A client that is unable to do this kind of task is excused from it for the
   // rest of the run, and running out of patience always ends the phase.
   bool optional = false;
+  // From the phase's start to its deadline, for the parts of a secure sum.
+  absl::Duration time_limit = absl::InfiniteDuration();
+  // In a secure sum, fewer answers than this never suffice. The phase ends
+  // early if too many clients have lost their keys.
+  int32_t threshold = 0;
+  bool impatient = false;  // Running out of patience always ends the phase.
 };
 
 // Makes a phase asynchronous: it takes the first PhasePolicy::needed answers,
@@ -44,6 +50,9 @@ struct Buffering {
   // For a replay: exactly these clients count, in this order.
   std::optional<std::vector<std::string>> order;
 };
+
+// The name of the phases of a secure sum that are not the program's own.
+inline constexpr char kSecureSumSection[] = "secure_sum";
 
 // The steps that a program can take.
 namespace step {
@@ -63,18 +72,33 @@ struct RunPhase {
   size_t max_blob_bytes = 64 << 10;
   // Validates an answer further, and may add scalars to it; may be null.
   std::function<absl::Status(v1::UpdateReady& answer)> check;
+  // Sees each client's own valid answer, even in a secure sum; may be null.
+  std::function<void(const v1::UpdateReady& answer)> observe;
   // Receives the answers as they arrive, in a phase without payloads; may be
   // null.
   Accumulator* aggregator = nullptr;
   PhasePolicy policy;
   std::optional<Buffering> buffering;
+
+  // If the program needs only the sum of the answers, this names that sum in
+  // lower-case letters. With privacy.secure_sum, it then learns nothing else.
+  std::string purpose;
+  // The payloads may be much larger than those of the previous round.
+  bool new_range = false;
+  // The program's phase of which this is a part, if it is one.
+  const RunPhase* serves = nullptr;
 };
 
 // Applies the aggregated payloads: "model" through the server optimizer, and
 // each of the others by its rule.
 struct UpdateModel {
   std::vector<StateRule> rules;
+  std::vector<double> factors = {};  // As in effect::Aggregate.
 };
+
+// The steps of a secure sum that the driver takes.
+using SealSum = effect::SealSum;
+using OpenSum = effect::OpenSum;
 
 struct Commit {};
 
@@ -102,7 +126,7 @@ using HandOver = effect::HandOver;
 
 using ProgramStep =
     std::variant<step::RunPhase, step::UpdateModel, step::Commit, step::Wait,
-                 step::End, step::HandOver>;
+                 step::End, step::HandOver, step::SealSum, step::OpenSum>;
 
 // The round in progress, which the program and the flow fill in together.
 struct Round {
@@ -110,6 +134,8 @@ struct Round {
   uint64_t model_hash = 0;
   v1::RoundCommitted record;  // Each phase appends its outcomes.
   bool skipped = false;
+  // In a replay, the round as it was recorded; otherwise null.
+  const v1::RoundOpened* recorded = nullptr;
   // What the clients' evaluation found.
   std::map<std::string, double> measures;
   std::vector<int64_t> confusion;
@@ -118,9 +144,10 @@ struct Round {
 struct PhaseOutcome {
   bool complete = false;  // If it is false, no answer counts.
   bool hopeless = false;  // Every client has failed many times in a row.
-  std::string last_failure;
+  std::string last_failure = {};
   int32_t asked = 0;
   int32_t answered = 0;
+  std::vector<std::string> failing = {};  // Those that have failed many times.
 };
 
 // A program is pure, like the machine that runs it: it has no I/O, threads,
@@ -138,6 +165,10 @@ class RoundProgram {
   virtual ProgramStep Begin(Round& round) = 0;
   virtual ProgramStep AfterPhase(Round& round, const PhaseOutcome& outcome) = 0;
   virtual ProgramStep AfterUpdate(Round&) { return step::Commit{}; }
+  // Only a program that takes SealSum and OpenSum steps gets this call.
+  virtual ProgramStep AfterSum(Round&, const absl::StatusOr<Tally>&) {
+    return step::Commit{};
+  }
 
   // Adds what the program needs in order to resume to a checkpoint's head.
   virtual void Save(v1::Checkpoint&) {}

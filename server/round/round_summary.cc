@@ -10,26 +10,10 @@
 
 #include "common/report/evaluations.h"
 #include "server/programs/next_values.h"
+#include "server/programs/totals.h"
 
 namespace parley {
 namespace {
-
-// Σ weight·x / Σ weight of each named number, over those that sent it.
-std::map<std::string, double> WeightedMeans(const v1::RoundCommitted& round,
-                                            v1::TaskKind kind) {
-  std::map<std::string, std::pair<double, double>> sums;
-  for (const v1::TaskOutcome& outcome : round.outcomes()) {
-    if (!outcome.counted() || outcome.kind() != kind) continue;
-    for (const auto& [name, value] : outcome.scalars()) {
-      if (sums.size() >= kMaxRoundMetrics && !sums.contains(name)) continue;
-      sums[name].first += outcome.weight() * value;
-      sums[name].second += outcome.weight();
-    }
-  }
-  std::map<std::string, double> means;
-  for (const auto& [name, sum] : sums) means[name] = sum.first / sum.second;
-  return means;
-}
 
 std::optional<double> Take(std::map<std::string, double>& values,
                            const std::string& name) {
@@ -43,6 +27,7 @@ std::optional<double> Take(std::map<std::string, double>& values,
 // Of all clients, or of kMaxEvaluations by rank.
 std::vector<ClientEvaluation> Evaluations(const v1::RoundCommitted& round) {
   std::vector<ClientEvaluation> all;
+  if (TotalOf(round, v1::EVALUATE) != nullptr) return all;
   for (const v1::TaskOutcome& outcome : round.outcomes()) {
     if (!outcome.counted() || outcome.kind() != v1::EVALUATE) continue;
     all.push_back(
@@ -104,6 +89,7 @@ RoundReport Summarize(const effect::ReportRound& round,
   }
   report.direction.insert(round.round.direction().begin(),
                           round.round.direction().end());
+  if (round.round.has_epsilon()) report.epsilon = round.round.epsilon();
   report.bytes_up = round.bytes_up;
   report.bytes_down = round.bytes_down;
   report.seconds = round.phase_seconds;

@@ -3,7 +3,12 @@
 #include <utility>
 
 #include "common/base/status_macros.h"
+#include "common/config/load.h"
+#include "common/wire/checksum.h"
+#include "server/aggregators/masked_sum.h"
+#include "server/programs/secure/secure_program.h"
 #include "server/programs/survey.h"
+#include "server/store/sealed_sum_file.h"
 
 namespace parley {
 
@@ -21,6 +26,17 @@ absl::StatusOr<std::unique_ptr<SurveyDriver>> SurveyDriver::Create(
   machine.config.mutable_limits()->set_max_weight(1);
   machine.run = options.config.name();
   machine.term = store->term();
+  machine.submitted_by = options.submitted_by;
+  if (options.config.has_privacy()) {
+    // A survey that is repeated with the same settings keeps its id and sums.
+    machine.run_id = store->run_id();
+    machine.model_hash = Checksum(PrintRun(options.config));
+    for (v1::SealedSum& sum : ReadSealedSums(options.folder)) {
+      if (sum.round() != 0 || sum.subject() != machine.model_hash) continue;
+      machine.run_id = sum.run_id();
+      machine.sealed.push_back(std::move(sum));
+    }
+  }
   std::unique_ptr<SurveyDriver> driver(new SurveyDriver(
       std::move(options), std::move(store), machine, std::move(on_surveyed)));
   PARLEY_RETURN_IF_ERROR(driver->OpenFiles());
@@ -34,7 +50,7 @@ SurveyDriver::SurveyDriver(BasicDriverOptions options,
     : BasicDriver(std::move(options), std::move(store)),
       on_surveyed_(std::move(on_surveyed)),
       machine_(config(), machine, [this](RoundContext* context) {
-        return MakeSurveyProgram(config(), context);
+        return WithSecureSums(MakeSurveyProgram(config(), context), context);
       }) {}
 
 SurveyDriver::~SurveyDriver() {
@@ -62,6 +78,26 @@ void SurveyDriver::Bring(RunEvent event) {
 void SurveyDriver::Handle(RoundEvent event) {
   loop_.Run(std::move(event), machine_, *clock(),
             [this](auto& e) { Perform(e); });
+}
+
+void SurveyDriver::Perform(effect::SealSum& e) {
+  WriteFile(
+      [this, sum = std::move(e.sum)] {
+        return WriteSealedSum(folder(), sum, {}, store()->durable());
+      },
+      [this](const absl::Status& written) {
+        written.ok() ? Handle(event::SumDone{}) : Fail(written);
+      });
+}
+
+void SurveyDriver::Perform(effect::OpenSum& e) {
+  const auto done = std::make_shared<event::SumDone>();  // The job fills it.
+  WriteFile(
+      [done, e = std::move(e)] {
+        done->result = MaskedSum().Open(e.sum, e.shares);
+        return absl::OkStatus();
+      },
+      [this, done](const absl::Status&) { Handle(std::move(*done)); });
 }
 
 void SurveyDriver::Perform(effect::HandOver& e) {

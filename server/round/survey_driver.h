@@ -41,6 +41,8 @@ class SurveyDriver final : public BasicDriver {
   using BasicDriver::Perform;
   void Perform(effect::Record& e) { Append(e.record); }
   void Perform(effect::HandOver& e);
+  void Perform(effect::SealSum& e);
+  void Perform(effect::OpenSum& e);
   // A survey has no model, and so none of the other effects.
   template <typename Effect>
   void Perform(Effect&) {

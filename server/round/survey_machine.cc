@@ -15,6 +15,8 @@ SurveyMachine::SurveyMachine(v1::RunConfig config,
                              const ProgramFactory& make_program)
     : config_(std::move(config)),
       term_(options.term),
+      run_id_(options.run_id),
+      submitted_by_(options.submitted_by),
       machine_(options, make_program) {
   // As in MakeWelcome.
   HideCoordinatorSettings(&config_);
@@ -70,9 +72,13 @@ void SurveyMachine::TranslateIn(event::MessageReceived& e,
   message.set_term(term_);
   const auto task = tasks_.find(e.session);
   if (!message.has_surveyed() || task == tasks_.end()) return;
-  const v1::Surveyed surveyed = std::move(*message.mutable_surveyed());
+  v1::Surveyed surveyed = std::move(*message.mutable_surveyed());
   if (!for_this_run || task->second.client().empty()) {
     message.mutable_heartbeat();
+  } else if (surveyed.has_answer()) {
+    message.mutable_update_ready()->Swap(surveyed.mutable_answer());
+  } else if (surveyed.has_failed()) {
+    message.mutable_task_failed()->Swap(surveyed.mutable_failed());
   } else if (surveyed.has_summary()) {
     v1::UpdateReady& answer = *message.mutable_update_ready();
     *answer.mutable_task() = task->second;
@@ -95,9 +101,19 @@ bool SurveyMachine::TranslateOut(effect::Send& e) {
     tasks_[e.session].Clear();
     e.message = Notice();
   } else if (e.message.has_task()) {
-    tasks_[e.session] = e.message.task().task();
+    v1::Task task = std::move(*e.message.mutable_task());
+    tasks_[e.session] = task.task();
     e.message.clear_term();
-    *e.message.mutable_survey()->mutable_config() = config_;
+    v1::Survey& survey = *e.message.mutable_survey();
+    *survey.mutable_config() = config_;
+    if (task.has_secure() || !task.question().empty()) {
+      task.clear_deadline_ms();  // A repeated task must be the same message.
+      *survey.mutable_task() = std::move(task);
+    }
+    if (config_.has_privacy()) {
+      survey.set_run_id(run_id_);
+      survey.set_submitted_by(submitted_by_);
+    }
   } else {
     return e.message.has_goodbye();
   }

@@ -34,6 +34,8 @@ class SurveyMachine {
 
   v1::RunConfig config_;
   const uint64_t term_;
+  const uint64_t run_id_;
+  const std::string submitted_by_;
   RoundMachine machine_;
   std::map<SessionId, v1::TaskId> tasks_;  // The latest, by admitted session.
   std::string detail_;                     // Of the latest status.

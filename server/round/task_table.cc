@@ -280,9 +280,11 @@ absl::Status TaskTable::Check(const Slot& slot, v1::UpdateReady& update) const {
                   context_.options.config.limits().max_weight(), spec_.payloads,
                   spec_.max_blob_bytes));
   if (spec_.check) PARLEY_RETURN_IF_ERROR(spec_.check(update));
+  if (spec_.observe) spec_.observe(update);
   if (spec_.aggregator == nullptr) return absl::OkStatus();
   PARLEY_RETURN_IF_ERROR(spec_.aggregator->Accumulate({update}));
   update.clear_blobs();
+  update.clear_tally();
   return absl::OkStatus();
 }
 

@@ -79,6 +79,11 @@ absl::Status CheckPayloads(const v1::UpdateReady& update, const v1::Task& task,
           v1::Encoding_Name(payload.encoding()), ", but the run requires ",
           v1::Encoding_Name(task.update_encoding()));
     }
+    if (payload.masked() != task.has_secure()) {
+      return Bad(
+          "protocol error (a bug or a Parley version mismatch): the update "
+          "must be masked if and only if the run uses privacy.secure_sum");
+    }
     PARLEY_RETURN_IF_ERROR(CheckPayload(payload, spec));
   }
   return absl::OkStatus();

@@ -4,6 +4,7 @@ add_library(parley_server_store STATIC
   recorded_run.cc
   resumed_run.cc
   run_store.cc
+  sealed_sum_file.cc
 )
 set_source_files_properties(journal.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 target_link_libraries(parley_server_store PUBLIC

@@ -122,7 +122,7 @@ absl::Status StagedUpdate::Write(uint64_t ticket, const ChunkHeader& chunk,
     for (size_t at = 0; at < piece.size(); at += kCheckedAtOnce) {
       const absl::string_view part = piece.substr(at, kCheckedAtOnce);
       checksum.Add(part);
-      finite.Add(part);
+      if (!p.masked()) finite.Add(part);
       copy(part.size(), part.data(), to);
       to += part.size();
     }

@@ -5,7 +5,7 @@
 
 #include <cmath>
 
-#include "server/aggregators/integer_sum.h"
+#include "server/aggregators/tally_sum.h"
 #include "server/round/round_program.h"
 #include "tests/unit/round_machine/round_world.h"
 
@@ -169,14 +169,13 @@ class CountingProgram final : public RoundProgram {
     return phase;
   }
   ProgramStep AfterPhase(Round& round, const PhaseOutcome&) override {
-    sum_.Report(
-        [&](absl::Span<const uint64_t> sum) { sums_.push_back(sum[0]); });
+    sum_.Report([&](const Tally& sum) { sums_.push_back(sum.Counts("n")[0]); });
     return sums_.size() < 2 ? Begin(round) : step::Commit{};
   }
 
  private:
   std::vector<uint64_t>& sums_;
-  IntegerSum sum_{"count", 1};
+  TallySum sum_;
 };
 
 TEST(RoundProgram, RunsSeveralPhasesWithItsOwnTasksAndAggregator) {
@@ -184,22 +183,24 @@ TEST(RoundProgram, RunsSeveralPhasesWithItsOwnTasksAndAggregator) {
   RoundWorld world(SmallRun(2, 1), {}, 0, {}, {}, {}, {}, [&](RoundContext*) {
     return std::make_unique<CountingProgram>(&sums);
   });
-  const auto answer = [&](const std::string& name, const std::string& bytes) {
+  const auto answer = [&](const std::string& name, int64_t n, int width = 1) {
+    Tally tally;
+    tally.SetCounts("n", {n});
     v1::UpdateReady update = world.Update(name);
-    (*update.mutable_blobs())["count"] = bytes;
+    *update.mutable_tally() = tally.ToProto();
+    update.mutable_tally()->mutable_entries(0)->set_width(width);
     world.Ready(name, update);
   };
   JoinEach(world, {"a", "b"});
   EXPECT_TRUE(
       world.client("b").task.value_or(v1::Task()).values().contains("b"));
-  answer("a", "short");
-  EXPECT_TRUE(world.Said(
-      "'count' is missing or has the wrong size (expected 8 bytes)"));
+  answer("a", 7, /*width=*/2);
+  EXPECT_TRUE(world.Said("invalid size"));
   world.Advance(absl::Seconds(1));
-  answer("a", std::string(8, '\xff'));  // -1
-  answer("b", std::string("\x05\0\0\0\0\0\0\0", 8));
-  answer("b", std::string("\0\x01\0\0\0\0\0\0", 8));
-  answer("a", std::string(8, '\0'));
+  answer("a", -1);
+  answer("b", 5);
+  answer("b", 256);
+  answer("a", 0);
   EXPECT_THAT(sums, ElementsAre(4, 256));
   EXPECT_EQ(world.status->state(), v1::FINISHED);
 }

@@ -450,6 +450,8 @@ void RoundWorld::On(const effect::Observe& e) {
 }
 
 void RoundWorld::On(const effect::HandOver&) { ADD_FAILURE(); }
+void RoundWorld::On(const effect::SealSum&) { ADD_FAILURE(); }
+void RoundWorld::On(const effect::OpenSum&) { ADD_FAILURE(); }
 
 void RoundWorld::On(const effect::Record& e) {
   if (keep_log) absl::StrAppend(&log, e.record.ShortDebugString(), "\n");

@@ -315,7 +315,9 @@ class SurveyTest : public SessionMachineTest {
     return Receive(message);
   }
   Words Surveyed(uint64_t survey) {
-    return Step(session_event::Surveyed{survey, v1::DataSummary()});
+    v1::Surveyed answer;
+    answer.mutable_summary();
+    return Step(session_event::Surveyed{survey, answer});
   }
 };
 

@@ -1,0 +1,10 @@
+# The stages between a task's handler and its upload: noise and masks.
+add_library(parley_client_privacy STATIC
+  dp_client.cc
+  key_check.cc
+  opened_sums.cc
+  run_privacy.cc
+  secure_client.cc
+)
+target_link_libraries(parley_client_privacy PUBLIC parley_client_tasks parley_config parley_privacy)
+target_precompile_headers(parley_client_privacy REUSE_FROM parley_precompiled_messages)

@@ -1,0 +1,103 @@
+#include "client/privacy/opened_sums.h"
+
+#include <cstring>
+#include <filesystem>
+#include <limits>
+
+#include "absl/strings/str_cat.h"
+#include "common/base/status_macros.h"
+#include "common/files/file_io.h"
+#include "common/privacy/crypto.h"
+#include "common/wire/checksum.h"
+
+namespace parley {
+namespace {
+
+struct OpenedRecord {
+  char subject[kKeyBytes];
+  char survivors[kKeyBytes];
+  int64_t round;
+  uint64_t input;
+  uint64_t checksum;
+
+  absl::string_view bytes() const { return {subject, sizeof *this}; }
+  uint64_t Hash() const {
+    return Checksum(bytes().substr(0, sizeof *this - sizeof checksum));
+  }
+};
+static_assert(sizeof(OpenedRecord) == 88);
+
+}  // namespace
+
+absl::StatusOr<OpenedSums> OpenedSums::Open(std::string path) {
+  OpenedSums opened(std::move(path));
+  if (opened.path_.empty()) return opened;
+  const absl::StatusOr<std::string> file = ReadWhole(opened.path_);
+  if (absl::IsNotFound(file.status())) return opened;
+  PARLEY_RETURN_IF_ERROR(file.status());
+  OpenedRecord record;
+  for (uint64_t& at = opened.file_bytes_; at + sizeof record <= file->size();
+       at += sizeof record) {
+    std::memcpy(&record, file->data() + at, sizeof record);
+    if (record.checksum != record.Hash()) {
+      // A crash may tear the last record, whose answer was then never sent.
+      if (at + sizeof record == file->size()) break;
+      return absl::DataLossError(absl::StrCat(
+          opened.path_,
+          " is damaged; it records the secure sums that this client has helped "
+          "to open in the run. Restore it, or delete it to take part anyway"));
+    }
+    const std::string subject(record.subject, kKeyBytes);
+    opened.sums_[{subject, record.round}] = {
+        subject, std::string(record.survivors, kKeyBytes), record.round,
+        record.input};
+  }
+  return opened;
+}
+
+absl::Status OpenedSums::Allows(const OpenedSum& sum) const {
+  const auto refuse = [](int64_t round, const char* why) {
+    return absl::FailedPreconditionError(absl::StrCat(
+        "this client has helped to open a secure sum of the same model ",
+        round > 0 ? absl::StrCat("in round ", round) : "or survey", ", ", why,
+        "; a second sum would reveal the difference"));
+  };
+  const auto first =
+      sums_.lower_bound({sum.subject, std::numeric_limits<int64_t>::min()});
+  if (first == sums_.end() || first->second.subject != sum.subject) {
+    return absl::OkStatus();
+  }
+  if (!sum.survivors.empty() && first->second.survivors != sum.survivors) {
+    return refuse(first->second.round, "over other clients");
+  }
+  const auto same = sums_.find({sum.subject, sum.round});
+  if (same != sums_.end() && same->second.input != sum.input) {
+    return refuse(sum.round, "to which it contributed another result");
+  }
+  return absl::OkStatus();
+}
+
+absl::Status OpenedSums::Record(const OpenedSum& sum) {
+  PARLEY_RETURN_IF_ERROR(Allows(sum));
+  if (sums_.contains({sum.subject, sum.round})) return absl::OkStatus();
+  if (!path_.empty()) {
+    OpenedRecord record = {{}, {}, sum.round, sum.input, 0};
+    sum.subject.copy(record.subject, kKeyBytes);
+    sum.survivors.copy(record.survivors, kKeyBytes);
+    record.checksum = record.Hash();
+    const std::string folder = std::filesystem::path(path_).parent_path();
+    if (file_bytes_ == 0) PARLEY_RETURN_IF_ERROR(MakeFolders(folder));
+    PARLEY_ASSIGN_OR_RETURN(const auto file, FileAppender::Open(path_));
+    if (file->size() > file_bytes_) {
+      PARLEY_RETURN_IF_ERROR(file->Cut(file_bytes_));
+    }
+    PARLEY_RETURN_IF_ERROR(file->Append(record.bytes()));
+    PARLEY_RETURN_IF_ERROR(file->Sync());
+    if (file_bytes_ == 0) PARLEY_RETURN_IF_ERROR(SyncFolder(folder));
+    file_bytes_ += sizeof record;
+  }
+  sums_[{sum.subject, sum.round}] = sum;
+  return absl::OkStatus();
+}
+
+}  // namespace parley

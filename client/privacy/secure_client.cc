@@ -1,0 +1,315 @@
+#include "client/privacy/secure_client.h"
+
+#include <bit>
+#include <cmath>
+#include <cstring>
+#include <map>
+#include <vector>
+
+#include "absl/algorithm/container.h"
+#include "absl/memory/memory.h"
+#include "absl/strings/str_cat.h"
+#include "client/privacy/key_check.h"
+#include "client/tasks/failure_marks.h"
+#include "common/base/log.h"
+#include "common/base/status_macros.h"
+#include "common/config/aggregation_traits.h"
+#include "common/config/pooled_answer.h"
+#include "common/wire/checksum.h"
+#include "google/protobuf/io/coded_stream.h"
+#include "google/protobuf/io/zero_copy_stream_impl_lite.h"
+
+namespace parley {
+namespace {
+
+// A resumed coordinator may ask again for all sums of one round or survey.
+constexpr size_t kKeptSums = 8;
+
+absl::Status KeysLost() {
+  return Marked(absl::FailedPreconditionError(
+                    "this client does not have the keys of the secure sum; it "
+                    "has restarted, or has used them"),
+                kKeysLostMark);
+}
+
+absl::Status InvalidSumTask(absl::string_view what) {
+  return absl::InvalidArgumentError(absl::StrCat(
+      "the run uses privacy.secure_sum, but the coordinator's request ", what));
+}
+
+absl::string_view BytesIn(const ParameterVector& values, int64_t elements) {
+  return {values.data(), elements * SizeOf(values.dtype())};
+}
+
+// The two digests by which a result is tied to its task.
+struct TaskDigests {
+  std::string model;  // The question and the payloads.
+  std::string work;   // Those, the round, and the values of the round.
+};
+
+TaskDigests DigestsOf(const v1::Task& task,
+                      absl::Span<const ParameterVector> payloads,
+                      const std::string& settings) {
+  Transcript model("parley model");
+  model.Add(task.kind()).Add(task.question());
+  for (const ParameterVector& payload : payloads) {
+    model.Add(BytesIn(payload, payload.elements()));
+  }
+  TaskDigests digests = {model.Digest(), ""};
+  Transcript work("parley work");
+  work.Add(settings).Add(digests.model).Add(task.task().round());
+  for (const auto& [name, value] : std::map<std::string, double>(
+           task.values().begin(), task.values().end())) {
+    work.Add(name).Add(std::bit_cast<uint64_t>(value));
+  }
+  digests.work = work.Digest();
+  return digests;
+}
+
+NoiseSharing SharingOf(const SumGraph& graph, const std::string& members) {
+  // One client, or a twentieth of many, may tell the coordinator its noise.
+  const int32_t colluders = graph.complete() ? 1 : graph.size / 20;
+  return {graph.survivors - colluders, graph.size, members};
+}
+
+}  // namespace
+
+absl::StatusOr<std::unique_ptr<SecureClient>> SecureClient::Create(
+    PrivacySetup setup) {
+  std::string path;
+  if (!setup.state_folder.empty() && setup.run_id != 0) {
+    path = absl::StrCat(setup.state_folder, "/sums-", setup.client, "-",
+                        absl::Hex(setup.run_id, absl::kZeroPad16));
+  }
+  PARLEY_ASSIGN_OR_RETURN(OpenedSums opened, OpenedSums::Open(std::move(path)));
+  return absl::WrapUnique(
+      new SecureClient(std::move(setup), std::move(opened)));
+}
+
+void SecureClient::Configure(const v1::RunConfig& config,
+                             const ParameterSpec& spec,
+                             absl::string_view model_file) {
+  config_ = config;
+  layout_ = SumLayoutOf(config, spec);
+  std::string bytes;
+  {
+    google::protobuf::io::StringOutputStream stream(&bytes);
+    google::protobuf::io::CodedOutputStream coded(&stream);
+    coded.SetSerializationDeterministic(true);
+    config.SerializeToCodedStream(&coded);
+  }
+  settings_ = Transcript("parley settings")
+                  .Add(setup_.run)
+                  .Add(setup_.run_id)
+                  .Add(bytes)
+                  .Add(spec.ToString())
+                  .Add(model_file)
+                  .Digest();
+}
+
+absl::StatusOr<TaskOutput> SecureClient::Answer(
+    const v1::Task& task, absl::Span<const ParameterVector> payloads,
+    Compute compute) {
+  const v1::SecureTask& secure = task.secure();
+  if (secure.has_mask() == (task.kind() == v1::SECURE_SUM)) {
+    return InvalidSumTask("is not part of a secure sum");
+  }
+  TaskOutput output;
+  if (secure.has_mask()) {
+    PARLEY_ASSIGN_OR_RETURN(output, Mask(task, payloads, compute));
+  }
+  output.answer.set_weight(1);
+  v1::SecureAnswer& answer = *output.answer.mutable_secure();
+  const bool reveals = secure.has_confirm() || secure.has_unmask();
+  if (reveals) PARLEY_RETURN_IF_ERROR(Reveal(secure, answer));
+  // What is asked ahead for a later sum must not fail this one. The coordinator
+  // asks again if it is missing.
+  absl::Status ahead;
+  if (secure.has_deal()) ahead.Update(Deal(secure.deal(), answer));
+  if (secure.wants_keys()) ahead.Update(OfferKeys(answer));
+  if (!ahead.ok() && !reveals && !secure.has_mask()) return ahead;
+  return output;
+}
+
+absl::StatusOr<SecureClient::Sum*> SecureClient::Find(
+    absl::string_view roster_id, bool masked) {
+  for (Sum& sum : sums_) {
+    if (!roster_id.empty() && sum.member.roster_id() == roster_id &&
+        sum.member.masked() == masked) {
+      return &sum;
+    }
+  }
+  return KeysLost();
+}
+
+absl::Status SecureClient::OfferKeys(v1::SecureAnswer& answer) {
+  if (sums_.size() == kKeptSums) sums_.pop_front();
+  const Sum& sum = sums_.emplace_back(RequiredClients(setup_.site));
+  PARLEY_ASSIGN_OR_RETURN(*answer.mutable_keys(),
+                          SignKeys(setup_, sum.member.keys()));
+  return absl::OkStatus();
+}
+
+absl::Status SecureClient::Deal(const v1::Roster& roster,
+                                v1::SecureAnswer& answer) {
+  const auto self = absl::c_find_if(roster.members(), [this](const auto& one) {
+    return one.name() == setup_.client;
+  });
+  if (self == roster.members().end()) {
+    return InvalidSumTask("does not list this client");
+  }
+  const auto sum = absl::c_find_if(sums_, [&self](const Sum& one) {
+    return one.member.keys().mask_key() == self->keys().mask_key();
+  });
+  if (sum == sums_.end()) return KeysLost();
+  if (roster.members_size() > 2 * kMaxCompleteClients) {
+    return InvalidSumTask("lists too many neighbours");
+  }
+  if (sum->member.roster_id().empty()) {
+    PARLEY_RETURN_IF_ERROR(CheckRoster(setup_, roster));
+    std::vector<std::string> names;
+    for (const auto& member : roster.members()) names.push_back(member.name());
+    sum->members = NamesDigest(std::move(names));
+  }
+  PARLEY_RETURN_IF_ERROR(sum->member.Join(roster, self->index()));
+  const std::vector<v1::Sealed>& dealt = sum->member.dealt();
+  answer.mutable_dealt()->Assign(dealt.begin(), dealt.end());
+  return absl::OkStatus();
+}
+
+absl::StatusOr<TaskOutput> SecureClient::Mask(
+    const v1::Task& task, absl::Span<const ParameterVector> payloads,
+    Compute compute) {
+  const v1::SecureTask::Mask& request = task.secure().mask();
+  PARLEY_ASSIGN_OR_RETURN(Sum* const sum,
+                          Find(request.roster(), /*masked=*/false));
+  SumMember& member = sum->member;
+  PARLEY_RETURN_IF_ERROR(member.Receive(request));
+  const bool measures = request.purpose() == kRangePurpose;
+  const TaskDigests digests = DigestsOf(task, payloads, settings_);
+  const std::string work = absl::StrCat(digests.work, task.state_round());
+
+  TaskOutput output;
+  if (auto kept = std::exchange(measured_, {}); kept && kept->first == work) {
+    output = std::move(kept->second);
+  } else {
+    kept.reset();
+    PARLEY_ASSIGN_OR_RETURN(output,
+                            compute(SharingOf(member.graph(), sum->members)));
+  }
+  TaskOutput masked;
+  if (output.answer.has_privacy_use()) {
+    *masked.answer.mutable_privacy_use() = output.answer.privacy_use();
+  }
+  Tally tally;
+  if (measures) {
+    if (output.unit != 0) return InvalidSumTask("measures a fixed range");
+    tally = MeasureRange(output);
+    measured_.emplace(work, std::move(output));
+  } else {
+    PARLEY_ASSIGN_OR_RETURN(tally, Encode(request, output));
+    masked.payloads = std::move(output.payloads);
+  }
+  tally.SetCounts(kClientsEntry, {1, 0});
+
+  ChecksumStream input;
+  input.Add(tally.ToProto().SerializeAsString());
+  for (const NamedPayload& payload : masked.payloads) {
+    input.Add(BytesIn(payload.values, layout_.elements));
+  }
+  // The purpose's text is the coordinator's choice, so it is not in the
+  // subject.
+  OpenedSum opened = {
+      Transcript("parley subject").Add(measures).Add(digests.model).Digest(),
+      member.graph().complete() ? member.DealersDigest() : "",
+      task.task().round(), input.Value()};
+  // The others could open the sum without this client's help.
+  PARLEY_RETURN_IF_ERROR(opened_.Allows(opened));
+  sum->opened = std::move(opened);
+
+  Transcript context("parley context");
+  context.Add(digests.work).Add(request.purpose());
+  for (const v1::SumScale& scale : request.scales()) context.Add(scale.step());
+  const Masks masks = member.Mask(context.Digest());
+  masks.Apply(tally);
+  for (NamedPayload& payload : masked.payloads) {
+    masks.Apply(payload.name, payload.values, layout_.elements);
+  }
+  *masked.answer.mutable_tally() = tally.ToProto();
+  masked.answer.mutable_secure()->set_binding(member.binding());
+  return masked;
+}
+
+double SecureClient::WeightOf(const TaskOutput& output) const {
+  return TraitsOf(config_.aggregation()).clients_alike ? 1
+                                                       : output.answer.weight();
+}
+
+Tally SecureClient::MeasureRange(const TaskOutput& output) const {
+  Tally tally;
+  int index = 0;
+  for (const NamedPayload& payload : output.payloads) {
+    for (int group = 0; group < layout_.groups; ++group) {
+      const double largest = LargestIn(layout_, group, payload.values);
+      tally.SetCounts(ExponentsEntry(index++),
+                      CountExponent(WeightOf(output), largest, nullptr));
+    }
+  }
+  return tally;
+}
+
+absl::StatusOr<Tally> SecureClient::Encode(const v1::SecureTask::Mask& task,
+                                           TaskOutput& output) const {
+  PARLEY_ASSIGN_OR_RETURN(Tally tally, TallyOfAnswer(config_, output.answer));
+  const bool on_grid = output.unit != 0;
+  const auto valid = [this](const v1::SumScale& scale) {
+    return IsValidScale(scale, layout_.dtype);
+  };
+  if (task.scales_size() !=
+          (on_grid ? 0 : std::ssize(output.payloads) * layout_.groups) ||
+      !absl::c_all_of(task.scales(), valid)) {
+    return InvalidSumTask("has invalid scales");
+  }
+  const double weight = WeightOf(output);
+  const size_t width = SizeOf(layout_.dtype);
+  bool fits = true;
+  int index = 0;
+  for (NamedPayload& payload : output.payloads) {
+    for (const auto& [begin, end, group] : layout_.ranges) {
+      if (group != SumLayout::kUnsummed) continue;
+      std::memset(payload.values.data() + begin * width, 0,
+                  (end - begin) * width);
+    }
+    for (int group = 0; group < layout_.groups && !on_grid; ++group) {
+      const v1::SumScale& scale = task.scales(index);
+      const double largest = LargestIn(layout_, group, payload.values);
+      tally.SetCounts(ExponentsEntry(index++),
+                      CountExponent(weight, largest, &scale));
+      fits &=
+          ToIntegers(layout_, group, scale, weight, largest, payload.values);
+    }
+  }
+  tally.SetCounts(kClippedEntry, {fits ? 0 : 1});
+  if (on_grid) {
+    ExactSum unit;
+    unit.Add(output.unit);
+    tally.SetReals(kUnitEntry, {unit});
+  }
+  return tally;
+}
+
+absl::Status SecureClient::Reveal(const v1::SecureTask& task,
+                                  v1::SecureAnswer& answer) {
+  const v1::SecureTask::Survivors& survivors =
+      task.has_confirm() ? task.confirm() : task.unmask();
+  PARLEY_ASSIGN_OR_RETURN(Sum* const sum,
+                          Find(survivors.roster(), /*masked=*/true));
+  PARLEY_RETURN_IF_ERROR(sum->member.Accept(survivors));
+  sum->opened.survivors = survivors.digest();
+  PARLEY_RETURN_IF_ERROR(opened_.Record(sum->opened));
+  if (task.has_unmask()) return sum->member.Unmask(survivors, answer);
+  sum->member.Confirm(answer);
+  return absl::OkStatus();
+}
+
+}  // namespace parley

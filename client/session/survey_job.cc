@@ -1,0 +1,67 @@
+#include "client/session/survey_job.h"
+
+#include <utility>
+
+#include "client/session/discretion.h"
+#include "client/session/session_setup.h"
+#include "client/session/site.h"
+#include "client/tasks/failure_marks.h"
+#include "common/base/status_macros.h"
+#include "common/config/client_features.h"
+
+namespace parley {
+namespace {
+
+absl::StatusOr<TaskOutput> AnswerQuestion(const v1::Survey&,
+                                          const SessionDriverOptions&,
+                                          DpClient*, const NoiseSharing&) {
+  return absl::UnimplementedError("survey questions are not implemented");
+}
+
+}  // namespace
+
+absl::StatusOr<v1::Surveyed> AnswerSurvey(const v1::Survey& survey,
+                                          const SessionDriverOptions& options,
+                                          RunPrivacy& privacy) {
+  const v1::RunConfig& config = survey.config();
+  PARLEY_RETURN_IF_ERROR(CheckKnownFields(config));
+  PARLEY_RETURN_IF_ERROR(AllowsModel(options.site, config.model()));
+  PARLEY_RETURN_IF_ERROR(AllowsPrivacy(options.site, config));
+  PARLEY_ASSIGN_OR_RETURN(
+      const PrivacyStages stages,
+      privacy.StagesFor(config, PrivacySetupOf(options, config, survey.run_id(),
+                                               survey.submitted_by())));
+  if (stages.dp) PARLEY_RETURN_IF_ERROR(stages.dp->Configure(config, nullptr));
+  v1::Surveyed surveyed;
+  if (!survey.has_task()) {
+    PARLEY_ASSIGN_OR_RETURN(*surveyed.mutable_summary(),
+                            options.survey(config));
+    return surveyed;
+  }
+
+  absl::Status own_error;
+  const auto compute = [&](const NoiseSharing& sharing) {
+    auto output = AnswerQuestion(survey, options, stages.dp.get(), sharing);
+    own_error = output.status();
+    return output;
+  };
+  if (stages.secure) stages.secure->Configure(config, ParameterSpec());
+  absl::StatusOr<TaskOutput> output =
+      stages.secure ? stages.secure->Answer(survey.task(), {}, compute)
+                    : compute({});
+  if (!own_error.ok() || IsOverLimit(output.status())) return output.status();
+  if (output.ok()) {
+    v1::UpdateReady& answer = *surveyed.mutable_answer();
+    answer = std::move(output->answer);
+    *answer.mutable_task() = survey.task().task();
+    answer.set_contributors(1);
+  } else {
+    v1::TaskFailed& failed = *surveyed.mutable_failed();
+    *failed.mutable_task() = survey.task().task();
+    failed.set_reason(WithoutValues(output.status().message()));
+    failed.set_keys_lost(HasMark(output.status(), kKeysLostMark));
+  }
+  return surveyed;
+}
+
+}  // namespace parley

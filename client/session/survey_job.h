@@ -1,0 +1,20 @@
+// Computes a client's answer to one message of a survey.
+#ifndef PARLEY_CLIENT_SESSION_SURVEY_JOB_H_
+#define PARLEY_CLIENT_SESSION_SURVEY_JOB_H_
+
+#include "absl/status/statusor.h"
+#include "client/privacy/run_privacy.h"
+#include "client/session/session_driver.h"
+#include "parley/v1/coordinator.pb.h"
+
+namespace parley {
+
+// Returns a summary, an answer, or a failure that the coordinator may retry.
+// After an error, the client leaves the run.
+absl::StatusOr<v1::Surveyed> AnswerSurvey(const v1::Survey& survey,
+                                          const SessionDriverOptions& options,
+                                          RunPrivacy& privacy);
+
+}  // namespace parley
+
+#endif  // PARLEY_CLIENT_SESSION_SURVEY_JOB_H_

@@ -1,0 +1,26 @@
+// Marks on a task's error that tell the session how to report it.
+#ifndef PARLEY_CLIENT_TASKS_FAILURE_MARKS_H_
+#define PARLEY_CLIENT_TASKS_FAILURE_MARKS_H_
+
+#include "absl/status/status.h"
+#include "absl/strings/cord.h"
+
+namespace parley {
+
+// The task exceeds a limit of the site. The client leaves after two in a row.
+inline constexpr char kOverLimitMark[] = "parley/over-limit";
+// As TaskFailed.keys_lost.
+inline constexpr char kKeysLostMark[] = "parley/keys-lost";
+
+inline absl::Status Marked(absl::Status status, const char* mark) {
+  status.SetPayload(mark, absl::Cord());
+  return status;
+}
+
+inline bool HasMark(const absl::Status& status, const char* mark) {
+  return status.GetPayload(mark).has_value();
+}
+
+}  // namespace parley
+
+#endif  // PARLEY_CLIENT_TASKS_FAILURE_MARKS_H_

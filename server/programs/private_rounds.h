@@ -1,0 +1,36 @@
+// Keeps the rounds of a run with privacy.dp within its budget.
+#ifndef PARLEY_SERVER_PROGRAMS_PRIVATE_ROUNDS_H_
+#define PARLEY_SERVER_PROGRAMS_PRIVATE_ROUNDS_H_
+
+#include <cstdint>
+
+#include "server/programs/privacy_budget.h"
+#include "server/round/round_context.h"
+#include "server/round/round_program.h"
+
+namespace parley {
+
+// Not thread-safe.
+class PrivateRounds {
+ public:
+  // Borrows `context`.
+  PrivateRounds(const DpPlan& plan, RoundContext* context);
+
+  const PrivacyBudget& budget() const { return budget_; }
+
+  // Makes the phase's answers count towards the budget and the round's epsilon.
+  // `round` must outlive the phase.
+  void Watch(Round& round, step::RunPhase& phase);
+
+  // Takes the clients that have no update left out of the context's pool, and
+  // returns how many of them are registered.
+  int64_t RetireExhausted();
+
+ private:
+  RoundContext& context_;
+  PrivacyBudget budget_;
+};
+
+}  // namespace parley
+
+#endif  // PARLEY_SERVER_PROGRAMS_PRIVATE_ROUNDS_H_
