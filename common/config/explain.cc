@@ -199,7 +199,11 @@ absl::StatusOr<RunCosts> ComputeCosts(const v1::RunConfig& given) {
                               Times(2 * 8, Times(few, few)))));
   }
   // The parameters, and the update that is kept until the round is over.
-  const int64_t vectors = 2 + SolverVectors(SolverOptionsOf(config.local()));
+  const int64_t masked = config.privacy().has_secure_sum() ? payloads : 0;
+  const int64_t vectors =
+      2 + masked + SolverVectors(SolverOptionsOf(config.local()));
+  costs.coordinator_memory =
+      Plus(costs.coordinator_memory, Times(count.travelling, size * masked));
   costs.client_memory = Plus(Times(count.all, vectors * size), part);
   return costs;
 }
@@ -254,6 +258,16 @@ std::string Filled(const v1::RunConfig& config) {
 }  // namespace
 
 std::string ExplainSurvey(const v1::RunConfig& config) {
+  if (config.has_privacy()) {
+    return absl::StrCat(
+        Filled(config),
+        "\n"
+        "# The costs depend on the clients' data. Before round 1, a survey "
+        "asks\n"
+        "# for the column names, and for the counts and statistics that the "
+        "run\n"
+        "# file does not declare, under the protection described below.\n");
+  }
   std::string text = absl::StrCat(
       Filled(config),
       "\n"

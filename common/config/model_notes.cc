@@ -7,11 +7,20 @@
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/json.h"
+#include "common/config/privacy_text.h"
 
 namespace parley {
 
+FileNotes PrivacyNotes(const v1::RunConfig& config) {
+  if (!config.privacy().has_dp()) return {};
+  const v1::Dp& dp = config.privacy().dp();
+  return {{kEpsilonNote, Json(dp.epsilon()).ToString()},
+          {kDeltaNote, Json(dp.delta()).ToString()},
+          {kUnitNote, ProtectedUnit(dp)}};
+}
+
 FileNotes ModelNotes(const v1::RunConfig& config) {
-  FileNotes notes;
+  FileNotes notes = PrivacyNotes(config);
   const auto add = [&notes](const char* name, const auto& texts) {
     if (texts.empty()) return;
     Json list = Json::Array();

@@ -11,10 +11,18 @@ namespace parley {
 inline constexpr char kModelNote[] = "model";
 // The optional metadata key for the round that produced the model.
 inline constexpr char kRoundNote[] = "parley_round";
+// With privacy.dp: a bound on the privacy loss of the model, its delta, and the
+// protected unit.
+inline constexpr char kEpsilonNote[] = "dp_epsilon";
+inline constexpr char kDeltaNote[] = "dp_delta";
+inline constexpr char kUnitNote[] = "dp_unit";
 
-// Returns "columns" and "class_names" as JSON lists, unless they are empty, and
-// "model", which is ModelPart as text, unless the model is custom. StateFacts
-// must have been applied to `config`.
+// Returns those three notes, with the whole budget as the bound, or none.
+FileNotes PrivacyNotes(const v1::RunConfig& config);
+
+// Returns PrivacyNotes, "columns" and "class_names" as JSON lists, unless they
+// are empty, and "model", which is ModelPart as text, unless the model is
+// custom. StateFacts must have been applied to `config`.
 FileNotes ModelNotes(const v1::RunConfig& config);
 
 // Parses the "model" entry. Returns NotFound if it is absent, as for custom

@@ -7,13 +7,12 @@
 #include "absl/strings/str_cat.h"
 #include "common/config/build.h"
 #include "common/config/goals.h"
+#include "common/config/privacy_text.h"
 #include "common/config/ranges.h"
+#include "common/privacy/sum_graph.h"
 
 namespace parley {
 namespace {
-
-// Of two clients, each could subtract its own update from the sum.
-constexpr int64_t kFewestInSum = 3;
 
 bool DeclaresRange(const v1::PrepareNumber& number) {
   return number.has_low() && number.has_high();
@@ -149,18 +148,18 @@ class PrivacyRules {
     constexpr char kRule[] = "must be >= 3";
     const v1::Cohort& cohort = config_.cohort();
     const v1::Partition& partition = config_.data().partition();
-    if (partition.has_parts() && partition.parts() < kFewestInSum) {
+    if (partition.has_parts() && partition.parts() < kMinSumClients) {
       return refuse("data.partition.parts", partition.parts(), kRule);
     }
     if (!cohort.has_min()) return;  // That is reported.
-    if (cohort.min() < kFewestInSum) {
+    if (cohort.min() < kMinSumClients) {
       return refuse("cohort.min", cohort.min(), kRule);
     }
-    if (cohort.max() != 0 && cohort.max() < kFewestInSum) {
+    if (cohort.max() != 0 && cohort.max() < kMinSumClients) {
       return refuse("cohort.max", cohort.max(), "must be 0 or >= 3");
     }
     if (const PlannedCohort planned = PlanCohort(config_);
-        planned.needed < kFewestInSum) {
+        planned.needed < kMinSumClients) {
       refuse("cohort.fraction", cohort.fraction(),
              absl::StrCat("must select at least 3 of ", planned.registered,
                           " clients"));
@@ -311,7 +310,8 @@ class PrivacyRules {
 void WarnOfSecureSum(const v1::RunConfig& config,
                      std::vector<std::string>& warnings) {
   const v1::Cohort& cohort = config.cohort();
-  if (cohort.has_min_to_continue() && cohort.min_to_continue() < kFewestInSum) {
+  if (cohort.has_min_to_continue() &&
+      cohort.min_to_continue() < kMinSumClients) {
     warnings.push_back(absl::StrCat(
         "cohort.min_to_continue is ", cohort.min_to_continue(),
         ", but with privacy.secure_sum the run waits for 3 clients"));
@@ -335,9 +335,7 @@ void WarnOfDp(const v1::RunConfig& config, std::vector<std::string>& warnings) {
     warnings.push_back(absl::StrCat(
         "privacy.dp.delta is ", dp.delta(), ", but should be well below ",
         1 / units, ", because the run protects about ", FormatNumber(units),
-        !rows                      ? " clients"
-        : dp.unit_column().empty() ? " rows"
-                                   : " persons"));
+        " ", ProtectedUnit(dp), "s"));
   }
   if (dp.rounds_per_client() > config.stop().rounds()) {
     warnings.push_back(

@@ -54,6 +54,7 @@ NEEDS = {
     "local.exact_prox": "model { logistic { loss: EXPONENTIAL bias: false } } precision: FLOAT64",
     "local.step_size.step_decay": "local { step_size { step_decay { at_rounds: 1 } } }",
     "aggregation.fed_buff": "aggregation { fed_buff { size: 1 } }",
+    "privacy.dp": "privacy { dp { epsilon: 1 } }",
     "round_values": 'round_values { name: "mine" }',
     "diagnostics.direction_gap": "model { logistic { bias: false } } precision: FLOAT64",
     "diagnostics.average_direction": "gossip {} data { test { mixture { rows: 9 features: 4 } } }",

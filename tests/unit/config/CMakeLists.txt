@@ -10,6 +10,10 @@ target_compile_definitions(config_test PRIVATE
   PARLEY_EXPORTED="${PROJECT_SOURCE_DIR}/tests/exported"
   PARLEY_EXAMPLES="${CMAKE_CURRENT_SOURCE_DIR}/../../../examples")
 
+parley_test(privacy_config_test
+  SOURCES dp_plan_test.cc privacy_rules_test.cc
+  LIBS parley_config parley_test_support)
+
 # For a release to keep: tests/released/README.md.
 add_executable(write-defaults EXCLUDE_FROM_ALL
   ${PROJECT_SOURCE_DIR}/tests/released/write_defaults.cc)

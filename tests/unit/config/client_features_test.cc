@@ -152,6 +152,9 @@ TEST(ClientFeaturesTest, EveryFieldAddedSince01HasAFeatureOrNeedsNone) {
       "evaluation.test_set", "evaluation.held_out",
       // Measures are left out if a client does not send its counts.
       "evaluation.measures",
+      // The features data.prepare.range and data.prepare.categories.
+      "data.prepare.column[0].number.low", "data.prepare.column[0].number.high",
+      "data.prepare.column[0].text.categories",
       // Clients of 0.1 keep taking columns by position; the log names them.
       "model.class_names", "data.columns", "data.by_name"};
   const std::vector<std::string> features = ClientFeatureNames();
@@ -159,7 +162,8 @@ TEST(ClientFeaturesTest, EveryFieldAddedSince01HasAFeatureOrNeedsNone) {
   const std::set<std::string> in_02 = FieldsOfRelease(PARLEY_DEFAULTS_02);
   for (const FieldPath& path : AllFields()) {
     const std::string name = NameOf(path);
-    if (in_01.contains(name)) continue;
+    // An empty `privacy` is refused.
+    if (in_01.contains(name) || name == "privacy") continue;
     const auto encloses = [&name](const std::string& outer) {
       return IsWithin(name, outer);
     };

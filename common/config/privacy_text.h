@@ -1,0 +1,21 @@
+// Describes a run's `privacy` to people and in model files.
+#ifndef PARLEY_COMMON_CONFIG_PRIVACY_TEXT_H_
+#define PARLEY_COMMON_CONFIG_PRIVACY_TEXT_H_
+
+#include <string>
+#include <vector>
+
+#include "parley/v1/run.pb.h"
+
+namespace parley {
+
+// Returns "row", "person" or "client".
+const char* ProtectedUnit(const v1::Dp& dp);
+
+// Returns a sentence for each guarantee of the run, and for what it means for
+// the reported results.
+std::vector<std::string> PrivacySentences(const v1::RunConfig& config);
+
+}  // namespace parley
+
+#endif  // PARLEY_COMMON_CONFIG_PRIVACY_TEXT_H_
