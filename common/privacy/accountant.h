@@ -22,7 +22,8 @@ struct GaussianSteps {
 double PlannedEpsilon(absl::Span<const GaussianSteps> mechanisms, double delta);
 
 // Returns nearly the least factor by which all noise multipliers must be
-// multiplied so that PlannedEpsilon is at most `epsilon`.
+// multiplied so that PlannedEpsilon is at most `epsilon`. Returns 1 if there
+// are no steps, and infinity if no factor suffices. Thread-safe.
 double CalibrateNoise(absl::Span<const GaussianSteps> mechanisms,
                       double epsilon, double delta);
 
@@ -30,6 +31,11 @@ double CalibrateNoise(absl::Span<const GaussianSteps> mechanisms,
 // order add up, even if each mechanism is chosen after the ones before it.
 double RenyiDivergence(const GaussianSteps& mechanism, int order);
 double RenyiEpsilon(double divergence, int order, double delta);
+
+// Returns the least RenyiEpsilon of all mechanisms together over the orders 2
+// to 256. PlannedEpsilon is never above it. Thread-safe.
+double BestRenyiEpsilon(absl::Span<const GaussianSteps> mechanisms,
+                        double delta);
 
 }  // namespace parley
 

@@ -29,6 +29,19 @@ struct GaussianMechanism {
   NoiseSharing sharing = {};
 };
 
+// The integers in which one client's sum is noised.
+struct NoiseGrid {
+  double steps_in_one = 1;  // A number is multiplied by this and then rounded.
+  double box = 0;           // In steps. Larger magnitudes are reduced to this.
+  int64_t deviation = 1;    // Of one client's noise, in steps.
+};
+
+// Returns the grid for sums of that many elements in words of 32 or 64 bits. If
+// the words are too narrow for the mechanism, the grid loses accuracy, but no
+// privacy.
+NoiseGrid ChooseGrid(const GaussianMechanism& mechanism, int64_t elements,
+                     int bits);
+
 // Replaces each number of `sum` by a noised two's-complement integer of the
 // same width, and returns the value of the integer 1. The integers of
 // `sharing.clients` clients add up without overflow. The noise covers the
@@ -36,7 +49,8 @@ struct GaussianMechanism {
 double NoiseToIntegers(const GaussianMechanism& mechanism, KeyStream& random,
                        ParameterVector& sum);
 
-// The same, converted back to numbers. T is float or double.
+// The same, converted back to numbers. It adds all of the noise, whatever
+// `sharing` says, and uses words of 64 bits. T is float or double.
 template <typename T>
 void AddNoise(const GaussianMechanism& mechanism, KeyStream& random,
               absl::Span<T> sum);

@@ -1,0 +1,2 @@
+add_executable(noise_bench noise_bench.cc)
+target_link_libraries(noise_bench PRIVATE parley_privacy)
