@@ -1,5 +1,7 @@
 add_library(parley_model STATIC
   batch_ops.cc
+  clipped_sum.cc
+  clipping.cc
   local_solver.cc
   model.cc
   models/cnn.cc

@@ -131,6 +131,25 @@ int64_t PlannedSteps(const LocalSolverOptions& options, int64_t rows) {
 }
 
 template <typename T>
+absl::Status TakeSteps(
+    const LocalSolverOptions& options, double step_size, int64_t steps,
+    int64_t learned, absl::Span<T> w,
+    absl::FunctionRef<absl::Status(int64_t step, absl::Span<T> gradient)>
+        gradient_at) {
+  ParameterVector gradients(DTypeOf<T>(), std::ssize(w));
+  const absl::Span<T> gradient = gradients.As<T>();
+  Mover<T> mover(options, step_size, learned, w.data());
+  PARLEY_CHECK(static_cast<int64_t>(mover.vectors()) + 1 ==
+               SolverVectors(options));
+  for (int64_t step = 0; step < steps; ++step) {
+    PARLEY_RETURN_IF_ERROR(gradient_at(step, gradient));
+    mover.Step(gradient.data());
+    std::copy(gradient.begin() + learned, gradient.end(), w.begin() + learned);
+  }
+  return absl::OkStatus();
+}
+
+template <typename T>
 absl::StatusOr<LocalResult> Solve(const Model<T>& model,
                                   const LocalSolverOptions& options,
                                   double step_size, BatchSource<T>& source,
@@ -152,12 +171,7 @@ absl::StatusOr<LocalResult> Solve(const Model<T>& model,
         " rows, got ", most, "; increase the batch size or add training rows"));
   }
   Workspace<T> workspace;
-  ParameterVector gradients(DTypeOf<T>(), n);
-  const absl::Span<T> gradient = gradients.As<T>();
   const int64_t learned = model.learned();
-  Mover<T> mover(options, step_size, learned, w.data());
-  PARLEY_CHECK(static_cast<int64_t>(mover.vectors()) + 1 ==
-               SolverVectors(options));
   const std::vector<T> weights(options.class_weights.begin(),
                                options.class_weights.end());
   const uint64_t draws = Rng(rng).Next();  // whatever batches take
@@ -168,12 +182,13 @@ absl::StatusOr<LocalResult> Solve(const Model<T>& model,
   double losses = 0;
   int64_t with_loss = 0;  // steps
   const int64_t steps = PlannedSteps(options, rows);
-  for (; result.steps < steps; ++result.steps) {
+  const auto gradient_at = [&](int64_t step,
+                               absl::Span<T> gradient) -> absl::Status {
     if (!keep_going()) return absl::CancelledError("training was stopped");
     Batch<T> batch =
         options.full_batch ? source.All() : source.Gather(dealer.Next());
     if (!weights.empty()) batch.class_weight = weights.data();
-    batch.draw = draws + static_cast<uint64_t>(result.steps);
+    batch.draw = draws + static_cast<uint64_t>(step);
     const double loss = model.LossAndGradient(w, batch, gradient, workspace);
     PARLEY_RETURN_IF_ERROR(workspace.TakeFailure());
     if (model.HasLoss(batch)) {
@@ -183,9 +198,11 @@ absl::StatusOr<LocalResult> Solve(const Model<T>& model,
     if (correction != nullptr) {
       KernelsFor<T>().axpy(learned, T{1}, correction, gradient.data());
     }
-    mover.Step(gradient.data());
-    std::copy(gradient.begin() + learned, gradient.end(), w.begin() + learned);
-  }
+    return absl::OkStatus();
+  };
+  PARLEY_RETURN_IF_ERROR(
+      TakeSteps<T>(options, step_size, steps, learned, w, gradient_at));
+  result.steps = steps;
   if (with_loss > 0) {
     result.mean_loss = losses / static_cast<double>(with_loss);
   } else if (steps > 0) {  // No batch had a loss, so report that of all rows.
@@ -196,6 +213,12 @@ absl::StatusOr<LocalResult> Solve(const Model<T>& model,
   return result;
 }
 
+template absl::Status TakeSteps(
+    const LocalSolverOptions&, double, int64_t, int64_t, absl::Span<float>,
+    absl::FunctionRef<absl::Status(int64_t, absl::Span<float>)>);
+template absl::Status TakeSteps(
+    const LocalSolverOptions&, double, int64_t, int64_t, absl::Span<double>,
+    absl::FunctionRef<absl::Status(int64_t, absl::Span<double>)>);
 template absl::StatusOr<LocalResult> Solve(
     const Model<float>&, const LocalSolverOptions&, double, BatchSource<float>&,
     Rng&, absl::Span<float>, absl::FunctionRef<bool()>, const float*);

@@ -85,6 +85,17 @@ struct LocalResult {
 // The number of steps that Solve will take on `rows` rows, for η = c/L.
 int64_t PlannedSteps(const LocalSolverOptions& options, int64_t rows);
 
+// Takes `steps` steps of the options' optimizer on `w` in place. Before each,
+// `gradient_at` writes the gradient at `w`; its error ends the steps. Only the
+// first `learned` parameters are stepped, and the others are copied from the
+// gradient (see Model::learned).
+template <typename T>
+absl::Status TakeSteps(
+    const LocalSolverOptions& options, double step_size, int64_t steps,
+    int64_t learned, absl::Span<T> w,
+    absl::FunctionRef<absl::Status(int64_t step, absl::Span<T> gradient)>
+        gradient_at);
+
 // Takes the steps on `w` in place. `keep_going` is asked before each step;
 // false ends with Cancelled. InvalidArgument: no rows, or batches too
 // small for the model. Others: as the model fails. The mini-batches are

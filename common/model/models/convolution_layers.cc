@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/kernels/kernels.h"
+#include "common/model/clipping.h"
 #include "common/model/models/convolution_plan.h"
 #include "common/model/scratch.h"
 
@@ -42,7 +43,9 @@ enum Kind : size_t {
   kDeltaAlong,
   kKinds
 };
-// For all: windows, what convolutions make of them, and what leaves.
+// For all: windows, what convolutions make of them, and what leaves. For
+// clipping: one row's bias gradients, and the sum of the scaled weight
+// gradients with the channels last, both at their places in the parameters.
 enum Slot : size_t {
   kPatches,
   kPatchesAlong,
@@ -50,6 +53,8 @@ enum Slot : size_t {
   kMadeAlong,
   kOutputs,
   kOutputsAlong,
+  kRowBiases,
+  kPackedSum,
   kSlots
 };
 
@@ -87,6 +92,10 @@ class ConvolutionLayers final : public InputLayers<T> {
                         Workspace<T>& workspace) const override;
   void Backward(absl::Span<const T> w, const Batch<T>& block, const T* delta,
                 absl::Span<T> gradient, Workspace<T>& workspace) const override;
+  void BackwardScaled(const Batch<T>& block, const T* delta,
+                      absl::FunctionRef<T(int64_t, double)> factor_of,
+                      absl::Span<T> sum,
+                      Workspace<T>& workspace) const override;
   void BackwardAlong(absl::Span<const T> w, absl::Span<const T> v,
                      const Batch<T>& block, const T* delta,
                      const T* delta_along, absl::Span<T> gradient_along,
@@ -105,6 +114,14 @@ class ConvolutionLayers final : public InputLayers<T> {
   }
   Buffers Of(size_t l, Workspace<T>& workspace, bool along = false) const;
 
+  // Adds the gradient of row r: that of the weights to each layer's
+  // Buffers::gradient, and that of the biases to their places in `biases`.
+  void BackwardRow(const Batch<T>& block, int64_t r, const T* delta, T* biases,
+                   Workspace<T>& workspace) const;
+
+  int64_t WeightElements(size_t l) const {
+    return layers_[l].out * layers_[l].window();
+  }
   // Of the input of layer l, or of the output of the last one.
   int64_t InputElements(size_t l) const {
     return l < layers_.size() ? layers_[l].input_elements()
@@ -294,33 +311,72 @@ const T* ConvolutionLayers<T>::Forward(absl::Span<const T> w,
 }
 
 template <typename T>
+void ConvolutionLayers<T>::BackwardRow(const Batch<T>& block, int64_t r,
+                                       const T* delta, T* biases,
+                                       Workspace<T>& workspace) const {
+  const T* below = LastDelta(delta, r, kDelta, workspace);
+  for (size_t l = layers_.size(); l-- > 0;) {
+    const Layer& layer = layers_[l];
+    const Buffers b = Of(l, workspace);
+    k_.max_pool_backward(
+        Pooling(l),
+        Input(workspace, kInput, l + 1, block.rows, r) + FirstPixel(l),
+        Where(workspace, l, block.rows, r), below + FirstPixel(l),
+        biases + layer.bias, b.made);
+    k_.patches(PatchesOf(layer), Input(workspace, kInput, l, block.rows, r),
+               b.patches);
+    AddWeightGradient(layer, b.made, b.patches, b.gradient);
+    if (l == 0) break;
+    PatchGradient(layer, b.made, b.weights, T{0}, b.patches);
+    below = InputGradient(l, b.patches, kDelta, workspace);
+  }
+}
+
+template <typename T>
 void ConvolutionLayers<T>::Backward(absl::Span<const T>, const Batch<T>& block,
                                     const T* delta, absl::Span<T> gradient,
                                     Workspace<T>& workspace) const {
   for (size_t l = 0; l < layers_.size(); ++l) {
-    std::fill_n(Of(l, workspace).gradient, layers_[l].out * layers_[l].window(),
-                T{0});
+    std::fill_n(Of(l, workspace).gradient, WeightElements(l), T{0});
   }
   for (int64_t r = 0; r < block.rows; ++r) {
-    const T* below = LastDelta(delta, r, kDelta, workspace);
-    for (size_t l = layers_.size(); l-- > 0;) {
-      const Layer& layer = layers_[l];
-      const Buffers b = Of(l, workspace);
-      k_.max_pool_backward(
-          Pooling(l),
-          Input(workspace, kInput, l + 1, block.rows, r) + FirstPixel(l),
-          Where(workspace, l, block.rows, r), below + FirstPixel(l),
-          &gradient[layer.bias], b.made);
-      k_.patches(PatchesOf(layer), Input(workspace, kInput, l, block.rows, r),
-                 b.patches);
-      AddWeightGradient(layer, b.made, b.patches, b.gradient);
-      if (l == 0) break;
-      PatchGradient(layer, b.made, b.weights, T{0}, b.patches);
-      below = InputGradient(l, b.patches, kDelta, workspace);
-    }
+    BackwardRow(block, r, delta, gradient.data(), workspace);
   }
   for (size_t l = 0; l < layers_.size(); ++l) {
     AddUnpacked(layers_[l], Of(l, workspace).gradient, gradient);
+  }
+}
+
+template <typename T>
+void ConvolutionLayers<T>::BackwardScaled(
+    const Batch<T>& block, const T* delta,
+    absl::FunctionRef<T(int64_t, double)> factor_of, absl::Span<T> sum,
+    Workspace<T>& workspace) const {
+  const int64_t parameters = layers_.back().bias + layers_.back().out;
+  T* const biases = workspace.Get(kRowBiases, parameters);
+  T* const packed = workspace.Get(kPackedSum, parameters);
+  std::fill_n(packed, parameters, T{0});
+  for (int64_t r = 0; r < block.rows; ++r) {
+    for (size_t l = 0; l < layers_.size(); ++l) {
+      std::fill_n(Of(l, workspace).gradient, WeightElements(l), T{0});
+      std::fill_n(biases + layers_[l].bias, layers_[l].out, T{0});
+    }
+    BackwardRow(block, r, delta, biases, workspace);
+    double squares = 0;
+    for (size_t l = 0; l < layers_.size(); ++l) {
+      squares += SquaredNorm(WeightElements(l), Of(l, workspace).gradient) +
+                 SquaredNorm(layers_[l].out, biases + layers_[l].bias);
+    }
+    const T factor = factor_of(r, squares);
+    for (size_t l = 0; factor > 0 && l < layers_.size(); ++l) {
+      const Layer& layer = layers_[l];
+      k_.axpy(WeightElements(l), factor, Of(l, workspace).gradient,
+              packed + layer.weight);
+      k_.axpy(layer.out, factor, biases + layer.bias, &sum[layer.bias]);
+    }
+  }
+  for (const Layer& layer : layers_) {
+    AddUnpacked(layer, packed + layer.weight, sum);
   }
 }
 

@@ -4,12 +4,14 @@
 #include <cmath>
 #include <memory>
 #include <utility>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/kernels/kernels.h"
+#include "common/model/clipping.h"
 #include "common/model/models/input_layers.h"
 #include "common/model/models/models.h"
 #include "common/model/models/network.h"
@@ -21,7 +23,7 @@ constexpr int64_t kMaxVocabulary = 1 << 20;
 constexpr int64_t kMaxDimension = 65536;
 constexpr int64_t kBlockRows = 256;
 
-enum Slot : size_t { kOutputs, kOutputsAlong, kSlots };
+enum Slot : size_t { kOutputs, kOutputsAlong, kRowGradient, kSlots };
 
 // Calls f(position, index) for the features of a row; what a sparse row does
 // not list is 0.
@@ -94,6 +96,34 @@ class Embedding final : public InputLayers<T> {
         k.axpy(dimension_, T{1}, delta, &gradient[Row(x)]);
         delta += dimension_;
       });
+    }
+  }
+  void BackwardScaled(const Batch<T>& block, const T* delta,
+                      absl::FunctionRef<T(int64_t, double)> factor_of,
+                      absl::Span<T> sum,
+                      Workspace<T>& workspace) const override {
+    const Kernels<T>& k = KernelsFor<T>();
+    const int64_t outputs = this->shape().outputs;
+    // A row's gradient has one vector for each of its distinct tokens.
+    T* const vectors = workspace.Get(kRowGradient, outputs);
+    std::vector<int64_t> starts;  // Of those tokens in the parameters, rising.
+    for (int64_t r = 0; r < block.rows; ++r) {
+      starts.clear();
+      ForIndices(block, r, [&](int64_t, T x) { starts.push_back(Row(x)); });
+      std::sort(starts.begin(), starts.end());
+      starts.erase(std::unique(starts.begin(), starts.end()), starts.end());
+      const int64_t n = std::ssize(starts) * dimension_;
+      std::fill_n(vectors, n, T{0});
+      ForIndices(block, r, [&](int64_t, T x) {
+        const int64_t i =
+            std::ranges::lower_bound(starts, Row(x)) - starts.begin();
+        k.axpy(dimension_, T{1}, delta, vectors + i * dimension_);
+        delta += dimension_;
+      });
+      const T factor = factor_of(r, SquaredNorm(n, vectors));
+      for (int64_t i = 0; factor > 0 && i < std::ssize(starts); ++i) {
+        k.axpy(dimension_, factor, vectors + i * dimension_, &sum[starts[i]]);
+      }
     }
   }
   // The gradient is linear in delta, and in nothing else that moves.

@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/types/span.h"
 #include "common/base/random.h"
@@ -53,6 +54,13 @@ class InputLayers {
   virtual void Backward(absl::Span<const T> w, const Batch<T>& block,
                         const T* delta, absl::Span<T> gradient,
                         Workspace<T>& workspace) const = 0;
+  // Adds each row's gradient to `sum`, times the factor that `factor_of`
+  // returns for the row and the squared norm of that gradient. It is called
+  // once for each row. A row whose factor is 0 is left out.
+  virtual void BackwardScaled(const Batch<T>& block, const T* delta,
+                              absl::FunctionRef<T(int64_t, double)> factor_of,
+                              absl::Span<T> sum,
+                              Workspace<T>& workspace) const = 0;
   // gradient_along += that of the gradient; after ForwardAlong.
   virtual void BackwardAlong(absl::Span<const T> w, absl::Span<const T> v,
                              const Batch<T>& block, const T* delta,

@@ -3,12 +3,14 @@
 #include <algorithm>
 #include <cmath>
 #include <utility>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/kernels/kernels.h"
 #include "common/model/batch_ops.h"
+#include "common/model/clipping.h"
 #include "common/model/scratch.h"
 
 namespace parley {
@@ -30,7 +32,7 @@ struct Layer {
 };
 
 template <typename T>
-class Network final : public Model<T> {
+class Network final : public Model<T>, public ClippingModel<T> {
  public:
   Network(ParameterSpec spec, NetworkOptions options, std::vector<Layer> layers,
           std::unique_ptr<const InputLayers<T>> input_layers)
@@ -61,6 +63,16 @@ class Network final : public Model<T> {
   absl::Status CheckInputs(const Batch<T>& batch) const override {
     return input_layers_ ? input_layers_->CheckInputs(batch) : absl::OkStatus();
   }
+
+  const ClippingModel<T>* clipping() const override { return this; }
+  bool TakesRow(const Batch<T>& batch, int64_t row) const override {
+    return (options_.loss == OutputLoss::kSquared ||
+            IsClass(batch.target[row])) &&
+           CheckInputs(RowRange(batch, row, row + 1)).ok();
+  }
+  void AddClippedRows(absl::Span<const T> w, const Batch<T>& batch,
+                      double limit, absl::Span<T> sum,
+                      Workspace<T>& workspace) const override;
 
  private:
   size_t first_slot() const {
@@ -136,7 +148,13 @@ class Network final : public Model<T> {
   }
   // Writes what it says of each row into `said`; returns how often that is so.
   double Say(const Batch<T>& block, const T* z, T* said) const;
+  bool IsClass(T target) const {
+    return target >= 0 && target < static_cast<T>(layers_.back().out);
+  }
   int64_t Class(T target) const;
+  // Returns the delta of what enters layer l, from that of what leaves it.
+  T* DeltaBelow(absl::Span<const T> w, size_t l, int64_t rows, const T* delta,
+                Workspace<T>& workspace) const;
 
   // gradient of layer l's parameters += deltaᵀ·(inputs, 1). `fresh`, of dense
   // rows in the first layer: that of the weights counts as 0.
@@ -192,7 +210,7 @@ T* Network<T>::Forward(absl::Span<const T> w, const Batch<T>& block,
 
 template <typename T>
 int64_t Network<T>::Class(T target) const {
-  PARLEY_CHECK(target >= 0 && target < static_cast<T>(layers_.back().out));
+  PARLEY_CHECK(IsClass(target));
   return static_cast<int64_t>(target);
 }
 
@@ -265,6 +283,20 @@ void Network<T>::AddGradient(size_t l, const Batch<T>& block, const T* delta,
 }
 
 template <typename T>
+T* Network<T>::DeltaBelow(absl::Span<const T> w, size_t l, int64_t rows,
+                          const T* delta, Workspace<T>& workspace) const {
+  const Layer& layer = layers_[l];
+  T* below = Buffer(workspace, kDelta, l, rows);
+  k_.gemm(false, false, rows, layer.in, layer.out, T{1}, delta,
+          &w[layer.weight], T{0}, below);
+  if (l > 0) {
+    ActivateBackward(rows * layer.in, Buffer(workspace, kInput, l, rows),
+                     below);
+  }
+  return below;
+}
+
+template <typename T>
 double Network<T>::LossAndGradient(absl::Span<const T> w, const Batch<T>& batch,
                                    absl::Span<T> gradient,
                                    Workspace<T>& workspace) const {
@@ -287,20 +319,50 @@ double Network<T>::LossAndGradient(absl::Span<const T> w, const Batch<T>& batch,
       AddGradient(l, block, delta, gradient, workspace,
                   l == 0 && std::exchange(fresh, false));
       if (l == 0 && !input_layers_) break;
-      T* below = Buffer(workspace, kDelta, l, block.rows);
-      k_.gemm(false, false, block.rows, layers_[l].in, layers_[l].out, T{1},
-              delta, &w[layers_[l].weight], T{0}, below);
-      if (l > 0) {
-        ActivateBackward(block.rows * layers_[l].in,
-                         Buffer(workspace, kInput, l, block.rows), below);
-      }
-      delta = below;
+      delta = DeltaBelow(w, l, block.rows, delta, workspace);
     }
     if (input_layers_) {
       input_layers_->Backward(w, some, delta, gradient, workspace);
     }
   });
   return sum / rows;
+}
+
+template <typename T>
+void Network<T>::AddClippedRows(absl::Span<const T> w, const Batch<T>& batch,
+                                double limit, absl::Span<T> sum,
+                                Workspace<T>& workspace) const {
+  ForBlocks(w, batch, workspace, [&](const auto& some, const auto& block) {
+    T* delta = Forward(w, block, workspace);
+    LossAndDelta(block, delta, workspace);
+    Weigh(block, delta);
+    std::vector<DensePass<T>> passes;
+    for (size_t l = layers_.size(); l-- > 0;) {
+      const Layer& layer = layers_[l];
+      Batch<T> input = block;
+      if (l > 0) {
+        input = {.rows = block.rows,
+                 .features = layer.in,
+                 .dense = Buffer(workspace, kInput, l, block.rows)};
+      }
+      passes.push_back({input, layer.out, delta, &sum[layer.weight],
+                        layer.bias >= 0 ? &sum[layer.bias] : nullptr});
+      if (l == 0 && !input_layers_) break;
+      delta = DeltaBelow(w, l, block.rows, delta, workspace);
+    }
+    std::vector<T> factors(block.rows);
+    // `squares` is that of the row's gradient in the input layers.
+    const auto factor_of = [&](int64_t row, double squares) {
+      for (const DensePass<T>& pass : passes) squares += pass.Squares(row);
+      return factors[row] = ClipFactor<T>(squares, limit);
+    };
+    if (input_layers_) {
+      input_layers_->BackwardScaled(some, delta, factor_of, sum, workspace);
+    } else {
+      for (int64_t row = 0; row < block.rows; ++row) factor_of(row, 0);
+    }
+    for (const DensePass<T>& pass : passes) pass.AddScaled(factors);
+  });
 }
 
 template <typename T>

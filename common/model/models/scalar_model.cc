@@ -8,14 +8,15 @@
 #include "common/base/status_macros.h"
 #include "common/kernels/kernels.h"
 #include "common/model/batch_ops.h"
+#include "common/model/clipping.h"
 
 namespace parley {
 namespace {
 
-enum Slot : size_t { kOutputs, kScratch, kWeights, kSaid };
+enum Slot : size_t { kOutputs, kScratch, kWeights, kSaid, kFactors };
 
 template <typename T>
-class ScalarModel final : public Model<T> {
+class ScalarModel final : public Model<T>, public ClippingModel<T> {
  public:
   ScalarModel(ParameterSpec spec, int64_t features, bool bias,
               std::unique_ptr<const ScalarLoss<T>> loss)
@@ -81,6 +82,27 @@ class ScalarModel final : public Model<T> {
                         workspace.Get(kScratch, 2 * block.rows));
     });
     return sums;
+  }
+
+  const ClippingModel<T>* clipping() const override { return this; }
+  bool TakesRow(const Batch<T>&, int64_t) const override { return true; }
+
+  void AddClippedRows(absl::Span<const T> w, const Batch<T>& batch,
+                      double limit, absl::Span<T> sum,
+                      Workspace<T>& workspace) const override {
+    ForBlocks(batch, [&](const Batch<T>& block) {
+      T* z = Outputs(w, block, workspace.Get(kOutputs, block.rows));
+      loss_->Slopes(block.rows, block.target, nullptr, z,
+                    workspace.Get(kScratch, 2 * block.rows));
+      Multiply(block.rows, Weights(block, workspace), z);
+      const DensePass<T> pass = {block, 1, z, sum.data(),
+                                 bias_ ? &sum[features_] : nullptr};
+      T* const factors = workspace.Get(kFactors, block.rows);
+      for (int64_t row = 0; row < block.rows; ++row) {
+        factors[row] = ClipFactor<T>(pass.Squares(row), limit);
+      }
+      pass.AddScaled(absl::MakeConstSpan(factors, block.rows));
+    });
   }
 
  private:
