@@ -335,7 +335,21 @@ absl::StatusOr<DataPlan> DataPlanOf(const v1::RunConfig& config) {
   plan.held_out_by_class = config.data().held_out_by_class();
   plan.held_out_column = config.data().held_out_by_column();
   plan.seed = config.seed();
+  plan.stable_split = ProtectsRows(config);
+  const std::string& unit = config.privacy().dp().unit_column();
+  if (unit.empty()) return plan;
+  auto* const csv = std::get_if<CsvOptions>(&plan.source.kind);
+  if (csv == nullptr) {
+    return absl::InvalidArgumentError(
+        "privacy.dp.unit_column requires data.train.csv");
+  }
+  csv->unit = plan.held_out_column = unit;
   return plan;
+}
+
+bool ProtectsRows(const v1::RunConfig& config) {
+  return config.privacy().has_dp() &&
+         config.privacy().dp().unit() != v1::Dp::CLIENT;
 }
 
 absl::StatusOr<std::vector<int64_t>> TrainingRowsOf(
@@ -347,7 +361,9 @@ absl::StatusOr<std::vector<int64_t>> TrainingRowsOf(
   std::vector<int64_t> training;
   for (size_t part = 0; part < planned.partition.size(); ++part) {
     const std::vector<int64_t> rows =
-        SplitPart(plan, planned, static_cast<int64_t>(part)).first;
+        plan.stable_split
+            ? planned.partition[part]
+            : SplitPart(plan, planned, static_cast<int64_t>(part)).first;
     training.insert(training.end(), rows.begin(), rows.end());
   }
   std::sort(training.begin(), training.end());

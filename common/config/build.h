@@ -73,12 +73,17 @@ double StepSizeOf(const v1::StepSize& step_size, int64_t round,
 // How data.train is dealt out. FailedPrecondition: there is no data.train.
 absl::StatusOr<DataPlan> DataPlanOf(const v1::RunConfig& config);
 
-// How many rows of each label of data.train each part has, the held-out ones
-// included. Errors as LoadPart; reads the labels alone where they stand alone.
+// Returns whether the run has differential privacy for rows or persons.
+bool ProtectsRows(const v1::RunConfig& config);
+
 // The rows of data.train that clients train on, rising: all but held-out ones.
+// If ProtectsRows, the split is not known before the features are prepared, and
+// these are all rows of the partitions.
 absl::StatusOr<std::vector<int64_t>> TrainingRowsOf(
     const v1::RunConfig& config);
 
+// How many rows of each label of data.train each part has, the held-out ones
+// included. Errors as LoadPart; reads the labels alone where they stand alone.
 absl::StatusOr<LabelHistogram> CountLabelsOf(const v1::RunConfig& config);
 
 // How data.train is dealt out. Errors as LoadPart.

@@ -11,6 +11,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
+#include "common/config/build.h"
 #include "common/config/exported_rules.h"
 #include "common/config/facts.h"
 #include "common/config/image_rules.h"
@@ -18,6 +19,7 @@
 #include "common/config/ranges.h"
 #include "common/data/csv_number.h"
 #include "common/data/index_base.h"
+#include "common/data/stable_split.h"
 
 namespace parley {
 namespace {
@@ -37,6 +39,12 @@ absl::Status Complete(const v1::RunConfig& config, Kind& kind) {
   const auto complete_libsvm = [&](LibsvmOptions& libsvm) {
     libsvm.features = config.model().features();
     libsvm.dense = data.train().libsvm().dense();
+    // If the base were detected, one row could shift the features of all.
+    if (ProtectsRows(config) && !libsvm.zero_based) {
+      const v1::Source& run = data.has_train() ? data.train() : data.test();
+      libsvm.zero_based =
+          FileSaysZeroBased(libsvm.path).value_or(run.libsvm().zero_based());
+    }
     return absl::OkStatus();
   };
   const auto complete_text = [&](TextOptions& text) {
@@ -59,6 +67,7 @@ absl::Status Complete(const v1::RunConfig& config, Kind& kind) {
     csv.by_name = data.by_name() && !data.has_train();
     csv.maker = MakerOf(data);
     csv.group = data.held_out_by_column();
+    csv.unit = config.privacy().dp().unit_column();
     return absl::OkStatus();
   };
   const auto complete_arrays = [&](ArraysOptions& arrays) {
@@ -89,6 +98,17 @@ bool MayBeShifted(const v1::Data& data, const DataSource& source,
   const v1::Source& run = data.has_train() ? data.train() : data.test();
   return own != nullptr && run.libsvm().zero_based() && !read.zero_based &&
          !own->zero_based && !FileSaysZeroBased(own->path);
+}
+
+template <typename T>
+absl::StatusOr<RowSplit> SplitExamples(const v1::RunConfig& config,
+                                       const Examples<T>& examples,
+                                       const SourceTargets& targets) {
+  const v1::Data& data = config.data();
+  if (!ProtectsRows(config)) return SplitOwn(data, targets, config.seed());
+  std::vector<int64_t> rows(examples.rows);
+  std::iota(rows.begin(), rows.end(), 0);
+  return SplitStably(examples, rows, data.held_out(), config.seed());
 }
 
 }  // namespace
@@ -177,6 +197,10 @@ absl::StatusOr<PartData<T>> TakeOwn(const v1::RunConfig& config,
                                     const DataSource& source,
                                     Examples<T> examples,
                                     const SourceTargets& targets) {
+  if (!config.privacy().dp().unit_column().empty() && examples.unit.empty()) {
+    return absl::InvalidArgumentError(
+        "the run sets privacy.dp.unit_column, which requires CSV data");
+  }
   PARLEY_ASSIGN_OR_RETURN(const TargetMap map,
                           MapOfOwn(config, source, targets));
   PARLEY_RETURN_IF_ERROR(map.Apply(absl::MakeSpan(examples.target)));
@@ -185,7 +209,7 @@ absl::StatusOr<PartData<T>> TakeOwn(const v1::RunConfig& config,
     return PartData<T>{all, all.Slice(0, 0)};  // without a copy
   }
   PARLEY_ASSIGN_OR_RETURN(const RowSplit split,
-                          SplitOwn(config.data(), targets, config.seed()));
+                          SplitExamples(config, examples, targets));
   const Partitioned<T> in_place(std::move(examples), {split}, {});
   return PartData<T>{in_place.train(0), in_place.held_out(0)};
 }

@@ -34,7 +34,8 @@ absl::StatusOr<PartData<T>> LoadOwn(const std::string& spec,
                                     const v1::RunConfig& config);
 
 // Which of its rows a client trains on, and which it holds out: it has one
-// part. InvalidArgument: its data has no columns to go by.
+// part. Not for runs with row-level differential privacy (see SplitStably).
+// InvalidArgument: its data has no columns to go by.
 absl::StatusOr<RowSplit> SplitOwn(const v1::Data& data,
                                   const SourceTargets& targets, uint64_t seed);
 

@@ -29,6 +29,7 @@ add_library(parley_data STATIC
   picture_png.cc
   source.cc
   spooled_pipe.cc
+  stable_split.cc
   targets.cc
   text.cc
   unpacker.cc
@@ -37,7 +38,7 @@ add_library(parley_data STATIC
 target_link_libraries(parley_data
   PUBLIC parley_base parley_files parley_model absl::span absl::status absl::statusor
          ZLIB::ZLIB
-  PRIVATE absl::cleanup absl::strings JPEG::JPEG PNG::PNG)
+  PRIVATE absl::cleanup absl::strings JPEG::JPEG PNG::PNG PkgConfig::XXHASH)
 # The headers of libjpeg and libpng define macros with common names.
 set_source_files_properties(picture_jpeg.cc picture_png.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 target_precompile_headers(parley_data REUSE_FROM parley_precompiled_common)

@@ -13,6 +13,7 @@
 #include "common/data/csv_rows.h"
 #include "common/data/csv_troubles.h"
 #include "common/data/encoding.h"
+#include "common/data/stable_split.h"
 
 namespace parley {
 namespace {
@@ -234,6 +235,9 @@ class Parser {
       if (group.empty()) return Bad(*layout_.group, "");
       groups_.Add(AsUtf8(group));
     }
+    if (layout_.unit && fields[*layout_.unit].empty()) {
+      return Bad(*layout_.unit, "");
+    }
     if (target.empty()) return Bad(*layout_.target, "");
     const bool keep = filter_.Keeps(targets_.rows());
     if (const char* what = targets_.template Add<T>(target)) {
@@ -251,6 +255,9 @@ class Parser {
     std::copy(made_.begin(), made_.end(), row_.begin());
     Examples<T>& kept = parsed_.kept;
     kept_rows_.push_back(targets_.rows() - 1);
+    if (layout_.unit) {
+      kept.unit.push_back(KeyOfId(AsUtf8(fields[*layout_.unit])));
+    }
     PARLEY_RETURN_IF_ERROR(
         CheckDenseSize(static_cast<int64_t>(kept_rows_.size()), kept.features));
     if (kept_rows_.size() == kRowsBeforeReserve) Reserve();

@@ -78,6 +78,9 @@ struct CsvOptions {
   // Of rows for a model that has been trained: there need be no target, which
   // then is 0 everywhere.
   bool without_target = false;
+  // The column that names each row's person, or empty. It is not a feature.
+  // Examples::unit gets a hash of its values.
+  std::string unit = {};
 };
 
 // Features are numbers as csv_number.h reads them, stored dense. Targets are

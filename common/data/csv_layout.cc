@@ -322,6 +322,15 @@ class Finder {
       PARLEY_ASSIGN_OR_RETURN(layout_.group, Column(FileName(options_.group)));
       taken.insert(*layout_.group);
     }
+    if (!options_.unit.empty()) {
+      const absl::StatusOr<size_t> unit = Column(FileName(options_.unit));
+      if (!unit.ok()) {
+        return absl::InvalidArgumentError(absl::StrCat(
+            unit.status().message(), " (privacy.dp.unit_column names it)"));
+      }
+      layout_.unit = *unit;
+      taken.insert(*unit);
+    }
     PARLEY_RETURN_IF_ERROR(Rename());
     // There may be as many as the file has: to look through all for each would
     // take minutes.

@@ -23,6 +23,7 @@ struct CsvLayout {
   std::vector<std::string> names = {};
   std::optional<size_t> target = {};  // May be unset with without_target.
   std::optional<size_t> group = {};
+  std::optional<size_t> unit = {};
   std::vector<size_t> features = {};
   // Messages for the caller to log: what was detected, and warnings.
   std::vector<std::string> notes = {};

@@ -50,6 +50,15 @@ void CopyRows(const Batch<T>& from, absl::Span<const int64_t> rows,
   }
 }
 
+// Returns the entries of `units` for the given rows, or none if it is empty.
+std::vector<uint64_t> SelectUnits(absl::Span<const uint64_t> units,
+                                  absl::Span<const int64_t> rows) {
+  std::vector<uint64_t> selected;
+  if (units.empty()) return selected;
+  for (const int64_t row : rows) selected.push_back(units[row]);
+  return selected;
+}
+
 // A view of rows [begin, end).
 template <typename T>
 Batch<T> View(const Examples<T>& examples, int64_t begin, int64_t end) {
@@ -93,6 +102,7 @@ Dataset<T>::Dataset(Examples<T> examples) : end_(examples.rows) {
   const auto rows = static_cast<size_t>(examples.rows);
   PARLEY_CHECK(examples.rows >= 0 && examples.features >= 0);
   PARLEY_CHECK(examples.target.size() == rows);
+  PARLEY_CHECK(examples.unit.empty() || examples.unit.size() == rows);
   if (examples.sparse) {
     PARLEY_CHECK(examples.row_begin.size() == rows + 1);
     PARLEY_CHECK(examples.row_begin.front() == 0);
@@ -109,6 +119,12 @@ template <typename T>
 absl::Span<const T> Dataset<T>::targets() const {
   if (!examples_) return {};
   return absl::MakeConstSpan(examples_->target).subspan(begin_, rows());
+}
+
+template <typename T>
+absl::Span<const uint64_t> Dataset<T>::units() const {
+  if (!examples_ || examples_->unit.empty()) return {};
+  return absl::MakeConstSpan(examples_->unit).subspan(begin_, rows());
 }
 
 template <typename T>
@@ -130,6 +146,7 @@ template <typename T>
 Dataset<T> Dataset<T>::Select(absl::Span<const int64_t> rows) const {
   Examples<T> selected;
   CopyRows(All(), rows, selected);
+  selected.unit = SelectUnits(units(), rows);
   return Dataset(std::move(selected));
 }
 
@@ -141,6 +158,7 @@ Dataset<T> Reordered(Examples<T> examples, absl::Span<const int64_t> rows) {
       std::find(due.begin(), due.end(), false) != due.end()) {
     return Dataset<T>(std::move(examples)).Select(rows);
   }
+  examples.unit = SelectUnits(examples.unit, rows);
   const std::vector<T> targets = examples.target;
   const int64_t n = examples.features;
   T* const dense = examples.dense.data();
@@ -164,7 +182,8 @@ int64_t Dataset<T>::memory_bytes() const {
   const Examples<T>& e = *examples_;
   return static_cast<int64_t>(
       (e.dense.size() + e.value.size() + e.target.size()) * sizeof(T) +
-      e.row_begin.size() * sizeof(int64_t) + e.column.size() * sizeof(int32_t));
+      (e.row_begin.size() + e.unit.size()) * sizeof(int64_t) +
+      e.column.size() * sizeof(int32_t));
 }
 
 template <typename T>

@@ -30,6 +30,8 @@ struct Examples {
   std::vector<int32_t> column;     // 0-based, rising within a row
   std::vector<T> value;
   std::vector<T> target;  // as the source has it
+  // The person to whom each row belongs (CsvOptions::unit), or empty.
+  std::vector<uint64_t> unit = {};
 };
 
 // ResourceExhausted where rows×features > kMaxDenseElements, or more than there
@@ -48,6 +50,7 @@ class Dataset {
   int64_t features() const { return examples_ ? examples_->features : 0; }
   bool sparse() const { return examples_ && examples_->sparse; }
   absl::Span<const T> targets() const;
+  absl::Span<const uint64_t> units() const;  // As Examples::unit.
 
   Batch<T> All() const;
   // Rows [begin, end) of this view.

@@ -1,11 +1,15 @@
 #include "common/data/partitioned.h"
 
 #include <algorithm>
+#include <numeric>
+#include <unordered_map>
 #include <utility>
 #include <variant>
 
 #include "absl/strings/str_cat.h"
+#include "common/base/log.h"
 #include "common/base/status_macros.h"
+#include "common/data/stable_split.h"
 
 namespace parley {
 namespace {
@@ -35,6 +39,46 @@ absl::StatusOr<std::vector<int64_t>> LoadGroups(const DataPlan& plan) {
   csv->group = plan.held_out_column;
   PARLEY_ASSIGN_OR_RETURN(SourceTargets targets, LoadTargets(source));
   return std::move(targets.groups);
+}
+
+// Moves each person's rows to the partition that has the first of them. Returns
+// InvalidArgument instead if the user has chosen each row's partition.
+absl::Status KeepPersonsTogether(const PartitionOptions& options,
+                                 absl::Span<const int64_t> persons,
+                                 Partition& partition) {
+  if (persons.empty()) return absl::OkStatus();
+  const bool chosen = std::holds_alternative<GroupPartition>(options.kind) ||
+                      std::holds_alternative<IndexFilePartition>(options.kind);
+  std::vector<std::pair<int64_t, size_t>> places;  // A row and its partition.
+  for (size_t part = 0; part < partition.size(); ++part) {
+    for (const int64_t row : partition[part]) places.emplace_back(row, part);
+    partition[part].clear();
+  }
+  std::sort(places.begin(), places.end());
+  std::unordered_map<int64_t, size_t> homes;
+  for (const auto& [row, part] : places) {
+    const size_t home = homes.try_emplace(persons[row], part).first->second;
+    if (chosen && home != part) {
+      return absl::InvalidArgumentError(absl::StrCat(
+          "data.partition puts the person of row ", row + 1, " in partitions ",
+          home, " and ", part,
+          ": all rows with one value of privacy.dp.unit_column must be in the "
+          "same partition"));
+    }
+    partition[home].push_back(row);
+  }
+  return absl::OkStatus();
+}
+
+// `examples` are the rows of one partition.
+template <typename T>
+PartData<T> SplitPartStably(const DataPlan& plan, const PlannedData& planned,
+                            Examples<T> examples) {
+  std::vector<int64_t> all(examples.rows);
+  std::iota(all.begin(), all.end(), 0);
+  const RowSplit sides = SplitStably(examples, all, plan.held_out, plan.seed);
+  const Partitioned<T> split(std::move(examples), {sides}, {});
+  return PartData<T>{split.train(0), split.held_out(0), planned.class_rows};
 }
 
 HeldOutRule RuleOf(const DataPlan& plan, const PlannedData& planned) {
@@ -109,6 +153,9 @@ absl::StatusOr<PlannedData> PlanData(const DataPlan& plan, TargetKind kind) {
   PARLEY_ASSIGN_OR_RETURN(Partition partition,
                           MakePartition(options, targets.values, plan.seed));
   PARLEY_ASSIGN_OR_RETURN(std::vector<int64_t> groups, LoadGroups(plan));
+  if (plan.stable_split) {
+    PARLEY_RETURN_IF_ERROR(KeepPersonsTogether(options, groups, partition));
+  }
   std::vector<double> as_model = targets.values;
   PARLEY_RETURN_IF_ERROR(classes.Apply(absl::MakeSpan(as_model)));
   std::vector<int64_t> class_rows =
@@ -120,6 +167,7 @@ absl::StatusOr<PlannedData> PlanData(const DataPlan& plan, TargetKind kind) {
 
 RowSplit SplitPart(const DataPlan& plan, const PlannedData& planned,
                    int64_t part) {
+  PARLEY_CHECK(!plan.stable_split);
   if (plan.held_out_by_class || !planned.groups.empty()) {
     return SplitParts(planned.partition, planned.targets,
                       RuleOf(plan, planned))[part];
@@ -138,6 +186,9 @@ absl::StatusOr<PartData<T>> LoadPart(const DataPlan& plan,
   const std::vector<int64_t>& rows = planned.partition[part];
   PARLEY_ASSIGN_OR_RETURN(Examples<T> examples,
                           Load<T>(plan, planned, RowFilter(rows), nullptr));
+  if (plan.stable_split) {
+    return SplitPartStably(plan, planned, std::move(examples));
+  }
   auto [train, held] = SplitPart(plan, planned, part);
   if (held.empty()) {
     const Dataset<T> data(std::move(examples));
@@ -159,10 +210,16 @@ absl::StatusOr<Partitioned<T>> LoadAllParts(const DataPlan& plan,
                                             Executor* executor) {
   PARLEY_ASSIGN_OR_RETURN(Examples<T> all,
                           Load<T>(plan, planned, RowFilter(), executor));
-  return Partitioned<T>(
-      std::move(all),
-      SplitParts(planned.partition, planned.targets, RuleOf(plan, planned)),
-      planned.class_rows);
+  std::vector<RowSplit> splits;
+  if (plan.stable_split) {
+    for (const std::vector<int64_t>& rows : planned.partition) {
+      splits.push_back(SplitStably(all, rows, plan.held_out, plan.seed));
+    }
+  } else {
+    splits =
+        SplitParts(planned.partition, planned.targets, RuleOf(plan, planned));
+  }
+  return Partitioned<T>(std::move(all), splits, planned.class_rows);
 }
 
 template class Partitioned<float>;

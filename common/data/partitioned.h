@@ -56,6 +56,9 @@ struct DataPlan {
   bool held_out_by_class = false;    // as HeldOutRule
   std::string held_out_column = {};  // of a CSV file: HeldOutRule::groups
   uint64_t seed = 1;
+  // For row-level differential privacy: rows are held out by SplitStably, and
+  // the groups of `held_out_column` are persons, who are each in one partition.
+  bool stable_split = false;
 };
 
 // What every process of a run finds out alike, before it takes its rows.
@@ -74,7 +77,8 @@ struct PlannedData {
 // the data or `kind`; otherwise as the loaders.
 absl::StatusOr<PlannedData> PlanData(const DataPlan& plan, TargetKind kind);
 
-// A part's rows as places in the source.
+// A part's rows as places in the source. Not for a plan with `stable_split`,
+// whose split depends on the rows' features.
 RowSplit SplitPart(const DataPlan& plan, const PlannedData& planned,
                    int64_t part);
 
