@@ -26,6 +26,11 @@ class SharedTrainer final : public Trainer {
     MutexLock lock(mu_);
     return trainer_->Evaluate(task, parameters);
   }
+  // Calls to the result are not serialized.
+  PrivateTrainer* AsPrivate() override {
+    MutexLock lock(mu_);
+    return trainer_->AsPrivate();
+  }
 
  private:
   mutable Mutex mu_;

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "client/sdk/dp_sgd.h"
 #include "client/sdk/local_method.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
@@ -13,6 +14,14 @@ namespace parley {
 namespace {
 
 constexpr int64_t kEvaluationRows = 1024;  // at once: bounds the scratch memory
+
+absl::Status CheckSameSpec(const ParameterSpec& spec,
+                           const ParameterSpec& own) {
+  if (spec == own) return absl::OkStatus();
+  return absl::FailedPreconditionError(
+      absl::StrCat("the coordinator's model is ", Printable(spec.ToString()),
+                   " but this client's is ", Printable(own.ToString())));
+}
 
 template <typename T>
 class BuiltinTrainer final : public Trainer {
@@ -25,11 +34,7 @@ class BuiltinTrainer final : public Trainer {
         method_(std::move(method)) {}
 
   absl::Status Accepts(const ParameterSpec& spec) const override {
-    const ParameterSpec& own = model_->spec();
-    if (spec == own) return absl::OkStatus();
-    return absl::FailedPreconditionError(
-        absl::StrCat("the coordinator's model is ", Printable(spec.ToString()),
-                     " but this client's is ", Printable(own.ToString())));
+    return CheckSameSpec(spec, model_->spec());
   }
 
   int64_t PlannedSteps() const override { return method_->PlannedSteps(); }
@@ -79,12 +84,43 @@ class BuiltinTrainer final : public Trainer {
   const std::unique_ptr<LocalMethod<T>> method_;
 };
 
+// The trainer of a run with row-level differential privacy. Its rows can be
+// reached only through AsPrivate.
+class PrivateOnlyTrainer final : public Trainer {
+ public:
+  PrivateOnlyTrainer(ParameterSpec spec, int64_t steps,
+                     std::unique_ptr<PrivateTrainer> trainer)
+      : spec_(std::move(spec)), steps_(steps), trainer_(std::move(trainer)) {}
+
+  absl::Status Accepts(const ParameterSpec& spec) const override {
+    return CheckSameSpec(spec, spec_);
+  }
+  int64_t PlannedSteps() const override { return steps_; }
+  absl::StatusOr<TrainResult> Train(const TrainTask&,
+                                    ParameterVector&) override {
+    return absl::FailedPreconditionError(
+        "the run sets privacy.dp, so this client does not train without noise");
+  }
+  absl::StatusOr<TrainResult> Evaluate(const TrainTask&,
+                                       const ParameterVector&) override {
+    return absl::FailedPreconditionError(
+        "the run sets privacy.dp, so this client does not evaluate without "
+        "noise");
+  }
+  PrivateTrainer* AsPrivate() override { return trainer_.get(); }
+
+ private:
+  const ParameterSpec spec_;
+  const int64_t steps_;
+  const std::unique_ptr<PrivateTrainer> trainer_;
+};
+
 }  // namespace
 
 template <typename T>
 absl::StatusOr<std::unique_ptr<Trainer>> MakeBuiltinTrainer(
     BuiltinTrainerOptions<T> options) {
-  if (options.train.rows() == 0) {
+  if (options.train.rows() == 0 && options.private_steps == 0) {
     return absl::InvalidArgumentError("this client has no rows to train on");
   }
   if (options.evaluate_on_train) options.held_out = options.train;
@@ -102,6 +138,12 @@ absl::StatusOr<std::unique_ptr<Trainer>> MakeBuiltinTrainer(
       return absl::InvalidArgumentError(absl::StrCat(
           "this client's data does not fit the model: ", fits.message()));
     }
+  }
+  if (options.private_steps > 0) {
+    PARLEY_ASSIGN_OR_RETURN(std::unique_ptr<PrivateTrainer> trainer,
+                            MakeDpSgd(options));
+    return std::make_unique<PrivateOnlyTrainer>(
+        options.model->spec(), options.private_steps, std::move(trainer));
   }
   if (!options.model->HasLoss(options.train.All())) {
     return absl::InvalidArgumentError(

@@ -40,6 +40,9 @@ struct BuiltinTrainerOptions {
   uint64_t seed = 1;
   bool corrected = false;          // Tasks have a gradient_correction.
   bool evaluate_on_train = false;  // In place of `held_out`.
+  // The noised steps of a round with row-level differential privacy, or 0. If
+  // it is set, the trainer works only through AsPrivate, and needs no rows.
+  int64_t private_steps = 0;
 };
 
 // Train: batches are drawn by (seed, client, round); TrainTask::values

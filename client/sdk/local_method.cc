@@ -31,20 +31,6 @@ double MeanLogLoss(MarginLoss loss, const SignedRows& rows,
 }
 
 template <typename T>
-absl::StatusOr<double> StepSizeOf(const BuiltinTrainerOptions<T>& options,
-                                  const TrainTask& task, int64_t steps) {
-  const auto told = task.values.find(kStepSize);
-  const double step_size = told == task.values.end()
-                               ? options.step_size(task.round, steps)
-                               : told->second;
-  if (!std::isfinite(step_size) || step_size <= 0) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("the step size must be finite and > 0, got ", step_size));
-  }
-  return step_size;
-}
-
-template <typename T>
 absl::StatusOr<TrainResult> ResultOf(const LocalResult& local, int64_t rows,
                                      double step_size, absl::Span<const T> w) {
   std::string wrong;
@@ -89,7 +75,7 @@ class Steps final : public LocalMethod<T> {
                                     absl::Span<T> w) override {
     const int64_t steps = PlannedSteps();
     PARLEY_ASSIGN_OR_RETURN(const double step_size,
-                            StepSizeOf(options_, task, steps));
+                            TaskStepSize(options_, task, steps));
     std::optional<double> log_loss;
     if constexpr (std::is_same_v<T, double>) {
       if (signed_rows_) {
@@ -145,7 +131,7 @@ class MarginSteps final : public LocalMethod<double> {
                                     absl::Span<double> w) override {
     const int64_t steps = options_.solver.steps;
     PARLEY_ASSIGN_OR_RETURN(const double step_size,
-                            StepSizeOf(options_, task, steps));
+                            TaskStepSize(options_, task, steps));
     double log_step_size = std::log(step_size);
     if (options_.loss_normalised) {
       // The loss that the last round began with: only after this one could
@@ -201,6 +187,24 @@ class ProxSolve final : public LocalMethod<double> {
 };
 
 }  // namespace
+
+template <typename T>
+absl::StatusOr<double> TaskStepSize(const BuiltinTrainerOptions<T>& options,
+                                    const TrainTask& task, int64_t steps) {
+  const auto told = task.values.find(kStepSize);
+  const double step_size = told == task.values.end()
+                               ? options.step_size(task.round, steps)
+                               : told->second;
+  if (!std::isfinite(step_size) || step_size <= 0) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("the step size must be finite and > 0, got ", step_size));
+  }
+  return step_size;
+}
+template absl::StatusOr<double> TaskStepSize(
+    const BuiltinTrainerOptions<float>&, const TrainTask&, int64_t);
+template absl::StatusOr<double> TaskStepSize(
+    const BuiltinTrainerOptions<double>&, const TrainTask&, int64_t);
 
 bool GoesOn(const TrainTask& task, int64_t done, int64_t of) {
   if (task.fraction != nullptr) {

@@ -40,6 +40,12 @@ absl::StatusOr<std::unique_ptr<LocalMethod<float>>> MakeLocalMethod(
 absl::StatusOr<std::unique_ptr<LocalMethod<double>>> MakeLocalMethod(
     const BuiltinTrainerOptions<double>& options);
 
+// Returns the step size that the task names, or else that of the options for a
+// round of so many steps. Returns InvalidArgument unless it is finite and > 0.
+template <typename T>
+absl::StatusOr<double> TaskStepSize(const BuiltinTrainerOptions<T>& options,
+                                    const TrainTask& task, int64_t steps);
+
 // Says how far the task is; false where it is wanted no more.
 bool GoesOn(const TrainTask& task, int64_t done, int64_t of);
 

@@ -7,6 +7,7 @@
 #include "common/base/status_macros.h"
 #include "common/config/build.h"
 #include "common/config/central_evaluator.h"
+#include "common/config/dp_plan.h"
 #include "common/config/facts.h"
 #include "common/config/layout_check.h"
 #include "common/config/own_data.h"
@@ -96,6 +97,10 @@ absl::StatusOr<BuiltinTrainerOptions<T>> BuiltinOptionsOf(
   options.corrected = config.aggregation().has_scaffold();
   options.evaluate_on_train =
       config.evaluation().only() && config.data().held_out() == 0;
+  if (ProtectsRows(config)) {
+    PARLEY_ASSIGN_OR_RETURN(const DpPlan plan, PlanDp(config));
+    options.private_steps = plan.steps;
+  }
   return options;
 }
 template absl::StatusOr<BuiltinTrainerOptions<float>> BuiltinOptionsOf(

@@ -27,6 +27,7 @@ class TimedTrainer final : public Trainer {
       const TrainTask& task, const ParameterVector& parameters) override {
     return trainer_->Evaluate(task, parameters);
   }
+  PrivateTrainer* AsPrivate() override { return trainer_->AsPrivate(); }
 
  private:
   const std::unique_ptr<Trainer> trainer_;

@@ -40,13 +40,15 @@ class LateTrainer final : public Trainer {
 };
 
 // Whether many clients are never asked, and a part's rows can be had without
-// those of the others: generated ones, which nobody evaluates on.
+// those of the others: generated ones, which nobody evaluates on. A
+// LateTrainer cannot be private, because AsPrivate cannot report an error.
 bool LeavesPartsUnused(const v1::RunConfig& config, const DataPlan& plan) {
   const double tasks = static_cast<double>(config.cohort().max()) *
                        static_cast<double>(config.stop().rounds());
   const int64_t parts = config.data().partition().parts();
   return PathsOf(plan.source).empty() && plan.held_out == 0 &&
-         !config.has_gossip() && config.cohort().max() < parts && tasks > 0 &&
+         !config.has_gossip() && !ProtectsRows(config) &&
+         config.cohort().max() < parts && tasks > 0 &&
          tasks < 2.0 * static_cast<double>(parts);
 }
 

@@ -10,6 +10,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
+#include "client/sdk/private_trainer.h"
 #include "client/session/config_trainer.h"
 #include "client/session/session_driver.h"
 #include "common/base/executor.h"
@@ -39,7 +40,7 @@ struct WorkMeter {
 };
 
 // Trains as another does, and takes virtual time for it.
-class TimedTrainer final : public Trainer {
+class TimedTrainer final : public Trainer, private PrivateTrainer {
  public:
   // `interrupted` breaks off what it does. It and `meter` are borrowed.
   TimedTrainer(std::unique_ptr<Trainer> trainer, World* world,
@@ -53,24 +54,56 @@ class TimedTrainer final : public Trainer {
 
   absl::StatusOr<TrainResult> Train(const TrainTask& task,
                                     ParameterVector& parameters) override {
-    // The task's own flag would be seen or not as real threads have it, and the
-    // virtual time that the task takes must not depend on that.
-    TrainTask own = task;
-    own.cancelled = interrupted_;
-    own.fraction = &meter_->share;
-    meter_->share = 0;
-    meter_->round = task.round;
-    auto result = trainer_->Train(own, parameters);
-    meter_->share = 1;
-    if (result.ok()) world_->Spend(step_ * result->local_steps);
+    auto result = trainer_->Train(StartWork(task), parameters);
+    EndWork(result.ok() ? result->local_steps : 0);
     return result;
   }
   absl::StatusOr<TrainResult> Evaluate(
       const TrainTask& task, const ParameterVector& parameters) override {
     return trainer_->Evaluate(task, parameters);
   }
+  PrivateTrainer* AsPrivate() override {
+    return trainer_->AsPrivate() != nullptr ? this : nullptr;
+  }
 
  private:
+  const std::string& RowsDigest() override {
+    return trainer_->AsPrivate()->RowsDigest();
+  }
+  absl::Status TrainPrivately(const TrainTask& task, const PrivateSteps& steps,
+                              ParameterVector& parameters) override {
+    absl::Status status = trainer_->AsPrivate()->TrainPrivately(
+        StartWork(task), steps, parameters);
+    EndWork(status.ok() ? steps.steps : 0);
+    return status;
+  }
+  absl::StatusOr<double> ShareStep(const TrainTask& task,
+                                   const PrivateSteps& step,
+                                   const ParameterVector& parameters,
+                                   ParameterVector& change) override {
+    auto result = trainer_->AsPrivate()->ShareStep(StartWork(task), step,
+                                                   parameters, change);
+    EndWork(result.ok() ? 1 : 0);
+    return result;
+  }
+  UnitEvaluation EvaluateUnits(const ParameterVector& parameters) override {
+    return trainer_->AsPrivate()->EvaluateUnits(parameters);
+  }
+
+  TrainTask StartWork(TrainTask task) {
+    // The task's own flag would be seen or not as real threads have it, and the
+    // virtual time that the task takes must not depend on that.
+    task.cancelled = interrupted_;
+    task.fraction = &meter_->share;
+    meter_->share = 0;
+    meter_->round = task.round;
+    return task;
+  }
+  void EndWork(int64_t steps) {
+    meter_->share = 1;
+    if (steps > 0) world_->Spend(step_ * steps);
+  }
+
   const std::unique_ptr<Trainer> trainer_;
   World* const world_;
   const absl::Duration step_;

@@ -6,4 +6,4 @@ add_executable(step_bench step_bench.cc bare_eigen.cc)
 set_source_files_properties(bare_eigen.cc PROPERTIES
   COMPILE_OPTIONS "-O3;-march=native;-ffp-contract=fast;-DNDEBUG;-w")
 target_link_libraries(step_bench PRIVATE
-  parley_model Eigen3::Eigen benchmark::benchmark)
+  parley_client_sdk parley_model Eigen3::Eigen benchmark::benchmark)

@@ -2,7 +2,7 @@
 // for any amd64, against the same arithmetic in a bare Eigen loop compiled for
 // this CPU. The two take turns; the label gives the ratio of their medians. A
 // step of CNN SGD stands alone: tests/bench/torch_step.py compares it, and the
-// MLP's, with PyTorch's.
+// MLP's, with PyTorch's. A step of DP-SGD takes turns with a plain one.
 #include <benchmark/benchmark.h>
 
 #include <algorithm>
@@ -13,10 +13,13 @@
 #include <utility>
 
 #include "absl/strings/str_format.h"
+#include "client/sdk/units.h"
 #include "common/base/log.h"
 #include "common/kernels/kernels.h"
+#include "common/model/clipped_sum.h"
 #include "common/model/local_solver.h"
 #include "common/model/model.h"
+#include "common/privacy/noise.h"
 #include "tests/bench/step/bare_eigen.h"
 
 namespace parley {
@@ -191,17 +194,20 @@ BENCHMARK(MlpSgd)
     ->MinTime(0.5);
 
 // 3×3 convolution to 16 channels, pool, 3×3 to 32, pool, dense to 10.
+ModelOptions SmallCnn() {
+  return {.kind = "cnn",
+          .features = 784,
+          .classes = 10,
+          .convolutions = {{.channels = 16}, {.channels = 32}},
+          .image_channels = 1,
+          .image_height = 28,
+          .image_width = 28};
+}
+
 void CnnSgd(benchmark::State& state) {
-  constexpr int64_t kBatch = 32, kSteps = 32, kSide = 28;
-  Source source(kSteps * kBatch, kSide * kSide, 10);
-  const auto model =
-      *MakeModel<float>({.kind = "cnn",
-                         .features = kSide * kSide,
-                         .classes = 10,
-                         .convolutions = {{.channels = 16}, {.channels = 32}},
-                         .image_channels = 1,
-                         .image_height = kSide,
-                         .image_width = kSide});
+  constexpr int64_t kBatch = 32, kSteps = 32;
+  Source source(kSteps * kBatch, 784, 10);
+  const auto model = *MakeModel<float>(SmallCnn());
   Rng rng(1, "batches");
   std::vector<float> w(model->spec().elements());
   model->Initialize(rng, absl::MakeSpan(w));
@@ -222,6 +228,80 @@ void CnnSgd(benchmark::State& state) {
                       kBatch, step_ms, InstructionSet()));
 }
 BENCHMARK(CnnSgd)->UseManualTime()->Unit(benchmark::kMillisecond)->MinTime(0.5);
+
+ModelOptions SmallMlp() {
+  return {.kind = "mlp", .features = 784, .classes = 10, .hidden = {200}};
+}
+
+// Plain steps of 256 rows, and private ones whose Poisson batches have 256 rows
+// on average. These include sampling and clipping, but not the noise.
+void PrivateStep(benchmark::State& state, const ModelOptions& options) {
+  constexpr int64_t kBatch = 256, kSteps = 16;
+  constexpr double kStepSize = 0.01;
+  Source source(kSteps * kBatch, options.features, options.classes);
+  const auto model = *MakeModel<float>(options);
+  Rng rng(1, "batches");
+  std::vector<float> parameters(model->spec().elements());
+  const absl::Span<float> w = absl::MakeSpan(parameters);
+  model->Initialize(rng, w);
+  const Units units(source.rows(), {});
+  KeyStream random(Sha256("bench"), "batches");
+  const auto plain = [&] {
+    PARLEY_CHECK(Solve<float>(*model, {.batch_size = kBatch, .epochs = 1},
+                              kStepSize, source, rng, w, [] { return true; })
+                     .ok());
+  };
+  const auto clipped = [&] {
+    ClippedSum<float> sum(*model, source, w, {}, 1);
+    const auto gradient_at = [&](int64_t, absl::Span<float> gradient) {
+      for (const int64_t unit : units.Sample(1.0 / kSteps, random)) {
+        sum.Add(units.RowsOf(unit));
+      }
+      sum.Finish(gradient);
+      KernelsFor<float>().divide(std::ssize(w), kBatch, gradient.data());
+      return absl::OkStatus();
+    };
+    PARLEY_CHECK(
+        TakeSteps<float>({}, kStepSize, kSteps, std::ssize(w), w, gradient_at)
+            .ok());
+  };
+  std::vector<double> plain_times, clipped_times;
+  for (auto _ : state) {
+    source.order.clear();
+    plain_times.push_back(Seconds(plain));
+    clipped_times.push_back(Seconds(clipped));
+    state.SetIterationTime(clipped_times.back());
+  }
+  const double plain_ms = Median(plain_times) / kSteps * 1e3;
+  const double step_ms = Median(clipped_times) / kSteps * 1e3;
+  state.counters["step_ms"] = step_ms;
+  state.SetLabel(absl::StrFormat(
+      "%s DP-SGD without noise, batch %d: %.3f ms a step (%s), plain %.3f ms: "
+      "time ratio %.2f",
+      options.kind, kBatch, step_ms, InstructionSet(), plain_ms,
+      step_ms / plain_ms));
+}
+BENCHMARK_CAPTURE(PrivateStep, mlp, SmallMlp())
+    ->UseManualTime()
+    ->Unit(benchmark::kMillisecond)
+    ->MinTime(1);
+BENCHMARK_CAPTURE(PrivateStep, cnn, SmallCnn())
+    ->UseManualTime()
+    ->Unit(benchmark::kMillisecond)
+    ->MinTime(1);
+
+// The noise of one such step.
+void PrivateNoise(benchmark::State& state, const ModelOptions& options) {
+  std::vector<float> sum((*MakeModel<float>(options))->spec().elements());
+  KeyStream random(Sha256("bench"), "noise");
+  for (auto _ : state) {
+    AddNoise({.planned_units = 256}, random, absl::MakeSpan(sum));
+  }
+  state.SetLabel(
+      absl::StrFormat("%s: noise for %d parameters", options.kind, sum.size()));
+}
+BENCHMARK_CAPTURE(PrivateNoise, mlp, SmallMlp())->Unit(benchmark::kMillisecond);
+BENCHMARK_CAPTURE(PrivateNoise, cnn, SmallCnn())->Unit(benchmark::kMillisecond);
 
 }  // namespace
 }  // namespace parley
