@@ -4,6 +4,7 @@ add_library(parley_server_aggregators STATIC
   script_functions.cc
   strategy_aggregator.cc
   tally_sum.cc
+  variances.cc
 )
 target_link_libraries(parley_server_aggregators PUBLIC
   parley_bridge parley_config parley_measures parley_server_strategies)

@@ -4,6 +4,8 @@ add_library(parley_server_programs STATIC
   evaluation.cc
   fed_buff.cc
   next_values.cc
+  privacy_budget.cc
+  private_rounds.cc
   programs.cc
   scaffold.cc
   secure/key_exchange.cc

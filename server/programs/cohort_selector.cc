@@ -98,15 +98,34 @@ std::optional<step::Wait> CohortSelector::Gate(int64_t round) {
   return wait;
 }
 
-void CohortSelector::Select(int64_t round, step::RunPhase& phase) {
-  CohortSize size = SizeCohort(cohort_, context_.pool.size());
+bool CohortSelector::Repeats(int64_t round) const {
+  const v1::RoundOpened* earlier = Earlier(round);
+  return earlier != nullptr && MissingFrom(*earlier) == 0;
+}
+
+bool CohortSelector::SufficesWithout(int64_t retired) const {
+  const v1::RunConfig& config = context_.options.config;
+  const int64_t left = context_.pool.size();
+  const PhasePolicy policy =
+      PolicyFor(SizeCohort(cohort_, left + retired).needed);
+  return left >=
+         std::max({policy.enough > 0 ? policy.enough : policy.quorum,
+                   config.aggregation().fed_buff().size(),
+                   config.privacy().has_secure_sum() ? kMinSumClients : 1});
+}
+
+void CohortSelector::Select(int64_t round, step::RunPhase& phase,
+                            int64_t retired) {
+  CohortSize size = SizeCohort(cohort_, context_.pool.size() + retired);
+  const auto left = static_cast<int32_t>(context_.pool.size());
+  size = {std::min(size.needed, left), std::min(size.asked, left)};
   if (context_.options.config.privacy().has_secure_sum()) {
     const auto least = static_cast<int32_t>(
         std::min<int64_t>(kMinSumClients, context_.pool.size()));
     size = {std::max(size.needed, least), std::max(size.asked, least)};
   }
-  const v1::RoundOpened* earlier = Earlier(round);
-  if (earlier != nullptr && MissingFrom(*earlier) == 0) {
+  if (Repeats(round)) {
+    const v1::RoundOpened* earlier = Earlier(round);
     for (const v1::CohortMember& member : earlier->cohort()) {
       phase.members.push_back(member.client());
     }

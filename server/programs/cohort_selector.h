@@ -21,7 +21,13 @@ class CohortSelector {
   // Returns what the round has to wait for, if anything.
   std::optional<step::Wait> Gate(int64_t round);
   // Sets the members and the policy of a round that has passed the gate.
-  void Select(int64_t round, step::RunPhase& phase);
+  // `retired` registered clients are no longer in the pool, but still count
+  // towards the cohort's size.
+  void Select(int64_t round, step::RunPhase& phase, int64_t retired = 0);
+  // Returns whether the pool can still complete a round without those clients.
+  bool SufficesWithout(int64_t retired) const;
+  // Returns whether the round gets the cohort that an earlier coordinator drew.
+  bool Repeats(int64_t round) const;
   // Returns the policy of a phase that starts now.
   PhasePolicy PolicyFor(int32_t needed) const;
 

@@ -1,16 +1,25 @@
 #include "server/programs/evaluation.h"
 
-#include <map>
+#include <algorithm>
+#include <cmath>
 #include <utility>
+#include <vector>
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "common/base/status_macros.h"
+#include "common/config/facts.h"
+#include "common/privacy/noise.h"
 #include "server/programs/cohort_selector.h"
 #include "server/programs/programs.h"
 #include "server/programs/totals.h"
 
 namespace parley {
 namespace {
+
+// The tally's entry with the counts {units, correct, loss} of UnitEvaluation.
+constexpr char kNoisedCounts[] = "evaluation";
+constexpr double kMaxUnitLoss = 4;  // As UnitEvaluation::kMaxLoss.
 
 // evaluation.only: one round, in which the cohort evaluates the start model.
 class EvaluationProgram final : public RoundProgram {
@@ -69,6 +78,55 @@ step::RunPhase Evaluation::Plan(const Round& round, int64_t version) {
   return phase;
 }
 
+step::RunPhase Evaluation::PlanNoised(const Round& round, int64_t version,
+                                      const DpPlan& plan) {
+  step::RunPhase phase = Plan(round, version);
+  noise_multiplier_ = plan.evaluation_noise_multiplier;
+  noised_ = {};
+  phase.aggregator = &noised_;
+  phase.check = [](v1::UpdateReady& answer) -> absl::Status {
+    PARLEY_ASSIGN_OR_RETURN(const Tally tally,
+                            Tally::FromProto(answer.tally()));
+    if (tally.Counts(kNoisedCounts).size() == 3) return absl::OkStatus();
+    return absl::InvalidArgumentError(
+        "the evaluation lacks the three noised counts that privacy.dp "
+        "requires");
+  };
+  return phase;
+}
+
+void Evaluation::FinishNoised(Round& round, int32_t clients) {
+  // A total tells the reports that there are no results by client.
+  if (TotalOf(round.record, v1::EVALUATE) == nullptr) {
+    v1::TaskOutcome& total = *round.record.add_totals();
+    total.set_kind(v1::EVALUATE);
+    total.set_counted(true);
+    total.set_weight(clients);
+  }
+  std::vector<int64_t> counts;
+  noised_.Report([&](const Tally& sum) { counts = sum.Counts(kNoisedCounts); });
+  if (counts.empty()) return;
+  // One unit changes the three counts by a norm of at most √3.
+  const double deviation = noise_multiplier_ * std::sqrt(3.0 * clients);
+  const auto units = static_cast<double>(counts[0]);
+  if (units < 3 * deviation * kCountScale) {
+    return context_.out.Warn(absl::StrCat(
+        "round ", round.number,
+        ": the evaluation is too noisy to report; a later run needs more "
+        "held-out rows, fewer evaluations or a higher "
+        "privacy.dp.evaluation_share"));
+  }
+  const auto mean = [units](int64_t sum) {
+    return std::clamp(static_cast<double>(sum) / units, 0.0, 1.0);
+  };
+  if (TargetKindOf(context_.options.config.model()) != TargetKind::kReal) {
+    round.measures["accuracy"] = mean(counts[1]);
+  }
+  round.measures["loss"] = mean(counts[2]) * kMaxUnitLoss;
+  round.record.mutable_held_out()->insert(round.measures.begin(),
+                                          round.measures.end());
+}
+
 std::optional<step::End> Evaluation::Finish(Round& round,
                                             const PhaseOutcome& outcome) {
   if (!outcome.complete) {
@@ -86,6 +144,10 @@ std::optional<step::End> Evaluation::Finish(Round& round,
     context_.out.Warn(absl::StrCat(
         "round ", round.number,
         ": none of the selected clients has rows to evaluate the model on"));
+  }
+  if (noise_multiplier_ > 0) {
+    FinishNoised(round, outcome.answered);
+    return std::nullopt;
   }
   round.measures = sum_.Numbers();
   // The accuracy is a mean that clients without measures report too.

@@ -4,7 +4,9 @@
 
 #include <optional>
 
+#include "common/config/dp_plan.h"
 #include "server/aggregators/held_out_measures.h"
+#include "server/aggregators/tally_sum.h"
 #include "server/round/round_context.h"
 #include "server/round/round_program.h"
 
@@ -16,13 +18,20 @@ class Evaluation {
 
   // Returns the phase for the model of that version, without members or policy.
   step::RunPhase Plan(const Round& round, int64_t version);
+  // The same with privacy.dp, under which clients answer with noised counts.
+  step::RunPhase PlanNoised(const Round& round, int64_t version,
+                            const DpPlan& plan);
   // Puts the phase's results into `round`. Returns why the run has to fail, if
   // it has to.
   std::optional<step::End> Finish(Round& round, const PhaseOutcome& outcome);
 
  private:
+  void FinishNoised(Round& round, int32_t clients);
+
   RoundContext& context_;
   HeldOutMeasures sum_;
+  TallySum noised_;
+  double noise_multiplier_ = 0;  // 0 without privacy.dp.
 };
 
 }  // namespace parley

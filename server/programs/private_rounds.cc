@@ -16,13 +16,16 @@ PrivateRounds::PrivateRounds(const DpPlan& plan, RoundContext* context)
 void PrivateRounds::Watch(Round& round, step::RunPhase& phase) {
   // A run that is stopped commits its round without asking the program again.
   round.record.set_epsilon(budget_.Epsilon());
-  phase.observe = [this, &round](const v1::UpdateReady& answer) {
+  // An asynchronous phase draws from the pool at any time.
+  const bool draws = phase.buffering.has_value();
+  phase.observe = [this, &round, draws](const v1::UpdateReady& answer) {
     if (!answer.has_privacy_use()) return;
     const std::string& client = answer.task().client();
     budget_.Observe(client, answer.privacy_use());
     round.record.set_epsilon(budget_.Epsilon());
-    // An asynchronous phase draws from the pool at any time.
-    if (budget_.exhausted().contains(client)) context_.pool.Remove(client);
+    if (draws && budget_.exhausted().contains(client)) {
+      context_.pool.Remove(client);
+    }
   };
 }
 

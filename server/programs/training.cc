@@ -16,11 +16,21 @@ TrainingProgram::TrainingProgram(RoundContext* context)
       evaluation_(context),
       next_values_(context->options.committed_rounds == 0
                        ? FirstValues(config_)
-                       : context->options.next_values) {}
+                       : context->options.next_values) {
+  if (!config_.privacy().has_dp()) return;
+  const absl::StatusOr<DpPlan> plan = PlanDp(config_);
+  planned_ = plan.status();
+  if (plan.ok()) privacy_.emplace(*plan, context);
+}
 
 absl::Status TrainingProgram::Admits(const v1::Register& client) const {
-  if (absl::c_linear_search(client.kinds(), v1::TRAIN) ||
-      absl::c_linear_search(client.kinds(), v1::EVALUATE)) {
+  if (absl::c_linear_search(client.kinds(), v1::TRAIN)) return absl::OkStatus();
+  if (privacy_ && privacy_->budget().plan().evaluations == 0) {
+    return absl::FailedPreconditionError(
+        "the client does not train, but the run's privacy.dp has no budget for "
+        "evaluations: the run needs data.held_out for those");
+  }
+  if (absl::c_linear_search(client.kinds(), v1::EVALUATE)) {
     return absl::OkStatus();
   }
   return absl::FailedPreconditionError(
@@ -28,11 +38,44 @@ absl::Status TrainingProgram::Admits(const v1::Register& client) const {
       "client supports neither");
 }
 
+void TrainingProgram::Save(v1::Checkpoint& head) {
+  if (privacy_) privacy_->budget().Save(head);
+}
+
+bool TrainingProgram::BudgetIsSpent() {
+  const int64_t retired = privacy_ ? privacy_->RetireExhausted() : 0;
+  return retired > 0 && !selector_.SufficesWithout(retired);
+}
+
+std::optional<ProgramStep> TrainingProgram::SelectCohort(
+    int64_t round, step::RunPhase& phase) {
+  if (auto wait = selector_.Gate(round)) {
+    // The gate waits for a client that can train if all are exhausted.
+    if (context_.pool.size() > 0 || !BudgetIsSpent()) return *std::move(wait);
+  }
+  // Even an exhausted client may repeat its answer, unless its share of the
+  // noise depends on a cohort that is drawn anew.
+  const bool again = std::exchange(selected_, round) == round;
+  const bool retires = privacy_ && !selector_.Repeats(round) &&
+                       (!again || privacy_->budget().plan().shares_noise);
+  if (retires && BudgetIsSpent()) {
+    return step::End{
+        v1::FINISHED,
+        absl::StrCat("too few clients have privacy budget left for round ",
+                     round, "; each may send ",
+                     privacy_->budget().plan().updates, " updates")};
+  }
+  selector_.Select(round, phase, retires ? privacy_->RetireExhausted() : 0);
+  return std::nullopt;
+}
+
 ProgramStep TrainingProgram::Begin(Round& round) {
+  if (!planned_.ok()) {
+    return step::End{v1::FAILED, std::string(planned_.message())};
+  }
   step::RunPhase phase;
   if (const auto& script = context_.options.script; script.empty()) {
-    if (auto wait = selector_.Gate(round.number)) return *std::move(wait);
-    selector_.Select(round.number, phase);
+    if (auto step = SelectCohort(round.number, phase)) return *std::move(step);
   } else if (replayed_ < script.size()) {
     round.recorded = recorded_ = &script[replayed_++];
     round.number = recorded_->round();
@@ -59,6 +102,7 @@ ProgramStep TrainingProgram::Begin(Round& round) {
     };
   }
   AdaptTraining(round, phase);
+  if (privacy_) privacy_->Watch(round, phase);
   evaluating_ = false;
   asynchronous_ = phase.buffering.has_value();
   return phase;
@@ -101,20 +145,26 @@ ProgramStep TrainingProgram::AfterTraining(Round& round,
 ProgramStep TrainingProgram::AfterUpdate(Round& round) {
   const bool held_out = config_.evaluation().federated();
   if (recorded_ != nullptr || (!held_out && context_.evaluators.empty()) ||
-      !EvaluationIsDue(config_, round.number, /*changed=*/true)) {
+      !(EvaluationIsDue(config_, round.number, /*changed=*/true) ||
+        BudgetIsSpent())) {
     return step::Commit{};
   }
-  step::RunPhase phase = evaluation_.Plan(round, round.number);
+  const PrivacyBudget* const budget = privacy_ ? &privacy_->budget() : nullptr;
+  step::RunPhase phase =
+      budget ? evaluation_.PlanNoised(round, round.number, budget->plan())
+             : evaluation_.Plan(round, round.number);
   const auto add = [&](const std::string& name) {
     const Client* client = context_.registry.Find(name);
-    if (client != nullptr && client->Can(v1::EVALUATE)) {
+    if (client != nullptr && client->Can(v1::EVALUATE) &&
+        (budget == nullptr || budget->MayEvaluate(name))) {
       phase.members.push_back(name);
     }
   };
   for (const v1::TaskOutcome& task : round.record.outcomes()) {
-    if (held_out && task.counted() && context_.pool.Contains(task.client())) {
-      add(task.client());
-    }
+    const std::string& name = task.client();
+    const bool trains = context_.pool.Contains(name) ||
+                        (budget && budget->exhausted().contains(name));
+    if (held_out && task.counted() && trains) add(name);
   }
   absl::c_for_each(context_.evaluators, add);
   if (phase.members.empty()) {
@@ -126,8 +176,10 @@ ProgramStep TrainingProgram::AfterUpdate(Round& round) {
   phase.policy =
       selector_.PolicyFor(static_cast<int32_t>(phase.members.size()));
   phase.policy.optional = true;
-  // The other clients have no rows held out, or are still training.
-  if (!held_out || asynchronous_) phase.policy.replace = false;
+  // The other clients have no rows held out, are still training, or may have no
+  // budget for it.
+  if (!held_out || asynchronous_ || privacy_) phase.policy.replace = false;
+  if (privacy_) privacy_->Watch(round, phase);
   evaluating_ = true;
   return phase;
 }

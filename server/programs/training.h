@@ -3,9 +3,12 @@
 #ifndef PARLEY_SERVER_PROGRAMS_TRAINING_H_
 #define PARLEY_SERVER_PROGRAMS_TRAINING_H_
 
+#include <optional>
+
 #include "server/programs/cohort_selector.h"
 #include "server/programs/evaluation.h"
 #include "server/programs/next_values.h"
+#include "server/programs/private_rounds.h"
 
 namespace parley {
 
@@ -20,6 +23,7 @@ class TrainingProgram : public RoundProgram {
   ProgramStep Begin(Round& round) override;
   ProgramStep AfterPhase(Round& round, const PhaseOutcome& outcome) override;
   ProgramStep AfterUpdate(Round& round) override;
+  void Save(v1::Checkpoint& head) override;
 
  protected:
   virtual void AdaptTraining(const Round&, step::RunPhase&) {}
@@ -31,11 +35,17 @@ class TrainingProgram : public RoundProgram {
   const v1::RoundOpened* recorded() const { return recorded_; }
 
  private:
+  // Fills in the phase's cohort, or returns the step to take instead.
+  std::optional<ProgramStep> SelectCohort(int64_t round, step::RunPhase& phase);
+  bool BudgetIsSpent();
   ProgramStep AfterTraining(Round& round, const PhaseOutcome& outcome);
 
   RoundContext& context_;
   const v1::RunConfig& config_;
   CohortSelector selector_;
+  absl::Status planned_;  // Why privacy.dp has no plan.
+  std::optional<PrivateRounds> privacy_;
+  int64_t selected_ = 0;  // The latest round that has had a cohort.
   Evaluation evaluation_;
   NextValues next_values_;
   bool evaluating_ = false;

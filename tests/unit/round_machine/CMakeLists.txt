@@ -3,3 +3,7 @@ parley_test(round_machine_test MACHINES
     next_values_test.cc permits_test.cc
     policies_test.cc programs_test.cc random_test.cc reception_test.cc round_world.cc survey_test.cc update_check_test.cc
   LIBS parley_server_programs parley_test_support)
+
+parley_test(privacy_budget_test MACHINES
+  SOURCES privacy_budget_test.cc round_world.cc
+  LIBS parley_server_programs parley_test_support)

@@ -5,14 +5,17 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <map>
 #include <string>
 #include <vector>
 
+#include "client/sdk/private_trainer.h"
 #include "common/config/client_features.h"
 #include "common/config/defaults.h"
 #include "common/privacy/noise.h"
 #include "common/privacy/tally.h"
+#include "server/aggregators/variances.h"
 #include "tests/unit/round_machine/round_world.h"
 
 namespace parley::privacy_budget_test {
@@ -64,6 +67,24 @@ TEST(PrivacyBudgetTest, ChargesALostRecordAnUpdateAndResumes) {
   EXPECT_EQ(resumed.Epsilon(), budget.Epsilon());
   resumed.Observe("a", UseOf(2, 2, 0));
   EXPECT_THAT(resumed.exhausted(), ElementsAre("a"));
+}
+
+TEST(PrivacyBudgetTest, AnAssumedRoundRaisesOnlyEpsilon) {
+  PrivacyBudget budget(kPlan, {});
+  budget.Observe("a", UseOf(1, 4, 1));
+  budget.AssumeRound("a", /*evaluated=*/false);
+  budget.AssumeRound("a", /*evaluated=*/true);
+  EXPECT_EQ(budget.Epsilon(), EpsilonAfter(kPlan, 5, 2));
+  EXPECT_THAT(budget.exhausted(), IsEmpty());
+}
+
+TEST(VariancesTest, OnlyVariancesAreReflected) {
+  const ParameterSpec spec = *ParameterSpec::Create(
+      DType::kFloat32, {{"bn.running_mean", {1}}, {"bn.running_var", {2}}});
+  ParameterVector model(DType::kFloat32, 3);
+  std::ranges::copy(std::vector<float>{-1, -2, 3}, model.As<float>().begin());
+  ReflectVariances(spec, model);
+  EXPECT_THAT(model.As<float>(), ElementsAre(-1, 2, 3));
 }
 
 TEST(PrivacyBudgetTest, BoundsMalformedCounts) {
@@ -149,7 +170,8 @@ TEST(DpRoundsTest, ReportsEpsilonAndThePooledEvaluation) {
   EXPECT_EQ(world.reports[0].round.epsilon(), EpsilonAfter(plan, 1, 0));
   EXPECT_EQ(world.reports[1].round.epsilon(), EpsilonAfter(plan, 2, 1));
   EXPECT_THAT(world.HeldOut(),
-              ElementsAre(Pair("accuracy", 0.9), Pair("loss", 0.4)));
+              ElementsAre(Pair("accuracy", 0.9),
+                          Pair("loss", 0.1 * UnitEvaluation::kMaxLoss)));
   EXPECT_EQ(world.end->reason, "all rounds are done");
 }
 
