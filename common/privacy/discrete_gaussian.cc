@@ -6,7 +6,6 @@
 #include <bit>
 #include <map>
 #include <memory>
-#include <utility>
 
 #include "common/base/log.h"
 
@@ -185,7 +184,7 @@ const DiscreteGaussian::Table& DiscreteGaussian::TableFor(uint64_t deviation) {
                              (Uint128{100} << 63) / (128 * deviation + 51))};
   std::optional<Table> table;
   while (!(table = Cover(graph))) graph.height -= graph.height / 128;
-  return tables[deviation] = *std::move(table);
+  return tables[deviation] = *table;
 }
 
 int64_t DiscreteGaussian::ColumnIfBelow(size_t layer, uint64_t cell) {

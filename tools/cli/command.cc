@@ -39,6 +39,7 @@ constexpr Command kCommands[] = {
      ReplayCommand},
     {"topology", "Analyze and draw a gossip topology.", TopologyCommand},
     {"model", "Inspect, export, import and average models.", ModelCommand},
+    {"privacy", "Account for differential privacy.", PrivacyCommand},
     {"certs", "Manage certificates for mutual TLS.", CertsCommand},
     {"version", "Print the version.", VersionCommand},
 };

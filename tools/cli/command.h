@@ -40,6 +40,7 @@ int StudyCommand(int argc, const char* const* argv);
 int ReplayCommand(int argc, const char* const* argv);
 int TopologyCommand(int argc, const char* const* argv);
 int ModelCommand(int argc, const char* const* argv);
+int PrivacyCommand(int argc, const char* const* argv);
 int CertsCommand(int argc, const char* const* argv);
 int VersionCommand(int argc, const char* const* argv);
 

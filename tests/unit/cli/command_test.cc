@@ -105,6 +105,43 @@ TEST(CommandTest, Version) {
   EXPECT_EQ(*json.Find("version")->AsString(), kVersion);
 }
 
+TEST(CommandTest, PrivacyEpsilonAndNoiseAreInverses) {
+  const auto ask = [](const char* command, const char* flag, const char* value,
+                      const char* key) {
+    const Result result =
+        Parley({"privacy", command, flag, value, "--sampling-rate", "0.01",
+                "--steps", "10000", "--delta", "1e-5", "--json"});
+    EXPECT_EQ(result.code, kExitOk) << result.err;
+    return Json::Parse(result.out).value().Find(key)->AsDouble().value();
+  };
+  // By dp-accounting 0.6.0.
+  EXPECT_NEAR(ask("epsilon", "--noise", "4", "epsilon"), 0.9470, 0.005);
+  EXPECT_NEAR(ask("epsilon", "--noise", "4", "epsilon_rdp"), 1.0355, 1e-4);
+  EXPECT_NEAR(ask("noise", "--epsilon", "0.947", "noise"), 4, 0.02);
+}
+
+TEST(CommandTest, PrivacyRoundsUpAndNamesAWrongFlag) {
+  const auto epsilon = [](const char* rate, const char* noise,
+                          const char* steps, const char* delta) {
+    return Parley({"privacy", "epsilon", "--sampling-rate", rate, "--noise",
+                   noise, "--steps", steps, "--delta", delta});
+  };
+  // The exact epsilon is 0.06075221.
+  EXPECT_THAT(epsilon("1", "100", "1", "1e-12").out,
+              testing::HasSubstr("0.0607523\n"));
+  const std::pair<Result, const char*> refusals[] = {
+      {Parley({"privacy", "noise"}), "--epsilon"},
+      {epsilon("1.5", "1", "1", "1e-5"), "--sampling-rate"},
+      {epsilon("1", "0", "1", "1e-5"), "--noise"},
+      {epsilon("1", "1", "-1", "1e-5"), "--steps"},
+      {epsilon("1", "1", "1", "1"), "--delta"}};
+  for (const auto& [result, flag] : refusals) {
+    EXPECT_EQ(result.code, kExitUsage) << flag;
+    EXPECT_THAT(result.err, testing::HasSubstr(flag));
+  }
+  EXPECT_EQ(epsilon("1", "1e-300", "1", "1e-5").code, kExitFailed);
+}
+
 constexpr char kRunFileText[] = R"(
   model { linear_regression {} }
   data {
