@@ -92,10 +92,11 @@ v1::Summary Summarize(const RoundReport& report) {
   const auto& [round, asked, counted, refused, train_loss, metrics, test_set,
                held_out, peers, evaluations, direction, average_direction,
                bytes_up, bytes_down, edges, flows, seconds, model_hash, clients,
-               elapsed_seconds] = report;
+               elapsed_seconds, epsilon] = report;
   v1::Summary summary;
   Scalars scalars(&summary);
   scalars.Add("loss", "training", train_loss);
+  scalars.Add("privacy", "epsilon", epsilon);
   scalars.AddEvaluation("test_set", test_set);
   scalars.AddEvaluation("held_out", held_out);
   scalars.AddEvaluation("peers", peers);

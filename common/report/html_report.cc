@@ -46,6 +46,7 @@ std::string ReportJson(absl::Span<const ReportRun> runs) {
         ",\"classes\":", Sentences(run.classes).ToString(),
         ",\"labels\":", LabelsOf(run).ToString(),
         ",\"direction\":", Sentences(run.direction).ToString(),
+        ",\"privacy\":", Sentences(run.privacy).ToString(),
         ",\"warnings\":", Sentences(run.warnings).ToString(),
         ",\"gossip\":", run.gossip ? ToJsonText(*run.gossip) : "null", ",",
         run.history.ToJsonMembers(), "}");

@@ -35,10 +35,11 @@ void Visit(Report& report, Object& line) {
   auto& [round, asked, counted, refused, train_loss, metrics, test_set,
          held_out, peers, evaluations, direction, average_direction, bytes_up,
          bytes_down, edges, flows, seconds, model_hash, clients,
-         elapsed_seconds] = report;
+         elapsed_seconds, epsilon] = report;
   line.Member("round", round);
   line.Member("elapsed_seconds", elapsed_seconds);
   line.Member("train_loss", train_loss);
+  line.IfAny("epsilon", epsilon);
   line.IfAny("test_set", test_set);
   line.IfAny("held_out", held_out);
   line.IfAny("peers", peers);

@@ -8,6 +8,7 @@
 #include "common/config/build.h"
 #include "common/config/facts.h"
 #include "common/config/load.h"
+#include "common/config/privacy_text.h"
 #include "common/measures/class_measures.h"
 #include "common/report/direction_facts.h"
 #include "common/report/metrics_log.h"
@@ -20,6 +21,12 @@ void CountLabelsInto(const v1::RunConfig& config, ReportRun* run) {
   if (!config.data().has_train()) {
     run->labels_why =
         "The clients use their own data and do not report its labels.";
+    return;
+  }
+  if (config.privacy().has_dp()) {
+    run->labels_why =
+        "Exact label counts are left out, because they would not be "
+        "differentially private.";
     return;
   }
   absl::StatusOr<LabelHistogram> labels = CountLabelsOf(config);
@@ -63,6 +70,7 @@ ReportRun DescribeRun(const v1::RunConfig& config) {
     absl::StatusOr<GossipFacts> facts = GossipFactsOf(config);
     run.gossip = facts.ok() ? *std::move(facts) : GossipFacts();
   }
+  run.privacy = PrivacySentences(config);
   run.classes = ClassTitles(config.model());
   CountLabelsInto(config, &run);
   return run;

@@ -24,6 +24,7 @@ struct ReportRun {
   RunHistory history;
   // What diagnostics.direction_gap knew before the first round, in sentences.
   std::vector<std::string> direction;
+  std::vector<std::string> privacy;   // PrivacySentences
   std::vector<std::string> warnings;  // of RunWarnings
   std::optional<GossipFacts> gossip;  // of a gossip run
   // What the model's classes are called; empty: it has none, or they are not

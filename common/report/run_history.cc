@@ -59,6 +59,8 @@ constexpr Column kColumns[] = {
     {"bytes_down", [](const RoundNumbers& r) { return r.bytes_down; }},
     {"train_loss",
      [](const RoundNumbers& r) { return r.report.train_loss.value_or(kNone); }},
+    {"epsilon",
+     [](const RoundNumbers& r) { return r.report.epsilon.value_or(kNone); }},
     {"test_set_loss", Loss<&RoundReport::test_set>},
     {"test_set_accuracy", Accuracy<&RoundReport::test_set>},
     {"held_out_loss", Loss<&RoundReport::held_out>},
@@ -123,7 +125,7 @@ void RunHistory::Add(const RoundReport& report) {
   const auto& [number, asked, counted, refused, train_loss, metrics, test_set,
                held_out, peers, evaluations, direction, average_direction,
                bytes_up, bytes_down, edges, flows, seconds, model_hash, clients,
-               elapsed_seconds] = report;
+               elapsed_seconds, epsilon] = report;
   bytes_up_ += bytes_up;
   bytes_down_ += bytes_down;
   if (elapsed_seconds < last_elapsed_) seconds_before_ += last_elapsed_;

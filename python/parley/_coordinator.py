@@ -71,6 +71,8 @@ class RunStatus:
             not reported.
         measures: Latest measures other than loss and accuracy, by name, such as "auc".
         blocked: True if refused, failed or lost clients keep the run from continuing.
+        epsilon, delta: Privacy loss of the completed rounds, and the delta for which it holds.
+            Requires privacy.dp.
     """
 
     run: str
@@ -103,6 +105,8 @@ class RunStatus:
     certificate_end: int = 0
     measures: Mapping[str, float] = field(default_factory=dict)
     blocked: bool = False
+    epsilon: float | None = None
+    delta: float | None = None
 
 
 def _status(m: Any) -> RunStatus:
@@ -122,7 +126,8 @@ def _status(m: Any) -> RunStatus:
         consensus_distance=known("consensus_distance"), contraction=known("contraction"),
         expected_contraction=known("expected_contraction"), no_client_fits=m.no_client_fits,
         blocked=m.blocked, awaited=m.awaited, models=m.models, submitted_by=m.submitted_by,
-        certificate_end=m.certificate_end, measures=dict(m.measures))
+        certificate_end=m.certificate_end, measures=dict(m.measures),
+        epsilon=known("epsilon"), delta=m.delta or None)
 
 
 class Coordinator:

@@ -75,6 +75,13 @@ constexpr Number kNumbers[] = {
      "held-out rows.",
      MetricType::Gauge,
      [](const v1::RunStatus& s) { return If(s.has_accuracy(), s.accuracy()); }},
+    {"parley_privacy_epsilon",
+     "Privacy loss of the committed rounds, if privacy.dp is set.",
+     MetricType::Gauge,
+     [](const v1::RunStatus& s) { return If(s.has_epsilon(), s.epsilon()); }},
+    {"parley_privacy_delta", "The delta for which that privacy loss holds.",
+     MetricType::Gauge,
+     [](const v1::RunStatus& s) { return If(s.delta() > 0, s.delta()); }},
     {"parley_direction_gap",
      "Latest distance between the model's weight vector and a centrally "
      "computed solution (such as max-margin), both scaled to length 1 "

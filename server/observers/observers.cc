@@ -1,8 +1,10 @@
 // The observers of a run, and the table that chooses them.
+#include <optional>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "common/config/measured_rounds.h"
+#include "common/report/metrics_log.h"
 #include "server/observers/best_model.h"
 #include "server/observers/direction_meter.h"
 #include "server/observers/loss_watch.h"
@@ -24,6 +26,31 @@ class LossObserver final : public RoundObserver {
  private:
   ObserverHost& host_;
   LossWatch watch_;
+};
+
+// Puts the privacy loss of the committed rounds into the status.
+class PrivacyObserver final : public RoundObserver {
+ public:
+  explicit PrivacyObserver(const ObserverOptions& options)
+      : delta_(options.config.privacy().dp().delta()) {
+    if (options.committed_rounds == 0) return;
+    // If the file is lost, the status has no epsilon until the next round.
+    ForEachRound(absl::StrCat(options.folder, "/", kMetricsFile),
+                 [this](const RoundReport& round) { epsilon_ = round.epsilon; })
+        .IgnoreError();
+  }
+
+  void OnCommit(const v1::RoundCommitted&, const RoundReport& report) override {
+    epsilon_ = report.epsilon;
+  }
+  void Describe(v1::RunStatus& status) const override {
+    if (epsilon_) status.set_epsilon(*epsilon_);
+    status.set_delta(delta_);
+  }
+
+ private:
+  const double delta_;
+  std::optional<double> epsilon_;
 };
 
 class BestModelObserver final : public RoundObserver {
@@ -165,6 +192,9 @@ std::vector<std::unique_ptr<RoundObserver>> MakeObservers(
     ObserverOptions options, ObserverHost* host) {
   std::vector<std::unique_ptr<RoundObserver>> observers;
   observers.push_back(std::make_unique<LossObserver>(host));
+  if (options.config.privacy().has_dp()) {
+    observers.push_back(std::make_unique<PrivacyObserver>(options));
+  }
   if (!options.folder.empty() && KeepsBest(options.config, options.spec)) {
     observers.push_back(std::make_unique<BestModelObserver>(options, host));
   }

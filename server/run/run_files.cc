@@ -54,6 +54,7 @@ std::string StatusJson(const v1::RunStatus& status) {
       json.Set(field->name(), Json());  // as readers of 0.1 expect
     }
   }
+  if (status.delta() > 0) json.Set("delta", status.delta());
   if (!status.measures().empty()) {
     const std::map<std::string, double> sorted(status.measures().begin(),
                                                status.measures().end());
@@ -120,6 +121,7 @@ absl::StatusOr<v1::RunStatus> ReadStatusJson(const std::string& text) {
       if (measured) (*status.mutable_measures())[name] = *measured;
     }
   }
+  status.set_delta(number("delta").value_or(0));
   status.set_seconds(number("seconds").value_or(0));
   status.set_bytes_up(static_cast<uint64_t>(whole("bytes_up")));
   status.set_bytes_down(static_cast<uint64_t>(whole("bytes_down")));
@@ -139,6 +141,7 @@ absl::Status WriteEnd(const v1::RunConfig& config, const v1::RunEnded& ended,
   status.set_state(state);
   status.set_detail(ended.reason());
   status.set_rounds(config.stop().rounds());
+  status.set_delta(config.privacy().dp().delta());
   const std::string metrics = absl::StrCat(folder, "/", kMetricsFile);
   std::error_code error;
   if (std::filesystem::exists(metrics, error)) {
@@ -152,6 +155,7 @@ absl::Status WriteEnd(const v1::RunConfig& config, const v1::RunEnded& ended,
       const EvaluationReport& evaluation =
           round.test_set.empty() ? round.held_out : round.test_set;
       SetEvaluation(evaluation, &status);
+      if (round.epsilon) status.set_epsilon(*round.epsilon);
     }));
   }
   PARLEY_RETURN_IF_ERROR(WriteReport(config, status, folder));

@@ -25,7 +25,10 @@ namespace {
 // field that an earlier release did not have is no difference.
 v1::RunConfig Decisive(v1::RunConfig config) {
   FillDefaults(&config);
+  const int64_t rounds = config.stop().rounds();
   config.clear_stop();
+  // The noise was planned for this many rounds.
+  if (config.privacy().has_dp()) config.mutable_stop()->set_rounds(rounds);
   config.clear_limits();
   config.clear_checkpoints();
   config.clear_tags();
@@ -221,7 +224,12 @@ absl::Status RunStore::MayGoOn(const v1::RunOpened* opened) const {
       absl::StrCat("the run in ", folder,
                    " was started with a different run file and cannot be "
                    "resumed with this one. Differences:\n",
-                   difference));
+                   difference,
+                   opened->config().privacy().has_dp()
+                       ? "With privacy.dp, the noise is planned for the whole "
+                         "run. To train further, begin a new run with "
+                         "start.run; it has a budget of its own."
+                       : ""));
 }
 
 absl::Status RunStore::FindCheckpoint(

@@ -1,14 +1,18 @@
 #include <cstdio>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_format.h"
 #include "common/base/flags.h"
 #include "common/base/log.h"
 #include "common/config/explain.h"
+#include "common/config/explain_privacy.h"
 #include "common/config/ineffective_settings.h"
 #include "common/config/load.h"
+#include "common/config/privacy_rules.h"
 #include "common/config/renamed.h"
 #include "common/config/survey.h"
 #include "server/round/run_model.h"
@@ -33,30 +37,38 @@ int ExplainCommand(int argc, const char* const* argv) {
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   auto config = LoadRunFile(flags.arguments()[0], sets);
   if (!config.ok()) return Complain(config.status(), kExitUsage);
-  for (const std::string& warning : IneffectiveSettings(*config)) {
-    LogWarning(warning);
-  }
+  const std::vector<std::string> warnings = IneffectiveSettings(*config);
+  for (const std::string& warning : warnings) LogWarning(warning);
   if (const absl::Status matched = MatchStartModel(&*config); !matched.ok()) {
     return Complain(matched);
   }
-  if (NeedsSurvey(*config)) {
-    if (json) {
-      return Complain(absl::FailedPreconditionError(
-          "cannot estimate this run's costs in advance: they depend on the "
-          "columns of the clients' data, which are known only after the run "
-          "starts"));
-    }
-    UseNewNames(config->mutable_evaluation());  // for people
-    absl::PrintF("%s", ExplainSurvey(*config));
-    return kExitOk;
+  std::optional<RunCosts> costs;
+  v1::RunConfig stated = *config;
+  if (!NeedsSurvey(*config)) {
+    absl::StatusOr<RunCosts> computed = ComputeCosts(*config);
+    if (!computed.ok()) return Complain(computed.status());
+    costs = *std::move(computed);
+    StateFacts(costs->facts, &stated);
+  } else if (json && !config->has_privacy()) {
+    return Complain(absl::FailedPreconditionError(
+        "cannot estimate this run's costs in advance: they depend on the "
+        "columns of the clients' data, which are known only after the run "
+        "starts"));
   }
-  const auto costs = ComputeCosts(*config);
-  if (!costs.ok()) return Complain(costs.status());
+  for (const std::string& warning : PrivacyWarnings(stated)) {
+    if (!absl::c_linear_search(warnings, warning)) LogWarning(warning);
+  }
+  const auto privacy = ExplainPrivacy(stated);
+  if (!privacy.ok()) return Complain(privacy.status());
   if (json) {
-    absl::PrintF("%s\n", ToJson(*costs).ToString());
+    Json all = costs ? ToJson(*costs) : Json::Object();
+    if (config->has_privacy()) all.Set("privacy", privacy->json);
+    absl::PrintF("%s\n", all.ToString());
   } else {
     UseNewNames(config->mutable_evaluation());  // for people
-    absl::PrintF("%s", Explain(*config, *costs));
+    absl::PrintF("%s%s",
+                 costs ? Explain(*config, *costs) : ExplainSurvey(*config),
+                 privacy->text);
   }
   return kExitOk;
 }

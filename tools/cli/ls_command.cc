@@ -42,6 +42,18 @@ Row RowOf(const RunSummary& run) {
       FormatSize(run.size)};
 }
 
+// Inserts a column after ACCURACY if any run has privacy.dp. `epsilons` has one
+// entry for each row but the header.
+void AddEpsilons(const std::vector<std::optional<double>>& epsilons,
+                 std::vector<Row>& rows) {
+  if (std::ranges::none_of(epsilons, &std::optional<double>::has_value)) return;
+  const auto at = std::ranges::find(rows[0], "ACCURACY") - rows[0].begin() + 1;
+  for (size_t i = 0; i < rows.size(); ++i) {
+    rows[i].insert(rows[i].begin() + at,
+                   i == 0 ? "EPSILON" : TextOf(epsilons[i - 1]));
+  }
+}
+
 // The first row is the header. `where` completes "no runs ".
 void PrintRuns(std::vector<Row> rows, const std::string& where) {
   if (rows.size() == 1) {
@@ -92,11 +104,15 @@ int ListCoordinator(const std::string& target, const Security& security,
   if (submitters) head.push_back("BY");
   head.push_back("DETAIL");
   std::vector<Row> rows = {std::move(head)};
+  std::vector<std::optional<double>> epsilons;
   for (const v1::RunStatus& status : *runs) {
     if (!HasTags(status.tags(), tags)) continue;
     if (json) absl::PrintF("%s\n", StatusLine(status));
     rows.push_back(RowOf(status, submitters));
+    epsilons.push_back(status.has_epsilon() ? std::optional(status.epsilon())
+                                            : std::nullopt);
   }
+  AddEpsilons(epsilons, rows);
   if (!json) PrintRuns(std::move(rows), "at " + target);
   return kExitOk;
 }
@@ -109,11 +125,14 @@ int ListFolder(const std::string& parent, bool given,
   if (!runs.ok()) return Complain(runs.status());
   std::vector<Row> rows = {
       {"RUN", "STATE", "ROUNDS", "LOSS", "ACCURACY", "STARTED", "SIZE"}};
+  std::vector<std::optional<double>> epsilons;
   for (const RunSummary& run : *runs) {
     if (!HasTags(run.tags, tags)) continue;
     if (json) absl::PrintF("%s\n", ToJson(run).ToString());
     rows.push_back(RowOf(run));
+    epsilons.push_back(run.epsilon);
   }
+  AddEpsilons(epsilons, rows);
   if (!json) PrintRuns(std::move(rows), "in " + parent);
   return kExitOk;
 }

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "absl/strings/match.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
@@ -12,6 +13,7 @@
 #include "common/base/flags.h"
 #include "common/base/json.h"
 #include "common/base/status_macros.h"
+#include "common/base/visible_text.h"
 #include "common/config/model_notes.h"
 #include "common/files/file_io.h"
 #include "common/files/output.h"
@@ -43,6 +45,22 @@ double NormOf(const ParameterVector& values, int64_t begin, int64_t count) {
   return std::sqrt(sum);
 }
 
+struct Guarantee {
+  double epsilon = 0;
+  double delta = 0;
+  std::string unit;
+};
+
+// Returns nothing unless the model was trained with privacy.dp.
+std::optional<Guarantee> GuaranteeOf(FileNotes notes) {
+  Guarantee guarantee = {.unit = notes[kUnitNote]};
+  if (absl::SimpleAtod(notes[kEpsilonNote], &guarantee.epsilon) &&
+      absl::SimpleAtod(notes[kDeltaNote], &guarantee.delta)) {
+    return guarantee;
+  }
+  return std::nullopt;
+}
+
 Json ToJson(const SourcedModel& model) {
   const ParameterSpec& spec = model.parameters.spec;
   const ParameterVector& values = model.parameters.values;
@@ -65,6 +83,11 @@ Json ToJson(const SourcedModel& model) {
       .Set("norm", NormOf(values, 0, spec.elements()))
       .Set("hash", absl::StrFormat("%016x", values.Hash()))
       .Set("tensors", std::move(tensors));
+  if (const auto guarantee = GuaranteeOf(model.privacy)) {
+    json.Set(kEpsilonNote, guarantee->epsilon)
+        .Set(kDeltaNote, guarantee->delta)
+        .Set(kUnitNote, guarantee->unit);
+  }
   return json;
 }
 
@@ -77,6 +100,11 @@ void Print(const SourcedModel& model) {
                    : "",
                Name(spec.dtype()), spec.elements(),
                NormOf(values, 0, spec.elements()), values.Hash());
+  if (const auto guarantee = GuaranteeOf(model.privacy)) {
+    absl::PrintF("differential privacy for each %s: epsilon %.4g, delta %g\n",
+                 VisibleText(guarantee->unit), guarantee->epsilon,
+                 guarantee->delta);
+  }
   size_t width = 0;
   for (const TensorSpec& tensor : spec.tensors()) {
     width = std::max(width, tensor.name.size());
@@ -118,13 +146,12 @@ absl::Status CheckOut(const std::string& path) {
   return SaveParameters(path, {}, {});  // says which endings there are
 }
 
-// `model` is what the file is to say of itself, where it can.
+// `notes` are written if the format has room for them.
 int Save(const std::string& path, const ParameterSpec& spec,
-         const ParameterVector& values,
-         const std::optional<v1::RunConfig>& model = std::nullopt) {
+         const ParameterVector& values, const FileNotes& notes = {}) {
   const absl::Status status =
-      model && absl::EndsWith(path, ".safetensors")
-          ? WriteSafetensors(path, spec, values, ModelNotes(*model))
+      !notes.empty() && absl::EndsWith(path, ".safetensors")
+          ? WriteSafetensors(path, spec, values, notes)
           : SaveParameters(path, spec, values);
   if (!status.ok()) return Complain(status);
   absl::PrintF("wrote %s: %d parameters, %s\n", path, spec.elements(),
@@ -182,8 +209,9 @@ int Export(int argc, const char* const* argv) {
     absl::PrintF("wrote %s\n", path);
     return kExitOk;
   }
-  return Save(path, model->parameters.spec, model->parameters.values,
-              model->model);
+  FileNotes notes = model->privacy;
+  if (model->model) notes.merge(ModelNotes(*model->model));
+  return Save(path, model->parameters.spec, model->parameters.values, notes);
 }
 
 int Import(int argc, const char* const* argv) {
@@ -287,7 +315,7 @@ int Average(int argc, const char* const* argv) {
   };
   const auto mean = ExactAverage(static_cast<int>(sources.size()), read);
   if (!mean.ok()) return Complain(mean.status());
-  return Save(out, *spec, *mean, of);
+  return Save(out, *spec, *mean, of ? ModelNotes(*of) : FileNotes());
 }
 
 constexpr Command kModelCommands[] = {

@@ -8,6 +8,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "common/base/json.h"
 #include "common/base/status_macros.h"
 #include "common/config/build.h"
 #include "common/config/facts.h"
@@ -16,6 +17,7 @@
 #include "common/files/file_io.h"
 #include "common/files/safetensors.h"
 #include "common/model/model.h"
+#include "common/report/metrics_log.h"
 #include "common/wire/spec.h"
 #include "server/observers/best_model.h"
 #include "server/store/checkpoint.h"
@@ -41,6 +43,17 @@ absl::StatusOr<SourcedModel> ReadCheckpoint(const std::string& path) {
                         std::nullopt};
   if (reader->head().has_opened()) {
     model.model = ModelPart(reader->head().opened().config());
+    model.privacy = PrivacyNotes(reader->head().opened().config());
+  }
+  if (!model.privacy.empty()) {
+    // Without the run's metrics, the whole budget remains as the bound.
+    ForEachRound(std::filesystem::path(path).replace_filename(kMetricsFile),
+                 [&model](const RoundReport& round) {
+                   if (round.round != model.round || !round.epsilon) return;
+                   model.privacy[kEpsilonNote] =
+                       Json(*round.epsilon).ToString();
+                 })
+        .IgnoreError();
   }
   return model;
 }
@@ -55,6 +68,9 @@ absl::StatusOr<SourcedModel> ReadFile(const std::string& path) {
     model.model = *std::move(part);
   } else if (!absl::IsNotFound(part.status())) {
     return part.status();
+  }
+  for (const char* const key : {kEpsilonNote, kDeltaNote, kUnitNote}) {
+    if (notes->contains(key)) model.privacy[key] = notes->at(key);
   }
   const auto round = notes->find(kRoundNote);
   int64_t number;

@@ -10,6 +10,7 @@
 #include "absl/status/statusor.h"
 #include "common/base/flags.h"
 #include "common/files/parameter_file.h"
+#include "common/files/safetensors.h"
 #include "common/model/parameters.h"
 #include "common/rpc/credentials.h"
 #include "parley/v1/run.pb.h"
@@ -24,6 +25,7 @@ struct SourcedModel {
   // anything says it.
   std::optional<v1::RunConfig> model;
   std::shared_ptr<const void> files = {};  // that go with it
+  FileNotes privacy = {};                  // As PrivacyNotes.
 };
 
 // `source` is a run's folder (its latest whole checkpoint, else

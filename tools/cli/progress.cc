@@ -49,6 +49,10 @@ std::string Quality(const v1::RunStatus& status) {
                        ValueIf(status.has_accuracy(), status.accuracy()));
 }
 
+std::string PrivacyLoss(const v1::RunStatus& status) {
+  return FormatEpsilon(ValueIf(status.has_epsilon(), status.epsilon()));
+}
+
 std::string Direction(const v1::RunStatus& status) {
   return FormatDirection(
       ValueIf(status.has_direction_gap(), status.direction_gap()),
@@ -121,7 +125,8 @@ std::string Compose(const v1::RunStatus& status, int cells, bool with_phase) {
   if (status.has_accuracy()) {
     parts.push_back(absl::StrFormat("acc %.1f %%", 100 * status.accuracy()));
   }
-  for (std::string text : {Spread(status), Direction(status), Mixing(status)}) {
+  for (std::string text : {PrivacyLoss(status), Spread(status),
+                           Direction(status), Mixing(status)}) {
     if (!text.empty()) parts.push_back(std::move(text));
   }
   if (Waits(status)) {
@@ -177,6 +182,11 @@ std::string FormatQuality(std::optional<double> loss,
     parts.push_back(absl::StrFormat("accuracy %.1f %%", 100 * *accuracy));
   }
   return absl::StrJoin(parts, "  ");
+}
+
+std::string FormatEpsilon(std::optional<double> epsilon) {
+  if (!epsilon) return "";
+  return absl::StrFormat("ε %.2f", std::ceil(*epsilon * 100 - 1e-9) / 100);
 }
 
 std::string FormatDirection(std::optional<double> gap,
@@ -243,8 +253,9 @@ std::string FormatRoundLine(const v1::RunStatus& status) {
   std::string line =
       absl::StrCat("round ", CommittedRounds(status), "/", status.rounds());
   for (const std::string& part :
-       {Quality(status), Spread(status), Direction(status), Mixing(status),
-        Traffic(status), FormatSpan(absl::Seconds(status.seconds()))}) {
+       {Quality(status), PrivacyLoss(status), Spread(status), Direction(status),
+        Mixing(status), Traffic(status),
+        FormatSpan(absl::Seconds(status.seconds()))}) {
     if (!part.empty()) absl::StrAppend(&line, "  ", part);
   }
   return line;

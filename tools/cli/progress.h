@@ -26,6 +26,9 @@ std::string FormatSpan(absl::Duration span);
 std::string FormatQuality(std::optional<double> loss,
                           std::optional<double> accuracy);
 
+// Returns a text such as "ε 1.24", rounded up, or nothing without privacy.dp.
+std::string FormatEpsilon(std::optional<double> epsilon);
+
 // "gap 0.1234  log-loss -12.346", or what there is of it: of
 // diagnostics.direction_gap.
 std::string FormatDirection(std::optional<double> gap,

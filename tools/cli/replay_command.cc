@@ -20,6 +20,11 @@ absl::StatusOr<std::optional<int64_t>> FirstDifference(const RecordedRun& run,
                                                        int64_t* rounds) {
   SimulatorOptions options;
   options.config = run.opened.config();
+  if (options.config.privacy().has_dp()) {
+    return absl::FailedPreconditionError(
+        "cannot replay this run: with privacy.dp, its batches and noise are "
+        "the clients' secrets, which the seed does not determine");
+  }
   if (!options.config.data().has_train()) {
     return absl::FailedPreconditionError(
         "cannot replay this run: its clients trained on their own data, which "

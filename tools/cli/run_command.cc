@@ -44,6 +44,7 @@ void PrintResult(const RunSummary& run) {
                quality.empty() ? "" : "  ",
                FormatSpan(absl::Seconds(run.seconds)), FormatSize(run.bytes_up),
                FormatSize(run.bytes_down));
+  if (run.epsilon) absl::PrintF("  privacy  %s\n", FormatEpsilon(run.epsilon));
   // Of diagnostics.direction_gap; a damaged file is the report's to tell.
   const auto words = ReadDirectionWords(run.folder);
   for (size_t i = 0; words.ok() && i < words->size(); ++i) {

@@ -108,6 +108,7 @@ absl::StatusOr<RunSummary> ReadRunSummary(const std::string& folder) {
       }
       // Of those the journal has no rounds.
       if (config.has_gossip()) run.rounds = report.round;
+      run.epsilon = report.epsilon;
       run.seconds = report.elapsed_seconds;
       run.bytes_up += report.bytes_up;
       run.bytes_down += report.bytes_down;
@@ -173,6 +174,7 @@ Json ToJson(const RunSummary& run) {
       .Set("started", absl::FormatTime(absl::RFC3339_sec, run.started,
                                        absl::UTCTimeZone()))
       .Set("size", run.size);
+  if (run.epsilon) json.Set("epsilon", *run.epsilon);
   if (!run.warnings.empty()) {
     Json warnings = Json::Array();
     for (const std::string& warning : run.warnings) warnings.Add(warning);

@@ -32,6 +32,7 @@ struct RunSummary {
   int64_t planned = 0;         // stop.rounds
   std::optional<double> loss;  // the last of RoundReport::quality
   std::optional<double> accuracy;
+  std::optional<double> epsilon;      // With privacy.dp.
   std::vector<std::string> warnings;  // of RunWarnings
   double seconds = 0;  // until the last round was committed
   uint64_t bytes_up = 0;

@@ -40,13 +40,14 @@ std::string RoundLine(const RoundReport& round, int64_t rounds) {
       FormatMixing(ReportedNumber(round.metrics, kConsensusDistance),
                    ReportedNumber(round.metrics, kContraction),
                    ReportedNumber(round.metrics, kRho));
-  return absl::StrCat(
-      absl::StrFormat("round %d/%d  %s", round.round, rounds,
-                      FormatQuality(quality.loss.has_value() ? quality.loss
-                                                             : round.train_loss,
-                                    quality.accuracy)),
-      direction.empty() ? "" : "  ", direction, mixing.empty() ? "" : "  ",
-      mixing);
+  std::string line = absl::StrCat("round ", round.round, "/", rounds);
+  for (const std::string& part :
+       {FormatQuality(quality.loss ? quality.loss : round.train_loss,
+                      quality.accuracy),
+        FormatEpsilon(round.epsilon), direction, mixing}) {
+    if (!part.empty()) absl::StrAppend(&line, "  ", part);
+  }
+  return line;
 }
 
 }  // namespace

@@ -6,7 +6,7 @@
 //     here, and the latest. All columns below have one number, or null, for each;
 //   from: of an update to it (see append): how many of its rounds stay; else 0;
 //   round, elapsed (seconds), bytes_up, bytes_down (both since the start),
-//     train_loss; test_set_loss, test_set_accuracy, held_out_loss,
+//     train_loss, epsilon; test_set_loss, test_set_accuracy, held_out_loss,
 //     held_out_accuracy, peers_loss, peers_accuracy (of RoundReport); connected,
 //     asked, counted;
 //   quality: "accuracy" or "loss", what follows is about: spread_0, spread_10,
@@ -22,6 +22,7 @@
 //   cells: for each round [[client index], [state], [quality]], where a state is
 //     0 evaluated only, 1 counted, 2 asked only, 3 + i refused for refusals[i];
 //   refusals: [{reason, times, first, last (rounds), clients, more_clients}];
+//   privacy: sentences on the run's guarantees (PrivacySentences);
 //   warnings: sentences on what is wrong with the result (RunWarnings);
 //   direction: sentences on what diagnostics.direction_gap measures against;
 //   measured: {round, elapsed, bytes_up, bytes_down, numbers: columns by name (of

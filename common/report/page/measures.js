@@ -82,6 +82,7 @@ function showSites(run) {
                                    format: FORMATS[measureOf(name).format]}))
         .sort((a, b) => place(a.name) - place(b.name)),
   ].filter(({at}) => rows.some((row) => row[at] !== null));
+  if (columns.length === 0) return;
   const table = element("table"), head = table.insertRow();
   const title = (text) => text[0].toUpperCase() + text.slice(1);
   for (const name of [isGossip(run) ? "Peer" : "Client", "Rows", ...columns.map((c) => title(c.title))]) {

@@ -30,6 +30,9 @@ function outcome(run, runs) {
     Loss: text(loss, FORMATS.number),
     ...Object.fromEntries(["auc", "r2"].filter((name) => runs.some((one) => latestOf(one, name) !== null))
         .map((name) => [measureOf(name).title, text(latestOf(run, name), FORMATS[measureOf(name).format])])),
+    // A bound is rounded up.
+    ...runs.some(({epsilon}) => has(epsilon))
+        ? {"Privacy loss ε": text(last(run.epsilon), (x) => (Math.ceil(x * 100 - 1e-9) / 100).toFixed(2))} : {},
     ...runs.some(({measured}) => own(measured.numbers, "gap"))
         ? {"Direction gap": text(last(own(run.measured.numbers, "gap") ?? []), FORMATS.number)} : {},
     // Of a gossip run, where its peers ended with several.
@@ -106,6 +109,8 @@ function lineSpecs(runs) {
     {id: "accuracy", title: "Accuracy", format: "percent", lines: lines([
       [model, (run) => run.test_set_accuracy], ["held-out rows", (run) => run.held_out_accuracy],
       [peers, (run) => run.peers_accuracy]])},
+    {id: "epsilon", title: "Privacy loss ε", format: "number", zero: true,
+     lines: lines([["used so far", (run) => run.epsilon]])},
     ...measureSpecs(lines, shown.map(({run}) => run)),
     ...directionSpecs(lines),
     ...disagreementSpecs(lines, shown.map(({run}) => run)),
@@ -334,6 +339,8 @@ function showTexts(data, run) {
   showSummary(data.runs);
   byId("warnings").replaceChildren(...data.runs.flatMap((one) => (one.warnings ?? []).map(
       (text) => element("p", {textContent: `${data.runs.length > 1 ? one.name : "Warning"}: ${text}`}))));
+  byId("privacy").replaceChildren(...data.runs.filter((one) => one.privacy.length > 0).map((one) =>
+      element("p", {textContent: (data.runs.length > 1 ? `${one.name}: ` : "") + one.privacy.join(" ")})));
   byId("notes").textContent = notesOf(data.runs);
   showDirection(data.runs);
   showDisagreement(data.runs);

@@ -60,6 +60,7 @@ TEST(EventFileTest, RoundsAreStepsAndNumbersAreScalars) {
     round.asked = {"a", "b"};
     round.counted = {"a"};
     round.bytes_up = 7;
+    round.epsilon = 1.5;
     ASSERT_OK(log->Append(round));
   }
   const absl::Time started = absl::FromUnixSeconds(1'700'000'000);
@@ -85,6 +86,7 @@ TEST(EventFileTest, RoundsAreStepsAndNumbersAreScalars) {
       {"loss/federated", 0.25},
       {"accuracy/federated", 0.75},
       {"metrics/norm", 2},
+      {"privacy/epsilon", 1.5},
       {"direction/gap", 0.5},
       {"average_direction/gap_peers", 0.25},
       {"seconds/train", 1},

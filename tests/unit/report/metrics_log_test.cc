@@ -247,6 +247,15 @@ TEST(MetricsLogTest, DirectionsStandWhereTheyWereMeasured) {
       StatusIs(absl::StatusCode::kInvalidArgument, "\"direction\""));
 }
 
+TEST(MetricsLogTest, EpsilonIsWrittenOnlyWithDp) {
+  RoundReport report;
+  EXPECT_THAT(ToJsonLine(report), testing::Not(testing::HasSubstr("epsilon")));
+  report.epsilon = 1.25;
+  ASSERT_OK_AND_ASSIGN(const RoundReport back,
+                       FromJsonLine(ToJsonLine(report)));
+  EXPECT_EQ(back.epsilon, 1.25);
+}
+
 TEST(MetricsLogTest, WhatIsNoNumberIsNull) {
   RoundReport report;
   report.train_loss = std::nan("");

@@ -38,11 +38,11 @@ absl::StatusOr<std::unique_ptr<RunStore>> Open(
       {.folder = folder, .config = std::move(config), .resume = resume});
 }
 
-void OpenRun(RunStore& store) {
+void OpenRun(RunStore& store, const v1::RunConfig& config = Config()) {
   v1::JournalRecord record;
   record.mutable_run_opened()->set_term(store.term());
   record.mutable_run_opened()->set_run_id(store.run_id());
-  *record.mutable_run_opened()->mutable_config() = Config();
+  *record.mutable_run_opened()->mutable_config() = config;
   ASSERT_OK(store.Append(record));
   record.mutable_round_opened()->set_round(1);
   ASSERT_OK(store.Append(record));
@@ -139,6 +139,21 @@ TEST(RunStore, AUsedFolderNeedsResume) {
   EXPECT_EQ(store->run_id(), run_id);
   ASSERT_OK_AND_ASSIGN(const auto fresh, Open(folder + "/other"));
   EXPECT_NE(fresh->run_id(), run_id);
+}
+
+TEST(RunStore, DpFixesTheNumberOfRounds) {
+  const std::string folder = TestFolder();
+  v1::RunConfig config = Config();
+  config.mutable_privacy()->mutable_dp()->set_epsilon(3);
+  {
+    ASSERT_OK_AND_ASSIGN(const auto store, Open(folder, false, config));
+    OpenRun(*store, config);
+  }
+  config.mutable_stop()->set_wall_seconds(60);
+  EXPECT_OK(Open(folder, true, config));
+  config.mutable_stop()->set_rounds(20);
+  EXPECT_THAT(Open(folder, true, config),
+              StatusIs(StatusCode::kFailedPrecondition, "rounds: 10 -> 20"));
 }
 
 // A journal does not have the fields that a later release adds.
