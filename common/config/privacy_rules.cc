@@ -244,8 +244,8 @@ class PrivacyRules {
              "use one of those, or protect whole clients with privacy.dp.unit: "
              "CLIENT");
     }
-    Refuse(config_.local().class_weight() == v1::LocalAlgorithm::BALANCED &&
-               !data.has_train(),
+    // Even with data.train, a client that has its own data counts its own rows.
+    Refuse(config_.local().class_weight() == v1::LocalAlgorithm::BALANCED,
            "local.class_weight",
            "one row would change the weights of all others; list the weights "
            "in local.class_weights");
@@ -343,12 +343,11 @@ void WarnOfDp(const v1::RunConfig& config, std::vector<std::string>& warnings) {
         "stop.rounds");
   }
   const v1::Data& data = config.data();
-  if (data.has_train() &&
-      (HasUndeclaredColumns(data) || config.local().class_weight() != 0)) {
+  if (data.has_train() && HasUndeclaredColumns(data)) {
     warnings.push_back(
-        "privacy.dp does not cover the column statistics and class weights "
-        "that are computed from data.train: declare ranges, categories and "
-        "local.class_weights, or give the clients their own data");
+        "privacy.dp does not cover the column statistics that are computed "
+        "from data.train: declare the columns' ranges and categories, or give "
+        "the clients their own data");
   }
 }
 
