@@ -244,7 +244,7 @@ stop { rounds: 0 }
             "x.textproto:6: RunConfig has no field lokal; did you mean local? "
             "It has name, model, data, local, aggregation, cohort, evaluation, "
             "stop, start, seed, precision, wire, round_values, checkpoints, "
-            "limits, tags, diagnostics, gossip\n"
+            "limits, tags, diagnostics, gossip, privacy\n"
             "x.textproto:7: local.sgd.batch_size is -1: must be >= 1 and <= "
             "1000000000\n"
             "x.textproto:8: DType has no value FLOAT16; did you mean FLOAT32? "
@@ -365,7 +365,8 @@ TEST(LoadTest, EveryTextIsAPathOrKnownNotToBe) {
       "Model.class_names",   "Data.held_out_by_column",
       "BestByMetric.name",   "PrepareColumn.name",
       "PreparedColumn.name", "PreparedText.text",
-      "Cohort.clients"};
+      "Cohort.clients",      "PrepareText.categories",
+      "Dp.unit_column"};
   for (const FieldPath& path : AllFields()) {
     const FieldDescriptor* field = path.back();
     if (field->cpp_type() != FieldDescriptor::CPPTYPE_STRING) continue;

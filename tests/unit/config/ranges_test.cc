@@ -24,6 +24,8 @@ const std::set<std::string>& MayBeNegative() {
                                  "round_values[0].initial",
                                  "round_values[0].factor",
                                  "data.prepare.column[0].number.constant",
+                                 "data.prepare.column[0].number.low",
+                                 "data.prepare.column[0].number.high",
                                  "data.prepare.prepared[0].number.fill",
                                  "data.prepare.prepared[0].number.offset",
                                  "data.prepare.prepared[0].number.low",
