@@ -3,12 +3,19 @@
 #include <algorithm>
 #include <atomic>
 #include <cmath>
+#include <filesystem>
+#include <map>
+#include <set>
+#include <system_error>
 #include <utility>
 #include <vector>
 
 #include "absl/strings/cord.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "absl/strings/strip.h"
+#include "client/state/identity.h"
+#include "client/tasks/failure_marks.h"
 #include "common/base/nearest.h"
 #include "common/base/status_macros.h"
 #include "common/config/aggregation_traits.h"
@@ -23,15 +30,20 @@
 namespace parley {
 namespace {
 
-constexpr char kOverLimit[] = "parley/over-limit";  // a status's payload
+constexpr int kFewestOtherSites = 2;
+constexpr double kDefaultSiteDelta = 1e-5;
+
+absl::Status RefusedBySite(absl::string_view why, absl::string_view field) {
+  absl::Status status = absl::FailedPreconditionError(
+      absl::StrCat(why, " (", field, " in its --site file)"));
+  status.SetPayload(kOverLimitMark, absl::Cord());
+  return status;
+}
 
 absl::Status OverLimit(absl::string_view what, absl::string_view field,
                        absl::string_view limit) {
-  absl::Status status = absl::FailedPreconditionError(
-      absl::StrCat(what, "; this site's limit is ", limit, " (", field,
-                   " in its --site file)"));
-  status.SetPayload(kOverLimit, absl::Cord());
-  return status;
+  return RefusedBySite(absl::StrCat(what, "; this site's limit is ", limit),
+                       field);
 }
 
 std::vector<std::string> KnownModels() {
@@ -42,6 +54,95 @@ std::vector<std::string> KnownModels() {
     names.push_back(kind.field(i)->name());
   }
   return names;
+}
+
+bool IsKeyFingerprint(absl::string_view text) {
+  return absl::ConsumePrefix(&text, "sha256:") && text.size() == 64 &&
+         text.find_first_not_of("0123456789abcdef") == text.npos;
+}
+
+void CheckSiteSecureSum(const v1::SiteSecureSum& sum, Complaints& complaints) {
+  const int others =
+      sum.has_min_other_sites() ? sum.min_other_sites() : kFewestOtherSites;
+  if (others < kFewestOtherSites) {
+    complaints.Value(
+        "secure_sum.min_other_sites",
+        absl::StrCat("is ", others, ": must be >= ", kFewestOtherSites,
+                     ", because a single other site could "
+                     "subtract its own update from the sum"));
+  }
+  std::set<std::string> names;
+  std::map<std::string, std::string> owners;  // by key
+  for (int i = 0; i < sum.sites_size(); ++i) {
+    const v1::PinnedSite& pin = sum.sites(i);
+    const std::string path = absl::StrCat("secure_sum.sites[", i, "]");
+    names.insert(pin.name());
+    if (const absl::Status name = CheckClientName(pin.name()); !name.ok()) {
+      complaints.Value(path + ".name",
+                       absl::StrCat("is invalid: ", name.message()));
+    }
+    const std::string& owner =
+        owners.emplace(pin.key(), pin.name()).first->second;
+    if (!IsKeyFingerprint(pin.key())) {
+      complaints.Value(
+          path + ".key",
+          absl::StrCat("is \"", pin.key(),
+                       "\": must be \"sha256:\" and 64 lower-case hexadecimal "
+                       "digits, as `parley certs fingerprint` prints them"));
+    } else if (owner != pin.name()) {
+      complaints.Value(path + ".key",
+                       absl::StrCat("is also the key of ", owner,
+                                    ": each site must have its own key"));
+    }
+  }
+  if (!names.empty() && std::ssize(names) < others) {
+    complaints.Conflict(
+        "secure_sum.sites[0]",
+        absl::StrCat("begins a list of only ", names.size(),
+                     names.size() == 1 ? " site" : " sites",
+                     ", but min_other_sites is ", others,
+                     ", so no run could be accepted; pin more sites"));
+  }
+}
+
+void CheckSiteBudget(const v1::Site& site, Complaints& complaints) {
+  const double epsilon = site.max_epsilon();
+  if (site.has_max_epsilon() && !(epsilon > 0 && std::isfinite(epsilon))) {
+    complaints.Value("max_epsilon",
+                     absl::StrCat("is ", FormatNumber(epsilon),
+                                  ": must be > 0; omit it for no limit"));
+  }
+  if (site.has_delta() && !(site.delta() > 0 && site.delta() < 1)) {
+    complaints.Value("delta", absl::StrCat("is ", FormatNumber(site.delta()),
+                                           ": must be > 0 and < 1"));
+  }
+  if (site.has_max_epsilon()) return;
+  constexpr char kNoEffect[] =
+      "has no effect without max_epsilon; set max_epsilon, or remove it";
+  if (site.has_delta()) complaints.Conflict("delta", kNoEffect);
+  if (!site.unit_column().empty()) {
+    complaints.Conflict("unit_column", kNoEffect);
+  }
+}
+
+// `path` is that of the site's file.
+absl::Status ResolveBudget(const std::string& path, v1::Site* site) {
+  if (site->has_max_epsilon() && !site->has_delta()) {
+    site->set_delta(kDefaultSiteDelta);
+  }
+  if (!site->has_max_epsilon() && site->ledger().empty()) {
+    return absl::OkStatus();
+  }
+  std::error_code error;
+  const std::filesystem::path file = std::filesystem::absolute(path, error);
+  if (error) {
+    return absl::FailedPreconditionError(absl::StrCat(
+        path, ": cannot determine the ledger's path: ", error.message()));
+  }
+  site->set_ledger(site->ledger().empty()
+                       ? file.string() + ".ledger"
+                       : (file.parent_path() / site->ledger()).string());
+  return absl::OkStatus();
 }
 
 std::vector<Problem> CheckSite(const v1::Site& site) {
@@ -75,6 +176,8 @@ std::vector<Problem> CheckSite(const v1::Site& site) {
                      absl::StrCat("is ", FormatNumber(minutes),
                                   ": must be > 0; omit it for no limit"));
   }
+  CheckSiteSecureSum(site.secure_sum(), complaints);
+  CheckSiteBudget(site, complaints);
   return problems;
 }
 
@@ -152,6 +255,7 @@ class LimitedTrainer final : public Trainer {
       const TrainTask& task, const ParameterVector& parameters) override {
     return trainer_->Evaluate(task, parameters);
   }
+  PrivateTrainer* AsPrivate() override { return trainer_->AsPrivate(); }
 
  private:
   const v1::Site site_;
@@ -171,11 +275,12 @@ absl::StatusOr<v1::Site> LoadSite(const std::string& path) {
   ConfigErrors errors(path, parsed);
   for (const Problem& problem : CheckSite(site)) errors.AddProblem(problem);
   PARLEY_RETURN_IF_ERROR(errors.ToStatus());
+  PARLEY_RETURN_IF_ERROR(ResolveBudget(path, &site));
   return site;
 }
 
 bool IsOverLimit(const absl::Status& status) {
-  return status.GetPayload(kOverLimit).has_value();
+  return status.GetPayload(kOverLimitMark).has_value();
 }
 
 absl::Status AllowsModel(const v1::Site& site, const v1::Model& model) {
@@ -192,8 +297,37 @@ absl::Status AllowsModel(const v1::Site& site, const v1::Model& model) {
       "models", absl::StrCat("the list [", absl::StrJoin(models, ", "), "]"));
 }
 
+absl::Status AllowsPrivacy(const v1::Site& site, const v1::RunConfig& config) {
+  const v1::Privacy& privacy = config.privacy();
+  // Gossip peers apply neither protection, whatever the run's `privacy` says.
+  const bool gossip = config.has_gossip();
+  const auto lacks = [gossip](absl::string_view what, absl::string_view field) {
+    return absl::StrCat("this site requires ", what,
+                        gossip ? ", which gossip runs do not support"
+                               : absl::StrCat(", but the run has no ", field));
+  };
+  if (site.has_secure_sum() && (gossip || !privacy.has_secure_sum())) {
+    return RefusedBySite(lacks("secure aggregation", "privacy.secure_sum"),
+                         "secure_sum");
+  }
+  if (site.has_max_epsilon() && (gossip || !privacy.has_dp())) {
+    return RefusedBySite(lacks("differential privacy", "privacy.dp"),
+                         "max_epsilon");
+  }
+  if (!site.unit_column().empty() && privacy.dp().unit() != v1::Dp::CLIENT &&
+      privacy.dp().unit_column() != site.unit_column()) {
+    return RefusedBySite(
+        absl::StrCat("this site protects all rows of a person together, so the "
+                     "run must set privacy.dp.unit_column to \"",
+                     site.unit_column(), "\" or privacy.dp.unit to CLIENT"),
+        "unit_column");
+  }
+  return absl::OkStatus();
+}
+
 absl::Status AllowsRun(const v1::Site& site, const v1::RunConfig& config,
                        const ParameterSpec& spec) {
+  PARLEY_RETURN_IF_ERROR(AllowsPrivacy(site, config));
   PARLEY_RETURN_IF_ERROR(AllowsModel(site, config.model()));
   if (site.has_max_parameters() && spec.elements() > site.max_parameters()) {
     return OverLimit(
@@ -241,7 +375,7 @@ absl::StatusOr<v1::UpdateReady> WorkWithin(const v1::Site& site, Clock* clock,
   absl::StatusOr<v1::UpdateReady> result = job.Work(bench);
   PARLEY_RETURN_IF_ERROR(time.Check());
   if (result.ok()) {
-    PARLEY_RETURN_IF_ERROR(AllowsSteps(site, result->local_steps()));
+    PARLEY_RETURN_IF_ERROR(AllowsSteps(site, job.local_steps()));
   }
   return result;
 }

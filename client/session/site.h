@@ -19,12 +19,16 @@
 namespace parley {
 
 // Returns InvalidArgument with one line per problem in the file, in line order,
-// or a file system error if it cannot be read.
+// or a file system error if it cannot be read. Makes `ledger` an absolute path.
+// If `max_epsilon` is set, fills in the defaults of `ledger` and `delta`.
 absl::StatusOr<v1::Site> LoadSite(const std::string& path);
 
 // The Allows functions return FailedPrecondition if a limit is exceeded. The
 // message names the limit and is meant for the run's operators.
 absl::Status AllowsModel(const v1::Site& site, const v1::Model& model);
+// Checks that the run has the protections that the site requires. The number
+// and keys of the other sites, and the remaining budget, are not checked here.
+absl::Status AllowsPrivacy(const v1::Site& site, const v1::RunConfig& config);
 // Checks all that is known before a trainer exists. `spec` is the model's.
 absl::Status AllowsRun(const v1::Site& site, const v1::RunConfig& config,
                        const ParameterSpec& spec);

@@ -5,3 +5,5 @@ parley_test(session_test TSAN MACHINES
           peer_outbox_test.cc session_machine_fixture.cc session_machine_link_test.cc
           session_machine_peer_test.cc session_machine_test.cc site_test.cc spare_vectors_test.cc threaded_session_test.cc
   LIBS parley_files parley_model parley_client_session parley_client_state parley_test_support)
+parley_test(site_privacy_test SOURCES site_privacy_test.cc
+  LIBS parley_client_session parley_test_support)
