@@ -50,6 +50,7 @@
 #include "common/rpc/address.h"
 #include "common/rpc/certificate_watch.h"
 #include "common/rpc/process.h"
+#include "common/rpc/tls_identity.h"
 
 namespace parley {
 namespace {
@@ -225,6 +226,7 @@ absl::Status Run(const Program& program, Settings settings,
   PARLEY_ASSIGN_OR_RETURN(settings.session.name,
                           ClientName(settings.session.name, state));
   settings.session.state_folder = state;
+  settings.session.identity = MakeTlsIdentity(settings.dial.security.tls);
   LastSaid said;
   settings.session.log = said.log();
   const std::unique_ptr<Clock> clock = MakeRealClock();

@@ -35,20 +35,24 @@ void SiteFlags::AddLimitsTo(Flags* flags) {
              "max_local_steps: 500\n"
              "max_task_minutes: 10\n"
              "max_update_bytes: 4000000\n"
-             "min_rows: 20");
+             "min_rows: 20\n"
+             "secure_sum { min_other_sites: 4 }\n"
+             "max_epsilon: 8");
 }
 
 void SiteFlags::AddTlsTo(Flags* flags, TlsFiles* tls) {
   flags->Add("kit", &kit, "FILE",
              "Credentials file from `parley certs kit`. Replaces\n"
              "--tls-ca, --tls-cert and --tls-key, and provides\n"
-             "defaults for --server and --name.");
+             "defaults for --server and --name. If NAME.kit has no\n"
+             "key, --tls-key or NAME.key beside it provides one.");
   flags->Add("tls-ca", &tls->ca, "FILE",
              "CA certificates with which to verify the coordinator\n"
              "and other peers (PEM).");
   flags->Add("tls-cert", &tls->cert, "FILE",
              "This client's certificate (PEM).");
-  flags->Add("tls-key", &tls->key, "FILE", "Private key for --tls-cert (PEM).");
+  flags->Add("tls-key", &tls->key, "FILE",
+             "Private key for --tls-cert or --kit (PEM).");
   flags->Add("tls-crl", &tls->crl, "FILE",
              "Certificate revocation list (PEM).");
 }
@@ -63,13 +67,25 @@ absl::Status SiteFlags::Apply(std::vector<std::string>* servers,
   if (!tls->crl.empty() && tls->ca.empty() && kit.empty()) {
     return absl::InvalidArgumentError("--tls-crl requires --tls-ca or --kit");
   }
+  if (!limits->secure_sum().sites().empty() && tls->cert.empty() &&
+      kit.empty()) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        site,
+        " pins other sites' keys in secure_sum.sites, which requires a "
+        "certificate; use --kit, or --tls-ca, --tls-cert and --tls-key"));
+  }
   if (kit.empty()) return absl::OkStatus();
-  if (!tls->ca.empty() || !tls->cert.empty() || !tls->key.empty()) {
+  if (!tls->ca.empty() || !tls->cert.empty()) {
     return absl::InvalidArgumentError(
-        "--kit cannot be combined with --tls-ca, --tls-cert or --tls-key: the "
-        "kit already contains those files");
+        "--kit cannot be combined with --tls-ca or --tls-cert: the kit already "
+        "contains those files");
   }
   PARLEY_ASSIGN_OR_RETURN(Kit read, LoadKit(kit));
+  if (!read.key.empty() && !tls->key.empty()) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        "--kit ", kit,
+        " contains a private key, so it cannot be combined with --tls-key"));
+  }
   tls->kit = kit;
   if (servers != nullptr && servers->empty()) {
     *servers = std::move(read.servers);

@@ -3,6 +3,7 @@ find_package(OpenSSL REQUIRED)
 add_library(parley_certs STATIC
   authority_folder.cc
   private_file.cc
+  request.cc
   signing.cc
   subject.cc
 )

@@ -19,6 +19,7 @@
 #include "absl/time/clock.h"
 #include "common/base/status_macros.h"
 #include "common/certs/private_file.h"
+#include "common/rpc/public_key.h"
 
 namespace parley {
 namespace {
@@ -233,7 +234,8 @@ CertificateEntry AuthorityFolder::EntryOf(X509* certificate) const {
   CertificateEntry entry = {SubjectOf(certificate),
                             SerialOf(X509_get0_serialNumber(certificate)),
                             PeriodOf(certificate),
-                            {}};
+                            {},
+                            KeyFingerprint(X509_get0_pubkey(certificate))};
   const auto it = revoked_.find(entry.serial);
   if (it != revoked_.end()) entry.revoked = it->second;
   return entry;
@@ -266,6 +268,28 @@ const AuthorityFolder::Issued* AuthorityFolder::Latest(
       issued_.rbegin(), issued_.rend(),
       [&name](const Issued& one) { return one.entry.subject.name == name; });
   return it == issued_.rend() ? nullptr : &*it;
+}
+
+std::optional<CertificateEntry> AuthorityFolder::Find(
+    const std::string& name) const {
+  const Issued* const latest = Latest(name);
+  if (latest == nullptr) return std::nullopt;
+  return latest->entry;
+}
+
+absl::StatusOr<bool> AuthorityFolder::HoldsKey(const std::string& name) const {
+  const Issued* const latest = Latest(name);
+  const auto text = ReadWhole(Path(name + ".key"));
+  if (latest == nullptr || absl::IsNotFound(text.status())) return false;
+  PARLEY_RETURN_IF_ERROR(text.status());
+  const std::string held = KeyFingerprint(ParsePrivateKey(*text).get());
+  ERR_clear_error();
+  // After an interrupted renewal, the key is that of a still newer certificate.
+  return std::any_of(issued_.begin(), issued_.end(), [&](const Issued& one) {
+    return one.entry.subject.name == name && one.entry.fingerprint == held &&
+           std::tie(one.entry.period.begin, one.entry.serial) >=
+               std::tie(latest->entry.period.begin, latest->entry.serial);
+  });
 }
 
 absl::StatusOr<std::vector<Signer>> AuthorityFolder::Signers() const {
@@ -338,18 +362,71 @@ absl::StatusOr<CertificateEntry> AuthorityFolder::Renew(
   if (before->entry.revoked) {
     return absl::FailedPreconditionError(
         absl::StrCat(name, " was revoked on ", Day(*before->entry.revoked),
-                     "; issue a new certificate with `parley certs add`"));
+                     "; issue a new certificate with `parley certs add` or "
+                     "`parley certs sign`"));
   }
-  Subject subject = before->entry.subject;
+  bool new_key = renewal.new_key;
+  if (!new_key && !renewal.reuse_key) {
+    PARLEY_ASSIGN_OR_RETURN(new_key, HoldsKey(name));
+  }
+  KeyPtr key(new_key ? nullptr : X509_get_pubkey(before->certificate.get()));
+  if (!new_key && key == nullptr) {
+    return absl::FailedPreconditionError(absl::StrCat(
+        "OpenSSL cannot read the key in the certificate for ", name));
+  }
+  return Reissue(before->entry, renewal, std::move(key));
+}
+
+absl::StatusOr<CertificateEntry> AuthorityFolder::Sign(const std::string& name,
+                                                       KeyPtr key,
+                                                       const Renewal& terms) {
+  const std::string fingerprint = KeyFingerprint(key.get());
+  for (const Issued& one : issued_) {
+    const CertificateEntry& other = one.entry;
+    if (other.fingerprint != fingerprint) continue;
+    if (!other.revoked && other.subject.name == name) continue;
+    return absl::FailedPreconditionError(absl::StrCat(
+        "the key is that of ", other.revoked ? "a revoked" : "the",
+        " certificate for ", other.subject.name,
+        "; the site must create a new key, with `parley certs request ", name,
+        " --key NEW-FILE`"));
+  }
+  const std::optional<CertificateEntry> before = Find(name);
+  const bool renews = before && !before->revoked;
+  const bool replaces = before && before->fingerprint != fingerprint;
+  if (renews && replaces && !terms.new_key) {
+    return absl::AlreadyExistsError(absl::StrCat(
+        name, " already has a certificate for the key ", before->fingerprint,
+        "; if the site confirms that its new key is ", fingerprint,
+        ", add --new-key"));
+  }
+  const Subject subject = {name, terms.role.empty() ? "client" : terms.role,
+                           terms.hosts};
+  if (!renews) PARLEY_RETURN_IF_ERROR(CheckNew(subject));
+  PARLEY_ASSIGN_OR_RETURN(const bool held, HoldsKey(name));
+  absl::StatusOr<CertificateEntry> made =
+      renews ? Reissue(*before, terms, std::move(key))
+             : Make(subject, terms.lifetime.value_or(kCertificateLifetime),
+                    std::move(key));
+  if (made.ok() && replaces && held) {
+    std::error_code error;  // HoldsKey ignores an outdated key that remains.
+    std::filesystem::remove(Path(name + ".key"), error);
+  }
+  return made;
+}
+
+absl::StatusOr<CertificateEntry> AuthorityFolder::Reissue(
+    const CertificateEntry& before, const Renewal& renewal, KeyPtr key) {
+  Subject subject = before.subject;
   if (!renewal.role.empty()) subject.role = renewal.role;
   if (!renewal.hosts.empty()) subject.hosts = renewal.hosts;
   if (subject.role.empty()) {
     return absl::FailedPreconditionError(absl::StrCat(
-        "the certificate for ", name,
+        "the certificate for ", subject.name,
         " was issued by another program and has no role; specify --role"));
   }
   PARLEY_RETURN_IF_ERROR(CheckSubject(subject));
-  const Period& period = before->entry.period;
+  const Period& period = before.period;
   // One that its authority's end cut short says nothing about the next.
   const bool cut = std::any_of(authorities_.begin(), authorities_.end(),
                                [&period](const auto& one) {
@@ -357,10 +434,7 @@ absl::StatusOr<CertificateEntry> AuthorityFolder::Renew(
                                });
   const absl::Duration lifetime = renewal.lifetime.value_or(
       cut ? kCertificateLifetime : LifetimeOf(period));
-  return Make(
-      subject, lifetime,
-      KeyPtr(renewal.reuse_key ? X509_get_pubkey(before->certificate.get())
-                               : nullptr));
+  return Make(subject, lifetime, std::move(key));
 }
 
 absl::StatusOr<CertificateEntry> AuthorityFolder::Make(const Subject& subject,

@@ -29,7 +29,9 @@ struct Renewal {
   std::string role = {};                // empty: the same
   std::vector<std::string> hosts = {};  // empty: the same
   std::optional<absl::Duration> lifetime = {};
+  // With neither, Renew replaces the key only if the folder holds it.
   bool reuse_key = false;
+  bool new_key = false;
 };
 
 struct CertificateEntry {
@@ -37,6 +39,7 @@ struct CertificateEntry {
   std::string serial;
   Period period;
   std::optional<absl::Time> revoked;
+  std::string fingerprint;  // of its key
 
   // True if it has expired or less than a third of its lifetime remains.
   bool EndsSoon(absl::Time now) const;
@@ -48,7 +51,8 @@ struct CertificateEntry {
 //                       those before it; the newest first
 //   ca.key              their keys
 //   crl.pem             for --tls-crl: a revocation list of each of them
-//   NAME.pem, NAME.key  the latest certificate of a name, and its key
+//   NAME.pem, NAME.key  the latest certificate of a name, and its key, unless
+//                       the site made the key and sent a request
 //   issued/SERIAL.pem   all certificates that can still be revoked
 //
 // Each file is replaced atomically, a key before its certificate. A reader may
@@ -64,7 +68,7 @@ class AuthorityFolder {
                                                  absl::Duration lifetime,
                                                  absl::Time now);
 
-  // kRead does not use the keys. kWrite waits for other writers and locks them
+  // kRead does not need the keys. kWrite waits for other writers and locks them
   // out. Returns NotFound if the folder has no authority.
   enum Access { kRead, kWrite };
   static absl::StatusOr<std::unique_ptr<AuthorityFolder>> Open(
@@ -78,17 +82,27 @@ class AuthorityFolder {
   std::vector<CertificateEntry> Authorities() const;
   // Returns each name's latest certificate by name, unless revoked and expired.
   std::vector<CertificateEntry> Certificates() const;
+  // Returns the latest certificate of `name`, even if it is revoked.
+  std::optional<CertificateEntry> Find(const std::string& name) const;
+  // Returns whether NAME.key holds the private key of the latest certificate.
+  absl::StatusOr<bool> HoldsKey(const std::string& name) const;
 
   // Returns InvalidArgument if `subject` is invalid, or AlreadyExists if its
   // name has an unrevoked certificate or a file. Add does the same check.
   absl::Status CheckNew(const Subject& subject) const;
 
-  // Add and Renew issue a certificate that never outlasts its authority.
+  // Add, Renew and Sign issue a certificate that never outlasts its authority.
   absl::StatusOr<CertificateEntry> Add(const Subject& subject,
                                        absl::Duration lifetime);
   // Returns NotFound for an unknown name, or FailedPrecondition if revoked.
   absl::StatusOr<CertificateEntry> Renew(const std::string& name,
                                          const Renewal& renewal);
+  // Certifies a site's own public key: like Renew if `name` has an unrevoked
+  // certificate, and otherwise like Add, by default as a client. Returns
+  // AlreadyExists if that certificate has another key, unless `terms.new_key`
+  // is set, and FailedPrecondition if the key is revoked or another name's.
+  absl::StatusOr<CertificateEntry> Sign(const std::string& name, KeyPtr key,
+                                        const Renewal& terms);
   // Clients that trust only the old authority also trust what the new one
   // signs.
   absl::StatusOr<CertificateEntry> RenewAuthority(
@@ -117,6 +131,9 @@ class AuthorityFolder {
   const Issued* Latest(const std::string& name) const;
   // Returns the authorities with their keys, newest first.
   absl::StatusOr<std::vector<Signer>> Signers() const;
+  // Reissue and Make create a private key if `key` is null.
+  absl::StatusOr<CertificateEntry> Reissue(const CertificateEntry& before,
+                                           const Renewal& renewal, KeyPtr key);
   absl::StatusOr<CertificateEntry> Make(const Subject& subject,
                                         absl::Duration lifetime, KeyPtr key);
   // Deletes expired certificates that no renewal would be based on.

@@ -21,8 +21,10 @@ add_library(parley_rpc STATIC
   process.cc
   proxy.cc
   psk_tls.cc
+  public_key.cc
   revocation_lists.cc
   status.cc
+  tls_identity.cc
   trust_store.cc
   trust_watch.cc
 )

@@ -53,6 +53,22 @@ struct Sources {
   Source ca, cert, key;
 };
 
+// Returns the file that holds the private key, unless a kit contains it.
+std::string KeyFileOf(const TlsFiles& files) {
+  return files.kit.empty() || !files.key.empty() ? files.key
+                                                 : KeyBesideKit(files.kit);
+}
+
+absl::StatusOr<Source> ReadKeyOfKit(const TlsFiles& files) {
+  if (!files.key.empty()) return ReadSource("--tls-key", files.key);
+  absl::StatusOr<Source> key = ReadSource("the kit's key", KeyFileOf(files));
+  if (key.ok()) return key;
+  return absl::InvalidArgumentError(absl::StrCat(
+      key.status().message(), "; ", files.kit,
+      " contains no private key, so put the key from `parley certs request` "
+      "there, or name it with --tls-key"));
+}
+
 absl::StatusOr<Sources> ReadSources(const TlsFiles& files) {
   Sources sources;
   if (!files.kit.empty()) {
@@ -65,8 +81,16 @@ absl::StatusOr<Sources> ReadSources(const TlsFiles& files) {
     const auto part = [&](std::string text) {
       return Source{file.name, std::move(text)};
     };
-    return Sources{part(std::move(kit->ca)), part(std::move(kit->cert)),
-                   part(std::move(kit->key))};
+    sources = {part(std::move(kit->ca)), part(std::move(kit->cert)),
+               part(std::move(kit->key))};
+    if (sources.key.text.empty()) {
+      PARLEY_ASSIGN_OR_RETURN(sources.key, ReadKeyOfKit(files));
+    } else if (!files.key.empty()) {
+      return absl::InvalidArgumentError(absl::StrCat(
+          file.name,
+          " contains a private key, so it cannot be combined with --tls-key"));
+    }
+    return sources;
   }
   if (files.cert.empty() != files.key.empty()) {
     return absl::InvalidArgumentError(absl::StrCat(
@@ -241,7 +265,8 @@ Mark MarkOf(std::initializer_list<const std::string*> paths) {
 // The files of one TlsFiles, over time.
 class WatchedFiles {
  public:
-  explicit WatchedFiles(TlsFiles files) : files_(std::move(files)) {}
+  explicit WatchedFiles(TlsFiles files)
+      : files_(std::move(files)), key_file_(KeyFileOf(files_)) {}
 
   // `valid`: only where they are that now.
   absl::StatusOr<std::shared_ptr<const KeyMaterial>> Load(bool valid) {
@@ -263,7 +288,7 @@ class WatchedFiles {
   // These two fail only if their files have never been usable. They take the
   // mark before reading, so that a change meanwhile is read again.
   absl::Status RefreshKeys() REQUIRES(mu_) {
-    Mark mark = MarkOf({&files_.ca, &files_.cert, &files_.key, &files_.kit});
+    Mark mark = MarkOf({&files_.ca, &files_.cert, &key_file_, &files_.kit});
     if (mark == mark_) return absl::OkStatus();
     absl::StatusOr<Loaded> read = Read(files_);
     if (read.ok()) {
@@ -330,6 +355,7 @@ class WatchedFiles {
   }
 
   const TlsFiles files_;
+  const std::string key_file_;
   Mutex mu_;
   Mark mark_ GUARDED_BY(mu_);    // of good_
   Mark failed_ GUARDED_BY(mu_);  // of what could not be read last

@@ -22,14 +22,23 @@ constexpr std::array kSections = {Section{"tls-ca", &Kit::ca},
                                   Section{"tls-key", &Kit::key}};
 
 constexpr char kHead[] =
-    "# A Parley client's kit: parley-client --kit THIS-FILE\n"
+    "# A Parley client's kit: parley-client --kit THIS-FILE\n";
+constexpr char kWithKey[] =
     "# It contains a private key: anyone with this file can act as this "
     "client.\n";
+constexpr char kWithoutKey[] =
+    "# It holds no secret. Keep NAME.key beside NAME.kit, or use --tls-key.\n"
+    "key separate\n";
 
 }  // namespace
 
+std::string KeyBesideKit(absl::string_view kit_path) {
+  return absl::StrCat(absl::StripSuffix(kit_path, ".kit"), ".key");
+}
+
 std::string PrintKit(const Kit& kit) {
-  std::string text = kHead;
+  std::string text =
+      absl::StrCat(kHead, kit.key.empty() ? kWithoutKey : kWithKey);
   for (const std::string& server : kit.servers) {
     absl::StrAppend(&text, "server ", server, "\n");
   }
@@ -47,6 +56,7 @@ std::string PrintKit(const Kit& kit) {
 absl::StatusOr<Kit> ParseKit(absl::string_view text) {
   Kit kit;
   const Section* open = nullptr;
+  bool separate_key = false;
   int number = 0;
   const auto wrong = [&](absl::string_view why) {
     return absl::InvalidArgumentError(absl::StrCat("line ", number, ": ", why));
@@ -89,18 +99,25 @@ absl::StatusOr<Kit> ParseKit(absl::string_view text) {
             "client");
       }
       kit.name = value;
+    } else if (words.first == "key" && value == "separate") {
+      separate_key = true;
     } else {
       return wrong(
           "not a valid line of a `parley certs kit` file: expected \"server "
-          "HOST:PORT\", \"name NAME\", <tls-ca>, <tls-cert> or <tls-key>");
+          "HOST:PORT\", \"name NAME\", \"key separate\", <tls-ca>, <tls-cert> "
+          "or <tls-key>");
     }
   }
   if (open != nullptr) {
     return wrong(absl::StrCat("the kit ends before </", open->flag,
                               ">; the file is truncated, so copy it again"));
   }
+  if (separate_key && !kit.key.empty()) {
+    return wrong("the kit has both \"key separate\" and <tls-key>; remove one");
+  }
   for (const Section& section : kSections) {
     if (!(kit.*section.text).empty()) continue;
+    if (separate_key && section.text == &Kit::key) continue;
     return wrong(absl::StrCat("the kit ends without <", section.flag,
                               ">; the file is truncated, so copy it again"));
   }

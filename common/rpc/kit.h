@@ -20,16 +20,23 @@ namespace parley {
 //   -----BEGIN CERTIFICATE-----
 //   ...
 //   </tls-ca>
+//
+// If the site made its own key, the kit has the line "key separate" in place of
+// <tls-key>. The line tells such a kit from a truncated one.
 struct Kit {
   std::vector<std::string> servers;  // HOST:PORT
   std::string name;                  // the client's, and its certificate's
   // PEM texts: the authorities, the client's certificate and its private key.
+  // `key` is empty if it is in a separate file.
   std::string ca, cert, key;
 };
 
+// Returns the default path of a kit's separate key: "a/b.key" for "a/b.kit".
+std::string KeyBesideKit(absl::string_view kit_path);
+
 std::string PrintKit(const Kit& kit);
 
-// Requires all three PEM sections but does not parse their contents. Returns
+// Requires the PEM sections but does not parse their contents. Returns
 // InvalidArgument with the line number and the problem.
 absl::StatusOr<Kit> ParseKit(absl::string_view text);
 

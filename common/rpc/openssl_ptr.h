@@ -57,12 +57,16 @@ inline bool IsEndOfPem() {
          ERR_GET_REASON(error) == PEM_R_NO_START_LINE;
 }
 
+// The passphrase callback for PEM_read functions. Without it, OpenSSL prompts
+// on the terminal if any block claims to be encrypted.
+inline int NoPassphrase(char*, int, int, void*) { return -1; }
+
 // Returns all certificates in `pem`, or none if any of it is damaged.
 inline std::vector<CertificatePtr> ParseCertificates(absl::string_view pem) {
   std::vector<CertificatePtr> certificates;
   const BioPtr bio = ReadingBio(pem);
   while (CertificatePtr next{
-      PEM_read_bio_X509(bio.get(), nullptr, nullptr, nullptr)}) {
+      PEM_read_bio_X509(bio.get(), nullptr, NoPassphrase, nullptr)}) {
     certificates.push_back(std::move(next));
   }
   if (!IsEndOfPem()) certificates.clear();
@@ -71,11 +75,8 @@ inline std::vector<CertificatePtr> ParseCertificates(absl::string_view pem) {
 
 // Returns null if `pem` has no private key. Never asks for a passphrase.
 inline KeyPtr ParsePrivateKey(absl::string_view pem) {
-  pem_password_cb* const no_passphrase = [](char*, int, int, void*) {
-    return -1;
-  };
   return KeyPtr(PEM_read_bio_PrivateKey(ReadingBio(pem).get(), nullptr,
-                                        no_passphrase, nullptr));
+                                        NoPassphrase, nullptr));
 }
 
 // Returns InfinitePast if `time` is null or invalid.

@@ -182,7 +182,8 @@ class Client:
                 memory that this process may use, or 4 GiB if that is unknown (Windows).
             retries: Number of consecutive function failures to tolerate before the exception
                 is raised. Default: 0 until the function has succeeded once, then no limit.
-            kit: Credentials file from `parley certs kit`, in place of `tls`.
+            kit: Credentials file from `parley certs kit`, in place of `tls`. If NAME.kit has no
+                private key, the key is read from NAME.key beside it.
             site: File of limits on what runs may do here, as for `parley-client --site`.
             state: Folder that keeps this client's name, LOCAL tensors, control variates and
                 task.state across restarts.

@@ -59,6 +59,11 @@ def test_a_kit_names_the_client_and_a_site_file_limits_runs(tmp_path):
         parley.Client(step).run(kit="certs/north.kit", site=tmp_path / "site.textproto")
     with pytest.raises(ValueError, match="none.kit"):
         parley.Client(step).run(kit="none.kit")
+    certs("request", "south")
+    certs("sign", "south.csr", "--server", f"localhost:{address.split(':')[1]}")
+    os.rename("certs/south.kit", "south.kit")
+    with pytest.raises(parley.Refused, match="max_parameters"):
+        parley.Client(step).run(kit="south.kit", site=tmp_path / "site.textproto")
     parley.Client(step).run(kit="certs/north.kit")
     assert [r["counted"] for r in ended().metrics] == [["north"]] * 2
 

@@ -30,55 +30,69 @@ std::string MinuteOf(absl::Time time) {
   return absl::FormatTime("%Y-%m-%d %H:%M", time, absl::LocalTimeZone());
 }
 
+void LifetimeFlags::AddTo(Flags& flags, const std::string& otherwise) {
+  flags.Add("days", &days, "N",
+            absl::StrCat("Days until the certificate expires.\nDefault: ",
+                         otherwise, "."));
+  flags.Add("valid", &valid, "TIME",
+            "Lifetime such as 12h, 1h30m or 90d, instead of --days.");
+}
+
+absl::StatusOr<std::optional<absl::Duration>> LifetimeFlags::Read() const {
+  constexpr absl::Duration kDay = absl::Hours(24);
+  constexpr absl::Duration kLongest = absl::Hours(24 * 36500);
+  if (!days && valid.empty()) return std::nullopt;
+  if (days && !valid.empty()) {
+    return absl::InvalidArgumentError(
+        "--days and --valid cannot be used together");
+  }
+  absl::Duration lifetime;
+  absl::string_view number = valid;
+  double count = 0;
+  if (days) {
+    lifetime = *days * kDay;
+  } else if (absl::ConsumeSuffix(&number, "d") &&
+             absl::SimpleAtod(number, &count)) {
+    lifetime = count * kDay;
+  } else if (!absl::ParseDuration(valid, &lifetime)) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        "--valid: expected a duration such as 90d, 12h or 30m, got \"", valid,
+        "\""));
+  }
+  if (lifetime < absl::Seconds(1) || lifetime > kLongest) {
+    return absl::InvalidArgumentError(
+        "a certificate's lifetime must be from 1 second to 36500 days");
+  }
+  return lifetime;
+}
+
+void PrintMade(const AuthorityFolder& folder, const CertificateEntry& made,
+               bool key) {
+  const std::string& name = made.subject.name;
+  absl::PrintF("wrote %s%s: %s, valid until %s\n", folder.Path(name + ".pem"),
+               key ? absl::StrCat(" and ", folder.Path(name + ".key")) : "",
+               made.subject.role, MinuteOf(made.period.end));
+}
+
+absl::StatusOr<std::string> ReadCredentialFile(const std::string& path) {
+  PARLEY_ASSIGN_OR_RETURN(const auto file, FileReader::Open(path));
+  if (file->size() > 1 << 20) {
+    return file->Invalid("too large for a kit, key, certificate or request");
+  }
+  return file->Read(0, file->size());
+}
+
+absl::Status AboutFile(const std::string& path, const absl::Status& status) {
+  if (status.ok()) return status;
+  return absl::Status(status.code(),
+                      absl::StrCat(path, ": ", status.message()));
+}
+
 namespace {
-
-constexpr absl::Duration kDay = absl::Hours(24);
-constexpr absl::Duration kLongest = absl::Hours(24 * 36500);
-
-// --days and --valid.
-struct Lifetime {
-  std::optional<int64_t> days;
-  std::string valid;
-
-  void AddTo(Flags& flags, const std::string& otherwise) {
-    flags.Add("days", &days, "N",
-              absl::StrCat("Days until the certificate expires.\nDefault: ",
-                           otherwise, "."));
-    flags.Add("valid", &valid, "TIME",
-              "Lifetime such as 12h, 1h30m or 90d, instead of --days.");
-  }
-
-  // Nothing where neither is given.
-  absl::StatusOr<std::optional<absl::Duration>> Read() const {
-    if (!days && valid.empty()) return std::nullopt;
-    if (days && !valid.empty()) {
-      return absl::InvalidArgumentError(
-          "--days and --valid cannot be used together");
-    }
-    absl::Duration lifetime;
-    absl::string_view number = valid;
-    double count = 0;
-    if (days) {
-      lifetime = *days * kDay;
-    } else if (absl::ConsumeSuffix(&number, "d") &&
-               absl::SimpleAtod(number, &count)) {
-      lifetime = count * kDay;
-    } else if (!absl::ParseDuration(valid, &lifetime)) {
-      return absl::InvalidArgumentError(absl::StrCat(
-          "--valid: expected a duration such as 90d, 12h or 30m, got \"", valid,
-          "\""));
-    }
-    if (lifetime < absl::Seconds(1) || lifetime > kLongest) {
-      return absl::InvalidArgumentError(
-          "a certificate's lifetime must be from 1 second to 36500 days");
-    }
-    return lifetime;
-  }
-};
 
 int CertsInit(int argc, const char* const* argv) {
   std::string folder, name = "parley";
-  Lifetime lifetime;
+  LifetimeFlags lifetime;
   Flags flags(
       {"parley certs init", "",
        "Creates a certificate authority, which signs the certificates of\n"
@@ -109,19 +123,11 @@ int CertsInit(int argc, const char* const* argv) {
   return kExitOk;
 }
 
-void PrintMade(const AuthorityFolder& folder, const CertificateEntry& made,
-               bool key) {
-  const std::string& name = made.subject.name;
-  absl::PrintF("wrote %s%s: %s, valid until %s\n", folder.Path(name + ".pem"),
-               key ? absl::StrCat(" and ", folder.Path(name + ".key")) : "",
-               made.subject.role, MinuteOf(made.period.end));
-}
-
 int CertsAdd(int argc, const char* const* argv) {
   std::string path;
   Subject subject;
   subject.role = "client";
-  Lifetime lifetime;
+  LifetimeFlags lifetime;
   Flags flags(
       {"parley certs add", "NAME...",
        "Issues a private key and a certificate for each NAME, which is the\n"
@@ -201,7 +207,7 @@ int CertsRenew(int argc, const char* const* argv) {
   std::string path;
   bool all = false;
   Renewal renewal;
-  Lifetime lifetime;
+  LifetimeFlags lifetime;
   Flags flags(
       {"parley certs renew", "[NAME...]",
        "Issues a new certificate for each NAME. The previous one stays valid\n"
@@ -210,6 +216,9 @@ int CertsRenew(int argc, const char* const* argv) {
        "lifetime left. Running it daily from cron is enough for lifetimes of\n"
        "a week or more. Afterwards, copy the new files to the machines that\n"
        "use them, or bundle them for a client with `parley certs kit`.\n"
+       "\n"
+       "If the authority holds a name's private key, the key is replaced too.\n"
+       "Otherwise the new certificate is for the same key.\n"
        "\n"
        "Examples:\n"
        "  $ parley certs renew robot-1\n"
@@ -221,8 +230,9 @@ int CertsRenew(int argc, const char* const* argv) {
             "Renew all certificates that expire soon, including the\n"
             "authority's.");
   flags.Add("reuse-key", &renewal.reuse_key, "",
-            "Keep the existing key. The private key does not have to be\n"
-            "on this machine.");
+            "Keep the existing key, even if the authority holds it.");
+  flags.Add("new-key", &renewal.new_key, "",
+            "Create a private key here, even if the site has its own.");
   flags.Add("role", &renewal.role, "ROLE",
             "New role for the certificate. Default: unchanged.");
   flags.Add("san", &renewal.hosts, "HOST",
@@ -238,6 +248,10 @@ int CertsRenew(int argc, const char* const* argv) {
     return flags.UsageError(absl::InvalidArgumentError(
         all ? "--all cannot be used together with NAME"
             : "specify the NAME of a certificate to renew, or --all"));
+  }
+  if (renewal.new_key && (all || renewal.reuse_key)) {
+    return flags.UsageError(absl::InvalidArgumentError(
+        "--new-key cannot be used together with --all or --reuse-key"));
   }
   if ((all || names.size() > 1) &&
       (!renewal.role.empty() || !renewal.hosts.empty())) {
@@ -266,9 +280,12 @@ int CertsRenew(int argc, const char* const* argv) {
       if (!renewed.ok()) return Complain(renewed);
       continue;
     }
+    const std::optional<CertificateEntry> before = (*folder)->Find(name);
     const auto made = (*folder)->Renew(name, renewal);
     if (made.ok()) {
-      PrintMade(**folder, *made, !renewal.reuse_key);
+      const bool same_key = made->fingerprint == before->fingerprint;
+      PrintMade(**folder, *made, !same_key);
+      if (same_key) absl::PrintF("%s keeps its key\n", name);
     } else {
       code = Complain(made.status());  // and goes on with the others
     }
@@ -311,8 +328,13 @@ constexpr Command kCertsCommands[] = {
     {"init", "Create a certificate authority.", CertsInit},
     {"add", "Issue a key and a certificate to a client or coordinator.",
      CertsAdd},
+    {"request", "Create a key and a certificate request at a site.",
+     CertsRequest},
+    {"sign", "Issue a certificate for a site's request.", CertsSign},
     {"kit", "Bundle a client's credentials into one file.", CertsKit},
-    {"list", "List certificates and their expiry dates.", CertsList},
+    {"list", "List certificates, their expiry dates and keys.", CertsList},
+    {"fingerprint", "Print the fingerprint of a key, certificate or kit.",
+     CertsFingerprint},
     {"renew", "Renew named certificates, or all that expire soon.", CertsRenew},
     {"revoke", "Revoke certificates.", CertsRevoke},
 };

@@ -15,6 +15,7 @@
 #include "common/files/file_io.h"
 #include "common/rpc/address.h"
 #include "common/rpc/kit.h"
+#include "common/rpc/public_key.h"
 #include "tools/cli/certs.h"
 #include "tools/cli/command.h"
 
@@ -34,17 +35,16 @@ absl::StatusOr<std::optional<Kit>> KitAt(const std::string& path) {
                    "choose another file with --out"));
 }
 
+// `before` is the kit that the result replaces.
 absl::StatusOr<Kit> MakeKit(const AuthorityFolder& folder,
-                            const std::string& name) {
-  const CertificateEntry* found = nullptr;
-  const std::vector<CertificateEntry> entries = folder.Certificates();
-  for (const CertificateEntry& entry : entries) {
-    if (entry.subject.name == name) found = &entry;
-  }
-  if (found == nullptr || found->revoked) {
+                            const std::string& name,
+                            const std::optional<Kit>& before) {
+  const std::optional<CertificateEntry> found = folder.Find(name);
+  if (!found || found->revoked) {
     return absl::NotFoundError(absl::StrCat(
         name, " has no certificate", found ? " (it was revoked)" : "",
-        "; issue one with `parley certs add ", name, "`"));
+        "; issue one with `parley certs add ", name,
+        "` or `parley certs sign`"));
   }
   if (found->subject.role == "coordinator") {
     return absl::InvalidArgumentError(
@@ -57,23 +57,23 @@ absl::StatusOr<Kit> MakeKit(const AuthorityFolder& folder,
   kit.name = name;
   PARLEY_ASSIGN_OR_RETURN(kit.ca, ReadWhole(folder.Path("ca.pem")));
   PARLEY_ASSIGN_OR_RETURN(kit.cert, ReadWhole(folder.Path(name + ".pem")));
-  auto key = ReadWhole(folder.Path(name + ".key"));
-  if (absl::IsNotFound(key.status())) {
-    return absl::NotFoundError(
-        absl::StrCat(key.status().message(), "; run `parley certs renew ", name,
-                     "` to issue a new key and certificate"));
+  PARLEY_ASSIGN_OR_RETURN(const bool held, folder.HoldsKey(name));
+  if (held) {
+    PARLEY_ASSIGN_OR_RETURN(kit.key, ReadWhole(folder.Path(name + ".key")));
+  } else if (before && KeyFingerprint(ParsePrivateKey(before->key).get()) ==
+                           found->fingerprint) {
+    kit.key = before->key;  // It may be the only copy.
   }
-  PARLEY_RETURN_IF_ERROR(key.status());
-  kit.key = *std::move(key);
   return kit;
 }
 
-// `servers` empty: those of the kit that is there.
+}  // namespace
+
 absl::Status WriteKit(const AuthorityFolder& folder, const std::string& name,
                       std::vector<std::string> servers,
                       const std::string& path) {
-  PARLEY_ASSIGN_OR_RETURN(Kit kit, MakeKit(folder, name));
   PARLEY_ASSIGN_OR_RETURN(const std::optional<Kit> before, KitAt(path));
+  PARLEY_ASSIGN_OR_RETURN(Kit kit, MakeKit(folder, name, before));
   if (servers.empty() && before) servers = before->servers;
   if (servers.empty()) {
     return absl::InvalidArgumentError(
@@ -81,12 +81,24 @@ absl::Status WriteKit(const AuthorityFolder& folder, const std::string& name,
   }
   kit.servers = std::move(servers);
   PARLEY_RETURN_IF_ERROR(ReplacePrivateFile(path, PrintKit(kit)));
-  absl::PrintF("%s %s; use it with parley-client --kit\n",
-               before ? "replaced" : "wrote", path);
+  absl::PrintF("%s %s%s; use it with parley-client --kit%s\n",
+               before ? "replaced" : "wrote", path,
+               kit.key.empty() ? ", without a private key" : "",
+               kit.key.empty() ? ", beside the site's key" : "");
   return absl::OkStatus();
 }
 
-}  // namespace
+void WarnOfUncertifiedServers(const AuthorityFolder& folder,
+                              const std::vector<std::string>& servers) {
+  for (const std::string& server : servers) {
+    const std::string host = SplitAddress(server).host;
+    if (host.empty() || folder.HasServer(host)) continue;
+    absl::PrintF(
+        "the coordinator %s has no certificate yet, so clients will not trust "
+        "it; run: parley certs add %s --role coordinator\n",
+        host, host);
+  }
+}
 
 int CertsKit(int argc, const char* const* argv) {
   std::string path, out;
@@ -96,7 +108,9 @@ int CertsKit(int argc, const char* const* argv) {
        "Writes a kit for each NAME: one file with everything that a client\n"
        "needs to connect. It contains the coordinator's address, the\n"
        "client's name, certificate and key, and the CA certificate.\n",
-       "A kit contains a private key, so transfer it over a secure channel.\n"
+       "If the authority holds the private key, the kit contains it, so\n"
+       "transfer it over a secure channel. A site that made its own key keeps\n"
+       "it as NAME.key beside NAME.kit.\n"
        "\n"
        "Example:\n"
        "  $ parley certs kit robot-1 --server coordinator.example:7070\n"
@@ -129,15 +143,7 @@ int CertsKit(int argc, const char* const* argv) {
                  out.empty() ? (*folder)->Path(name + ".kit") : out);
     if (!written.ok()) return Complain(written);
   }
-  for (const std::string& server : servers) {
-    const std::string host = SplitAddress(server).host;
-    if (host.empty() || (*folder)->HasServer(host)) continue;
-    absl::PrintF(
-        "the coordinator %s has no certificate yet, so clients will not trust "
-        "it; run: parley "
-        "certs add %s --role coordinator\n",
-        host, host);
-  }
+  WarnOfUncertifiedServers(**folder, servers);
   return kExitOk;
 }
 

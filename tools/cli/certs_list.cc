@@ -1,7 +1,9 @@
 #include <algorithm>
 #include <array>
+#include <filesystem>
 #include <optional>
 #include <string>
+#include <system_error>
 #include <utility>
 #include <vector>
 
@@ -20,6 +22,7 @@ namespace {
 struct Listed {
   CertificateEntry entry;
   std::string state;
+  absl::StatusOr<bool> key_held;
 };
 
 std::string StateOf(const CertificateEntry& entry, absl::Time now) {
@@ -30,14 +33,17 @@ std::string StateOf(const CertificateEntry& entry, absl::Time now) {
 
 std::vector<Listed> ListOf(const AuthorityFolder& folder, absl::Time now) {
   std::vector<Listed> rows;
+  std::error_code error;
+  const bool can_sign = std::filesystem::exists(folder.Path("ca.key"), error);
   for (CertificateEntry& entry : folder.Authorities()) {
     entry.subject = {kAuthorityName, "authority", {}};
     std::string state = rows.empty() ? StateOf(entry, now) : "replaced";
-    rows.push_back({std::move(entry), std::move(state)});
+    rows.push_back({std::move(entry), std::move(state), can_sign});
   }
   for (CertificateEntry& entry : folder.Certificates()) {
     std::string state = StateOf(entry, now);
-    rows.push_back({std::move(entry), std::move(state)});
+    absl::StatusOr<bool> held = folder.HoldsKey(entry.subject.name);
+    rows.push_back({std::move(entry), std::move(state), std::move(held)});
   }
   return rows;
 }
@@ -58,7 +64,9 @@ Json ToJson(const Listed& row) {
       .Set("begin", TimeJson(entry.period.begin))
       .Set("end", TimeJson(entry.period.end))
       .Set("revoked", entry.revoked ? TimeJson(*entry.revoked) : Json())
-      .Set("serial", entry.serial);
+      .Set("serial", entry.serial)
+      .Set("fingerprint", entry.fingerprint)
+      .Set("key_held", row.key_held.ok() ? Json(*row.key_held) : Json());
   return json;
 }
 
@@ -68,15 +76,19 @@ void PrintTable(const std::vector<Listed>& rows) {
     width = std::max(width, row.entry.subject.name.size());
   }
   const auto print = [width](absl::string_view name, absl::string_view role,
-                             absl::string_view end, absl::string_view state) {
-    absl::PrintF("%-*s  %-11s  %-16s  %s\n", static_cast<int>(width), name,
-                 role, end, state);
+                             absl::string_view end, absl::string_view state,
+                             absl::string_view held, absl::string_view key) {
+    absl::PrintF("%-*s  %-11s  %-16s  %-9s  %-4s  %s\n",
+                 static_cast<int>(width), name, role, end, state, held, key);
   };
-  print("NAME", "ROLE", "UNTIL", "STATE");
+  print("NAME", "ROLE", "UNTIL", "STATE", "KEY", "FINGERPRINT");
   for (const Listed& row : rows) {
+    const char* held = "?";
+    if (row.key_held.ok()) held = *row.key_held ? "here" : "site";
     print(row.entry.subject.name,
           row.entry.subject.role.empty() ? "-" : row.entry.subject.role,
-          MinuteOf(row.entry.period.end), row.state);
+          MinuteOf(row.entry.period.end), row.state, held,
+          row.entry.fingerprint);
   }
 }
 
@@ -93,7 +105,12 @@ int CertsList(int argc, const char* const* argv) {
        "  ends soon  Less than a third of its lifetime is left.\n"
        "  ended      Expired.\n"
        "  revoked    Revoked with parley certs revoke.\n"
-       "  replaced   A previous CA certificate that sites may still use.\n",
+       "  replaced   A previous CA certificate that sites may still use.\n"
+       "\n"
+       "KEY says where the private key is:\n"
+       "  here       In the authority's folder.\n"
+       "  site       Not in the folder, as after parley certs sign.\n"
+       "  ?          The key file cannot be read.\n",
        0, 0});
   AddAuthorityFlag(flags, &path);
   flags.Add("json", &json, "", "Print one line of JSON per certificate.");

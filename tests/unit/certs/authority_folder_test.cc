@@ -188,6 +188,56 @@ TEST_F(AuthorityFolderTest, RenewsForTheSameSubjectAndTime) {
   EXPECT_THAT(folder->Renew("b", {}), StatusIs(StatusCode::kNotFound, "b"));
 }
 
+TEST_F(AuthorityFolderTest, RenewalKeepsAKeyThatTheFolderDoesNotHold) {
+  ASSERT_OK(Open()->Add({"a", "researcher", {}}, kDay));
+  const std::string old_key = Read("a.key");
+  EXPECT_TRUE(Open()->HoldsKey("a").value());
+  EXPECT_THAT(Open()->Sign("a", MakeKey().value(), {}),
+              StatusIs(StatusCode::kAlreadyExists, "--new-key"));
+  ASSERT_OK_AND_ASSIGN(const CertificateEntry own,
+                       Open()->Sign("a", MakeKey().value(), {.new_key = true}));
+  EXPECT_EQ(own.subject.role, "researcher");
+  EXPECT_EQ(Verify(Read("a.pem"), Read("ca.pem"), "ssl_client"), "ok");
+  EXPECT_FALSE(std::filesystem::exists(path_ + "/a.key"));
+  EXPECT_EQ(Open()->Renew("a", {}).value().fingerprint, own.fingerprint);
+  // A backup may bring back the previous key.
+  std::ofstream(path_ + "/a.key") << old_key;
+  EXPECT_FALSE(Open()->HoldsKey("a").value());
+  EXPECT_EQ(Open()->Renew("a", {}).value().fingerprint, own.fingerprint);
+  EXPECT_NE(Open()->Renew("a", {.new_key = true}).value().fingerprint,
+            own.fingerprint);
+  EXPECT_TRUE(Open()->HoldsKey("a").value());
+}
+
+TEST_F(AuthorityFolderTest, RenewalRepairsAnInterruptedOne) {
+  ASSERT_OK(Open()->Add({"a", "client", {}}, kDay));
+  const std::string first = Read("a.pem");
+  ASSERT_OK(Open()->Renew("a", {}));
+  std::ofstream(path_ + "/a.pem") << first;
+  ASSERT_OK(Open()->Renew("a", {}));
+  EXPECT_EQ(X509_check_private_key(CertificatesIn(Read("a.pem"))[0].get(),
+                                   ParsePrivateKey(Read("a.key")).get()),
+            1);
+}
+
+TEST_F(AuthorityFolderTest, SignsNeitherARevokedKeyNorAnotherNames) {
+  const std::string key = ToPem(MakeKey()->get());
+  const auto sign = [&](const std::string& name) {
+    return Open()->Sign(name, ParsePrivateKey(key), {});
+  };
+  EXPECT_THAT(sign("ca"), StatusIs(StatusCode::kInvalidArgument, "reserved"));
+  ASSERT_OK(sign("a"));
+  ASSERT_OK(sign("a"));
+  EXPECT_THAT(sign("b"),
+              StatusIs(StatusCode::kFailedPrecondition, "certificate for a"));
+  ASSERT_OK(Open()->Revoke("a"));
+  EXPECT_EQ(Verify(Read("a.pem"), Read("ca.pem"), "ssl_client"),
+            "certificate revoked");
+  EXPECT_THAT(sign("a"), StatusIs(StatusCode::kFailedPrecondition, "revoked"));
+  ASSERT_OK(Open()->Sign("a", MakeKey().value(), {}));
+  EXPECT_EQ(Verify(Read("a.pem"), Read("ca.pem"), "ssl_client"), "ok");
+}
+
 // Sites and coordinators take up a new authority in any order.
 TEST_F(AuthorityFolderTest, OldAndNewAuthorityGetOn) {
   const std::string first = Read("ca.pem");

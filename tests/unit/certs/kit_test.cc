@@ -46,6 +46,22 @@ TEST(Kit, CutOffAnywhereItIsNone) {
   }
 }
 
+TEST(Kit, MayHaveASeparateKey) {
+  Kit kit = Example();
+  kit.key.clear();
+  const std::string text = PrintKit(kit);
+  ASSERT_OK_AND_ASSIGN(const Kit parsed, ParseKit(text));
+  EXPECT_EQ(parsed.cert, "CERTIFICATE\n");
+  EXPECT_EQ(parsed.key, "");
+  for (size_t size = 0; size + 1 < text.size(); ++size) {
+    EXPECT_FALSE(ParseKit(text.substr(0, size)).ok()) << size;
+  }
+  EXPECT_THAT(ParseKit(text + "<tls-key>\nKEY\n</tls-key>\n"),
+              StatusIs(StatusCode::kInvalidArgument, "both"));
+  EXPECT_EQ(KeyBesideKit("a.b/north.kit"), "a.b/north.key");
+  EXPECT_EQ(KeyBesideKit("a.b/north.example"), "a.b/north.example.key");
+}
+
 TEST(Kit, SaysWhichLineIsWrong) {
   const std::string good = PrintKit(Example());  // two comments come first
   const struct {
