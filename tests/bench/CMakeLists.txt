@@ -6,6 +6,8 @@ add_subdirectory(step EXCLUDE_FROM_ALL)
 add_subdirectory(bare EXCLUDE_FROM_ALL)
 add_subdirectory(bulk EXCLUDE_FROM_ALL)
 add_subdirectory(exchange EXCLUDE_FROM_ALL)
+add_subdirectory(identity EXCLUDE_FROM_ALL)
 add_subdirectory(margin EXCLUDE_FROM_ALL)
-add_custom_target(benches DEPENDS bare_rounds step_bench bulk_bench exchange_bench margin_bench
-  parley parley-server idle-clients idle-peer packet-relay)
+add_subdirectory(noise EXCLUDE_FROM_ALL)
+add_custom_target(benches DEPENDS bare_rounds step_bench bulk_bench exchange_bench identity_bench margin_bench
+  noise_bench parley parley-server idle-clients idle-peer packet-relay)

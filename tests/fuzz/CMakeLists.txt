@@ -48,6 +48,7 @@ if(NOT is_fuzzing)
 endif()
 
 parley_fuzz(bridge LIBS parley_bridge)
+parley_fuzz(certificate_request LIBS parley_certs)
 parley_fuzz(checkpoint LIBS parley_server_store)
 parley_fuzz(chunks LIBS parley_rpc)
 parley_fuzz(client_state LIBS parley_client_state)
@@ -71,6 +72,7 @@ parley_fuzz(round WORLD round_machine/round_world.cc LIBS parley_server_programs
 parley_fuzz(run_config LIBS parley_config)
 parley_fuzz(run_file LIBS parley_config)
 parley_fuzz(safetensors LIBS parley_files)
+parley_fuzz(secure_sum LIBS parley_client_privacy parley_server_programs parley_server_store)
 parley_fuzz(session WORLD session/session_machine_fixture.cc
   LIBS parley_client_session parley_test_support)
 parley_fuzz(survey LIBS parley_config)

@@ -7,6 +7,7 @@ have."""
 from __future__ import annotations
 
 import gzip
+import base64
 import io
 import pathlib
 import random
@@ -94,12 +95,22 @@ MIIB
 -----END CERTIFICATE-----
 </tls-ca>
 """
+KIT_END = b"<tls-cert>\nMIIB\n</tls-cert>\n"
+CSR = b"""-----BEGIN CERTIFICATE REQUEST-----
+MIHKMHICAQAwEDEOMAwGA1UEAwwFbm9ydGgwWTATBgcqhkjOPQIBBggqhkjOPQMB
+BwNCAARhqAwmM0rpbUKpR6weg1IIE2n0fziu8iqGklzcEAv26tjBUSTR+sYIlqFM
+1YHTibOwT5RHf2H+eZQarrT6sO38oAAwCgYIKoZIzj0EAwIDSAAwRQIhAL47lpu4
+cWFiVJiRxlNukB0LUyKZBPJybhYEy25AO1LdAiB/VXTwbtN8cxRYj3ctnJkeoWny
+Q1Zqm3LVFicFqeJG0A==
+-----END CERTIFICATE REQUEST-----
+"""
 REQUESTS = [f"GET {path} HTTP/1.1\r\nHost: localhost:80".encode() for path in
             ("/", "/events", "/api/runs", "/api/runs/a/rounds?after=3", "/run/a", "/metrics")]
 SEEDS: dict[str, Callable[[], Iterable[bytes]]] = {
     # Progress, then a result; a failure; a request to stop.
     "bridge": lambda: [b"\x09\0\0\0\x19" + bytes(8) + b"\x02\0\0\0\x0a\0",
                        b"\x04\0\0\0\x12\x02no", b"\x04\0\0\0\x22\x02go"],
+    "certificate_request": lambda: [CSR, base64.b64decode(CSR.split(b"-----")[2])],
     "checkpoint": lambda: files(RELEASED, "*/checkpoint-*"),
     "chunks": messages,
     "client_state": lambda: files(RELEASED / "client_state", "local-*"),
@@ -114,7 +125,8 @@ SEEDS: dict[str, Callable[[], Iterable[bytes]]] = {
     "json": lambda: [*files(RELEASED, "*/status.json"),
                      *(log.splitlines()[0] for log in files(RELEASED, "*/metrics.jsonl")),
                      rb'{"a": [1, -2.5e-3, true, null, "\ud83d\ude00\n"], "b": {}}'],
-    "kit": lambda: [KIT],
+    "kit": lambda: [KIT, KIT + KIT_END + b"key separate\n",
+                    KIT + KIT_END + b"<tls-key>\nMIIB\n</tls-key>\n"],
     "libsvm": lambda: [b"+1 1:0.5 3:-2 # first\n-1 qid:1 2:1e-3\n",
                        b"# Column indices are zero-based\n0 0:1 7:2\n3 1:4\n"],
     "measures": lambda: tapes(6),
@@ -130,6 +142,8 @@ SEEDS: dict[str, Callable[[], Iterable[bytes]]] = {
     "run_file": lambda: files(ROOT / "examples", "**/*.textproto"),
     "safetensors": lambda: [*files(ROOT / "tests" / "exported", "*.safetensors"),
                             *files(RELEASED, "*/*.safetensors")],
+    "secure_sum": lambda: [b"\0", *(bytes(skip) + tape for skip in (30, 90)
+                                    for tape in list(tapes(9))[:1])],
     "session": lambda: tapes(4),
     "survey": lambda: tapes(7),
     "versioned_state": lambda: [

@@ -16,6 +16,8 @@ add_library(parley_cli STATIC
   certs_command.cc
   certs_kit.cc
   certs_list.cc
+  certs_request.cc
+  certs_sign.cc
   command.cc
   csv_writer.cc
   data_command.cc
@@ -33,6 +35,7 @@ add_library(parley_cli STATIC
   picture_summary.cc
   predict_command.cc
   predictor.cc
+  privacy_command.cc
   progress.cc
   replay_command.cc
   report_command.cc

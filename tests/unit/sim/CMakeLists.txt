@@ -13,5 +13,5 @@ parley_test(direction_gap_test
   SOURCES direction_gap_test.cc
   LIBS parley_sim parley_analysis parley_test_support)
 parley_test(programs_run_test MACHINES
-  SOURCES programs_run_test.cc
+  SOURCES programs_run_test.cc secure_run_test.cc
   LIBS parley_sim parley_analysis parley_test_support Eigen3::Eigen)
