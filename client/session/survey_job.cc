@@ -8,14 +8,30 @@
 #include "client/tasks/failure_marks.h"
 #include "common/base/status_macros.h"
 #include "common/config/client_features.h"
+#include "common/config/secure_survey.h"
+#include "common/config/survey.h"
 
 namespace parley {
 namespace {
 
-absl::StatusOr<TaskOutput> AnswerQuestion(const v1::Survey&,
-                                          const SessionDriverOptions&,
+absl::StatusOr<TaskOutput> AnswerQuestion(const v1::Survey& survey,
+                                          const SessionDriverOptions& options,
                                           DpClient*, const NoiseSharing&) {
-  return absl::UnimplementedError("survey questions are not implemented");
+  const v1::Privacy& privacy = survey.config().privacy();
+  v1::SurveyQuestion question;
+  // Without `privacy`, nothing would protect the answer.
+  if (!privacy.has_secure_sum() || privacy.has_dp() ||
+      survey.task().kind() != v1::SURVEY ||
+      !question.ParseFromString(survey.task().question())) {
+    return InvalidSurveyQuestion();
+  }
+  PARLEY_ASSIGN_OR_RETURN(const v1::DataSummary summary,
+                          options.survey(survey.config()));
+  PARLEY_ASSIGN_OR_RETURN(const Tally tally, TallySummary(question, summary));
+  TaskOutput output;
+  output.answer.set_weight(1);
+  *output.answer.mutable_tally() = tally.ToProto();
+  return output;
 }
 
 }  // namespace
@@ -34,8 +50,9 @@ absl::StatusOr<v1::Surveyed> AnswerSurvey(const v1::Survey& survey,
   if (stages.dp) PARLEY_RETURN_IF_ERROR(stages.dp->Configure(config, nullptr));
   v1::Surveyed surveyed;
   if (!survey.has_task()) {
-    PARLEY_ASSIGN_OR_RETURN(*surveyed.mutable_summary(),
-                            options.survey(config));
+    v1::DataSummary& summary = *surveyed.mutable_summary();
+    PARLEY_ASSIGN_OR_RETURN(summary, options.survey(config));
+    if (config.has_privacy()) summary = WithoutStatistics(summary);
     return surveyed;
   }
 

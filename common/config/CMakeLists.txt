@@ -30,7 +30,9 @@ add_library(parley_config STATIC
   run_topology.cc
   start.cc
   suggest.cc
+  secure_survey.cc
   survey.cc
+  survey_result.cc
   pooled_answer.cc
   privacy_rules.cc
   privacy_text.cc

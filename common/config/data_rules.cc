@@ -1,5 +1,6 @@
 #include "common/config/data_rules.h"
 
+#include <cmath>
 #include <set>
 #include <string>
 
@@ -9,6 +10,9 @@
 #include "common/config/facts.h"
 #include "common/config/image_rules.h"
 #include "common/data/cifar10.h"
+#include "common/prepare/column_summarizer.h"
+#include "common/prepare/declared.h"
+#include "common/prepare/fit.h"
 
 namespace parley {
 namespace {
@@ -146,6 +150,8 @@ class DataRules {
                          "\", which duplicates an earlier column"));
       }
       if (column.has_number()) CheckNumber(path + ".number", column.number());
+      if (column.has_number()) CheckRange(path + ".number", column);
+      if (column.has_text()) CheckCategories(path + ".text", column.text());
     }
     for (int i = 0; i < prepare.prepared_size(); ++i) {
       if (prepare.prepared(i).kind_case() != v1::PreparedColumn::KIND_NOT_SET) {
@@ -175,6 +181,55 @@ class DataRules {
       complaints_.Conflict(
           path + ".constant",
           "must be greater than -1 with log: true, which computes log(1 + x)");
+    }
+  }
+
+  void CheckRange(const std::string& path, const v1::PrepareColumn& column) {
+    const v1::PrepareNumber& number = column.number();
+    const std::string low = path + ".low", high = path + ".high";
+    if (number.has_low() != number.has_high()) {
+      return complaints_.Missing(number.has_low() ? high : low,
+                                 "a declared range needs both low and high");
+    }
+    if (!number.has_low() || !complaints_.InRange(low) ||
+        !complaints_.InRange(high)) {
+      return;
+    }
+    if (number.log() && number.low() <= -1) {
+      complaints_.Conflict(
+          low,
+          "must be greater than -1 with log: true, which computes log(1 + x)");
+    } else if (number.low() >= number.high()) {
+      complaints_.Conflict(high, "must be greater than low");
+    } else if (!std::isnormal(PrepareDeclared(column).number().scale())) {
+      complaints_.Conflict(high, "is too close to low, or too far from it");
+    } else if (number.missing() == v1::PrepareNumber::CONSTANT &&
+               (number.constant() < number.low() ||
+                number.constant() > number.high())) {
+      complaints_.Conflict(path + ".constant",
+                           "must be between low and high, because all values "
+                           "are clipped to that range");
+    }
+  }
+
+  void CheckCategories(const std::string& path, const v1::PrepareText& text) {
+    if (text.categories().empty()) return;
+    if (text.most() != kMostTexts && complaints_.InRange(path + ".most")) {
+      complaints_.Conflict(path + ".most",
+                           "must not be set with categories, all of which get "
+                           "their own feature");
+    }
+    std::set<std::string> known;
+    for (int i = 0; i < text.categories_size(); ++i) {
+      const std::string& category = text.categories(i);
+      const bool missing = IsMissing(category);
+      if (missing || !known.insert(FieldText(category, FieldForm())).second) {
+        complaints_.Conflict(
+            absl::StrCat(path, ".categories[", i, "]"),
+            absl::StrCat("is \"", category, "\", which ",
+                         missing ? "stands for a missing value"
+                                 : "duplicates an earlier entry"));
+      }
     }
   }
 

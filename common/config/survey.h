@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "common/config/survey_result.h"
 #include "parley/v1/run.pb.h"
 #include "parley/v1/summary.pb.h"
 
@@ -30,15 +31,9 @@ int SurveyedClients(const v1::RunConfig& config);
 absl::StatusOr<v1::DataSummary> SummarizeOwn(const std::string& spec,
                                              const v1::RunConfig& config);
 
-struct ClientSummary {
-  std::string client;
-  v1::DataSummary summary;
-};
-
-// Combines the summaries, in any order, into *config and returns warnings for
-// the user. Returns InvalidArgument, naming the clients, if they conflict.
-absl::StatusOr<std::vector<std::string>> ApplySurvey(
-    std::vector<ClientSummary> clients, v1::RunConfig* config);
+// Returns the part of a summary that is not a statistic. A run with `privacy`
+// gets nothing else from a single client.
+v1::DataSummary WithoutStatistics(const v1::DataSummary& summary);
 
 // Like ApplySurvey, but fits data.prepare to the training rows of data.train.
 absl::StatusOr<std::vector<std::string>> PrepareTrain(v1::RunConfig* config);

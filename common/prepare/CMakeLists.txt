@@ -1,5 +1,6 @@
 add_library(parley_prepare STATIC
   column_summarizer.cc
+  declared.cc
   fit.cc
   preparer.cc
   quantiles.cc

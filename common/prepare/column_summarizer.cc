@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/printable.h"
 #include "common/data/encoding.h"
+#include "common/prepare/declared.h"
 
 namespace parley {
 namespace {
@@ -69,7 +70,7 @@ ColumnSummarizer::ColumnSummarizer(v1::PrepareColumn as, int64_t min_rows)
       min_rows_(min_rows),
       quantiles_wanted_(as_.number().scale() == v1::PrepareNumber::ROBUST ||
                         as_.number().missing() == v1::PrepareNumber::MEDIAN),
-      texts_wanted_(!as_.has_number()) {}
+      texts_wanted_(!as_.has_number() && !IsDeclared(as_)) {}
 
 void ColumnSummarizer::Add(absl::string_view field, FieldForm form) {
   if (IsMissing(field)) {
@@ -146,6 +147,7 @@ absl::StatusOr<v1::ColumnSummary> ColumnSummarizer::Finish() && {
   }
   v1::ColumnSummary summary;
   summary.set_name(as_.name());
+  if (IsDeclared(as_)) return summary;
   summary.set_numbers(numbers_);
   summary.set_texts(others_);
   summary.set_missing(missing_);

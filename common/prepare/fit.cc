@@ -10,6 +10,7 @@
 #include "common/base/status_macros.h"
 #include "common/measures/exact_sum.h"
 #include "common/measures/wide.h"
+#include "common/prepare/declared.h"
 #include "common/prepare/mixed_column.h"
 #include "common/prepare/quantiles.h"
 
@@ -36,7 +37,8 @@ absl::Status CheckRows(const ClientColumn& column) {
   for (const v1::TextCount& text : told.text()) add(text.rows());
   if (possible) return absl::OkStatus();
   return absl::InvalidArgumentError(absl::StrCat(
-      "invalid column statistics (a bug in the client?): ", column.client,
+      "invalid column statistics (a bug in the client?): ",
+      column.client.empty() ? "a client" : column.client,
       " reported a negative or impossibly large row count for column ",
       told.name()));
 }
@@ -113,7 +115,8 @@ absl::StatusOr<FittedColumn> FitNumber(const v1::PrepareColumn& as,
   for (const ClientColumn& column : told) {
     if (column.summary->texts() > 0) {
       return absl::InvalidArgumentError(absl::StrCat(
-          "column ", as.name(), " contains text in the data of ", column.client,
+          "column ", as.name(), " contains text in the data of ",
+          column.client.empty() ? "a client" : column.client,
           ", so it cannot be prepared as a numeric column (number {})"));
     }
     PARLEY_RETURN_IF_ERROR(numbers.Add(*column.summary));
@@ -205,6 +208,7 @@ FittedColumn FitText(const v1::PrepareColumn& as,
 
 absl::StatusOr<FittedColumn> FitColumn(const v1::PrepareColumn& as,
                                        const std::vector<ClientColumn>& told) {
+  if (IsDeclared(as)) return FittedColumn{PrepareDeclared(as), ""};
   for (const ClientColumn& column : told) {
     PARLEY_RETURN_IF_ERROR(CheckRows(column));
   }

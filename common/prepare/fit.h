@@ -11,7 +11,8 @@
 
 namespace parley {
 
-// One client's summary of a column. The client's name is used in messages.
+// One client's summary of a column. The client's name is used in messages, and
+// is empty if the summary is a sum over clients.
 struct ClientColumn {
   std::string client;
   const v1::ColumnSummary* summary = nullptr;

@@ -69,10 +69,11 @@ absl::StatusOr<std::string> CheckMixedColumn(
   Mixture all;
   for (const ClientColumn& column : columns) all.Add(column);
   std::sort(all.clients_with_text.begin(), all.clients_with_text.end());
+  const std::string clients = absl::StrJoin(all.clients_with_text, ", ");
   const std::string found =
       absl::StrCat("column ", name, " has ", all.numbers, " numbers and ",
-                   all.texts, " non-numeric values (at ",
-                   absl::StrJoin(all.clients_with_text, ", "), ")");
+                   all.texts, " non-numeric values",
+                   clients.empty() ? "" : absl::StrCat(" (at ", clients, ")"));
   const std::string remedy = absl::StrCat(
       ". `parley data FILE` shows such values. Correct them in the file or "
       "with --data ...,replace=",

@@ -8,6 +8,7 @@ add_library(parley_privacy STATIC
   fixed_point.cc
   masks.cc
   measures_tally.cc
+  set_sketch.cc
   shamir.cc
   sum_graph.cc
   sum_member.cc

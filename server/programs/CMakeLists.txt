@@ -14,6 +14,7 @@ add_library(parley_server_programs STATIC
   secure/secure_program.cc
   secure/secure_sum.cc
   survey.cc
+  survey_questions.cc
   totals.cc
   training.cc
 )

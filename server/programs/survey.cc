@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -9,9 +10,11 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "common/base/status_macros.h"
 #include "common/config/survey.h"
 #include "common/config/wanted_clients.h"
 #include "common/wire/protocol.h"
+#include "server/programs/survey_questions.h"
 #include "server/round/survey_machine.h"
 
 namespace parley {
@@ -71,6 +74,8 @@ class SurveyProgram final : public RoundProgram {
   ProgramStep Begin(Round& round) override {
     round.number = 0;
     round.record.Clear();
+    if (questions_ && questions_->started()) return AskQuestions(round);
+    questions_.reset();
     // An answer holds as long as the process that gave it is registered.
     changed_ |= 0 < std::erase_if(answers_, [this](const auto& answer) {
                   const Client* client = context_.registry.Find(answer.first);
@@ -110,7 +115,8 @@ class SurveyProgram final : public RoundProgram {
     return wait;
   }
 
-  ProgramStep AfterPhase(Round& round, const PhaseOutcome&) override {
+  ProgramStep AfterPhase(Round& round, const PhaseOutcome& outcome) override {
+    if (questions_) return questions_->AfterPhase(round, outcome);
     for (const v1::TaskOutcome& task : round.record.outcomes()) {
       if (!task.counted() && context_.pool.Contains(task.client())) {
         late_.insert(task.client());
@@ -121,6 +127,11 @@ class SurveyProgram final : public RoundProgram {
       answers_[one.client] = {asked->second, std::move(one.summary)};
       changed_ = true;
     });
+    // See SurveyQuestions::Next.
+    if (AsksQuestions()) {
+      return step::Wait{.reason = "collecting column names",
+                        .until = context_.out.now};
+    }
     return Begin(round);
   }
 
@@ -149,6 +160,8 @@ class SurveyProgram final : public RoundProgram {
     return phase;
   }
 
+  bool AsksQuestions() const { return config_.has_privacy() && !names_only_; }
+
   int32_t Present() const {
     return static_cast<int32_t>(answers_.size() + context_.evaluators.size());
   }
@@ -164,31 +177,68 @@ class SurveyProgram final : public RoundProgram {
                : min_;
   }
 
+  std::vector<ClientSummary> Summaries() const {
+    std::vector<ClientSummary> summaries;
+    for (const auto& [name, answer] : answers_) {
+      summaries.push_back({name, answer.summary});
+    }
+    return summaries;
+  }
+
+  absl::StatusOr<ProgramStep> HandOver(Round& round, bool started) {
+    std::vector<ClientSummary> summaries = Summaries();
+    for (const ClientSummary& one : summaries) {
+      v1::TaskOutcome& outcome = *round.record.add_outcomes();
+      outcome.set_client(one.client);
+      outcome.set_kind(v1::SURVEY);
+      outcome.set_counted(
+          !questions_ ||
+          absl::c_binary_search(questions_->clients(), one.client));
+    }
+    step::HandOver hand_over{config_, started};
+    PARLEY_ASSIGN_OR_RETURN(
+        const std::vector<std::string> notes,
+        ApplySurvey(std::move(summaries), &hand_over.config,
+                    questions_ ? &questions_->questionnaire() : nullptr));
+    for (const std::string& note : notes) context_.out.Warn(note);
+    context_.out.Say(
+        ComparesColumns(hand_over.config)
+            ? "starting the run without comparing column names, because a "
+              "client's data has no column names (set data.columns to "
+              "require them)"
+            : absl::StrCat("starting the run: the clients' data has ",
+                           hand_over.config.model().features(), " features"));
+    return hand_over;
+  }
+
+  absl::StatusOr<ProgramStep> StartQuestions(Round& round) {
+    PARLEY_ASSIGN_OR_RETURN(std::unique_ptr<Questionnaire> questionnaire,
+                            MakeQuestionnaire(Summaries(), config_));
+    std::vector<std::string> clients;
+    for (const auto& [name, answer] : answers_) clients.push_back(name);
+    const int32_t quorum = std::max(
+        1, Needed() - static_cast<int32_t>(context_.evaluators.size()));
+    questions_.emplace(std::move(questionnaire), std::move(clients), quorum,
+                       &context_);
+    changed_ = true;  // If the first question fails, it is planned again.
+    conflict_since_ = absl::InfiniteFuture();
+    return AskQuestions(round);
+  }
+
+  // Other clients cannot resolve a conflict in the sums, so it ends the run.
+  ProgramStep AskQuestions(Round& round) {
+    if (auto next = questions_->Next()) return *std::move(next);
+    absl::StatusOr<ProgramStep> last = HandOver(round, /*started=*/true);
+    if (last.ok()) return *std::move(last);
+    return step::End{v1::FAILED, std::string(last.status().message())};
+  }
+
   ProgramStep Conclude(Round& round, bool started) {
     if (std::exchange(changed_, false)) {
-      std::vector<ClientSummary> summaries;
-      for (const auto& [name, answer] : answers_) {
-        summaries.push_back({name, answer.summary});
-        v1::TaskOutcome& outcome = *round.record.add_outcomes();
-        outcome.set_client(name);
-        outcome.set_kind(v1::SURVEY);
-        outcome.set_counted(true);
-      }
-      step::HandOver hand_over{config_, started};
-      const auto notes = ApplySurvey(std::move(summaries), &hand_over.config);
-      if (notes.ok()) {
-        for (const std::string& note : *notes) context_.out.Warn(note);
-        context_.out.Say(
-            ComparesColumns(hand_over.config)
-                ? "starting the run without comparing column names, because a "
-                  "client's data has no column names (set data.columns to "
-                  "require them)"
-                : absl::StrCat("starting the run: the clients' data has ",
-                               hand_over.config.model().features(),
-                               " features"));
-        return hand_over;
-      }
-      conflict_ = std::string(notes.status().message());
+      absl::StatusOr<ProgramStep> next =
+          AsksQuestions() ? StartQuestions(round) : HandOver(round, started);
+      if (next.ok()) return *std::move(next);
+      conflict_ = std::string(next.status().message());
       context_.out.Warn(conflict_);
     }
     conflict_since_ = std::min(conflict_since_, context_.out.now);
@@ -208,8 +258,9 @@ class SurveyProgram final : public RoundProgram {
   std::map<std::string, uint64_t> asked_;  // The incarnation, by client.
   std::map<std::string, Answer> answers_;
   std::set<std::string> late_;  // They have missed the deadline.
-  bool changed_ = false;        // The answers, since they were last combined.
-  std::string conflict_;        // Why they could not be combined.
+  std::optional<SurveyQuestions> questions_;
+  bool changed_ = false;  // The answers, since they were last combined.
+  std::string conflict_;  // Why they could not be combined.
   absl::Time conflict_since_ = absl::InfiniteFuture();
 };
 

@@ -1,0 +1,28 @@
+// The survey of a run with privacy.secure_sum and without privacy.dp. It fits
+// the same preparation as a plain survey, from sums alone.
+#ifndef PARLEY_COMMON_CONFIG_SECURE_SURVEY_H_
+#define PARLEY_COMMON_CONFIG_SECURE_SURVEY_H_
+
+#include <memory>
+#include <vector>
+
+#include "common/config/questionnaire.h"
+
+namespace parley {
+
+// The answer for so many columns takes 3.6 MB.
+inline constexpr int kMaxSummedColumns = 6000;
+
+// `columns` are those that need statistics. Returns InvalidArgument if they are
+// too many.
+absl::StatusOr<std::unique_ptr<Questionnaire>> MakeSecureQuestionnaire(
+    const v1::RunConfig& config, std::vector<v1::PrepareColumn> columns);
+
+// Returns a client's answer, given its SummarizeOwn. Returns InvalidArgument if
+// the question is invalid.
+absl::StatusOr<Tally> TallySummary(const v1::SurveyQuestion& question,
+                                   const v1::DataSummary& summary);
+
+}  // namespace parley
+
+#endif  // PARLEY_COMMON_CONFIG_SECURE_SURVEY_H_

@@ -1,0 +1,69 @@
+#include "common/prepare/declared.h"
+
+#include <algorithm>
+#include <cmath>
+#include <set>
+#include <string>
+
+#include "common/prepare/column_summarizer.h"
+
+namespace parley {
+namespace {
+
+v1::PreparedNumber PrepareRange(const v1::PrepareNumber& as) {
+  const auto transformed = [&as](double x) {
+    return as.log() ? std::log1p(x) : x;
+  };
+  const double low = transformed(as.low());
+  const double high = transformed(as.high());
+  const double middle = low / 2 + high / 2;
+  v1::PreparedNumber out;
+  out.set_log(as.log());
+  out.set_indicator(as.indicator());
+  out.set_fill(as.missing() == v1::PrepareNumber::CONSTANT
+                   ? transformed(as.constant())
+                   : middle);
+  const auto map = [&out](double offset, double scale, double from, double to) {
+    out.set_offset(offset);
+    out.set_scale(scale);
+    out.set_low(from);
+    out.set_high(to);
+  };
+  if (as.scale() == v1::PrepareNumber::NONE) {
+    map(0, 1, low, high);
+  } else if (as.scale() == v1::PrepareNumber::MIN_MAX) {
+    map(low, high - low, 0, 1);
+  } else {
+    map(middle, high / 2 - low / 2, -1, 1);
+  }
+  if (as.has_clip()) {
+    out.set_low(std::clamp(out.low(), -as.clip(), as.clip()));
+    out.set_high(std::clamp(out.high(), -as.clip(), as.clip()));
+  }
+  return out;
+}
+
+}  // namespace
+
+bool IsDeclared(const v1::PrepareColumn& column) {
+  return (column.number().has_low() && column.number().has_high()) ||
+         !column.text().categories().empty();
+}
+
+v1::PreparedColumn PrepareDeclared(const v1::PrepareColumn& column) {
+  v1::PreparedColumn prepared;
+  prepared.set_name(column.name());
+  if (column.has_number()) {
+    *prepared.mutable_number() = PrepareRange(column.number());
+    return prepared;
+  }
+  std::set<std::string> texts;
+  for (const std::string& category : column.text().categories()) {
+    texts.insert(FieldText(category, FieldForm()));
+  }
+  prepared.mutable_text()->mutable_text()->Assign(texts.begin(), texts.end());
+  prepared.mutable_text()->set_others(true);
+  return prepared;
+}
+
+}  // namespace parley
