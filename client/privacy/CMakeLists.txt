@@ -1,6 +1,8 @@
 # The stages between a task's handler and its upload: noise and masks.
 add_library(parley_client_privacy STATIC
   dp_client.cc
+  dp_request.cc
+  dp_update.cc
   key_check.cc
   opened_sums.cc
   run_privacy.cc

@@ -1,22 +1,352 @@
 #include "client/privacy/dp_client.h"
 
+#include <algorithm>
+#include <atomic>
+#include <bit>
+#include <cmath>
+#include <cstring>
+#include <utility>
+#include <vector>
+
+#include "absl/algorithm/container.h"
+#include "absl/memory/memory.h"
+#include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
+#include "client/privacy/dp_request.h"
+#include "client/privacy/dp_update.h"
+#include "client/sdk/private_trainer.h"
+#include "client/tasks/failure_marks.h"
+#include "common/base/log.h"
+#include "common/base/status_macros.h"
+#include "common/config/build.h"
+#include "common/config/facts.h"
+#include "common/files/file_io.h"
+#include "common/wire/encoding.h"
+#include "common/wire/protocol.h"
+#include "common/wire/spec.h"
+
 namespace parley {
+namespace {
 
-absl::StatusOr<std::unique_ptr<DpClient>> DpClient::Create(PrivacySetup) {
-  return absl::UnimplementedError("privacy.dp is not implemented");
+constexpr char kNoiseLabel[] = "dp noise";
+
+absl::string_view AllBytes(const ParameterVector& values) {
+  return {values.data(), static_cast<size_t>(values.bytes())};
 }
 
-absl::Status DpClient::Configure(const v1::RunConfig&, Trainer*) {
-  return absl::UnimplementedError("privacy.dp is not implemented");
+uint64_t BitsOfNumber(double number) { return std::bit_cast<uint64_t>(number); }
+
+absl::Status Unplanned(absl::string_view what) {
+  return Marked(absl::FailedPreconditionError(
+                    absl::StrCat("the run's privacy.dp does not allow ", what)),
+                kOverLimitMark);
 }
 
-absl::StatusOr<TaskOutput> DpClient::Answer(TaskHandler, TaskInput&,
-                                            const NoiseSharing&) {
-  return absl::UnimplementedError("privacy.dp is not implemented");
+// Whatever keeps the ledger from recording a charge is a limit of the site.
+absl::Status OfLedger(absl::Status status) {
+  return Marked(std::move(status), kOverLimitMark);
 }
 
-absl::StatusOr<Tally> DpClient::Release(SurveyCounts, const NoiseSharing&) {
-  return absl::UnimplementedError("privacy.dp is not implemented");
+v1::LedgerCharge ChargeFor(v1::LedgerCharge::Kind kind, double share = 0) {
+  v1::LedgerCharge charge;
+  charge.set_kind(kind);
+  charge.set_share(share);
+  return charge;
+}
+
+std::string UpdateDigest(const TaskOutput& output) {
+  return Transcript("parley dp update")
+      .Add(AllBytes(output.payloads[0].values))
+      .Add(BitsOfNumber(output.unit))
+      .Digest();
+}
+
+// Returns the client's update without its LOCAL tensors. An error could depend
+// on the data, so a trainer that fails gives zeros.
+ParameterVector UpdateOrZeros(const ParameterSpec& sent, TaskInput& input) {
+  ParameterVector update(sent.dtype(), sent.elements());
+  absl::StatusOr<TaskOutput> exact = HandleTraining(input);
+  if (exact.ok()) {
+    ParameterVector& values = exact->payloads[0].values;
+    std::copy_n(values.data(), update.bytes(), update.data());
+    input.spares.Keep(std::move(values));
+  } else if (!*input.for_trainer.cancelled) {
+    LogError("round ", input.for_trainer.round, ": ", exact.status().message(),
+             "; with privacy.dp, this client sends only noise instead");
+  }
+  return update;
+}
+
+void WarnOfUnpinnedSharers(const v1::Site& site) {
+  static std::atomic<bool> warned = false;
+  if (!site.has_max_epsilon() || site.secure_sum().sites_size() > 0 ||
+      warned.exchange(true)) {
+    return;
+  }
+  LogWarning(
+      "the sites of this run share their noise, so max_epsilon holds only if "
+      "the other sites are real; pin their keys in secure_sum.sites of the "
+      "--site file");
+}
+
+}  // namespace
+
+absl::StatusOr<std::unique_ptr<DpClient>> DpClient::Create(PrivacySetup setup) {
+  Ledger::Options options = LedgerOptionsOf(setup);
+  if (options.path.empty() && setup.site.has_max_epsilon()) {
+    return OfLedger(absl::FailedPreconditionError(
+        "this site has max_epsilon, but no ledger file to enforce it"));
+  }
+  absl::StatusOr<std::unique_ptr<Ledger>> ledger =
+      Ledger::Open(std::move(options));
+  if (!ledger.ok()) return OfLedger(ledger.status());
+  return absl::WrapUnique(new DpClient(std::move(setup), *std::move(ledger)));
+}
+
+DpClient::DpClient(PrivacySetup setup, std::unique_ptr<Ledger> ledger)
+    : setup_(std::move(setup)), ledger_(std::move(ledger)) {}
+
+absl::Status DpClient::Configure(const v1::RunConfig& config,
+                                 Trainer* trainer) {
+  request_.reset();
+  const bool survey = trainer == nullptr;
+  if (!survey && ProtectsRows(config) && trainer->AsPrivate() == nullptr) {
+    return Unplanned(
+        "this client's trainer, which cannot clip each row's gradient; use a "
+        "built-in model with parley-client, or privacy.dp.unit: CLIENT");
+  }
+  absl::StatusOr<LedgerRequest> request = RequestOf(setup_, config, survey);
+  if (!request.ok()) return Marked(request.status(), kOverLimitMark);
+  plan_ = {.survey = SurveyBudgetOf(config), .updates = 0};
+  if (!survey) {
+    PARLEY_ASSIGN_OR_RETURN(plan_, PlanDp(config));
+  }
+  PARLEY_RETURN_IF_ERROR(OfLedger(ledger_->Admit(*request, absl::Now())));
+  if (request->plan.shares_noise()) WarnOfUnpinnedSharers(setup_.site);
+  classifies_ = TargetKindOf(config.model()) != TargetKind::kReal;
+  settings_ = SettingsDigest(setup_, config);
+  request_ = *std::move(request);
+  return absl::OkStatus();
+}
+
+absl::StatusOr<TaskOutput> DpClient::Answer(TaskHandler handler,
+                                            TaskInput& input,
+                                            const NoiseSharing& sharing) {
+  if (!request_ || plan_.updates == 0) return Unplanned("tasks at this point");
+  const NoiseSharing shared = plan_.shares_noise ? sharing : NoiseSharing();
+  absl::StatusOr<TaskOutput> output = Unplanned("this kind of task");
+  if (handler == HandleEvaluation && plan_.evaluations > 0 &&
+      !plan_.per_client) {
+    output = Evaluate(input, sharing);
+  } else if (handler == HandleTraining) {
+    PARLEY_RETURN_IF_ERROR(CheckEncoding(input.task.update_encoding()));
+    output = plan_.per_client ? TrainClient(input, shared)
+                              : TrainRows(input, shared);
+  }
+  if (!output.ok()) return output;
+  output->answer.set_weight(1);
+  const AnswerCounts sent = ledger_->accounts().SentIn(request_->plan.run());
+  v1::PrivacyUse& use = *output->answer.mutable_privacy_use();
+  uint64_t record;
+  const std::string name = absl::StrCat("parley dp record ", setup_.run_id);
+  std::memcpy(&record, DeriveKey(ledger_->secret(), name).data(), 8);
+  use.set_record(record);
+  use.set_updates(sent.updates);
+  use.set_evaluations(sent.evaluations);
+  return output;
+}
+
+absl::StatusOr<TaskOutput> DpClient::TrainRows(TaskInput& input,
+                                               const NoiseSharing& sharing) {
+  for (const TensorSpec& tensor : input.bench.spec.tensors()) {
+    if (tensor.merge != MergeRule::kMean) {
+      return Unplanned("LOCAL or COPY tensors if it protects rows");
+    }
+  }
+  PrivateTrainer& trainer = *input.bench.trainer->AsPrivate();
+  const ParameterVector& model = input.payloads[0];
+  PrivateSteps steps = {
+      {plan_.clip_norm, plan_.noise_multiplier, plan_.batch_size, sharing},
+      plan_.sampling_rate,
+      plan_.steps};
+  Transcript work = DescribeTask(steps.mechanism, input);
+  work.Add(trainer.RowsDigest());
+  TaskOutput output;
+  output.payloads.push_back(
+      {kModelPayload, input.spares.Take(model.dtype(), model.elements())});
+  ParameterVector& update = output.payloads[0].values;
+  const auto draw = [&](const std::string& key) -> absl::StatusOr<std::string> {
+    steps.key = key;
+    if (plan_.shares_noise) {
+      PARLEY_ASSIGN_OR_RETURN(
+          output.unit,
+          trainer.ShareStep(input.for_trainer, steps, model, update));
+      return UpdateDigest(output);
+    }
+    std::copy_n(model.data(), model.bytes(), update.data());
+    PARLEY_RETURN_IF_ERROR(
+        trainer.TrainPrivately(input.for_trainer, steps, update));
+    // An error would tell something about the noised steps without a charge.
+    if (!SubtractOrZero(model, update)) {
+      LogError("round ", input.for_trainer.round,
+               ": training diverged, so this client sends no change; a smaller "
+               "step size may help");
+    }
+    return UpdateDigest(output);
+  };
+  PARLEY_RETURN_IF_ERROR(DrawAndCharge(
+      std::move(work), ChargeFor(v1::LedgerCharge::UPDATE), &input, draw));
+  return output;
+}
+
+absl::StatusOr<TaskOutput> DpClient::TrainClient(TaskInput& input,
+                                                 const NoiseSharing& sharing) {
+  const ParameterSpec spec = TravellingSpec(input.bench.spec);
+  const GaussianMechanism mechanism = {plan_.clip_norm, plan_.noise_multiplier,
+                                       1, sharing};
+  Transcript work = DescribeTask(mechanism, input);
+  ParameterVector exact = UpdateOrZeros(spec, input);
+  SetCopyTensors(spec, nullptr, exact);
+  ClipUpdate(plan_.clip_norm, exact);
+  work.Add(AllBytes(exact));
+  TaskOutput output;
+  output.payloads.push_back(
+      {kModelPayload, input.spares.Take(spec.dtype(), spec.elements())});
+  ParameterVector& update = output.payloads[0].values;
+  const auto draw = [&](const std::string& key) {
+    KeyStream random(key, kNoiseLabel);
+    std::copy_n(exact.data(), exact.bytes(), update.data());
+    if (plan_.shares_noise) {
+      output.unit = NoiseToIntegers(mechanism, random, update);
+    } else {
+      AddUpdateNoise(mechanism, random, update);
+    }
+    SetCopyTensors(spec, plan_.shares_noise ? nullptr : &input.payloads[0],
+                   update);
+    return UpdateDigest(output);
+  };
+  PARLEY_RETURN_IF_ERROR(DrawAndCharge(
+      std::move(work), ChargeFor(v1::LedgerCharge::UPDATE), &input, draw));
+  return output;
+}
+
+absl::StatusOr<TaskOutput> DpClient::Evaluate(TaskInput& input,
+                                              const NoiseSharing& sharing) {
+  if (input.payloads[0].elements() != input.bench.spec.elements()) {
+    return Unplanned("LOCAL tensors if it protects rows");
+  }
+  PrivateTrainer& trainer = *input.bench.trainer->AsPrivate();
+  const UnitEvaluation sums = trainer.EvaluateUnits(input.payloads[0]);
+  Tally exact;
+  exact.SetCounts("evaluation",
+                  {sums.units, classifies_ ? sums.correct : 0, sums.loss});
+  const GaussianMechanism mechanism = {std::sqrt(classifies_ ? 3.0 : 2.0),
+                                       plan_.evaluation_noise_multiplier, 1,
+                                       sharing};
+  Transcript work = DescribeTask(mechanism, input);
+  work.Add(trainer.RowsDigest());
+  PARLEY_ASSIGN_OR_RETURN(
+      const Tally noised,
+      ReleaseCounts(std::move(work), ChargeFor(v1::LedgerCharge::EVALUATION),
+                    &input, mechanism, exact));
+  TaskOutput output;
+  *output.answer.mutable_tally() = noised.ToProto();
+  return output;
+}
+
+absl::StatusOr<Tally> DpClient::Release(SurveyCounts exact,
+                                        const NoiseSharing& sharing) {
+  const bool counts = absl::c_all_of(exact.counts.entries(), [](auto& entry) {
+    return entry.second.width == 1;
+  });
+  if (!request_ || request_->plan.survey_noise_multiplier() == 0 || !counts ||
+      !(exact.share > 0 && exact.share <= 1) ||
+      !(exact.clip_norm > 0 && std::isfinite(exact.clip_norm))) {
+    return Unplanned("this question of the survey");
+  }
+  const GaussianMechanism mechanism = {
+      exact.clip_norm, plan_.survey.noise_multiplier / std::sqrt(exact.share),
+      1, sharing};
+  Transcript work = DescribeWork(mechanism);
+  work.Add(v1::SURVEY).Add(exact.question);
+  return ReleaseCounts(std::move(work),
+                       ChargeFor(v1::LedgerCharge::SURVEY, exact.share),
+                       nullptr, mechanism, exact.counts);
+}
+
+absl::StatusOr<Tally> DpClient::ReleaseCounts(
+    Transcript work, v1::LedgerCharge charge, const TaskInput* input,
+    const GaussianMechanism& mechanism, const Tally& exact) {
+  work.Add(exact.ToProto().SerializeAsString());
+  Tally noised;
+  const auto draw = [&](const std::string& key) {
+    KeyStream random(key, kNoiseLabel);
+    for (const auto& [name, entry] : exact.entries()) {
+      std::vector<int64_t> counts = exact.Counts(name);
+      NoiseCounts(mechanism, random, absl::MakeSpan(counts));
+      noised.SetCounts(name, counts);
+    }
+    return Sha256(noised.ToProto().SerializeAsString());
+  };
+  PARLEY_RETURN_IF_ERROR(
+      DrawAndCharge(std::move(work), std::move(charge), input, draw));
+  return noised;
+}
+
+Transcript DpClient::DescribeWork(const GaussianMechanism& mechanism) const {
+  const NoiseSharing& sharing = mechanism.sharing;
+  // Without a state folder, a restarted client forgets which sums it helped to
+  // open. If it repeated its share, two sums over different clients would
+  // differ by one client's answer with only a share of the noise.
+  const bool forgets = sharing.sharers > 1 && setup_.state_folder.empty();
+  Transcript work("parley dp work");
+  work.Add(settings_)
+      .Add(BitsOfNumber(mechanism.clip_norm))
+      .Add(BitsOfNumber(mechanism.noise_multiplier))
+      .Add(sharing.sharers)
+      .Add(sharing.clients)
+      .Add(sharing.members)
+      .Add(forgets ? instance_ : "");
+  return work;
+}
+
+Transcript DpClient::DescribeTask(const GaussianMechanism& mechanism,
+                                  const TaskInput& input) const {
+  const TrainTask& task = input.for_trainer;
+  Transcript work = DescribeWork(mechanism);
+  work.Add(input.task.kind())
+      .Add(task.round)
+      .Add(task.client)
+      .Add(input.bench.spec.ToString())
+      .Add(AllBytes(input.payloads[0]))
+      .Add(task.values.size());
+  for (const auto& [name, value] : task.values) {
+    work.Add(name).Add(BitsOfNumber(value));
+  }
+  return work;
+}
+
+absl::Status DpClient::DrawAndCharge(Transcript work, v1::LedgerCharge charge,
+                                     const TaskInput* input, Draw draw) {
+  // If the same work gives another answer, as it may on another CPU, that
+  // answer is discarded and drawn again with the next noise of a chain.
+  for (std::string noise = work.Digest();; noise = Sha256(noise)) {
+    if (ledger_->accounts().AnswerWith(Sha256(noise)) != nullptr) continue;
+    charge.set_noise(noise);
+    PARLEY_ASSIGN_OR_RETURN(*charge.mutable_answer(),
+                            draw(DeriveKey(ledger_->secret(), noise)));
+    if (input != nullptr && *input->for_trainer.cancelled) {
+      return absl::CancelledError("the task was cancelled");
+    }
+    absl::StatusOr<Ledger::Outcome> outcome;
+    PARLEY_RETURN_IF_ERROR(OfLedger(WriteWhenThereIsRoom(
+        [&] {
+          outcome = ledger_->Charge(*request_, charge, absl::Now());
+          return outcome.status();
+        },
+        [input] { return input != nullptr && input->WaitForDiskSpace(); })));
+    if (*outcome != Ledger::Outcome::kNoiseUsed) return absl::OkStatus();
+  }
 }
 
 }  // namespace parley

@@ -4,12 +4,17 @@
 #define PARLEY_CLIENT_PRIVACY_DP_CLIENT_H_
 
 #include <memory>
+#include <optional>
 #include <string>
 
+#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "client/privacy/privacy_setup.h"
+#include "client/state/ledger.h"
 #include "client/tasks/task_handler.h"
+#include "common/config/dp_plan.h"
+#include "common/privacy/crypto.h"
 #include "common/privacy/noise.h"
 #include "common/privacy/tally.h"
 #include "parley/v1/run.pb.h"
@@ -31,6 +36,7 @@ struct SurveyCounts {
 // Thread-compatible.
 class DpClient {
  public:
+  // Opens the site's ledger, and returns its errors.
   static absl::StatusOr<std::unique_ptr<DpClient>> Create(PrivacySetup setup);
 
   // Call it before the other methods. `trainer` is null for a survey. Returns
@@ -45,6 +51,43 @@ class DpClient {
   // Returns the counts with noise.
   absl::StatusOr<Tally> Release(SurveyCounts exact,
                                 const NoiseSharing& sharing);
+
+ private:
+  // Makes an answer with the batches and noise of a key, and returns its
+  // digest.
+  using Draw =
+      absl::FunctionRef<absl::StatusOr<std::string>(const std::string& key)>;
+
+  DpClient(PrivacySetup setup, std::unique_ptr<Ledger> ledger);
+
+  absl::StatusOr<TaskOutput> TrainRows(TaskInput& input,
+                                       const NoiseSharing& sharing);
+  absl::StatusOr<TaskOutput> TrainClient(TaskInput& input,
+                                         const NoiseSharing& sharing);
+  absl::StatusOr<TaskOutput> Evaluate(TaskInput& input,
+                                      const NoiseSharing& sharing);
+
+  // These start the digest of everything that an answer depends on.
+  Transcript DescribeWork(const GaussianMechanism& mechanism) const;
+  Transcript DescribeTask(const GaussianMechanism& mechanism,
+                          const TaskInput& input) const;
+
+  // Calls `draw` until its answer is a repeat or has been charged. `input` is
+  // null in a survey.
+  absl::Status DrawAndCharge(Transcript work, v1::LedgerCharge charge,
+                             const TaskInput* input, Draw draw);
+  absl::StatusOr<Tally> ReleaseCounts(Transcript work, v1::LedgerCharge charge,
+                                      const TaskInput* input,
+                                      const GaussianMechanism& mechanism,
+                                      const Tally& exact);
+
+  const PrivacySetup setup_;
+  const std::unique_ptr<Ledger> ledger_;
+  const std::string instance_ = RandomKey();
+  std::optional<LedgerRequest> request_;  // Once Configure has succeeded.
+  DpPlan plan_;                           // It plans nothing in a survey.
+  bool classifies_ = true;
+  std::string settings_;  // A digest of the run and its configuration.
 };
 
 }  // namespace parley

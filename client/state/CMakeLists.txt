@@ -1,7 +1,10 @@
 add_library(parley_client_state STATIC
   identity.cc
+  ledger.cc
+  ledger_accounts.cc
+  ledger_file.cc
   local_tensors.cc
   versioned_state.cc
 )
 target_link_libraries(parley_client_state PUBLIC
-  parley_files parley_wire parley_model parley_base absl::status absl::statusor absl::strings)
+  parley_files parley_privacy parley_wire parley_model parley_base absl::status absl::statusor absl::strings)

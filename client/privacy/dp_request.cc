@@ -1,0 +1,166 @@
+#include "client/privacy/dp_request.h"
+
+#include <cmath>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "common/base/flags.h"
+#include "common/base/status_macros.h"
+#include "common/config/build.h"
+#include "common/config/dp_plan.h"
+#include "common/privacy/accountant.h"
+#include "common/privacy/crypto.h"
+#include "google/protobuf/io/coded_stream.h"
+#include "google/protobuf/io/zero_copy_stream_impl_lite.h"
+
+namespace parley {
+namespace {
+
+// Shortens a coordinator's text, but not within a UTF-8 character.
+std::string ForLedger(const std::string& text) {
+  size_t size = 256;
+  while (size > 0 && size < text.size() && (text[size] & 0xC0) == 0x80) --size;
+  return text.substr(0, size);
+}
+
+// The coordinator may not have validated the configuration.
+absl::Status CheckDpRanges(const v1::RunConfig& config) {
+  const v1::Dp& dp = config.privacy().dp();
+  const v1::LocalAlgorithm& local = config.local();
+  const auto within = [](auto value, double low, double high) {
+    const auto number = static_cast<double>(value);
+    return number >= low && number <= high;
+  };
+  const v1::Sgd& sgd = local.sgd();
+  const bool steps = local.has_gd() ? local.gd().steps() >= 1
+                                    : sgd.batch_size() >= 1 &&
+                                          (sgd.has_epochs() ? sgd.epochs() > 0
+                                                            : sgd.steps() >= 1);
+  const std::pair<const char*, bool> rules[] = {
+      {"privacy.dp.epsilon", within(dp.epsilon(), 0.01, 1000)},
+      {"privacy.dp.delta", within(dp.delta(), 1e-12, 0.01)},
+      {"privacy.dp.clip_norm", within(dp.clip_norm(), 1e-9, 1e9)},
+      {"privacy.dp.rows", !dp.has_rows() || within(dp.rows(), 1, 1e9)},
+      {"privacy.dp.rounds_per_client",
+       !dp.has_rounds_per_client() || dp.rounds_per_client() >= 1},
+      {"privacy.dp.survey_share", within(dp.survey_share(), 0, 0.9)},
+      {"privacy.dp.evaluation_share",
+       !config.evaluation().federated() ||
+           within(dp.evaluation_share(), 0.001, 0.9)},
+      {"evaluation.every", within(config.evaluation().every(), 0, 1e9)},
+      {"stop.rounds", within(config.stop().rounds(), 1, 1e9)},
+      {"local", steps || !ProtectsRows(config)}};
+  for (const auto& [path, valid] : rules) {
+    if (valid) continue;
+    return absl::InvalidArgumentError(absl::StrCat(
+        "this client cannot plan the run's noise: ", path, " is out of range"));
+  }
+  return absl::OkStatus();
+}
+
+// Returns a plan that has its run and unit, but nothing to send.
+v1::LedgerPlan EmptyPlan(const PrivacySetup& setup,
+                         const v1::RunConfig& config) {
+  v1::LedgerPlan plan;
+  v1::LedgerRun& run = *plan.mutable_run();
+  run.set_client(setup.client);
+  run.set_name(ForLedger(setup.run));
+  run.set_id(setup.run_id);
+  run.set_submitted_by(ForLedger(setup.submitted_by));
+  plan.set_per_client(!ProtectsRows(config));
+  if (!plan.per_client()) {
+    plan.set_unit_column(ForLedger(config.privacy().dp().unit_column()));
+  }
+  plan.set_steps(1);
+  plan.set_sampling_rate(1);
+  return plan;
+}
+
+}  // namespace
+
+Ledger::Options LedgerOptionsOf(const PrivacySetup& setup) {
+  constexpr double kDeltaWithoutLimit = 1e-5;
+  const v1::Site& site = setup.site;
+  Ledger::Options options;
+  if (!site.ledger().empty()) {
+    options.path = site.ledger();
+    options.state_folder = setup.state_folder;
+  } else if (!setup.state_folder.empty()) {
+    options.path =
+        absl::StrCat(setup.state_folder, "/", setup.client, kLedgerSuffix);
+  }
+  options.budget.set_max_epsilon(site.max_epsilon());
+  options.budget.set_delta(site.has_delta() ? site.delta()
+                                            : kDeltaWithoutLimit);
+  options.budget.set_unit_column(ForLedger(site.unit_column()));
+  return options;
+}
+
+absl::StatusOr<LedgerRequest> RequestOf(const PrivacySetup& setup,
+                                        const v1::RunConfig& config,
+                                        bool survey) {
+  PARLEY_RETURN_IF_ERROR(CheckDpRanges(config));
+  const v1::Dp& dp = config.privacy().dp();
+  const bool secure = config.privacy().has_secure_sum();
+  const SurveyBudget share = SurveyBudgetOf(config);
+  v1::LedgerPlan rounds = EmptyPlan(setup, config);
+  rounds.set_epsilon(dp.epsilon() - share.epsilon);
+  rounds.set_delta(dp.delta() - share.delta);
+  const bool estimated = survey && ProtectsRows(config) && !dp.has_rows();
+  if (estimated) {
+    // One Gaussian mechanism stands in for the rounds.
+    rounds.set_updates(1);
+    rounds.set_noise_multiplier(
+        CalibrateNoise({GaussianSteps()}, rounds.epsilon(), rounds.delta()));
+  } else {
+    PARLEY_ASSIGN_OR_RETURN(const DpPlan plan, PlanDp(config));
+    rounds.set_shares_noise(plan.shares_noise ||
+                            (secure && plan.evaluations > 0));
+    rounds.set_updates(plan.updates);
+    rounds.set_steps(plan.steps);
+    rounds.set_sampling_rate(plan.sampling_rate);
+    rounds.set_noise_multiplier(plan.noise_multiplier);
+    rounds.set_evaluations(plan.evaluations);
+    rounds.set_evaluation_noise_multiplier(plan.evaluation_noise_multiplier);
+  }
+  if (!survey || share.epsilon == 0) return LedgerRequest{std::move(rounds)};
+  if (!(share.delta > 0 && std::isfinite(share.noise_multiplier))) {
+    return absl::InvalidArgumentError(
+        "no noise meets the survey's budget; raise privacy.dp.survey_share");
+  }
+  v1::LedgerPlan questions = EmptyPlan(setup, config);
+  questions.set_epsilon(share.epsilon);
+  questions.set_delta(share.delta);
+  questions.set_shares_noise(secure);
+  questions.set_survey_noise_multiplier(share.noise_multiplier);
+  return LedgerRequest{std::move(questions), std::move(rounds), estimated};
+}
+
+std::string SettingsDigest(const PrivacySetup& setup, v1::RunConfig config) {
+  const int64_t rounds = config.stop().rounds();
+  config.clear_stop();
+  config.clear_limits();
+  config.clear_checkpoints();
+  config.clear_tags();
+  config.clear_cohort();
+  if (config.model().has_exported()) {
+    config.mutable_model()->mutable_exported()->clear_path();
+  }
+  std::string bytes;
+  {
+    google::protobuf::io::StringOutputStream stream(&bytes);
+    google::protobuf::io::CodedOutputStream coded(&stream);
+    coded.SetSerializationDeterministic(true);
+    config.SerializeToCodedStream(&coded);
+  }
+  return Transcript("parley dp settings")
+      .Add(kVersion)
+      .Add(setup.client)
+      .Add(setup.run)
+      .Add(setup.run_id)
+      .Add(rounds)
+      .Add(bytes)
+      .Digest();
+}
+
+}  // namespace parley

@@ -1,0 +1,30 @@
+// Describes a run with privacy.dp to the site's ledger.
+#ifndef PARLEY_CLIENT_PRIVACY_DP_REQUEST_H_
+#define PARLEY_CLIENT_PRIVACY_DP_REQUEST_H_
+
+#include <string>
+
+#include "absl/status/statusor.h"
+#include "client/privacy/privacy_setup.h"
+#include "client/state/ledger.h"
+#include "parley/v1/run.pb.h"
+
+namespace parley {
+
+// Says where the client's ledger is, and what limits it.
+Ledger::Options LedgerOptionsOf(const PrivacySetup& setup);
+
+// Returns what the run's survey, or its rounds, ask of the budget. Returns
+// InvalidArgument if a setting on which the noise depends is out of range, or
+// the errors of PlanDp.
+absl::StatusOr<LedgerRequest> RequestOf(const PrivacySetup& setup,
+                                        const v1::RunConfig& config,
+                                        bool survey);
+
+// Returns a digest of the client, its version, the run, and all settings except
+// those that a resumed run may change.
+std::string SettingsDigest(const PrivacySetup& setup, v1::RunConfig config);
+
+}  // namespace parley
+
+#endif  // PARLEY_CLIENT_PRIVACY_DP_REQUEST_H_
