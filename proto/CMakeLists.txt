@@ -4,7 +4,7 @@ find_program(PROTOC protoc REQUIRED)
 find_program(GRPC_CPP_PLUGIN grpc_cpp_plugin REQUIRED)
 
 set(messages model run measures summary privacy coordinator peer admin journal event_file study
-    decentralization access site bridge ledger survey)
+    decentralization access site bridge ledger survey fit description)
 set(services coordinator peer admin)
 set(out ${CMAKE_CURRENT_BINARY_DIR})
 

@@ -51,6 +51,7 @@ struct TrainerStart {
   ParameterVector* initial = nullptr;
 };
 
+class LikelihoodTrainer;
 class PrivateTrainer;
 
 // One call at a time. Results must depend on the arguments and the client's
@@ -89,6 +90,8 @@ class Trainer {
   // Returns the trainer's row-level differential privacy, or null if it has
   // none. Only Parley's built-in trainer has it; a wrapper passes the call on.
   virtual PrivateTrainer* AsPrivate() { return nullptr; }
+  // The same for the exact derivatives that local.newton needs.
+  virtual LikelihoodTrainer* AsLikelihood() { return nullptr; }
 };
 
 }  // namespace parley

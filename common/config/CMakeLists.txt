@@ -6,7 +6,9 @@ add_library(parley_config STATIC
   data_rules.cc
   defaults.cc
   diagnostics_rules.cc
+  dp_counts.cc
   dp_plan.cc
+  dp_survey.cc
   earlier_defaults.cc
   explain.cc
   explain_privacy.cc
@@ -47,6 +49,6 @@ add_library(parley_config STATIC
   earlier_model.cc
 )
 target_link_libraries(parley_config
-  PUBLIC parley_base parley_data parley_prepare parley_analysis parley_files parley_measures parley_model parley_onnx parley_privacy parley_topology parley_wire parley_proto
+  PUBLIC parley_base parley_data parley_prepare parley_analysis parley_files parley_measures parley_model parley_onnx parley_privacy parley_statistics parley_topology parley_wire parley_proto
          absl::span absl::status absl::statusor absl::str_format absl::strings)
 target_precompile_headers(parley_config REUSE_FROM parley_precompiled_messages)

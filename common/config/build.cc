@@ -100,6 +100,13 @@ absl::StatusOr<ModelOptions> ModelOptionsOf(const v1::RunConfig& config,
       options.kind = "linear_regression";
       options.bias = model.linear_regression().bias();
       break;
+    case v1::Model::kPoisson:
+      options.kind = "poisson";
+      options.bias = model.poisson().bias();
+      break;
+    case v1::Model::kCox:
+      options.kind = "cox";
+      break;
     case v1::Model::kLogistic:
       options.kind = "logistic";
       options.bias = model.logistic().bias();
@@ -251,6 +258,7 @@ LocalSolverOptions SolverOptionsOf(const v1::LocalAlgorithm& local) {
       options.steps = local.sgd().steps();
       options.epochs = local.sgd().epochs();
       break;
+    case v1::LocalAlgorithm::kNewton:
     case v1::LocalAlgorithm::kExactProx:
     case v1::LocalAlgorithm::KIND_NOT_SET:
       break;

@@ -42,6 +42,11 @@ void FillModel(v1::DType precision, v1::Model* model) {
     case v1::Model::kLinearRegression:
       DEFAULT(model->mutable_linear_regression(), bias, true);
       break;
+    case v1::Model::kPoisson:
+      DEFAULT(model->mutable_poisson(), bias, true);
+      break;
+    case v1::Model::kCox:
+      break;
     case v1::Model::kLogistic:
       DEFAULT(model->mutable_logistic(), bias, true);
       DEFAULT_ENUM(model->mutable_logistic(), loss, v1::Logistic::LOGISTIC);
@@ -159,6 +164,8 @@ void FillPartition(v1::Partition* partition) {
 
 void FillLocal(v1::LocalAlgorithm* local) {
   switch (local->kind_case()) {
+    case v1::LocalAlgorithm::kNewton:
+      break;
     case v1::LocalAlgorithm::kGd:
       DEFAULT(local->mutable_gd(), steps, 1);
       break;

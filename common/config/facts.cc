@@ -28,6 +28,9 @@ const std::string& IdColumnOf(const v1::RunConfig& config) {
 
 TargetKind TargetKindOf(const v1::Model& model) {
   switch (model.kind_case()) {
+    case v1::Model::kPoisson:
+    case v1::Model::kCox:
+      return TargetKind::kReal;
     case v1::Model::kLogistic:
       return TargetKind::kSign;
     case v1::Model::kSoftmax:
@@ -66,10 +69,12 @@ std::vector<std::string> ClassNamesOf(const v1::Model& model) {
   return {model.class_names().begin(), model.class_names().end()};
 }
 
-std::shared_ptr<const FeatureMaker> MakerOf(const v1::Data& data) {
+std::shared_ptr<const FeatureMaker> MakerOf(const v1::RunConfig& config) {
+  const v1::Data& data = config.data();
   if (!data.has_prepare()) return nullptr;
   if (data.prepare().prepared().empty()) return NoFeatures();
-  return std::make_shared<Preparer>(data.prepare().prepared());
+  return std::make_shared<Preparer>(data.prepare().prepared(),
+                                    config.privacy().has_dp());
 }
 
 ImageTransform TransformOf(const v1::Images& images) {
@@ -147,7 +152,7 @@ DataSource SourceOf(const v1::RunConfig& config, const v1::Source& source,
                             : DateOrder::kMonth;
       }
       options.columns = ColumnsToRead(config.data());
-      options.maker = MakerOf(config.data());
+      options.maker = MakerOf(config);
       if (&source == &config.data().train()) {
         options.group = config.data().partition().by_column().column();
         if (const std::string& ids = IdColumnOf(config); !ids.empty()) {

@@ -18,6 +18,8 @@ bool IsSmooth(const v1::Model& model) {
   };
   switch (model.kind_case()) {
     case v1::Model::kLinearRegression:
+    case v1::Model::kPoisson:
+    case v1::Model::kCox:
     case v1::Model::kLogistic:
     case v1::Model::kSoftmax:
       return true;

@@ -186,6 +186,9 @@ struct ModelOptions {
   int64_t image_height = 0;
   int64_t image_width = 0;
 
+  // poisson: the last feature is the exposure, and has no coefficient.
+  bool exposure = false;
+
   // embedding_mlp: every feature is a whole number from 0 to vocabulary − 1,
   // which becomes a vector of so many numbers.
   int64_t vocabulary = 0;

@@ -89,6 +89,9 @@ class RoundDriver final : public BasicDriver,
   void Perform(effect::DiscardAggregate& e);
   void Perform(effect::SealSum& e);
   void Perform(effect::OpenSum& e);
+  void Perform(effect::WriteResult& e) {
+    WriteResult(e.file, std::move(e.contents));
+  }
   void Perform(effect::EvaluateCentrally& e);
   void Perform(effect::Observe& e);
   void Perform(effect::Record& e);

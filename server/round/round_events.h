@@ -92,6 +92,14 @@ struct Aggregate {
   // After a secure sum, these turn its integers into the mean of the updates:
   // one for each group of each payload.
   std::vector<double> factors = {};
+  // If it is not empty, it is the new model, and nothing was folded.
+  std::vector<double> values = {};
+};
+// Replaces a file in the run's folder, if the run has one, before all later
+// files and before the run's end.
+struct WriteResult {
+  std::string file;
+  std::string contents;
 };
 // Stores a secure sum durably, with the sum of the folded updates.
 struct SealSum {
@@ -148,7 +156,7 @@ using RoundEffect =
                  effect::Record, effect::ReportRound, effect::WriteCheckpoint,
                  effect::SetTimer, effect::StatusChanged, effect::Say,
                  effect::EndRun, effect::Dismissed, effect::SealSum,
-                 effect::OpenSum>;
+                 effect::OpenSum, effect::WriteResult>;
 
 }  // namespace parley
 

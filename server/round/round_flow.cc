@@ -184,7 +184,8 @@ void RoundFlow::Take(step::UpdateModel& update) {
   stage_ = Stage::kAggregating;
   context_.out.Add(effect::Aggregate{round_.number, std::move(update.rules),
                                      /*in_use=*/buffered_ != nullptr,
-                                     std::move(update.factors)});
+                                     std::move(update.factors),
+                                     std::move(update.values)});
 }
 
 void RoundFlow::Take(step::SealSum& seal) {

@@ -94,6 +94,7 @@ struct RunPhase {
 struct UpdateModel {
   std::vector<StateRule> rules;
   std::vector<double> factors = {};  // As in effect::Aggregate.
+  std::vector<double> values = {};   // As in effect::Aggregate.
 };
 
 // The steps of a secure sum that the driver takes.

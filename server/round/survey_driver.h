@@ -43,6 +43,9 @@ class SurveyDriver final : public BasicDriver {
   void Perform(effect::HandOver& e);
   void Perform(effect::SealSum& e);
   void Perform(effect::OpenSum& e);
+  void Perform(effect::WriteResult& e) {
+    WriteResult(e.file, std::move(e.contents));
+  }
   // A survey has no model, and so none of the other effects.
   template <typename Effect>
   void Perform(Effect&) {

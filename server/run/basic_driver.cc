@@ -236,6 +236,17 @@ void BasicDriver::WriteFile(std::function<absl::Status()> write,
   WriteNext();
 }
 
+void BasicDriver::WriteResult(const std::string& file, std::string contents) {
+  if (store_ == nullptr) return;
+  WriteFile(
+      [path = store_->Path(file), contents = std::move(contents)] {
+        return ReplaceFile(path, contents);
+      },
+      [this](const absl::Status& written) {
+        if (!written.ok()) Fail(written);
+      });
+}
+
 void BasicDriver::WriteNext() {
   if (writing_ || writes_.empty() || !unwritten_.empty() ||
       room_timer_.pending()) {

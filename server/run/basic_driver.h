@@ -123,6 +123,8 @@ class BasicDriver : public RunDriver {
   // how it ended.
   void WriteFile(std::function<absl::Status()> write,
                  std::function<void(const absl::Status&)> done);
+  // Replaces a file in the run's folder, if it has one, by way of WriteFile.
+  void WriteResult(const std::string& file, std::string contents);
   bool awaits_room() const { return awaits_room_; }
   virtual void OnRoom() {}
 

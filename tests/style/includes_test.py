@@ -28,12 +28,13 @@ COMMON = {
     "files": {"base", "kernels", "model"},
     "wire": {"base", "kernels", "model"},
     "privacy": {"base", "kernels", "measures", "model"},
+    "statistics": {"analysis", "base", "data", "kernels", "measures", "model", "prepare", "privacy"},
     "bridge": {"base", "model", "wire"},
     "rpc": {"base", "privacy", "wire"},
     "certs": {"base", "files", "privacy", "rpc"},
     "config": {"base", "kernels", "model", "data", "analysis", "topology", "files", "wire",
-               "measures", "onnx", "prepare", "privacy"},
-    "report": {"base", "model", "measures", "data", "topology", "files", "wire", "config"},
+               "measures", "onnx", "prepare", "privacy", "statistics"},
+    "report": {"statistics", "base", "model", "measures", "data", "topology", "files", "wire", "config"},
     "curvature": {"base", "kernels", "model", "data", "config", "report"},
 }
 NO_PROTO = {"common/analysis", "common/base", "common/kernels", "common/model", "common/data", "common/files", "common/topology"}

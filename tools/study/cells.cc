@@ -56,6 +56,7 @@ void SetSteps(int64_t steps, v1::LocalAlgorithm* local) {
       return local->mutable_gd()->set_steps(steps);
     case v1::LocalAlgorithm::kSgd:
       return local->mutable_sgd()->set_steps(steps);
+    case v1::LocalAlgorithm::kNewton:
     case v1::LocalAlgorithm::kExactProx:
     case v1::LocalAlgorithm::KIND_NOT_SET:
       return;  // it takes none

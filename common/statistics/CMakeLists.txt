@@ -1,0 +1,8 @@
+# Likelihoods, Newton's method, intervals and descriptions of tables.
+add_library(parley_statistics STATIC
+  distributions.cc
+)
+target_link_libraries(parley_statistics
+  PUBLIC parley_base parley_prepare parley_privacy parley_proto
+  PRIVATE $<BUILD_INTERFACE:Eigen3::Eigen>)
+target_precompile_headers(parley_statistics REUSE_FROM parley_precompiled_messages)
