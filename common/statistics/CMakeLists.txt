@@ -1,6 +1,7 @@
 # Likelihoods, Newton's method, intervals and descriptions of tables.
 add_library(parley_statistics STATIC
   distributions.cc
+  fit_file.cc
 )
 target_link_libraries(parley_statistics
   PUBLIC parley_base parley_prepare parley_privacy parley_proto

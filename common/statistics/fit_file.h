@@ -1,0 +1,28 @@
+// The text of a run folder's fit.json (server/store/SCHEMA.md).
+#ifndef PARLEY_COMMON_STATISTICS_FIT_FILE_H_
+#define PARLEY_COMMON_STATISTICS_FIT_FILE_H_
+
+#include <string>
+
+#include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
+#include "parley/v1/fit.pb.h"
+
+namespace parley {
+
+inline constexpr char kFitFile[] = "fit.json";
+inline constexpr int kFitFormat = 1;
+
+std::string FitToJson(const v1::Fit& fit);
+
+// Returns InvalidArgument unless the text is a fit of a known format and model
+// whose terms have finite numbers and a square covariance matrix.
+absl::StatusOr<v1::Fit> FitFromJson(absl::string_view text);
+
+// Returns the degrees of freedom of the fit's intervals and p-values, as
+// distributions.h takes them: infinity for the normal distribution.
+double TestDegrees(const v1::Fit& fit);
+
+}  // namespace parley
+
+#endif  // PARLEY_COMMON_STATISTICS_FIT_FILE_H_
