@@ -20,6 +20,8 @@ DTYPES = {model_pb2.ENCODING_FLOAT32: "<f4", model_pb2.ENCODING_FLOAT64: "<f8"}
 
 
 class Client:
+    features = []
+
     def __init__(self, channel, name, x, t):
         self.stub = coordinator_pb2_grpc.CoordinatorStub(channel)
         self.name, self.x, self.t = name, x, t
@@ -34,7 +36,8 @@ class Client:
         """Returns whether the run ended well."""
         self.send(register=pb.Register(
             protocol_version=1, name=self.name, incarnation=random.getrandbits(63) + 1,
-            encodings=list(DTYPES), kinds=[pb.TRAIN], software="conformance client"))
+            encodings=list(DTYPES), features=self.features, kinds=[pb.TRAIN],
+            software="conformance client"))
         for message in self.stub.Session(iter(self.outbox.get, None)):
             self.address = {"run": message.run, "term": message.term}
             kind = message.WhichOneof("kind")  # None: of a newer version
@@ -58,11 +61,7 @@ class Client:
         if task.kind != pb.TRAIN:
             return self.send(task_failed=pb.TaskFailed(task=task.task, reason="can only train"))
         (payload,) = task.payloads
-        data = bytearray()
-        for chunk in self.stub.Download(pb.DownloadRequest(task=task.task, token=self.token)):
-            assert chunk.offset == len(data) and chunk.checksum == xxhash.xxh3_64_intdigest(chunk.data)
-            data += chunk.data
-        old = np.frombuffer(bytes(data), DTYPES[payload.encoding])
+        old = self.download(task)
         new, loss = self.train(old, task)
         update = (new - old).astype(DTYPES[task.update_encoding]).tobytes()
         self.updates[task.task.SerializeToString()] = update
@@ -71,12 +70,21 @@ class Client:
             task=task.task, weight=len(self.t), local_steps=self.steps, contributors=1,
             base_version=task.model_version, scalars={"loss": loss}, payloads=[payload]))
 
+    def download(self, task):
+        data = bytearray()
+        for chunk in self.stub.Download(pb.DownloadRequest(task=task.task, token=self.token)):
+            assert chunk.offset == len(data)
+            assert chunk.checksum == xxhash.xxh3_64_intdigest(chunk.data)
+            data += chunk.data
+        return np.frombuffer(bytes(data), DTYPES[task.payloads[0].encoding])
+
     def train(self, old, task):
         step_size = task.values.get("step_size", self.config.local.step_size.initial)
         x = np.hstack([self.x, np.ones((len(self.t), 1))])  # the last parameter is the bias
         w = old.astype(np.float64)
-        loss = np.mean((x @ w - self.t) ** 2) / 2
+        loss = 0
         for _ in range(self.steps):
+            loss += np.mean((x @ w - self.t) ** 2) / 2 / self.steps
             w -= step_size * x.T @ (x @ w - self.t) / len(self.t)
         return w, loss
 

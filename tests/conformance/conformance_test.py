@@ -29,7 +29,7 @@ stop {{ rounds: {rounds} }}
 
 
 def make_stubs(proto_dir, folder, *more):
-    names = ("model", "run", "measures", "summary", "coordinator", *more)
+    names = ("model", "run", "measures", "summary", "privacy", "coordinator", *more)
     protos = [f"parley/v1/{name}.proto" for name in names]
     plugin = "--plugin=protoc-gen-grpc=/usr/bin/grpc_python_plugin"
     subprocess.run(["protoc", "-I", proto_dir, f"--python_out={folder}", f"--grpc_out={folder}",
@@ -48,10 +48,10 @@ def write_libsvm(path, x, t):
             out.write(f"{target!r} " + " ".join(f"{i + 1}:{v!r}" for i, v in enumerate(row)) + "\n")
 
 
-def expected_model(parts):
-    """FedAvg of full-batch local gradient descent, in float64."""
+def expected_model(rounds):
+    """FedAvg of full-batch local gradient descent, in float64, given each round's data."""
     w = np.zeros(FEATURES + 1)
-    for _ in range(ROUNDS):
+    for parts in rounds:
         total = np.zeros_like(w)
         for x, t in parts:
             x = np.hstack([x, np.ones((len(t), 1))])
@@ -92,7 +92,7 @@ def main(bin_dir, proto_dir):
             codes = [server.wait()] + [client.wait() for client in clients]
             counted = [sorted(r["counted"]) for r in server.rounds()]
         model = read_safetensors(pathlib.Path(folder, "run", "model.safetensors"))
-    want = expected_model(parts)
+    want = expected_model([parts] * ROUNDS)
     print(f"exit codes {codes}, counted {counted[0]} ... in {len(counted)} rounds")
     print(f"largest difference to numpy: {np.abs(model - want).max():.1e}")
     good = codes == [0, 0, 0] and counted == [["native", "python"]] * ROUNDS
