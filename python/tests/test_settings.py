@@ -95,6 +95,13 @@ TABLE = {
     "limits": alike("limits { clients: 2 }", "limits.clients"),
     "diagnostics": alike("diagnostics { direction_gap {} }", "diagnostics.direction_gap"),
     "gossip": alike("gossip {}", lambda run, _: "metrics.consensus" in run.metrics[-1]),
+    "privacy.secure_sum": alike("privacy { secure_sum {} }",
+                                lambda run, _: run.config.privacy.HasField("secure_sum")
+                                and "held_out.loss" in run.metrics[-1]),
+    "privacy.dp": alike("privacy { dp { epsilon: 3 } }", "privacy.dp.unit: CLIENT"),
+    "privacy.dp.unit": alike("privacy { dp { epsilon: 3 unit: CLIENT } } "
+                             "evaluation { held_out: false }",
+                             lambda run, _: 2.9 < run.metrics[-1]["epsilon"] <= 3),
     "local.gd": local("gd {} step_size { initial: 0.1 }"),
     "local.sgd": local("sgd { epochs: 2 } step_size { initial: 0.1 }"),
     "local.sgd.batch_size": local("sgd { batch_size: 5 } step_size { initial: 0.1 }",

@@ -106,8 +106,12 @@ void Evaluation::FinishNoised(Round& round, int32_t clients) {
   std::vector<int64_t> counts;
   noised_.Report([&](const Tally& sum) { counts = sum.Counts(kNoisedCounts); });
   if (counts.empty()) return;
-  // One unit changes the three counts by a norm of at most √3.
-  const double deviation = noise_multiplier_ * std::sqrt(3.0 * clients);
+  // One unit changes the three counts by a norm of at most √3. The shares in a
+  // secure sum add up to at most twice the variance, and otherwise each client
+  // adds all of it.
+  const bool shared = context_.options.config.privacy().has_secure_sum();
+  const double deviation =
+      noise_multiplier_ * std::sqrt(3.0 * (shared ? 2 : clients));
   const auto units = static_cast<double>(counts[0]);
   if (units < 3 * deviation * kCountScale) {
     return context_.out.Warn(absl::StrCat(

@@ -225,6 +225,15 @@ class ReportTest(unittest.TestCase):
         self.opens(page, ALL_LINES + ALL_MATRICES, "one")
         self.assertFalse(self.browser.told(page, width=420)["wide"])
 
+    def test_a_private_run(self):
+        page = self.simulate("private", "privacy.dp.epsilon=8", "stop.rounds=5",
+                             "evaluation.every=1")
+        self.opens(page, [
+            "Loss", "Accuracy", "Privacy loss ε", *measures("test set"),
+            "Time per round, by phase", "Total bytes transferred", "Number of clients",
+            "Confusion matrix: test set", "Client participation by round"], "private")
+        self.assertRegex(self.browser.dom(page), r'<div id="privacy"><p>[^<]*each row[^<]*ε = 8')
+
     def test_a_gossip_run(self):
         with open(f"{self.cwd}/g.textproto", "w") as file:
             file.write("""

@@ -111,6 +111,8 @@ SETTINGS = [
     ("limits.max_weight=1", WARNING, ALL[:2]),
     ("diagnostics.direction_gap={}", None, ALL),
     ("diagnostics.average_direction={}", reported, ("built-in", *EXPORTS)),
+    ("privacy.secure_sum={}", None, ALL),  # Two clients are too few.
+    ("privacy.dp.epsilon=3", model, ALL[1:]),
     ("gossip.d_sgd.momentum=0.5", model, ()),
 ]
 

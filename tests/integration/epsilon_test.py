@@ -1,0 +1,89 @@
+#!/usr/bin/python3
+"""A private run is explained beforehand, and its epsilon appears wherever its results do.
+
+usage: epsilon_test.py BIN_DIR
+"""
+
+import json
+import pathlib
+import subprocess
+import sys
+import unittest
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
+from folders import TestFolder  # noqa: E402
+from processes import rounds_of  # noqa: E402
+
+BIN = pathlib.Path(sys.argv.pop(1)).resolve()
+RUN = """
+model { softmax {} }
+data { train { mixture { rows: 6000 features: 4 } } partition { parts: 3 } held_out: 0.25 }
+local { sgd { batch_size: 150 steps: 1 } step_size { initial: 1 } }
+stop { rounds: 8 }
+privacy { dp { epsilon: 3 } }
+"""
+
+
+class EpsilonTest(unittest.TestCase):
+    def setUp(self):
+        temp = TestFolder()
+        self.addCleanup(temp.cleanup)
+        self.folder = pathlib.Path(temp.name)
+        (self.folder / "run.textproto").write_text(RUN)
+
+    def parley(self, *words, code=0):
+        done = subprocess.run([BIN / "parley", *words], cwd=self.folder, capture_output=True,
+                              text=True, timeout=120, check=False)
+        self.assertEqual(done.returncode, code, done.stderr)
+        return done.stderr if code else done.stdout
+
+    def json(self, *words):
+        return json.loads(self.parley(*words, "--json"))
+
+    def test_the_explained_noise_gives_the_reported_epsilon(self):
+        plan = self.json("explain", "run.textproto")["privacy"]["dp"]
+        self.assertEqual((plan["rows"], plan["sampling_rate"]), (1500, 0.1))
+        self.parley("simulate", "run.textproto", "--dir", "runs/a")
+        rounds = rounds_of(self.folder / "runs/a")
+        priced = self.json("privacy", "epsilon", "--sampling-rate", "0.1", "--steps", "5",
+                           "--noise", str(plan["noise_multiplier"]), "--delta", "1e-5")
+        self.assertAlmostEqual(rounds[4]["epsilon"], priced["epsilon"])
+        self.assertTrue(2.97 < rounds[-1]["epsilon"] <= 3, rounds[-1])
+        self.assertGreater(rounds[-1]["held_out"]["accuracy"], 0.75)
+        self.assertEqual((rounds[-1]["train_loss"], rounds[-1]["evaluations"]), (None, []))
+        self.assertIn("privacy.dp", self.parley("replay", "runs/a", code=1))
+
+    def test_a_run_that_stops_early_reports_what_it_has_used(self):
+        printed = self.parley("simulate", "run.textproto", "--dir", "runs/a", "--set",
+                              "evaluation.every=2", "--set", "stop.accuracy=0.1")
+        used = rounds_of(self.folder / "runs/a")[-1]["epsilon"]
+        self.assertTrue(0 < used < 2.5, used)
+        self.assertIn("ε ", printed)
+        status = json.loads((self.folder / "runs/a/status.json").read_text())
+        self.assertEqual((status["epsilon"], status["delta"]), (used, 1e-5))
+        self.assertEqual(self.json("ls")["epsilon"], used)
+        self.assertIn(f"{used:.4f}", self.parley("ls"))
+        self.parley("model", "export", "runs/a", "out.safetensors")
+        for source, epsilon in (("runs/a", used), ("out.safetensors", used),
+                                ("runs/a/best.safetensors", 3)):
+            with self.subTest(source):
+                shown = self.json("model", "show", source)
+                self.assertEqual((shown["dp_epsilon"], shown["dp_unit"]), (epsilon, "row"))
+
+    def test_a_run_on_own_data_is_explained_for_example_sizes(self):
+        (self.folder / "own.textproto").write_text("""
+            model { logistic {} } data { prepare { auto {} } held_out: 0.2 } cohort { min: 4 }
+            local { sgd {} step_size { initial: 0.1 } } stop { rounds: 10 }
+            privacy { secure_sum {} dp { epsilon: 3 } }""")
+        privacy = self.json("explain", "own.textproto")["privacy"]
+        self.assertEqual(privacy["secure_sum"]["may_lose"], 1)
+        self.assertEqual(privacy["dp"]["survey_epsilon"], 0.75)
+        noise = [example["noise_multiplier"] for example in privacy["dp"]["examples"]]
+        self.assertEqual(noise, sorted(set(noise), reverse=True))
+        text = self.parley("explain", "own.textproto")
+        (self.folder / "again.textproto").write_text(text)
+        self.assertEqual(self.parley("explain", "again.textproto"), text)
+
+
+if __name__ == "__main__":
+    unittest.main()
