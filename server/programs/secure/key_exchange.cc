@@ -129,6 +129,14 @@ void KeyExchange::Address(const std::string& member,
   task.mutable_shares()->Assign(inbox.begin(), inbox.end());
 }
 
+bool KeyExchange::CanOpen(Names survivors) const {
+  const auto has_keys = [this](const std::string& client) {
+    return IsCurrent(client, seats_.at(client).incarnation) &&
+           context_.registry.Find(client)->session != 0;
+  };
+  return absl::c_count_if(survivors, has_keys) >= graph_.survivors;
+}
+
 void KeyExchange::Seal(Names survivors, v1::SealedSum& sum) {
   for (v1::Roster::Member& member : *roster_.mutable_members()) {
     member.mutable_keys()->clear_certificate();

@@ -40,6 +40,9 @@ class KeyExchange {
   v1::Roster ViewOf(const std::string& member) const;
   // Sets the roster's id and the shares that were dealt to the member.
   void Address(const std::string& member, v1::SecureTask::Mask& task) const;
+  // Returns whether enough survivors to open their sum are still connected, and
+  // have not restarted.
+  bool CanOpen(Names survivors) const;
   // Sets the sum's roster, dealers and survivors, and drops the roster.
   void Seal(Names survivors, v1::SealedSum& sum);
 

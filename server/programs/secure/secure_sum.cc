@@ -252,9 +252,17 @@ SecureSum::Step SecureSum::AfterPhase(Round& round,
     }
     return Fail(retry, outcome);
   }
-  if (stage_ == Stage::kMasks) return Seal(round);
-  return Collect(round,
-                 stage_ == Stage::kKeys ? Stage::kShares : Stage::kMasks);
+  if (stage_ != Stage::kMasks) {
+    return Collect(round,
+                   stage_ == Stage::kKeys ? Stage::kShares : Stage::kMasks);
+  }
+  if (exchange_.CanOpen(members_)) return Seal(round);
+  // Sealing would bind the others to results that they may fail to reproduce.
+  context_.out.Warn(absl::StrCat(
+      request_.phase->title,
+      ": too many clients have disconnected or restarted since they "
+      "responded; the secure sum starts again with new keys"));
+  return Fail(/*retry=*/true);
 }
 
 SecureSum::Failed SecureSum::Fail(bool retry, PhaseOutcome outcome) {
