@@ -13,6 +13,7 @@ set_property(TEST ${outbound} APPEND PROPERTY
   ENVIRONMENT PYTHONPATH=${PROJECT_BINARY_DIR}/tests/python/site)
 parley_process_tests(tables)
 parley_process_tests(pictures ONNXRUNTIME)
+parley_process_tests(secure_sum ONNXRUNTIME)
 parley_process_tests(gossip_run BUT test_64_peers_on_an_exponential_graph)
 parley_process_tests(direction WITH ${PROJECT_SOURCE_DIR}/examples)
 parley_process_tests(service slurm decentralization)
@@ -66,6 +67,10 @@ foreach(name memory connection_memory gossip_memory)
             ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
   set_tests_properties(${name}_test PROPERTIES TIMEOUT 900 COST 60 LABELS memory)
 endforeach()
+add_test(NAME secure_memory_test
+  COMMAND /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/memory_test.py
+          ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} secure)
+set_tests_properties(secure_memory_test PROPERTIES TIMEOUT 900 COST 60 LABELS memory)
 
 add_test(NAME docker_test
   COMMAND /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/docker_test.py

@@ -4,6 +4,8 @@
 Sixteen clients upload 100 MB each at the same time. The anonymous resident
 memory must stay within 3 x the float32 model + the staging budget + 128 KiB a
 client + 4 MiB a permit + 64 MiB.
+
+usage: memory_test.py BIN_DIR [secure]
 """
 
 import pathlib
@@ -21,10 +23,11 @@ STAGING = 64 * MIB
 LIMIT = 3 * 4 * PARAMETERS + STAGING + CLIENTS * (128 << 10) + PERMITS * 4 * MIB + 64 * MIB
 
 
-def main(bin_dir):
+def main(bin_dir, secure=False):
     with TestFolder(dir=".") as folder:
         run = idle_run_file(f"{folder}/idle.textproto", PARAMETERS, CLIENTS, 2,
-                            f"limits {{ transfers: {PERMITS} staging_bytes: {STAGING} }}")
+                            f"limits {{ transfers: {PERMITS} staging_bytes: {STAGING} }}"
+                            + (" privacy { secure_sum {} }" if secure else ""))
         with Server(bin_dir, run, f"{folder}/run", "--log", f"{folder}/server.log") as server:
             watch = PeakAnonymous(server.process.pid)
             clients = idle_clients(bin_dir, server.address, CLIENTS, 2)
@@ -40,4 +43,4 @@ def main(bin_dir):
 
 
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1]))
+    sys.exit(main(*sys.argv[1:]))

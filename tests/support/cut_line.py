@@ -9,9 +9,11 @@ import threading
 
 class CutLine:
     """Passes connections at `port` of this machine on to another one. Use it in a
-    with statement."""
+    with statement. With `after`, it cuts itself once that many bytes have gone to the server."""
 
-    def __init__(self, port: int) -> None:
+    def __init__(self, port: int, after: int = 0) -> None:
+        self.sent = 0  # bytes that have gone to the server
+        self._after = after
         self._to = port
         self._listener = socket.create_server(("127.0.0.1", 0))
         self.port = self._listener.getsockname()[1]
@@ -46,13 +48,17 @@ class CutLine:
                 continue
             with self._lock:
                 self._open |= {near, far}
-            for ends in ((near, far), (far, near)):
+            for ends in ((near, far, True), (far, near, False)):
                 threading.Thread(target=self._pump, args=ends, daemon=True).start()
 
-    def _pump(self, source: socket.socket, sink: socket.socket) -> None:
+    def _pump(self, source: socket.socket, sink: socket.socket, counts: bool) -> None:
         with contextlib.suppress(OSError):
             while data := source.recv(1 << 16):
                 sink.sendall(data)
+                if counts:
+                    self.sent += len(data)
+                    if self.sent - len(data) < self._after <= self.sent:
+                        self.cut()
         with contextlib.suppress(OSError):
             sink.shutdown(socket.SHUT_RDWR)
         with self._lock:

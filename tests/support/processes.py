@@ -91,7 +91,7 @@ model {{ custom {{ name: "idle" spec {{ dtype: FLOAT32
 local {{ gd {{}} step_size {{ initial: 1 }} }}
 cohort {{ min: {clients} }}
 evaluation {{ every: 0 }}
-checkpoints {{ every: 0 }}
+checkpoints {{ every: {int("secure_sum" in extra)} }}
 start {{ zeros {{}} }}
 stop {{ rounds: {rounds} }}
 {extra}
@@ -99,13 +99,13 @@ stop {{ rounds: {rounds} }}
     return str(path)
 
 
-def idle_clients(bin_dir, address, clients, processes):
+def idle_clients(bin_dir, address, clients, processes, *flags):
     """Starts `clients` idle clients, spread over so many processes."""
     started, first = [], 1
     for i in range(processes):
         count = clients // processes + (i < clients % processes)
         started.append(subprocess.Popen(
             [f"{bin_dir}/idle-clients", "--server", address,
-             "--clients", str(count), "--first", str(first)]))
+             "--clients", str(count), "--first", str(first), *flags]))
         first += count
     return started
