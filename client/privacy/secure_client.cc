@@ -204,6 +204,8 @@ absl::StatusOr<TaskOutput> SecureClient::Mask(
   Tally tally;
   if (measures) {
     if (output.unit != 0) return InvalidSumTask("measures a fixed range");
+    // An invalid weight must not set the range for the other clients.
+    PARLEY_RETURN_IF_ERROR(TallyOfAnswer(config_, output.answer).status());
     tally = MeasureRange(output);
     measured_.emplace(work, std::move(output));
   } else {
