@@ -108,6 +108,12 @@ SecureSum::Step SecureSum::Continue(Round& round) {
     return failed;
   }
   ++attempts_;
+  // Clients may have gone since the program chose them.
+  const PhasePolicy& wanted = request_.phase->policy;
+  if (!exact_ &&
+      CountOf(members_) < (wanted.enough > 0 ? wanted.enough : wanted.quorum)) {
+    return Fail(/*retry=*/true);
+  }
   return Collect(round, exchange_.IsDealtBy(members_)   ? Stage::kMasks
                         : exchange_.HasKeysOf(members_) ? Stage::kShares
                                                         : Stage::kKeys);
