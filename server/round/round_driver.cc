@@ -337,6 +337,8 @@ void RoundDriver::Perform(effect::DiscardAggregate&) {
 void RoundDriver::Perform(effect::SealSum& e) {
   const auto sum = std::make_shared<v1::SealedSum>(std::move(e.sum));
   const auto write = [this, sum] {
+    // A run whose journal has no round would start anew, under another ID.
+    if (sum->round() == 1) PARLEY_RETURN_IF_ERROR(store()->Sync());
     return WriteSealedSum(folder(), *sum,
                           masked_->payloads(sum->payloads_size()),
                           store()->durable());
