@@ -8,6 +8,7 @@ import json
 import math
 import os
 import pathlib
+import queue
 import re
 import signal
 import struct
@@ -278,8 +279,11 @@ class SecureSumTest(unittest.TestCase):
         for release in ("0.1.0", "0.2.0"):
             recorded = conversations.read_conversation(
                 TESTS / "released" / release / "conversations/inline.txt")
+            outbox = queue.Queue()  # The stream must stay open until the answer arrives.
+            outbox.put(recorded.lines[0].message)
             with conversations.grpc.insecure_channel(server.address) as channel:
-                answer = next(conversations.dial(channel, "Session", [recorded.lines[0].message]))
+                answer = next(conversations.dial(channel, "Session", iter(outbox.get, None)))
+                outbox.put(None)
             self.assertIn("privacy.secure_sum", answer.goodbye.reason)
             self.assertFalse(answer.goodbye.retry)
 
