@@ -63,10 +63,20 @@ std::string UpdateDigest(const TaskOutput& output) {
 
 // Returns the client's update without its LOCAL tensors. An error could depend
 // on the data, so a trainer that fails gives zeros.
-ParameterVector UpdateOrZeros(const ParameterSpec& sent, TaskInput& input) {
+absl::StatusOr<ParameterVector> UpdateOrZeros(const v1::Site& site,
+                                              const ParameterSpec& sent,
+                                              TaskInput& input) {
   ParameterVector update(sent.dtype(), sent.elements());
   absl::StatusOr<TaskOutput> exact = HandleTraining(input);
   if (exact.ok()) {
+    // The answer will state no steps, so the session cannot check them.
+    if (site.has_max_local_steps() &&
+        exact->answer.local_steps() > site.max_local_steps()) {
+      return Marked(absl::FailedPreconditionError(
+                        "a round takes more local steps than this site allows "
+                        "(max_local_steps in its --site file)"),
+                    kOverLimitMark);
+    }
     ParameterVector& values = exact->payloads[0].values;
     std::copy_n(values.data(), update.bytes(), update.data());
     input.spares.Keep(std::move(values));
@@ -75,6 +85,14 @@ ParameterVector UpdateOrZeros(const ParameterSpec& sent, TaskInput& input) {
              "; with privacy.dp, this client sends only noise instead");
   }
   return update;
+}
+
+void WarnOfNoLedger() {
+  static std::atomic<bool> warned = false;
+  if (warned.exchange(true)) return;
+  LogWarning(
+      "this client keeps its privacy ledger only in memory, so a restart "
+      "during the run costs budget; use --state to keep it");
 }
 
 void WarnOfUnpinnedSharers(const v1::Site& site) {
@@ -97,6 +115,7 @@ absl::StatusOr<std::unique_ptr<DpClient>> DpClient::Create(PrivacySetup setup) {
     return OfLedger(absl::FailedPreconditionError(
         "this site has max_epsilon, but no ledger file to enforce it"));
   }
+  if (options.path.empty() && setup.may_restart) WarnOfNoLedger();
   absl::StatusOr<std::unique_ptr<Ledger>> ledger =
       Ledger::Open(std::move(options));
   if (!ledger.ok()) return OfLedger(ledger.status());
@@ -106,8 +125,8 @@ absl::StatusOr<std::unique_ptr<DpClient>> DpClient::Create(PrivacySetup setup) {
 DpClient::DpClient(PrivacySetup setup, std::unique_ptr<Ledger> ledger)
     : setup_(std::move(setup)), ledger_(std::move(ledger)) {}
 
-absl::Status DpClient::Configure(const v1::RunConfig& config,
-                                 Trainer* trainer) {
+absl::Status DpClient::Configure(const v1::RunConfig& config, Trainer* trainer,
+                                 absl::string_view model_file) {
   request_.reset();
   const bool survey = trainer == nullptr;
   if (!survey && ProtectsRows(config) && trainer->AsPrivate() == nullptr) {
@@ -124,7 +143,7 @@ absl::Status DpClient::Configure(const v1::RunConfig& config,
   PARLEY_RETURN_IF_ERROR(OfLedger(ledger_->Admit(*request, absl::Now())));
   if (request->plan.shares_noise()) WarnOfUnpinnedSharers(setup_.site);
   classifies_ = TargetKindOf(config.model()) != TargetKind::kReal;
-  settings_ = SettingsDigest(setup_, config);
+  settings_ = SettingsDigest(setup_, config, model_file);
   request_ = *std::move(request);
   return absl::OkStatus();
 }
@@ -195,7 +214,7 @@ absl::StatusOr<TaskOutput> DpClient::TrainRows(TaskInput& input,
     return UpdateDigest(output);
   };
   PARLEY_RETURN_IF_ERROR(DrawAndCharge(
-      std::move(work), ChargeFor(v1::LedgerCharge::UPDATE), &input, draw));
+      work.Digest(), ChargeFor(v1::LedgerCharge::UPDATE), &input, draw));
   return output;
 }
 
@@ -204,17 +223,19 @@ absl::StatusOr<TaskOutput> DpClient::TrainClient(TaskInput& input,
   const ParameterSpec spec = TravellingSpec(input.bench.spec);
   const GaussianMechanism mechanism = {plan_.clip_norm, plan_.noise_multiplier,
                                        1, sharing};
-  Transcript work = DescribeTask(mechanism, input);
-  ParameterVector exact = UpdateOrZeros(spec, input);
+  PARLEY_ASSIGN_OR_RETURN(
+      const std::string noise,
+      StartClientUpdate(DescribeTask(mechanism, input).Digest()));
+  PARLEY_ASSIGN_OR_RETURN(ParameterVector exact,
+                          UpdateOrZeros(setup_.site, spec, input));
   SetCopyTensors(spec, nullptr, exact);
   ClipUpdate(plan_.clip_norm, exact);
-  work.Add(AllBytes(exact));
   TaskOutput output;
   output.payloads.push_back(
       {kModelPayload, input.spares.Take(spec.dtype(), spec.elements())});
   ParameterVector& update = output.payloads[0].values;
   const auto draw = [&](const std::string& key) {
-    KeyStream random(key, kNoiseLabel);
+    KeyStream random(DeriveKey(key, Sha256(AllBytes(exact))), kNoiseLabel);
     std::copy_n(exact.data(), exact.bytes(), update.data());
     if (plan_.shares_noise) {
       output.unit = NoiseToIntegers(mechanism, random, update);
@@ -225,9 +246,30 @@ absl::StatusOr<TaskOutput> DpClient::TrainClient(TaskInput& input,
                    update);
     return UpdateDigest(output);
   };
-  PARLEY_RETURN_IF_ERROR(DrawAndCharge(
-      std::move(work), ChargeFor(v1::LedgerCharge::UPDATE), &input, draw));
+  PARLEY_RETURN_IF_ERROR(
+      DrawAndCharge(noise, ChargeFor(v1::LedgerCharge::UPDATE), &input, draw));
+  interrupted_ = false;
   return output;
+}
+
+// A trainer may keep state, so a task in between could make the result of a
+// repeat depend on any fact about the data. Whether the answer is the same
+// would then reveal that fact without noise. So only the last update may be
+// repeated, and a task that would be refused does not reach the trainer.
+absl::StatusOr<std::string> DpClient::StartClientUpdate(
+    const std::string& task) {
+  const LedgerAccounts& accounts = ledger_->accounts();
+  const int64_t sent = accounts.SentIn(request_->plan.run()).updates;
+  const auto noise_of = [&task](int64_t update) {
+    return Transcript("parley dp task").Add(task).Add(update).Digest();
+  };
+  const bool repeats =
+      !interrupted_ && accounts.AnswerWith(noise_of(sent)) != nullptr;
+  if (repeats) return noise_of(sent);
+  PARLEY_RETURN_IF_ERROR(OfLedger(ledger_->Allows(
+      *request_, ChargeFor(v1::LedgerCharge::UPDATE), absl::Now())));
+  interrupted_ = true;
+  return noise_of(sent + 1);
 }
 
 absl::StatusOr<TaskOutput> DpClient::Evaluate(TaskInput& input,
@@ -289,7 +331,7 @@ absl::StatusOr<Tally> DpClient::ReleaseCounts(
     return Sha256(noised.ToProto().SerializeAsString());
   };
   PARLEY_RETURN_IF_ERROR(
-      DrawAndCharge(std::move(work), std::move(charge), input, draw));
+      DrawAndCharge(work.Digest(), std::move(charge), input, draw));
   return noised;
 }
 
@@ -326,11 +368,11 @@ Transcript DpClient::DescribeTask(const GaussianMechanism& mechanism,
   return work;
 }
 
-absl::Status DpClient::DrawAndCharge(Transcript work, v1::LedgerCharge charge,
+absl::Status DpClient::DrawAndCharge(std::string noise, v1::LedgerCharge charge,
                                      const TaskInput* input, Draw draw) {
   // If the same work gives another answer, as it may on another CPU, that
   // answer is discarded and drawn again with the next noise of a chain.
-  for (std::string noise = work.Digest();; noise = Sha256(noise)) {
+  for (;; noise = Sha256(noise)) {
     if (ledger_->accounts().AnswerWith(Sha256(noise)) != nullptr) continue;
     charge.set_noise(noise);
     PARLEY_ASSIGN_OR_RETURN(*charge.mutable_answer(),

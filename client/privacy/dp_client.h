@@ -41,8 +41,10 @@ class DpClient {
 
   // Call it before the other methods. `trainer` is null for a survey. Returns
   // an error if the trainer cannot protect the run's unit, or if the site's
-  // budget does not cover the run.
-  absl::Status Configure(const v1::RunConfig& config, Trainer* trainer);
+  // budget does not cover the run. `model_file` has the contents of an exported
+  // model.
+  absl::Status Configure(const v1::RunConfig& config, Trainer* trainer,
+                         absl::string_view model_file = "");
 
   // Answers a task in place of `handler`, which it may call.
   absl::StatusOr<TaskOutput> Answer(TaskHandler handler, TaskInput& input,
@@ -72,9 +74,12 @@ class DpClient {
   Transcript DescribeTask(const GaussianMechanism& mechanism,
                           const TaskInput& input) const;
 
+  // Returns the digest that identifies the noise of a client-level update.
+  absl::StatusOr<std::string> StartClientUpdate(const std::string& task);
+
   // Calls `draw` until its answer is a repeat or has been charged. `input` is
   // null in a survey.
-  absl::Status DrawAndCharge(Transcript work, v1::LedgerCharge charge,
+  absl::Status DrawAndCharge(std::string noise, v1::LedgerCharge charge,
                              const TaskInput* input, Draw draw);
   absl::StatusOr<Tally> ReleaseCounts(Transcript work, v1::LedgerCharge charge,
                                       const TaskInput* input,
@@ -88,6 +93,8 @@ class DpClient {
   DpPlan plan_;                           // It plans nothing in a survey.
   bool classifies_ = true;
   std::string settings_;  // A digest of the run and its configuration.
+  // A client-level trainer has begun a new task since the last answer.
+  bool interrupted_ = false;
 };
 
 }  // namespace parley

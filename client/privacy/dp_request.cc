@@ -136,7 +136,8 @@ absl::StatusOr<LedgerRequest> RequestOf(const PrivacySetup& setup,
   return LedgerRequest{std::move(questions), std::move(rounds), estimated};
 }
 
-std::string SettingsDigest(const PrivacySetup& setup, v1::RunConfig config) {
+std::string SettingsDigest(const PrivacySetup& setup, v1::RunConfig config,
+                           absl::string_view model_file) {
   const int64_t rounds = config.stop().rounds();
   config.clear_stop();
   config.clear_limits();
@@ -160,6 +161,7 @@ std::string SettingsDigest(const PrivacySetup& setup, v1::RunConfig config) {
       .Add(setup.run_id)
       .Add(rounds)
       .Add(bytes)
+      .Add(model_file)
       .Digest();
 }
 

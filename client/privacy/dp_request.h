@@ -21,9 +21,10 @@ absl::StatusOr<LedgerRequest> RequestOf(const PrivacySetup& setup,
                                         const v1::RunConfig& config,
                                         bool survey);
 
-// Returns a digest of the client, its version, the run, and all settings except
-// those that a resumed run may change.
-std::string SettingsDigest(const PrivacySetup& setup, v1::RunConfig config);
+// Returns a digest of the client, its version, the run, an exported model's
+// file, and all settings except those that a resumed run may change.
+std::string SettingsDigest(const PrivacySetup& setup, v1::RunConfig config,
+                           absl::string_view model_file);
 
 }  // namespace parley
 

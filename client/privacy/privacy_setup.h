@@ -21,6 +21,8 @@ struct PrivacySetup {
   std::string run = {};
   uint64_t run_id = 0;
   std::string submitted_by = {};
+
+  bool may_restart = true;  // As in SessionDriverOptions.
 };
 
 }  // namespace parley

@@ -51,6 +51,16 @@ absl::Status Ledger::Admit(const LedgerRequest& request, absl::Time now) {
                 });
 }
 
+absl::Status Ledger::Allows(const LedgerRequest& request,
+                            const v1::LedgerCharge& charge, absl::Time now) {
+  return Update(
+      request.plan.run(), now, [&]() -> absl::StatusOr<v1::LedgerEntry> {
+        PARLEY_RETURN_IF_ERROR(
+            accounts_.Charge(options_.budget, request, charge).status());
+        return v1::LedgerEntry();
+      });
+}
+
 absl::StatusOr<Ledger::Outcome> Ledger::Charge(const LedgerRequest& request,
                                                const v1::LedgerCharge& charge,
                                                absl::Time now) {
@@ -105,7 +115,15 @@ absl::Status Ledger::Update(
          options_.budget.unit_column() == last.unit_column())) {
       *entry.mutable_budget() = options_.budget;
     }
-    return entry.SerializeAsString();
+    // A record that cannot be read back would make the whole ledger unusable.
+    std::string record = entry.SerializeAsString();
+    if (entry.ParseFromString(record) && accounts_.Check(entry).ok()) {
+      return record;
+    }
+    refusal = absl::InvalidArgumentError(
+        "the run cannot be recorded in the privacy ledger, because a name is "
+        "not UTF-8 or a number is out of range");
+    return "";
   };
   if (!file_) {
     const std::string record = write();

@@ -44,6 +44,9 @@ class Ledger {
 
   // Checks that all of the request fits what is left, but sets nothing aside.
   absl::Status Admit(const LedgerRequest& request, absl::Time now);
+  // Checks that one more answer would be allowed, but does not charge it.
+  absl::Status Allows(const LedgerRequest& request,
+                      const v1::LedgerCharge& charge, absl::Time now);
   // The charge is on the disk when this returns.
   absl::StatusOr<Outcome> Charge(const LedgerRequest& request,
                                  const v1::LedgerCharge& charge,

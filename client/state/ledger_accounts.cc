@@ -105,7 +105,7 @@ bool IsSameRun(const v1::LedgerRun& a, const v1::LedgerRun& b) {
   return a.id() == b.id() && a.name() == b.name() && a.client() == b.client();
 }
 
-absl::Status LedgerAccounts::Apply(const v1::LedgerEntry& entry) {
+absl::Status LedgerAccounts::Check(const v1::LedgerEntry& entry) const {
   const v1::LedgerAdmission& admission = entry.admission();
   const v1::LedgerCharge& charge = entry.charge();
   const v1::LedgerBudget& budget =
@@ -123,7 +123,14 @@ absl::Status LedgerAccounts::Apply(const v1::LedgerEntry& entry) {
       entry.has_charge() == entry.has_refusal()) {
     return absl::DataLossError("the ledger's entry is malformed");
   }
-  if (entry.has_budget()) budget_ = budget;
+  return absl::OkStatus();
+}
+
+absl::Status LedgerAccounts::Apply(const v1::LedgerEntry& entry) {
+  PARLEY_RETURN_IF_ERROR(Check(entry));
+  const v1::LedgerAdmission& admission = entry.admission();
+  const v1::LedgerCharge& charge = entry.charge();
+  if (entry.has_budget()) budget_ = entry.budget();
   if (entry.has_admission()) {
     accounts_.push_back({admission, {}, entry.unix_seconds()});
     order_ = admission.order();
@@ -134,7 +141,7 @@ absl::Status LedgerAccounts::Apply(const v1::LedgerEntry& entry) {
   }
   if (entry.has_charge()) {
     Account& account = accounts_[charge.admission()];
-    account.sent.Add(counts);
+    account.sent.Add(CountsOf(charge));
     account.last_seconds = entry.unix_seconds();
     answers_[charge.noise()] = charge.answer();
   }
@@ -310,16 +317,17 @@ absl::StatusOr<v1::LedgerEntry> LedgerAccounts::Charge(
   return entry;
 }
 
-LedgerAccounts::Cost LedgerAccounts::CostOf(const Account& account) const {
+LedgerAccounts::Cost LedgerAccounts::CostOf(const v1::LedgerBudget& budget,
+                                            const Account& account) const {
   const v1::LedgerPlan& plan = account.admission.plan();
-  const double limit = budget_.max_epsilon();
+  const double limit = budget.max_epsilon();
   if (account.admission.order() == 0) {
     return {plan.epsilon(), limit > 0 ? plan.epsilon() / limit : 0};
   }
-  const double divergence = DivergenceOf(budget_, plan, account.sent, order_);
-  Cost cost = {RenyiEpsilon(divergence, order_, budget_.delta())};
+  const double divergence = DivergenceOf(budget, plan, account.sent, order_);
+  Cost cost = {RenyiEpsilon(divergence, order_, budget.delta())};
   if (limit > 0) {
-    const double capacity = Capacity(limit, budget_.delta(), order_);
+    const double capacity = Capacity(limit, budget.delta(), order_);
     cost.share = capacity > 0
                      ? divergence / capacity * (1 - reserved_epsilon_ / limit)
                      : kUnbounded;

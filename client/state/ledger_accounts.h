@@ -55,7 +55,8 @@ class LedgerAccounts {
     double share = 0;    // Of the budget. Unlike epsilons, shares add up.
   };
 
-  // Returns DataLoss if the entry is malformed.
+  // These two return DataLoss if the entry is malformed.
+  absl::Status Check(const v1::LedgerEntry& entry) const;
   absl::Status Apply(const v1::LedgerEntry& entry);
 
   // Returns how the request's plan is paid for, if the rest of it fits.
@@ -71,11 +72,13 @@ class LedgerAccounts {
   // Under all plans of the run.
   AnswerCounts SentIn(const v1::LedgerRun& run) const;
 
-  // These two are for the recorded budget's delta and unit.
-  double UsedEpsilon() const { return EpsilonWith(budget_, order_, 0); }
-  Cost CostOf(const Account& account) const;
+  // These two are for the delta and the unit of `budget`.
+  double UsedEpsilon(const v1::LedgerBudget& budget) const {
+    return EpsilonWith(budget, order_, 0);
+  }
+  Cost CostOf(const v1::LedgerBudget& budget, const Account& account) const;
 
-  const v1::LedgerBudget& budget() const { return budget_; }
+  const v1::LedgerBudget& budget() const { return budget_; }  // The last.
   int order() const { return order_; }  // 0 until it is fixed.
   const std::vector<Account>& accounts() const { return accounts_; }
   const std::vector<v1::LedgerEntry>& refusals() const { return refusals_; }
