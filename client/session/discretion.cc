@@ -4,7 +4,9 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
+#include "client/tasks/failure_marks.h"
 #include "common/base/printable.h"
+#include "common/config/build.h"
 
 namespace parley {
 namespace {
@@ -46,6 +48,25 @@ std::string WithoutValues(absl::string_view reason) {
     at = FindClosing(reason, open + 1) + 1;
   }
   return Printable(told, kMost);
+}
+
+absl::string_view ReasonToReport(const v1::RunConfig& config,
+                                 const absl::Status& error) {
+  if (!config.privacy().has_dp()) return error.message();
+  if (HasMark(error, kStepsMark) && !ProtectsRows(config)) {
+    return "a round takes more local steps than this site allows "
+           "(max_local_steps in its --site file)";
+  }
+  if (HasMark(error, kPublicMark) || HasMark(error, kOverLimitMark) ||
+      HasMark(error, kKeysLostMark)) {
+    return error.message();
+  }
+  return "the client failed; with privacy.dp, the reason is only in its own "
+         "log";
+}
+
+bool ReportsProgress(const v1::RunConfig& config) {
+  return !config.privacy().has_dp() || ProtectsRows(config);
 }
 
 }  // namespace parley

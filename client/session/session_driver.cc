@@ -15,6 +15,7 @@
 #include "client/session/survey_job.h"
 #include "client/session/task_job.h"
 #include "client/state/identity.h"
+#include "client/tasks/failure_marks.h"
 #include "common/base/inflow.h"
 #include "common/base/lifetime.h"
 #include "common/base/random.h"
@@ -178,7 +179,10 @@ class SessionDriver::Impl {
     absl::Status joins = CheckKnownFields(config);
     joins.Update(spec.ok() ? AllowsRun(options_.site, config, *spec)
                            : spec.status());
-    if (!joins.ok()) return Post(session_event::TrainerMade{trainer, joins});
+    if (!joins.ok()) {
+      return Post(
+          session_event::TrainerMade{trainer, Marked(joins, kPublicMark)});
+    }
     spec_ = *std::move(spec);
     RunWork(Kind::kTrainer,
             [this, trainer, spec = spec_,
@@ -207,9 +211,10 @@ class SessionDriver::Impl {
   void Perform(session_effect::Survey& e) {
     if (!options_.survey) {
       return Post(session_event::Surveyed{
-          e.survey,
-          absl::FailedPreconditionError("this client cannot report column "
-                                        "names or statistics of its data")});
+          e.survey, Marked(absl::FailedPreconditionError(
+                               "this client cannot report column names or "
+                               "statistics of its data"),
+                           kPublicMark)});
     }
     RunWork(Kind::kSurvey, [this, e = std::move(e)]() -> Closure {
       auto answer = AnswerSurvey(e.request, options_, privacy_);

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
+#include "client/session/discretion.h"
 #include "client/session/message_check.h"
 #include "common/base/printable.h"
 #include "common/wire/protocol.h"
@@ -356,7 +357,7 @@ void SessionMachine::DoWhatIsDue() {
 void SessionMachine::SendHeartbeat() {
   v1::ClientMessage message;
   if (job_ && job_->wanted && job_->stage == Stage::kWorking &&
-      job_->fraction) {
+      job_->fraction && ReportsProgress(registered_.config())) {
     *message.mutable_progress()->mutable_task() = job_->task;
     message.mutable_progress()->set_fraction(*job_->fraction);
   } else {

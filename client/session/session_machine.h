@@ -162,7 +162,7 @@ class SessionMachine {
   void StopTransfer();
   void WorkIfReady();
   void Answer();
-  void FailJob(absl::string_view reason);
+  void FailJob(const absl::Status& why);
   void DropJob();
   void FreeNumbers();
   std::string JobText() const;  // "training of round 3"

@@ -38,6 +38,10 @@ bool IsOver(const absl::Status& status) {
   return absl::IsAborted(status) || absl::IsNotFound(status);
 }
 
+absl::Status PublicFailure(absl::string_view reason) {
+  return Marked(absl::FailedPreconditionError(reason), kPublicMark);
+}
+
 }  // namespace
 
 // ------------------------------------------------------- transfers and work
@@ -68,8 +72,8 @@ void SessionMachine::On(const session_event::TransferEnded& event) {
                absl::StrCat(what, "; retrying in ", Text(delay)));
   }
   if (download) {
-    return FailJob(
-        absl::StrCat("cannot download the model: ", status.ToString()));
+    return FailJob(PublicFailure(
+        absl::StrCat("cannot download the model: ", status.ToString())));
   }
   Say(LogLevel::kWarning, what);  // the verdict follows
 }
@@ -94,9 +98,10 @@ void SessionMachine::On(session_event::Worked& event) {
   }
   if (!event.result.ok()) {
     const absl::Status& why = event.result.status();
-    job_->unable = job_->kind == v1::EVALUATE && absl::IsUnimplemented(why);
+    job_->unable = job_->kind == v1::EVALUATE && absl::IsUnimplemented(why) &&
+                   !registered_.config().privacy().has_dp();
     job_->keys_lost = HasMark(why, kKeysLostMark);
-    FailJob(why.message());
+    FailJob(why);
     over_limit_ = IsOverLimit(why) ? over_limit_ + 1 : 0;
     if (over_limit_ >= kMostOverLimit) Leave(why.message(), why);
     return;
@@ -144,9 +149,9 @@ void SessionMachine::OnTask(v1::Task& task) {
   const bool computes = task.kind() != v1::SECURE_SUM;
   if (computes &&
       std::find(kinds.begin(), kinds.end(), task.kind()) == kinds.end()) {
-    return FailJob(absl::StrCat(
+    return FailJob(PublicFailure(absl::StrCat(
         "this client does not support the requested type of task (kind ",
-        task.kind(), "); use the same Parley version as the coordinator"));
+        task.kind(), "); use the same Parley version as the coordinator")));
   }
   job_->open = true;
   effects_.push_back(session_effect::OpenJob{job_->number, std::move(task)});
@@ -287,10 +292,11 @@ void SessionMachine::Answer() {
       job_->by_upload;
 }
 
-void SessionMachine::FailJob(absl::string_view reason) {
+void SessionMachine::FailJob(const absl::Status& why) {
+  const absl::string_view reason = why.message();
   FreeNumbers();
   job_->stage = Stage::kFailed;
-  job_->reason = std::string(reason);
+  job_->reason = std::string(ReasonToReport(registered_.config(), why));
   job_->retry_at = absl::InfiniteFuture();
   if (job_->unable) {
     Say(LogLevel::kInfo,

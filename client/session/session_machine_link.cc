@@ -105,6 +105,9 @@ void SessionMachine::Leave(absl::string_view reason, absl::Status status) {
   DropJob();
   if (link_ == Link::kPausing && IsExpected()) Dial();
   if (link_ == Link::kNone || link_ == Link::kPausing) return Exit(status);
+  if (!status.ok() && registered_.config().privacy().has_dp()) {
+    reason = ReasonToReport(registered_.config(), status);
+  }
   leave_reason_ = std::string(reason);
   exit_status_ = std::move(status);
   next_heartbeat_ = absl::InfiniteFuture();

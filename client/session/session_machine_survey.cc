@@ -35,7 +35,8 @@ void SessionMachine::On(session_event::Surveyed& event) {
     }
   } else {
     const absl::string_view why = event.answer.status().message();
-    surveyed_->set_failure(WithoutValues(why));
+    surveyed_->set_failure(WithoutValues(
+        ReasonToReport(survey_request_.config(), event.answer.status())));
     if (MayBeTemporary(event.answer.status())) {
       retry_runs_.push_back(survey_run_);
     }

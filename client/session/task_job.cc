@@ -8,6 +8,7 @@
 
 #include "client/privacy/dp_client.h"
 #include "client/privacy/secure_client.h"
+#include "client/tasks/failure_marks.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/wire/encoding.h"
@@ -68,27 +69,35 @@ SharedChunks TaskJob::ChunksFor(const v1::UpdateReady& announcement) {
 
 absl::StatusOr<TaskOutput> TaskJob::Compute(Workbench& bench) {
   const PrivacyStages& privacy = bench.privacy;
+  bool compute_failed = false;
   const auto compute = [&](const NoiseSharing& sharing) {
     TaskInput input{task_, received_, ForTrainer(), bench, *spares_};
     absl::StatusOr<TaskOutput> output =
         privacy.dp ? privacy.dp->Answer(handler_, input, sharing)
                    : handler_(input);
     if (output.ok()) local_steps_ = output->answer.local_steps();
+    compute_failed = !output.ok();
     return output;
   };
   discreet_ = privacy.dp || privacy.secure;
   if (privacy.secure) {
     if (!task_.payloads().empty() &&
         task_.update_encoding() != NativeEncoding(bench.spec.dtype())) {
-      return absl::InvalidArgumentError(
-          "a secure sum requires updates in the model's precision");
+      return Marked(
+          absl::InvalidArgumentError(
+              "a secure sum requires updates in the model's precision"),
+          kPublicMark);
     }
-    return privacy.secure->Answer(task_, received_, compute);
+    auto masked = privacy.secure->Answer(task_, received_, compute);
+    if (masked.ok() || compute_failed) return masked;
+    // With privacy.dp, the secure sum sees only noised results.
+    return Marked(masked.status(), kPublicMark);
   }
   if (task_.has_secure() || handler_ == nullptr) {
-    return absl::InvalidArgumentError(
-        "the coordinator requests a secure sum, but the run does not set "
-        "privacy.secure_sum");
+    return Marked(absl::InvalidArgumentError(
+                      "the coordinator requests a secure sum, but the run does "
+                      "not set privacy.secure_sum"),
+                  kPublicMark);
   }
   return compute({});
 }

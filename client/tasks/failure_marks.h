@@ -11,6 +11,11 @@ namespace parley {
 inline constexpr char kOverLimitMark[] = "parley/over-limit";
 // As TaskFailed.keys_lost.
 inline constexpr char kKeysLostMark[] = "parley/keys-lost";
+// The text depends on no data. With privacy.dp, the coordinator is told only
+// texts that have this mark or one of the two above.
+inline constexpr char kPublicMark[] = "parley/public";
+// The text states the local steps, which may reveal the number of rows.
+inline constexpr char kStepsMark[] = "parley/steps";
 
 inline absl::Status Marked(absl::Status status, const char* mark) {
   status.SetPayload(mark, absl::Cord());
