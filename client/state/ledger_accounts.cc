@@ -326,6 +326,13 @@ LedgerAccounts::Cost LedgerAccounts::CostOf(const v1::LedgerBudget& budget,
   }
   const double divergence = DivergenceOf(budget, plan, account.sent, order_);
   Cost cost = {RenyiEpsilon(divergence, order_, budget.delta())};
+  // The ledger's order suits the whole budget, and overstates a small plan.
+  for (int order = 2; order <= 256; order += 1 + order / 16) {
+    cost.epsilon =
+        std::min(cost.epsilon,
+                 RenyiEpsilon(DivergenceOf(budget, plan, account.sent, order),
+                              order, budget.delta()));
+  }
   if (limit > 0) {
     const double capacity = Capacity(limit, budget.delta(), order_);
     cost.share = capacity > 0

@@ -10,6 +10,7 @@
 #include "common/base/status_macros.h"
 #include "common/privacy/accountant.h"
 #include "tools/cli/command.h"
+#include "tools/cli/privacy_ledger.h"
 
 namespace parley {
 namespace {
@@ -150,6 +151,8 @@ constexpr Command kPrivacyCommands[] = {
      PrivacyEpsilon},
     {"noise", "Compute the noise multiplier that an epsilon needs.",
      PrivacyNoise},
+    {"ledger", "Print what runs have used of a site's privacy budget.",
+     PrivacyLedger},
 };
 
 }  // namespace

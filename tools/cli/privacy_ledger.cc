@@ -1,0 +1,285 @@
+#include "tools/cli/privacy_ledger.h"
+
+#include <algorithm>
+#include <filesystem>
+#include <optional>
+#include <string>
+#include <system_error>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "absl/time/time.h"
+#include "client/privacy/dp_request.h"
+#include "client/session/site.h"
+#include "client/state/ledger.h"
+#include "common/base/flags.h"
+#include "common/base/json.h"
+#include "common/base/printable.h"
+#include "common/base/status_macros.h"
+#include "tools/cli/command.h"
+
+namespace parley {
+namespace {
+
+struct Receipt {
+  std::string path;
+  v1::LedgerBudget budget;
+  LedgerAccounts accounts;
+
+  double Used() const { return accounts.UsedEpsilon(budget); }
+  double Left() const { return std::max(budget.max_epsilon() - Used(), 0.0); }
+  double UsedShare() const {
+    double share = 0;
+    for (const LedgerAccounts::Account& account : accounts.accounts()) {
+      share += accounts.CostOf(budget, account).share;
+    }
+    return share;
+  }
+};
+
+std::string ReceiptTime(int64_t unix_seconds) {
+  return absl::FormatTime("%Y-%m-%dT%H:%M:%SZ",
+                          absl::FromUnixSeconds(unix_seconds),
+                          absl::UTCTimeZone());
+}
+
+const char* ReceiptUnit(bool per_client, const std::string& column) {
+  return per_client ? "client" : column.empty() ? "row" : "person";
+}
+
+std::string ReceiptUnitText(bool per_client, const std::string& column) {
+  return absl::StrCat(
+      "each ", ReceiptUnit(per_client, column),
+      column.empty() ? "" : absl::StrCat(" (", Printable(column), ")"));
+}
+
+std::string ReceiptRunId(const v1::LedgerRun& run) {
+  return absl::StrCat(absl::Hex(run.id(), absl::kZeroPad16));
+}
+
+Json ReceiptRunJson(const v1::LedgerRun& run) {
+  Json json = Json::Object();
+  json.Set("name", run.name())
+      .Set("id", ReceiptRunId(run))
+      .Set("submitted_by", run.submitted_by())
+      .Set("client", run.client());
+  return json;
+}
+
+Json ReceiptJson(const Receipt& receipt) {
+  const v1::LedgerBudget& budget = receipt.budget;
+  const auto if_limited = [&budget](double value) {
+    return budget.max_epsilon() > 0 ? Json(value) : Json();
+  };
+  Json runs = Json::Array(), refused = Json::Array();
+  for (const LedgerAccounts::Account& account : receipt.accounts.accounts()) {
+    const v1::LedgerPlan& plan = account.admission.plan();
+    const LedgerAccounts::Cost cost = receipt.accounts.CostOf(budget, account);
+    runs.Add(
+        ReceiptRunJson(plan.run())
+            .Set("first", ReceiptTime(account.first_seconds))
+            .Set("last", ReceiptTime(account.last_seconds))
+            .Set("unit", ReceiptUnit(plan.per_client(), plan.unit_column()))
+            .Set("unit_column", plan.unit_column())
+            .Set("shares_noise", plan.shares_noise())
+            .Set("survey_answers", account.sent.questions)
+            .Set("updates", account.sent.updates)
+            .Set("evaluations", account.sent.evaluations)
+            .Set("reserved", account.admission.order() == 0)
+            .Set("epsilon", cost.epsilon)
+            .Set("share", if_limited(cost.share)));
+  }
+  for (const v1::LedgerEntry& entry : receipt.accounts.refusals()) {
+    refused.Add(ReceiptRunJson(entry.refusal().run())
+                    .Set("time", ReceiptTime(entry.unix_seconds()))
+                    .Set("reason", entry.refusal().reason()));
+  }
+  Json json = Json::Object();
+  json.Set("ledger", receipt.path)
+      .Set("max_epsilon", if_limited(budget.max_epsilon()))
+      .Set("delta", budget.delta() > 0 ? Json(budget.delta()) : Json())
+      .Set("unit", ReceiptUnit(false, budget.unit_column()))
+      .Set("unit_column", budget.unit_column())
+      .Set("used_epsilon", receipt.Used())
+      .Set("left_epsilon", if_limited(receipt.Left()))
+      .Set("used_share", if_limited(receipt.UsedShare()))
+      .Set("runs", std::move(runs))
+      .Set("refused", std::move(refused));
+  return json;
+}
+
+void PrintReceiptLine(absl::string_view label, absl::string_view text) {
+  absl::PrintF("%-16s%s\n", label, text);
+}
+
+void PrintReceiptRun(absl::string_view heading, const v1::LedgerRun& run) {
+  absl::PrintF("\n%s %s (id %s, client %s)\n", heading, Printable(run.name()),
+               ReceiptRunId(run), Printable(run.client()));
+  PrintReceiptLine("  submitted by",
+                   run.submitted_by().empty()
+                       ? "not stated"
+                       : absl::StrCat(Printable(run.submitted_by()),
+                                      ", according to the coordinator"));
+}
+
+std::string SentAnswersText(const LedgerAccounts::Account& account) {
+  const v1::LedgerPlan& plan = account.admission.plan();
+  const AnswerCounts& sent = account.sent;
+  if (sent.questions > 0) {
+    return absl::StrCat(sent.questions,
+                        sent.questions == 1 ? " answer" : " answers",
+                        " to the survey");
+  }
+  std::string text =
+      absl::StrCat(sent.updates, " of ", plan.updates(), " planned updates");
+  if (plan.evaluations() > 0) {
+    absl::StrAppend(&text, ", ", sent.evaluations, " of ", plan.evaluations(),
+                    " planned evaluations");
+  }
+  return text;
+}
+
+void PrintReceipt(const Receipt& receipt) {
+  const v1::LedgerBudget& budget = receipt.budget;
+  const bool limited = budget.max_epsilon() > 0;
+  const auto share = [limited](double part) {
+    return limited ? absl::StrFormat(", %.1f %% of the budget", 100 * part)
+                   : "";
+  };
+  const std::string terms =
+      absl::StrFormat(" at delta %g for %s", budget.delta(),
+                      ReceiptUnitText(false, budget.unit_column()));
+  PrintReceiptLine("Ledger", Printable(receipt.path, 4096));
+  if (budget.delta() == 0) return PrintReceiptLine("Used", "nothing");
+  PrintReceiptLine(
+      "Budget", limited ? absl::StrCat("epsilon ", budget.max_epsilon(), terms)
+                        : "no limit");
+  PrintReceiptLine(
+      "Used", absl::StrFormat("epsilon %.4g%s", receipt.Used(),
+                              limited ? share(receipt.UsedShare()) : terms));
+  if (limited) {
+    PrintReceiptLine(
+        "Left", absl::StrFormat("epsilon %.4g%s", receipt.Left(),
+                                share(std::max(1 - receipt.UsedShare(), 0.0))));
+  }
+  for (const LedgerAccounts::Account& account : receipt.accounts.accounts()) {
+    const v1::LedgerPlan& plan = account.admission.plan();
+    const LedgerAccounts::Cost cost = receipt.accounts.CostOf(budget, account);
+    PrintReceiptRun(account.sent.questions > 0 ? "Survey of run" : "Run",
+                    plan.run());
+    PrintReceiptLine("  when",
+                     absl::StrCat(ReceiptTime(account.first_seconds), " to ",
+                                  ReceiptTime(account.last_seconds)));
+    PrintReceiptLine(
+        "  protects",
+        absl::StrCat(
+            ReceiptUnitText(plan.per_client(), plan.unit_column()),
+            plan.shares_noise() ? ", with noise that the sites share" : ""));
+    PrintReceiptLine("  sent", SentAnswersText(account));
+    PrintReceiptLine(
+        "  cost",
+        absl::StrFormat("epsilon %.4g %s%s", cost.epsilon,
+                        account.admission.order() == 0
+                            ? absl::StrFormat("and delta %g for its whole plan",
+                                              plan.delta())
+                            : "by itself",
+                        share(cost.share)));
+  }
+  for (const v1::LedgerEntry& entry : receipt.accounts.refusals()) {
+    PrintReceiptRun("Refused run", entry.refusal().run());
+    PrintReceiptLine("  when", ReceiptTime(entry.unix_seconds()));
+    PrintReceiptLine("  reason", Printable(entry.refusal().reason(), 1000));
+  }
+}
+
+absl::StatusOr<Receipt> ReadReceipt(const std::string& path) {
+  PARLEY_ASSIGN_OR_RETURN(LedgerAccounts accounts, Ledger::Read(path));
+  return Receipt{path, accounts.budget(), std::move(accounts)};
+}
+
+// The site's file may have another budget than the ledger last recorded.
+absl::StatusOr<Receipt> ReceiptOfSite(const std::string& path) {
+  PARLEY_ASSIGN_OR_RETURN(const v1::Site site, LoadSite(path));
+  const Ledger::Options options = LedgerOptionsOf({.client = "", .site = site});
+  if (options.path.empty()) {
+    return absl::NotFoundError(absl::StrCat(
+        path,
+        " has neither max_epsilon nor ledger; use --state with the client's "
+        "state folder"));
+  }
+  absl::StatusOr<Receipt> receipt = ReadReceipt(options.path);
+  // The first run creates the ledger.
+  if (absl::IsNotFound(receipt.status())) receipt = Receipt{options.path};
+  if (receipt.ok()) receipt->budget = options.budget;
+  return receipt;
+}
+
+absl::StatusOr<std::vector<Receipt>> ReceiptsIn(const std::string& folder) {
+  std::vector<std::string> paths;
+  std::error_code error;
+  for (std::filesystem::directory_iterator entry(folder, error), end;
+       !error && entry != end; entry.increment(error)) {
+    if (entry->path().extension() == kLedgerSuffix) {
+      paths.push_back(entry->path());
+    }
+  }
+  if (error || paths.empty()) {
+    return absl::NotFoundError(absl::StrCat(
+        "cannot find a privacy ledger in ", folder, ": ",
+        error ? error.message()
+              : "if the client's --site file has max_epsilon, use --site"));
+  }
+  std::sort(paths.begin(), paths.end());
+  std::vector<Receipt> receipts;
+  for (const std::string& path : paths) {
+    PARLEY_ASSIGN_OR_RETURN(receipts.emplace_back(), ReadReceipt(path));
+  }
+  return receipts;
+}
+
+absl::StatusOr<std::vector<Receipt>> FindReceipts(const Flags& flags,
+                                                  const std::string& site,
+                                                  const std::string& state) {
+  if (!state.empty()) return ReceiptsIn(state);
+  PARLEY_ASSIGN_OR_RETURN(
+      Receipt receipt,
+      site.empty() ? ReadReceipt(flags.arguments()[0]) : ReceiptOfSite(site));
+  return std::vector{std::move(receipt)};
+}
+
+}  // namespace
+
+int PrivacyLedger(int argc, const char* const* argv) {
+  Flags flags(
+      {"parley privacy ledger", "[FILE]",
+       "Prints a site's privacy ledger: its budget, what each run has used of\n"
+       "it, and the runs that were refused. Name the ledger's FILE, or use\n"
+       "--site or --state. The runs' shares of the budget add up, but their\n"
+       "epsilons do not.\n",
+       "Example:\n  $ parley privacy ledger --site site.textproto\n", 0, 1});
+  std::string site, state;
+  bool json = false;
+  flags.Add("site", &site, "FILE", "The client's --site file.");
+  flags.Add("state", &state, "DIR",
+            "The client's --state folder, if its site has no ledger.");
+  flags.Add("json", &json, "", "Print one JSON object for each ledger.");
+  if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
+  if (flags.arguments().size() + !site.empty() + !state.empty() != 1) {
+    return flags.UsageError(absl::InvalidArgumentError(
+        "give exactly one of FILE, --site and --state"));
+  }
+  const auto receipts = FindReceipts(flags, site, state);
+  if (!receipts.ok()) return Complain(receipts.status());
+  for (const Receipt& receipt : *receipts) {
+    if (json) {
+      absl::PrintF("%s\n", ReceiptJson(receipt).ToString());
+    } else {
+      if (&receipt != receipts->data()) absl::PrintF("\n");
+      PrintReceipt(receipt);
+    }
+  }
+  return kExitOk;
+}
+
+}  // namespace parley
