@@ -31,6 +31,7 @@
 #include "client/session/client_runs.h"
 #include "client/session/config_trainer.h"
 #include "client/session/site.h"
+#include "client/session/survey_job.h"
 #include "client/state/identity.h"
 #include "common/base/clock.h"
 #include "common/base/data_root.h"
@@ -43,7 +44,6 @@
 #include "common/base/stop_signals.h"
 #include "common/bridge/bridge.h"
 #include "common/config/own_data_form.h"
-#include "common/config/survey.h"
 #include "common/data/source.h"
 #include "common/files/output.h"
 #include "common/onnx/onnx_session.h"
@@ -105,8 +105,8 @@ struct Program {
   std::function<absl::Status(absl::string_view data)> check_data;
   // From the settings, once they are read.
   std::function<TrainerFactory(const Settings&)> factory;
-  // SessionDriverOptions::survey; null: it takes part in no such run.
-  std::function<decltype(SessionDriverOptions::survey)(const Settings&)>
+  // Sets the options that answer surveys. If null, the program declines them.
+  std::function<void(const std::string& own_data, SessionDriverOptions&)>
       survey = {};
   bool has_bridge = false;  // whether it takes --bridge-fd
 };
@@ -241,7 +241,7 @@ absl::Status Run(const Program& program, Settings settings,
   TrainerFactory factory = program.factory(settings);
   if (program.survey &&
       (settings.bridge == nullptr || !settings.own_data.empty())) {
-    settings.session.survey = program.survey(settings);
+    program.survey(settings.own_data, settings.session);
   }
   PARLEY_ASSIGN_OR_RETURN(
       const std::unique_ptr<ClientRuns> runs,
@@ -526,14 +526,7 @@ int BuiltinClientMain(int argc, char** argv) {
            return MakeConfigTrainer(config, part, own_data, only);
          };
        },
-       .survey =
-           [](const Settings& settings) {
-             return
-                 [own_data = settings.own_data,
-                  site = settings.session.site](const v1::RunConfig& config) {
-                   return SummarizeOwn(own_data, AsAsked(site, config));
-                 };
-           },
+       .survey = AnswerSurveysFrom,
        .has_bridge = true});
 }
 

@@ -23,6 +23,7 @@
 #include "common/base/clock.h"
 #include "common/base/executor.h"
 #include "common/base/log.h"
+#include "common/config/dp_counts.h"
 #include "common/privacy/identity.h"
 #include "parley/v1/run.pb.h"
 #include "parley/v1/site.pb.h"
@@ -63,6 +64,11 @@ struct SessionDriverOptions {
   // Summarizes this client's data for a run's survey. If null, the client
   // declines runs that have a survey. Called on `work`.
   std::function<absl::StatusOr<v1::DataSummary>(const v1::RunConfig&)> survey;
+  // Answers a question of a survey with privacy.dp, as CountOwn does. If null,
+  // the client leaves a run that asks one. Called on `work`.
+  std::function<absl::StatusOr<ExactCounts>(const v1::RunConfig&,
+                                            const v1::SurveyQuestion&)>
+      count;
 
   // The session fails if no coordinator is reachable for this long.
   absl::Duration max_offline = absl::InfiniteDuration();

@@ -6,6 +6,7 @@
 #include "client/session/session_setup.h"
 #include "client/session/site.h"
 #include "client/tasks/failure_marks.h"
+#include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/config/client_features.h"
 #include "common/config/secure_survey.h"
@@ -14,20 +15,51 @@
 namespace parley {
 namespace {
 
-absl::StatusOr<TaskOutput> AnswerQuestion(const v1::Survey& survey,
-                                          const SessionDriverOptions& options,
-                                          DpClient*, const NoiseSharing&) {
-  const v1::Privacy& privacy = survey.config().privacy();
+// An error may name a line or a value of the data, so privacy.dp withholds it.
+template <typename T>
+absl::StatusOr<T> WithholdError(const v1::RunConfig& config,
+                                absl::StatusOr<T> result) {
+  if (result.ok() || !config.privacy().has_dp()) return result;
+  LogError(result.status().message());
+  return absl::Status(result.status().code(),
+                      "the client cannot answer the survey from its data; with "
+                      "privacy.dp, only its own log says why");
+}
+
+absl::StatusOr<Tally> TallyQuestion(const v1::Survey& survey,
+                                    const SessionDriverOptions& options,
+                                    DpClient* dp, const NoiseSharing& sharing) {
+  const v1::RunConfig& config = survey.config();
+  const std::string& asked = survey.task().question();
   v1::SurveyQuestion question;
-  // Without `privacy`, nothing would protect the answer.
-  if (!privacy.has_secure_sum() || privacy.has_dp() ||
-      survey.task().kind() != v1::SURVEY ||
-      !question.ParseFromString(survey.task().question())) {
+  if (survey.task().kind() != v1::SURVEY || !question.ParseFromString(asked)) {
     return InvalidSurveyQuestion();
   }
-  PARLEY_ASSIGN_OR_RETURN(const v1::DataSummary summary,
-                          options.survey(survey.config()));
-  PARLEY_ASSIGN_OR_RETURN(const Tally tally, TallySummary(question, summary));
+  if (dp == nullptr) {
+    if (!config.privacy().has_secure_sum()) return InvalidSurveyQuestion();
+    PARLEY_ASSIGN_OR_RETURN(const v1::DataSummary summary,
+                            options.survey(config));
+    return TallySummary(question, summary);
+  }
+  if (options.count == nullptr) {
+    return absl::FailedPreconditionError(
+        "this client cannot count its rows or measure its columns for "
+        "privacy.dp: set privacy.dp.rows and declare the columns");
+  }
+  PARLEY_ASSIGN_OR_RETURN(
+      ExactCounts exact,
+      WithholdError(config, options.count(config, question)));
+  return dp->Release(
+      {asked, std::move(exact.counts), exact.clip_norm, question.share()},
+      sharing);
+}
+
+absl::StatusOr<TaskOutput> AnswerQuestion(const v1::Survey& survey,
+                                          const SessionDriverOptions& options,
+                                          DpClient* dp,
+                                          const NoiseSharing& sharing) {
+  PARLEY_ASSIGN_OR_RETURN(const Tally tally,
+                          TallyQuestion(survey, options, dp, sharing));
   TaskOutput output;
   output.answer.set_weight(1);
   *output.answer.mutable_tally() = tally.ToProto();
@@ -35,6 +67,16 @@ absl::StatusOr<TaskOutput> AnswerQuestion(const v1::Survey& survey,
 }
 
 }  // namespace
+
+void AnswerSurveysFrom(const std::string& spec, SessionDriverOptions& options) {
+  options.survey = [spec, site = options.site](const v1::RunConfig& config) {
+    return SummarizeOwn(spec, AsAsked(site, config));
+  };
+  options.count = [spec](const v1::RunConfig& config,
+                         const v1::SurveyQuestion& question) {
+    return CountOwn(spec, config, question);
+  };
+}
 
 absl::StatusOr<v1::Surveyed> AnswerSurvey(const v1::Survey& survey,
                                           const SessionDriverOptions& options,
@@ -51,7 +93,8 @@ absl::StatusOr<v1::Surveyed> AnswerSurvey(const v1::Survey& survey,
   v1::Surveyed surveyed;
   if (!survey.has_task()) {
     v1::DataSummary& summary = *surveyed.mutable_summary();
-    PARLEY_ASSIGN_OR_RETURN(summary, options.survey(config));
+    PARLEY_ASSIGN_OR_RETURN(summary,
+                            WithholdError(config, options.survey(config)));
     if (config.has_privacy()) summary = WithoutStatistics(summary);
     return surveyed;
   }

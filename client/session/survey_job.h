@@ -2,12 +2,18 @@
 #ifndef PARLEY_CLIENT_SESSION_SURVEY_JOB_H_
 #define PARLEY_CLIENT_SESSION_SURVEY_JOB_H_
 
+#include <string>
+
 #include "absl/status/statusor.h"
 #include "client/privacy/run_privacy.h"
 #include "client/session/session_driver.h"
 #include "parley/v1/coordinator.pb.h"
 
 namespace parley {
+
+// Sets `options.survey` and `options.count` so that they read the data that
+// `spec` names (own_data_form.h), within the limits of `options.site`.
+void AnswerSurveysFrom(const std::string& spec, SessionDriverOptions& options);
 
 // Returns a summary, an answer, or a failure that the coordinator may retry.
 // After an error, the client leaves the run.

@@ -69,6 +69,7 @@ class DataRules {
     CheckNames("data.columns", data.columns());
     CheckNames("model.class_names", config_.model().class_names());
     CheckHeldOut();
+    CheckDeclaredClasses();
     CheckImageRules(config_, complaints_);
     if (!data.has_train()) {
       // With gossip it says how many peers there are.
@@ -230,6 +231,18 @@ class DataRules {
                          missing ? "stands for a missing value"
                                  : "duplicates an earlier entry"));
       }
+    }
+  }
+
+  void CheckDeclaredClasses() {
+    const v1::Model& model = config_.model();
+    if (config_.privacy().has_dp() && !config_.data().has_train() &&
+        TargetKindOf(model) == TargetKind::kClass && !model.has_classes() &&
+        model.class_names().empty()) {
+      complaints_.Missing("model.classes",
+                          "with privacy.dp, clients do not report their "
+                          "labels; set it if they are 0, 1, 2, ..., or else "
+                          "list them in model.class_names");
     }
   }
 

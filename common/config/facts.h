@@ -40,7 +40,9 @@ TargetKind TargetKindOf(const v1::Model& model);
 std::optional<char> SeparatorOf(v1::Csv::Separator separator);
 
 // What is made of the columns of CSV files; null: they are the features.
-std::shared_ptr<const FeatureMaker> MakerOf(const v1::Data& data);
+// With privacy.dp, text in a numeric column counts as missing, because an error
+// would reveal it.
+std::shared_ptr<const FeatureMaker> MakerOf(const v1::RunConfig& config);
 
 // How the run's pictures become the input of its model.
 ImageTransform TransformOf(const v1::Images& images);

@@ -65,7 +65,7 @@ absl::Status Complete(const v1::RunConfig& config, Kind& kind) {
   const auto complete_csv = [&](CsvOptions& csv) {
     csv.columns = {data.columns().begin(), data.columns().end()};
     csv.by_name = data.by_name() && !data.has_train();
-    csv.maker = MakerOf(data);
+    csv.maker = MakerOf(config);
     csv.group = data.held_out_by_column();
     csv.unit = config.privacy().dp().unit_column();
     return absl::OkStatus();

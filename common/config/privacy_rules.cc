@@ -18,10 +18,11 @@ bool DeclaresRange(const v1::PrepareNumber& number) {
   return number.has_low() && number.has_high();
 }
 
-// Whether the preparation is yet to be fitted to the clients' own data.
-bool FitsToClients(const v1::Data& data) {
-  return data.has_prepare() && !data.has_train() &&
-         data.prepare().prepared().empty();
+// Whether the preparation is yet to be fitted, from sums alone.
+bool FitsToSums(const v1::RunConfig& config) {
+  const v1::Data& data = config.data();
+  return data.has_prepare() && data.prepare().prepared().empty() &&
+         (!data.has_train() || config.privacy().has_dp());
 }
 
 bool HasUndeclaredColumns(const v1::Data& data) {
@@ -39,8 +40,8 @@ bool HasUndeclaredColumns(const v1::Data& data) {
   return data.columns().empty() || !absl::c_all_of(data.columns(), listed);
 }
 
-bool NeedsColumnStatistics(const v1::Data& data) {
-  return FitsToClients(data) && HasUndeclaredColumns(data);
+bool NeedsColumnStatistics(const v1::RunConfig& config) {
+  return FitsToSums(config) && HasUndeclaredColumns(config.data());
 }
 
 class PrivacyRules {
@@ -94,7 +95,7 @@ class PrivacyRules {
            "local.step_size.loss_normalised",
            "it needs each client's own loss; use another schedule, such as "
            "over_steps");
-    if (!FitsToClients(config_.data())) return;
+    if (!FitsToSums(config_)) return;
     const auto& columns = config_.data().prepare().column();
     for (int i = 0; i < columns.size(); ++i) {
       const v1::PrepareNumber& number = columns[i].number();
@@ -183,7 +184,7 @@ class PrivacyRules {
     const v1::Data& data = config_.data();
     for (int i = 0; i < data.prepare().column_size(); ++i) {
       const v1::PrepareColumn& column = data.prepare().column(i);
-      if (FitsToClients(data) && column.has_text() &&
+      if (FitsToSums(config_) && column.has_text() &&
           column.text().categories().empty()) {
         complaints_.Missing(
             absl::StrCat("data.prepare.column[", i, "].text.categories"),
@@ -195,10 +196,11 @@ class PrivacyRules {
     if (!complaints_.InRange(path)) return;
     const bool measures = DefaultSurveyShare(config_) > 0;
     // A run that has begun has by_name, and may hold its survey's results.
-    const bool surveyed = data.has_by_name() && !data.has_train();
+    const bool surveyed = data.has_train() ? !data.prepare().prepared().empty()
+                                           : data.has_by_name();
     if (measures && dp_.survey_share() == 0) {
       complaints_.Conflict(
-          path, NeedsColumnStatistics(data)
+          path, NeedsColumnStatistics(config_)
                     ? "is 0: must be > 0, unless every column has a declared "
                       "range (low and high) or declared categories"
                     : "is 0: must be > 0, unless privacy.dp.rows is set");
@@ -293,6 +295,10 @@ class PrivacyRules {
     constexpr char kWhy[] = "it applies only if rows are protected; remove it";
     Refuse(!dp_.unit_column().empty(), "privacy.dp.unit_column", kWhy);
     Refuse(dp_.has_rows(), "privacy.dp.rows", kWhy);
+    Refuse(config_.data().has_train() && NeedsColumnStatistics(config_),
+           "data.prepare",
+           "the columns of data.train are not measured by partition; declare "
+           "each column's low and high, or its categories");
     Refuse(
         config_.evaluation().federated(),
         config_.data().held_out() > 0 ? "data.held_out" : "evaluation.held_out",
@@ -342,19 +348,12 @@ void WarnOfDp(const v1::RunConfig& config, std::vector<std::string>& warnings) {
         "privacy.dp.rounds_per_client has no effect because it exceeds "
         "stop.rounds");
   }
-  const v1::Data& data = config.data();
-  if (data.has_train() && HasUndeclaredColumns(data)) {
-    warnings.push_back(
-        "privacy.dp does not cover the column statistics that are computed "
-        "from data.train: declare the columns' ranges and categories, or give "
-        "the clients their own data");
-  }
 }
 
 }  // namespace
 
 double DefaultSurveyShare(const v1::RunConfig& config) {
-  if (NeedsColumnStatistics(config.data())) return 0.25;
+  if (NeedsColumnStatistics(config)) return 0.25;
   const bool counts = ProtectsRows(config) && !config.data().has_train() &&
                       !config.privacy().dp().has_rows();
   return counts ? 0.05 : 0;

@@ -39,6 +39,9 @@ class Questionnaire {
   virtual void Complete(v1::RunConfig&) const {}
 };
 
+// The largest answer for so many columns takes 3.6 MB.
+inline constexpr int kMaxSurveyedColumns = 6000;
+
 inline absl::Status MalformedSurveySum() {
   return absl::InvalidArgumentError(
       "protocol error (a bug or a Parley version mismatch): the sum of the "

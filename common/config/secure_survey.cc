@@ -210,6 +210,7 @@ class SecureQuestionnaire final : public Questionnaire {
         return MalformedSurveySum();
       }
     }
+    absl::c_sort(*labels_.mutable_label());
     return absl::OkStatus();
   }
 
@@ -255,16 +256,8 @@ class SecureQuestionnaire final : public Questionnaire {
 
 }  // namespace
 
-absl::StatusOr<std::unique_ptr<Questionnaire>> MakeSecureQuestionnaire(
+std::unique_ptr<Questionnaire> MakeSecureQuestionnaire(
     const v1::RunConfig& config, std::vector<v1::PrepareColumn> columns) {
-  if (std::ssize(columns) > kMaxSummedColumns) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        columns.size(),
-        " columns need statistics, but privacy.secure_sum takes at most ",
-        kMaxSummedColumns,
-        ": declare their low and high in data.prepare.column, or list fewer in "
-        "data.columns"));
-  }
   const bool labels = TargetKindOf(config.model()) != TargetKind::kReal &&
                       config.model().class_names().empty();
   return std::make_unique<SecureQuestionnaire>(std::move(columns), labels);
@@ -273,7 +266,7 @@ absl::StatusOr<std::unique_ptr<Questionnaire>> MakeSecureQuestionnaire(
 absl::StatusOr<Tally> TallySummary(const v1::SurveyQuestion& question,
                                    const v1::DataSummary& summary) {
   if (!(question.has_totals() || question.has_values()) ||
-      question.columns_size() > kMaxSummedColumns ||
+      question.columns_size() > kMaxSurveyedColumns ||
       question.values().chunks() > kMaxSketchChunks) {
     return InvalidSurveyQuestion();
   }

@@ -10,12 +10,8 @@
 
 namespace parley {
 
-// The answer for so many columns takes 3.6 MB.
-inline constexpr int kMaxSummedColumns = 6000;
-
-// `columns` are those that need statistics. Returns InvalidArgument if they are
-// too many.
-absl::StatusOr<std::unique_ptr<Questionnaire>> MakeSecureQuestionnaire(
+// `columns` are those that need statistics.
+std::unique_ptr<Questionnaire> MakeSecureQuestionnaire(
     const v1::RunConfig& config, std::vector<v1::PrepareColumn> columns);
 
 // Returns a client's answer, given its SummarizeOwn. Returns InvalidArgument if

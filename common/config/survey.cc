@@ -1,6 +1,7 @@
 #include "common/config/survey.h"
 
 #include <algorithm>
+#include <cmath>
 #include <map>
 #include <memory>
 #include <optional>
@@ -12,6 +13,8 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/config/build.h"
+#include "common/config/dp_counts.h"
+#include "common/config/dp_plan.h"
 #include "common/config/facts.h"
 #include "common/config/image_rules.h"
 #include "common/config/own_data.h"
@@ -19,6 +22,7 @@
 #include "common/data/csv_number.h"
 #include "common/data/csv_rows.h"
 #include "common/prepare/column_summarizer.h"
+#include "common/privacy/noise.h"
 #include "common/wire/protocol.h"
 
 namespace parley {
@@ -108,13 +112,16 @@ v1::DataSummary Named(const std::vector<std::string>& columns) {
   return summary;
 }
 
-absl::StatusOr<v1::DataSummary> SummarizeCsv(CsvOptions csv,
+// Reads only the beginning of the file.
+absl::StatusOr<v1::DataSummary> NamesIn(const CsvOptions& csv) {
+  PARLEY_ASSIGN_OR_RETURN(const CsvRows rows, CsvRows::Open(csv));
+  return Named(csv.columns.empty() ? rows.FeatureColumns() : csv.columns);
+}
+
+absl::StatusOr<v1::DataSummary> SummarizeCsv(const CsvOptions& csv,
                                              const v1::RunConfig& config) {
   const v1::Data& data = config.data();
-  csv.columns = ColumnsToRead(data);
-  csv.by_name = true;
-  csv.group = data.held_out_by_column();
-  csv.maker = NoFeatures();
+  if (config.privacy().has_dp()) return NamesIn(csv);
   SourceTargets targets;
   std::vector<int64_t> rows;
   if (data.held_out() > 0 || !data.has_prepare()) {
@@ -149,11 +156,69 @@ absl::StatusOr<v1::DataSummary> NameColumns(const DataSource& source,
   CsvOptions csv = std::get<CsvOptions>(source.kind);
   // An exported model takes its inputs by position, so they are not sorted.
   csv.by_name = !config.model().has_exported();
-  csv.group = config.data().held_out_by_column();
-  PARLEY_ASSIGN_OR_RETURN(const CsvRows rows, CsvRows::Open(csv));
-  const std::vector<std::string> columns = rows.FeatureColumns();
-  PARLEY_RETURN_IF_ERROR(CheckFacts(config, std::ssize(columns), 0));
-  return Named(columns);
+  PARLEY_ASSIGN_OR_RETURN(v1::DataSummary names, NamesIn(csv));
+  PARLEY_RETURN_IF_ERROR(CheckFacts(config, names.column_size(), 0));
+  return names;
+}
+
+// Summarizes data that has no named columns.
+absl::StatusOr<v1::DataSummary> SummarizeUnnamed(const DataSource& source,
+                                                 const v1::RunConfig& config) {
+  if (config.data().has_prepare()) {
+    return absl::InvalidArgumentError(
+        "the run sets data.prepare, which requires CSV data");
+  }
+  const bool dp = config.privacy().has_dp();
+  if (std::holds_alternative<TextOptions>(source.kind)) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        "the run file must set ",
+        NeedsRowCount(config) ? "privacy.dp.rows, " : "",
+        "model.features and model.classes if clients use their own text data"));
+  }
+  v1::DataSummary summary;
+  // One row could decide the highest index.
+  if (dp && std::holds_alternative<LibsvmOptions>(source.kind)) {
+    summary.set_features(config.model().features());
+    return summary;
+  }
+  PARLEY_ASSIGN_OR_RETURN(const SourceTargets targets, LoadTargets(source));
+  summary.set_features(targets.features);
+  if (dp) return summary;
+  summary.set_rows(static_cast<int64_t>(targets.values.size()));
+  if (TargetKindOf(config.model()) != TargetKind::kReal) {
+    TellLabels(targets, &summary);
+  }
+  return summary;
+}
+
+// Runs the survey of privacy.dp as if one client had all of data.train.
+absl::StatusOr<std::vector<std::string>> PrepareTrainWithNoise(
+    const CsvOptions& csv, v1::RunConfig* config) {
+  PARLEY_ASSIGN_OR_RETURN(v1::DataSummary names, NamesIn(csv));
+  const std::vector<ClientSummary> all = {{"data.train", std::move(names)}};
+  PARLEY_ASSIGN_OR_RETURN(const std::unique_ptr<Questionnaire> questionnaire,
+                          MakeQuestionnaire(all, *config));
+  KeyStream random(RandomKey(), "survey");
+  while (const auto question = questionnaire->Question()) {
+    const double multiplier = SurveyBudgetOf(*config).noise_multiplier;
+    if (!(multiplier > 0 && std::isfinite(multiplier))) {
+      return absl::InvalidArgumentError(
+          "privacy.dp.survey_share is too small to measure the columns of "
+          "data.train: raise it, or declare them in data.prepare.column");
+    }
+    PARLEY_ASSIGN_OR_RETURN(const ExactCounts exact,
+                            CountCsv(csv, *config, *question));
+    const GaussianMechanism mechanism = {
+        exact.clip_norm, multiplier / std::sqrt(question->share())};
+    Tally noised;
+    for (const auto& [name, entry] : exact.counts.entries()) {
+      std::vector<int64_t> counts = exact.counts.Counts(name);
+      NoiseCounts(mechanism, random, absl::MakeSpan(counts));
+      noised.SetCounts(name, counts);
+    }
+    PARLEY_RETURN_IF_ERROR(questionnaire->Take(noised, 1));
+  }
+  return StateColumns(all, config, questionnaire.get());
 }
 
 }  // namespace
@@ -161,11 +226,17 @@ absl::StatusOr<v1::DataSummary> NameColumns(const DataSource& source,
 bool NeedsSurvey(const v1::RunConfig& config) {
   const v1::Model& model = config.model();
   if (config.data().has_train() || model.has_custom()) return false;
+  if (NeedsRowCount(config)) return true;
   if (config.data().has_prepare()) {
     return config.data().prepare().prepared().empty();
   }
   return !model.has_features() ||
          (!model.has_classes() && TargetKindOf(model) == TargetKind::kClass);
+}
+
+bool NeedsRowCount(const v1::RunConfig& config) {
+  return ProtectsRows(config) && !config.data().has_train() &&
+         !config.privacy().dp().has_rows();
 }
 
 bool ComparesColumns(const v1::RunConfig& config) {
@@ -199,8 +270,8 @@ int SurveyedClients(const v1::RunConfig& config) {
                              : config.cohort().min();
 }
 
-absl::StatusOr<v1::DataSummary> SummarizeOwn(const std::string& spec,
-                                             const v1::RunConfig& config) {
+absl::StatusOr<DataSource> SurveyedSource(const std::string& spec,
+                                          const v1::RunConfig& config) {
   PARLEY_RETURN_IF_ERROR(CheckRun(config));
   DataSource source;
   source.seed = config.seed();
@@ -208,26 +279,30 @@ absl::StatusOr<v1::DataSummary> SummarizeOwn(const std::string& spec,
   if (auto* const folder = std::get_if<ImageFolderOptions>(&source.kind)) {
     PARLEY_ASSIGN_OR_RETURN(*folder,
                             OwnFolderOptions(config.data(), folder->path));
+  } else if (auto* const csv = std::get_if<CsvOptions>(&source.kind)) {
+    csv->columns = ColumnsToRead(config.data());
+    csv->by_name = true;
+    csv->group = config.data().held_out_by_column();
+    csv->unit = config.privacy().dp().unit_column();
+    csv->maker = NoFeatures();
+  } else if (!config.privacy().dp().unit_column().empty()) {
+    return absl::InvalidArgumentError(
+        "the run sets privacy.dp.unit_column, which requires CSV data");
   }
+  return source;
+}
+
+absl::StatusOr<v1::DataSummary> SummarizeOwn(const std::string& spec,
+                                             const v1::RunConfig& config) {
+  PARLEY_ASSIGN_OR_RETURN(const DataSource source,
+                          SurveyedSource(spec, config));
   v1::DataSummary summary;
   if (ComparesColumns(config)) {
     PARLEY_ASSIGN_OR_RETURN(summary, NameColumns(source, config));
   } else if (const auto* csv = std::get_if<CsvOptions>(&source.kind)) {
     PARLEY_ASSIGN_OR_RETURN(summary, SummarizeCsv(*csv, config));
-  } else if (config.data().has_prepare()) {
-    return absl::InvalidArgumentError(
-        "the run sets data.prepare, which requires CSV data");
-  } else if (std::holds_alternative<TextOptions>(source.kind)) {
-    return absl::InvalidArgumentError(
-        "the run file must set model.features and model.classes if clients use "
-        "their own text data");
   } else {
-    PARLEY_ASSIGN_OR_RETURN(const SourceTargets targets, LoadTargets(source));
-    summary.set_rows(static_cast<int64_t>(targets.values.size()));
-    summary.set_features(targets.features);
-    if (TargetKindOf(config.model()) != TargetKind::kReal) {
-      TellLabels(targets, &summary);
-    }
+    PARLEY_ASSIGN_OR_RETURN(summary, SummarizeUnnamed(source, config));
   }
   if (summary.ByteSizeLong() > kMaxControlBytes - kEnvelope) {
     return absl::InvalidArgumentError(absl::StrCat(
@@ -255,23 +330,26 @@ v1::DataSummary WithoutStatistics(const v1::DataSummary& summary) {
 
 absl::StatusOr<std::vector<std::string>> PrepareTrain(v1::RunConfig* config) {
   const DataSource source = SourceOf(*config, config->data().train(), "train");
+  const CsvOptions& csv = std::get<CsvOptions>(source.kind);
+  const bool dp = config->privacy().has_dp();
   std::vector<int64_t> rows;
-  if (config->data().held_out() > 0) {
+  if (config->data().held_out() > 0 && !dp) {
     PARLEY_ASSIGN_OR_RETURN(rows, TrainingRowsOf(*config));
   }
-  CsvOptions csv = std::get<CsvOptions>(source.kind);
+  // In the order of the file.
+  if (config->data().columns().empty()) {
+    CsvOptions whole = csv;
+    whole.columns.clear();
+    PARLEY_ASSIGN_OR_RETURN(const CsvRows file, CsvRows::Open(whole));
+    for (const std::string& column : file.FeatureColumns()) {
+      config->mutable_data()->add_columns(SpelledAs(csv.columns, column));
+    }
+  }
+  if (dp) return PrepareTrainWithNoise(csv, config);
   Summarizer summarizer(config->data().prepare(), csv.columns);
   PARLEY_RETURN_IF_ERROR(
       ListenToCsv(csv, rows.empty() ? RowFilter() : RowFilter(rows), summarizer)
           .status());
-  // In the order of the file.
-  if (config->data().columns().empty()) {
-    const std::vector<std::string> listed = std::exchange(csv.columns, {});
-    PARLEY_ASSIGN_OR_RETURN(const CsvRows file, CsvRows::Open(csv));
-    for (const std::string& column : file.FeatureColumns()) {
-      config->mutable_data()->add_columns(SpelledAs(listed, column));
-    }
-  }
   PARLEY_ASSIGN_OR_RETURN(v1::DataSummary summary,
                           std::move(summarizer).Finish());
   std::vector<ClientSummary> all;

@@ -8,14 +8,17 @@
 
 #include "absl/status/statusor.h"
 #include "common/config/survey_result.h"
+#include "common/data/source.h"
 #include "parley/v1/run.pb.h"
 #include "parley/v1/summary.pb.h"
 
 namespace parley {
 
 // Returns whether clients use their own data and `config`, which must be filled
-// and validated, omits a model size or the fitted preparation.
+// and validated, omits a model size, the fitted preparation or the row count.
 bool NeedsSurvey(const v1::RunConfig& config);
+// Returns whether the survey has to find privacy.dp.rows.
+bool NeedsRowCount(const v1::RunConfig& config);
 // Returns whether clients use their own data in a run that knows its model size
 // but not its column names. The coordinator then surveys only the names.
 // StateFacts must have been applied to `config`.
@@ -25,7 +28,11 @@ std::vector<std::string> ColumnsToRead(const v1::Data& data);
 // Returns the number of clients that the survey waits for.
 int SurveyedClients(const v1::RunConfig& config);
 
-// Summarizes the training rows of the data that `spec` names (own_data_form.h).
+// Returns how the survey reads the data that `spec` names (own_data_form.h).
+absl::StatusOr<DataSource> SurveyedSource(const std::string& spec,
+                                          const v1::RunConfig& config);
+
+// Summarizes that data's training rows. With privacy.dp, it only names columns.
 // Returns InvalidArgument if the data does not match the run or the summary is
 // too large to send. Other errors are as for LoadOwn.
 absl::StatusOr<v1::DataSummary> SummarizeOwn(const std::string& spec,
@@ -36,6 +43,8 @@ absl::StatusOr<v1::DataSummary> SummarizeOwn(const std::string& spec,
 v1::DataSummary WithoutStatistics(const v1::DataSummary& summary);
 
 // Like ApplySurvey, but fits data.prepare to the training rows of data.train.
+// With privacy.dp, it spends the survey's budget, and each call draws new
+// noise.
 absl::StatusOr<std::vector<std::string>> PrepareTrain(v1::RunConfig* config);
 
 }  // namespace parley

@@ -10,6 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
+#include "common/config/dp_survey.h"
 #include "common/config/facts.h"
 #include "common/config/ranges.h"
 #include "common/config/secure_survey.h"
@@ -252,9 +253,10 @@ absl::StatusOr<std::vector<std::string>> StateColumns(
     data->mutable_columns()->Assign(order.begin(), order.end());
     return notes;
   }
+  // The survey has only counted rows.
+  if (!data->prepare().prepared().empty()) return notes;
   PARLEY_ASSIGN_OR_RETURN(const auto ways, WaysOf(columns, *data));
   data->clear_columns();
-  data->mutable_prepare()->clear_prepared();
   for (const v1::PrepareColumn& way : ways) {
     PARLEY_ASSIGN_OR_RETURN(FittedColumn fitted,
                             answered != nullptr && !IsDeclared(way)
@@ -268,6 +270,11 @@ absl::StatusOr<std::vector<std::string>> StateColumns(
     *data->mutable_prepare()->add_prepared() = std::move(fitted.prepared);
   }
   if (data->columns().empty()) {
+    constexpr size_t kFew = 5;
+    if (notes.size() > kFew) {
+      notes.resize(kFew);
+      notes.emplace_back("...");
+    }
     return absl::InvalidArgumentError(
         absl::StrCat("no usable feature columns remain",
                      notes.empty() ? "" : ": ", absl::StrJoin(notes, "; ")));
@@ -277,13 +284,29 @@ absl::StatusOr<std::vector<std::string>> StateColumns(
 
 absl::StatusOr<std::unique_ptr<Questionnaire>> MakeQuestionnaire(
     const std::vector<ClientSummary>& clients, const v1::RunConfig& config) {
-  PARLEY_RETURN_IF_ERROR(HaveNames(clients).status());
+  PARLEY_ASSIGN_OR_RETURN(const bool named, HaveNames(clients));
+  for (const ClientSummary& client : clients) {
+    if (named || client.summary.features() > 0) continue;
+    return absl::InvalidArgumentError(absl::StrCat(
+        "set model.features in the run file: with privacy.dp, ", client.client,
+        " does not report the highest feature index in its data"));
+  }
   PARLEY_ASSIGN_OR_RETURN(const ColumnsByName columns, ColumnsOf(clients));
   std::vector<v1::PrepareColumn> ways;
-  if (config.data().has_prepare()) {
+  if (config.data().has_prepare() &&
+      config.data().prepare().prepared().empty()) {
     PARLEY_ASSIGN_OR_RETURN(ways, WaysOf(columns, config.data()));
     std::erase_if(ways, IsDeclared);
   }
+  if (std::ssize(ways) > kMaxSurveyedColumns) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        ways.size(),
+        " columns need statistics, but a run with `privacy` measures at most ",
+        kMaxSurveyedColumns,
+        ": declare their low and high in data.prepare.column, or list fewer in "
+        "data.columns"));
+  }
+  if (config.privacy().has_dp()) return MakeDpQuestionnaire(config, ways);
   return MakeSecureQuestionnaire(config, std::move(ways));
 }
 

@@ -2,6 +2,7 @@ add_library(parley_prepare STATIC
   column_summarizer.cc
   declared.cc
   fit.cc
+  noisy_scale.cc
   preparer.cc
   quantiles.cc
   mixed_column.cc

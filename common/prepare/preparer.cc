@@ -17,7 +17,9 @@ double Scaled(const v1::PreparedNumber& as, double x) {
 }  // namespace
 
 Preparer::Preparer(
-    const google::protobuf::RepeatedPtrField<v1::PreparedColumn>& columns) {
+    const google::protobuf::RepeatedPtrField<v1::PreparedColumn>& columns,
+    bool lenient)
+    : lenient_(lenient) {
   for (const v1::PreparedColumn& as : columns) {
     Column& column = columns_.emplace_back(Column{as, features_, {}});
     names_.push_back(as.name());
@@ -38,14 +40,14 @@ const char* Preparer::Make(size_t column, absl::string_view field,
   double* const out = row + at.first;
   if (at.as.has_number()) {
     const v1::PreparedNumber& as = at.as.number();
-    double x = as.fill();
-    const bool missing = IsMissing(field);
+    double x = 0;
+    bool missing = IsMissing(field);
     if (!missing) {
-      if (const char* wrong = ReadPrepared(field, form, as.log(), x)) {
-        return wrong;
-      }
+      const char* const wrong = ReadPrepared(field, form, as.log(), x);
+      if (wrong != nullptr && !lenient_) return wrong;
+      missing = wrong != nullptr;
     }
-    out[0] = Scaled(as, x);
+    out[0] = Scaled(as, missing ? as.fill() : x);
     if (as.indicator()) out[1] = missing ? 1 : 0;
     return nullptr;
   }

@@ -16,8 +16,10 @@ namespace parley {
 // Immutable and thread-safe.
 class Preparer final : public FeatureMaker {
  public:
+  // If `lenient` is set, a numeric column's unreadable values count as missing.
   explicit Preparer(
-      const google::protobuf::RepeatedPtrField<v1::PreparedColumn>& columns);
+      const google::protobuf::RepeatedPtrField<v1::PreparedColumn>& columns,
+      bool lenient = false);
 
   const std::vector<std::string>& columns() const override { return names_; }
   int64_t features() const override { return static_cast<int64_t>(features_); }
@@ -31,6 +33,7 @@ class Preparer final : public FeatureMaker {
     std::unordered_map<std::string, size_t> places;  // feature by category
   };
 
+  const bool lenient_;
   std::vector<std::string> names_;
   std::vector<Column> columns_;
   size_t features_ = 0;

@@ -75,5 +75,7 @@ parley_fuzz(safetensors LIBS parley_files)
 parley_fuzz(secure_sum LIBS parley_client_privacy parley_server_programs parley_server_store)
 parley_fuzz(session WORLD session/session_machine_fixture.cc
   LIBS parley_client_session parley_test_support)
+parley_fuzz(set_sketch LIBS parley_privacy)
 parley_fuzz(survey LIBS parley_config)
+parley_fuzz(survey_questions LIBS parley_config)
 parley_fuzz(versioned_state LIBS parley_client_state)

@@ -145,7 +145,9 @@ SEEDS: dict[str, Callable[[], Iterable[bytes]]] = {
     "secure_sum": lambda: [b"\0", *(bytes(skip) + tape for skip in (30, 90)
                                     for tape in list(tapes(9))[:1])],
     "session": lambda: tapes(4),
+    "set_sketch": lambda: tapes(11),
     "survey": lambda: tapes(7),
+    "survey_questions": lambda: [b"\0", b"\1", *tapes(12)],
     "versioned_state": lambda: [
         b"PRLYSTA1" + xxhash.xxh3_64_intdigest(bytes(28)).to_bytes(8, "little") + bytes(28)],
 }

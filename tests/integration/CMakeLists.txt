@@ -11,7 +11,7 @@ set(outbound integration.outbound.test_no_telemetry_and_no_other_address)
 set_property(TEST ${outbound} APPEND PROPERTY FIXTURES_REQUIRED python_package)
 set_property(TEST ${outbound} APPEND PROPERTY
   ENVIRONMENT PYTHONPATH=${PROJECT_BINARY_DIR}/tests/python/site)
-parley_process_tests(tables)
+parley_process_tests(tables private_survey)
 parley_process_tests(pictures ONNXRUNTIME)
 parley_process_tests(secure_sum ONNXRUNTIME)
 parley_process_tests(gossip_run BUT test_64_peers_on_an_exponential_graph)

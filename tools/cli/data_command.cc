@@ -59,7 +59,12 @@ int PrintTold(const std::string& data, const std::string& run) {
   std::string text;
   google::protobuf::TextFormat::Printer printer;
   printer.SetUseUtf8StringEscaping(true);
-  printer.PrintToString(*summary, &text);
+  if (config->has_privacy()) {
+    absl::PrintF(
+        "# With `privacy`, statistics are sent only masked or noised.\n");
+  }
+  printer.PrintToString(
+      config->has_privacy() ? WithoutStatistics(*summary) : *summary, &text);
   absl::PrintF("%s", text);
   return kExitOk;
 }

@@ -28,7 +28,7 @@ template <typename T>
 absl::Status ReadUnlabelledCsv(const v1::RunConfig& run, CsvOptions csv,
                                bool alone, TakeRows<T> take) {
   csv.without_target = true;
-  csv.maker = MakerOf(run.data());
+  csv.maker = MakerOf(run);
   csv.columns = {run.data().columns().begin(), run.data().columns().end()};
   csv.by_name = run.data().by_name();
   PARLEY_ASSIGN_OR_RETURN(CsvRows rows, CsvRows::Open(csv));

@@ -14,6 +14,10 @@ parley_test(privacy_config_test
   SOURCES dp_plan_test.cc privacy_rules_test.cc
   LIBS parley_config parley_test_support)
 
+parley_test(private_survey_test
+  SOURCES dp_survey_test.cc secure_survey_test.cc
+  LIBS parley_config parley_test_support)
+
 # For a release to keep: tests/released/README.md.
 add_executable(write-defaults EXCLUDE_FROM_ALL
   ${PROJECT_SOURCE_DIR}/tests/released/write_defaults.cc)

@@ -231,9 +231,6 @@ TEST(PrivacyRulesTest, WarnsOfWhatPrivacyOverrides) {
               ElementsAre(HasSubstr("steps")));
   EXPECT_THAT(warnings({kDp, "privacy.dp.rows=40000"}),
               ElementsAre(HasSubstr("120000 rows")));
-  EXPECT_THAT(warnings({kDp, "data.prepare.auto={}",
-                        "data.train.csv={path: 'a.csv' target: 'y'}"}),
-              ElementsAre(HasSubstr("does not cover")));
 }
 
 TEST(PrivacyRulesTest, ClientsWithoutTheFeaturesAreToldTheWayOut) {

@@ -4,3 +4,4 @@ parley_test(noise_test
 parley_test(secure_sum_test MACHINES
   SOURCES mask_vectors_test.cc secure_client_test.cc sum_parts_test.cc
   LIBS parley_client_privacy parley_server_aggregators parley_test_support)
+parley_test(set_sketch_test SOURCES set_sketch_test.cc LIBS parley_privacy)

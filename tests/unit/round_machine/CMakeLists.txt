@@ -7,3 +7,7 @@ parley_test(round_machine_test MACHINES
 parley_test(privacy_budget_test MACHINES
   SOURCES privacy_budget_test.cc round_world.cc
   LIBS parley_server_programs parley_test_support)
+
+parley_test(survey_questions_test MACHINES
+  SOURCES survey_questions_test.cc
+  LIBS parley_server_programs parley_client_session parley_test_support)
