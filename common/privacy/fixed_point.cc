@@ -6,6 +6,8 @@
 #include <cstring>
 #include <limits>
 
+#include "common/privacy/wide_vectors.h"
+
 namespace parley {
 namespace {
 
@@ -103,12 +105,15 @@ double LargestIn(const SumLayout& layout, int group,
   double largest = 0;
   for (const auto& [begin, end, its_group] : layout.ranges) {
     if (its_group != group) continue;
-    largest = std::max(
-        largest, layout.dtype == DType::kFloat32
-                     ? LargestOf<float, int32_t>(
-                           payload.As<float>().data() + begin, end - begin)
-                     : LargestOf<double, int64_t>(
-                           payload.As<double>().data() + begin, end - begin));
+    const int64_t n = end - begin;
+    if (layout.dtype == DType::kFloat32) {
+      const float* const x = payload.As<float>().data() + begin;
+      const auto loop = [=] { return LargestOf<float, int32_t>(x, n); };
+      largest = std::max(largest, WithWideVectors(loop));
+    } else {
+      const double* const x = payload.As<double>().data() + begin;
+      largest = std::max(largest, LargestOf<double, int64_t>(x, n));
+    }
   }
   return largest;
 }
@@ -140,7 +145,9 @@ bool ToIntegers(const SumLayout& layout, int group, const v1::SumScale& scale,
   for (const auto& [begin, end, its_group] : layout.ranges) {
     if (its_group != group) continue;
     if (layout.dtype == DType::kFloat32) {
-      RoundInPlace(factor, payload.As<float>().data() + begin, end - begin);
+      float* const x = payload.As<float>().data() + begin;
+      const int64_t n = end - begin;
+      WithWideVectors([=] { RoundInPlace(factor, x, n); });
     } else {
       RoundInPlace(factor, payload.As<double>().data() + begin, end - begin);
     }

@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/privacy/crypto.h"
 #include "common/privacy/sum_graph.h"
+#include "common/privacy/wide_vectors.h"
 
 namespace parley {
 namespace {
@@ -18,7 +19,7 @@ constexpr size_t kMaskBlockBytes = 8192;
 constexpr size_t kMaskBatch = 128;
 
 template <typename Word, bool kSubtract>
-void AddWords(size_t bytes, const char* term, char* sum) {
+void AddVectors(size_t bytes, const char* term, char* sum) {
   const auto add = [&]<typename Lanes>(size_t at, Lanes*) {
     Lanes x, y;
     std::memcpy(&x, sum + at, sizeof x);
@@ -26,13 +27,18 @@ void AddWords(size_t bytes, const char* term, char* sum) {
     x = kSubtract ? x - y : x + y;
     std::memcpy(sum + at, &x, sizeof x);
   };
-  using Vector [[gnu::vector_size(16)]] = Word;
+  using Vector [[gnu::vector_size(32)]] = Word;
   size_t at = 0;
 #pragma GCC unroll 4
   for (; at + sizeof(Vector) <= bytes; at += sizeof(Vector)) {
     add(at, static_cast<Vector*>(nullptr));
   }
   for (; at < bytes; at += sizeof(Word)) add(at, static_cast<Word*>(nullptr));
+}
+
+template <typename Word, bool kSubtract>
+void AddWords(size_t bytes, const char* term, char* sum) {
+  WithWideVectors([=] { AddVectors<Word, kSubtract>(bytes, term, sum); });
 }
 
 auto WordAdder(DType dtype, bool subtract) {

@@ -1,0 +1,30 @@
+// Compiles a hot loop a second time for AVX2, and chooses at run time.
+#ifndef PARLEY_COMMON_PRIVACY_WIDE_VECTORS_H_
+#define PARLEY_COMMON_PRIVACY_WIDE_VECTORS_H_
+
+#include "absl/strings/string_view.h"
+#include "common/kernels/kernels.h"
+
+namespace parley {
+
+#if defined(__x86_64__)
+template <typename Loop>
+[[gnu::target("avx2"), gnu::flatten]] auto RunWithAvx2(const Loop& loop) {
+  return loop();
+}
+#endif
+
+// Returns loop(). The result is the same on every CPU, because no
+// multiplication and addition are fused.
+template <typename Loop>
+auto WithWideVectors(const Loop& loop) {
+#if defined(__x86_64__)
+  static const bool kWide = absl::string_view(InstructionSet()) != "baseline";
+  if (kWide) return RunWithAvx2(loop);
+#endif
+  return loop();
+}
+
+}  // namespace parley
+
+#endif  // PARLEY_COMMON_PRIVACY_WIDE_VECTORS_H_
