@@ -85,6 +85,7 @@ bool EvaluatesCentrally(const v1::RunConfig& config) {
 }
 
 void HideCoordinatorSettings(v1::RunConfig* config) {
+  if (config->data().has_train()) config->clear_describe();
   if (config->stop().has_patience()) {
     config->mutable_stop()->clear_patience();
     // Without patience, `best: false` would conflict with best_by.

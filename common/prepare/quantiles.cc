@@ -91,6 +91,19 @@ absl::Status Quantiles::Add(const v1::Quantiles& other) {
   return absl::OkStatus();
 }
 
+std::pair<double, double> Quantiles::Edges(int level, int64_t place) {
+  const int64_t end = OrderOf(std::numeric_limits<double>::infinity());
+  const auto edge = [&](int64_t index, int64_t less) {
+    const double order =
+        std::ldexp(static_cast<double>(index), kDropped + level);
+    if (std::fabs(order) >= static_cast<double>(end)) {
+      return NumberAt(index < 0 ? -end : end);
+    }
+    return NumberAt(static_cast<int64_t>(order) - less);
+  };
+  return {edge(place, 0), edge(place + 1, 1)};
+}
+
 double Quantiles::At(double share) const {
   std::vector<Stretch> stretches;
   const auto add = [&](int level, int64_t place, int64_t rows) {

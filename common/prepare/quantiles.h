@@ -25,6 +25,9 @@ class Quantiles {
   // Merges the output of ToProto. Returns InvalidArgument if it is malformed.
   absl::Status Add(const v1::Quantiles& other);
 
+  // Returns the least and the greatest number of a bin of ToProto.
+  static std::pair<double, double> Edges(int level, int64_t place);
+
   int64_t rows() const { return rows_; }
   // Returns the quantile at `share` (0 to 1), defined as in numpy.quantile.
   // Requires rows() > 0.

@@ -1,11 +1,15 @@
 #include "server/round/survey_driver.h"
 
+#include <filesystem>
 #include <utility>
 
 #include "common/base/status_macros.h"
+#include "common/config/describe_rules.h"
 #include "common/config/load.h"
+#include "common/statistics/description_counts.h"
 #include "common/wire/checksum.h"
 #include "server/aggregators/masked_sum.h"
+#include "server/programs/description.h"
 #include "server/programs/secure/secure_program.h"
 #include "server/programs/survey.h"
 #include "server/store/sealed_sum_file.h"
@@ -22,10 +26,18 @@ absl::StatusOr<std::unique_ptr<SurveyDriver>> SurveyDriver::Create(
   PARLEY_ASSIGN_OR_RETURN(machine.token_key, NewTokenKey());
   machine.config = options.config;
   // These two are meant for the rounds.
-  machine.config.mutable_stop()->clear_wall_seconds();
+  if (machine.config.has_stop()) {
+    machine.config.mutable_stop()->clear_wall_seconds();
+  }
   machine.config.mutable_limits()->set_max_weight(1);
   machine.run = options.config.name();
   machine.term = store->term();
+  if (DescribesOnly(options.config)) machine.finished = store->finished();
+  // An earlier attempt may have left a description.
+  if (options.config.has_describe() && machine.finished.empty()) {
+    std::error_code ignored;
+    std::filesystem::remove(store->Path(kDescriptionFile), ignored);
+  }
   machine.submitted_by = options.submitted_by;
   if (options.config.has_privacy()) {
     // A survey that is repeated with the same settings keeps its id and sums.
@@ -50,7 +62,10 @@ SurveyDriver::SurveyDriver(BasicDriverOptions options,
     : BasicDriver(std::move(options), std::move(store)),
       on_surveyed_(std::move(on_surveyed)),
       machine_(config(), machine, [this](RoundContext* context) {
-        return WithSecureSums(MakeSurveyProgram(config(), context), context);
+        return WithSecureSums(
+            WithDescription(MakeSurveyProgram(config(), context), config(),
+                            context),
+            context);
       }) {}
 
 SurveyDriver::~SurveyDriver() {

@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/data_root.h"
 #include "common/base/status_macros.h"
+#include "common/config/describe_data.h"
 #include "common/config/ineffective_settings.h"
 #include "common/config/load.h"
 #include "common/files/file_io.h"
@@ -50,6 +51,13 @@ absl::Status BasicDriver::OpenFiles() {
     PARLEY_RETURN_IF_ERROR(KeepExported(config.mutable_model()));
   }
   PARLEY_RETURN_IF_ERROR(ReplaceFile(store_->Path(kRunFile), PrintRun(config)));
+  if (config.has_describe() && config.data().has_train() &&
+      rounds_before_ == 0) {
+    PARLEY_ASSIGN_OR_RETURN(const Json description,
+                            DescribeTrain(options_.config));
+    PARLEY_RETURN_IF_ERROR(ReplaceFile(store_->Path(kDescriptionFile),
+                                       description.ToString() + "\n"));
+  }
   log_.emplace(store_->Path(kLogFile));
   PARLEY_RETURN_IF_ERROR(store_->AppendOpened());
   // A term that clients have heard of must not come again.

@@ -145,6 +145,12 @@ absl::Status RunStore::TakeUp() {
   if (begun) {
     PARLEY_RETURN_IF_ERROR(MayGoOn(opened));
     if (opened != nullptr) run_id_ = opened->run_id();
+  } else if (options_.resume && opened != nullptr &&
+             options_.config.has_privacy() &&
+             google::protobuf::util::MessageDifferencer::Equals(
+                 Decisive(opened->config()), Decisive(options_.config))) {
+    // Clients may have charged a first round that the journal has lost.
+    run_id_ = opened->run_id();
   }
   if (opened != nullptr) term_ = opened->term() + 1;
   if (checkpoint_ != nullptr) {
@@ -154,6 +160,14 @@ absl::Status RunStore::TakeUp() {
     if (getentropy(&run_id_, sizeof(run_id_)) != 0) {
       return absl::ErrnoToStatus(errno, "cannot generate a random run ID");
     }
+  }
+  // A run that only describes has finished without rounds.
+  if (options_.resume && !options_.config.has_model() && opened != nullptr &&
+      run.ok() && run->ended &&
+      run->ended->state() == v1::RunState_Name(v1::FINISHED) &&
+      google::protobuf::util::MessageDifferencer::Equals(opened->config(),
+                                                         Opened().config())) {
+    finished_ = run->ended->reason();
   }
   if (begun && run.ok()) {
     PARLEY_ASSIGN_OR_RETURN(

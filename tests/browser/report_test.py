@@ -234,6 +234,21 @@ class ReportTest(unittest.TestCase):
             "Confusion matrix: test set", "Client participation by round"], "private")
         self.assertRegex(self.browser.dom(page), r'<div id="privacy"><p>[^<]*each row[^<]*ε = 8')
 
+    def test_a_description(self):
+        rows = [f"{i % 2},{40 + i % 37},{'<b>x' if i % 3 else 'y'},{i * 7 % 90}\n"
+                for i in range(400)]
+        pathlib.Path(self.cwd, "all.csv").write_text("died,age,arm,days\n" + "".join(rows))
+        pathlib.Path(self.cwd, "d.textproto").write_text("""
+            data { train { csv { path: "all.csv" target: "died" } } partition { parts: 2 } }
+            describe { survival { time: "days" times: [20, 40, 60] by: "arm" } }""")
+        parley("run", "d.textproto", "--dir", "described", cwd=self.cwd)
+        page = f"{self.cwd}/described/report.html"
+        told = self.browser.told(page, width=420)
+        self.assertEqual([told[key] for key in ("charts", "errors", "blank", "wide")],
+                         [["Kaplan-Meier survival by arm"], [], [], False])
+        self.assertRegex(self.browser.dom(page), r"(?s)<h2>Table 1, by outcome.*>&lt;b&gt;x</td>"
+                         r".*<h2>Table 1, by site.*>At risk after days<.*>Log-rank test")
+
     def test_a_gossip_run(self):
         with open(f"{self.cwd}/g.textproto", "w") as file:
             file.write("""

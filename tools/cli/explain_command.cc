@@ -8,6 +8,7 @@
 #include "absl/strings/str_format.h"
 #include "common/base/flags.h"
 #include "common/base/log.h"
+#include "common/config/describe_rules.h"
 #include "common/config/explain.h"
 #include "common/config/explain_privacy.h"
 #include "common/config/ineffective_settings.h"
@@ -41,6 +42,13 @@ int ExplainCommand(int argc, const char* const* argv) {
   for (const std::string& warning : warnings) LogWarning(warning);
   if (const absl::Status matched = MatchStartModel(&*config); !matched.ok()) {
     return Complain(matched);
+  }
+  if (DescribesOnly(*config)) {
+    absl::PrintF("%s", json ? "{}\n"
+                            : PrintRun(*config) +
+                                  "\n# The run only describes the data, so it "
+                                  "has no costs of training.\n");
+    return kExitOk;
   }
   std::optional<RunCosts> costs;
   v1::RunConfig stated = *config;

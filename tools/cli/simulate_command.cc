@@ -12,12 +12,17 @@
 #include "common/base/flags.h"
 #include "common/base/json.h"
 #include "common/base/machine.h"
+#include "common/base/status_macros.h"
+#include "common/config/describe_data.h"
+#include "common/config/describe_rules.h"
 #include "common/config/ineffective_settings.h"
 #include "common/config/load.h"
 #include "common/config/run_text.h"
+#include "common/files/file_io.h"
 #include "common/report/gossip_facts.h"
 #include "common/report/metrics_log.h"
 #include "tools/cli/command.h"
+#include "tools/cli/description_text.h"
 #include "tools/cli/progress.h"
 #include "tools/cli/run_folder.h"
 #include "tools/sim/simulator.h"
@@ -48,6 +53,17 @@ std::string RoundLine(const RoundReport& round, int64_t rounds) {
     if (!part.empty()) absl::StrAppend(&line, "  ", part);
   }
   return line;
+}
+
+// Prints the description of data.train, and writes it to `folder`, if any.
+absl::Status ShowTrainDescription(const v1::RunConfig& config,
+                                  const std::string& folder, bool json) {
+  PARLEY_ASSIGN_OR_RETURN(const Json description, DescribeTrain(config));
+  PARLEY_ASSIGN_OR_RETURN(const std::string text, DescriptionText(description));
+  absl::PrintF("%s\n", json ? description.ToString() : text);
+  if (folder.empty()) return absl::OkStatus();
+  return ReplaceFile(absl::StrCat(folder, "/", kDescriptionFile),
+                     description.ToString() + "\n");
 }
 
 }  // namespace
@@ -117,6 +133,14 @@ int SimulateCommand(int argc, const char* const* argv) {
     if (const absl::Status s = MakeEmptyFolder(folder); !s.ok()) {
       return Complain(s);
     }
+  }
+
+  // With a model and a folder, the run's driver writes the description.
+  const bool trains = !DescribesOnly(run->config);
+  if (!trains || (run->config.has_describe() && folder.empty() && !json)) {
+    const absl::Status shown = ShowTrainDescription(run->config, folder, json);
+    if (!shown.ok()) return Complain(shown);
+    if (!trains) return kExitOk;
   }
 
   if (run->config.has_gossip()) {  // Otherwise the run's driver warns.

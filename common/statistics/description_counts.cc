@@ -1,0 +1,189 @@
+#include "common/statistics/description_counts.h"
+
+#include <algorithm>
+#include <array>
+#include <cstring>
+#include <utility>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "common/base/status_macros.h"
+#include "common/base/utf8.h"
+#include "common/privacy/tally.h"
+
+namespace parley {
+namespace {
+
+constexpr size_t kCountKeyBytes = 4;  // Without the text.
+
+std::string CountKey(Counted kind, int index, int stratum,
+                     absl::string_view text) {
+  return absl::StrCat(
+      std::string{static_cast<char>(kind), static_cast<char>(index >> 8),
+                  static_cast<char>(index), static_cast<char>(stratum)},
+      text);
+}
+
+// Returns nothing if the text is malformed.
+std::optional<ValueBin> BinInKey(absl::string_view text, int64_t rows) {
+  std::array<double, 3> numbers = {};
+  const bool has_mean = text.size() == sizeof numbers;
+  if (!has_mean && text.size() != 2 * sizeof(double)) return std::nullopt;
+  std::memcpy(numbers.data(), text.data(), text.size());
+  const auto [low, high, mean] = numbers;
+  if (!(low <= high) || !std::isfinite(mean)) return std::nullopt;
+  return ValueBin{low, high, rows,
+                  has_mean ? std::optional(mean) : std::nullopt};
+}
+
+bool IsCountKey(absl::string_view key) {
+  if (key.size() < kCountKeyBytes) return false;
+  const absl::string_view text = key.substr(kCountKeyBytes);
+  if (key[0] != static_cast<char>(Counted::kBin)) {
+    return text.size() <= kMaxLevelBytes && IsUtf8(text);
+  }
+  return BinInKey(text, 1).has_value();
+}
+
+absl::Status MalformedDescription() {
+  return absl::InvalidArgumentError(
+      "protocol error (a bug or a Parley version mismatch): the description of "
+      "the data is malformed");
+}
+
+absl::StatusOr<v1::DescribeAnswer> DescriptionBlobOf(
+    const v1::UpdateReady& answer) {
+  v1::DescribeAnswer parsed;
+  const auto blob = answer.blobs().find(kDescriptionBlob);
+  if (blob == answer.blobs().end() || !parsed.ParseFromString(blob->second)) {
+    return MalformedDescription();
+  }
+  return parsed;
+}
+
+}  // namespace
+
+void DescriptionCounts::Add(Counted kind, int index, int stratum, int64_t count,
+                            absl::string_view text) {
+  if (count > 0) counts[CountKey(kind, index, stratum, text)] += count;
+}
+
+void DescriptionCounts::AddBin(int column, int stratum, const ValueBin& bin) {
+  const double numbers[] = {bin.low, bin.high, bin.mean.value_or(0)};
+  Add(Counted::kBin, column, stratum, bin.rows,
+      {reinterpret_cast<const char*>(numbers),
+       (bin.mean ? 3 : 2) * sizeof(double)});
+}
+
+void DescriptionCounts::Merge(const DescriptionCounts& other) {
+  for (const auto& [key, count] : other.counts) counts[key] += count;
+  sums.resize(other.sums.size());
+  for (size_t i = 0; i < sums.size(); ++i) sums[i].Merge(other.sums[i]);
+}
+
+int64_t DescriptionCounts::Get(Counted kind, int index, int stratum,
+                               absl::string_view text) const {
+  const auto found = counts.find(CountKey(kind, index, stratum, text));
+  return found == counts.end() ? 0 : found->second;
+}
+
+StringCounts DescriptionCounts::Texts(Counted kind, int index,
+                                      int stratum) const {
+  const std::string prefix = CountKey(kind, index, stratum, "");
+  StringCounts texts;
+  for (auto it = counts.lower_bound(prefix);
+       it != counts.end() && absl::StartsWith(it->first, prefix); ++it) {
+    texts[it->first.substr(kCountKeyBytes)] = it->second;
+  }
+  return texts;
+}
+
+std::vector<ValueBin> DescriptionCounts::Bins(int column, int stratum) const {
+  std::vector<ValueBin> bins;
+  for (const auto& [text, rows] : Texts(Counted::kBin, column, stratum)) {
+    bins.push_back(*BinInKey(text, rows));
+  }
+  return bins;
+}
+
+size_t PlaceOfSum(const v1::DescribeQuestion& question, int column,
+                  int stratum) {
+  const auto first = question.categorical().begin();
+  const size_t before = std::count(first, first + column, false);
+  return 2 * (before * (question.classes_size() + 1) + stratum - 1);
+}
+
+size_t PlaceOfLogRank(const v1::DescribeQuestion& question) {
+  return PlaceOfSum(question, question.categorical_size(), 1);
+}
+
+size_t NumberOfSums(const v1::DescribeQuestion& question) {
+  if (question.step() != v1::DescribeQuestion::TABLE) return 0;
+  const size_t groups = question.groups_size();
+  return PlaceOfLogRank(question) + groups * (2 + groups);
+}
+
+v1::UpdateReady EncodeDescription(const v1::DescribeQuestion& question,
+                                  const DescriptionCounts& counts,
+                                  bool secure) {
+  v1::UpdateReady answer;
+  Tally tally;
+  if (!counts.sums.empty()) tally.SetReals("sums", counts.sums);
+  if (secure) {
+    tally.SetCounts("sketch", MakeSetSketch(counts.counts, question.chunks()));
+  } else {
+    v1::DescribeAnswer blob;
+    for (const auto& [key, count] : counts.counts) {
+      v1::DescribeAnswer::Count& added = *blob.add_counts();
+      added.set_key(key);
+      added.set_count(count);
+    }
+    (*answer.mutable_blobs())[kDescriptionBlob] = blob.SerializeAsString();
+  }
+  *answer.mutable_tally() = tally.ToProto();
+  return answer;
+}
+
+absl::StatusOr<DescriptionCounts> DecodeDescription(
+    const v1::DescribeQuestion& question, const v1::UpdateReady& answer,
+    bool secure) {
+  PARLEY_ASSIGN_OR_RETURN(const Tally tally, Tally::FromProto(answer.tally()));
+  DescriptionCounts decoded;
+  decoded.sums = tally.Reals("sums");
+  if (decoded.sums.size() != NumberOfSums(question)) {
+    return MalformedDescription();
+  }
+  if (secure) {
+    auto counts = ReadSetSketch(tally.Counts("sketch"), question.chunks());
+    if (!counts) {
+      return absl::InvalidArgumentError(
+          "the clients' description has too many different categories for "
+          "privacy.secure_sum, or their data has changed meanwhile: list fewer "
+          "columns in data.columns, or raise describe.min_rows");
+    }
+    decoded.counts = *std::move(counts);
+  } else {
+    PARLEY_ASSIGN_OR_RETURN(const auto blob, DescriptionBlobOf(answer));
+    for (const auto& one : blob.counts()) {
+      decoded.counts[one.key()] = one.count();
+    }
+  }
+  // The counts of a million clients can then be added without an overflow.
+  int64_t room = int64_t{1} << 42;
+  for (const auto& [key, count] : decoded.counts) {
+    if (!IsCountKey(key) || count < 1 || (room -= count) < 0) {
+      return MalformedDescription();
+    }
+  }
+  return decoded;
+}
+
+absl::StatusOr<v1::DescribeAnswer> DecodeColumnNames(
+    const v1::UpdateReady& answer) {
+  PARLEY_ASSIGN_OR_RETURN(v1::DescribeAnswer names, DescriptionBlobOf(answer));
+  if (names.columns_size() > kMaxDescribedColumns)
+    return MalformedDescription();
+  return names;
+}
+
+}  // namespace parley

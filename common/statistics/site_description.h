@@ -1,0 +1,26 @@
+// A site's answers to the questions of a description.
+#ifndef PARLEY_COMMON_STATISTICS_SITE_DESCRIPTION_H_
+#define PARLEY_COMMON_STATISTICS_SITE_DESCRIPTION_H_
+
+#include "absl/status/statusor.h"
+#include "common/statistics/description_counts.h"
+#include "common/statistics/site_table.h"
+
+namespace parley {
+
+// Answers NAMES. Returns InvalidArgument if the table has too many columns, or
+// does not suit the survival curves.
+absl::StatusOr<v1::DescribeAnswer> NameSiteColumns(
+    const DescriptionOptions& options, const SiteTable& table);
+
+// Answers any other question, without the small cells (small_cells.h). Numeric
+// columns are summarized only for strata that do not overlap, so there is no
+// difference to take. Counts of missing values are not withheld. Fails like
+// NameSiteColumns, or with InvalidArgument if the question is malformed.
+absl::StatusOr<DescriptionCounts> DescribeSite(
+    const DescriptionOptions& options, const v1::DescribeQuestion& question,
+    const SiteTable& table);
+
+}  // namespace parley
+
+#endif  // PARLEY_COMMON_STATISTICS_SITE_DESCRIPTION_H_

@@ -1,0 +1,304 @@
+#!/usr/bin/python3
+"""Table 1 and survival curves: `describe` in a run file, and parley describe.
+
+usage: describe_test.py BIN_DIR
+"""
+
+import csv
+import io
+import json
+import pathlib
+import signal
+import subprocess
+import sys
+import time
+import unittest
+
+import numpy as np
+import pandas as pd
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
+from folders import TestFolder  # noqa: E402
+from processes import Server  # noqa: E402
+
+BIN = pathlib.Path(sys.argv.pop(1)).resolve()
+PATIENCE = 60  # seconds
+SITES = ["east", "north", "south"]
+FILES = [f"{site}.csv" for site in SITES]
+CURVES = 'survival { time: "days" times: [100, 200, 400] by: "arm" }'
+CURVE_FLAGS = ["--time", "days", "--times", "100,200,400", "--by", "arm"]
+ONLY = f"describe {{ {CURVES} }} cohort {{ min: 3 }}"
+TRAIN = "model { logistic {} } local { gd {} step_size { initial: 0.1 } } stop { rounds: 2 }"
+SECURE = " privacy { secure_sum {} }"
+# For arm b of patients(): lifelines 0.30.3's KaplanMeierFitter on the times rounded up to the grid.
+KAPLAN_MEIER = [[400, 71, 0.8225, 0.781397107396, 0.856589874887],
+                [279, 46, 0.686890681004, 0.63661888083, 0.731712198766],
+                [207, 65, 0.471200370544, 0.41601609596, 0.52434635892]]
+# statsmodels 0.15.0's survdiff(days, died, arm, strata=site).
+LOG_RANK = [30.4018599551, 2.50218831099e-07]
+
+
+def patients():
+    """RandomState's stream is frozen, so the recorded values stay valid."""
+    rng = np.random.RandomState(1)
+    rows = 1200
+    table = pd.DataFrame({
+        "site": rng.choice(SITES, rows, p=[0.5, 0.3, 0.2]), "arm": rng.choice(list("abc"), rows),
+        "age": rng.randint(30, 90, rows), "marker": rng.lognormal(0, 1, rows).round(3) - 1,
+        "score": rng.binomial(9, 0.45, rows), "stamp": 1e9 + rng.rand(rows).round(4),
+        "died": rng.binomial(1, 0.6, rows)})
+    scale = table.arm.map({"a": 300, "b": 250, "c": 380}) * np.where(table.site == "east", 1, 1.5)
+    table["days"] = rng.exponential(scale).round()
+    table.loc[rng.rand(rows) < 0.1, "marker"] = np.nan
+    return table
+
+
+def cells(description, name):
+    """Returns a variable's cells by the names of the strata."""
+    variable, = [v for v in description["variables"] if v["name"] == name]
+    return {s["name"]: cell for s, cell in zip(description["strata"], variable["cells"])}
+
+
+def counts(cell):
+    return {level["name"]: level["count"] for level in cell["levels"] if level["count"]}
+
+
+class DescribeTest(unittest.TestCase):
+    def setUp(self):
+        temp = TestFolder()
+        self.addCleanup(temp.cleanup)
+        self.folder = pathlib.Path(temp.name)
+        self.table = patients()
+        self.write_sites()
+
+    def write_sites(self):
+        for site, rows in self.table.groupby("site"):
+            rows.drop(columns="site").to_csv(self.folder / f"{site}.csv", index=False)
+
+    def write(self, name, text):
+        (self.folder / name).write_text(text)
+        return str(self.folder / name)
+
+    def parley(self, *words, code=0):
+        done = subprocess.run([BIN / "parley", *words], cwd=self.folder, capture_output=True,
+                              text=True, timeout=PATIENCE, check=False)
+        self.assertEqual(done.returncode, code, done.stdout + done.stderr)
+        return done.stderr if code else done.stdout
+
+    def describe(self, *words):
+        return json.loads(self.parley("describe", *words, "--json"))
+
+    def local(self, *flags, files=FILES):
+        return self.describe(*files, "--target", "died", *flags)
+
+    def serve(self, text, *flags):
+        return self.enterContext(Server(BIN, text and self.write("x.textproto", text),
+                                        self.folder / "run", "--log", self.folder / "server.log",
+                                        *flags))
+
+    def client(self, server, name, *flags, data=None):
+        process = subprocess.Popen(
+            [BIN / "parley-client", "--server", server.address, "--name", name, "--log",
+             f"{name}.log", "--data", data or f"csv:{name}.csv,target=died", *flags],
+            cwd=self.folder)
+        self.addCleanup(lambda: (process.kill(), process.wait()))
+        return process
+
+    def finish(self, server, sites=SITES):
+        clients = [self.client(server, site) for site in sites]
+        self.assertEqual([client.wait(PATIENCE) for client in clients], [0] * len(sites))
+        self.assertEqual(server.wait(), 0)
+        return self.describe("run")
+
+    def await_log(self, name, text):
+        log, end = self.folder / f"{name}.log", time.monotonic() + PATIENCE
+        while not (log.exists() and text in log.read_text()):
+            self.assertLess(time.monotonic(), end, log.exists() and log.read_text())
+            time.sleep(0.01)
+
+    def assert_as_pandas(self, description, exact=()):
+        groups = {"Overall": self.table, **dict(list(self.table.groupby("site"))),
+                  **{str(died): rows for died, rows in self.table.groupby("died")}}
+        for stratum in description["strata"]:
+            rows = groups[stratum["name"]]
+            self.assertEqual(stratum["rows"], len(rows))
+            self.assertEqual(counts(cells(description, "arm")[stratum["name"]]),
+                             rows.arm.value_counts().to_dict())
+            for name in ("age", "marker", "score", "stamp"):
+                cell, values = cells(description, name)[stratum["name"]], rows[name]
+                self.assertEqual((cell["missing"], cell["withheld"]), (values.isna().sum(), 0))
+                self.assertAlmostEqual(cell["mean"] / values.mean(), 1, 12)
+                self.assertAlmostEqual(cell["sd"] / values.std(), 1, 9)
+                for key, share in (("q1", 0.25), ("median", 0.5), ("q3", 0.75)):
+                    low, high = cell[key]["low"], cell[key]["high"]
+                    self.assertLess(abs(cell[key]["value"] - values.quantile(share)),
+                                    max(1, values.std() / 4))
+                    self.assertTrue(low - 1e-6 <= values.quantile(share) <= high + 1e-6, cell)
+                    self.assertTrue(low == high or name not in exact, cell)
+
+    def assert_survival(self, description):
+        survival = description["survival"]
+        self.assertEqual([curve["group"] for curve in survival["curves"]], list("abc"))
+        keys = ("at_risk", "events", "survival", "low", "high")
+        np.testing.assert_allclose([[step[key] for key in keys]
+                                    for step in survival["curves"][1]["steps"]], KAPLAN_MEIER, 1e-9)
+        test = survival["log_rank"]
+        np.testing.assert_allclose([test["chi_squared"], test["p_value"]], LOG_RANK, 1e-9)
+        self.assertEqual(test["degrees_of_freedom"], 2)
+        self.assertNotIn("days", [variable["name"] for variable in description["variables"]])
+
+    def test_files_agree_with_pandas_and_lifelines(self):
+        description = self.local(*CURVE_FLAGS)
+        self.assertEqual([s["name"] for s in description["strata"]], ["Overall", "0", "1", *SITES])
+        self.assert_as_pandas(description)
+        self.assert_survival(description)
+        self.assert_as_pandas(self.local("--min-rows", "1"), exact=("age", "score"))
+        self.assertIn(f"{self.table.age.mean():.2f} ({self.table.age.std():.2f})",
+                      self.parley("describe", *FILES, "--target", "died"))
+
+    def test_small_cells_are_withheld_and_marked(self):
+        self.write("a.csv", "kind,died\n" + "rare,0\n" * 3 + "some,0\n" * 20 + "most,0\n" * 40)
+        self.write("b.csv", "kind,died\n" + "some,0\n" * 15 + "most,0\n" * 10)
+        self.write("c.csv", "kind,died\n" + "secret,0\n" * 9)
+        description = self.local(files=["a.csv", "b.csv", "c.csv"])
+        kind = cells(description, "kind")
+        self.assertEqual((counts(kind["a"]), kind["a"]["withheld"]), ({"most": 40}, 23))
+        self.assertEqual([(v["name"], v["count"], v["exact"]) for v in kind["Overall"]["levels"]],
+                         [("most", 50, True), ("some", 15, False)])
+        self.assertIn("≥15 (17.0%)", [line[2] for line in description["table"]])
+        self.assertIn("fewer rows than min_rows: 1", " ".join(description["notes"]))
+        self.assertNotRegex(json.dumps(description), "rare|secret")
+
+    def test_small_class_cannot_be_subtracted(self):
+        self.write("a.csv", "x,died\n" + "".join(f"{i},{int(i < 2)}\n" for i in range(50)))
+        self.write("b.csv", "x,died\n" + "".join(f"{i},{i % 2}\n" for i in range(50)))
+        description = self.local(files=["a.csv", "b.csv"])
+        self.assertEqual([s["rows"] for s in description["strata"]], [100, 25, 25, 50, 50])
+        self.assertEqual([cell["mean"] for cell in cells(description, "x").values()],
+                         [24.5, 24, 25, 24.5, 24.5])
+        self.assertIn("missing or withheld: 50", " ".join(description["notes"]))
+
+    def test_mean_of_few_held_out_rows_cannot_be_subtracted(self):
+        server = self.serve(f"describe {{}} cohort {{ min: 3 }} {TRAIN} "
+                            "data { prepare { auto {} } held_out: 0.03 }")
+        age = cells(self.finish(server), "age")
+        self.assertEqual((age["south"]["mean"], age["Overall"]["withheld"]),
+                         (None, (self.table.site == "south").sum()))
+        self.assertAlmostEqual(age["Overall"]["mean"],
+                               self.table.age[self.table.site != "south"].mean())
+
+    def test_follow_up_ends_below_min_rows(self):
+        self.write("a.csv", "days,died\n" + "".join(f"{i},1\n" for i in range(1, 21)))
+        steps = self.local("--time", "days", "--times", "10,12,15",
+                           files=["a.csv"])["survival"]["curves"][0]["steps"]
+        keys = ("at_risk", "events", "cut_short", "survival")
+        self.assertEqual([tuple(step[key] for key in keys) for step in steps],
+                         [(20, 10, 0, 0.5), (10, 2, 0, 0.4), (0, 0, 8, None)])
+
+    def test_text_stays_text(self):
+        evil = "=1+1\x1b[2J</script>"
+        self.table["@name"] = evil
+        self.write_sites()
+        self.assertIn(evil, counts(cells(self.finish(self.serve(ONLY)), "@name")["Overall"]))
+        self.assertNotIn("\x1b", self.parley("describe", "run"))
+        lines = list(csv.reader(io.StringIO(self.parley("describe", "run", "--csv"))))
+        self.assertEqual([lines[-1][0], lines[-1][1][:5]], ["'@name", "'=1+1"])
+        self.assertNotIn("[2J</script>", (self.folder / "run/report.html").read_text())
+
+    def test_run_without_a_model_finishes_and_stays_finished(self):
+        description = self.finish(self.serve(ONLY))
+        self.assertEqual(description, self.local(*CURVE_FLAGS))
+        self.assertEqual(json.loads((self.folder / "run/status.json").read_text())["state"],
+                         "finished")
+        self.assertEqual(self.serve(None, "--resume").wait(), 0)
+        self.assertEqual(self.describe("run"), description)
+
+    def test_secure_sum_describes_and_trains(self):
+        server = self.serve(f"{ONLY} {TRAIN} data {{ prepare {{ auto {{}} }} }} {SECURE}")
+        description = self.finish(server)
+        self.assertEqual([s["name"] for s in description["strata"]], ["Overall", "0", "1"])
+        self.assert_as_pandas(description)
+        self.assert_survival(description)
+        self.assertEqual(len(server.rounds()), 2)
+
+    def test_description_does_not_change_training(self):
+        self.table.to_csv(self.folder / "all.csv", index=False)
+        self.write("x.textproto", TRAIN + """
+            data { train { csv { path: "all.csv" target: "died" } }
+            partition { by_column { column: "site" } } prepare { auto {} } held_out: 0.2 }""")
+        self.assertEqual(
+            self.parley("simulate", "x.textproto", "--set", "describe={}", "--dir", "run"),
+            self.parley("simulate", "x.textproto"))
+        described, local = self.describe("run"), self.local()
+        self.assertEqual(described["sites"], ["part 0", "part 1", "part 2"])
+        self.assertEqual(described["variables"], local["variables"])
+
+    def test_partitions_without_a_model(self):
+        self.table.to_csv(self.folder / "all.csv", index=False)
+        self.write("x.textproto", """describe {} data { train { csv { path: "all.csv"
+            target: "died" } } partition { by_column { column: "site" } } }""")
+        self.parley("run", "x.textproto", "--dir", "run")
+        self.assertEqual(self.describe("run")["variables"], self.local()["variables"])
+        self.assertEqual(json.loads(self.parley("simulate", "x.textproto", "--json")),
+                         self.describe("run"))
+
+    def test_site_limits_and_refusals(self):
+        server = self.serve(f"{ONLY} {TRAIN} data {{ columns: ['age', 'score'] }}")
+        self.write("other.svm", "1 1:1\n")
+        self.write("mlp.site", 'models: "mlp"')
+        self.write("strict.site", "min_rows: 1000")
+        self.assertNotEqual(self.client(server, "svm", data="libsvm:other.svm").wait(PATIENCE), 0)
+        self.assertNotEqual(self.client(server, "picky", "--site", "mlp.site",
+                                        data="csv:east.csv,target=died").wait(PATIENCE), 0)
+        self.assertIn("requires CSV data", (self.folder / "svm.log").read_text())
+        self.assertIn("not allowed", (self.folder / "picky.log").read_text())
+        self.client(server, "east", "--site", "strict.site")
+        description = self.finish(server, SITES[1:])
+        self.assertEqual(description["strata"][0]["rows"], (self.table.site != "east").sum())
+        self.assertEqual([v["name"] for v in description["variables"]],
+                         ["died", "age", "score", "arm"])
+        self.assertIn("picky, svm", description["notes"][0])
+        self.assertEqual(len(server.rounds()), 2)
+
+    def test_lost_site_is_named_and_a_killed_coordinator_resumes(self):
+        server = self.serve("describe {} cohort { min: 3 quorum: 0.6 } limits { lease_seconds: 1 }")
+        self.await_log("server", "waiting for 3 of 3")
+        server.process.send_signal(signal.SIGKILL)
+        server.wait()
+        server = self.serve(None, "--resume")
+        lost = self.client(server, "east")
+        self.await_log("server", "east joined")
+        lost.kill()
+        description = self.finish(server, SITES[1:])
+        self.assertEqual(description["sites"], SITES[1:])
+        self.assertIn("east", description["notes"][0])
+        self.assertEqual(description["variables"], self.local(files=FILES[1:])["variables"])
+
+    def test_one_command_asks_the_sites_of_a_queue(self):
+        server = self.serve(None)
+        self.write("mlp.site", 'models: "mlp"')  # It limits training, not descriptions.
+        for site in SITES:
+            self.client(server, site, "--site", "mlp.site")
+        description = self.describe(server.address, "--clients", "3", *CURVE_FLAGS)
+        self.assertEqual(description, self.local(*CURVE_FLAGS))
+        self.assertEqual(self.describe(server.address, "--run", "describe-1"), description)
+        self.assertEqual(self.describe("run", "--secure-sum"), self.local("--secure-sum"))
+        self.assertIn("agee", self.parley("describe", "run", "--categorical", "agee", code=1))
+        self.assertIn("min_rows", self.parley("describe", "run", "--min-rows", "0", code=2))
+
+    def test_what_cannot_work_is_refused(self):
+        for text, fact in ((f"{ONLY} {TRAIN} privacy {{ dp {{ epsilon: 1 }} }}", "privacy.dp"),
+                           (f"{ONLY} stop {{ rounds: 1 }}", "needs a model"),
+                           (ONLY.replace("200", "50"), "times[1]"),
+                           ("describe {} data { train { mixture {} } }", "requires CSV"),
+                           (f"describe {{ min_rows: 11 }} {TRAIN} cohort {{ min: 1 }} "
+                            "data { prepare { auto {} } }", "the survey would reveal")):
+            self.assertIn(fact, self.parley("explain", self.write("x.textproto", text), code=2))
+        for flags, fact in ((["--target", "age"], "1 (an event)"),
+                            (["--target", "died", "--by", "age"], "more than 10")):
+            words = ["describe", "east.csv", *CURVE_FLAGS[:4], *flags]
+            self.assertIn(fact, self.parley(*words, code=1))
+
+
+if __name__ == "__main__":
+    unittest.main()
