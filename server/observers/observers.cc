@@ -1,4 +1,5 @@
 // The observers of a run, and the table that chooses them.
+#include <algorithm>
 #include <optional>
 #include <utility>
 
@@ -44,7 +45,7 @@ class PrivacyObserver final : public RoundObserver {
     epsilon_ = report.epsilon;
   }
   void Describe(v1::RunStatus& status) const override {
-    if (epsilon_) status.set_epsilon(*epsilon_);
+    if (epsilon_) status.set_epsilon(std::max(*epsilon_, status.epsilon()));
     status.set_delta(delta_);
   }
 

@@ -441,6 +441,10 @@ v1::RunStatus RoundFlow::Status() const {
   if (ended()) {
     status.set_state(end_->state);
     status.set_detail(end_->reason);
+    // The answers to a round that was never committed have used budget too.
+    if (committed_ < round_.number && round_.record.has_epsilon()) {
+      status.set_epsilon(round_.record.epsilon());
+    }
   } else if (stage_ == Stage::kWaiting || round_.number == 0) {
     status.set_state(v1::WAITING);
     status.set_detail(WaitsFor());
