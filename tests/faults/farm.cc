@@ -11,6 +11,7 @@
 #include <memory>
 #include <optional>
 #include <set>
+#include <tuple>
 #include <utility>
 
 #include "absl/strings/match.h"
@@ -18,11 +19,15 @@
 #include "client/session/client_runs.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
+#include "common/files/file_io.h"
 #include "common/files/safetensors.h"
 #include "common/report/run_status.h"
 #include "server/host/run_host.h"
+#include "tests/faults/charges.h"
+#include "tests/faults/eavesdropper.h"
 #include "tests/faults/farm_runs.h"
 #include "tests/faults/farm_trainer.h"
+#include "tests/faults/plain_rounds.h"
 #include "tests/faults/virtual_network.h"
 #include "tests/faults/virtual_process.h"
 #include "tests/support/faulty_disk.h"
@@ -37,6 +42,7 @@ constexpr absl::Duration kLookEvery = absl::Seconds(5);
 constexpr absl::Duration kSilence = absl::Minutes(1);
 constexpr absl::Duration kEndsWithin =
     absl::Minutes(30);  // the last fault's end
+constexpr char kCoordinatorFolder[] = "/coordinator-";
 
 int64_t HeapBytes() { return static_cast<int64_t>(mallinfo2().uordblks); }
 
@@ -45,6 +51,7 @@ struct Post {
   int client;
   VirtualMachine machine;
   struct ClientProcess* process = nullptr;  // null while it is down
+  std::string folder = {};                  // of its current process
   bool lies = false;
   bool closed = false;  // nobody starts it again
 };
@@ -61,14 +68,16 @@ struct CoordinatorProcess {
   explicit CoordinatorProcess(World* world) : process(world) {}
   VirtualProcess process;
   std::unique_ptr<RunHost> host;
-  std::set<int> asked;  // runs whose Submit is not answered
+  std::set<const FarmRun*> asked;  // runs whose Submit is not answered
 };
 
-class Farm {
+class Farm final : private NetworkTap {
  public:
   Farm(const Schedule& schedule, const std::string& folder,
-       const FarmRecord* undisturbed)
+       const FarmRecord* undisturbed, bool logs)
       : schedule_(schedule),
+        logs_(logs),
+        plan_(PlanOf(schedule, undisturbed == nullptr)),
         disk_(folder),
         root_(folder),
         undisturbed_(undisturbed),
@@ -78,7 +87,7 @@ class Farm {
     std::filesystem::create_directory(Folder());
     disk_.SetWatcher([this](const std::string& path) { OnWrite(path); });
     StartCoordinator();
-    for (int i = 0; i < kFarmClients; ++i) {
+    for (int i = 0; i < plan_.clients; ++i) {
       posts_.push_back(MakePost(i, absl::StrCat("machine-", i)));
       StartClient(posts_.back().get());
     }
@@ -86,13 +95,12 @@ class Farm {
     PARLEY_RETURN_IF_ERROR(
         WriteSafetensors(root_ + "/start.safetensors", *spec,
                          ParameterVector(DType::kFloat32, 5)));
-    for (size_t i = 0; i < RunCount(); ++i) {
-      const auto run =
-          static_cast<int>((schedule_.seed + i) % std::size(kFarmRuns));
-      In(absl::Seconds(i), [this, run] { Submit(run); });
+    for (size_t i = 0; i < plan_.runs.size(); ++i) {
+      In(absl::Seconds(i), [this, i] { Submit(plan_.runs[i]); });
     }
     absl::Duration last;
     for (const Fault& fault : schedule_.faults) {
+      if (fault.trigger) continue;
       In(absl::Seconds(fault.at), [this, fault] { Do(fault); });
       last = std::max(last, absl::Seconds(fault.at + fault.seconds));
     }
@@ -100,6 +108,7 @@ class Farm {
     In(kLookEvery, [this] { Look(); });
     if (!world_.Run([this] { return over_; }))
       Wrong("nothing happens any more");
+    disk_.Fail("", 0);
     if (wrong_.ok()) wrong_ = CheckRuns();
     TearDown();
     PARLEY_RETURN_IF_ERROR(wrong_);
@@ -107,10 +116,6 @@ class Farm {
   }
 
  private:
-  // A schedule with faults takes three of the runs, starting at its seed.
-  size_t RunCount() const {
-    return undisturbed_ == nullptr ? std::size(kFarmRuns) : 3;
-  }
   void In(absl::Duration d, Closure f) {
     world_.RunAt(world_.Now() + d, std::move(f));
   }
@@ -124,14 +129,17 @@ class Farm {
 
   // What a run's status told.
   struct Told {
-    Told(std::pair<v1::RunState, int64_t> s, absl::Time t) : stands(s), at(t) {}
-    std::pair<v1::RunState, int64_t> stands;  // with its round
+    using Stands = std::tuple<v1::RunState, int64_t, int32_t>;
+    Told(Stands s, absl::Time t) : stands(s), at(t) {}
+    Stands stands;  // with its round and answers
     absl::Time at;  // when that was new, or the status had words
   };
 
   // -------------------------------------------------------------- coordinator
 
-  std::string Folder() const { return absl::StrCat(root_, "/", starts_); }
+  std::string Folder() const {
+    return absl::StrCat(root_, kCoordinatorFolder, starts_);
+  }
 
   void StartCoordinator() {
     if (coordinator_ != nullptr || over_) return;
@@ -179,7 +187,7 @@ class Farm {
       (void)killed->host->Stop("", "killed");
     });
     In(absl::Seconds(down), [this] { StartCoordinator(); });
-    for (const int run : killed->asked) {
+    for (const FarmRun* run : killed->asked) {
       In(kRestart, [this, run] { Submit(run); });
     }
   }
@@ -195,35 +203,53 @@ class Farm {
   }
 
   void OnWrite(const std::string& path) {
-    if (writes_left_ < 0 || !absl::StartsWith(path, Folder())) return;
-    if (--writes_left_ < 0) KillCoordinator(false, down_after_write_);
+    if (!absl::StartsWith(path, Folder())) return;
+    if (absl::StrContains(path, "/secure-sum-")) Reach(SumStep::kSeal);
+    if (absl::StrContains(path, "/checkpoint-")) Reach(SumStep::kCheckpoint);
+    if (writes_left_ >= 0 && --writes_left_ < 0) {
+      KillCoordinator(false, down_after_write_);
+    }
   }
 
   // ------------------------------------------------------------------ clients
 
   std::unique_ptr<Post> MakePost(int client, const std::string& machine) {
-    return std::make_unique<Post>(
+    auto post = std::make_unique<Post>(
         Post{client, VirtualMachine(&world_, machine, schedule_.seed)});
+    if (plan_.state_folders || plan_.ledgers) {
+      post->folder = absl::StrCat(root_, "/", machine);
+      std::filesystem::create_directory(post->folder);
+      PARLEY_CHECK(SyncFolder(post->folder).ok());
+    }
+    return post;
   }
 
   void StartClient(Post* post) {
     if (post->process != nullptr || post->closed || over_) return;
     clients_.push_back(std::make_unique<ClientProcess>(&world_));
     ClientProcess* const started = clients_.back().get();
-    started->port = std::make_shared<VirtualPort>(VirtualPort{&post->machine});
+    started->port = std::make_shared<VirtualPort>(
+        VirtualPort{&post->machine, post->client});
     SessionDriverOptions options;
     options.servers = {"coordinator:1"};
     options.name = absl::StrCat("client-", post->client);
     options.incarnation = clients_.size();
+    if (plan_.state_folders) options.state_folder = post->folder;
+    if (plan_.ledgers) {
+      options.site.set_max_epsilon(kSiteEpsilon);
+      options.site.set_delta(kSiteDelta);
+      options.site.set_ledger(post->folder + "/ledger");
+    }
     options.survey = [this, post](const v1::RunConfig&) {
       world_.Spend(absl::Seconds(2 + 11 * post->client));
       v1::DataSummary summary;
       summary.set_rows(10);
       summary.set_features(2 + post->client);  // The model needs all answers.
+      if (schedule_.privacy) summary.add_label(post->client % 2);
       return summary;
     };
-    options.log = [post](LogLevel level, absl::string_view text) {
-      Log(level, absl::StrCat(post->machine.name(), ": ", text));
+    options.log = [this, post](LogLevel level, absl::string_view text) {
+      if (logs_) Log(level, absl::StrCat(post->machine.name(), ": ", text));
     };
     auto runs = ClientRuns::Create(
         std::move(options),
@@ -234,10 +260,16 @@ class Farm {
          .clock = &started->process,
          .control = started->process.control(),
          .work = started->process.work()},
-        [this, post](const v1::RunConfig&, std::optional<int32_t>)
+        [this, post, port = started->port.get()](const v1::RunConfig& config,
+                                                 std::optional<int32_t>)
             -> absl::StatusOr<std::unique_ptr<Trainer>> {
-          return std::make_unique<FarmTrainer>(&world_, post->client,
-                                               &post->lies);
+          charges_.OnRun(config);
+          return std::make_unique<FarmTrainer>(
+              &world_, post->client, &post->lies,
+              [this, port, run = config.name()](Training training) {
+                if (schedule_.privacy)
+                  eavesdropper_.OnTrained(*port, run, std::move(training));
+              });
         });
     PARLEY_CHECK(runs.ok());
     started->runs = *std::move(runs);
@@ -251,17 +283,25 @@ class Farm {
     });
   }
 
-  void KillClient(Post* post, absl::Duration notice, double down) {
+  void KillClient(Post* post, bool power_failure, double down) {
     if (post->process == nullptr || over_) return;
     ClientProcess* const killed = std::exchange(post->process, nullptr);
-    network_.Vanish(killed->port.get(), notice);
+    network_.Vanish(killed->port.get(), power_failure
+                                            ? 2 * VirtualNetwork::kUserTimeout
+                                            : absl::Milliseconds(1));
+    if (!post->folder.empty()) {
+      const std::string folder =
+          std::exchange(post->folder, post->folder + "+");
+      power_failure ? disk_.CopySynced(folder, post->folder)
+                    : disk_.CopyWritten(folder, post->folder);
+    }
     killed->runs->Stop("killed");
     In(absl::Seconds(down), [this, post] { StartClient(post); });
   }
 
   // --------------------------------------------------------------------- user
 
-  void Submit(int run) {
+  void Submit(const FarmRun* run) {
     if (over_) return;
     const auto again = [this, run] {
       In(kRestart, [this, run] { Submit(run); });
@@ -270,9 +310,8 @@ class Farm {
     CoordinatorProcess* const asked = coordinator_;
     asked->asked.insert(run);
     v1::SubmitRequest request;
-    request.set_text(kFarmRuns[run].text);
-    request.set_path(
-        absl::StrCat(root_, "/", kFarmRuns[run].name, ".textproto"));
+    request.set_text(run->text);
+    request.set_path(absl::StrCat(root_, "/", run->name, ".textproto"));
     request.set_folder(root_);
     asked->host->Submit(
         request, [=, this](const absl::StatusOr<v1::SubmitReply>& reply) {
@@ -286,10 +325,100 @@ class Farm {
 
   // ------------------------------------------------------------------- faults
 
+  void OnReceive(const VirtualPort& port,
+                 const v1::ServerMessage& message) override {
+    if (!schedule_.privacy) return;
+    if (const auto step = eavesdropper_.OnReceive(port, message)) {
+      Reach(*step, &port);
+    }
+  }
+  void OnSend(const VirtualPort& port,
+              const v1::ClientMessage& message) override {
+    if (!schedule_.privacy) return;
+    if (const auto step = eavesdropper_.StepOf(port, message)) {
+      Reach(*step, &port);
+    }
+    if (port.dead) return;
+    Require(eavesdropper_.OnSend(port, message));
+    if (const auto update = NoisedIn(port, message)) CheckCharged(*update);
+  }
+  void OnArrival(const VirtualPort& port,
+                 const v1::ClientMessage& message) override {
+    if (const auto update = NoisedIn(port, message))
+      charges_.OnArrived(*update);
+  }
+  void OnUpload(const VirtualPort& port) override {
+    Reach(SumStep::kUpload, &port);
+  }
+  void OnChunk(const VirtualPort& port, const v1::TaskId& task,
+               const ChunkView& chunk) override {
+    if (schedule_.privacy) Require(eavesdropper_.OnChunk(port, task, chunk));
+    if (plan_.ledgers && !port.dead && !eavesdropper_.IsMasked(port, task)) {
+      CheckCharged({port.machine->name(), task.run(), std::string(chunk.data)});
+    }
+  }
+
+  std::optional<NoisedUpdate> NoisedIn(const VirtualPort& port,
+                                       const v1::ClientMessage& message) const {
+    if (!plan_.ledgers || over_) return std::nullopt;
+    std::string noise = eavesdropper_.NoiseOf(port, message);
+    if (noise.empty()) return std::nullopt;
+    return NoisedUpdate{port.machine->name(), message.run(), std::move(noise)};
+  }
+  void CheckCharged(const NoisedUpdate& update) {
+    Require(charges_.OnSent(update, [&] {
+      const auto post = std::ranges::find(
+          posts_, update.site, [](auto& one) { return one->machine.name(); });
+      const std::string copy = absl::StrCat(root_, "/synced-", ++copies_);
+      disk_.CopySynced((*post)->folder, copy);
+      return copy + "/ledger";
+    }));
+  }
+  // Returns whether sites refuse the run, because another run has had their
+  // budget, or because answers that a crash has lost have had the run's.
+  bool IsOverBudget(const v1::RunStatus& status) const {
+    if (absl::StrContains(status.detail(), "privacy budget is spent")) {
+      return status.blocked() || HasEnded(status.state());
+    }
+    return charges_.SharesBudget(status.run()) &&
+           absl::StrContains(status.detail(), "max_epsilon");
+  }
+
+  // Starts the faults that wait for this message, or without a port, this call
+  // to the disk.
+  void Reach(SumStep step, const VirtualPort* port = nullptr) {
+    const Trigger now = {step, reached_[step]++};
+    for (Fault fault : schedule_.faults) {
+      if (fault.trigger != now) continue;
+      const bool of_client = fault.kind >= FaultKind::kKillClient &&
+                             fault.kind <= FaultKind::kLyingClient;
+      if (of_client && port != nullptr) fault.number += port->client;
+      calm_at_ = std::max(
+          calm_at_, world_.Now() + absl::Seconds(fault.at + fault.seconds));
+      // The coordinator's work must not post to other processes.
+      if (fault.at == 0 && (port != nullptr || !of_client)) {
+        Do(fault);
+      } else {
+        In(absl::Seconds(fault.at), [this, fault] { Do(fault); });
+      }
+    }
+  }
+
+  void CountLoss(const Fault& fault, const Post& post) {
+    StepLosses& losses = record_.losses[static_cast<int>(fault.trigger->step)];
+    losses.coordinator += coordinator_ != nullptr &&
+                          (fault.kind == FaultKind::kKillCoordinator ||
+                           fault.kind == FaultKind::kRebootCoordinator);
+    losses.client +=
+        post.process != nullptr && (fault.kind == FaultKind::kKillClient ||
+                                    fault.kind == FaultKind::kRebootClient);
+  }
+
   void Do(const Fault& fault) {
     if (over_) return;
     const absl::Duration d = absl::Seconds(fault.seconds);
-    Post* const post = posts_[fault.number % kFarmClients].get();
+    Post* const post = posts_[fault.number % plan_.clients].get();
+    if (fault.trigger) CountLoss(fault, *post);
     VirtualProcess* const coordinator =
         coordinator_ == nullptr ? nullptr : &coordinator_->process;
     VirtualProcess* const client =
@@ -312,10 +441,9 @@ class Farm {
         if (coordinator != nullptr) coordinator->Jump(d);
         return;
       case FaultKind::kKillClient:
-        return KillClient(post, absl::Milliseconds(1), fault.seconds);
+        return KillClient(post, false, fault.seconds);
       case FaultKind::kRebootClient:
-        return KillClient(post, 2 * VirtualNetwork::kUserTimeout,
-                          fault.seconds);
+        return KillClient(post, true, fault.seconds);
       case FaultKind::kPauseClient:
         if (client != nullptr) client->Pause(d);
         return;
@@ -329,7 +457,7 @@ class Farm {
         StartClient(twin);
         return In(d, [this, twin] {
           twin->closed = true;
-          KillClient(twin, absl::Milliseconds(1), 0);
+          KillClient(twin, false, 0);
         });
       }
       case FaultKind::kCutToCoordinator:
@@ -347,23 +475,29 @@ class Farm {
         post->lies = true;
         return In(d, [post] { post->lies = false; });
       case FaultKind::kFullDisk:
-        disk_.SetRoom(1000 * fault.number);
+        disk_.SetRoom(1000 * fault.number, kCoordinatorFolder);
         return In(d, [this] { disk_.MakeRoom(); });
       case FaultKind::kFailingDisk:
         disk_failed_ = true;
-        disk_.Fail("", EIO);
+        disk_.Fail(kCoordinatorFolder, EIO);
         return In(d, [this] { disk_.Fail("", 0); });
     }
   }
 
   // --------------------------------------------------------------- invariants
 
+  void Require(const absl::Status& status) {
+    if (!status.ok()) Wrong(std::string(status.message()));
+  }
+
   void Look() {
     if (over_) return;
     In(kLookEvery, [this] { Look(); });
     LogInfo("---- ", absl::FormatDuration(world_.Now() - absl::UnixEpoch()));
-    record_.peak_bytes =
-        std::max(record_.peak_bytes, HeapBytes() - heap_before_);
+    if (!schedule_.privacy) {  // The eavesdropper's memory would count, too.
+      record_.peak_bytes =
+          std::max(record_.peak_bytes, HeapBytes() - heap_before_);
+    }
     if (world_.Now() > calm_at_ + kEndsWithin) {
       return Wrong(absl::StrCat("it does not end: ",
                                 coordinator_ == nullptr
@@ -374,7 +508,7 @@ class Farm {
       return told_.clear();
     }
     const std::map<std::string, v1::RunStatus> runs = Runs();
-    bool ended = accepted_.size() >= RunCount();
+    bool ended = accepted_.size() >= plan_.runs.size();
     for (const auto& [name, number] : accepted_) {
       const auto run = runs.find(name);
       if (run == runs.end()) {  // the disk may have no room for its status
@@ -383,9 +517,11 @@ class Farm {
         return Wrong(absl::StrCat(name, " is lost"));
       }
       const v1::RunStatus& status = run->second;
-      const bool over = HasEnded(status.state());
+      const bool over = HasEnded(status.state()) || IsOverBudget(status);
       ended &= over;
-      const auto stands = std::pair(status.state(), status.round());
+      // A round that repeats its secure sum is long, but its answers show.
+      const Told::Stands stands = {status.state(), status.round(),
+                                   schedule_.privacy ? status.done() : 0};
       Told& told = told_.try_emplace(name, stands, world_.Now()).first->second;
       if (over || !status.detail().empty() ||
           std::exchange(told.stands, stands) != stands) {
@@ -394,7 +530,7 @@ class Farm {
         return Wrong(absl::StrCat(name, " does not say for what it waits"));
       }
     }
-    over_ |= ended && world_.Now() >= calm_at_;
+    over_ |= ended && (schedule_.privacy || world_.Now() >= calm_at_);
   }
 
   // Those that were accepted and are not lost.
@@ -417,27 +553,31 @@ class Farm {
   }
 
   absl::Status CheckRuns() {
-    record_.models.resize(std::size(kFarmRuns));
+    PARLEY_RETURN_IF_ERROR(eavesdropper_.CheckOpenedSums());
     for (const auto& [name, status] : Runs()) {
-      const int number = accepted_[name];
+      const FarmRun& run = *accepted_[name];
       if (status.state() != v1::FINISHED) {
-        if (disk_failed_) continue;
+        if (disk_failed_ || IsOverBudget(status)) continue;
         return absl::InternalError(absl::StrCat(
             status.run(), " ended as ", v1::RunState_Name(status.state()), ": ",
             status.detail()));
       }
-      std::string& model = record_.models[number];
+      std::string& model = record_.models[run.name];
       model = ModelIn(status.folder());
       if (model.empty()) {
         return absl::InternalError(absl::StrCat(status.run(), " has no model"));
       }
-      if (undisturbed_ != nullptr && kFarmRuns[number].waits &&
-          model != undisturbed_->models[number] &&
+      if (undisturbed_ != nullptr && run.waits &&
+          model != undisturbed_->models.at(run.name) &&
           !LostClientState(status.folder())) {
         return absl::InternalError(
             absl::StrCat(status.run(), " has another model"));
       }
-      PARLEY_RETURN_IF_ERROR(CheckRounds(status, kFarmRuns[number]));
+      PARLEY_RETURN_IF_ERROR(CheckRounds(status, run));
+      if (schedule_.privacy) {
+        PARLEY_RETURN_IF_ERROR(CheckPlainRounds(status, eavesdropper_));
+        PARLEY_RETURN_IF_ERROR(charges_.CheckEpsilon(status));
+      }
     }
     if (undisturbed_ != nullptr &&
         record_.peak_bytes > 4 * undisturbed_->peak_bytes) {
@@ -466,7 +606,6 @@ class Farm {
     over_ = true;
     disk_.SetWatcher(nullptr);
     disk_.MakeRoom();
-    disk_.Fail("", 0);
     In(absl::ZeroDuration(), [] {});  // there is an event to begin with
     for (const auto& client : clients_) client->runs->Stop("the end");
     Settle();
@@ -482,13 +621,19 @@ class Farm {
   }
 
   const Schedule schedule_;
+  const bool logs_;
+  const FarmPlan plan_;
   FaultyDisk disk_;
   const std::string root_;
   const FarmRecord* const undisturbed_;
   const int64_t heap_before_;
   InlineExecutor pool_;
   World world_{&pool_};
-  VirtualNetwork network_{&world_};
+  VirtualNetwork network_{&world_, this};
+  Eavesdropper eavesdropper_{plan_.state_folders};
+  std::map<SumStep, int> reached_;
+  Charges charges_;
+  int copies_ = 0;  // Of ledgers.
 
   int starts_ = 1;  // of the coordinator; names its folder
   std::vector<std::unique_ptr<CoordinatorProcess>> coordinators_;
@@ -498,7 +643,7 @@ class Farm {
   std::vector<std::unique_ptr<Post>> posts_;
   std::vector<std::unique_ptr<ClientProcess>> clients_;
 
-  std::map<std::string, int> accepted_;  // runs
+  std::map<std::string, const FarmRun*> accepted_;
   bool disk_failed_ = false;
   absl::Time calm_at_;                // no fault is left
   std::map<std::string, Told> told_;  // of runs
@@ -511,10 +656,10 @@ class Farm {
 
 absl::StatusOr<FarmRecord> PlayFarm(const Schedule& schedule,
                                     const std::string& folder,
-                                    const FarmRecord* undisturbed) {
+                                    const FarmRecord* undisturbed, bool logs) {
   std::filesystem::remove_all(folder);
   std::filesystem::create_directories(folder);
-  return std::make_unique<Farm>(schedule, folder, undisturbed)->Play();
+  return std::make_unique<Farm>(schedule, folder, undisturbed, logs)->Play();
 }
 
 }  // namespace parley

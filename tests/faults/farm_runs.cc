@@ -1,17 +1,18 @@
 #include "tests/faults/farm_runs.h"
 
+#include <algorithm>
 #include <fstream>
 #include <iterator>
 #include <set>
 #include <vector>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/report/metrics_log.h"
 #include "common/report/run_status.h"
 #include "server/run/run_files.h"
 #include "server/store/run_store.h"
-#include "tests/faults/schedule.h"
 
 namespace parley {
 namespace {
@@ -22,6 +23,35 @@ std::string ReadAll(const std::string& path) {
 }
 
 }  // namespace
+
+FarmPlan PlanOf(const Schedule& schedule, bool undisturbed) {
+  FarmPlan plan;
+  if (!schedule.privacy) {
+    for (size_t i = 0; i < (undisturbed ? std::size(kFarmRuns) : 3); ++i) {
+      plan.runs.push_back(
+          &kFarmRuns[(schedule.seed + i) % std::size(kFarmRuns)]);
+    }
+    return plan;
+  }
+  if (undisturbed) {
+    plan.clients = kPrivateClients;
+    for (const FarmRun& run : kPrivateRuns) {
+      if (run.waits) plan.runs.push_back(&run);
+    }
+    return plan;
+  }
+  constexpr size_t kRuns = std::size(kPrivateRuns);
+  const FarmRun& first = kPrivateRuns[schedule.seed % kRuns];
+  const FarmRun& second = kPrivateRuns[(schedule.seed + 1) % kRuns];
+  const uint64_t variant = schedule.seed / kRuns;
+  plan = {{&first}, first.clients, variant % 2 == 1, first.noised};
+  // Keys are costly, so only a few schedules have two runs at once.
+  if (variant % 9 == 0 && second.clients == first.clients &&
+      second.noised == first.noised) {
+    plan.runs.push_back(&second);
+  }
+  return plan;
+}
 
 absl::StatusOr<v1::RunStatus> StatusIn(const std::string& folder) {
   PARLEY_ASSIGN_OR_RETURN(
@@ -36,11 +66,13 @@ std::string ModelIn(const std::string& folder) {
 }
 
 bool LostClientState(const std::string& folder) {
-  const absl::StatusOr<RecordedRun> run = ReadRecordedRun(folder);
-  if (!run.ok()) return false;
-  for (const auto& [number, round] : run->rounds) {
-    for (const v1::CohortMember& member : round.counted) {
-      if (member.state_lost()) return true;
+  const auto journal = ReadJournal(absl::StrCat(folder, "/", kJournalFile));
+  if (!journal.ok()) return false;
+  for (const v1::JournalRecord& record : journal->records) {
+    const v1::RoundCommitted& round = record.round_committed();
+    if (std::ranges::any_of(round.outcomes(), &v1::TaskOutcome::state_lost) ||
+        std::ranges::any_of(round.totals(), &v1::TaskOutcome::state_lost)) {
+      return true;
     }
   }
   return false;
@@ -59,7 +91,9 @@ absl::Status CheckRounds(const v1::RunStatus& status, const FarmRun& run) {
   PARLEY_ASSIGN_OR_RETURN(
       const std::vector<RoundReport> rounds,
       ReadMetrics(absl::StrCat(status.folder(), "/", kMetricsFile)));
-  if (rounds.size() != static_cast<size_t>(run.rounds)) {
+  // Updates that were sent in vain use up the privacy budget, too.
+  const bool spent = absl::StrContains(status.detail(), "privacy budget left");
+  if (rounds.size() != static_cast<size_t>(run.rounds) && !spent) {
     return absl::InternalError(
         absl::StrCat(status.run(), " tells of ", rounds.size(), " rounds"));
   }
@@ -68,7 +102,7 @@ absl::Status CheckRounds(const v1::RunStatus& status, const FarmRun& run) {
     const std::set<std::string> clients(counted.begin(), counted.end());
     if (rounds[i].round != static_cast<int64_t>(i) + 1 ||
         clients.size() != counted.size() ||
-        clients.size() < (run.waits ? kFarmClients : run.counted)) {
+        clients.size() < (run.waits ? run.clients : run.counted)) {
       return absl::InternalError(absl::StrCat(
           status.run(), ": round ", rounds[i].round, " in line ", i + 1,
           " counts ", counted.size(), " answers of ", clients.size()));

@@ -3,11 +3,13 @@
 #define PARLEY_TESTS_FAULTS_FARM_RUNS_H_
 
 #include <string>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/types/span.h"
 #include "parley/v1/admin.pb.h"
+#include "tests/faults/schedule.h"
 
 namespace parley {
 
@@ -17,6 +19,8 @@ struct FarmRun {
   int rounds;
   bool waits;          // for all clients, and so to one model
   size_t counted = 2;  // otherwise, at least so many updates in each round
+  int clients = kFarmClients;
+  bool noised = false;  // It has privacy.dp, and each site has a ledger.
 };
 inline constexpr FarmRun kFarmRuns[] = {
     {"inline",
@@ -55,6 +59,66 @@ inline constexpr FarmRun kFarmRuns[] = {
         start { file: 'start.safetensors' })",
      1, false, 0},
 };
+
+// A secure sum of five clients survives the loss of one, and of seven, two.
+inline constexpr int kPrivateClients = 5;
+inline constexpr FarmRun kPrivateRuns[] = {
+    {"waiting",
+     R"(model { custom { name: 'm' spec { tensors { name: 'w' shape: 5 } } } }
+        cohort { min: 5 too_few: WAIT } evaluation { held_out: true every: 0 }
+        privacy { secure_sum {} } stop { rounds: 2 })",
+     2, true, 5, 5},
+    {"quorum",
+     R"(model { custom { name: 'm' spec { tensors { name: 'w' shape: 40 } } } }
+        cohort { min: 5 quorum: 0.6 } wire { inline_bytes: 0 }
+        privacy { secure_sum {} } stop { rounds: 2 })",
+     2, false, 3, 5},
+    {"scaffold",
+     R"(model { custom { name: 'm' spec { tensors { name: 'w' shape: 40 } } } }
+        cohort { min: 5 too_few: WAIT } aggregation { scaffold {} }
+        wire { inline_bytes: 0 } privacy { secure_sum {} } stop { rounds: 2 })",
+     2, true, 5, 5},
+    {"patient",
+     R"(model { custom { name: 'm' spec { tensors { name: 'w' shape: 5 } } } }
+        cohort { min: 5 } evaluation { held_out: true }
+        privacy { secure_sum {} } stop { rounds: 2 })",
+     2, false, 3, 5},
+    {"hurried",
+     R"(model { custom { name: 'm' spec { tensors { name: 'w' shape: 5 } } } }
+        cohort { min: 5 max: 4 over_selection: 0.25 } aggregation { scaffold {} }
+        privacy { secure_sum {} } stop { rounds: 2 })",
+     2, false, 3, 5},
+    {"skipping",
+     R"(model { custom { name: 'm' spec { tensors { name: 'w' shape: 5 } } } }
+        cohort { min: 7 quorum: 0.7 deadline_seconds: 19.5 too_few: SKIP }
+        privacy { secure_sum {} } stop { rounds: 2 })",
+     2, false, 0, 7},
+    {"surveyed",
+     R"(model { softmax {} } local { gd {} step_size { initial: 1 } }
+        cohort { min: 4 quorum: 0.75 } privacy { secure_sum {} }
+        stop { rounds: 1 })",
+     1, false, 3, 4},
+    {"noised",
+     R"(model { custom { name: 'm' spec { tensors { name: 'w' shape: 5 } } } }
+        cohort { min: 4 } privacy { dp { epsilon: 3 unit: CLIENT } }
+        stop { rounds: 3 })",
+     3, false, 2, 4, true},
+    {"sharing",
+     R"(model { custom { name: 'm' spec { tensors { name: 'w' shape: 5 } } } }
+        cohort { min: 4 } stop { rounds: 2 }
+        privacy { secure_sum {} dp { epsilon: 3 unit: CLIENT } })",
+     2, false, 3, 4, true},
+};
+
+// What a schedule plays, besides its faults.
+struct FarmPlan {
+  std::vector<const FarmRun*> runs;
+  int clients = kFarmClients;
+  bool state_folders = false;
+  bool ledgers = false;
+};
+// An undisturbed plan has all runs that the others compare their models with.
+FarmPlan PlanOf(const Schedule& schedule, bool undisturbed);
 
 // Of a run's folder, as they are there.
 absl::StatusOr<v1::RunStatus> StatusIn(const std::string& folder);

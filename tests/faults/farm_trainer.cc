@@ -12,6 +12,8 @@ absl::StatusOr<TrainResult> FarmTrainer::Train(const TrainTask& task,
       .examples = client_ + 1.0,
       .local_steps = 1,
       .metrics = {{"loss", 1.0 / static_cast<double>(task.round)}}};
+  Training training = {task.round, result.examples};
+  training.before.assign(w.As<float>().begin(), w.As<float>().end());
   for (float& x : w.As<float>()) {
     x = 0.5F * x + static_cast<float>((client_ + 1) * task.round);
   }
@@ -21,6 +23,8 @@ absl::StatusOr<TrainResult> FarmTrainer::Train(const TrainTask& task,
       w.As<float>()[i] -= 0.25F * task.gradient_correction->As<float>()[i];
     }
   }
+  training.after.assign(w.As<float>().begin(), w.As<float>().end());
+  on_trained_(std::move(training));
   if (!*lies_) return result;
   switch (lie_++ % 3) {
     case 0:

@@ -2,18 +2,35 @@
 #ifndef PARLEY_TESTS_FAULTS_FARM_TRAINER_H_
 #define PARLEY_TESTS_FAULTS_FARM_TRAINER_H_
 
+#include <cstdint>
+#include <functional>
+#include <utility>
+#include <vector>
+
 #include "client/sdk/trainer.h"
 #include "tools/sim/world.h"
 
 namespace parley {
+
+// What a trainer has computed.
+struct Training {
+  int64_t round = 0;
+  double examples = 0;
+  std::vector<float> before = {};
+  std::vector<float> after = {};
+};
 
 // Takes up to 20 s for a round, and so sometimes longer than a lease; what
 // comes out depends on the model, the round and the client alone. While `*lies`
 // it answers what no trainer can have computed.
 class FarmTrainer final : public Trainer {
  public:
-  FarmTrainer(World* world, int client, const bool* lies)
-      : world_(world), client_(client), lies_(lies) {}
+  FarmTrainer(World* world, int client, const bool* lies,
+              std::function<void(Training)> on_trained)
+      : world_(world),
+        client_(client),
+        lies_(lies),
+        on_trained_(std::move(on_trained)) {}
 
   absl::StatusOr<TrainResult> Train(const TrainTask& task,
                                     ParameterVector& w) override;
@@ -24,6 +41,7 @@ class FarmTrainer final : public Trainer {
   World* const world_;
   const int client_;
   const bool* const lies_;
+  const std::function<void(Training)> on_trained_;
   int lie_ = 0;
 };
 

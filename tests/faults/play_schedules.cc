@@ -34,17 +34,22 @@ constexpr int kHangsAfter = 60;  // seconds, for one schedule
 // Of the processes that play.
 struct Board {
   std::atomic<uint64_t> playing[kMaxJobs];  // seeds
+  std::atomic<int> coordinators_lost[kSumSteps], clients_lost[kSumSteps];
   char message[4096];
 };
 
 class Player {
  public:
-  Player(Board* board, std::string folder)
-      : board_(board), folder_(std::move(folder)) {}
+  Player(Board* board, std::string folder, bool privacy, bool logs)
+      : board_(board),
+        folder_(std::move(folder)),
+        privacy_(privacy),
+        logs_(logs) {}
   ~Player() { std::filesystem::remove_all(folder_); }
 
   absl::Status PlayUndisturbed() {
-    PARLEY_ASSIGN_OR_RETURN(undisturbed_, PlayFarm({}, Folder(), nullptr));
+    PARLEY_ASSIGN_OR_RETURN(
+        undisturbed_, PlayFarm({0, {}, privacy_}, Folder(), nullptr, logs_));
     return absl::OkStatus();
   }
 
@@ -66,7 +71,7 @@ class Player {
       if (child == 0) {
         for (uint64_t i = job; i < count; i += jobs) {
           board_->playing[job] = first + i;
-          PlayHere(DrawSchedule(first + i));
+          PlayHere(DrawSchedule(first + i, privacy_));
         }
         std::_Exit(EXIT_SUCCESS);
       }
@@ -85,9 +90,15 @@ class Player {
   // Ends the process where it fails.
   void PlayHere(const Schedule& schedule) {
     alarm(kHangsAfter);
-    const auto record = PlayFarm(schedule, Folder(), &undisturbed_);
+    const auto record = PlayFarm(schedule, Folder(), &undisturbed_, logs_);
     alarm(0);
-    if (record.ok()) return;
+    if (record.ok()) {
+      for (int step = 0; step < kSumSteps; ++step) {
+        board_->coordinators_lost[step] += record->losses[step].coordinator;
+        board_->clients_lost[step] += record->losses[step].client;
+      }
+      return;
+    }
     std::snprintf(board_->message, sizeof(board_->message), "%s",
                   std::string(record.status().message()).c_str());
     std::_Exit(EXIT_FAILURE);
@@ -107,13 +118,30 @@ class Player {
 
   Board* const board_;
   const std::string folder_;
+  const bool privacy_;
+  const bool logs_;
   FarmRecord undisturbed_;
 };
+
+// Prints the losses, and returns whether each step has had both kinds.
+bool PrintLosses(const Board& board) {
+  bool all = true;
+  std::printf("%-10s %17s %12s\n", "step", "coordinators lost", "clients lost");
+  for (int step = 0; step < kSumSteps; ++step) {
+    const int coordinators = board.coordinators_lost[step];
+    const int clients = board.clients_lost[step];
+    std::printf("%-10s %17d %12d\n", NameOf(static_cast<SumStep>(step)),
+                coordinators, clients);
+    all &= coordinators > 0 && clients > 0;
+  }
+  return all;
+}
 
 int Main(int argc, char** argv) {
   int64_t schedules = 1000, seed = 1;
   int64_t jobs =
       std::clamp<int64_t>(std::thread::hardware_concurrency(), 1, kMaxJobs);
+  bool privacy = false;
   std::string log = "/dev/null", replay;
   Flags flags(
       {.program = "play-schedules",
@@ -126,6 +154,8 @@ int Main(int argc, char** argv) {
                 "--log /dev/stderr\n"});
   flags.Add("schedules", &schedules, "N", "So many. Default: 1000.");
   flags.Add("seed", &seed, "N", "Of the first one. Default: 1.");
+  flags.Add("private", &privacy, "",
+            "Plays runs with secure sums and differential privacy.");
   flags.Add("jobs", &jobs, "N", "Processes at once. Default: one a core.");
   flags.Add("replay", &replay, "SCHEDULE", "Plays this one alone, as printed.");
   flags.Add("log", &log, "FILE", "What the farm logs. Default: nowhere.");
@@ -150,8 +180,10 @@ int Main(int argc, char** argv) {
       static_cast<Board*>(mmap(nullptr, sizeof(Board), PROT_READ | PROT_WRITE,
                                MAP_SHARED | MAP_ANONYMOUS, -1, 0));
   PARLEY_CHECK(board != MAP_FAILED);
-  Player player(board, std::filesystem::temp_directory_path() /
-                           absl::StrCat("parley_farm_", getpid()));
+  Player player(board,
+                std::filesystem::temp_directory_path() /
+                    absl::StrCat("parley_farm_", getpid()),
+                given ? given->privacy : privacy, log != "/dev/null");
   if (const absl::Status status = player.PlayUndisturbed(); !status.ok()) {
     std::printf("fails without a fault: %s\n",
                 std::string(status.message()).c_str());
@@ -165,6 +197,10 @@ int Main(int argc, char** argv) {
   const std::optional<uint64_t> failed =
       player.PlaySeeds(seed, schedules, static_cast<int>(jobs));
   if (!failed) {
+    if (privacy && !PrintLosses(*board) && schedules >= 1000) {
+      std::printf("fails: the schedules have spared a step\n");
+      return EXIT_FAILURE;
+    }
     std::printf("%lld schedules: the same models, nothing lost\n",
                 static_cast<long long>(schedules));
     return EXIT_SUCCESS;
@@ -173,7 +209,7 @@ int Main(int argc, char** argv) {
               board->message);
   std::fflush(stdout);
   const Schedule shortest =
-      Shorten(DrawSchedule(*failed),
+      Shorten(DrawSchedule(*failed, privacy),
               [&player](const Schedule& s) { return !player.Play(s); });
   player.Play(shortest);
   std::printf("the shortest that fails: %s\n%s\n", board->message,

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
 #include "common/base/random.h"
 
 namespace parley {
@@ -28,10 +29,60 @@ constexpr const char* kNames[kFaultKinds] = {
     "FailingDisk",
 };
 
-std::optional<Fault> ParseFault(absl::string_view text) {
-  const std::vector<absl::string_view> words =
-      absl::StrSplit(text, ' ', absl::SkipEmpty());
+// Below and above the lease of 15 s, and all that waits for a minute.
+constexpr double kLengths[] = {0.2, 2, 8, 14, 17, 25, 70, 200};
+
+// By SumStep, with about as many messages or calls as a run has of it.
+constexpr struct {
+  const char* name;
+  int count;
+} kSteps[kSumSteps] = {{"survey", 40},   {"keys", 12},      {"shares", 12},
+                       {"range", 12},    {"train", 20},     {"upload", 10},
+                       {"seal", 40},     {"confirm", 8},    {"unmask", 30},
+                       {"evaluate", 10}, {"checkpoint", 20}};
+
+constexpr absl::string_view kPrivate = "private ";
+
+Fault DrawFault(Rng& rng, double last) {
   Fault fault;
+  fault.at = static_cast<double>(rng.Below(last * 10)) / 10;
+  fault.kind = static_cast<FaultKind>(rng.Below(kFaultKinds));
+  fault.number =
+      static_cast<int>(fault.kind == FaultKind::kKillCoordinatorAtWrite
+                           ? rng.Below(40)
+                           : rng.Below(kFarmClients));
+  fault.seconds = kLengths[rng.Below(std::size(kLengths))];
+  return fault;
+}
+
+// Adds up to three faults at one message. Most of them end a process.
+void DrawBurst(Rng& rng, SumStep step, std::vector<Fault>& faults) {
+  constexpr FaultKind kEnds[] = {
+      FaultKind::kKillCoordinator, FaultKind::kRebootCoordinator,
+      FaultKind::kKillClient, FaultKind::kRebootClient, FaultKind::kFullDisk};
+  // Before the message, while it travels, and after it has arrived.
+  constexpr double kDelays[] = {0, 0, 0.0005, 0.002, 0.005};
+  const auto count =
+      static_cast<int>(rng.Below(kSteps[static_cast<int>(step)].count));
+  for (auto left = 1 + rng.Below(3); left > 0; --left) {
+    Fault& fault = faults.emplace_back(DrawFault(rng, kLast));
+    if (rng.Below(3) > 0) fault.kind = kEnds[rng.Below(std::size(kEnds))];
+    fault.at = kDelays[rng.Below(std::size(kDelays))];
+    fault.trigger = {step, count};
+  }
+}
+
+std::optional<Fault> ParseFault(absl::string_view text) {
+  std::vector<absl::string_view> words =
+      absl::StrSplit(text, absl::ByAnyChar(" /"), absl::SkipEmpty());
+  Fault fault;
+  for (int step = 0; step < kSumSteps && words.size() == 6; ++step) {
+    int count = 0;
+    if (words[0] == kSteps[step].name && absl::SimpleAtoi(words[1], &count)) {
+      fault.trigger = {static_cast<SumStep>(step), count};
+      words.erase(words.begin(), words.begin() + 2);
+    }
+  }
   if (words.size() != 4 || !absl::SimpleAtod(words[0], &fault.at) ||
       !absl::SimpleAtoi(words[2], &fault.number) ||
       !absl::SimpleAtod(words[3], &fault.seconds)) {
@@ -46,33 +97,35 @@ std::optional<Fault> ParseFault(absl::string_view text) {
 
 }  // namespace
 
-Schedule DrawSchedule(uint64_t seed) {
-  // Below and above the lease of 15 s, and all that waits for a minute.
-  constexpr double kLengths[] = {0.2, 2, 8, 14, 17, 25, 70, 200};
+const char* NameOf(SumStep step) { return kSteps[static_cast<int>(step)].name; }
+
+Schedule DrawSchedule(uint64_t seed, bool privacy) {
   Rng rng(seed, "schedule");
-  Schedule schedule{.seed = seed, .faults = {}};
-  const auto faults = 1 + rng.Below(8);
-  for (uint64_t i = 0; i < faults; ++i) {
-    Fault fault;
-    fault.at = static_cast<double>(rng.Below(kLast * 10)) / 10;
-    fault.kind = static_cast<FaultKind>(rng.Below(kFaultKinds));
-    fault.number =
-        static_cast<int>(fault.kind == FaultKind::kKillCoordinatorAtWrite
-                             ? rng.Below(40)
-                             : rng.Below(kFarmClients));
-    fault.seconds = kLengths[rng.Below(std::size(kLengths))];
-    schedule.faults.push_back(fault);
+  Schedule schedule{.seed = seed, .faults = {}, .privacy = privacy};
+  // Private runs are shorter, and a fault at a random time would rarely hit the
+  // short steps of a secure sum.
+  for (auto left = privacy ? rng.Below(3) : 1 + rng.Below(8); left > 0;
+       --left) {
+    schedule.faults.push_back(DrawFault(rng, privacy ? kLast / 4 : kLast));
   }
   std::stable_sort(schedule.faults.begin(), schedule.faults.end(),
                    [](const Fault& a, const Fault& b) { return a.at < b.at; });
+  for (auto left = privacy ? 1 + rng.Below(4) : 0; left > 0; --left) {
+    DrawBurst(rng, static_cast<SumStep>(rng.Below(kSumSteps)), schedule.faults);
+  }
   return schedule;
 }
 
 std::string ToString(const Schedule& schedule) {
-  std::string text = absl::StrCat(schedule.seed, ":");
+  std::string text =
+      absl::StrCat(schedule.privacy ? kPrivate : "", schedule.seed, ":");
   for (const Fault& fault : schedule.faults) {
-    absl::StrAppendFormat(&text, "%s %g %s %d %g",
-                          &fault == schedule.faults.data() ? "" : ",", fault.at,
+    text += &fault == schedule.faults.data() ? " " : ", ";
+    if (fault.trigger) {
+      absl::StrAppend(&text, NameOf(fault.trigger->step), "/",
+                      fault.trigger->count, "/");
+    }
+    absl::StrAppendFormat(&text, "%g %s %d %g", fault.at,
                           kNames[static_cast<int>(fault.kind)], fault.number,
                           fault.seconds);
   }
@@ -80,9 +133,10 @@ std::string ToString(const Schedule& schedule) {
 }
 
 std::optional<Schedule> ParseSchedule(absl::string_view text) {
+  Schedule schedule;
+  schedule.privacy = absl::ConsumePrefix(&text, kPrivate);
   const std::vector<absl::string_view> parts =
       absl::StrSplit(text, absl::MaxSplits(':', 1));
-  Schedule schedule;
   if (parts.size() != 2 || !absl::SimpleAtoi(parts[0], &schedule.seed)) {
     return std::nullopt;
   }

@@ -39,22 +39,52 @@ enum class FaultKind {
 inline constexpr int kFaultKinds =
     static_cast<int>(FaultKind::kFailingDisk) + 1;
 
+// What a private run is doing: its messages of one kind, or its calls to the
+// disk for one kind of file.
+enum class SumStep {
+  kSurvey,
+  kKeys,
+  kShares,
+  kRange,
+  kTrain,
+  kUpload,
+  kSeal,
+  kConfirm,
+  kUnmask,
+  kEvaluate,
+  kCheckpoint,
+};
+inline constexpr int kSumSteps = static_cast<int>(SumStep::kCheckpoint) + 1;
+const char* NameOf(SumStep step);
+
+// The moment just before a step's `count`-th message or call, from 0.
+struct Trigger {
+  SumStep step;
+  int count;
+
+  bool operator==(const Trigger&) const = default;
+};
+
 struct Fault {
-  double at = 0;  // seconds from the start
+  double at = 0;  // seconds from the start, or from the trigger
   FaultKind kind = FaultKind::kKillCoordinator;
   // Of a client; or how many writes later the coordinator is killed.
   int number = 0;
   double seconds = 0;  // how long it lasts
+  // With a trigger, clients are numbered from the one whose message it is.
+  std::optional<Trigger> trigger = {};
 };
 
 struct Schedule {
   uint64_t seed = 0;  // of all else that is drawn
   std::vector<Fault> faults;
+  bool privacy = false;  // The runs have secure sums or differential privacy.
 };
 
-Schedule DrawSchedule(uint64_t seed);
+Schedule DrawSchedule(uint64_t seed, bool privacy);
 
-// "SEED: AT KIND NUMBER SECONDS, ...", in the order of Fault.
+// "[private ]SEED: AT KIND NUMBER SECONDS, ...", in the order of Fault. With a
+// trigger, AT is "STEP/COUNT/AT".
 std::string ToString(const Schedule& schedule);
 // Null where the text is none.
 std::optional<Schedule> ParseSchedule(absl::string_view text);

@@ -55,9 +55,12 @@ class VirtualSession final
     server_ = network_->LinkOf(start_, port_->machine)->OpenSession("", this);
   }
   void FromClient(v1::ClientMessage message) {
+    if (!port_->dead) network_->tap_->OnSend(*port_, message);
     if (port_->dead) return;
     Pass(Way::kToCoordinator, [this, message = std::move(message)]() mutable {
-      if (server_ != nullptr) server_->Send(std::move(message));
+      if (server_ == nullptr) return;
+      if (!start_->gone) network_->tap_->OnArrival(*port_, message);
+      server_->Send(std::move(message));
     });
   }
   void ClientHangsUp() {
@@ -69,7 +72,9 @@ class VirtualSession final
   void OnMessage(v1::ServerMessage message) override {
     if (start_->gone) return;
     Pass(Way::kToClient, [this, message = std::move(message)]() mutable {
-      if (client_ != nullptr) client_->OnMessage(std::move(message));
+      if (client_ == nullptr) return;
+      if (!port_->dead) network_->tap_->OnReceive(*port_, message);
+      client_->OnMessage(std::move(message));
     });
   }
   void OnClosed(const absl::Status& status) override {
@@ -166,6 +171,32 @@ class LostTransfer final : public Transfer {
   const std::shared_ptr<CoordinatorTransport::Done> done_;  // with its event
 };
 
+// Shows each chunk to the tap.
+class TappedUpload final : public Transfer, private ChunkSource {
+ public:
+  TappedUpload(CoordinatorTransport* link, NetworkTap* tap,
+               const VirtualPort* port, const v1::TransferHeader& header,
+               ChunkSource* source, CoordinatorTransport::Done done)
+      : tap_(tap),
+        port_(port),
+        task_(header.task()),
+        source_(source),
+        transfer_(link->Upload(header, this, std::move(done))) {}
+
+ private:
+  std::optional<ChunkView> Next() override {
+    const std::optional<ChunkView> chunk = source_->Next();
+    if (chunk) tap_->OnChunk(*port_, task_, *chunk);
+    return chunk;
+  }
+
+  NetworkTap* const tap_;
+  const VirtualPort* const port_;
+  const v1::TaskId task_;
+  ChunkSource* const source_;
+  const std::unique_ptr<Transfer> transfer_;
+};
+
 }  // namespace
 
 // ------------------------------------------------------------------ transports
@@ -190,8 +221,10 @@ class VirtualTransport final : public CoordinatorTransport {
   }
   std::unique_ptr<Transfer> Upload(const v1::TransferHeader& header,
                                    ChunkSource* source, Done done) override {
+    if (!port_->dead) network_->tap_->OnUpload(*port_);
     if (IsCut()) return Lose(std::move(done));
-    return Link()->Upload(header, source, std::move(done));
+    return std::make_unique<TappedUpload>(Link(), network_->tap_, port_.get(),
+                                          header, source, std::move(done));
   }
 
  private:

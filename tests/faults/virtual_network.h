@@ -60,7 +60,26 @@ class VirtualMachine final : public LinkFaults {
 // One start of a client's program; shared by its transports.
 struct VirtualPort {
   VirtualMachine* machine;
+  int client;
   bool dead = false;  // the program was killed: nobody hears of it any more
+};
+
+// Sees what the living clients receive and send, just before they do, whether
+// or not it arrives. It may kill any process, and then nothing is sent.
+class NetworkTap {
+ public:
+  virtual ~NetworkTap() = default;
+  virtual void OnReceive(const VirtualPort& port,
+                         const v1::ServerMessage& message) = 0;
+  virtual void OnSend(const VirtualPort& port,
+                      const v1::ClientMessage& message) = 0;
+  virtual void OnUpload(const VirtualPort& port) = 0;
+  // These two must not kill. The first is called once a message has reached a
+  // living coordinator.
+  virtual void OnArrival(const VirtualPort& port,
+                         const v1::ClientMessage& message) = 0;
+  virtual void OnChunk(const VirtualPort& port, const v1::TaskId& task,
+                       const ChunkView& chunk) = 0;
 };
 
 class VirtualSession;
@@ -70,7 +89,8 @@ class VirtualNetwork {
   // A connection without an answer breaks after so long.
   static constexpr absl::Duration kUserTimeout = absl::Seconds(10);
 
-  explicit VirtualNetwork(World* world) : world_(world) {}
+  // Borrows both.
+  VirtualNetwork(World* world, NetworkTap* tap) : world_(world), tap_(tap) {}
   ~VirtualNetwork();
 
   // A coordinator listens; it is borrowed for as long as the network lives.
@@ -101,6 +121,7 @@ class VirtualNetwork {
   void EachSession(const std::function<void(VirtualSession&)>& f);
 
   World* const world_;
+  NetworkTap* const tap_;
   std::vector<std::unique_ptr<Start>> starts_;
   std::vector<std::weak_ptr<VirtualSession>> sessions_;
 };

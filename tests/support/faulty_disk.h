@@ -40,10 +40,11 @@ class FaultyDisk final : public Disk {
   FaultyDisk(const FaultyDisk&) = delete;
   FaultyDisk& operator=(const FaultyDisk&) = delete;
 
-  // So many bytes can still be written.
-  void SetRoom(int64_t bytes) {
+  // So many bytes can still be written to files whose path has `part` in it.
+  void SetRoom(int64_t bytes, std::string part = "") {
     MutexLock lock(mu_);
     room_ = bytes;
+    limited_ = std::move(part);
   }
   void MakeRoom() { SetRoom(std::numeric_limits<int64_t>::max()); }
   // Calls on files whose path has `part` in it get `error`; 0: no more.
@@ -106,6 +107,7 @@ class FaultyDisk final : public Disk {
     }
     if (watcher_) watcher_(path);
     MutexLock lock(mu_);
+    if (!absl::StrContains(path, limited_)) return Disk::Write(fd, data, bytes);
     if (room_ <= 0 && bytes > 0) {
       errno = ENOSPC;
       return -1;
@@ -225,6 +227,7 @@ class FaultyDisk final : public Disk {
   bool halved_ = false;  // the last write, for the watcher
   Mutex mu_;
   int64_t room_ GUARDED_BY(mu_) = std::numeric_limits<int64_t>::max();
+  std::string limited_ GUARDED_BY(mu_);
   std::string failing_ GUARDED_BY(mu_);
   int error_ GUARDED_BY(mu_) = 0;
   std::map<ino_t, Synced> synced_ GUARDED_BY(mu_);
