@@ -17,6 +17,7 @@
 #include "common/base/flags.h"
 #include "common/base/log.h"
 #include "common/rpc/process.h"
+#include "common/rpc/tls_identity.h"
 
 namespace parley {
 namespace {
@@ -36,7 +37,7 @@ class IdleTrainer final : public Trainer {
 
 int Main(int argc, char** argv) {
   TuneProcess();
-  std::string server;
+  std::string server, certs;
   int64_t clients = 1, first = 1, threads = 2;
   Flags flags({.program = "idle-clients",
                .arguments = "",
@@ -46,6 +47,7 @@ int Main(int argc, char** argv) {
   flags.Add("clients", &clients, "N", "how many");
   flags.Add("first", &first, "I", "number of the first, for their names");
   flags.Add("threads", &threads, "N", "for all of them together");
+  flags.Add("certs", &certs, "DIR", "folder of `parley certs`, for TLS");
   if (const auto code = flags.ParseMain(argc, argv)) return *code;
 
   auto clock = MakeRealClock();
@@ -60,10 +62,16 @@ int Main(int argc, char** argv) {
   int64_t running = clients;
   int failed = 0;
   for (int64_t i = 0; i < clients; ++i) {
-    all[i].transport = std::make_unique<CoordinatorClient>(DialOptions{});
     SessionDriverOptions options;
     options.servers = {server};
     options.name = absl::StrFormat("idle-%05d", first + i);
+    DialOptions dial;
+    if (!certs.empty()) {
+      const std::string own = certs + "/" + options.name;
+      dial.security.tls = {certs + "/ca.pem", own + ".pem", own + ".key"};
+      options.identity = MakeTlsIdentity(dial.security.tls);
+    }
+    all[i].transport = std::make_unique<CoordinatorClient>(dial);
     options.incarnation = static_cast<uint64_t>(first + i);
     options.software = "idle-clients";
     options.log = [](LogLevel level, absl::string_view text) {
