@@ -31,6 +31,10 @@ class SharedTrainer final : public Trainer {
     MutexLock lock(mu_);
     return trainer_->AsPrivate();
   }
+  LikelihoodTrainer* AsLikelihood() override {
+    MutexLock lock(mu_);
+    return trainer_->AsLikelihood();
+  }
 
  private:
   mutable Mutex mu_;

@@ -38,6 +38,7 @@ class BuiltinTrainer final : public Trainer {
   }
 
   int64_t PlannedSteps() const override { return method_->PlannedSteps(); }
+  LikelihoodTrainer* AsLikelihood() override { return method_->AsLikelihood(); }
 
   absl::StatusOr<TrainResult> Train(const TrainTask& task,
                                     ParameterVector& parameters) override {
@@ -54,11 +55,13 @@ class BuiltinTrainer final : public Trainer {
     Workspace<T> workspace;
     MeasureSink<T> sink;
     EvalSums sums;
-    for (int64_t row = 0; row < data.rows(); row += kEvaluationRows) {
+    const int64_t piece =
+        RowsPerEvaluation(*model_, data.rows(), kEvaluationRows);
+    for (int64_t row = 0; row < data.rows(); row += piece) {
       if (!GoesOn(task, row, data.rows())) {
         return absl::CancelledError("the task was cancelled");
       }
-      const int64_t end = std::min(row + kEvaluationRows, data.rows());
+      const int64_t end = std::min(row + piece, data.rows());
       sums.Add(model_->Evaluate(parameters.As<T>(), data.Slice(row, end).All(),
                                 workspace, measures_ ? &sink : nullptr));
       PARLEY_RETURN_IF_ERROR(workspace.TakeFailure());

@@ -14,6 +14,7 @@
 #include "common/data/dataset.h"
 #include "common/model/local_solver.h"
 #include "common/model/model.h"
+#include "common/statistics/derivatives.h"
 
 namespace parley {
 
@@ -43,6 +44,9 @@ struct BuiltinTrainerOptions {
   // The noised steps of a round with row-level differential privacy, or 0. If
   // it is set, the trainer works only through AsPrivate, and needs no rows.
   int64_t private_steps = 0;
+  // If it is set, the trainer trains only through AsLikelihood; T must be
+  // double.
+  std::optional<FitShape> newton = {};
 };
 
 // Train: batches are drawn by (seed, client, round); TrainTask::values

@@ -1,5 +1,6 @@
 #include "client/sdk/local_method.h"
 
+#include <algorithm>
 #include <cmath>
 #include <optional>
 #include <string>
@@ -8,6 +9,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "client/sdk/likelihood_trainer.h"
 #include "common/analysis/direction.h"
 #include "common/analysis/margin_descent.h"
 #include "common/analysis/signed_rows.h"
@@ -15,6 +17,7 @@
 #include "common/base/random.h"
 #include "common/base/status_macros.h"
 #include "common/kernels/kernels.h"
+#include "common/statistics/likelihood.h"
 
 namespace parley {
 namespace {
@@ -186,6 +189,37 @@ class ProxSolve final : public LocalMethod<double> {
   ExactProx prox_;
 };
 
+// Takes no steps: the coordinator does, from the derivatives.
+class ExactDerivatives final : public LocalMethod<double>,
+                               private LikelihoodTrainer {
+ public:
+  ExactDerivatives(const FitShape& shape, Dataset<double> rows)
+      : shape_(shape),
+        rows_(std::move(rows)),
+        likelihood_(shape, rows_.All()) {}
+
+  absl::StatusOr<TrainResult> Train(const TrainTask&,
+                                    absl::Span<double>) override {
+    return absl::FailedPreconditionError(
+        "the run sets local.newton, so this client does not train a model by "
+        "itself");
+  }
+  LikelihoodTrainer* AsLikelihood() override { return this; }
+
+ private:
+  const FitShape& shape() const override { return shape_; }
+  int64_t rows() const override { return rows_.rows(); }
+  Derivatives Differentiate(absl::Span<const double> coefficients) override {
+    Derivatives derivatives = likelihood_.At(coefficients);
+    derivatives.imputed_rows = std::ranges::count(rows_.imputed(), 1);
+    return derivatives;
+  }
+
+  const FitShape shape_;
+  const Dataset<double> rows_;
+  Likelihood likelihood_;
+};
+
 }  // namespace
 
 template <typename T>
@@ -221,11 +255,18 @@ absl::StatusOr<std::unique_ptr<LocalMethod<float>>> MakeLocalMethod(
         "exact_prox, loss_normalised and margin_loss require double "
         "precision; set precision: FLOAT64");
   }
+  if (options.newton) {
+    return absl::InvalidArgumentError(
+        "local.newton requires precision: FLOAT64");
+  }
   return std::make_unique<Steps<float>>(options, std::nullopt);
 }
 
 absl::StatusOr<std::unique_ptr<LocalMethod<double>>> MakeLocalMethod(
     const BuiltinTrainerOptions<double>& options) {
+  if (options.newton) {
+    return std::make_unique<ExactDerivatives>(*options.newton, options.train);
+  }
   std::optional<SignedRows> rows;
   if (options.exact_prox || options.margin_loss) {
     PARLEY_ASSIGN_OR_RETURN(rows, SignedRows::Create(options.train));

@@ -10,8 +10,10 @@
 #include "common/config/dp_plan.h"
 #include "common/config/facts.h"
 #include "common/config/layout_check.h"
+#include "common/config/newton_rules.h"
 #include "common/config/own_data.h"
 #include "common/config/validate.h"
+#include "common/statistics/fit_design.h"
 
 namespace parley {
 namespace {
@@ -85,6 +87,7 @@ absl::StatusOr<BuiltinTrainerOptions<T>> BuiltinOptionsOf(
   PARLEY_ASSIGN_OR_RETURN(options.model,
                           MakeModelOf<T>(config, StatedFacts(config.model())));
   options.exact_prox = ExactProxOptionsOf(config.local());
+  if (FitsExactly(config)) options.newton = FitShapeOf(config);
   options.margin_loss = MarginLossOf(config);
   options.loss_normalised = config.local().step_size().has_loss_normalised();
   options.solver = SolverOptionsOf(config.local());

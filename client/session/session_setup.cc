@@ -165,6 +165,7 @@ absl::StatusOr<std::shared_ptr<Workbench>> MakeBench(
   if (!options.evaluate_only) {
     PARLEY_RETURN_IF_ERROR(
         AllowsSteps(options.site, bench->trainer->PlannedSteps()));
+    PARLEY_RETURN_IF_ERROR(AllowsFit(options.site, *bench->trainer));
   }
   PARLEY_ASSIGN_OR_RETURN(
       bench->privacy,

@@ -14,6 +14,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/strip.h"
+#include "client/sdk/likelihood_trainer.h"
 #include "client/state/identity.h"
 #include "client/tasks/failure_marks.h"
 #include "common/base/nearest.h"
@@ -176,6 +177,12 @@ std::vector<Problem> CheckSite(const v1::Site& site) {
                      absl::StrCat("is ", FormatNumber(minutes),
                                   ": must be > 0; omit it for no limit"));
   }
+  if (const double rows = site.min_rows_per_term();
+      site.has_min_rows_per_term() && !(rows > 0 && std::isfinite(rows))) {
+    complaints.Value("min_rows_per_term",
+                     absl::StrCat("is ", FormatNumber(rows),
+                                  ": must be > 0; omit it for no limit"));
+  }
   CheckSiteSecureSum(site.secure_sum(), complaints);
   CheckSiteBudget(site, complaints);
   return problems;
@@ -256,6 +263,9 @@ class LimitedTrainer final : public Trainer {
     return trainer_->Evaluate(task, parameters);
   }
   PrivateTrainer* AsPrivate() override { return trainer_->AsPrivate(); }
+  LikelihoodTrainer* AsLikelihood() override {
+    return trainer_->AsLikelihood();
+  }
 
  private:
   const v1::Site site_;
@@ -361,6 +371,25 @@ absl::Status AllowsSteps(const v1::Site& site, int64_t local_steps) {
   }
   return OverLimit(absl::StrCat("a round takes ", local_steps, " local steps"),
                    "max_local_steps", absl::StrCat(site.max_local_steps()));
+}
+
+absl::Status AllowsFit(const v1::Site& site, Trainer& trainer) {
+  const LikelihoodTrainer* const fit = trainer.AsLikelihood();
+  if (fit == nullptr) return absl::OkStatus();
+  const FitShape& shape = fit->shape();
+  const int64_t coefficients =
+      shape.features + (shape.intercept == FitShape::Intercept::kNone ? 0 : 1);
+  // The coordinator hears this, so it does not state the number of rows.
+  if (static_cast<double>(fit->rows()) <
+      site.min_rows_per_term() * static_cast<double>(coefficients)) {
+    return RefusedBySite(
+        absl::StrCat("the fit has ", coefficients,
+                     " coefficients, and this site has too few training rows "
+                     "for that many: it requires ",
+                     FormatNumber(site.min_rows_per_term()), " for each"),
+        "min_rows_per_term");
+  }
+  return AllowsUpdate(site, DerivativesBytes(shape.terms()));
 }
 
 absl::StatusOr<v1::UpdateReady> WorkWithin(const v1::Site& site, Clock* clock,

@@ -36,6 +36,8 @@ absl::Status AllowsRun(const v1::Site& site, const v1::RunConfig& config,
 v1::RunConfig AsAsked(const v1::Site& site, v1::RunConfig config);
 // `local_steps` is per round, or 0 if unknown.
 absl::Status AllowsSteps(const v1::Site& site, int64_t local_steps);
+// Checks the size of an exact fit, if the trainer makes one.
+absl::Status AllowsFit(const v1::Site& site, Trainer& trainer);
 // True for limit errors from the Allows functions and from WorkWithin.
 bool IsOverLimit(const absl::Status& status);
 

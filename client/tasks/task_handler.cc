@@ -17,9 +17,11 @@ absl::StatusOr<TaskHandler> FindTaskHandler(const v1::Task& task) {
     v1::TaskKind kind;
     std::vector<std::string> payloads;
     TaskHandler handler;
+    bool question = false;
   };
   static const auto& table = *new std::vector<Row>{
       {v1::TRAIN, {kModelPayload}, HandleTraining},
+      {v1::TRAIN, {kModelPayload}, HandleNewton, /*question=*/true},
       {v1::TRAIN, {kModelPayload, kControlPayload}, HandleScaffold},
       {v1::EVALUATE, {kModelPayload}, HandleEvaluation}};
   std::vector<std::string> names;
@@ -27,7 +29,10 @@ absl::StatusOr<TaskHandler> FindTaskHandler(const v1::Task& task) {
     names.push_back(payload.name());
   }
   for (const Row& row : table) {
-    if (row.kind == task.kind() && row.payloads == names) return row.handler;
+    if (row.kind == task.kind() && row.payloads == names &&
+        row.question != task.question().empty()) {
+      return row.handler;
+    }
   }
   return absl::InvalidArgumentError(
       absl::StrCat("this client does not support the coordinator's request, "

@@ -78,6 +78,7 @@ absl::StatusOr<TaskOutput> HandleTraining(TaskInput& input);
 absl::StatusOr<TaskOutput> HandleEvaluation(TaskInput& input);
 
 absl::StatusOr<TaskOutput> HandleScaffold(TaskInput& input);
+absl::StatusOr<TaskOutput> HandleNewton(TaskInput& input);
 
 // Returns all parameters, given the LOCAL tensors and the others.
 ParameterVector AssembleParameters(const ParameterSpec& spec,

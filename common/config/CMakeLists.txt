@@ -23,6 +23,7 @@ add_library(parley_config STATIC
   model_notes.cc
   own_data.cc
   own_data_form.cc
+  newton_rules.cc
   overrides.cc
   ranges.cc
   renamed.cc

@@ -103,6 +103,7 @@ absl::StatusOr<ModelOptions> ModelOptionsOf(const v1::RunConfig& config,
     case v1::Model::kPoisson:
       options.kind = "poisson";
       options.bias = model.poisson().bias();
+      options.exposure = !model.poisson().exposure().empty();
       break;
     case v1::Model::kCox:
       options.kind = "cox";
@@ -175,6 +176,7 @@ absl::StatusOr<ModelOptions> ModelOptionsOf(const v1::RunConfig& config,
     return absl::InvalidArgumentError(
         "the number of features is unknown: set model.features or data.train");
   }
+  if (!DurationColumnOf(model).empty()) ++options.features;
   if (TargetKindOf(model) == TargetKind::kClass && options.classes < 2) {
     return absl::InvalidArgumentError(
         absl::StrCat("the model needs at least 2 classes, but data.train has ",

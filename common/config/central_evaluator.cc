@@ -26,7 +26,8 @@ class Evaluator final : public CentralEvaluator {
         data_(std::move(data)),
         executor_(executor),
         wants_measures_(measures),
-        pieces_((data_.rows() + kPieceRows - 1) / kPieceRows) {}
+        piece_rows_(RowsPerEvaluation(*model_, data_.rows(), kPieceRows)),
+        pieces_((data_.rows() + piece_rows_ - 1) / piece_rows_) {}
 
   std::map<std::string, double> Evaluate(
       const ParameterVector& parameters) override {
@@ -40,9 +41,9 @@ class Evaluator final : public CentralEvaluator {
                   std::unique_ptr<Workspace<T>> workspace = TakeWorkspace();
                   MeasureSink<T> sink;
                   for (int64_t i = from; i < to; ++i) {
-                    const int64_t begin = i * kPieceRows;
+                    const int64_t begin = i * piece_rows_;
                     const int64_t end =
-                        std::min(begin + kPieceRows, data_.rows());
+                        std::min(begin + piece_rows_, data_.rows());
                     pieces_[i] = model_->Evaluate(
                         w, data_.Slice(begin, end).All(), *workspace,
                         wants_measures_ ? &sink : nullptr);
@@ -83,6 +84,7 @@ class Evaluator final : public CentralEvaluator {
   const Dataset<T> data_;
   Executor* const executor_;
   const bool wants_measures_;
+  const int64_t piece_rows_;
   std::vector<EvalSums> pieces_;
 
   mutable Mutex mu_;

@@ -417,6 +417,21 @@ void FillLimits(int32_t parts, v1::Limits* limits) {
   DEFAULT(limits, max_weight, 1e9);
 }
 
+// These take the place of the usual defaults.
+void FillNewton(v1::RunConfig* config) {
+  DEFAULT_ENUM(config, precision, v1::FLOAT64);
+  if (config->evaluation().only()) return;
+  DEFAULT(config->mutable_stop(), rounds, 50);
+  DEFAULT(config->mutable_evaluation(), every, 0);
+  if (config->start().kind_case() == v1::Start::KIND_NOT_SET) {
+    config->mutable_start()->mutable_zeros();
+  }
+  if (config->has_gossip()) return;
+  DEFAULT_ENUM(config->mutable_cohort(), too_few, v1::Cohort::WAIT);
+  DEFAULT(config->mutable_checkpoints(), every, 1);
+  DEFAULT(config->mutable_checkpoints(), best, false);
+}
+
 // Lists say how many they list.
 void CountNames(v1::RunConfig* config) {
   v1::Model* const model = config->mutable_model();
@@ -434,6 +449,7 @@ void CountNames(v1::RunConfig* config) {
 void FillDefaults(v1::RunConfig* config) {
   if (config->has_model()) CountNames(config);
   DEFAULT(config, seed, 1);
+  if (config->local().has_newton()) FillNewton(config);
   DEFAULT_ENUM(config, precision, v1::FLOAT32);
   if (config->has_model()) {
     FillModel(config->precision(), config->mutable_model());

@@ -15,9 +15,11 @@
 #include "common/config/goals.h"
 #include "common/config/gossip_costs.h"
 #include "common/config/load.h"
+#include "common/config/newton_rules.h"
 #include "common/config/saturating.h"
 #include "common/config/start.h"
 #include "common/config/wanted_clients.h"
+#include "common/statistics/fit_design.h"
 #include "common/wire/encoding.h"
 
 namespace parley {
@@ -155,6 +157,9 @@ absl::StatusOr<RunCosts> ComputeCosts(const v1::RunConfig& given) {
   costs.bytes_down_per_client = Times(payloads, model_down);
   costs.bytes_up_per_client =
       Times(count.travelling, payloads * EncodedSize(config.wire().up()));
+  if (FitsExactly(config)) {
+    costs.bytes_up_per_client = DerivativesBytes(FitShapeOf(config).terms());
+  }
   costs.bytes_down_per_round = Times(costs.asked, costs.bytes_down_per_client);
   costs.bytes_up_per_round = Times(costs.asked, costs.bytes_up_per_client);
   const int64_t rounds = config.stop().rounds();

@@ -12,6 +12,7 @@
 #include "common/config/build.h"
 #include "common/config/exported_rules.h"
 #include "common/config/layout_check.h"
+#include "common/config/newton_rules.h"
 #include "common/config/survey.h"
 #include "common/prepare/preparer.h"
 
@@ -75,6 +76,23 @@ std::shared_ptr<const FeatureMaker> MakerOf(const v1::RunConfig& config) {
   if (data.prepare().prepared().empty()) return NoFeatures();
   return std::make_shared<Preparer>(data.prepare().prepared(),
                                     config.privacy().has_dp());
+}
+
+const std::string& DurationColumnOf(const v1::Model& model) {
+  return model.has_cox() ? model.cox().time() : model.poisson().exposure();
+}
+
+void ReadOutcomes(const v1::RunConfig& config, CsvOptions& csv) {
+  if (config.model().has_cox()) csv.outcome = CsvOptions::Outcome::kEvent;
+  if (config.model().has_poisson()) csv.outcome = CsvOptions::Outcome::kCount;
+  csv.duration = DurationColumnOf(config.model());
+  // A saved model has no `local`, but keeps its references.
+  csv.marks_imputed =
+      config.local().has_newton() ||
+      std::ranges::any_of(config.data().prepare().prepared(),
+                          [](const v1::PreparedColumn& column) {
+                            return !column.text().reference().empty();
+                          });
 }
 
 ImageTransform TransformOf(const v1::Images& images) {
@@ -153,6 +171,7 @@ DataSource SourceOf(const v1::RunConfig& config, const v1::Source& source,
       }
       options.columns = ColumnsToRead(config.data());
       options.maker = MakerOf(config);
+      ReadOutcomes(config, options);
       if (&source == &config.data().train()) {
         options.group = config.data().partition().by_column().column();
         if (const std::string& ids = IdColumnOf(config); !ids.empty()) {
@@ -386,6 +405,7 @@ void StateFacts(const DataFacts& facts, v1::RunConfig* config) {
 absl::Status CheckFacts(const v1::RunConfig& config, int64_t features,
                         int64_t classes) {
   const v1::Model& model = config.model();
+  PARLEY_RETURN_IF_ERROR(CheckFitSize(config, features));
   if (model.has_features() && features != model.features()) {
     return absl::InvalidArgumentError(absl::StrCat(
         "the data has ", features,

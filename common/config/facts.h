@@ -44,6 +44,12 @@ std::optional<char> SeparatorOf(v1::Csv::Separator separator);
 // would reveal it.
 std::shared_ptr<const FeatureMaker> MakerOf(const v1::RunConfig& config);
 
+// Returns the column with a model's exposures or times, or an empty string.
+const std::string& DurationColumnOf(const v1::Model& model);
+
+// Sets what the run's model requires of a CSV file's target and duration.
+void ReadOutcomes(const v1::RunConfig& config, CsvOptions& csv);
+
 // How the run's pictures become the input of its model.
 ImageTransform TransformOf(const v1::Images& images);
 

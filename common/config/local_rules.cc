@@ -113,11 +113,14 @@ void CheckRising(const std::string& path, Complaints& complaints,
 void CheckLocalRules(const v1::RunConfig& config, Complaints& complaints) {
   if (!config.has_local()) {
     if (!config.model().has_custom() && !config.evaluation().only()) {
-      complaints.Missing("local", "must have gd or sgd, and step_size");
+      complaints.Missing("local", config.model().has_cox()
+                                      ? "must have newton {}"
+                                      : "must have gd or sgd, and step_size");
     }
     return;
   }
   const v1::LocalAlgorithm& local = config.local();
+  if (local.has_newton()) return;  // See newton_rules.cc.
   CheckClassWeights(config, complaints);
   if (local.has_adam_w() && local.momentum() != 0) {
     complaints.Conflict(

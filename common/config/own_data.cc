@@ -66,6 +66,7 @@ absl::Status Complete(const v1::RunConfig& config, Kind& kind) {
     csv.columns = {data.columns().begin(), data.columns().end()};
     csv.by_name = data.by_name() && !data.has_train();
     csv.maker = MakerOf(config);
+    ReadOutcomes(config, csv);
     csv.group = data.held_out_by_column();
     csv.unit = config.privacy().dp().unit_column();
     return absl::OkStatus();
@@ -200,6 +201,12 @@ absl::StatusOr<PartData<T>> TakeOwn(const v1::RunConfig& config,
   if (!config.privacy().dp().unit_column().empty() && examples.unit.empty()) {
     return absl::InvalidArgumentError(
         "the run sets privacy.dp.unit_column, which requires CSV data");
+  }
+  if (const std::string& column = DurationColumnOf(config.model());
+      !column.empty() && !std::holds_alternative<CsvOptions>(source.kind)) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("the run's model reads the column ", column,
+                     ", which requires CSV data"));
   }
   PARLEY_ASSIGN_OR_RETURN(const TargetMap map,
                           MapOfOwn(config, source, targets));

@@ -107,6 +107,7 @@ constexpr Range kRanges[] = {
     Between("Sgd.steps", 1, kSteps),
     Above0("Sgd.epochs"),
     {"ExactProx.log_lambda", -1e12, 0, false, true},
+    AtLeast0("Newton.ridge"),
     Required(Above0("StepSize.initial")),
     Between("StepSize.warmup_rounds", 0, kBillion),
     Above0("StepSize.OverRounds.scale"),

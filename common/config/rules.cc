@@ -14,6 +14,7 @@
 #include "common/config/facts.h"
 #include "common/config/goals.h"
 #include "common/config/local_rules.h"
+#include "common/config/newton_rules.h"
 #include "common/config/privacy_rules.h"
 #include "common/config/program_rules.h"
 #include "common/config/renamed.h"
@@ -57,6 +58,7 @@ class Rules : private Complaints {
     CheckModel();
     CheckDataRules(config_, *this);
     CheckLocalRules(config_, *this);
+    CheckNewtonRules(config_, *this);
     CheckAggregation();
     CheckProgramRules(config_, *this);
     CheckTopologyRules(config_, *this);

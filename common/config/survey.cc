@@ -285,6 +285,7 @@ absl::StatusOr<DataSource> SurveyedSource(const std::string& spec,
     csv->group = config.data().held_out_by_column();
     csv->unit = config.privacy().dp().unit_column();
     csv->maker = NoFeatures();
+    ReadOutcomes(config, *csv);
   } else if (!config.privacy().dp().unit_column().empty()) {
     return absl::InvalidArgumentError(
         "the run sets privacy.dp.unit_column, which requires CSV data");

@@ -18,6 +18,7 @@
 #include "common/data/csv_number.h"
 #include "common/prepare/declared.h"
 #include "common/prepare/preparer.h"
+#include "common/prepare/reference.h"
 
 namespace parley {
 namespace {
@@ -262,6 +263,9 @@ absl::StatusOr<std::vector<std::string>> StateColumns(
                             answered != nullptr && !IsDeclared(way)
                                 ? answered->Fit(way)
                                 : FitColumn(way, columns.at(way.name())));
+    if (config->local().has_newton()) {
+      PARLEY_RETURN_IF_ERROR(UseReference(way, fitted));
+    }
     if (!fitted.note.empty()) notes.push_back(std::move(fitted.note));
     if (fitted.prepared.kind_case() == v1::PreparedColumn::KIND_NOT_SET) {
       continue;

@@ -65,9 +65,10 @@ class Texts {
 class Targets {
  public:
   Targets(const std::optional<std::vector<std::string>>& labels,
-          Decimal decimal)
-      : labels_(labels), decimal_(decimal) {
+          CsvOptions::Outcome outcome, Decimal decimal)
+      : labels_(labels), outcome_(outcome), decimal_(decimal) {
     if (labels_) are_text_ = !labels_->empty();
+    if (outcome != CsvOptions::Outcome::kAny) are_text_ = false;
   }
 
   // What is wrong with the next row's target as a T, or null.
@@ -77,6 +78,13 @@ class Targets {
     if (!*are_text_) {
       T narrow;
       const char* const wrong = ReadNumber(field, decimal_, narrow);
+      if (outcome_ == CsvOptions::Outcome::kEvent &&
+          (wrong || (narrow != 0 && narrow != 1))) {
+        return "must be 1 or yes for an event, and 0 or no for a censored row";
+      }
+      if (outcome_ == CsvOptions::Outcome::kCount && !wrong && narrow < 0) {
+        return "is negative, but model.poisson takes counts";
+      }
       return wrong ? wrong
                    : ReadNumber(field, decimal_, values_.emplace_back());
     }
@@ -121,6 +129,7 @@ class Targets {
   }
 
   const std::optional<std::vector<std::string>>& labels_;
+  const CsvOptions::Outcome outcome_;
   const Decimal decimal_;
   std::optional<bool> are_text_;  // none: no row yet
   std::vector<double> values_;
@@ -169,7 +178,7 @@ class Parser {
         listener_(listener),
         rows_(std::move(rows)),
         layout_(rows_.layout()),
-        targets_(options.labels, layout_.decimal),
+        targets_(options.labels, options.outcome, layout_.decimal),
         troubles_(options.path) {
     if (listener != nullptr) {
       listener->Begin(rows_.FeatureColumns(), layout_.form());
@@ -179,6 +188,8 @@ class Parser {
     } else {
       row_.resize(layout_.features.size());
     }
+    parsed_.targets.features = static_cast<int64_t>(row_.size());
+    if (layout_.duration) row_.emplace_back();
     parsed_.kept.features = static_cast<int64_t>(row_.size());
   }
 
@@ -206,6 +217,27 @@ class Parser {
     return options_.maker->Make(i, field, layout_.form(), made_.data());
   }
 
+  // Returns what is wrong with the row's exposure or time, or null.
+  const char* ReadDuration(absl::string_view field) {
+    T& x = row_.back();
+    if (const char* wrong = ReadNumber(field, layout_.decimal, x)) return wrong;
+    if (options_.outcome == CsvOptions::Outcome::kEvent) {
+      return x >= 0 ? nullptr : "is negative, but a time must be >= 0";
+    }
+    return x > 0 ? nullptr : "is not positive, but an exposure must be > 0";
+  }
+
+  // Returns whether the maker imputes a value of the row, and counts the row.
+  bool CountImputed(const std::vector<absl::string_view>& fields) {
+    for (size_t i = 0; i < layout_.features.size(); ++i) {
+      const size_t column = layout_.features[i];
+      if (!options_.maker->Imputes(i, fields[column], layout_.form())) continue;
+      if (imputed_++ == 0) first_imputed_ = column;
+      return true;
+    }
+    return false;
+  }
+
   absl::Status Bad(size_t column, absl::string_view what) const {
     return BadValue(rows_, layout_.names[column], rows_.fields()[column], what);
   }
@@ -230,6 +262,13 @@ class Parser {
     const absl::string_view target =
         layout_.target ? fields[*layout_.target] : "0";
     if (options_.skip_missing && IsMissing(target)) return Skip();
+    if (layout_.duration) {
+      const absl::string_view duration = fields[*layout_.duration];
+      if (options_.skip_missing && IsMissing(duration)) return Skip();
+      if (const char* what = ReadDuration(duration)) {
+        return Bad(*layout_.duration, what);
+      }
+    }
     if (layout_.group) {
       const absl::string_view group = fields[*layout_.group];
       if (group.empty()) return Bad(*layout_.group, "");
@@ -243,7 +282,10 @@ class Parser {
     if (const char* what = targets_.template Add<T>(target)) {
       return Bad(*layout_.target, what);
     }
+    const bool marks = options_.marks_imputed && !made_.empty();
+    const bool imputed = marks && CountImputed(fields);
     if (!keep) return absl::OkStatus();
+    if (marks) parsed_.kept.imputed.push_back(imputed);
     if (listener_ != nullptr) {
       heard_.clear();
       for (const size_t column : layout_.features) {
@@ -291,7 +333,6 @@ class Parser {
     PARLEY_RETURN_IF_ERROR(filter_.Check(targets_.rows()));
     Examples<T>& kept = parsed_.kept;
     SourceTargets& all = parsed_.targets;
-    all.features = kept.features;
     all.columns = rows_.FeatureColumns();
     std::move(targets_).Finish(all);
     if (layout_.group) {
@@ -303,6 +344,14 @@ class Parser {
     if (skipped_ > 0) {
       all.notes.push_back(
           absl::StrCat("skipped ", skipped_, " rows with missing values"));
+    }
+    if (imputed_ > 0) {
+      all.doubts.push_back(absl::StrCat(
+          imputed_, " rows have a missing value or an unknown category, the ",
+          "first in column ", layout_.names[first_imputed_],
+          ". A missing number is imputed, and a category without a term "
+          "counts as the reference; set skip_missing to use only complete "
+          "rows"));
     }
     kept.rows = static_cast<int64_t>(kept_rows_.size());
     for (const int64_t at : kept_rows_) {
@@ -324,6 +373,8 @@ class Parser {
   std::vector<T> row_;
   std::vector<int64_t> kept_rows_;
   int64_t skipped_ = 0;
+  int64_t imputed_ = 0;
+  size_t first_imputed_ = 0;
   Parsed<T> parsed_;
 };
 

@@ -31,6 +31,11 @@ class FeatureMaker {
   // wrong with the field, or null.
   virtual const char* Make(size_t column, absl::string_view field,
                            FieldForm form, double* row) const = 0;
+  // Returns whether the field is missing, or is a category that Make takes for
+  // another one.
+  virtual bool Imputes(size_t, absl::string_view, FieldForm) const {
+    return false;
+  }
 };
 
 // Makes none: for who wants to know the targets and the columns alone.
@@ -81,6 +86,16 @@ struct CsvOptions {
   // The column that names each row's person, or empty. It is not a feature.
   // Examples::unit gets a hash of its values.
   std::string unit = {};
+
+  // What the targets must be: counts are >= 0, and events 0, 1, no or yes.
+  enum class Outcome { kAny, kCount, kEvent };
+  Outcome outcome = Outcome::kAny;
+  // The column with the exposure of each count or the time of each event, or
+  // empty. Its number follows the features in each row of Examples, but is not
+  // among the features or columns of SourceTargets.
+  std::string duration = {};
+  // Whether to fill in Examples::imputed, and to warn of such rows.
+  bool marks_imputed = false;
 };
 
 // Features are numbers as csv_number.h reads them, stored dense. Targets are

@@ -331,6 +331,25 @@ class Finder {
       layout_.unit = *unit;
       taken.insert(*unit);
     }
+    if (!options_.duration.empty()) {
+      const absl::StatusOr<size_t> duration =
+          Column(FileName(options_.duration));
+      const char* const setting =
+          options_.outcome == CsvOptions::Outcome::kEvent
+              ? "model.cox.time"
+              : "model.poisson.exposure";
+      if (!duration.ok()) {
+        return absl::InvalidArgumentError(absl::StrCat(
+            duration.status().message(), " (", setting, " names it)"));
+      }
+      if (*duration == layout_.target) {
+        return Error(layout_.header,
+                     absl::StrCat("column ", options_.duration,
+                                  " cannot be both the target and ", setting));
+      }
+      layout_.duration = *duration;
+      taken.insert(*duration);
+    }
     PARLEY_RETURN_IF_ERROR(Rename());
     // There may be as many as the file has: to look through all for each would
     // take minutes.
@@ -424,6 +443,7 @@ class Finder {
     }
     std::vector<size_t> columns = layout_.features;
     if (!commas && layout_.target) columns.push_back(*layout_.target);
+    if (layout_.duration) columns.push_back(*layout_.duration);
     Seen point, comma, either;
     for (const CsvRow& row : sample_.rows) {
       if (row.fields.size() != layout_.names.size()) continue;

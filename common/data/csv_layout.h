@@ -24,6 +24,7 @@ struct CsvLayout {
   std::optional<size_t> target = {};  // May be unset with without_target.
   std::optional<size_t> group = {};
   std::optional<size_t> unit = {};
+  std::optional<size_t> duration = {};
   std::vector<size_t> features = {};
   // Messages for the caller to log: what was detected, and warnings.
   std::vector<std::string> notes = {};

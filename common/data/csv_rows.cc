@@ -72,6 +72,7 @@ absl::StatusOr<bool> CsvRows::Next() {
 }
 
 bool CsvRows::LacksFeature() const {
+  if (layout_.duration && IsMissing(fields()[*layout_.duration])) return true;
   return std::any_of(
       layout_.features.begin(), layout_.features.end(),
       [this](size_t column) { return IsMissing(fields()[column]); });

@@ -34,7 +34,7 @@ class CsvRows {
   const std::vector<absl::string_view>& fields() const {
     return replacements_.empty() ? records_.fields() : replaced_;
   }
-  // Returns whether a feature of the row is missing.
+  // Returns whether a feature or the duration of the row is missing.
   bool LacksFeature() const;
   // Returns the fields before replacements.
   const std::vector<absl::string_view>& written() const {

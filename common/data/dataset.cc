@@ -50,12 +50,13 @@ void CopyRows(const Batch<T>& from, absl::Span<const int64_t> rows,
   }
 }
 
-// Returns the entries of `units` for the given rows, or none if it is empty.
-std::vector<uint64_t> SelectUnits(absl::Span<const uint64_t> units,
-                                  absl::Span<const int64_t> rows) {
-  std::vector<uint64_t> selected;
-  if (units.empty()) return selected;
-  for (const int64_t row : rows) selected.push_back(units[row]);
+// Returns the entries of `all` for the given rows, or none if it is empty.
+template <typename Entry>
+std::vector<Entry> SelectEntries(absl::Span<const Entry> all,
+                                 absl::Span<const int64_t> rows) {
+  std::vector<Entry> selected;
+  if (all.empty()) return selected;
+  for (const int64_t row : rows) selected.push_back(all[row]);
   return selected;
 }
 
@@ -128,6 +129,12 @@ absl::Span<const uint64_t> Dataset<T>::units() const {
 }
 
 template <typename T>
+absl::Span<const uint8_t> Dataset<T>::imputed() const {
+  if (!examples_ || examples_->imputed.empty()) return {};
+  return absl::MakeConstSpan(examples_->imputed).subspan(begin_, rows());
+}
+
+template <typename T>
 Batch<T> Dataset<T>::All() const {
   static const Examples<T> empty;
   return View(examples_ ? *examples_ : empty, begin_, end_);
@@ -146,7 +153,8 @@ template <typename T>
 Dataset<T> Dataset<T>::Select(absl::Span<const int64_t> rows) const {
   Examples<T> selected;
   CopyRows(All(), rows, selected);
-  selected.unit = SelectUnits(units(), rows);
+  selected.unit = SelectEntries(units(), rows);
+  selected.imputed = SelectEntries(imputed(), rows);
   return Dataset(std::move(selected));
 }
 
@@ -158,7 +166,8 @@ Dataset<T> Reordered(Examples<T> examples, absl::Span<const int64_t> rows) {
       std::find(due.begin(), due.end(), false) != due.end()) {
     return Dataset<T>(std::move(examples)).Select(rows);
   }
-  examples.unit = SelectUnits(examples.unit, rows);
+  examples.unit = SelectEntries<uint64_t>(examples.unit, rows);
+  examples.imputed = SelectEntries<uint8_t>(examples.imputed, rows);
   const std::vector<T> targets = examples.target;
   const int64_t n = examples.features;
   T* const dense = examples.dense.data();

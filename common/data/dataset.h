@@ -32,6 +32,9 @@ struct Examples {
   std::vector<T> target;  // as the source has it
   // The person to whom each row belongs (CsvOptions::unit), or empty.
   std::vector<uint64_t> unit = {};
+  // 1 for each row in which a value was imputed (CsvOptions::marks_imputed), or
+  // empty.
+  std::vector<uint8_t> imputed = {};
 };
 
 // ResourceExhausted where rows×features > kMaxDenseElements, or more than there
@@ -51,6 +54,7 @@ class Dataset {
   bool sparse() const { return examples_ && examples_->sparse; }
   absl::Span<const T> targets() const;
   absl::Span<const uint64_t> units() const;  // As Examples::unit.
+  absl::Span<const uint8_t> imputed() const;
 
   Batch<T> All() const;
   // Rows [begin, end) of this view.

@@ -116,11 +116,13 @@ template <typename T>
 absl::StatusOr<Dataset<T>> LoadTestSet(DataSource source,
                                        const SourceTargets& train,
                                        const TargetMap& classes) {
+  const auto* const csv = std::get_if<CsvOptions>(&source.kind);
+  const int64_t durations = csv != nullptr && !csv->duration.empty() ? 1 : 0;
   PARLEY_ASSIGN_OR_RETURN(Examples<T> examples,
                           LoadRows<T>(ReadLike(std::move(source), train)));
-  if (examples.features != train.features) {
+  if (examples.features - durations != train.features) {
     return absl::InvalidArgumentError(
-        absl::StrCat("the test set has ", examples.features,
+        absl::StrCat("the test set has ", examples.features - durations,
                      " features, but the training set has ", train.features));
   }
   if (absl::Status s = classes.Apply(absl::MakeSpan(examples.target));

@@ -5,6 +5,7 @@ add_library(parley_measures STATIC
   pooled_predictions.cc
   real_measures.cc
   score_bins.cc
+  survival_measures.cc
   uncertainty_measures.cc
 )
 target_link_libraries(parley_measures PUBLIC

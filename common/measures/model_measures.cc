@@ -37,12 +37,21 @@ void ModelMeasures::Add(const Predictions<T>& predictions) {
 template void ModelMeasures::Add(const Predictions<float>&);
 template void ModelMeasures::Add(const Predictions<double>&);
 
+void ModelMeasures::AddScores(absl::Span<const double> scores,
+                              absl::Span<const double> times,
+                              const std::vector<bool>& events) {
+  if (empty()) measures_.emplace<SurvivalMeasures>();
+  std::get<SurvivalMeasures>(measures_).Add(scores, times, events);
+}
+
 void ModelMeasures::Merge(const ModelMeasures& other) {
   if (other.empty()) return;
   if (empty()) {
     measures_ = other.measures_;
   } else if (auto* const classes = std::get_if<ClassMeasures>(&measures_)) {
     classes->Merge(std::get<ClassMeasures>(other.measures_));
+  } else if (auto* const pairs = std::get_if<SurvivalMeasures>(&measures_)) {
+    pairs->Merge(std::get<SurvivalMeasures>(other.measures_));
   } else {
     std::get<RealMeasures>(measures_).Merge(
         std::get<RealMeasures>(other.measures_));
@@ -55,6 +64,9 @@ std::map<std::string, double> ModelMeasures::Numbers() const {
   }
   if (const auto* const reals = std::get_if<RealMeasures>(&measures_)) {
     return reals->Numbers();
+  }
+  if (const auto* const pairs = std::get_if<SurvivalMeasures>(&measures_)) {
+    return pairs->Numbers();
   }
   return {};
 }
@@ -70,12 +82,15 @@ std::string ModelMeasures::ToBytes() const {
     *message.mutable_of_classes() = classes->Blurred().ToProto();
   } else if (const auto* const reals = std::get_if<RealMeasures>(&measures_)) {
     *message.mutable_of_reals() = reals->ToProto();
+  } else if (const auto* pairs = std::get_if<SurvivalMeasures>(&measures_)) {
+    *message.mutable_of_survival() = pairs->ToProto();
   }
   return message.SerializeAsString();
 }
 
 absl::StatusOr<ModelMeasures> ModelMeasures::FromBytes(absl::string_view bytes,
-                                                       int64_t classes) {
+                                                       int64_t classes,
+                                                       bool survival) {
   v1::Measures message;
   if (!message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
     return absl::InvalidArgumentError(
@@ -88,7 +103,10 @@ absl::StatusOr<ModelMeasures> ModelMeasures::FromBytes(absl::string_view bytes,
         ClassMeasures of_classes,
         ClassMeasures::FromProto(message.of_classes(), classes));
     measures.measures_ = std::move(of_classes);
-  } else if (message.has_of_reals() && classes == 0) {
+  } else if (message.has_of_survival() && survival) {
+    PARLEY_ASSIGN_OR_RETURN(measures.measures_,
+                            SurvivalMeasures::FromProto(message.of_survival()));
+  } else if (message.has_of_reals() && classes == 0 && !survival) {
     PARLEY_ASSIGN_OR_RETURN(RealMeasures of_reals,
                             RealMeasures::FromProto(message.of_reals()));
     measures.measures_ = of_reals;

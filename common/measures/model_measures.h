@@ -1,5 +1,5 @@
-// A model's measures other than its loss: classification or regression
-// measures, depending on what it predicts.
+// A model's measures other than its loss: classification, regression or
+// survival measures, depending on what it predicts.
 #ifndef PARLEY_COMMON_MEASURES_MODEL_MEASURES_H_
 #define PARLEY_COMMON_MEASURES_MODEL_MEASURES_H_
 
@@ -13,7 +13,9 @@
 #include "absl/strings/string_view.h"
 #include "common/measures/class_measures.h"
 #include "common/measures/real_measures.h"
+#include "common/measures/survival_measures.h"
 #include "common/model/model.h"
+#include "common/model/survival.h"
 
 namespace parley {
 
@@ -25,7 +27,11 @@ class ModelMeasures {
  public:
   template <typename T>
   void Add(const Predictions<T>& predictions);
-  // Requires that `other` is empty or has the same number of outputs.
+  // As SurvivalMeasures::Add.
+  void AddScores(absl::Span<const double> scores,
+                 absl::Span<const double> times,
+                 const std::vector<bool>& events);
+  // Requires that `other` is empty or is of the same kind of model.
   void Merge(const ModelMeasures& other);
 
   bool empty() const {
@@ -37,13 +43,15 @@ class ModelMeasures {
 
   // Returns a serialized v1::Measures, blurred as by ClassMeasures::Blurred.
   std::string ToBytes() const;
-  // `classes` is 0 for regression. Returns InvalidArgument if `bytes` is
-  // malformed or belongs to a different kind of model.
+  // `classes` is 0 for regression and survival. Returns InvalidArgument if
+  // `bytes` is malformed or belongs to a different kind of model.
   static absl::StatusOr<ModelMeasures> FromBytes(absl::string_view bytes,
-                                                 int64_t classes);
+                                                 int64_t classes,
+                                                 bool survival = false);
 
  private:
-  std::variant<std::monostate, ClassMeasures, RealMeasures> measures_;
+  std::variant<std::monostate, ClassMeasures, RealMeasures, SurvivalMeasures>
+      measures_;
 };
 
 // Returns "loss" and, if it is known to be right, "accuracy".
@@ -52,10 +60,15 @@ std::map<std::string, double> LossAndAccuracy(const EvalSums& sums,
 
 // Accumulates measures from the predictions of Model::Evaluate.
 template <typename T>
-class MeasureSink final : public PredictionSink<T> {
+class MeasureSink final : public PredictionSink<T>, public SurvivalSink {
  public:
   void Take(const Predictions<T>& predictions) override {
     measures.Add(predictions);
+  }
+  void TakeScores(absl::Span<const double> scores,
+                  absl::Span<const double> times,
+                  const std::vector<bool>& events) override {
+    measures.AddScores(scores, times, events);
   }
 
   ModelMeasures measures;

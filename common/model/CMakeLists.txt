@@ -7,14 +7,17 @@ add_library(parley_model STATIC
   models/cnn.cc
   models/convolution_layers.cc
   models/convolution_plan.cc
+  models/cox.cc
   models/embedding_mlp.cc
   models/linear_regression.cc
   models/logistic.cc
   models/mlp.cc
   models/network.cc
+  models/poisson.cc
   models/scalar_model.cc
   models/softmax.cc
   parameters.cc
+  risk_sets.cc
   scratch.cc
   sketch.cc
 )

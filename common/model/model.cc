@@ -25,6 +25,8 @@ constexpr Entry<T> kModels[] = {
     {"mlp", MakeMlp<T>},
     {"cnn", MakeCnn<T>},
     {"embedding_mlp", MakeEmbeddingMlp<T>},
+    {"poisson", MakePoisson<T>},
+    {"cox", MakeCox<T>},
 };
 
 }  // namespace

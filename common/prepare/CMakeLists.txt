@@ -5,6 +5,7 @@ add_library(parley_prepare STATIC
   noisy_scale.cc
   preparer.cc
   quantiles.cc
+  reference.cc
   mixed_column.cc
 )
 target_link_libraries(parley_prepare

@@ -180,6 +180,7 @@ FittedColumn FitText(const v1::PrepareColumn& as,
   int64_t others = 0;
   for (const ClientColumn& column : told) {
     others += column.summary->other_texts();
+    fitted.has_missing = fitted.has_missing || column.summary->missing() > 0;
     for (const v1::TextCount& text : column.summary->text()) {
       rows[text.text()] += text.rows();
     }
@@ -197,6 +198,7 @@ FittedColumn FitText(const v1::PrepareColumn& as,
                      "rows to be reported (see data.prepare.min_rows)");
     return fitted;
   }
+  fitted.most_frequent = order[0].second;
   v1::PreparedText& out = *fitted.prepared.mutable_text();
   for (auto& [count, text] : order) out.add_text(std::move(text));
   std::sort(out.mutable_text()->begin(), out.mutable_text()->end());

@@ -25,6 +25,9 @@ struct FittedColumn {
   // Has neither `number` nor `text` if the column is dropped.
   v1::PreparedColumn prepared;
   std::string note;  // a warning for the user, or empty
+  // Of a text column that was measured.
+  std::string most_frequent = {};
+  bool has_missing = false;
 };
 
 // Fits one column. The result is bit-identical for any order of `told`. Returns

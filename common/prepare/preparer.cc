@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/prepare/column_summarizer.h"
+#include "common/prepare/reference.h"
 
 namespace parley {
 namespace {
@@ -54,14 +55,27 @@ const char* Preparer::Make(size_t column, absl::string_view field,
   const v1::PreparedText& as = at.as.text();
   const size_t width = as.text().size() + (as.others() ? 1 : 0);
   std::fill(out, out + width, 0.0);
-  if (IsMissing(field)) return nullptr;
-  const auto found = at.places.find(FieldText(field, form));
+  const bool missing = IsMissing(field);
+  if (missing && as.reference().empty()) return nullptr;
+  const std::string text = missing ? kMissingCategory : FieldText(field, form);
+  if (!missing && text == as.reference()) return nullptr;
+  const auto found = at.places.find(text);
   if (found != at.places.end()) {
     row[found->second] = 1;
   } else if (as.others()) {
     out[width - 1] = 1;
   }
   return nullptr;
+}
+
+bool Preparer::Imputes(size_t column, absl::string_view field,
+                       FieldForm form) const {
+  if (IsMissing(field)) return true;
+  const Column& at = columns_[column];
+  const v1::PreparedText& as = at.as.text();
+  if (as.reference().empty() || as.others()) return false;
+  const std::string text = FieldText(field, form);
+  return text != as.reference() && !at.places.contains(text);
 }
 
 }  // namespace parley

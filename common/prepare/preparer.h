@@ -25,6 +25,8 @@ class Preparer final : public FeatureMaker {
   int64_t features() const override { return static_cast<int64_t>(features_); }
   const char* Make(size_t column, absl::string_view field, FieldForm form,
                    double* row) const override;
+  bool Imputes(size_t column, absl::string_view field,
+               FieldForm form) const override;
 
  private:
   struct Column {

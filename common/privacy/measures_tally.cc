@@ -12,6 +12,7 @@ namespace {
 constexpr char kMeasureCounts[] = "measures:counts";
 constexpr char kMeasureReals[] = "measures:reals";
 constexpr char kMeasureScores[] = "measures:scores";
+constexpr char kMeasurePairs[] = "measures:pairs";
 constexpr int kCalibrationBins = 15;
 
 // A fixed part of the bins of score_bins.h: those of the probabilities from
@@ -121,6 +122,13 @@ void VisitMeasures(v1::Measures& message, Count count, Real real) {
 
 absl::Status TallyMeasures(absl::string_view measures, int64_t classes,
                            Tally& tally) {
+  if (v1::Measures pairs;
+      pairs.ParseFromString(std::string(measures)) && pairs.has_of_survival()) {
+    const v1::SurvivalMeasures& m = pairs.of_survival();
+    tally.entries()[kMeasurePairs] = {
+        1, {m.examples(), m.events(), m.pairs(), m.concordant(), m.tied()}};
+    return absl::OkStatus();
+  }
   PARLEY_ASSIGN_OR_RETURN(const ModelMeasures checked,
                           ModelMeasures::FromBytes(measures, classes));
   v1::Measures message;
@@ -148,6 +156,16 @@ absl::Status TallyMeasures(absl::string_view measures, int64_t classes,
 }
 
 absl::StatusOr<std::string> MeasuresOfTally(const Tally& sum, int64_t classes) {
+  if (const auto pairs = sum.Counts(kMeasurePairs); pairs.size() == 5) {
+    v1::Measures message;
+    v1::SurvivalMeasures& m = *message.mutable_of_survival();
+    m.set_examples(pairs[0]);
+    m.set_events(pairs[1]);
+    m.set_pairs(pairs[2]);
+    m.set_concordant(pairs[3]);
+    m.set_tied(pairs[4]);
+    return message.SerializeAsString();
+  }
   const std::vector<int64_t> counts = sum.Counts(kMeasureCounts);
   const std::vector<ExactSum> reals = sum.Reals(kMeasureReals);
   if (counts.empty()) return "";

@@ -2,8 +2,16 @@
 add_library(parley_statistics STATIC
   distributions.cc
   fit_file.cc
+  derivatives.cc
+  fit_design.cc
+  fit_result.cc
+  likelihood.cc
+  newton.cc
 )
 target_link_libraries(parley_statistics
   PUBLIC parley_base parley_prepare parley_privacy parley_proto
   PRIVATE $<BUILD_INTERFACE:Eigen3::Eigen>)
 target_precompile_headers(parley_statistics REUSE_FROM parley_precompiled_messages)
+# -O2 leaves the plain loops over a row's terms as they are.
+set_source_files_properties(likelihood.cc PROPERTIES
+  COMPILE_OPTIONS $<$<CONFIG:Release>:-O3> SKIP_PRECOMPILE_HEADERS ON)

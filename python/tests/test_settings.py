@@ -113,6 +113,7 @@ TABLE = {
     "local.clip_norm": local(f"{STEPS} clip_norm: 0.01", function="local.clip_norm",
                              sklearn="local.clip_norm"),
     "local.adam_w": local(f"{STEPS} adam_w {{}}", function="local.adam_w", sklearn="local.adam_w"),
+    "local.newton": alike("local { newton {} }", "local.newton"),
     "local.exact_prox": alike("local { exact_prox {} }", "local.exact_prox"),
     "local.class_weight": alike(f"local {{ {STEPS} class_weight: BALANCED }}",
                                 "local.class_weight"),

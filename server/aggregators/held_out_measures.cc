@@ -12,7 +12,8 @@ absl::Status HeldOutMeasures::Take(
   if (bytes.empty() || model.has_custom()) return absl::OkStatus();
   PARLEY_ASSIGN_OR_RETURN(
       const ModelMeasures measures,
-      ModelMeasures::FromBytes(bytes, StatedFacts(model).classes));
+      ModelMeasures::FromBytes(bytes, StatedFacts(model).classes,
+                               model.has_cox()));
   for (const auto& [name, value] : measures.Numbers()) {
     // How far off they may be is told of the sum.
     if (!absl::EndsWith(name, "_error")) scalars->insert({name, value});

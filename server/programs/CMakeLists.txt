@@ -3,6 +3,7 @@ add_library(parley_server_programs STATIC
   cohort_selector.cc
   evaluation.cc
   fed_buff.cc
+  newton.cc
   next_values.cc
   privacy_budget.cc
   private_rounds.cc

@@ -1,5 +1,6 @@
 #include "server/programs/programs.h"
 
+#include "common/config/newton_rules.h"
 #include "common/wire/protocol.h"
 #include "server/programs/secure/secure_program.h"
 #include "server/programs/training.h"
@@ -12,6 +13,7 @@ std::unique_ptr<RoundProgram> MakeNamedProgram(RoundContext* context) {
   if (config.evaluation().only() && context->options.script.empty()) {
     return MakeEvaluationProgram(context);
   }
+  if (FitsExactly(config)) return MakeNewtonProgram(context);
   if (config.aggregation().has_scaffold()) return MakeScaffoldProgram(context);
   if (config.aggregation().has_fed_buff()) return MakeFedBuffProgram(context);
   return std::make_unique<TrainingProgram>(context);

@@ -21,6 +21,7 @@ std::vector<std::string> StateTensorsOf(const v1::RunConfig& config);
 // One for each file.
 std::unique_ptr<RoundProgram> MakeEvaluationProgram(RoundContext* context);
 std::unique_ptr<RoundProgram> MakeFedBuffProgram(RoundContext* context);
+std::unique_ptr<RoundProgram> MakeNewtonProgram(RoundContext* context);
 std::unique_ptr<RoundProgram> MakeScaffoldProgram(RoundContext* context);
 
 }  // namespace parley

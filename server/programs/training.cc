@@ -145,7 +145,7 @@ ProgramStep TrainingProgram::AfterTraining(Round& round,
 ProgramStep TrainingProgram::AfterUpdate(Round& round) {
   const bool held_out = config_.evaluation().federated();
   if (recorded_ != nullptr || (!held_out && context_.evaluators.empty()) ||
-      !(EvaluationIsDue(config_, round.number, /*changed=*/true) ||
+      !(EvaluationIsDue(config_, round, /*changed=*/true) ||
         BudgetIsSpent())) {
     return step::Commit{};
   }

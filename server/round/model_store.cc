@@ -4,6 +4,7 @@
 #include <atomic>
 #include <utility>
 
+#include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/kernels/kernels.h"
 #include "common/wire/protocol.h"
@@ -89,6 +90,12 @@ void ModelStore::Accumulate(const StagedUpdate& update, double scale) {
 void ModelStore::Settle() {
   aggregator_.Settle();
   for (auto& [name, state] : states_) state.aggregator->Settle();
+}
+
+uint64_t ModelStore::Assign(absl::Span<const double> values) {
+  PARLEY_CHECK(std::ssize(values) == spec_.elements());
+  std::ranges::copy(values, model_->As<double>().begin());
+  return model_->Hash();
 }
 
 void ModelStore::Discard() {

@@ -77,6 +77,8 @@ class ModelStore {
   absl::StatusOr<uint64_t> Aggregate(int64_t round,
                                      const std::vector<StateRule>& rules = {},
                                      absl::Span<const double> factors = {});
+  // Replaces a float64 model with as many finite values, and returns its hash.
+  uint64_t Assign(absl::Span<const double> values);
   void Discard();
 
   // Goes on in a copy: whoever reads the present one keeps it.

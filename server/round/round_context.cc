@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "server/round/round_program.h"
 
 namespace parley {
 
@@ -18,10 +19,11 @@ RoundContext::RoundContext(RoundMachineOptions given,
                              effect);
                 }) {}
 
-bool EvaluationIsDue(const v1::RunConfig& config, int64_t round, bool changed) {
+bool EvaluationIsDue(const v1::RunConfig& config, const Round& round,
+                     bool changed) {
   const int64_t every = config.evaluation().every();
-  return round >= config.stop().rounds() ||
-         (changed && every > 0 && round % every == 0);
+  return round.number >= config.stop().rounds() || !round.finished.empty() ||
+         (changed && every > 0 && round.number % every == 0);
 }
 
 std::string ContinuesIn(absl::Duration left) {

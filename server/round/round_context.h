@@ -17,6 +17,8 @@
 
 namespace parley {
 
+struct Round;
+
 using Outbox = EffectOutbox<RoundEffect>;
 
 // Owned by the machine; outlives its parts.
@@ -41,7 +43,8 @@ struct RoundContext {
 };
 
 // Whether the model is evaluated after a round that has `changed` it, or not.
-bool EvaluationIsDue(const v1::RunConfig& config, int64_t round, bool changed);
+bool EvaluationIsDue(const v1::RunConfig& config, const Round& round,
+                     bool changed);
 
 // Returns the end of a waiting message, or nothing if `left` is not finite.
 std::string ContinuesIn(absl::Duration left);

@@ -317,7 +317,10 @@ void RoundDriver::AggregateOnceUnread(bool patient) {
   RunFreeing(
       [this, hash, copy, wanted = aggregate_] {
         if (copy) model_->LeaveToReaders();
-        *hash = model_->Aggregate(wanted.round, wanted.rules, wanted.factors);
+        *hash =
+            wanted.values.empty()
+                ? model_->Aggregate(wanted.round, wanted.rules, wanted.factors)
+                : model_->Assign(wanted.values);
       },
       [this, hash, held = std::exchange(pending_, {})]() mutable {
         held.clear();

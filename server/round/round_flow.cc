@@ -236,7 +236,7 @@ void RoundFlow::StartMeasuring() {
     context_.out.Add(effect::Observe{round_.number, progress_.changed});
   }
   if (EvaluatesCentrally(config_) &&
-      EvaluationIsDue(config_, round_.number, progress_.changed)) {
+      EvaluationIsDue(config_, round_, progress_.changed)) {
     progress_.test_set_pending = true;
     context_.out.Add(effect::EvaluateCentrally{round_.number});
   }
@@ -328,7 +328,7 @@ bool RoundFlow::MustRepeatEvaluation() const {
   if (!end_ || end_->state == v1::FINISHED ||
       config_.checkpoints().every() == 0 ||
       !(watch_.active() || config_.evaluation().custom()) ||
-      !EvaluationIsDue(config_, round_.number, progress_.changed)) {
+      !EvaluationIsDue(config_, round_, progress_.changed)) {
     return false;
   }
   return EvaluatesCentrally(config_) ? !progress_.report.test_set
@@ -347,6 +347,7 @@ std::optional<step::End> RoundFlow::StopCondition() const {
                      absl::StrCat("stop.", goal->name, " was reached in round ",
                                   committed_)};
   }
+  if (!round_.finished.empty()) return step::End{v1::FINISHED, round_.finished};
   if (last) return step::End{v1::FINISHED, "all rounds are done"};
   if (const auto reason = watch_.OutOfPatience()) {
     return step::End{v1::FINISHED, *reason};

@@ -135,6 +135,9 @@ struct Round {
   uint64_t model_hash = 0;
   v1::RoundCommitted record;  // Each phase appends its outcomes.
   bool skipped = false;
+  // If it is not empty, the run ends with this round for this reason, and the
+  // round is evaluated as its last.
+  std::string finished;
   // In a replay, the round as it was recorded; otherwise null.
   const v1::RoundOpened* recorded = nullptr;
   // What the clients' evaluation found.

@@ -1,6 +1,7 @@
 # The programs as a user runs them.
 parley_process_tests(run recovery queue cohort remote released conversation study usage folder vanished gossip gossip_end gossip_outage
   pairwise data certs access site)
+parley_process_tests(newton)
 parley_process_tests(gossip_diagnostics direct)
 parley_process_tests(study_paper)
 parley_process_tests(renewal BUT test_a_year_that_takes_two_minutes)

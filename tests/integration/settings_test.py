@@ -79,6 +79,7 @@ SETTINGS = [
     ("local.sgd.epochs=2", model, ()),
     ("local.sgd.steps=1", model, ()),
     ("local.exact_prox={}", None, ALL),
+    ("local.newton={}", None, ALL),
     ("local.step_size.initial=0.01", model, ()),
     ("local.step_size.over_steps={}", model, ()),
     ("local.step_size.over_rounds={}", model, ()),

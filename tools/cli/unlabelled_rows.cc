@@ -29,6 +29,9 @@ absl::Status ReadUnlabelledCsv(const v1::RunConfig& run, CsvOptions csv,
                                bool alone, TakeRows<T> take) {
   csv.without_target = true;
   csv.maker = MakerOf(run);
+  // An expected count depends on the exposure, but a hazard ratio not on time.
+  csv.duration = run.model().poisson().exposure();
+  const int durations = DurationColumnOf(run.model()).empty() ? 0 : 1;
   csv.columns = {run.data().columns().begin(), run.data().columns().end()};
   csv.by_name = run.data().by_name();
   PARLEY_ASSIGN_OR_RETURN(CsvRows rows, CsvRows::Open(csv));
@@ -49,11 +52,11 @@ absl::Status ReadUnlabelledCsv(const v1::RunConfig& run, CsvOptions csv,
   }
 
   std::vector<T> dense;
-  std::vector<double> row(features);
+  std::vector<double> row(features + durations);
   const std::vector<T> targets(kRowsAtOnce, T{1});
   const auto hand_over = [&]() -> absl::Status {
     some.batch.rows = std::ssize(some.lines);
-    some.batch.features = features;
+    some.batch.features = std::ssize(row);
     some.batch.dense = dense.data();
     some.batch.target = targets.data();
     PARLEY_RETURN_IF_ERROR(take(some));
@@ -74,6 +77,14 @@ absl::Status ReadUnlabelledCsv(const v1::RunConfig& run, CsvOptions csv,
       return rows.Error(absl::StrCat("column ",
                                      layout.names[layout.features[i]], ": '",
                                      field.substr(0, 40), "' ", wrong));
+    }
+    if (layout.duration) {
+      const absl::string_view field = rows.fields()[*layout.duration];
+      if (ReadNumber(field, layout.decimal, row.back()) || row.back() <= 0) {
+        return rows.Error(absl::StrCat("column ", csv.duration, ": '",
+                                       field.substr(0, 40),
+                                       "' is not a positive exposure"));
+      }
     }
     dense.insert(dense.end(), row.begin(), row.end());
     std::string line;

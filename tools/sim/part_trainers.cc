@@ -48,6 +48,7 @@ bool LeavesPartsUnused(const v1::RunConfig& config, const DataPlan& plan) {
   const int64_t parts = config.data().partition().parts();
   return PathsOf(plan.source).empty() && plan.held_out == 0 &&
          !config.has_gossip() && !ProtectsRows(config) &&
+         !config.local().has_newton() &&
          config.cohort().max() < parts && tasks > 0 &&
          tasks < 2.0 * static_cast<double>(parts);
 }

@@ -65,6 +65,9 @@ class TimedTrainer final : public Trainer, private PrivateTrainer {
   PrivateTrainer* AsPrivate() override {
     return trainer_->AsPrivate() != nullptr ? this : nullptr;
   }
+  LikelihoodTrainer* AsLikelihood() override {
+    return trainer_->AsLikelihood();
+  }
 
  private:
   const std::string& RowsDigest() override {

@@ -18,6 +18,10 @@ ModelOr<T> MakeLinearRegression(const ModelOptions& options);
 template <typename T>
 ModelOr<T> MakeLogistic(const ModelOptions& options);
 template <typename T>
+ModelOr<T> MakePoisson(const ModelOptions& options);
+template <typename T>
+ModelOr<T> MakeCox(const ModelOptions& options);
+template <typename T>
 ModelOr<T> MakeSoftmax(const ModelOptions& options);
 template <typename T>
 ModelOr<T> MakeMlp(const ModelOptions& options);

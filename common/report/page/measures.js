@@ -11,6 +11,7 @@ const MEASURES = {
   rmse: {title: "RMSE", format: "number"},
   mae: {title: "MAE", format: "number"},
   r2: {title: "R²", format: "number"},
+  c_index: {title: "C-index", format: "number"},
 };
 const measureOf = (name) => own(MEASURES, name) ?? {title: name, format: "number"};
 
@@ -32,6 +33,7 @@ function measureSpecs(lines, runs) {
     ["calibration", "Calibration error and Brier score", ["ece", "brier"]],
     ["errors", "RMSE and MAE", ["rmse", "mae"]],
     ["r2", "R²", ["r2"]],
+    ["c_index", "C-index", ["c_index"]],
     // What clients of a custom model tell; errors of bins are for people who read
     // the numbers.
     ...[...known].filter((name) => !own(MEASURES, name) && !/^(auc|average_precision)_error$/.test(name))

@@ -42,6 +42,7 @@ const std::map<std::string, Use>& Uses() {
       {"local.gd", kHonoured},
       {"local.sgd", kHonoured},
       {"local.exact_prox", kHonoured},
+      {"local.newton", kRefused},
       {"local.step_size.initial", kHonoured},
       {"local.step_size.constant", kHonoured},
       {"local.step_size.over_steps", kHonoured},

@@ -115,7 +115,8 @@ TEST(LoadTest, AnEmptyFileLacksAllThatIsRequired) {
   EXPECT_EQ(
       ErrorsOf(""),
       "x.textproto: model is missing: must have one of linear_regression, "
-      "logistic, softmax, mlp, cnn, embedding_mlp, exported, custom\n"
+      "logistic, poisson, cox, softmax, mlp, cnn, embedding_mlp, exported, "
+      "custom\n"
       "x.textproto: local is missing: must have gd or sgd, and step_size\n"
       "x.textproto: cohort.min is missing: without data.train, set it to the "
       "number of clients to wait for\n"
@@ -189,11 +190,12 @@ TEST(LoadTest, MissingFieldsHaveTheLineOfTheMessageAroundThem) {
             "1000000000");
   EXPECT_EQ(ErrorsWith("softmax {}", ""),
             "x.textproto:1: model is missing: must have one of "
-            "linear_regression, logistic, softmax, mlp, cnn, embedding_mlp, "
-            "exported, custom");
+            "linear_regression, logistic, poisson, cox, softmax, mlp, cnn, "
+            "embedding_mlp, exported, custom");
   EXPECT_EQ(
       ErrorsWith("sgd {} ", ""),
-      "x.textproto:6: local is missing: must have one of gd, sgd, exact_prox");
+      "x.textproto:6: local is missing: must have one of gd, sgd, exact_prox, "
+      "newton");
   EXPECT_EQ(ErrorsWith("mixture { rows: 100 features: 5 }", "libsvm {}"),
             "x.textproto:3: data.train.libsvm.path is missing or empty");
   EXPECT_EQ(

@@ -1,5 +1,5 @@
 parley_test(model_test
-  SOURCES derivatives_test.cc local_solver_test.cc
+  SOURCES derivatives_test.cc local_solver_test.cc log_linear_test.cc
     models_test.cc parameters_test.cc sketch_test.cc
   LIBS parley_model parley_test_support)
 parley_test(clipping_test

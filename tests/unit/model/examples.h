@@ -141,6 +141,8 @@ inline std::vector<ModelOptions> AllCnns() {
 inline std::vector<ModelOptions> AllModels(int64_t features) {
   std::vector<ModelOptions> all;
   for (const std::string& kind : ModelKinds()) {
+    // They restrict their targets: see log_linear_test.cc.
+    if (kind == "poisson" || kind == "cox") continue;
     if (kind == "cnn") {
       for (ModelOptions& cnn : AllCnns()) all.push_back(std::move(cnn));
       continue;

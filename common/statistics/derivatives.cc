@@ -1,0 +1,140 @@
+#include "common/statistics/derivatives.h"
+
+#include <algorithm>
+#include <array>
+#include <cmath>
+#include <limits>
+
+namespace parley {
+namespace {
+
+constexpr char kFitCounts[] = "fit:counts";
+constexpr char kFitReals[] = "fit:reals";
+constexpr char kFitInformation[] = "fit:information";
+constexpr size_t kFitCountsSize = 5;
+constexpr int64_t kFitScalars = 3;  // The reals before the gradient.
+
+// Fixed-point numbers in two's complement, the least significant word first.
+constexpr uint32_t kFixedWidth = 4;
+using FixedWords = std::array<uint64_t, kFixedWidth>;
+// A million numbers below this bound add up without wrapping around.
+constexpr double kFixedBound = 0x1p107;
+
+int ExponentOfWord(uint32_t word) { return 64 * static_cast<int>(word) - 128; }
+
+void NegateFixed(FixedWords& words) {
+  bool carry = true;
+  for (uint64_t& word : words) {
+    word = ~word + carry;
+    carry = carry && word == 0;
+  }
+}
+
+FixedWords ToFixed(double x) {
+  FixedWords words;
+  double rest = std::abs(x);
+  for (uint32_t i = kFixedWidth; i-- > 0;) {
+    const double digit = std::floor(std::ldexp(rest, -ExponentOfWord(i)));
+    words[i] = static_cast<uint64_t>(digit);
+    rest -= std::ldexp(digit, ExponentOfWord(i));
+  }
+  if (x < 0) NegateFixed(words);
+  return words;
+}
+
+double FromFixed(const uint64_t* first) {
+  FixedWords words;
+  std::copy_n(first, kFixedWidth, words.begin());
+  const bool negative = words.back() >> 63 != 0;
+  if (negative) NegateFixed(words);
+  double x = 0;
+  for (uint32_t i = 0; i < kFixedWidth; ++i) {
+    x += std::ldexp(static_cast<double>(words[i]), ExponentOfWord(i));
+  }
+  return negative ? -x : x;
+}
+
+}  // namespace
+
+Tally TallyDerivatives(const Derivatives& derivatives) {
+  const Derivatives& d = derivatives;
+  std::vector<double> reals = {d.events, d.log_likelihood, d.intercept_sum};
+  reals.insert(reals.end(), d.gradient.begin(), d.gradient.end());
+  const auto in_range = [](double x) { return std::abs(x) < kFixedBound; };
+  const bool valid = std::ranges::all_of(reals, in_range) &&
+                     std::ranges::all_of(d.information, in_range);
+
+  Tally tally;
+  tally.SetCounts(kFitCounts, {d.rows, d.imputed_rows, valid ? 0 : 1,
+                               d.uniform_sites, d.intercept_rows});
+  std::vector<ExactSum> sums(reals.size());
+  for (size_t i = 0; valid && i < reals.size(); ++i) sums[i].Add(reals[i]);
+  tally.SetReals(kFitReals, sums);
+  Tally::Entry& triangle = tally.entries()[kFitInformation];
+  triangle.width = kFixedWidth;
+  const size_t terms = d.gradient.size();
+  for (size_t i = 0; i < terms; ++i) {
+    for (size_t j = i; j < terms; ++j) {
+      const FixedWords x = ToFixed(valid ? d.information[i * terms + j] : 0);
+      triangle.words.insert(triangle.words.end(), x.begin(), x.end());
+    }
+  }
+  return tally;
+}
+
+int64_t DerivativesBytes(int64_t terms) {
+  const Tally tally =
+      TallyDerivatives({.gradient = std::vector<double>(terms),
+                        .information = std::vector<double>(terms * terms)});
+  int64_t words = 0;
+  for (const auto& [name, entry] : tally.entries()) {
+    words += std::ssize(entry.words);
+  }
+  return 8 * words;
+}
+
+absl::StatusOr<Derivatives> DerivativesOfTally(const Tally& tally,
+                                               int64_t terms) {
+  const std::vector<int64_t> counts = tally.Counts(kFitCounts);
+  std::vector<double> reals;
+  for (const ExactSum& sum : tally.Reals(kFitReals)) {
+    reals.push_back(sum.ToDouble());
+  }
+  const auto triangle = tally.entries().find(kFitInformation);
+  const auto is_count = [](int64_t n) {
+    return n >= 0 && n <= std::numeric_limits<uint32_t>::max();
+  };
+  const auto is_sum = [](double x) { return std::abs(x) <= 0x1p127; };
+  if (counts.size() != kFitCountsSize || counts[0] == 0 ||
+      !std::ranges::all_of(counts, is_count) ||
+      std::ssize(reals) != kFitScalars + terms ||
+      !std::ranges::all_of(reals, is_sum) ||
+      triangle == tally.entries().end() ||
+      triangle->second.width != kFixedWidth ||
+      std::ssize(triangle->second.words) !=
+          kFixedWidth * terms * (terms + 1) / 2) {
+    return absl::InvalidArgumentError(
+        "protocol error (a bug or a Parley version mismatch): the gradient, "
+        "Hessian or counts of local.newton are missing or invalid");
+  }
+  Derivatives d = {.log_likelihood = reals[1],
+                   .gradient = {reals.begin() + kFitScalars, reals.end()},
+                   .information = std::vector<double>(terms * terms),
+                   .rows = counts[0],
+                   .imputed_rows = counts[1],
+                   .events = reals[0],
+                   .overflows = counts[2],
+                   .uniform_sites = counts[3],
+                   .intercept_rows = counts[4],
+                   .intercept_sum = reals[2]};
+  const uint64_t* next = triangle->second.words.data();
+  for (int64_t i = 0; i < terms; ++i) {
+    for (int64_t j = i; j < terms; ++j, next += kFixedWidth) {
+      d.information[i * terms + j] = d.information[j * terms + i] =
+          FromFixed(next);
+    }
+  }
+  return d;
+}
+
+}  // namespace parley

@@ -1,0 +1,42 @@
+// Newton's method for a maximum-likelihood fit, one iteration at a time.
+#ifndef PARLEY_COMMON_STATISTICS_NEWTON_H_
+#define PARLEY_COMMON_STATISTICS_NEWTON_H_
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "common/statistics/derivatives.h"
+#include "common/statistics/fit_design.h"
+#include "parley/v1/fit.pb.h"
+
+namespace parley {
+
+// The optimum, for the model's features.
+struct NewtonSolution {
+  std::vector<double> coefficients;
+  // The inverse of the penalized information there, row by row.
+  std::vector<double> inverse;
+  std::vector<bool> used;  // False for the optional terms that no row has.
+};
+
+v1::NewtonState FirstNewtonState(const FitDesign& design);
+
+// Returns whether the state's arrays have the design's size.
+bool IsStateOf(const FitDesign& design, const v1::NewtonState& state);
+
+// Takes the derivatives at state.coefficients. Returns the solution if that is
+// the optimum, and otherwise moves them to the next point. A common intercept
+// is first fitted alone, and a step that overshoots is halved. Returns
+// FailedPrecondition, with the columns at fault and what to do, if there is no
+// unique finite optimum; `state` is then unspecified.
+absl::StatusOr<std::optional<NewtonSolution>> TakeNewtonStep(
+    const FitDesign& design, const Derivatives& at, v1::NewtonState& state);
+
+// Names the terms that the latest step moves most, or returns an empty string.
+std::string MovingTerms(const FitDesign& design, const v1::NewtonState& state);
+
+}  // namespace parley
+
+#endif  // PARLEY_COMMON_STATISTICS_NEWTON_H_
