@@ -432,6 +432,15 @@ void FillNewton(v1::RunConfig* config) {
   DEFAULT(config->mutable_checkpoints(), best, false);
 }
 
+void FillDescribe(v1::RunConfig* config) {
+  v1::Describe* const describe = config->mutable_describe();
+  const v1::Prepare& prepare = config->data().prepare();
+  DEFAULT(describe, min_rows, prepare.has_min_rows() ? prepare.min_rows() : 10);
+  if (describe->has_survival() && describe->survival().time().empty()) {
+    describe->mutable_survival()->set_time(config->model().cox().time());
+  }
+}
+
 // Lists say how many they list.
 void CountNames(v1::RunConfig* config) {
   v1::Model* const model = config->mutable_model();
@@ -456,6 +465,7 @@ void FillDefaults(v1::RunConfig* config) {
   }
   v1::Data* data = config->mutable_data();
   if (data->has_prepare()) FillPrepare(data->mutable_prepare());
+  if (config->has_describe()) FillDescribe(config);
   if (data->has_train()) {
     FillSource(16, data->mutable_train());
     FillPartition(data->mutable_partition());

@@ -62,6 +62,8 @@ constexpr Range kRanges[] = {
     Between("Images.mean", -kAny, kAny),
     Above0("Images.std"),
     Between("Prepare.min_rows", 1, kBillion),
+    Between("Describe.min_rows", 1, kBillion),
+    Above0("SurvivalCurves.times"),
     Between("PrepareNumber.constant", -kAny, kAny),
     Above0("PrepareNumber.clip"),
     Between("PrepareNumber.low", -kAny, kAny),

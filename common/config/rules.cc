@@ -10,6 +10,7 @@
 #include "common/config/complaints.h"
 #include "common/config/data_rules.h"
 #include "common/config/defaults.h"
+#include "common/config/describe_rules.h"
 #include "common/config/diagnostics_rules.h"
 #include "common/config/facts.h"
 #include "common/config/goals.h"
@@ -55,9 +56,11 @@ class Rules : private Complaints {
 
   void CheckAll() {
     CheckName();
-    CheckModel();
+    const bool trains = !DescribesOnly(config_);
+    if (trains) CheckModel();
     CheckDataRules(config_, *this);
-    CheckLocalRules(config_, *this);
+    CheckDescribeRules(config_, *this);
+    if (trains) CheckLocalRules(config_, *this);
     CheckNewtonRules(config_, *this);
     CheckAggregation();
     CheckProgramRules(config_, *this);
@@ -66,7 +69,7 @@ class Rules : private Complaints {
     if (!config_.has_gossip()) CheckCohort();
     CheckWantedRules(config_, *this);
     CheckEvaluation();
-    CheckStop();
+    if (trains) CheckStop();
     CheckCheckpoints();
     CheckStart();
     CheckRoundValues();

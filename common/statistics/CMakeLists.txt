@@ -1,5 +1,8 @@
 # Likelihoods, Newton's method, intervals and descriptions of tables.
 add_library(parley_statistics STATIC
+  describer.cc
+  description_counts.cc
+  description_result.cc
   distributions.cc
   fit_file.cc
   derivatives.cc
@@ -7,6 +10,13 @@ add_library(parley_statistics STATIC
   fit_result.cc
   likelihood.cc
   newton.cc
+  site_description.cc
+  site_table.cc
+  small_cells.cc
+  survival_curves.cc
+  value_bins.cc
+  fit_summary.cc
+  score_intervals.cc
 )
 target_link_libraries(parley_statistics
   PUBLIC parley_base parley_prepare parley_privacy parley_proto

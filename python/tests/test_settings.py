@@ -94,6 +94,7 @@ TABLE = {
                          and not (run.folder / "best.safetensors").exists()),
     "limits": alike("limits { clients: 2 }", "limits.clients"),
     "diagnostics": alike("diagnostics { direction_gap {} }", "diagnostics.direction_gap"),
+    "describe": alike("describe {}", "describe"),
     "gossip": alike("gossip {}", lambda run, _: "metrics.consensus" in run.metrics[-1]),
     "privacy.secure_sum": alike("privacy { secure_sum {} }",
                                 lambda run, _: run.config.privacy.HasField("secure_sum")

@@ -1,6 +1,7 @@
 # The algorithms, as pure round programs.
 add_library(parley_server_programs STATIC
   cohort_selector.cc
+  description.cc
   evaluation.cc
   fed_buff.cc
   newton.cc

@@ -35,7 +35,9 @@ void RoundFlow::Begin() {
     wall_end_ = context_.out.now - context_.options.elapsed +
                 absl::Seconds(config_.stop().wall_seconds());
   }
-  if (!IsReplay() && committed_ >= config_.stop().rounds()) {
+  // A run that only describes has no `stop`.
+  if (!IsReplay() && config_.has_stop() &&
+      committed_ >= config_.stop().rounds()) {
     EndRun({v1::FINISHED, "all rounds are already done"});
   } else if (!context_.options.finished.empty()) {
     EndRun({v1::FINISHED, context_.options.finished});

@@ -131,8 +131,9 @@ class DescribeTest(unittest.TestCase):
                 self.assertAlmostEqual(cell["sd"] / values.std(), 1, 9)
                 for key, share in (("q1", 0.25), ("median", 0.5), ("q3", 0.75)):
                     low, high = cell[key]["low"], cell[key]["high"]
+                    # A secure sum's finest bins are 1/256 of their values wide.
                     self.assertLess(abs(cell[key]["value"] - values.quantile(share)),
-                                    max(1, values.std() / 4))
+                                    max(1, values.std() / 4, values.mean() / 256))
                     self.assertTrue(low - 1e-6 <= values.quantile(share) <= high + 1e-6, cell)
                     self.assertTrue(low == high or name not in exact, cell)
 

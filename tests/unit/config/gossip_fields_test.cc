@@ -106,6 +106,7 @@ const std::map<std::string, Use>& Uses() {
       {"limits.transfers", kWithoutEffect},
       {"limits.max_weight", kWithoutEffect},
       {"privacy", kRefused},
+      {"describe", kRefused},
       {"tags", kHonoured},
       {"diagnostics.direction_gap", kRefused},
       {"diagnostics.average_direction", kHonoured},
