@@ -1,6 +1,7 @@
 #include "common/config/own_data_form.h"
 
 #include <algorithm>
+#include <cmath>
 #include <cstdlib>
 #include <optional>
 #include <utility>
@@ -8,6 +9,7 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
@@ -123,10 +125,27 @@ std::optional<CsvOptions::Replaced> ReadReplaced(absl::string_view value) {
   return CsvOptions::Replaced{std::string(column), names->first, names->second};
 }
 
+// COLUMN:FACTOR, where the factor is a number or a fraction such as 1/88.4.
+std::optional<std::pair<std::string, double>> ReadScaled(
+    absl::string_view value) {
+  const size_t colon = value.rfind(':');
+  if (colon == value.npos) return std::nullopt;
+  const auto column = absl::StripAsciiWhitespace(value.substr(0, colon));
+  const std::vector<absl::string_view> terms =
+      absl::StrSplit(value.substr(colon + 1), absl::MaxSplits('/', 1));
+  double factor = 0, divisor = 1;
+  if (column.empty() || !absl::SimpleAtod(terms[0], &factor) ||
+      (terms.size() > 1 && !absl::SimpleAtod(terms[1], &divisor)) ||
+      divisor == 0 || !std::isnormal(factor / divisor)) {
+    return std::nullopt;
+  }
+  return std::pair(std::string(column), factor / divisor);
+}
+
 std::optional<Kind> ReadCsv(absl::string_view rest) {
   const std::optional<Options> options = ReadOptions(
       rest, {"target", "ignore", "separator", "decimal_comma", "header",
-             "skip_missing", "dates", "rename", "replace"});
+             "skip_missing", "dates", "rename", "replace", "scale"});
   if (!options) return std::nullopt;
   CsvOptions csv{.path = options->path};
   for (const auto& [name, value] : options->values) {
@@ -143,6 +162,10 @@ std::optional<Kind> ReadCsv(absl::string_view rest) {
       const auto replaced = ReadReplaced(value);
       if (!replaced) return std::nullopt;
       csv.replaced.push_back(*replaced);
+    } else if (name == "scale") {
+      const auto scaled = ReadScaled(value);
+      if (!scaled) return std::nullopt;
+      csv.scaled.push_back(*scaled);
     } else if (name == "dates") {
       if (value != "day_first" && value != "month_first") return std::nullopt;
       csv.dates = value == "day_first" ? DateOrder::kDay : DateOrder::kMonth;
@@ -205,7 +228,7 @@ constexpr Form kForms[] = {
      "[,separator=comma|semicolon|tab|pipe][,decimal_comma=yes|no]"
      "[,header=yes|no][,skip_missing=yes][,dates=day_first|month_first][,"
      "rename=OLD=NEW]..."
-     "[,replace=COLUMN:OLD=NEW]...",
+     "[,replace=COLUMN:OLD=NEW]...[,scale=COLUMN:FACTOR]...",
      ReadCsv},
     {"cifar10", "PATH[,PATH]...", ReadCifar10},
     {"text", "PATH", ReadText},

@@ -3,6 +3,7 @@ add_library(parley_data STATIC
   cifar10.cc
   csv.cc
   csv_date.cc
+  csv_edits.cc
   csv_layout.cc
   csv_line.cc
   csv_number.cc
@@ -28,6 +29,7 @@ add_library(parley_data STATIC
   picture_jpeg.cc
   picture_png.cc
   source.cc
+  spelling.cc
   spooled_pipe.cc
   stable_split.cc
   targets.cc

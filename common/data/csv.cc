@@ -13,6 +13,7 @@
 #include "common/data/csv_rows.h"
 #include "common/data/csv_troubles.h"
 #include "common/data/encoding.h"
+#include "common/data/spelling.h"
 #include "common/data/stable_split.h"
 
 namespace parley {
@@ -146,6 +147,20 @@ absl::Status BadValue(const CsvRows& rows, const std::string& column,
                                  QuoteValue(text.substr(0, 40)), " ", wrong));
 }
 
+// Warns of the first two labels that look like one class.
+void DoubtLabels(SourceTargets& targets) {
+  std::unordered_map<std::string, absl::string_view> by_key;
+  for (const std::string& label : targets.labels) {
+    const auto [first, is_new] = by_key.emplace(SpellingKey(label), label);
+    if (is_new) continue;
+    targets.doubts.push_back(absl::StrCat(
+        "the labels ", QuoteValue(first->second), " and ", QuoteValue(label),
+        " differ only in spelling; if they are one class, correct the file or "
+        "use --data ...,replace=COLUMN:OLD=NEW"));
+    return;
+  }
+}
+
 class NoFeatureMaker final : public FeatureMaker {
  public:
   const std::vector<std::string>& columns() const override { return columns_; }
@@ -261,7 +276,9 @@ class Parser {
     if (troubles_.any()) return absl::OkStatus();
     const absl::string_view target =
         layout_.target ? fields[*layout_.target] : "0";
-    if (options_.skip_missing && IsMissing(target)) return Skip();
+    if (options_.skip_missing && layout_.IsMissingTarget(target)) {
+      return Skip();
+    }
     if (layout_.duration) {
       const absl::string_view duration = fields[*layout_.duration];
       if (options_.skip_missing && IsMissing(duration)) return Skip();
@@ -341,6 +358,10 @@ class Parser {
     }
     all.notes = layout_.notes;
     all.doubts = layout_.doubts;
+    for (std::string& unused : rows_.UnusedEdits()) {
+      all.doubts.push_back(std::move(unused));
+    }
+    DoubtLabels(all);
     if (skipped_ > 0) {
       all.notes.push_back(
           absl::StrCat("skipped ", skipped_, " rows with missing values"));

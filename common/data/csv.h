@@ -62,11 +62,14 @@ struct CsvOptions {
   // Of columns: as the file names them, and as the run does. `target`, `ignore`
   // and `group` may have either.
   std::vector<std::pair<std::string, std::string>> renamed = {};
-  // Of values, likewise, in the column that the run calls so.
+  // Of values, likewise, in the column that the run calls so. A number matches
+  // however it is written.
   struct Replaced {
     std::string column, from, to;
   };
   std::vector<Replaced> replaced = {};
+  // Factors for the numbers of columns, applied unless a value is replaced.
+  std::vector<std::pair<std::string, double>> scaled = {};
 
   // Of the set that this one goes with, where it does:
   // The features, in this order; other columns are not read. Empty: all that

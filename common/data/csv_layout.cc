@@ -31,6 +31,22 @@ bool Same(absl::string_view a, absl::string_view b, bool exactly) {
   return exactly ? a == b : absl::EqualsIgnoreCase(a, b);
 }
 
+// Whether the text is a word for a missing value that may also be a category.
+bool IsNone(absl::string_view text) {
+  return absl::EqualsIgnoreCase(text, "none") ||
+         absl::EqualsIgnoreCase(text, "nil");
+}
+
+// Returns how many columns a header has. Decimal commas split the rows of a
+// file with another separator into more fields, which then contain that one.
+size_t CountNames(const CsvRow& header) {
+  const bool split_wrongly =
+      std::ranges::any_of(header.fields, [](const std::string& name) {
+        return name.find_first_of(";\t|") != name.npos;
+      });
+  return split_wrongly ? 1 : header.fields.size();
+}
+
 class Finder {
  public:
   explicit Finder(const CsvOptions& options) : options_(options) {}
@@ -41,6 +57,7 @@ class Finder {
     PARLEY_RETURN_IF_ERROR(FitRows());
     PARLEY_RETURN_IF_ERROR(Arrange());
     PARLEY_RETURN_IF_ERROR(FindDecimal());
+    LookForNone();
     if (layout_.separator != ',') {
       for (const auto& [separator, name] : kSeparators) {
         if (separator == layout_.separator) {
@@ -155,7 +172,7 @@ class Finder {
     for (CsvSample& sample : samples) {
       if (sample.rows.empty()) continue;
       const size_t header = GuessCsvHeader(sample.rows);
-      const size_t columns = sample.rows[header].fields.size();
+      const size_t columns = CountNames(sample.rows[header]);
       if (columns <= most) continue;
       most = columns;
       at = header;
@@ -182,14 +199,19 @@ class Finder {
   // No row has the target's name. Says it of the separator that finds most.
   absl::Status NoTarget(std::vector<CsvSample> samples) const {
     const CsvSample* best = nullptr;
+    size_t at = 0, most = 0;
     for (const CsvSample& sample : samples) {
-      if (sample.rows.empty()) {
+      if (sample.rows.empty()) continue;
+      const size_t header = GuessCsvHeader(sample.rows);
+      if (CountNames(sample.rows[header]) <= most) continue;
+      best = &sample;
+      at = header;
+      most = CountNames(sample.rows[header]);
+    }
+    // Quotes look misplaced with any separator but the file's own.
+    if (most <= 1) {
+      for (const CsvSample& sample : samples) {
         PARLEY_RETURN_IF_ERROR(sample.wrong);
-        continue;
-      }
-      if (best == nullptr ||
-          sample.rows[0].fields.size() > best->rows[0].fields.size()) {
-        best = &sample;
       }
     }
     if (best == nullptr) {
@@ -197,9 +219,9 @@ class Finder {
           options_.path,
           ": expected a header with column names, got an empty file"));
     }
-    const CsvRow& first = best->rows[0];
+    const CsvRow& first = best->rows[at];
     if (!options_.header &&
-        LookAtCsvRow(best->rows, 0) != CsvRowSeems::kNames) {
+        LookAtCsvRow(best->rows, at) != CsvRowSeems::kNames) {
       return Error(first.line, absl::StrCat("cannot find column ", Anchor(),
                                             ": ", IsData(first)));
     }
@@ -491,6 +513,43 @@ class Finder {
     return absl::OkStatus();
   }
 
+  // Returns a sampled value of the column for which `is` holds, or null.
+  template <typename Predicate>
+  const std::string* FindValue(size_t column, Predicate is) const {
+    for (const CsvRow& row : sample_.rows) {
+      if (column < row.fields.size() && is(row.fields[column])) {
+        return &row.fields[column];
+      }
+    }
+    return nullptr;
+  }
+
+  // None means "missing" among numbers, but among words it is usually a word.
+  void LookForNone() {
+    const auto is_number = [this](const std::string& text) {
+      double x = 0;
+      return ReadNumber(text, layout_.decimal, x) == nullptr ||
+             ReadDate(text, layout_.dates, x) != DateKind::kNone;
+    };
+    layout_.text_targets =
+        layout_.target && FindValue(*layout_.target, is_number) == nullptr;
+    for (const size_t column : layout_.features) {
+      const std::string& name = layout_.names[column];
+      const std::string* const none = FindValue(column, IsNone);
+      if (none == nullptr || FindValue(column, is_number) != nullptr ||
+          std::ranges::any_of(options_.replaced, [&](const auto& replaced) {
+            return replaced.column == name && replaced.from == *none;
+          })) {
+        continue;
+      }
+      layout_.doubts.push_back(absl::StrCat(
+          "column ", name, ": ", *none,
+          " counts as a missing value; if it is a category, rename it in the "
+          "file or with --data ...,replace=",
+          name, ":", *none, "=absent"));
+    }
+  }
+
   const CsvOptions& options_;
   CsvSample sample_ = {};  // without the header and what is above it
   CsvLayout layout_ = {};
@@ -499,6 +558,10 @@ class Finder {
 };
 
 }  // namespace
+
+bool CsvLayout::IsMissingTarget(absl::string_view field) const {
+  return IsMissing(field) && !(text_targets && IsNone(field));
+}
 
 absl::StatusOr<CsvLayout> FindCsvLayout(const CsvOptions& options) {
   return Finder(options).Find();

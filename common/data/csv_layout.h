@@ -26,6 +26,9 @@ struct CsvLayout {
   std::optional<size_t> unit = {};
   std::optional<size_t> duration = {};
   std::vector<size_t> features = {};
+  // Whether the targets are text, among which None is a class like any other.
+  bool text_targets = false;
+  bool IsMissingTarget(absl::string_view field) const;
   // Messages for the caller to log: what was detected, and warnings.
   std::vector<std::string> notes = {};
   std::vector<std::string> doubts = {};

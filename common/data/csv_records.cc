@@ -52,6 +52,11 @@ absl::StatusOr<bool> CsvRecords::Next() {
   } while (IsBlank(lines_.line()));
   line_ = lines_.number();
   fields_.clear();
+  if (line_ == 1 && lines_.line().find('\0') != absl::string_view::npos) {
+    return Error(
+        "expected text, got binary data (or UTF-16 without a byte order mark); "
+        "export the table as CSV in UTF-8");
+  }
   if (lines_.line().find('"') == absl::string_view::npos) {
     SplitPlain(lines_.line(), separator_, fields_);
     return true;

@@ -4,7 +4,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
-#include "common/data/encoding.h"
 
 namespace parley {
 namespace {
@@ -29,19 +28,8 @@ absl::StatusOr<CsvRows> CsvRows::Open(const CsvOptions& options) {
   PARLEY_ASSIGN_OR_RETURN(CsvLayout layout, FindCsvLayout(options));
   PARLEY_ASSIGN_OR_RETURN(CsvRecords records,
                           CsvRecords::Open(options.path, layout.separator));
-  CsvRows rows(std::move(layout), std::move(records));
-  const std::vector<std::string>& names = rows.layout_.names;
-  for (const CsvOptions::Replaced& replaced : options.replaced) {
-    const auto column = std::find(names.begin(), names.end(), replaced.column);
-    if (column == names.end()) {
-      return absl::InvalidArgumentError(
-          absl::StrCat(options.path, ": cannot replace ", replaced.from,
-                       " in column ", replaced.column, ": no such column"));
-    }
-    rows.replacements_.resize(names.size());
-    rows.replacements_[column - names.begin()][replaced.from] = replaced.to;
-  }
-  return rows;
+  PARLEY_ASSIGN_OR_RETURN(CsvEdits edits, CsvEdits::Create(options, layout));
+  return CsvRows(std::move(layout), std::move(records), std::move(edits));
 }
 
 std::vector<std::string> CsvRows::FeatureColumns() const {
@@ -66,7 +54,10 @@ absl::StatusOr<bool> CsvRows::Next() {
       return Error(absl::StrCat("expected ", layout_.names.size(),
                                 " fields, got ", fields.size()));
     }
-    if (!replacements_.empty()) Replace();
+    if (!edits_.empty()) {
+      replaced_ = fields;
+      edits_.Apply(replaced_);
+    }
     return true;
   }
 }
@@ -76,16 +67,6 @@ bool CsvRows::LacksFeature() const {
   return std::any_of(
       layout_.features.begin(), layout_.features.end(),
       [this](size_t column) { return IsMissing(fields()[column]); });
-}
-
-void CsvRows::Replace() {
-  replaced_ = records_.fields();
-  for (size_t i = 0; i < std::min(replaced_.size(), replacements_.size());
-       ++i) {
-    if (replacements_[i].empty()) continue;
-    const auto found = replacements_[i].find(AsUtf8(replaced_[i]));
-    if (found != replacements_[i].end()) replaced_[i] = found->second;
-  }
 }
 
 }  // namespace parley

@@ -3,13 +3,13 @@
 #define PARLEY_COMMON_DATA_CSV_ROWS_H_
 
 #include <string>
-#include <unordered_map>
 #include <utility>
 #include <vector>
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "common/data/csv.h"
+#include "common/data/csv_edits.h"
 #include "common/data/csv_layout.h"
 #include "common/data/csv_records.h"
 
@@ -18,8 +18,7 @@ namespace parley {
 // Thread-compatible.
 class CsvRows {
  public:
-  // Fails like FindCsvLayout, or with InvalidArgument if CsvOptions::replaced
-  // names a missing column.
+  // Fails like FindCsvLayout and CsvEdits::Create.
   static absl::StatusOr<CsvRows> Open(const CsvOptions& options);
 
   const CsvLayout& layout() const { return layout_; }
@@ -32,7 +31,7 @@ class CsvRows {
   // Returns one field per layout().names, after replacements. Trailing unnamed
   // columns may be absent. Valid until the next call of Next().
   const std::vector<absl::string_view>& fields() const {
-    return replacements_.empty() ? records_.fields() : replaced_;
+    return edits_.empty() ? records_.fields() : replaced_;
   }
   // Returns whether a feature or the duration of the row is missing.
   bool LacksFeature() const;
@@ -40,6 +39,8 @@ class CsvRows {
   const std::vector<absl::string_view>& written() const {
     return records_.fields();
   }
+  // Returns a warning for each replace or scale option that has changed no row.
+  std::vector<std::string> UnusedEdits() const { return edits_.Unused(); }
   int64_t line() const { return records_.line(); }
   double share() const { return records_.share(); }  // See LineReader.
   // Returns InvalidArgument with the message "path:line: what".
@@ -48,17 +49,14 @@ class CsvRows {
   }
 
  private:
-  // For each column, maps the site's values to the run's.
-  using Replacements =
-      std::vector<std::unordered_map<std::string, std::string>>;
-
-  CsvRows(CsvLayout layout, CsvRecords records)
-      : layout_(std::move(layout)), records_(std::move(records)) {}
-  void Replace();
+  CsvRows(CsvLayout layout, CsvRecords records, CsvEdits edits)
+      : layout_(std::move(layout)),
+        records_(std::move(records)),
+        edits_(std::move(edits)) {}
 
   CsvLayout layout_;
   CsvRecords records_;
-  Replacements replacements_;
+  CsvEdits edits_;
   std::vector<absl::string_view> replaced_;
 };
 

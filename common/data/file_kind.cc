@@ -27,6 +27,11 @@ constexpr struct {
            "7zXZ\0"),
      "xz"},
     {"BZh", "bzip2"},
+    {"\x50\x2A\x4D\x18", "zstd"},  // pzstd begins with a skippable frame.
+    {"\x04\x22\x4D\x18", "lz4"},
+    {"LZIP\x01", "lzip"},
+    {Bytes("\x5D\0\0\x80\0"), "xz"},  // .lzma with its default settings
+    {"\x1F\x9D", "gzip"},             // .Z, which zlib does not read
 };
 
 constexpr size_t kTarMark = 257;
@@ -38,8 +43,17 @@ constexpr char kNumpy[] =
     "cannot read a NumPy file in this data format; convert it to CSV with "
     "numpy.savetxt(NAME, array, delimiter=\",\") and set header: false";
 constexpr char kR[] =
-    "cannot read an R data file; convert it with write.csv(data, NAME, "
-    "row.names=FALSE)";
+    "cannot read an R data file; load it with readRDS(FILE) or load(FILE), and "
+    "convert it with write.csv(data, NAME, row.names=FALSE)";
+constexpr char kStata[] =
+    "cannot read a Stata file; convert it with Stata's `export delimited using "
+    "NAME`, or pandas' read_stata(FILE).to_csv(NAME, index=False)";
+constexpr char kSpss[] =
+    "cannot read an SPSS file; save it as CSV with File > Export > CSV Data, "
+    "or read it with R's haven::read_spss(FILE) and use write.csv";
+constexpr char kSas[] =
+    "cannot read a SAS file; convert it with PROC EXPORT DBMS=CSV, or pandas' "
+    "read_sas(FILE, encoding=\"latin-1\").to_csv(NAME, index=False)";
 constexpr char kPickle[] =
     "cannot read a Python pickle; save a pandas table with to_csv(NAME, "
     "index=False), or for CIFAR-10, download the binary version";
@@ -67,8 +81,25 @@ constexpr Kind kKinds[] = {
     {Bytes("X\n\0\0\0"), kR},
     {"RDX2\n", kR},
     {"RDX3\n", kR},
+    {"RDA2\n", kR},
+    {"RDA3\n", kR},
+    {"<stata_dta>", kStata},
+    {"$FL2", kSpss},
+    {"$FL3", kSpss},
+    {Bytes("\0\0\0\0\0\0\0\0\0\0\0\0\xC2\xEA\x81\x60"), kSas},
+    {"HEADER RECORD*******LIB", kSas},
+    {"7z\xBC\xAF\x27\x1C",
+     "cannot read a 7-Zip archive; extract it with `7z x FILE`"},
+    {"Rar!\x1A\x07",
+     "cannot read a RAR archive; extract it with `unrar x FILE`"},
     {"%PDF-", "cannot read a PDF; export the table as CSV"},
 };
+
+// Up to Stata 12, a file begins with its format's number, the byte order and 1.
+bool IsOldStata(absl::string_view bytes) {
+  return bytes.size() > 3 && bytes[0] >= 102 && bytes[0] <= 115 &&
+         (bytes[1] == 1 || bytes[1] == 2) && bytes[2] == 1;
+}
 
 std::string WhatIsZip(absl::string_view bytes) {
   if (absl::StrContains(bytes, "[Content_Types].xml") ||
@@ -101,6 +132,8 @@ std::string WhyNotRead(absl::string_view bytes) {
   for (const Kind& kind : kKinds) {
     if (absl::StartsWith(bytes, kind.begin)) return kind.what;
   }
+  if (IsOldStata(bytes)) return kStata;
+  if (absl::StrContains(bytes.substr(0, 80), "SPSS PORT FILE")) return kSpss;
   // A tar archive has this behind its first file's name, and zeros before it.
   if (bytes.size() > kTarMark && bytes[kTarMark - 1] == '\0' &&
       absl::StartsWith(bytes.substr(kTarMark), "ustar")) {

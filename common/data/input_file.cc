@@ -25,6 +25,23 @@ constexpr int64_t kInputBlock = 1 << 20;
 // Images and numbers shrink less than this; what claims more is counted.
 constexpr uint64_t kUsualRatio = 16;
 
+std::string FirstBytes(gzFile file) {
+  std::string bytes(kFileKindBytes, '\0');
+  bytes.resize(std::max(gzread(file, bytes.data(), kFileKindBytes), 0));
+  return bytes;
+}
+
+// Checks the first bytes that a file has after any decompression.
+absl::Status CheckContent(const std::string& path, absl::string_view begin) {
+  std::string why = WhyNotRead(begin);
+  if (const char* inner = PackedWith(begin)) {
+    why = absl::StrCat("cannot read a file that is compressed twice (with ",
+                       inner, " inside); decompress it once");
+  }
+  if (why.empty()) return absl::OkStatus();
+  return absl::InvalidArgumentError(absl::StrCat(path, ": ", why));
+}
+
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<InputFile>> InputFile::Open(
@@ -61,16 +78,17 @@ absl::StatusOr<std::unique_ptr<InputFile>> InputFile::Open(
   }
   gzbuffer(file, 256 << 10);
   std::unique_ptr<InputFile> input(new InputFile(path, file, info.st_size));
-  char first[kFileKindBytes];
-  const absl::string_view begin(first,
-                                std::max(gzread(file, first, sizeof first), 0));
-  if (const char* program = PackedWith(begin)) {
+  const std::string begin = FirstBytes(file);
+  if (const char* program = PackedWith(begin); program && !input->compressed_) {
+    // The program's output cannot be rewound, so it runs once for a look.
+    lseek(fd, 0, SEEK_SET);
+    PARLEY_ASSIGN_OR_RETURN(auto look, Unpack(program, path, fd, info.st_size));
+    PARLEY_RETURN_IF_ERROR(CheckContent(path, FirstBytes(look->file_)));
+    look.reset();
     lseek(fd, 0, SEEK_SET);
     return Unpack(program, path, fd, info.st_size);
   }
-  if (const std::string why = WhyNotRead(begin); !why.empty()) {
-    return absl::InvalidArgumentError(absl::StrCat(path, ": ", why));
-  }
+  PARLEY_RETURN_IF_ERROR(CheckContent(path, begin));
   gzrewind(file);  // where the first bytes are damaged, Read says so
   return input;
 }

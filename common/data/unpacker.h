@@ -26,14 +26,19 @@ class Unpacker {
 
   // Returns the descriptor of the program's output, which the caller closes.
   int TakeOutput() { return std::exchange(output_, -1); }
-  // Call after reading all output. Returns DataLoss if the program failed.
+  // Call after reading all output. Returns DataLoss, with the program's own
+  // message, if it failed.
   absl::Status Finish();
 
  private:
-  Unpacker(std::string program, pid_t process, int output)
-      : program_(std::move(program)), process_(process), output_(output) {}
+  Unpacker(std::string program, pid_t process, int output, int messages)
+      : program_(std::move(program)),
+        messages_(messages),
+        process_(process),
+        output_(output) {}
 
   const std::string program_;
+  const int messages_;  // A file in memory with its standard error.
   pid_t process_;  // 0 after it has ended.
   int output_;     // -1 after TakeOutput.
   absl::Status end_;

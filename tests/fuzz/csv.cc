@@ -8,6 +8,7 @@
 #include "common/data/csv_layout.h"
 #include "common/data/csv_number.h"
 #include "common/data/file_kind.h"
+#include "common/data/spelling.h"
 #include "tests/fuzz/memory_file.h"
 #include "tests/fuzz/target.h"
 
@@ -22,6 +23,7 @@ class FieldReader final : public CsvListener {
   }
   void Take(absl::Span<const absl::string_view> fields) override {
     for (const absl::string_view field : fields) {
+      SpellingKey(field);
       double x;
       ReadNumber(field, form_.decimal, x);
       for (const DateOrder order :
@@ -54,6 +56,8 @@ PARLEY_FUZZ(csv) {
     LoadCsvWhole<float>(options).IgnoreError();
   }
   options = {.path = file.path(), .target = "1", .header = false};
+  options.replaced = {{"2", "-99", "NA"}};
+  options.scaled = {{"2", 88.4}};
   LoadCsvWhole<double>(options).IgnoreError();
 }
 

@@ -121,7 +121,8 @@ SAYS = [
      "\"idx:images\": expected one of libsvm:PATH[,zero_based=yes|no], idx:IMAGES,LABELS, "
      "csv:PATH,target=COLUMN[,ignore=COLUMN]...[,separator=comma|semicolon|tab|pipe]"
      "[,decimal_comma=yes|no][,header=yes|no][,skip_missing=yes]"
-     "[,dates=day_first|month_first][,rename=OLD=NEW]...[,replace=COLUMN:OLD=NEW]..., "
+     "[,dates=day_first|month_first][,rename=OLD=NEW]...[,replace=COLUMN:OLD=NEW]..."
+     "[,scale=COLUMN:FACTOR]..., "
      "cifar10:PATH[,PATH]..., "
      "text:PATH, arrays:PATH[,target=NAME], images:FOLDER, or part:auto, part:NUMBER\n"
      "See parley-client --help."),

@@ -1,0 +1,106 @@
+#include "common/data/csv_edits.h"
+
+#include <algorithm>
+#include <charconv>
+
+#include "absl/strings/str_cat.h"
+#include "common/base/nearest.h"
+#include "common/base/printable.h"
+#include "common/base/status_macros.h"
+#include "common/data/encoding.h"
+
+namespace parley {
+namespace {
+
+// Unlike ReadNumber, this does not take yes and no for numbers.
+std::optional<double> NumeralOf(absl::string_view text, Decimal decimal) {
+  double x = 0;
+  if (TruthOf(text) || ReadNumber(text, decimal, x) != nullptr) {
+    return std::nullopt;
+  }
+  return x;
+}
+
+}  // namespace
+
+absl::StatusOr<CsvEdits> CsvEdits::Create(const CsvOptions& options,
+                                          const CsvLayout& layout) {
+  CsvEdits edits(layout.decimal);
+  const auto find = [&](const char* option,
+                        const std::string& name) -> absl::StatusOr<Column*> {
+    const auto at = std::find(layout.names.begin(), layout.names.end(), name);
+    if (at == layout.names.end()) {
+      return absl::InvalidArgumentError(absl::StrCat(
+          options.path, ": cannot ", option,
+          " values: ", NoSuch("the file", "column", name, layout.names)));
+    }
+    Column& column = edits.columns_[at - layout.names.begin()];
+    column.name = name;
+    return &column;
+  };
+  for (const auto& [name, from, to] : options.replaced) {
+    PARLEY_ASSIGN_OR_RETURN(Column* const column, find("replace", name));
+    const size_t index = column->replacements.size();
+    column->replacements.push_back({from, to});
+    column->by_text[from] = index;
+    std::optional<double> number = NumeralOf(from, layout.decimal);
+    if (!number) number = NumeralOf(from, Decimal::kPoint);
+    if (number) column->by_number[*number] = index;
+  }
+  for (const auto& [name, factor] : options.scaled) {
+    PARLEY_ASSIGN_OR_RETURN(Column* const column, find("scale", name));
+    column->factor = column->factor.value_or(1) * factor;
+  }
+  return edits;
+}
+
+void CsvEdits::Apply(std::vector<absl::string_view>& fields) {
+  for (auto& [place, column] : columns_) {
+    if (place < fields.size()) fields[place] = Edit(column, fields[place]);
+  }
+}
+
+absl::string_view CsvEdits::Edit(Column& column,
+                                 absl::string_view field) const {
+  const auto replace = [&column](size_t index) -> absl::string_view {
+    column.replacements[index].used = true;
+    return column.replacements[index].to;
+  };
+  if (!column.by_text.empty()) {
+    const auto text = column.by_text.find(AsUtf8(field));
+    if (text != column.by_text.end()) return replace(text->second);
+  }
+  if (column.by_number.empty() && !column.factor) return field;
+  const std::optional<double> x = NumeralOf(field, decimal_);
+  if (!x) return field;
+  const auto number = column.by_number.find(*x);
+  if (number != column.by_number.end()) return replace(number->second);
+  if (!column.factor) return field;
+  // With an exponent, the decimal mark cannot be taken for a thousands mark.
+  char text[32];
+  char* const end = std::to_chars(text, text + sizeof text, *x * *column.factor,
+                                  std::chars_format::scientific)
+                        .ptr;
+  if (decimal_ == Decimal::kComma) std::replace(text, end, '.', ',');
+  return column.scaled.assign(text, end);
+}
+
+std::vector<std::string> CsvEdits::Unused() const {
+  std::vector<std::string> warnings;
+  for (const auto& [place, column] : columns_) {
+    for (const Replacement& replacement : column.replacements) {
+      if (replacement.used) continue;
+      warnings.push_back(absl::StrCat(
+          "the replace option changed nothing: column ", column.name,
+          " has no value ", QuoteValue(replacement.from)));
+    }
+    if (column.factor && column.scaled.empty()) {
+      warnings.push_back(
+          absl::StrCat("the scale option changed nothing: column ", column.name,
+                       " has no numbers"));
+    }
+  }
+  return warnings;
+}
+
+}  // namespace parley
