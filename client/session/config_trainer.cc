@@ -7,6 +7,7 @@
 #include "common/base/status_macros.h"
 #include "common/config/build.h"
 #include "common/config/central_evaluator.h"
+#include "common/config/data_warnings.h"
 #include "common/config/dp_plan.h"
 #include "common/config/facts.h"
 #include "common/config/layout_check.h"
@@ -70,6 +71,9 @@ absl::StatusOr<std::unique_ptr<Trainer>> Make(const v1::RunConfig& config,
   const absl::Status order = CheckOwnColumnOrder(config, own_data);
   // Only a warning: a run that Parley 0.2 began must continue in this order.
   if (!order.ok()) LogWarning("--data ", own_data, ": ", order.message());
+  for (const std::string& warning : OwnDataWarnings(own_data, config)) {
+    LogWarning("--data ", own_data, ": ", warning);
+  }
   return MakeFor<T>(config, *std::move(data), /*own=*/true);
 }
 

@@ -2,11 +2,14 @@ add_library(parley_prepare STATIC
   column_summarizer.cc
   declared.cc
   fit.cc
+  foreign_values.cc
   noisy_scale.cc
   preparer.cc
   quantiles.cc
   reference.cc
   mixed_column.cc
+  site_checks.cc
+  site_numbers.cc
 )
 target_link_libraries(parley_prepare
   PUBLIC parley_base parley_data parley_measures parley_proto

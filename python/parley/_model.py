@@ -7,6 +7,7 @@ import io
 import math
 import os
 import subprocess
+import warnings
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -74,6 +75,8 @@ class Model:
             input=_as_csv(frame), capture_output=True, check=False, encoding="utf-8")
         if done.returncode != 0:
             raise ValueError(done.stderr.strip())
+        for line in done.stderr.splitlines():
+            warnings.warn(line.split("/dev/stdin: ", 1)[-1], stacklevel=3)
         names, *rows = csv.reader(io.StringIO(done.stdout))
         return names, rows
 

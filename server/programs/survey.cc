@@ -10,7 +10,9 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
+#include "common/config/data_warnings.h"
 #include "common/config/survey.h"
 #include "common/config/wanted_clients.h"
 #include "common/wire/protocol.h"
@@ -198,9 +200,16 @@ class SurveyProgram final : public RoundProgram {
     step::HandOver hand_over{config_, started};
     PARLEY_ASSIGN_OR_RETURN(
         const std::vector<std::string> notes,
-        ApplySurvey(std::move(summaries), &hand_over.config,
+        ApplySurvey(summaries, &hand_over.config,
                     questions_ ? &questions_->questionnaire() : nullptr));
     for (const std::string& note : notes) context_.out.Warn(note);
+    const std::vector<std::string> warnings =
+        SurveyWarnings(summaries, hand_over.config);
+    for (const std::string& warning : warnings) context_.out.Warn(warning);
+    if (!warnings.empty()) {
+      context_.out.Add(effect::WriteResult{
+          kDataWarningsFile, absl::StrJoin(warnings, "\n") + "\n"});
+    }
     context_.out.Say(
         ComparesColumns(hand_over.config)
             ? "starting the run without comparing column names, because a "

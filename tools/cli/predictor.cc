@@ -9,12 +9,15 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/gossip/exact_average.h"
+#include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/config/build.h"
+#include "common/config/data_warnings.h"
 #include "common/config/facts.h"
 #include "common/config/own_data.h"
 #include "common/measures/pooled_predictions.h"
 #include "common/measures/uncertainty_measures.h"
+#include "tools/cli/csv_argument.h"
 #include "tools/cli/csv_writer.h"
 
 namespace parley {
@@ -54,7 +57,20 @@ absl::StatusOr<std::string> WordOf(const DataToPredict& data,
         "--target COLUMN is required: the model does not record the name of "
         "its target column");
   }
-  return absl::StrCat("csv:", data.data, ",target=", target);
+  PARLEY_ASSIGN_OR_RETURN(const CsvOptions csv,
+                          ReadCsvArgument(data.data, target));
+  return CsvArgumentOf(csv);
+}
+
+// Loads labelled rows, and warns of values that do not fit the model.
+template <typename T>
+absl::StatusOr<PartData<T>> LoadLabelled(const std::string& word,
+                                         const v1::RunConfig& run) {
+  PARLEY_ASSIGN_OR_RETURN(PartData<T> rows, LoadOwn<T>(word, run));
+  for (const std::string& warning : ForeignValueWarnings(word, run)) {
+    LogWarning(word, ": ", warning);
+  }
+  return rows;
 }
 
 // What the model says, as text for people.
@@ -191,7 +207,7 @@ absl::StatusOr<Evaluated> EvaluateAs(const SourcedModel& source,
                                      const v1::RunConfig& run,
                                      const std::string& word) {
   PARLEY_ASSIGN_OR_RETURN(const auto model, Prepare<T>(source, run));
-  PARLEY_ASSIGN_OR_RETURN(const PartData<T> rows, LoadOwn<T>(word, run));
+  PARLEY_ASSIGN_OR_RETURN(const PartData<T> rows, LoadLabelled<T>(word, run));
   PARLEY_RETURN_IF_ERROR(model->CheckInputs(rows.train.All()));
   if (!model->HasLoss(rows.train.All())) {
     return absl::InvalidArgumentError(
@@ -315,7 +331,7 @@ absl::StatusOr<EvaluatedEnsemble> EvaluateAs(const SourcedEnsemble& ensemble,
       ParameterVector mean,
       ExactAverage(static_cast<int>(ensemble.members.size()), member));
   EnsembleMeter<T> meter(*model, ensemble, std::move(mean));
-  PARLEY_ASSIGN_OR_RETURN(const PartData<T> part, LoadOwn<T>(word, run));
+  PARLEY_ASSIGN_OR_RETURN(const PartData<T> part, LoadLabelled<T>(word, run));
   for (int64_t begin = 0; begin < part.train.rows(); begin += kRowsAtOnce) {
     const int64_t end = std::min(begin + kRowsAtOnce, part.train.rows());
     PARLEY_RETURN_IF_ERROR(

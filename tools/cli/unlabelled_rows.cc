@@ -17,6 +17,8 @@
 #include "common/data/csv_rows.h"
 #include "common/data/encoding.h"
 #include "common/data/picture_files.h"
+#include "common/prepare/foreign_values.h"
+#include "tools/cli/csv_argument.h"
 
 namespace parley {
 namespace {
@@ -51,6 +53,8 @@ absl::Status ReadUnlabelledCsv(const v1::RunConfig& run, CsvOptions csv,
     AddCell(style, name, &some.header);
   }
 
+  const bool prepared = !run.data().prepare().prepared().empty();
+  ForeignValues foreign(run.data().prepare());
   std::vector<T> dense;
   std::vector<double> row(features + durations);
   const std::vector<T> targets(kRowsAtOnce, T{1});
@@ -66,10 +70,16 @@ absl::Status ReadUnlabelledCsv(const v1::RunConfig& run, CsvOptions csv,
   };
   while (true) {
     PARLEY_ASSIGN_OR_RETURN(const bool more, rows.Next());
-    if (!more) return hand_over();
+    if (!more) {
+      for (const auto& warnings : {rows.UnusedEdits(), foreign.Warnings()}) {
+        for (const std::string& one : warnings) LogWarning(csv.path, ": ", one);
+      }
+      return hand_over();
+    }
     if (csv.skip_missing && rows.LacksFeature()) continue;
     for (size_t i = 0; i < layout.features.size(); ++i) {
       const absl::string_view field = rows.fields()[layout.features[i]];
+      if (prepared) foreign.Add(i, field, layout.form());
       const char* const wrong =
           csv.maker ? csv.maker->Make(i, field, layout.form(), row.data())
                     : ReadNumber(field, layout.decimal, row[i]);
@@ -157,6 +167,7 @@ v1::RunConfig WithAnyLabels(v1::RunConfig run, const DataSource& source) {
   run.mutable_model()->mutable_linear_regression();
   run.mutable_model()->clear_classes();
   run.mutable_model()->clear_class_names();
+  run.mutable_model()->clear_positive_class();
   return run;
 }
 
@@ -181,12 +192,10 @@ absl::Status ReadUnlabelled(const v1::RunConfig& run, const DataToPredict& data,
     return ReadUnlabelledPictures<T>(run, *path, data.alone, take);
   }
   const auto form = ReadOwnDataForm(data.data);
-  if (!form.ok()) {
-    return ReadUnlabelledCsv<T>(run, {.path = data.data, .target = data.target},
-                                data.alone, take);
-  }
-  if (const auto* csv = std::get_if<CsvOptions>(&*form)) {
-    return ReadUnlabelledCsv<T>(run, *csv, data.alone, take);
+  if (!form.ok() || std::holds_alternative<CsvOptions>(*form)) {
+    PARLEY_ASSIGN_OR_RETURN(const CsvOptions csv,
+                            ReadCsvArgument(data.data, data.target));
+    return ReadUnlabelledCsv<T>(run, csv, data.alone, take);
   }
   DataSource source;
   source.kind = *form;

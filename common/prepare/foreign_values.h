@@ -1,0 +1,60 @@
+// Finds values that do not fit a run's fitted preparation.
+#ifndef PARLEY_COMMON_PREPARE_FOREIGN_VALUES_H_
+#define PARLEY_COMMON_PREPARE_FOREIGN_VALUES_H_
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "absl/container/flat_hash_map.h"
+#include "absl/container/flat_hash_set.h"
+#include "absl/strings/string_view.h"
+#include "common/data/csv_number.h"
+#include "parley/v1/run.pb.h"
+
+namespace parley {
+
+// Counts, by column, the categories that the model does not know and the
+// numbers that are far from those of its training. Thread-compatible.
+class ForeignValues {
+ public:
+  explicit ForeignValues(const v1::Prepare& prepare);
+
+  // Takes a field of the column prepare.prepared(column).
+  void Add(size_t column, absl::string_view field, FieldForm form);
+  // Returns at most one warning for each column. They quote values, so they
+  // must not leave the site.
+  std::vector<std::string> Warnings() const;
+
+ private:
+  struct Column {
+    v1::PreparedColumn as;
+    int64_t values = 0;   // that are not missing
+    int64_t foreign = 0;  // of those
+    std::string example;  // the first foreign one
+
+    bool has_scale = false;     // The offset and scale describe the data.
+    bool standardized = false;  // They are its mean and deviation.
+    int64_t dates = 0;
+    double sum = 0, square_sum = 0;  // of the numbers that are not dates
+
+    // The categories of the model, and the same by their SpellingKey.
+    absl::flat_hash_set<std::string> known;
+    absl::flat_hash_map<std::string, std::string> spellings;
+    int64_t respelled = 0;
+    std::string respelled_example;
+  };
+
+  static void AddNumber(Column& column, absl::string_view field,
+                        FieldForm form);
+  static void AddCategory(Column& column, const std::string& text);
+  static std::string NumberWarning(const Column& column);
+  static std::string CategoryWarning(const Column& column);
+
+  std::vector<Column> columns_;
+};
+
+}  // namespace parley
+
+#endif  // PARLEY_COMMON_PREPARE_FOREIGN_VALUES_H_

@@ -1,0 +1,35 @@
+// Finds signs in the survey's statistics that sites record a column
+// differently. docs/data.md lists the rules and their limits.
+#ifndef PARLEY_COMMON_PREPARE_SITE_CHECKS_H_
+#define PARLEY_COMMON_PREPARE_SITE_CHECKS_H_
+
+#include <string>
+#include <vector>
+
+#include "common/prepare/fit.h"
+#include "parley/v1/run.pb.h"
+
+namespace parley {
+
+// Returns warnings about the column that `sites` summarize and that is prepared
+// as `as`. Each names the site and the --data option that fixes it. The order
+// of `sites` matters only for ties. A single site is checked by itself.
+std::vector<std::string> CheckSites(const v1::PreparedColumn& as,
+                                    const std::vector<ClientColumn>& sites);
+
+// The part of CheckSites for measurements. With `log`, the summaries are those
+// of ln(1 + x).
+std::vector<std::string> CheckSiteNumbers(
+    const std::vector<ClientColumn>& sites, bool log);
+
+// Returns "column NAME at SITE", safe to print.
+std::string ColumnAtSite(const ClientColumn& site);
+// Returns the end of a warning, which says to add the --data `options`.
+std::string SiteRemedy(const std::string& options);
+
+// What a spreadsheet's serial number of a date exceeds its days since 1970 by.
+inline constexpr double kSpreadsheetEpoch = 25569;
+
+}  // namespace parley
+
+#endif  // PARLEY_COMMON_PREPARE_SITE_CHECKS_H_

@@ -1,0 +1,189 @@
+#include "common/prepare/site_checks.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <cmath>
+#include <functional>
+
+#include "absl/strings/str_cat.h"
+#include "common/data/spelling.h"
+#include "common/prepare/column_summarizer.h"
+#include "common/prepare/foreign_values.h"
+
+namespace parley {
+namespace {
+
+using ::testing::AllOf;
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+using ::testing::IsEmpty;
+
+using Cells = std::function<std::string(int row)>;
+constexpr int kSiteRows = 300;
+
+// Evenly spread over mean ± 1.73 deviations.
+Cells Spread(double mean, double deviation) {
+  return [=](int row) {
+    const double u = std::fmod(row * 0.6180339887, 1) - 0.5;
+    return absl::StrCat(mean + deviation * std::sqrt(12) * u);
+  };
+}
+Cells InTurn(std::vector<std::string> values) {
+  return [=](int row) { return values[row % values.size()]; };
+}
+Cells Every(int step, std::string value, Cells others) {
+  return [=](int row) { return row % step == 0 ? value : others(row); };
+}
+
+// Checks column x at the sites a, b, ...
+std::vector<std::string> Checked(const std::vector<Cells>& sites,
+                                 v1::PrepareColumn way = {}) {
+  way.set_name("x");
+  std::vector<v1::ColumnSummary> summaries(sites.size());
+  std::vector<ClientColumn> told;
+  v1::PreparedColumn as;
+  as.mutable_number()->set_log(way.number().log());
+  for (size_t i = 0; i < sites.size(); ++i) {
+    ColumnSummarizer summarizer(way, 10);
+    for (int row = 0; row < kSiteRows; ++row) summarizer.Add(sites[i](row), {});
+    summaries[i] = std::move(summarizer).Finish().value();
+    told.push_back({std::string(1, static_cast<char>('a' + i)), &summaries[i]});
+    if (summaries[i].texts() > 0) as.mutable_text();
+  }
+  return CheckSites(as, told);
+}
+
+template <typename... Parts>
+auto OneWith(Parts... parts) {
+  return ElementsAre(AllOf(HasSubstr(parts)...));
+}
+
+TEST(SiteChecksTest, NamesTheSiteWithAnotherUnit) {
+  const Cells kg = Spread(75, 15);
+  EXPECT_THAT(Checked({Spread(165, 33), kg, kg}),
+              OneWith("x at a", "scale=x:FACTOR", "about 0.45"));
+  EXPECT_THAT(Checked({Spread(1, 0.5), Spread(10, 5)}),
+              OneWith("x at b", "scale=x:"));
+  v1::PrepareColumn log;
+  log.mutable_number()->set_log(true);
+  EXPECT_THAT(Checked({kg, Spread(75'000, 15'000)}, log), OneWith("scale=x:"));
+  EXPECT_THAT(Checked({Spread(37, 0.6), Spread(310, 0.6)}), OneWith("scales"));
+  EXPECT_THAT(Checked({Spread(20'000, 300), Spread(45'600, 300)}),
+              OneWith("serial numbers"));
+}
+
+TEST(SiteChecksTest, AcceptsDifferentPopulations) {
+  EXPECT_THAT(Checked({Spread(55, 15), Spread(75, 8), Spread(8, 4.5)}),
+              IsEmpty());
+  EXPECT_THAT(Checked({InTurn({"0", "1"}), InTurn({"0"})}), IsEmpty());
+  EXPECT_THAT(Checked({InTurn({"-1", "0", "1"}), InTurn({"7", "8", "9"})}),
+              IsEmpty());
+  EXPECT_THAT(Checked({Every(3, "0", Spread(1.5, 0.8))}), IsEmpty());
+  EXPECT_THAT(Checked({Every(20, "99", Spread(70, 17))}), IsEmpty());
+  EXPECT_THAT(Checked({InTurn({"AA", "Aa", "aa"}), InTurn({"AA", "Aa", "aa"})}),
+              IsEmpty());
+  EXPECT_THAT(Checked({InTurn({"I", "II", "III"}), InTurn({"II", "III"})}),
+              IsEmpty());
+}
+
+TEST(SiteChecksTest, FindsCodesForMissingValues) {
+  const Cells marker = Spread(1.1, 0.3);
+  // The code must not also pass for another unit.
+  for (const std::string code : {"-99", "999", "9999", "-9"}) {
+    EXPECT_THAT(Checked({marker, Every(20, code + ".00", marker)}),
+                OneWith("x at b", "15 rows", "replace=x:" + code + "=NA"));
+  }
+  EXPECT_THAT(Checked({Every(20, "-99", Spread(40'000, 20'000))}),
+              OneWith("x:-99=NA"));
+  EXPECT_THAT(Checked({marker, Every(100, "-99", marker)}),
+              OneWith("x at b", "x:CODE=NA"));
+  v1::PrepareColumn without_counts;
+  without_counts.mutable_number();
+  EXPECT_THAT(Checked({marker, Every(20, "-99", marker)}, without_counts),
+              OneWith("x:-99=NA"));
+}
+
+TEST(SiteChecksTest, FindsConstantsInPlaceOfMeasurements) {
+  const Cells cholesterol = Spread(240, 50);
+  EXPECT_THAT(Checked({InTurn({"0"}), cholesterol}),
+              OneWith("x at a", "every row", "x:0=NA"));
+  EXPECT_THAT(Checked({cholesterol, Every(4, "0", cholesterol)}),
+              OneWith("x at b", "75 rows", "x:0=NA"));
+}
+
+TEST(SiteChecksTest, FindsOtherSpellings) {
+  const Cells sex = InTurn({"F", "M"});
+  EXPECT_THAT(Checked({sex, InTurn({"f", "m"})}),
+              OneWith("x at b", "replace=x:f=F,replace=x:m=M"));
+  EXPECT_THAT(Checked({sex, InTurn({"Female", "Male"})}),
+              OneWith("replace=x:Female=F,replace=x:Male=M"));
+  EXPECT_THAT(Checked({sex, InTurn({"W", "M"})}), OneWith("replace=x:W=NEW"));
+  EXPECT_THAT(Checked({InTurn({"1", "0"}), InTurn({"Y", "N"})}),
+              OneWith("replace=x:N=0,replace=x:Y=1"));
+  EXPECT_THAT(Checked({InTurn({"0", "1"}), InTurn({"1", "2"})}),
+              OneWith("x at b has '2'", "a has '0'"));
+}
+
+TEST(SpellingKeyTest, IgnoresOnlyWhatCarriesNoMeaning) {
+  for (const char* text :
+       {"bad köln", "Bad\u00A0Ko\u0308ln", "BAD_KÖLN.", "Ｂａｄ-Köln"}) {
+    EXPECT_EQ(SpellingKey(text), SpellingKey("Bad Köln")) << text;
+  }
+  EXPECT_NE(SpellingKey("A-"), SpellingKey("A"));
+  EXPECT_NE(SpellingKey("1.5"), SpellingKey("15"));
+}
+
+std::vector<std::string> Foreign(v1::PreparedColumn as, const Cells& cells) {
+  as.set_name("x");
+  v1::Prepare prepare;
+  *prepare.add_prepared() = as;
+  ForeignValues foreign(prepare);
+  for (int row = 0; row < kSiteRows; ++row) foreign.Add(0, cells(row), {});
+  return foreign.Warnings();
+}
+
+v1::PreparedColumn Standardized(double mean, double deviation) {
+  v1::PreparedColumn as;
+  as.mutable_number()->set_fill(mean);
+  as.mutable_number()->set_offset(mean);
+  as.mutable_number()->set_scale(deviation);
+  return as;
+}
+
+TEST(ForeignValuesTest, CountsNumbersFarFromTheTrainingData) {
+  const v1::PreparedColumn as = Standardized(97, 29);
+  EXPECT_THAT(Foreign(as, Every(9, "NA", Spread(120, 35))), IsEmpty());
+  EXPECT_THAT(Foreign(as, Every(100, "9999", Spread(97, 29))),
+              OneWith("3 of 300", "'9999'"));
+  EXPECT_THAT(Foreign(Standardized(20, 15), Spread(2, 1.5)),
+              OneWith("mean 1.99", "scale=x:"));
+  EXPECT_THAT(
+      Foreign(Standardized(0.002, 0.04),
+              InTurn({"0", "0", "0", "0", "0", "0", "0", "0", "0", "1"})),
+      IsEmpty());
+}
+
+TEST(ForeignValuesTest, RecognizesSerialNumbersOfDates) {
+  const v1::PreparedColumn births = Standardized(0, 5500);
+  EXPECT_THAT(Foreign(births, InTurn({"1960-02-03", "1985-11-30"})), IsEmpty());
+  EXPECT_THAT(Foreign(births, Spread(25'569, 5500)),
+              OneWith("serial", "300 of"));
+  EXPECT_THAT(Foreign(births, Every(100, "25000", InTurn({"1960-02-03"}))),
+              OneWith("serial", "3 of 300"));
+}
+
+TEST(ForeignValuesTest, CountsUnseenCategories) {
+  v1::PreparedColumn as;
+  as.mutable_text()->add_text("F");
+  as.mutable_text()->set_reference("M");
+  const Cells known = InTurn({"F", "M", ""});
+  EXPECT_THAT(Foreign(as, known), IsEmpty());
+  EXPECT_THAT(Foreign(as, Every(150, "X", known)), OneWith("2 of 200", "'X'"));
+  as.mutable_text()->set_others(true);
+  EXPECT_THAT(Foreign(as, Every(150, "X", known)), IsEmpty());
+  EXPECT_THAT(Foreign(as, Every(150, "m", known)), OneWith("replace=x:m=M"));
+}
+
+}  // namespace
+}  // namespace parley

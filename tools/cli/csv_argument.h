@@ -1,0 +1,23 @@
+// Converts between a command's argument for a CSV file and CsvOptions.
+#ifndef PARLEY_TOOLS_CLI_CSV_ARGUMENT_H_
+#define PARLEY_TOOLS_CLI_CSV_ARGUMENT_H_
+
+#include <string>
+
+#include "absl/status/statusor.h"
+#include "common/data/csv.h"
+
+namespace parley {
+
+// `argument` is a path, or csv:PATH,OPTIONS as for --data, where the target is
+// optional. `target`, which may be empty, applies if it names none. Returns
+// InvalidArgument if the options are malformed or it is another kind of data.
+absl::StatusOr<CsvOptions> ReadCsvArgument(const std::string& argument,
+                                           const std::string& target);
+
+// Returns the --data value for `csv`, which must have a target.
+std::string CsvArgumentOf(const CsvOptions& csv);
+
+}  // namespace parley
+
+#endif  // PARLEY_TOOLS_CLI_CSV_ARGUMENT_H_
