@@ -70,6 +70,7 @@ class DataRules {
     CheckNames("model.class_names", config_.model().class_names());
     CheckHeldOut();
     CheckDeclaredClasses();
+    CheckPositiveClassApplies();
     CheckImageRules(config_, complaints_);
     if (!data.has_train()) {
       // With gossip it says how many peers there are.
@@ -244,6 +245,23 @@ class DataRules {
                           "labels; set it if they are 0, 1, 2, ..., or else "
                           "list them in model.class_names");
     }
+  }
+
+  void CheckPositiveClassApplies() {
+    const v1::Model& model = config_.model();
+    const bool classifies = model.has_logistic() || model.has_softmax() ||
+                            model.has_mlp() || model.has_cnn();
+    const bool symbols =
+        config_.data().train().has_text() || config_.data().test().has_text();
+    if (model.positive_class().empty() ||
+        (classifies && !symbols && TargetKindOf(model) != TargetKind::kReal)) {
+      return;
+    }
+    complaints_.Conflict(
+        "model.positive_class",
+        "requires a logistic, softmax, mlp or cnn model of two "
+        "classes; other models take the second class, or the "
+        "label 1, as positive");
   }
 
   void CheckHeldOut() {

@@ -19,6 +19,7 @@
 #include "common/config/facts.h"
 #include "common/config/load.h"
 #include "common/config/model_notes.h"
+#include "common/config/positive_class.h"
 #include "common/config/validate.h"
 #include "common/data/csv_number.h"
 
@@ -195,6 +196,29 @@ absl::Status CheckNumberedLabels(const v1::RunConfig& config) {
       ": list them in model.class_names in the order of the model's classes"));
 }
 
+// Reordering the classes would reverse the meaning of the parameters.
+absl::Status KeepPositiveClass(const EarlierModel& earlier, v1::Model* model) {
+  const v1::Model& then = earlier.part.model();
+  const bool numbered = then.class_names().empty();
+  if (model->positive_class().empty() ||
+      (numbered && !earlier.records_labels)) {
+    return absl::OkStatus();
+  }
+  // The run's own names, if it has any, say what numbered classes are called.
+  const bool renames = numbered && !model->class_names().empty();
+  const std::string positive = PositiveClassOf(renames ? *model : then);
+  const bool same = IsSameLabel(positive, model->positive_class()) &&
+                    !(numbered && (IsSameLabel(positive, "0") ||
+                                   IsSameLabel(positive, "-1")));
+  // OrderClasses reports a model that does not have two classes.
+  if (!same && !positive.empty()) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        "has the positive class ", positive, ", but model.positive_class is ",
+        model->positive_class()));
+  }
+  return model->class_names().empty() ? absl::OkStatus() : OrderClasses(*model);
+}
+
 absl::Status MatchClasses(const EarlierModel& earlier, v1::RunConfig* config) {
   const v1::Model& then = earlier.part.model();
   v1::Model* const model = config->mutable_model();
@@ -202,6 +226,7 @@ absl::Status MatchClasses(const EarlierModel& earlier, v1::RunConfig* config) {
   if (!model->has_classes() && then.has_classes()) {
     model->set_classes(then.classes());
   }
+  PARLEY_RETURN_IF_ERROR(KeepPositiveClass(earlier, model));
   if (then.class_names().empty()) {
     return earlier.records_labels ? CheckNumberedLabels(*config)
                                   : absl::OkStatus();

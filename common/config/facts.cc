@@ -10,9 +10,12 @@
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/config/build.h"
+#include "common/config/data_warnings.h"
+#include "common/config/describe_rules.h"
 #include "common/config/exported_rules.h"
 #include "common/config/layout_check.h"
 #include "common/config/newton_rules.h"
+#include "common/config/positive_class.h"
 #include "common/config/survey.h"
 #include "common/prepare/preparer.h"
 
@@ -72,6 +75,7 @@ std::vector<std::string> ClassNamesOf(const v1::Model& model) {
 
 std::shared_ptr<const FeatureMaker> MakerOf(const v1::RunConfig& config) {
   const v1::Data& data = config.data();
+  if (DescribesOnly(config)) return NoFeatures();
   if (!data.has_prepare()) return nullptr;
   if (data.prepare().prepared().empty()) return NoFeatures();
   return std::make_shared<Preparer>(data.prepare().prepared(),
@@ -275,6 +279,15 @@ absl::StatusOr<int64_t> CountPersons(const v1::RunConfig& config) {
   return persons;
 }
 
+absl::Status CheckPositiveClass(const DataFacts& facts,
+                                const v1::RunConfig& config) {
+  if (config.model().positive_class().empty()) return absl::OkStatus();
+  v1::RunConfig stated = config;
+  StateFacts(facts, &stated);
+  return NeedsSurvey(stated) ? absl::OkStatus()
+                             : OrderClasses(*stated.mutable_model());
+}
+
 void StateDpRows(const DataFacts& facts, v1::RunConfig* config) {
   const v1::Dp& dp = config->privacy().dp();
   if (!ProtectsRows(*config) || dp.has_rows() || facts.parts == 0) return;
@@ -289,6 +302,7 @@ void StateDpRows(const DataFacts& facts, v1::RunConfig* config) {
 }  // namespace
 
 absl::StatusOr<DataFacts> ProbeData(const v1::RunConfig& given) {
+  if (DescribesOnly(given)) return DataFacts();
   const v1::Data& stated = given.data();
   if (stated.has_train() && stated.has_prepare() &&
       stated.prepare().prepared().empty()) {
@@ -306,6 +320,7 @@ absl::StatusOr<DataFacts> ProbeData(const v1::RunConfig& given) {
   DataFacts facts = StatedFacts(model);
   if (!config.data().has_train()) {
     if (!model.has_custom()) TakeNamesOfTest(config, &facts);
+    PARLEY_RETURN_IF_ERROR(CheckPositiveClass(facts, config));
     return facts;
   }
 
@@ -318,6 +333,7 @@ absl::StatusOr<DataFacts> ProbeData(const v1::RunConfig& given) {
   }
   PARLEY_ASSIGN_OR_RETURN(const SourceTargets targets, LoadTargets(train));
   LogNotes("data.train", targets);
+  for (const std::string& warning : TrainWarnings(config)) LogWarning(warning);
   if (config.data().test().has_image_folder()) {
     // Whoever evaluates reports an error.
     const auto test =
@@ -366,11 +382,12 @@ absl::StatusOr<DataFacts> ProbeData(const v1::RunConfig& given) {
   if (GoesByName(config.data()) && Fit(targets.columns)) {
     facts.columns = targets.columns;
   }
+  PARLEY_RETURN_IF_ERROR(CheckPositiveClass(facts, config));
   return facts;
 }
 
 void StateFacts(const DataFacts& facts, v1::RunConfig* config) {
-  if (config->model().has_custom()) return;
+  if (config->model().has_custom() || DescribesOnly(*config)) return;
   StateDpRows(facts, config);
   if (facts.features > 0) config->mutable_model()->set_features(facts.features);
   if (facts.classes > 0) config->mutable_model()->set_classes(facts.classes);
@@ -392,10 +409,16 @@ void StateFacts(const DataFacts& facts, v1::RunConfig* config) {
     data->mutable_prepare()->mutable_prepared()->Assign(facts.prepared.begin(),
                                                         facts.prepared.end());
   }
+  // ProbeData reports a failure, and so does MapOfOwn.
+  if (!NeedsSurvey(*config)) {
+    OrderClasses(*config->mutable_model()).IgnoreError();
+  }
   // Earlier releases go on with runs that do not say it, and go by numbers, as
   // all do that were begun without names.
   if (data->has_by_name() && !data->by_name()) {
-    if (!config->has_privacy()) data->clear_by_name();
+    // The rule on privacy.dp.survey_share recognizes a surveyed run by it.
+    const bool marks = config->privacy().has_dp() && !data->has_train();
+    if (!marks) data->clear_by_name();
   } else if (!data->has_train() || data->columns_size() > 0 ||
              config->model().class_names_size() > 0) {
     data->set_by_name(true);

@@ -16,6 +16,7 @@
 #include "common/config/facts.h"
 #include "common/config/image_rules.h"
 #include "common/config/own_data_form.h"
+#include "common/config/positive_class.h"
 #include "common/config/ranges.h"
 #include "common/data/csv_number.h"
 #include "common/data/index_base.h"
@@ -132,6 +133,10 @@ absl::StatusOr<RowSplit> SplitOwn(const v1::Data& data,
 absl::StatusOr<TargetMap> MapOfOwn(const v1::RunConfig& config,
                                    const DataSource& source,
                                    const SourceTargets& told) {
+  if (!config.model().positive_class().empty()) {
+    v1::Model model = config.model();
+    PARLEY_RETURN_IF_ERROR(OrderClasses(model));
+  }
   if (std::holds_alternative<ImageFolderOptions>(source.kind)) {
     PARLEY_RETURN_IF_ERROR(CheckFacts(config, told.features, 0));
     return MapOfSubfolders(config.model(), told);

@@ -12,6 +12,7 @@
 #include "common/base/status_macros.h"
 #include "common/config/dp_survey.h"
 #include "common/config/facts.h"
+#include "common/config/positive_class.h"
 #include "common/config/ranges.h"
 #include "common/config/secure_survey.h"
 #include "common/config/survey.h"
@@ -349,6 +350,7 @@ absl::StatusOr<std::vector<std::string>> ApplySurvey(
   } else {
     PARLEY_RETURN_IF_ERROR(StateDeclaredClasses(*config->mutable_model()));
   }
+  PARLEY_RETURN_IF_ERROR(OrderClasses(*config->mutable_model()));
   if (answered != nullptr) answered->Complete(*config);
   config->mutable_data()->set_by_name(true);
   return notes;

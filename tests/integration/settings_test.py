@@ -69,6 +69,7 @@ SETTINGS = [
     ('tags=["a"]', stored("run.textproto", 'tags: "a"'), ()),
     ("model.features=7", None, ALL),
     ("model.classes=3", model, EXPORTS),
+    ('model.positive_class="0"', model, EXPORTS),
     ("data.partition.shards={}", model, ()),
     ("data.held_out=0.5", model, ()),
     ("data.held_out_by_class=true", model, ()),

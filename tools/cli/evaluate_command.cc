@@ -7,6 +7,8 @@
 #include "absl/strings/str_format.h"
 #include "common/base/flags.h"
 #include "common/base/json.h"
+#include "common/base/printable.h"
+#include "common/config/positive_class.h"
 #include "tools/cli/command.h"
 #include "tools/cli/ensemble_source.h"
 #include "tools/cli/model_source.h"
@@ -22,6 +24,15 @@ constexpr struct {
                         {"mean_model", &EvaluatedEnsemble::mean_model},
                         {"single_peer", &EvaluatedEnsemble::single_peer}};
 
+// Returns the class that F1 and average precision are about, or "" if they are
+// absent or are averages over more than two classes.
+std::string PositiveClassFor(const SourcedModel& model,
+                             const std::map<std::string, double>& numbers) {
+  const bool needed =
+      numbers.contains("f1") || numbers.contains("average_precision");
+  return needed ? PositiveClassOf(model.model->model()) : "";
+}
+
 Json EnsembleJson(const SourcedEnsemble& ensemble,
                   const EvaluatedEnsemble& result) {
   Json rounds = Json::Array();
@@ -32,6 +43,9 @@ Json EnsembleJson(const SourcedEnsemble& ensemble,
   object.Set("peers", ensemble.members.size());
   object.Set("rows", result.rows);
   object.Set("unfamiliar_rows", result.unfamiliar_rows);
+  const std::string positive =
+      PositiveClassFor(ensemble.members[0], result.ensemble);
+  if (!positive.empty()) object.Set("positive_class", positive);
   for (const auto& [title, numbers] : kEnsembleColumns) {
     Json column = Json::Object();
     for (const auto& [name, number] : result.*numbers) column.Set(name, number);
@@ -47,6 +61,11 @@ std::string EnsembleTable(const SourcedEnsemble& ensemble,
   if (result.unfamiliar_rows > 0) {
     absl::StrAppend(&text, ", and ", result.unfamiliar_rows,
                     " unfamiliar rows");
+  }
+  const std::string positive =
+      PositiveClassFor(ensemble.members[0], result.ensemble);
+  if (!positive.empty()) {
+    absl::StrAppend(&text, ". The positive class is ", Printable(positive));
   }
   absl::StrAppendFormat(&text, ".\n\n%27s", "");
   std::set<std::string> names;
@@ -129,14 +148,19 @@ int EvaluateCommand(int argc, const char* const* argv) {
   const auto evaluated = Evaluate(*model, data);
   if (!evaluated.ok()) return Complain(evaluated.status());
   const std::map<std::string, double>& numbers = evaluated->numbers;
+  const std::string positive = PositiveClassFor(*model, numbers);
   if (json) {
     Json object = Json::Object();
     object.Set("rows", evaluated->rows);
+    if (!positive.empty()) object.Set("positive_class", positive);
     for (const auto& [name, number] : numbers) object.Set(name, number);
     absl::PrintF("%s\n", object.ToString());
     return kExitOk;
   }
   absl::PrintF("%-20s %d\n", "rows", evaluated->rows);
+  if (!positive.empty()) {
+    absl::PrintF("%-20s %s\n", "positive_class", Printable(positive));
+  }
   for (const auto& [name, number] : numbers) {
     absl::PrintF("%-20s %.6g\n", name, number);
   }

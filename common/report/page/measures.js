@@ -15,6 +15,14 @@ const MEASURES = {
 };
 const measureOf = (name) => own(MEASURES, name) ?? {title: name, format: "number"};
 
+// With two classes, F1 and average precision are about the second one.
+function measureTitle(name, runs) {
+  const positive = new Set(runs.filter((run) => run.classes.length === 2).map((run) => run.classes[1]));
+  const {title} = measureOf(name);
+  if (positive.size === 0 || !["f1", "average_precision"].includes(name)) return title;
+  return `${title} (positive: ${shorten([...positive].join(" or "), 30)})`;
+}
+
 // Where a run was evaluated, the best first, how a chart says that, and what was
 // measured there.
 const EVALUATIONS = [
@@ -43,7 +51,7 @@ function measureSpecs(lines, runs) {
   return EVALUATIONS.flatMap(([kind, place, columns]) => charts.map(([id, title, names]) => ({
     id: `${kind}/${id}`, title: `${title}: ${place}`, format: "number",
     lines: lines(names.map((name) =>
-        [measureOf(name).title, (run) => own(columns(run), name)])),
+        [measureTitle(name, runs), (run) => own(columns(run), name)])),
   })));
 }
 
@@ -80,7 +88,7 @@ function showSites(run) {
   const places = Object.keys(MEASURES), place = (name) => (places.indexOf(name) + 99) % 99;
   const columns = [
     {title: "loss", format: FORMATS.number, at: 2}, {title: "accuracy", format: FORMATS.percent, at: 3},
-    ...measures.map((name, i) => ({title: measureOf(name).title, name, at: i + 4,
+    ...measures.map((name, i) => ({title: measureTitle(name, [run]), name, at: i + 4,
                                    format: FORMATS[measureOf(name).format]}))
         .sort((a, b) => place(a.name) - place(b.name)),
   ].filter(({at}) => rows.some((row) => row[at] !== null));
