@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <optional>
 #include <string>
-#include <variant>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
@@ -17,6 +17,7 @@
 #include "common/config/survey.h"
 #include "common/files/parameter_file.h"
 #include "tools/cli/command.h"
+#include "tools/cli/csv_argument.h"
 #include "tools/cli/data_profile.h"
 #include "tools/cli/picture_summary.h"
 #include "tools/cli/starter_run.h"
@@ -28,17 +29,10 @@ namespace {
 // A path, or a word as --data of parley-client takes it.
 absl::StatusOr<CsvOptions> SourceOf(const std::string& file,
                                     const std::string& target) {
-  const auto form = ReadOwnDataForm(file);
-  if (!form.ok()) return CsvOptions{.path = file, .target = target};
-  const auto* const csv = std::get_if<CsvOptions>(&*form);
-  if (csv != nullptr && !target.empty() && target != csv->target) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        file, " specifies a target column that differs from --target ",
-        target));
-  }
-  if (csv != nullptr) return *csv;
+  PARLEY_ASSIGN_OR_RETURN(CsvOptions csv, ReadCsvArgument(file, target));
+  if (target.empty() || target == csv.target) return csv;
   return absl::InvalidArgumentError(absl::StrCat(
-      file, ": only CSV files and folders of pictures can be summarized"));
+      file, " specifies a target column that differs from --target ", target));
 }
 
 // What a client with this data would tell before the run begins.
@@ -186,14 +180,16 @@ int DataCommand(int argc, const char* const* argv) {
     if (!source.ok()) return Complain(source.status(), kExitUsage);
     absl::StatusOr<DataProfile> profile = ProfileCsv(*std::move(source));
     if (!profile.ok()) return Complain(profile.status());
-    if (CheckOwnData(file).ok()) profile->word = file;  // with its options
     absl::PrintF("%s%s", profiles.empty() ? "" : "\n", TableOf(*profile));
     profiles.push_back(*std::move(profile));
   }
+  absl::PrintF("%s", WarningsOf(profiles));
   for (const DataProfile& profile : profiles) {
     if (profile.source.target.empty()) return kExitOk;
   }
-  absl::PrintF("%s", RunFileFor(profiles));
+  const absl::StatusOr<std::string> run = RunFileFor(std::move(profiles));
+  if (!run.ok()) return Complain(run.status());
+  absl::PrintF("%s", *run);
   return kExitOk;
 }
 

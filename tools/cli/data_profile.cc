@@ -1,19 +1,25 @@
 #include "tools/cli/data_profile.h"
 
 #include <algorithm>
+#include <array>
 #include <cmath>
 #include <map>
 #include <memory>
 #include <utility>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
+#include "absl/time/time.h"
 #include "common/base/status_macros.h"
+#include "common/base/visible_text.h"
 #include "common/config/ranges.h"
+#include "common/data/csv_rows.h"
 #include "common/measures/wide.h"
 #include "common/prepare/column_summarizer.h"
+#include "common/prepare/site_checks.h"
 #include "tools/cli/progress.h"
 
 namespace parley {
@@ -31,6 +37,17 @@ std::string BeginningOf(const std::string& text) {
     --end;
   }
   return text.substr(0, end);
+}
+
+// Whether it is a date with the month's name, which the reader takes for text.
+bool HasMonthName(const std::string& text) {
+  absl::Time time;
+  return std::ranges::any_of(
+      std::array{"%d %b %Y", "%d-%b-%Y", "%d%b%Y", "%b %d, %Y"},
+      [&](const char* format) {
+        return absl::ascii_isdigit(text.back()) &&
+               absl::ParseTime(format, text, &time, nullptr);
+      });
 }
 
 class Profiler final : public CsvListener {
@@ -57,13 +74,17 @@ class Profiler final : public CsvListener {
       PARLEY_ASSIGN_OR_RETURN(columns.emplace_back(),
                               std::move(*column).Finish());
       const v1::ColumnSummary& made = columns.back();
+      if (!example.empty() && HasMonthName(example)) {
+        notes->push_back(
+            absl::StrCat("column ", made.name(), " has dates such as ", example,
+                         ", which count as text; export them as 2026-12-23"));
+      }
       if (made.texts() == 0 || made.numbers() < made.texts()) continue;
-      notes->push_back(
-          absl::StrCat("warning: column ", made.name(), " has ", made.numbers(),
-                       " numbers and ", made.texts(),
-                       " non-numeric values, such as ", example,
-                       "; correct them, or if they are categories, declare the "
-                       "column as text in the run file's data.prepare"));
+      notes->push_back(absl::StrCat(
+          "column ", made.name(), " has ", made.numbers(), " numbers and ",
+          made.texts(), " non-numeric values, such as ", example,
+          "; correct them, or if they are categories, declare the "
+          "column as text in the run file's data.prepare"));
     }
     return columns;
   }
@@ -80,6 +101,10 @@ void CountLabels(const SourceTargets& targets, DataProfile* profile) {
   const bool whole = std::all_of(rows.begin(), rows.end(), [](const auto& row) {
     return row.first == std::floor(row.first);
   });
+  profile->text_labels = named;
+  profile->whole = whole && !named;
+  profile->low = rows.begin()->first;
+  profile->high = rows.rbegin()->first;
   profile->real = !named && (!whole || rows.size() > kMostClasses);
   const auto all = static_cast<double>(targets.values.size());
   double variance = 0;
@@ -99,6 +124,17 @@ void CountLabels(const SourceTargets& targets, DataProfile* profile) {
                    [](const v1::TextCount& a, const v1::TextCount& b) {
                      return a.rows() > b.rows();
                    });
+}
+
+absl::StatusOr<int64_t> CountLackingTargets(const CsvOptions& source) {
+  PARLEY_ASSIGN_OR_RETURN(CsvRows rows, CsvRows::Open(source));
+  const CsvLayout& layout = rows.layout();
+  int64_t lacking = 0;
+  while (true) {
+    PARLEY_ASSIGN_OR_RETURN(const bool more, rows.Next());
+    if (!more) return lacking;
+    if (layout.IsMissingTarget(rows.fields()[*layout.target])) ++lacking;
+  }
 }
 
 // In a line of a comment, whatever it has in it.
@@ -161,9 +197,13 @@ absl::StatusOr<DataProfile> ProfileCsv(CsvOptions source) {
   profile.rows = static_cast<int64_t>(targets.values.size());
   if (has_target) CountLabels(targets, &profile);
   profile.notes = std::move(targets.notes);
-  profile.notes.insert(profile.notes.end(), targets.doubts.begin(),
-                       targets.doubts.end());
-  profile.word = absl::StrCat("csv:", source.path, ",target=", source.target);
+  for (const std::string& doubt : targets.doubts) {
+    profile.notes.push_back("warning: " + doubt);
+  }
+  if (has_target && !profile.source.skip_missing) {
+    PARLEY_ASSIGN_OR_RETURN(profile.lacking_targets,
+                            CountLackingTargets(profile.source));
+  }
   return profile;
 }
 
@@ -171,7 +211,7 @@ std::string TableOf(const DataProfile& profile) {
   std::string text = absl::StrCat("# ", Shown(profile.source.path), ": ",
                                   profile.rows, " rows\n");
   for (const std::string& note : profile.notes) {
-    absl::StrAppend(&text, "#   ", absl::Utf8SafeCEscape(note), "\n");
+    absl::StrAppend(&text, "#   ", VisibleText(note), "\n");
   }
   absl::StrAppend(&text, "#\n");
   std::vector<ProfileRow> rows = {{"column", "kind", "missing", "values"}};
@@ -184,6 +224,26 @@ std::string TableOf(const DataProfile& profile) {
          profile.real ? "numbers" : TextsOf(profile.labels, profile.rows)});
   }
   return text + FormatTable(rows, "# ");
+}
+
+std::string WarningsOf(const std::vector<DataProfile>& profiles) {
+  std::map<absl::string_view, std::vector<ClientColumn>> columns;
+  for (const DataProfile& profile : profiles) {
+    for (const v1::ColumnSummary& column : profile.columns) {
+      columns[column.name()].push_back({profile.source.path, &column});
+    }
+  }
+  std::string text;
+  for (const auto& [name, files] : columns) {
+    v1::PreparedColumn as;
+    for (const ClientColumn& file : files) {
+      if (file.summary->texts() > 0) as.mutable_text();
+    }
+    for (const std::string& warning : CheckSites(as, files)) {
+      absl::StrAppend(&text, "# warning: ", warning, "\n");
+    }
+  }
+  return text.empty() ? "" : "#\n" + text;
 }
 
 }  // namespace parley

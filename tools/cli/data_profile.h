@@ -14,16 +14,19 @@ namespace parley {
 
 struct DataProfile {
   CsvOptions source;
-  std::string word;                // the file as a --data argument
   std::vector<std::string> notes;  // the detected format, and warnings
   int64_t rows = 0;
+  int64_t lacking_targets = 0;  // further rows, unless source.skip_missing
   std::vector<v1::ColumnSummary> columns;  // in order, without the target
   // `real` is true for a continuous target. Otherwise `labels` has the row
   // count of each class, most frequent first, or is empty if there is no
   // target.
   bool real = false;
   std::vector<v1::TextCount> labels;
-  double mean = 0, deviation = 0;  // of a real target
+  bool text_labels = false;
+  // Of a target that is not text.
+  bool whole = false;
+  double mean = 0, deviation = 0, low = 0, high = 0;
 };
 
 // Reads the whole file. `source.target` may be empty. Fails as LoadCsv does.
@@ -31,6 +34,10 @@ absl::StatusOr<DataProfile> ProfileCsv(CsvOptions source);
 
 // Returns the profile as a table whose lines begin with "#".
 std::string TableOf(const DataProfile& profile);
+
+// Returns the warnings of CheckSites for the files, as lines that begin with
+// "#".
+std::string WarningsOf(const std::vector<DataProfile>& profiles);
 
 }  // namespace parley
 

@@ -3,14 +3,22 @@
 #include <algorithm>
 #include <cmath>
 #include <filesystem>
-#include <set>
 #include <system_error>
+#include <utility>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_split.h"
 #include "common/base/shell_word.h"
+#include "common/base/status_macros.h"
+#include "common/base/visible_text.h"
 #include "common/config/facts.h"
+#include "tools/cli/csv_argument.h"
+#include "tools/cli/starter_plan.h"
 
 namespace parley {
 namespace {
@@ -43,16 +51,6 @@ std::string CsvFields(const CsvOptions& csv) {
   if (csv.dates == DateOrder::kDay) text += " dates: DAY_FIRST";
   if (csv.dates == DateOrder::kMonth) text += " dates: MONTH_FIRST";
   return text;
-}
-
-std::string ClassifierFor(absl::Span<const DataProfile> profiles) {
-  std::set<std::string> labels;
-  for (const DataProfile& profile : profiles) {
-    for (const v1::TextCount& label : profile.labels) {
-      labels.insert(label.text());
-    }
-  }
-  return labels.size() <= 2 ? "logistic" : "softmax";
 }
 
 // One full-batch step a round, averaged by rows, is gradient descent on the
@@ -100,45 +98,168 @@ std::string LeastSquaresSettings(absl::Span<const DataProfile> profiles) {
       step, (1 - rate) * (1 - rate), 10 * std::round(decay / rate / 10));
 }
 
+std::string CommentLine(const std::string& text) {
+  return absl::StrCat("# ", VisibleText(text), "\n");
+}
+
+// Quotes a word for a shell, on one line.
+std::string PastableWord(const std::string& word) {
+  return VisibleText(word) == word
+             ? ShellWord(word)
+             : absl::StrCat("$'", absl::CEscape(word), "'");
+}
+
+bool NameHasWord(const std::string& name, absl::Span<const char* const> words) {
+  for (const absl::string_view part :
+       absl::StrSplit(name, absl::ByAnyChar(" _.-()"))) {
+    for (const char* word : words) {
+      if (absl::EqualsIgnoreCase(part, word)) return true;
+    }
+  }
+  return false;
+}
+
+// Returns the way to `cox` if the table seems to have times and events.
+std::string SurvivalHint(const StarterPlan& plan) {
+  const auto is_time = [](const std::string& name) {
+    return name == "T" ||
+           NameHasWord(name, {"time", "futime", "days", "weeks", "months",
+                              "survival", "followup", "follow", "duration"});
+  };
+  const DataProfile& file = plan.files[0];
+  const bool has_events = plan.kind == StarterPlan::Kind::kLogistic;
+  for (const v1::ColumnSummary& column : file.columns) {
+    const bool pair = column.text_size() == 2 && column.other_texts() == 0;
+    const bool times = has_events && is_time(column.name()) &&
+                       column.has_sum() && column.low() >= 0 && !pair;
+    const bool events =
+        file.real && is_time(file.source.target) && pair &&
+        (column.name() == "E" ||
+         NameHasWord(column.name(), {"event", "status", "death", "dead", "died",
+                                     "relapse", "censored"}));
+    if (!times && !events) continue;
+    return CommentLine(
+               "This looks like survival data. For hazard ratios, take as "
+               "the") +
+           CommentLine(absl::StrCat(
+               "target the column ", times ? file.source.target : column.name(),
+               " (1: event, 0: censored), `local { newton {} }` and")) +
+           CommentLine(absl::StrCat(
+               "  model { cox { time: ",
+               StringLiteral(times ? column.name() : file.source.target),
+               " } }"));
+  }
+  return "";
+}
+
+std::string ModelSettings(const StarterPlan& plan) {
+  switch (plan.kind) {
+    case StarterPlan::Kind::kLinear:
+      return "model { linear_regression {} }\n";
+    case StarterPlan::Kind::kPoisson:
+      return "# The target looks like a count. If it is not, use "
+             "linear_regression.\nmodel { poisson {} }\n";
+    case StarterPlan::Kind::kSoftmax:
+      return "model { softmax {} }\n";
+    case StarterPlan::Kind::kLogistic:
+      break;
+  }
+  double a = 0, b = 0;
+  const bool numbers =
+      ReadNumber(plan.classes[0], Decimal::kPoint, a) == nullptr &&
+      ReadNumber(plan.classes[1], Decimal::kPoint, b) == nullptr;
+  const size_t last = (numbers ? a < b : plan.classes[0] < plan.classes[1]);
+  return CommentLine(absl::StrCat("The positive class is ", plan.classes[last],
+                                  ". For the other, add positive_class: ",
+                                  StringLiteral(plan.classes[1 - last]),
+                                  " to `model`.")) +
+         "model { logistic {} }\n";
+}
+
+std::string DataSettings(const StarterPlan& plan, bool clients) {
+  const int64_t rows =
+      std::ranges::min_element(plan.files, {}, &DataProfile::rows)->rows;
+  std::string text = "data {\n";
+  if (!clients) {
+    CsvOptions csv = plan.files[0].source;
+    csv.ignore.insert(csv.ignore.end(), plan.left_out.begin(),
+                      plan.left_out.end());
+    absl::StrAppend(
+        &text, "  train { csv { ", CsvFields(csv), " } }\n",
+        "  partition { parts: ", std::clamp<int64_t>(rows / 5, 1, 4), " }\n");
+  } else if (plan.lists_columns) {
+    const auto add = [](std::string* out, const std::string& name) {
+      *out += StringLiteral(name);
+    };
+    absl::StrAppend(&text, "  columns: [",
+                    absl::StrJoin(plan.columns, ", ", add), "]\n");
+  }
+  text += "  prepare { auto {}";
+  if (plan.few_rows) text += " min_rows: 1";
+  for (const std::string& name : plan.as_text) {
+    absl::StrAppend(&text, " column { name: ", StringLiteral(name),
+                    " text {} }");
+  }
+  text += " }  # scales numbers, one-hot encodes text\n";
+  if (plan.method != StarterPlan::Method::kGradient) {
+    text +=
+        "  # held_out: 0.2  # evaluates on these rows instead of fitting "
+        "them\n";
+  } else if (rows >= 10) {
+    text += "  held_out: 0.2\n";
+  }
+  return text + "}\n";
+}
+
+std::string LocalSettings(const StarterPlan& plan) {
+  const bool linear = plan.kind == StarterPlan::Kind::kLinear;
+  switch (plan.method) {
+    case StarterPlan::Method::kExact:
+      return "# An exact fit; `parley summary` prints its coefficients.\n"
+             "local { newton {} }\n";
+    case StarterPlan::Method::kRidge:
+      return absl::StrCat(
+          "# Some columns are collinear",
+          linear ? "" : " or separate the targets",
+          ", so the fit has a penalty.\n"
+          "# Without `ridge`, the run names the column that prevents an exact "
+          "fit.\n"
+          "local { newton { ridge: ",
+          linear ? "1e-5" : "0.001", " } }\n");
+    case StarterPlan::Method::kGradient:
+      break;
+  }
+  return linear ? LeastSquaresSettings(plan.files)
+                : "local { sgd { epochs: 1 } step_size { initial: 0.1 } }\n"
+                  "stop { rounds: 20 }\n";
+}
+
 }  // namespace
 
-std::string RunFileFor(absl::Span<const DataProfile> profiles) {
-  const CsvOptions& first = profiles[0].source;
-  const bool clients =
-      profiles.size() > 1 || !first.renamed.empty() || !first.replaced.empty();
-  const bool real =
-      std::any_of(profiles.begin(), profiles.end(),
-                  [](const DataProfile& profile) { return profile.real; });
-  std::string text = "\n";
+absl::StatusOr<std::string> RunFileFor(std::vector<DataProfile> profiles) {
+  PARLEY_ASSIGN_OR_RETURN(const StarterPlan plan,
+                          PlanStarter(std::move(profiles)));
+  const CsvOptions& first = plan.files[0].source;
+  const bool clients = plan.files.size() > 1 || !first.renamed.empty() ||
+                       !first.replaced.empty() || !first.scaled.empty();
+  std::string text;
+  for (const std::string& note : plan.notes) text += CommentLine(note);
+  text += "\n";
   if (clients) {
-    absl::StrAppend(
-        &text,
-        "# Start one client per file, on the machine that has the file:\n");
-    for (const DataProfile& profile : profiles) {
-      absl::StrAppend(&text, "#   parley-client --server HOST:PORT --data ",
-                      ShellWord(absl::Utf8SafeCEscape(profile.word)), "\n");
+    text += "# Start one client per file, on the machine that has the file:\n";
+    for (size_t i = 0; i < plan.files.size(); ++i) {
+      absl::StrAppend(
+          &text, "#   parley-client --server HOST:PORT --name site-", i + 1,
+          " --data ", PastableWord(CsvArgumentOf(plan.files[i].source)), "\n");
     }
-    absl::StrAppend(&text, "\n");
+    text += "\n";
   }
-  absl::StrAppend(&text, "model { ",
-                  real ? "linear_regression" : ClassifierFor(profiles),
-                  " {} }\ndata {\n");
-  if (!clients) {
-    absl::StrAppend(&text, "  train { csv { ", CsvFields(first), " } }\n",
-                    "  partition { parts: 4 }\n");
-  }
-  absl::StrAppend(
-      &text,
-      "  prepare { auto {} }  # scales numbers, one-hot encodes text\n"
-      "  held_out: 0.2\n}\n");
+  absl::StrAppend(&text, SurvivalHint(plan), ModelSettings(plan),
+                  DataSettings(plan, clients));
   if (clients) {
-    absl::StrAppend(&text, "cohort { min: ", profiles.size(), " }\n");
+    absl::StrAppend(&text, "cohort { min: ", plan.files.size(), " }\n");
   }
-  absl::StrAppend(&text,
-                  real ? LeastSquaresSettings(profiles)
-                       : "local { sgd { epochs: 1 } step_size { initial: 0.1 } "
-                         "}\nstop { rounds: 20 }\n");
-  return text;
+  return text + LocalSettings(plan);
 }
 
 }  // namespace parley

@@ -3,16 +3,17 @@
 #define PARLEY_TOOLS_CLI_STARTER_RUN_H_
 
 #include <string>
+#include <vector>
 
-#include "absl/types/span.h"
+#include "absl/status/statusor.h"
 #include "tools/cli/data_profile.h"
 
 namespace parley {
 
 // Returns a run file that trains on the files, which have a target. A single
 // file is divided into parts, unless it needs options that only --data has;
-// otherwise each file is for one client.
-std::string RunFileFor(absl::Span<const DataProfile> profiles);
+// otherwise each file is for one client. Fails as PlanStarter does.
+absl::StatusOr<std::string> RunFileFor(std::vector<DataProfile> profiles);
 
 }  // namespace parley
 
