@@ -5,6 +5,7 @@
     parley.serve(start=parameters, clients=3, rounds=20)       coordinate remote clients
     parley.connect("host:port").watch()                        monitor a run
     parley.load_run("runs/mine-1").metrics.plot()              plot a run's metrics
+    parley.load_run("runs/mine-1").summary().to_pandas()       tabulate an exact fit
     parley.load("runs/mine-1").predict(frame)                  predict with a built-in model
     parley.config.RunConfig(...)                               build a run file in Python
     parley.sklearn.client(model, x, y)                         wrap a scikit-learn estimator
@@ -30,6 +31,7 @@ from ._run_state import RunState
 from ._runs import Run, load_parameters, load_run
 from ._serve import serve
 from ._strategy import ClientUpdate, Round
+from ._summary import Summary
 from ._version import VERSION as __version__
 from ._version import warn_of_namesake
 from ._wire import Parameters
@@ -43,8 +45,8 @@ if TYPE_CHECKING:
 
 __all__ = ["Cancelled", "Client", "ClientStatus", "ClientUpdate", "Coordinator", "Evaluation",
            "Metrics", "Model", "Parameters", "Refused", "Round", "Run", "RunState", "RunStatus",
-           "Task", "Tls", "Unreachable", "Update", "__version__", "config", "connect", "load",
-           "load_parameters", "load_run", "run", "serve"]
+           "Summary", "Task", "Tls", "Unreachable", "Update", "__version__", "config", "connect",
+           "load", "load_parameters", "load_run", "run", "serve"]
 
 # ONNX Runtime reads this when it is imported. Without it, it stores a device id and
 # sends usage data to its vendor. None of the modules above imports it.

@@ -14,6 +14,7 @@ from . import _files, _proto
 from ._dial import Path
 from ._metrics import Metrics, read_metrics
 from ._run_state import RunState, state_of
+from ._summary import Summary, summarize
 from ._tensors import read_safetensors
 from ._types import types_of
 from ._wire import Parameters
@@ -97,6 +98,21 @@ class Run:
     def report(self) -> str:
         """The run's report as HTML. Raises FileNotFoundError if the run has not ended."""
         return self._source.read(_files.REPORT).decode()
+
+    def summary(self, level: float = 0.95) -> Summary:
+        """Return the coefficients, intervals and p-values of an exact fit (`local.newton`).
+
+        Args:
+            level: Confidence level of the intervals.
+
+        Raises:
+            ValueError: If the run has no exact fit.
+            FileNotFoundError: If a remote run has not ended.
+
+        Example:
+            frame = parley.load_run("runs/heart-1").summary().to_pandas()
+        """
+        return summarize(self.folder, self._source, level)
 
     def _model(self, name: str) -> Parameters:
         data = self._source.read(name)

@@ -46,4 +46,21 @@ void AddCell(const CsvStyle& style, double number, std::string* line,
   line->append(text);
 }
 
+std::string CsvOfRecords(const Json& records) {
+  std::string text;
+  for (const Json& record : records.items()) {
+    std::string header, line;
+    for (const auto& [key, value] : record.members()) {
+      AddCell({}, key, &header);
+      if (value.AsString() != nullptr || value.is_null()) {
+        AddCell({}, value.is_null() ? "" : *value.AsString(), &line);
+      } else {
+        absl::StrAppend(&line, line.empty() ? "" : ",", value.ToString());
+      }
+    }
+    absl::StrAppend(&text, text.empty() ? header + "\n" : "", line, "\n");
+  }
+  return text;
+}
+
 }  // namespace parley

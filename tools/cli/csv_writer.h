@@ -5,6 +5,7 @@
 #include <string>
 
 #include "absl/strings/string_view.h"
+#include "common/base/json.h"
 
 namespace parley {
 
@@ -18,6 +19,10 @@ struct CsvStyle {
 void AddCell(const CsvStyle& style, absl::string_view text, std::string* line);
 void AddCell(const CsvStyle& style, double number, std::string* line,
              int significant_digits = 6);
+
+// Returns a header and a line for each of an array's flat objects, which must
+// have the same keys. Numbers keep all their digits, and null is an empty cell.
+std::string CsvOfRecords(const Json& records);
 
 }  // namespace parley
 

@@ -4,12 +4,12 @@
 #include <vector>
 
 #include "absl/algorithm/container.h"
-#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
 #include "common/base/visible_text.h"
 #include "tools/cli/csv_writer.h"
+#include "tools/cli/text_table.h"
 
 namespace parley {
 namespace {
@@ -47,31 +47,6 @@ absl::StatusOr<TextTable> TextTableIn(const Json& object) {
   return table;
 }
 
-size_t CharactersIn(const std::string& text) {
-  return absl::c_count_if(text, [](char c) { return (c & 0xc0) != 0x80; });
-}
-
-// Aligns the first column to the left, and the others to the right.
-std::string AlignedTable(TextTable table) {
-  std::vector<size_t> widths(table[0].size());
-  for (auto& line : table) {
-    for (size_t i = 0; i < line.size(); ++i) {
-      line[i] = VisibleText(line[i]);
-      widths[i] = std::max(widths[i], CharactersIn(line[i]));
-    }
-  }
-  std::string text;
-  for (const auto& line : table) {
-    std::string out;
-    for (size_t i = 0; i < line.size(); ++i) {
-      const std::string pad(widths[i] - CharactersIn(line[i]), ' ');
-      absl::StrAppend(&out, i == 0 ? line[i] + pad : "  " + pad + line[i]);
-    }
-    absl::StrAppend(&text, absl::StripTrailingAsciiWhitespace(out), "\n");
-  }
-  return text;
-}
-
 // Returns those columns of Table 1, with each variable's lines below its name.
 std::string TableOneColumns(const TextTable& table,
                             const std::vector<size_t>& columns) {
@@ -84,7 +59,7 @@ std::string TableOneColumns(const TextTable& table,
     for (const size_t column : columns)
       shown.back().push_back(table[i][column]);
   }
-  return AlignedTable(std::move(shown));
+  return AlignColumns(std::move(shown));
 }
 
 }  // namespace
@@ -117,7 +92,7 @@ absl::StatusOr<std::string> DescriptionText(const Json& description) {
   text += DescriptionNotes(description, false);
   if (const Json* const survival = description.Find("survival")) {
     PARLEY_ASSIGN_OR_RETURN(const TextTable curves, TextTableIn(*survival));
-    absl::StrAppend(&text, "\nSurvival (Kaplan-Meier)\n", AlignedTable(curves),
+    absl::StrAppend(&text, "\nSurvival (Kaplan-Meier)\n", AlignColumns(curves),
                     "\n", DescriptionNotes(description, true));
   }
   return text;

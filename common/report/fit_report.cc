@@ -1,0 +1,42 @@
+#include "common/report/fit_report.h"
+
+#include "absl/strings/match.h"
+#include "common/base/json.h"
+#include "common/base/status_macros.h"
+#include "common/files/file_io.h"
+#include "common/statistics/fit_file.h"
+#include "common/statistics/fit_summary.h"
+
+namespace parley {
+
+absl::StatusOr<v1::Fit> ReadFitFile(const std::string& path) {
+  PARLEY_ASSIGN_OR_RETURN(const auto file, FileReader::Open(path));
+  PARLEY_ASSIGN_OR_RETURN(const std::string text, file->Read(0, file->size()));
+  absl::StatusOr<v1::Fit> fit =
+      absl::StartsWith(text, "<") ? FitInReport(text) : FitFromJson(text);
+  if (fit.ok() || absl::IsNotFound(fit.status())) return fit;
+  return file->Invalid(fit.status().message());
+}
+
+absl::StatusOr<v1::Fit> FitInReport(absl::string_view page) {
+  constexpr absl::string_view kStart = "id=\"data\">";
+  const size_t start = page.find(kStart);
+  if (start == page.npos) {
+    return absl::InvalidArgumentError("this is not a report of Parley");
+  }
+  page.remove_prefix(start + kStart.size());
+  // ReportJson escapes this character.
+  PARLEY_ASSIGN_OR_RETURN(const Json data,
+                          Json::Parse(page.substr(0, page.find('<'))));
+  const Json* const runs = data.Find("runs");
+  if (runs == nullptr || runs->items().size() != 1) {
+    return absl::InvalidArgumentError("the report is not of a single run");
+  }
+  const Json* const fit = runs->items()[0].Find("fit");
+  if (fit == nullptr || fit->is_null()) {
+    return absl::NotFoundError("the report has no exact fit");
+  }
+  return FitOfSummary(*fit);
+}
+
+}  // namespace parley

@@ -1,0 +1,69 @@
+"""The table of an exact fit, as `parley summary` computes it."""
+
+from __future__ import annotations
+
+import html
+import json
+import pathlib
+import subprocess
+import tempfile
+from typing import Any
+
+from . import _files
+from ._programs import find
+
+
+class Summary(list[dict[str, Any]]):
+    """The terms of an exact fit, as a list with one dict per term. print() shows the table.
+
+    The keys are "name", "column", "intercept", "coefficient", "standard_error", "low" and "high"
+    (the coefficient's interval), "statistic" (z or t) and "p_value". Except in linear regression,
+    there are also "ratio", "ratio_low" and "ratio_high". A number that is not finite is None.
+
+    Attributes:
+        fit: The other facts, such as "rows", "events", "sites", "positive_class" and "notes".
+    """
+
+    def __init__(self, fit: dict[str, Any], text: str) -> None:
+        super().__init__(fit["terms"])
+        self.fit = {key: value for key, value in fit.items() if key != "terms"}
+        self._text = text
+
+    def to_pandas(self) -> Any:
+        """Return a pandas.DataFrame with one row per term, indexed by the terms' names."""
+        try:
+            import pandas
+        except ImportError:
+            raise ImportError("to_pandas() needs pandas: pip install pandas") from None
+        return pandas.DataFrame(list(self)).set_index("name")
+
+    def __repr__(self) -> str:
+        return self._text
+
+    def _repr_html_(self) -> str:
+        return f"<pre>{html.escape(self._text)}</pre>"
+
+
+def summarize(folder: pathlib.Path, files: _files.Files, level: float) -> Summary:
+    """Summarize a run's fit. Raises ValueError if there is none or the level is invalid."""
+    if isinstance(files, _files.Folder):
+        return _ask(folder, level)
+    with tempfile.TemporaryDirectory() as temporary:
+        report = pathlib.Path(temporary, _files.REPORT)
+        report.write_bytes(files.read(_files.REPORT))
+        return _ask(report, level)
+
+
+def _ask(source: pathlib.Path, level: float) -> Summary:
+    if not 0 < level < 1:
+        raise ValueError(f"level must be between 0 and 1, such as 0.95, got {level}")
+
+    def output(*flags: str) -> str:
+        done = subprocess.run(
+            [find("parley"), "summary", str(source.absolute()), "--level", str(level), *flags],
+            capture_output=True, check=False, encoding="utf-8")
+        if done.returncode != 0:
+            raise ValueError(done.stderr.strip())
+        return done.stdout.rstrip()
+
+    return Summary(json.loads(output("--json")), output())

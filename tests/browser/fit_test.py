@@ -1,0 +1,62 @@
+#!/usr/bin/python3
+"""The forest plot of report.html as a browser shows it.
+
+    fit_test.py BIN [--pictures FOLDER]
+
+Needs Debian's chromium; the exit code is 77, skipped, without it.
+"""
+
+import json
+import pathlib
+import shutil
+import subprocess
+import sys
+import unittest
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
+from chromium import Chromium  # noqa: E402
+from folders import TestFolder  # noqa: E402
+
+BIN = pathlib.Path(sys.argv[1]).resolve()
+PICTURES = pathlib.Path(sys.argv[3]) if sys.argv[2:3] == ["--pictures"] else None
+QUICK = pathlib.Path(__file__).resolve().parents[2] / "examples" / "mixture_quick.textproto"
+TERMS = [("(intercept)", -40, 3), ("</script><b>bold</b>", 0.7, 0.2), ("long_name_" * 20, -1, 0.3),
+         ("nearly separated", 25, 4000), ("far off", -9, 0.5), ("per euro", 2e-6, 3e-7),
+         *((f"gene {i}", (i % 9 - 4) / 5, 0.1 + i % 4 / 10) for i in range(94))]
+ROWS = """[...document.querySelectorAll("#fit td.forest")].map((cell) => ({
+  name: cell.previousSibling.textContent, arrows: cell.querySelectorAll(".beyond").length,
+  point: parseFloat(cell.querySelector(".point")?.style.left) || null}))"""
+
+
+class FitTest(unittest.TestCase):
+    def test_long_names_wide_intervals_and_many_terms(self):
+        temp = TestFolder()
+        self.addCleanup(temp.cleanup)
+        run = pathlib.Path(temp.name) / "run"
+        subprocess.run([BIN / "parley", "simulate", QUICK, "--set", "stop.rounds=1", "--dir", run],
+                       check=True, capture_output=True)
+        (run / "fit.json").write_text(json.dumps({
+            "format": 1, "model": "logistic", "rows": 900, "ridge": 1, "sites": ["a", "b"],
+            "terms": [{"name": name, "coefficient": b, "standard_error": error,
+                       "intercept": name == "(intercept)", "covariance": [0] * len(TERMS)}
+                      for name, b, error in TERMS]}))
+        subprocess.run([BIN / "parley", "report", run], check=True, capture_output=True)
+        with Chromium(shutil.which("chromium"), run / "home") as browser:
+            page = browser.open((run / "report.html").as_uri())
+            page.wait_for('document.querySelector("#fit table")')
+            rows = page.evaluate(ROWS)
+            self.assertEqual([row["name"] for row in rows], [name for name, _, _ in TERMS])
+            self.assertEqual([row["arrows"] for row in rows[:6]], [0, 0, 0, 2, 1, 0])
+            self.assertIsNone(rows[0]["point"])
+            self.assertAlmostEqual((rows[1]["point"] - 50) / (rows[2]["point"] - 50), -0.7, 3)
+            self.assertLess(rows[2]["point"], 30)
+            self.assertTrue(page.evaluate("document.documentElement.scrollWidth <= innerWidth"))
+            if PICTURES:
+                PICTURES.mkdir(parents=True, exist_ok=True)
+                page.screenshot(PICTURES / "fit.png")
+
+
+if __name__ == "__main__":
+    if shutil.which("chromium") is None:
+        sys.exit(77)
+    unittest.main(argv=sys.argv[:1])
