@@ -23,7 +23,7 @@ class NewtonRules {
     if (config_.has_gossip()) {
       return complaints_.Conflict(
           "local.newton",
-          "cannot be used with gossip: a coordinator must sum the Hessians");
+          "must not be set with gossip: a coordinator must sum the Hessians");
     }
     CheckModel();
     CheckSteps();

@@ -155,6 +155,9 @@ TEST(ClientFeaturesTest, EveryFieldAddedSince01HasAFeatureOrNeedsNone) {
       // The features data.prepare.range and data.prepare.categories.
       "data.prepare.column[0].number.low", "data.prepare.column[0].number.high",
       "data.prepare.column[0].text.categories",
+      // The feature data.prepare.reference.
+      "data.prepare.column[0].text.reference",
+      "data.prepare.prepared[0].text.reference",
       // Clients of 0.1 keep taking columns by position; the log names them.
       "model.class_names", "data.columns", "data.by_name"};
   const std::vector<std::string> features = ClientFeatureNames();

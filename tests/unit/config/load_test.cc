@@ -246,7 +246,7 @@ stop { rounds: 0 }
             "x.textproto:6: RunConfig has no field lokal; did you mean local? "
             "It has name, model, data, local, aggregation, cohort, evaluation, "
             "stop, start, seed, precision, wire, round_values, checkpoints, "
-            "limits, tags, diagnostics, gossip, privacy\n"
+            "limits, tags, diagnostics, gossip, privacy, describe\n"
             "x.textproto:7: local.sgd.batch_size is -1: must be >= 1 and <= "
             "1000000000\n"
             "x.textproto:8: DType has no value FLOAT16; did you mean FLOAT32? "
@@ -368,7 +368,11 @@ TEST(LoadTest, EveryTextIsAPathOrKnownNotToBe) {
       "BestByMetric.name",   "PrepareColumn.name",
       "PreparedColumn.name", "PreparedText.text",
       "Cohort.clients",      "PrepareText.categories",
-      "Dp.unit_column"};
+      "Dp.unit_column",      "PrepareText.reference",
+      "Poisson.exposure",    "PreparedText.reference",
+      "Cox.time",            "Model.positive_class",
+      "SurvivalCurves.time", "Describe.categorical",
+      "SurvivalCurves.by"};
   for (const FieldPath& path : AllFields()) {
     const FieldDescriptor* field = path.back();
     if (field->cpp_type() != FieldDescriptor::CPPTYPE_STRING) continue;
