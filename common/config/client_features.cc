@@ -109,6 +109,14 @@ std::vector<FeatureUse> MakeFeatureTable() {
            return !x.text().categories().empty();
          });
        }},
+      // A run that starts from an exact fit keeps its references.
+      {{"data.prepare.reference"},
+       By::kTrainer,
+       [](C c) {
+         return absl::c_any_of(
+             c.data().prepare().prepared(),
+             [](const auto& x) { return !x.text().reference().empty(); });
+       }},
       // Clients of 0.2 keep the incomplete rows, and so divide other rows.
       {{"data.prepare.skip_missing", {}, true},
        By::kTrainer,
