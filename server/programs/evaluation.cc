@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <numeric>
 #include <utility>
 #include <vector>
 
@@ -9,7 +10,9 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/config/facts.h"
+#include "common/measures/row_shares.h"
 #include "common/privacy/noise.h"
+#include "parley/v1/measures.pb.h"
 #include "server/programs/cohort_selector.h"
 #include "server/programs/programs.h"
 #include "server/programs/totals.h"
@@ -57,6 +60,28 @@ class EvaluationProgram final : public RoundProgram {
   Evaluation evaluation_;
 };
 
+// Adds the shares of row_shares.h, given a client's serialized v1::Measures.
+void AddRowShares(const std::string& bytes,
+                  google::protobuf::Map<std::string, double>& scalars) {
+  v1::Measures measures;
+  if (!measures.ParseFromString(bytes)) return;
+  if (const auto& survival = measures.of_survival(); survival.examples() > 0) {
+    scalars[kEventShare] = static_cast<double>(survival.events()) /
+                           static_cast<double>(survival.examples());
+  }
+  const v1::ClassMeasures& counts = measures.of_classes();
+  const auto& cells = counts.confusion();
+  const int64_t classes = counts.classes();
+  if (classes < 1 || counts.examples() == 0 || cells.empty()) return;
+  uint64_t rarest = counts.examples();
+  for (auto row = cells.begin(); cells.end() - row >= classes; row += classes) {
+    const uint64_t rows = std::accumulate(row, row + classes, uint64_t{0});
+    if (rows > 0) rarest = std::min(rarest, rows);
+  }
+  scalars[kRarestClassShare] =
+      static_cast<double>(rarest) / static_cast<double>(counts.examples());
+}
+
 }  // namespace
 
 std::unique_ptr<RoundProgram> MakeEvaluationProgram(RoundContext* context) {
@@ -72,8 +97,13 @@ step::RunPhase Evaluation::Plan(const Round& round, int64_t version) {
   sum_ = {};
   phase.check = [this](v1::UpdateReady& answer) {
     auto blobs = std::exchange(*answer.mutable_blobs(), {});
-    return sum_.Take(context_.options.config.model(), blobs[kMeasuresBlob],
-                     answer.mutable_scalars());
+    const v1::RunConfig& config = context_.options.config;
+    const absl::Status taken = sum_.Take(config.model(), blobs[kMeasuresBlob],
+                                         answer.mutable_scalars());
+    if (taken.ok() && config.evaluation().only()) {
+      AddRowShares(blobs[kMeasuresBlob], *answer.mutable_scalars());
+    }
+    return taken;
   };
   return phase;
 }

@@ -10,6 +10,8 @@ constexpr Command kStudyCommands[] = {
      ImplicitBiasCommand},
     {"decentralization", "Measure how gossip training changes the solution.",
      DecentralizationCommand},
+    {"cross-site", "Compare each site's own model with the federated one.",
+     CrossSiteCommand},
 };
 
 }  // namespace
@@ -17,7 +19,8 @@ constexpr Command kStudyCommands[] = {
 int StudyCommand(int argc, const char* const* argv) {
   return Dispatch(
       "parley study", kStudyCommands,
-      "Tests a paper's claims with a sweep of runs, and writes one report.\n",
+      "Answers a question with a sweep of runs: whether a paper's claims\n"
+      "hold, or whether sites gain from training together.\n",
       "Example:\n"
       "  $ parley study implicit-bias "
       "examples/implicit_bias.textproto\n",

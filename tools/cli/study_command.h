@@ -6,6 +6,7 @@ namespace parley {
 
 int ImplicitBiasCommand(int argc, const char* const* argv);
 int DecentralizationCommand(int argc, const char* const* argv);
+int CrossSiteCommand(int argc, const char* const* argv);
 
 }  // namespace parley
 

@@ -95,6 +95,9 @@ TEST(CommandTest, WrongCommandLines) {
   EXPECT_EQ(Parley({"run", "x", "--port", "70000"}).code, kExitUsage);
   EXPECT_EQ(Parley({"run", "/no/such/file"}).code, kExitUsage);
   EXPECT_EQ(Parley({"model", "shwo"}).code, kExitUsage);
+  EXPECT_EQ(Parley({"summary", "x", "--level", "1"}).code, kExitUsage);
+  EXPECT_EQ(Parley({"summary", "x", "--csv", "--json"}).code, kExitUsage);
+  EXPECT_EQ(Parley({"study", "cross-site", "/no/such/file"}).code, kExitUsage);
 }
 
 TEST(CommandTest, Version) {
