@@ -337,18 +337,13 @@ absl::StatusOr<Tally> DpClient::ReleaseCounts(
 
 Transcript DpClient::DescribeWork(const GaussianMechanism& mechanism) const {
   const NoiseSharing& sharing = mechanism.sharing;
-  // Without a state folder, a restarted client forgets which sums it helped to
-  // open. If it repeated its share, two sums over different clients would
-  // differ by one client's answer with only a share of the noise.
-  const bool forgets = sharing.sharers > 1 && setup_.state_folder.empty();
   Transcript work("parley dp work");
   work.Add(settings_)
       .Add(BitsOfNumber(mechanism.clip_norm))
       .Add(BitsOfNumber(mechanism.noise_multiplier))
       .Add(sharing.sharers)
       .Add(sharing.clients)
-      .Add(sharing.members)
-      .Add(forgets ? instance_ : "");
+      .Add(sharing.sum);
   return work;
 }
 

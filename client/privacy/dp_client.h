@@ -88,7 +88,6 @@ class DpClient {
 
   const PrivacySetup setup_;
   const std::unique_ptr<Ledger> ledger_;
-  const std::string instance_ = RandomKey();
   std::optional<LedgerRequest> request_;  // Once Configure has succeeded.
   DpPlan plan_;                           // It plans nothing in a survey.
   bool classifies_ = true;

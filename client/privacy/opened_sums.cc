@@ -78,6 +78,11 @@ absl::Status OpenedSums::Allows(const OpenedSum& sum) const {
 }
 
 absl::Status OpenedSums::Record(const OpenedSum& sum) {
+  // Another object may have appended to the file, and its records count too.
+  std::error_code absent;
+  if (std::filesystem::file_size(path_, absent) > file_bytes_ && !absent) {
+    PARLEY_ASSIGN_OR_RETURN(*this, Open(path_));
+  }
   PARLEY_RETURN_IF_ERROR(Allows(sum));
   if (sums_.contains({sum.subject, sum.round})) return absl::OkStatus();
   if (!path_.empty()) {

@@ -23,6 +23,7 @@ struct PrivacySetup {
   std::string submitted_by = {};
 
   bool may_restart = true;  // As in SessionDriverOptions.
+  bool surveys = false;     // It is for the run's survey, and not its rounds.
 };
 
 }  // namespace parley

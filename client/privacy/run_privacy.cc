@@ -11,12 +11,13 @@ absl::StatusOr<PrivacyStages> RunPrivacy::StagesFor(const v1::RunConfig& config,
   const v1::Privacy& privacy = config.privacy();
   if (!privacy.has_secure_sum() && !privacy.has_dp()) return wanted;
   auto run = absl::c_find_if(runs_, [&setup](const Run& known) {
-    return known.name == setup.run && known.id == setup.run_id;
+    return known.name == setup.run && known.id == setup.run_id &&
+           known.surveys == setup.surveys;
   });
   if (run == runs_.end()) {
     constexpr size_t kKeptRuns = 4;
     if (runs_.size() == kKeptRuns) runs_.pop_front();
-    run = runs_.insert(runs_.end(), {setup.run, setup.run_id});
+    run = runs_.insert(runs_.end(), {setup.run, setup.run_id, setup.surveys});
   }
   PrivacyStages& kept = run->stages;
   if (privacy.has_secure_sum()) {

@@ -25,6 +25,7 @@ class RunPrivacy {
   struct Run {
     std::string name;
     uint64_t id;
+    bool surveys;
     PrivacyStages stages = {};
   };
 

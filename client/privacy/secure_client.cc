@@ -66,10 +66,11 @@ TaskDigests DigestsOf(const v1::Task& task,
   return digests;
 }
 
-NoiseSharing SharingOf(const SumGraph& graph, const std::string& members) {
+NoiseSharing SharingOf(const SumMember& member) {
+  const SumGraph& graph = member.graph();
   // One client, or a twentieth of many, may tell the coordinator its noise.
   const int32_t colluders = graph.complete() ? 1 : graph.size / 20;
-  return {graph.survivors - colluders, graph.size, members};
+  return {graph.survivors - colluders, graph.size, member.keys().mask_key()};
 }
 
 }  // namespace
@@ -77,7 +78,7 @@ NoiseSharing SharingOf(const SumGraph& graph, const std::string& members) {
 absl::StatusOr<std::unique_ptr<SecureClient>> SecureClient::Create(
     PrivacySetup setup) {
   std::string path;
-  if (!setup.state_folder.empty() && setup.run_id != 0) {
+  if (!setup.state_folder.empty()) {
     path = absl::StrCat(setup.state_folder, "/sums-", setup.client, "-",
                         absl::Hex(setup.run_id, absl::kZeroPad16));
   }
@@ -167,9 +168,6 @@ absl::Status SecureClient::Deal(const v1::Roster& roster,
   }
   if (sum->member.roster_id().empty()) {
     PARLEY_RETURN_IF_ERROR(CheckRoster(setup_, roster));
-    std::vector<std::string> names;
-    for (const auto& member : roster.members()) names.push_back(member.name());
-    sum->members = NamesDigest(std::move(names));
   }
   PARLEY_RETURN_IF_ERROR(sum->member.Join(roster, self->index()));
   const std::vector<v1::Sealed>& dealt = sum->member.dealt();
@@ -181,6 +179,12 @@ absl::StatusOr<TaskOutput> SecureClient::Mask(
     const v1::Task& task, absl::Span<const ParameterVector> payloads,
     Compute compute) {
   const v1::SecureTask::Mask& request = task.secure().mask();
+  // Masks cover only the layout, and the rest would be sent as it is.
+  for (const ParameterVector& payload : payloads) {
+    if (payload.elements() != layout_.elements) {
+      return InvalidSumTask("is for another model");
+    }
+  }
   PARLEY_ASSIGN_OR_RETURN(Sum* const sum,
                           Find(request.roster(), /*masked=*/false));
   SumMember& member = sum->member;
@@ -194,8 +198,7 @@ absl::StatusOr<TaskOutput> SecureClient::Mask(
     output = std::move(kept->second);
   } else {
     kept.reset();
-    PARLEY_ASSIGN_OR_RETURN(output,
-                            compute(SharingOf(member.graph(), sum->members)));
+    PARLEY_ASSIGN_OR_RETURN(output, compute(SharingOf(member)));
   }
   TaskOutput masked;
   if (output.answer.has_privacy_use()) {
@@ -203,7 +206,10 @@ absl::StatusOr<TaskOutput> SecureClient::Mask(
   }
   Tally tally;
   if (measures) {
-    if (output.unit != 0) return InvalidSumTask("measures a fixed range");
+    // The result is kept for another sum, so it must have no share of noise.
+    if (output.unit != 0 || output.payloads.empty()) {
+      return InvalidSumTask("measures a fixed range");
+    }
     // An invalid weight must not set the range for the other clients.
     PARLEY_RETURN_IF_ERROR(TallyOfAnswer(config_, output.answer).status());
     tally = MeasureRange(output);
@@ -219,19 +225,23 @@ absl::StatusOr<TaskOutput> SecureClient::Mask(
   for (const NamedPayload& payload : masked.payloads) {
     input.Add(BytesIn(payload.values, layout_.elements));
   }
+  // With differential privacy, a repeat has new noise and is charged.
+  const bool noised = config_.privacy().has_dp();
   // The purpose's text is the coordinator's choice, so it is not in the
   // subject.
   OpenedSum opened = {
       Transcript("parley subject").Add(measures).Add(digests.model).Digest(),
       member.graph().complete() ? member.DealersDigest() : "",
-      task.task().round(), input.Value()};
+      task.task().round(), noised ? 0 : input.Value()};
   // The others could open the sum without this client's help.
   PARLEY_RETURN_IF_ERROR(opened_.Allows(opened));
   sum->opened = std::move(opened);
 
   Transcript context("parley context");
   context.Add(digests.work).Add(request.purpose());
-  for (const v1::SumScale& scale : request.scales()) context.Add(scale.step());
+  for (const v1::SumScale& scale : request.scales()) {
+    context.Add(scale.step()).Add(scale.limit());
+  }
   const Masks masks = member.Mask(context.Digest());
   masks.Apply(tally);
   for (NamedPayload& payload : masked.payloads) {

@@ -49,8 +49,7 @@ class SecureClient {
     explicit Sum(uint32_t min_clients) : member(min_clients) {}
 
     SumMember member;
-    std::string members;  // NamesDigest of the roster.
-    OpenedSum opened;     // Once it is masked.
+    OpenedSum opened;  // Once it is masked.
   };
 
   SecureClient(PrivacySetup setup, OpenedSums opened)

@@ -6,25 +6,15 @@
 #include "client/session/session_setup.h"
 #include "client/session/site.h"
 #include "client/tasks/failure_marks.h"
-#include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/config/client_features.h"
+#include "common/config/describe_data.h"
+#include "common/config/describe_rules.h"
 #include "common/config/secure_survey.h"
 #include "common/config/survey.h"
 
 namespace parley {
 namespace {
-
-// An error may name a line or a value of the data, so privacy.dp withholds it.
-template <typename T>
-absl::StatusOr<T> WithholdError(const v1::RunConfig& config,
-                                absl::StatusOr<T> result) {
-  if (result.ok() || !config.privacy().has_dp()) return result;
-  LogError(result.status().message());
-  return absl::Status(result.status().code(),
-                      "the client cannot answer the survey from its data; with "
-                      "privacy.dp, only its own log says why");
-}
 
 absl::StatusOr<Tally> TallyQuestion(const v1::Survey& survey,
                                     const SessionDriverOptions& options,
@@ -42,13 +32,13 @@ absl::StatusOr<Tally> TallyQuestion(const v1::Survey& survey,
     return TallySummary(question, summary);
   }
   if (options.count == nullptr) {
-    return absl::FailedPreconditionError(
-        "this client cannot count its rows or measure its columns for "
-        "privacy.dp: set privacy.dp.rows and declare the columns");
+    return Marked(
+        absl::FailedPreconditionError(
+            "this client cannot count its rows or measure its columns for "
+            "privacy.dp: set privacy.dp.rows and declare the columns"),
+        kPublicMark);
   }
-  PARLEY_ASSIGN_OR_RETURN(
-      ExactCounts exact,
-      WithholdError(config, options.count(config, question)));
+  PARLEY_ASSIGN_OR_RETURN(ExactCounts exact, options.count(config, question));
   return dp->Release(
       {asked, std::move(exact.counts), exact.clip_norm, question.share()},
       sharing);
@@ -66,6 +56,18 @@ absl::StatusOr<TaskOutput> AnswerQuestion(const v1::Survey& survey,
   return output;
 }
 
+absl::StatusOr<TaskOutput> AnswerDescribe(const v1::RunConfig& config,
+                                          const v1::DescribeQuestion& question,
+                                          const SessionDriverOptions& options) {
+  if (options.describe == nullptr) {
+    return absl::FailedPreconditionError(
+        "the run uses describe, which needs a client that reads a CSV file");
+  }
+  TaskOutput output;
+  PARLEY_ASSIGN_OR_RETURN(output.answer, options.describe(config, question));
+  return output;
+}
+
 }  // namespace
 
 void AnswerSurveysFrom(const std::string& spec, SessionDriverOptions& options) {
@@ -76,39 +78,58 @@ void AnswerSurveysFrom(const std::string& spec, SessionDriverOptions& options) {
                          const v1::SurveyQuestion& question) {
     return CountOwn(spec, config, question);
   };
+  options.describe = [spec, min_rows = options.site.min_rows()](
+                         const v1::RunConfig& config,
+                         const v1::DescribeQuestion& question) {
+    return DescribeOwn(spec, config, min_rows, question);
+  };
 }
 
 absl::StatusOr<v1::Surveyed> AnswerSurvey(const v1::Survey& survey,
                                           const SessionDriverOptions& options,
                                           RunPrivacy& privacy) {
   const v1::RunConfig& config = survey.config();
-  PARLEY_RETURN_IF_ERROR(CheckKnownFields(config));
+  PARLEY_RETURN_IF_ERROR(Marked(CheckKnownFields(config), kPublicMark));
   PARLEY_RETURN_IF_ERROR(AllowsModel(options.site, config.model()));
   PARLEY_RETURN_IF_ERROR(AllowsPrivacy(options.site, config));
-  PARLEY_ASSIGN_OR_RETURN(
-      const PrivacyStages stages,
-      privacy.StagesFor(config, PrivacySetupOf(options, config, survey.run_id(),
-                                               survey.submitted_by())));
+  PrivacySetup setup =
+      PrivacySetupOf(options, config, survey.run_id(), survey.submitted_by());
+  setup.surveys = true;
+  PARLEY_ASSIGN_OR_RETURN(const PrivacyStages stages,
+                          privacy.StagesFor(config, setup));
   if (stages.dp) PARLEY_RETURN_IF_ERROR(stages.dp->Configure(config, nullptr));
+  v1::SurveyQuestion asked;
+  const bool describes =
+      asked.ParseFromString(survey.task().question()) && asked.has_describe();
+  // Leaving out the model must not get a survey past the site's `models`.
+  if (DescribesOnly(config) && !describes &&
+      !(stages.secure && survey.task().kind() == v1::SECURE_SUM)) {
+    return InvalidSurveyQuestion();
+  }
   v1::Surveyed surveyed;
   if (!survey.has_task()) {
     v1::DataSummary& summary = *surveyed.mutable_summary();
-    PARLEY_ASSIGN_OR_RETURN(summary,
-                            WithholdError(config, options.survey(config)));
+    PARLEY_ASSIGN_OR_RETURN(summary, options.survey(config));
     if (config.has_privacy()) summary = WithoutStatistics(summary);
     return surveyed;
   }
 
   absl::Status own_error;
   const auto compute = [&](const NoiseSharing& sharing) {
-    auto output = AnswerQuestion(survey, options, stages.dp.get(), sharing);
+    auto output =
+        describes ? AnswerDescribe(config, asked.describe(), options)
+                  : AnswerQuestion(survey, options, stages.dp.get(), sharing);
     own_error = output.status();
     return output;
   };
   if (stages.secure) stages.secure->Configure(config, ParameterSpec());
+  // Column names are not summed.
+  const bool names =
+      describes && asked.describe().step() == v1::DescribeQuestion::NAMES;
   absl::StatusOr<TaskOutput> output =
-      stages.secure ? stages.secure->Answer(survey.task(), {}, compute)
-                    : compute({});
+      stages.secure && !names
+          ? stages.secure->Answer(survey.task(), {}, compute)
+          : compute({});
   if (!own_error.ok() || IsOverLimit(output.status())) return output.status();
   if (output.ok()) {
     v1::UpdateReady& answer = *surveyed.mutable_answer();

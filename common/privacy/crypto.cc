@@ -122,10 +122,10 @@ AgreementKey::AgreementKey(absl::string_view secret)
 }
 
 std::optional<std::string> AgreementKey::Agree(absl::string_view other) const {
-  const Owned<EVP_PKEY> peer(EVP_PKEY_new_raw_public_key(
-                                 EVP_PKEY_X25519, nullptr, In(other),
-                                 other.size()),
-                             EVP_PKEY_free);
+  const Owned<EVP_PKEY> peer(
+      EVP_PKEY_new_raw_public_key(EVP_PKEY_X25519, nullptr, In(other),
+                                  other.size()),
+      EVP_PKEY_free);
   const Owned<EVP_PKEY_CTX> agreement(EVP_PKEY_CTX_new(key_.get(), nullptr),
                                       EVP_PKEY_CTX_free);
   std::string shared(kKeyBytes, '\0');

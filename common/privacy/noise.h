@@ -17,8 +17,9 @@ namespace parley {
 struct NoiseSharing {
   int32_t sharers = 1;  // Each client adds the variance divided by this.
   int32_t clients = 1;  // At most this many results are added up.
-  // A digest of the clients' names. Noise must not be reused under another.
-  std::string members = {};
+  // It differs in every sum. If a share were used in two sums, their difference
+  // could show one client's result with only that client's share of the noise.
+  std::string sum = {};
 };
 
 // All of its fields are public.

@@ -157,7 +157,8 @@ class SecureClient(Client):
         work = ss.digest("parley work", self.settings, model, task.task.round, *(
             field for name in sorted(task.values)
             for field in (name, struct.pack("<d", task.values[name]))))
-        context = ss.digest("parley context", work, mask.purpose, *(s.step for s in mask.scales))
+        context = ss.digest("parley context", work, mask.purpose, *(
+            field for scale in mask.scales for field in (scale.step, scale.limit)))
         keys = self.sums[mask.roster].mask_keys(mask, context)
         answer.secure.binding = self.sums[mask.roster].binding
 

@@ -262,14 +262,15 @@ TEST_F(DpAnswers, AnyChangeUnderTheSameIdsGetsNewNoiseAndIsCharged) {
   float bias = 0;
   int64_t round = 1;
   const std::function<void()> changes[] = {
-      [] {}, [&] { bias = 1e-20f; }, [&] { round = 2; },
+      [] {},
+      [&] { bias = 1e-20f; },
+      [&] { round = 2; },
       [&] { site_.values["unused"] = 1; },
-      [&] { site_.sharing.members = "abd"; },
-      [&] { site_.setup.run = "other"; }, [&] { site_.setup.run_id = 8; },
+      [&] { site_.sharing.sum = "abd"; },
+      [&] { site_.setup.run = "other"; },
+      [&] { site_.setup.run_id = 8; },
       [&] { overrides.push_back("seed=2"); },
-      [&] { site_.UseRows(DpRun(kRowDp, overrides), flat_rows(41)); },
-      // It forgets the sums that it has helped to open.
-      [&] { site_.setup.state_folder.clear(), site_.Limit(100); }, [] {}};
+      [&] { site_.UseRows(DpRun(kRowDp, overrides), flat_rows(41)); }};
   std::set<int32_t> answers;
   for (const auto& change : changes) {
     change();

@@ -295,6 +295,17 @@ TEST_P(DpSentFields, SummariesHaveNoWithheldFields) {
   ASSERT_OK_AND_ASSIGN(const auto sent, AnswerSurvey(survey, options, stages));
   EXPECT_EQ(sent.summary().column_size(), 1);
   EXPECT_THAT(WithheldFieldsIn(sent, Config().privacy()), testing::IsEmpty());
+  if (!Config().privacy().has_dp()) return;
+
+  // A description is exact, so the client itself refuses it.
+  AnswerSurveysFrom("csv:unread.csv,target=y", options);
+  v1::SurveyQuestion question;
+  question.mutable_describe()->set_step(v1::DescribeQuestion::NAMES);
+  survey.mutable_task()->set_question(question.SerializeAsString());
+  survey.mutable_config()->mutable_describe();
+  EXPECT_THAT(
+      std::string(AnswerSurvey(survey, options, stages).status().message()),
+      testing::HasSubstr("describe must not be set with privacy.dp"));
 }
 
 INSTANTIATE_TEST_SUITE_P(, DpSentFields,

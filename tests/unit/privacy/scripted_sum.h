@@ -6,6 +6,7 @@
 #include <map>
 #include <memory>
 #include <numeric>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -79,7 +80,8 @@ class ScriptedSum {
     *task.mutable_secure() = secure;
     std::vector<ParameterVector> payloads;
     payloads.emplace_back(DType::kFloat32, 3).As<float>()[0] = model;
-    return clients_[i]->Answer(task, payloads, [&](const NoiseSharing&) {
+    return clients_[i]->Answer(task, payloads, [&](const NoiseSharing& noise) {
+      noise_ids.insert(noise.sum);
       TaskOutput output;
       output.answer.set_weight(1);
       output.answer.set_local_steps(12);
@@ -88,7 +90,7 @@ class ScriptedSum {
       ParameterVector update(DType::kFloat32, 3);
       update.As<float>()[0] = static_cast<float>(i + 1) + drift;
       update.As<float>()[1] = -0.5;
-      output.payloads.push_back({"model", std::move(update)});
+      if (!evaluates) output.payloads.push_back({"model", std::move(update)});
       return output;
     });
   }
@@ -134,9 +136,9 @@ class ScriptedSum {
       v1::SecureTask task;
       v1::SecureTask::Mask& mask = *task.mutable_mask();
       mask.set_roster(roster.id());
-      mask.set_purpose("train");
+      mask.set_purpose(purpose);
       mask.mutable_shares()->Assign(inboxes[i].begin(), inboxes[i].end());
-      *mask.add_scales() = ScaleFor(8, 200, DType::kFloat32);
+      *mask.add_scales() = scale;
       PARLEY_ASSIGN_OR_RETURN(TaskOutput output, Ask(i, task, model));
       masked[i] = std::move(output);
     }
@@ -211,7 +213,11 @@ class ScriptedSum {
   std::vector<PrivacySetup> setups;
   v1::RunConfig config;
   int64_t round = 1;
-  float drift = 0;  // Changes every client's result.
+  float drift = 0;         // Changes every client's result.
+  bool evaluates = false;  // The results have no update.
+  std::string purpose = "train";
+  v1::SumScale scale = ScaleFor(8, 200, DType::kFloat32);
+  std::set<std::string> noise_ids;  // Each NoiseSharing::sum so far.
   v1::Roster roster;
   std::map<uint32_t, std::vector<v1::Sealed>> inboxes;
   std::map<uint32_t, TaskOutput> masked;

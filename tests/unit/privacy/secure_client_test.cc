@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <fstream>
 
+#include "client/privacy/run_privacy.h"
 #include "client/tasks/failure_marks.h"
 #include "common/config/pooled_answer.h"
 #include "tests/support/status_matchers.h"
@@ -120,6 +121,59 @@ TEST(DishonestCoordinator, GetsGarbageFromDifferentModels) {
   ASSERT_OK(sum.Mask({3}, /*model=*/1));
   ASSERT_OK(sum.Unmask(sum.all, sum.all));
   EXPECT_THAT(Why(sum.Open(sum.all).status()), HasSubstr("do not cancel"));
+}
+
+// A tiny limit would scale the others' updates down to nothing.
+TEST(DishonestCoordinator, GetsGarbageFromDifferentLimits) {
+  ScriptedSum sum(3);
+  sum.NewRoster();
+  ASSERT_OK(sum.Deal(sum.all));
+  ASSERT_OK(sum.Mask({0}));
+  sum.scale.set_limit(sum.scale.step());
+  ASSERT_OK(sum.Mask({1, 2}));
+  ASSERT_OK(sum.Unmask(sum.all, sum.all));
+  EXPECT_THAT(Why(sum.Open(sum.all).status()), HasSubstr("do not cancel"));
+}
+
+TEST(DishonestCoordinator, CannotShortenTheMasksByAnotherConfiguration) {
+  ScriptedSum sum(3);
+  sum.NewRoster();
+  ASSERT_OK(sum.Deal(sum.all));
+  sum.client(0).Configure(sum.config, ParameterSpec());
+  EXPECT_THAT(Why(sum.Mask({0})), HasSubstr("another model"));
+
+  // A survey cannot do so, even under the id of the rounds.
+  RunPrivacy privacy;
+  sum.config.mutable_privacy()->mutable_secure_sum();
+  PrivacySetup setup = sum.setups[0];
+  const PrivacyStages rounds = privacy.StagesFor(sum.config, setup).value();
+  setup.surveys = true;
+  EXPECT_NE(privacy.StagesFor(sum.config, setup)->secure, rounds.secure);
+}
+
+TEST(DishonestCoordinator, CannotGetAShareOfNoiseIntoTwoSums) {
+  ScriptedSum sum(3);
+  sum.config.mutable_privacy()->mutable_dp();
+  for (const uint32_t i : sum.all) sum.Restart(i);
+  ASSERT_OK(sum.Play(sum.all));
+  sum.drift = 1;  // The repeat has new noise, so it may differ.
+  ASSERT_OK(sum.Play(sum.all));
+  EXPECT_EQ(sum.noise_ids.size(), 6);
+
+  sum.evaluates = true;
+  sum.purpose = kRangePurpose;
+  EXPECT_THAT(Why(sum.Play(sum.all).status()), HasSubstr("a fixed range"));
+}
+
+TEST(DishonestCoordinator, CannotHideASumFromAnotherSessionOfTheClient) {
+  const std::string path = ::testing::TempDir() + "/parley_two_sessions";
+  std::filesystem::remove(path);
+  OpenedSums first = OpenedSums::Open(path).value();
+  OpenedSums second = OpenedSums::Open(path).value();
+  ASSERT_OK(first.Record({Sha256("model"), Sha256("a b c d")}));
+  EXPECT_THAT(Why(second.Record({Sha256("model"), Sha256("a b c")})),
+              HasSubstr("other clients"));
+  std::filesystem::remove(path);
 }
 
 TEST(DishonestCoordinator, CannotGetOneMaskOverTwoResults) {
