@@ -25,6 +25,7 @@
 #include "common/base/log.h"
 #include "common/config/dp_counts.h"
 #include "common/privacy/identity.h"
+#include "parley/v1/description.pb.h"
 #include "parley/v1/run.pb.h"
 #include "parley/v1/site.pb.h"
 #include "parley/v1/summary.pb.h"
@@ -41,6 +42,8 @@ struct SessionDriverOptions {
   std::string software;         // for display
   // Folder for LOCAL tensors. If empty, they last only for the session.
   std::string state_folder;
+  // False if the client cannot be restarted during a run, as in a simulation.
+  bool may_restart = true;
   // Whether to download an exported model's file from the coordinator. If
   // false, the trainer factory provides it.
   bool fetches_model = true;
@@ -69,6 +72,11 @@ struct SessionDriverOptions {
   std::function<absl::StatusOr<ExactCounts>(const v1::RunConfig&,
                                             const v1::SurveyQuestion&)>
       count;
+  // Answers a question of a run's `describe`, as DescribeOwn does. If null, the
+  // client leaves a run that asks one. Called on `work`.
+  std::function<absl::StatusOr<v1::UpdateReady>(const v1::RunConfig&,
+                                                const v1::DescribeQuestion&)>
+      describe;
 
   // The session fails if no coordinator is reachable for this long.
   absl::Duration max_offline = absl::InfiniteDuration();

@@ -57,18 +57,16 @@ absl::Status BeginTrainer(Workbench& bench, std::string state_folder) {
 }
 
 absl::Status ConfigurePrivacy(const v1::RunConfig& config, Workbench& bench) {
-  if (bench.privacy.dp != nullptr) {
-    PARLEY_RETURN_IF_ERROR(
-        bench.privacy.dp->Configure(config, bench.trainer.get()));
-  }
-  if (bench.privacy.secure == nullptr) return absl::OkStatus();
+  const auto& [dp, secure] = bench.privacy;
+  if (dp == nullptr && secure == nullptr) return absl::OkStatus();
   // The run file's hash of the model could be forged.
   std::string model_file;
   if (bench.model_file != nullptr) {
     PARLEY_ASSIGN_OR_RETURN(model_file, ReadWhole(bench.model_file->path()));
   }
-  bench.privacy.secure->Configure(config, bench.spec, model_file);
-  return absl::OkStatus();
+  if (secure != nullptr) secure->Configure(config, bench.spec, model_file);
+  if (dp == nullptr) return absl::OkStatus();
+  return dp->Configure(config, bench.trainer.get(), model_file);
 }
 
 }  // namespace
@@ -76,8 +74,9 @@ absl::Status ConfigurePrivacy(const v1::RunConfig& config, Workbench& bench) {
 PrivacySetup PrivacySetupOf(const SessionDriverOptions& options,
                             const v1::RunConfig& config, uint64_t run_id,
                             const std::string& submitted_by) {
-  return {options.name,  options.site, options.state_folder, options.identity,
-          config.name(), run_id,       submitted_by};
+  return {options.name,     options.site,       options.state_folder,
+          options.identity, config.name(),      run_id,
+          submitted_by,     options.may_restart};
 }
 
 SessionMachineOptions MachineOptions(const SessionDriverOptions& options,

@@ -369,8 +369,10 @@ absl::Status AllowsSteps(const v1::Site& site, int64_t local_steps) {
   if (!site.has_max_local_steps() || local_steps <= site.max_local_steps()) {
     return absl::OkStatus();
   }
-  return OverLimit(absl::StrCat("a round takes ", local_steps, " local steps"),
-                   "max_local_steps", absl::StrCat(site.max_local_steps()));
+  return Marked(
+      OverLimit(absl::StrCat("a round takes ", local_steps, " local steps"),
+                "max_local_steps", absl::StrCat(site.max_local_steps())),
+      kStepsMark);
 }
 
 absl::Status AllowsFit(const v1::Site& site, Trainer& trainer) {

@@ -4,7 +4,10 @@ add_library(parley_config STATIC
   config_errors.cc
   config_text.cc
   data_rules.cc
+  data_warnings.cc
   defaults.cc
+  describe_data.cc
+  describe_rules.cc
   diagnostics_rules.cc
   dp_counts.cc
   dp_plan.cc
@@ -37,6 +40,7 @@ add_library(parley_config STATIC
   survey.cc
   survey_result.cc
   pooled_answer.cc
+  positive_class.cc
   privacy_rules.cc
   privacy_text.cc
   program_rules.cc

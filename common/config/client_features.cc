@@ -12,6 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/config/build.h"
+#include "common/config/describe_rules.h"
 #include "common/config/goals.h"
 #include "common/onnx/exported_file.h"
 #include "common/wire/protocol.h"
@@ -82,6 +83,7 @@ std::vector<FeatureUse> MakeFeatureTable() {
        [](C c) { return c.privacy().has_secure_sum(); }},
       {{"privacy.dp"}, By::kProgram, [](C c) { return c.privacy().has_dp(); }},
       {{"privacy.dp.rows"}, By::kTrainer, ProtectsRows},
+      {{"describe"}, By::kProgram, ClientsDescribe},
       {{"model.exported", {kMeasuresFeature}},
        By::kTrainer,
        [](C c) { return c.model().has_exported(); }},
@@ -95,6 +97,10 @@ std::vector<FeatureUse> MakeFeatureTable() {
       {{"data.prepare", {kMeasuresFeature, kSurveyFeature}},
        By::kTrainer,
        [](C c) { return c.data().has_prepare(); }},
+      // Clients of 0.1 ignore the order of model.class_names.
+      {{"model.positive_class"},
+       By::kTrainer,
+       [](C c) { return !c.model().positive_class().empty(); }},
       {{"data.prepare.range"},
        By::kTrainer,
        [](C c) {
@@ -239,6 +245,7 @@ const char* WayToSupport(const std::string& feature) {
   if (feature == "privacy.dp.rows") {
     return ", with --data instead of training code of your own";
   }
+  if (feature == "describe") return ", with --data csv:FILE,target=COLUMN";
   if (absl::StartsWith(feature, "privacy.")) {
     return "; a Python client needs that program to be installed, and must "
            "not pass native=False";

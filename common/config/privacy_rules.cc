@@ -335,7 +335,8 @@ void WarnOfSecureSum(const v1::RunConfig& config,
 void WarnOfDp(const v1::RunConfig& config, std::vector<std::string>& warnings) {
   const v1::Dp& dp = config.privacy().dp();
   const bool rows = ProtectsRows(config);
-  const double units = static_cast<double>(PlanCohort(config).registered) *
+  const PlannedCohort cohort = PlanCohort(config);
+  const double units = static_cast<double>(cohort.registered) *
                        static_cast<double>(rows ? dp.rows() : 1);
   if (dp.delta() * units >= 1) {
     warnings.push_back(absl::StrCat(
@@ -347,6 +348,14 @@ void WarnOfDp(const v1::RunConfig& config, std::vector<std::string>& warnings) {
     warnings.push_back(
         "privacy.dp.rounds_per_client has no effect because it exceeds "
         "stop.rounds");
+  }
+  if (const int64_t rounds =
+          dp.rounds_per_client() * cohort.registered / cohort.asked;
+      dp.has_rounds_per_client() && rounds < config.stop().rounds()) {
+    warnings.push_back(absl::StrCat(
+        "with privacy.dp.rounds_per_client, ", cohort.registered,
+        " clients have budget for about ", rounds, " of the ",
+        config.stop().rounds(), " rounds; the run finishes when it is spent"));
   }
 }
 

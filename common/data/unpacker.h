@@ -39,8 +39,8 @@ class Unpacker {
 
   const std::string program_;
   const int messages_;  // A file in memory with its standard error.
-  pid_t process_;  // 0 after it has ended.
-  int output_;     // -1 after TakeOutput.
+  pid_t process_;       // 0 after it has ended.
+  int output_;          // -1 after TakeOutput.
   absl::Status end_;
 };
 

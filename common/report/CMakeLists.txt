@@ -12,8 +12,8 @@ add_custom_command(
   DEPENDS embed.cmake ${CHART_JS} ${CHART_JS_LICENCE} ${page}/report.html
           ${page}/live.html ${page}/body.html ${page}/report.css ${page}/data.js
           ${page}/charts.js ${page}/direction.js ${page}/gossip.js ${page}/matrix.js
-          ${page}/disagreement.js ${page}/measures.js ${page}/frame.js
-          ${page}/page.js ${page}/report.js ${page}/live.js
+          ${page}/disagreement.js ${page}/measures.js ${page}/frame.js ${page}/fit.js
+          ${page}/description.js ${page}/page.js ${page}/report.js ${page}/live.js
   VERBATIM)
 
 # metrics.jsonl: all that writes and reads it; the audit, and what is made of
@@ -24,9 +24,11 @@ target_precompile_headers(parley_metrics REUSE_FROM parley_precompiled_common)
 
 add_library(parley_report STATIC
   average_direction_words.cc
+  description_file.cc
   direction_facts.cc
   disagreement_view.cc
   event_file.cc
+  fit_report.cc
   gossip_facts.cc
   html_report.cc
   latest_evaluation.cc

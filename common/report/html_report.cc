@@ -48,6 +48,8 @@ std::string ReportJson(absl::Span<const ReportRun> runs) {
         ",\"direction\":", Sentences(run.direction).ToString(),
         ",\"privacy\":", Sentences(run.privacy).ToString(),
         ",\"warnings\":", Sentences(run.warnings).ToString(),
+        ",\"description\":", run.description.ToString(),
+        ",\"fit\":", run.fit.ToString(),
         ",\"gossip\":", run.gossip ? ToJsonText(*run.gossip) : "null", ",",
         run.history.ToJsonMembers(), "}");
     separator = ",";

@@ -6,13 +6,19 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/config/build.h"
+#include "common/config/data_warnings.h"
+#include "common/config/describe_rules.h"
 #include "common/config/facts.h"
 #include "common/config/load.h"
 #include "common/config/privacy_text.h"
 #include "common/measures/class_measures.h"
+#include "common/report/description_file.h"
 #include "common/report/direction_facts.h"
+#include "common/report/fit_report.h"
 #include "common/report/metrics_log.h"
 #include "common/report/run_warnings.h"
+#include "common/statistics/fit_file.h"
+#include "common/statistics/fit_summary.h"
 
 namespace parley {
 namespace {
@@ -72,7 +78,7 @@ ReportRun DescribeRun(const v1::RunConfig& config) {
   }
   run.privacy = PrivacySentences(config);
   run.classes = ClassTitles(config.model());
-  CountLabelsInto(config, &run);
+  if (!DescribesOnly(config)) CountLabelsInto(config, &run);
   return run;
 }
 
@@ -86,7 +92,21 @@ absl::StatusOr<ReportRun> ReadReportRun(const std::string& folder,
         warnings.Add(round);
       });
   if (!read.ok() && !absl::IsNotFound(read)) return read;
-  run.warnings = warnings.Get();
+  for (const auto& some :
+       {warnings.Get(), ReadDataWarnings(folder), TrainWarnings(config)}) {
+    run.warnings.insert(run.warnings.end(), some.begin(), some.end());
+  }
+  if (config.has_describe()) {
+    absl::StatusOr<Json> found = ReadDescription(folder);
+    if (!found.ok() && !absl::IsNotFound(found.status())) return found.status();
+    if (found.ok()) run.description = *std::move(found);
+  }
+  if (const auto fit = ReadFitFile(absl::StrCat(folder, "/", kFitFile));
+      fit.ok()) {
+    run.fit = SummarizeFit(*fit, kUsualLevel).json;
+  } else if (!absl::IsNotFound(fit.status())) {
+    return fit.status();
+  }
   if (!config.diagnostics().has_direction_gap()) return run;
   PARLEY_ASSIGN_OR_RETURN(run.direction, ReadDirectionWords(folder));
   return run;

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "common/base/json.h"
 #include "common/data/partition.h"
 #include "common/report/gossip_facts.h"
 #include "common/report/run_history.h"
@@ -27,6 +28,8 @@ struct ReportRun {
   std::vector<std::string> privacy;   // PrivacySentences
   std::vector<std::string> warnings;  // of RunWarnings
   std::optional<GossipFacts> gossip;  // of a gossip run
+  Json description;                   // description.json, or null
+  Json fit;                           // FitSummary::json, or null
   // What the model's classes are called; empty: it has none, or they are not
   // known.
   std::vector<std::string> classes;

@@ -7,6 +7,8 @@
 #include "common/base/log.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
+#include "common/config/data_warnings.h"
+#include "common/config/describe_rules.h"
 #include "common/config/survey.h"
 #include "common/config/wanted_clients.h"
 #include "common/files/file_io.h"
@@ -140,9 +142,17 @@ absl::StatusOr<std::unique_ptr<RunDriver>> RunHost::DriverFor(
     };
   }
   const bool fresh = surveyed == nullptr && !HasBegun(run->folder);
+  if (surveyed == nullptr && !fresh) {
+    for (const std::string& warning : ReadDataWarnings(run->folder)) {
+      LogWarning(has_queue() ? absl::StrCat(run->name, ": ") : "", warning);
+    }
+  }
   // In a queue, the earlier model may not have existed at submission.
   if (fresh) PARLEY_RETURN_IF_ERROR(MatchStartModel(&config));
-  const bool compares = fresh && ComparesColumns(config);
+  const bool describes =
+      DescribesOnly(config) || (fresh && ClientsDescribe(config));
+  const bool compares =
+      fresh && !DescribesOnly(config) && ComparesColumns(config);
   // Reports a bad start or test set before clients come.
   if (compares && !config.has_gossip()) {
     const bool reads = config.start().has_file() || config.start().has_run();
@@ -150,7 +160,7 @@ absl::StatusOr<std::unique_ptr<RunDriver>> RunHost::DriverFor(
   }
   options.config = std::move(config);
   BasicDriverOptions& basic = options;
-  if (compares || NeedsSurvey(options.config)) {
+  if (describes || compares || NeedsSurvey(options.config)) {
     run->surveying = true;
     return SurveyDriver::Create(
         std::move(basic), [this, run = run.get()](effect::HandOver result) {

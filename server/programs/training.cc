@@ -8,6 +8,15 @@
 #include "common/wire/protocol.h"
 
 namespace parley {
+namespace {
+
+std::string NoBudgetFor(int64_t round, const PrivacyBudget& budget) {
+  return absl::StrCat("too few clients have privacy budget left for round ",
+                      round, " (updates per client: ", budget.plan().updates,
+                      ")");
+}
+
+}  // namespace
 
 TrainingProgram::TrainingProgram(RoundContext* context)
     : context_(*context),
@@ -59,11 +68,7 @@ std::optional<ProgramStep> TrainingProgram::SelectCohort(
   const bool retires = privacy_ && !selector_.Repeats(round) &&
                        (!again || privacy_->budget().plan().shares_noise);
   if (retires && BudgetIsSpent()) {
-    return step::End{
-        v1::FINISHED,
-        absl::StrCat("too few clients have privacy budget left for round ",
-                     round, "; each may send ",
-                     privacy_->budget().plan().updates, " updates")};
+    return step::End{v1::FINISHED, NoBudgetFor(round, privacy_->budget())};
   }
   selector_.Select(round, phase, retires ? privacy_->RetireExhausted() : 0);
   return std::nullopt;
@@ -138,6 +143,12 @@ ProgramStep TrainingProgram::AfterTraining(Round& round,
   round.record.mutable_next_values()->insert(next_values_.begin(),
                                              next_values_.end());
   round.skipped = !outcome.complete || outcome.answered == 0;
+  // If clients are away, the next round's gate waits for them first.
+  if (round.number < config_.stop().rounds() && BudgetIsSpent() &&
+      std::cmp_greater_equal(context_.registry.size(),
+                             config_.cohort().min())) {
+    round.finished = NoBudgetFor(round.number + 1, privacy_->budget());
+  }
   if (round.skipped) return step::Commit{};
   return PlanUpdate(round);
 }
@@ -145,8 +156,7 @@ ProgramStep TrainingProgram::AfterTraining(Round& round,
 ProgramStep TrainingProgram::AfterUpdate(Round& round) {
   const bool held_out = config_.evaluation().federated();
   if (recorded_ != nullptr || (!held_out && context_.evaluators.empty()) ||
-      !(EvaluationIsDue(config_, round, /*changed=*/true) ||
-        BudgetIsSpent())) {
+      !(EvaluationIsDue(config_, round, /*changed=*/true) || BudgetIsSpent())) {
     return step::Commit{};
   }
   const PrivacyBudget* const budget = privacy_ ? &privacy_->budget() : nullptr;

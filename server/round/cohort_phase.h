@@ -56,7 +56,7 @@ class CohortPhase final : public Phase {
   std::set<size_t> failed_;
   std::set<size_t> retryable_;
   std::set<std::string> keyless_;  // They have lost their secure sum's keys.
-  bool no_spare_ = false;  // Every registered client has a slot.
+  bool no_spare_ = false;          // Every registered client has a slot.
 };
 
 }  // namespace parley

@@ -8,6 +8,7 @@
 #include "common/base/status_macros.h"
 #include "common/kernels/kernels.h"
 #include "common/wire/protocol.h"
+#include "server/aggregators/variances.h"
 
 namespace parley {
 namespace {
@@ -204,6 +205,7 @@ absl::StatusOr<uint64_t> ModelStore::Aggregate(
         script_->Aggregate(round, *model_, std::exchange(for_script_, {})));
     whole_ = narrow ? StepTo<float>(round, next) : StepTo<double>(round, next);
   }
+  if (noised_) ReflectVariances(spec_, *model_);
   size_t payload = 0;
   for (const StateRule& rule : rules) {
     State& state = states_.at(rule.name);

@@ -52,6 +52,8 @@ class ModelStore {
   MaskedSum* ExpectMasked(SumLayout layout) {
     return &masked_.emplace(std::move(layout));
   }
+  // From now on, updates have noise, which can make a variance negative.
+  void ExpectNoise() { noised_ = true; }
   // Returns the model, or a state, for each name.
   SharedTensors Tensors(const std::vector<std::string>& names) const;
 
@@ -120,6 +122,7 @@ class ModelStore {
   std::optional<MaskedSum> masked_;  // It takes the place of the aggregators.
   std::shared_ptr<ParameterVector> model_;
   const std::vector<ElementRange> buffers_;
+  bool noised_ = false;
   bool whole_ = true;
 
   ScriptFunctions* script_ = nullptr;

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "common/base/json.h"
 #include "common/base/status_macros.h"
 #include "common/config/goals.h"
 #include "common/config/model_notes.h"
@@ -111,6 +112,7 @@ absl::StatusOr<std::unique_ptr<RoundDriver>> RoundDriver::Create(
   for (const std::string& name : StateTensorsOf(options.config)) {
     model_store->AddState(name);
   }
+  if (options.config.privacy().has_dp()) model_store->ExpectNoise();
   RoundMachineOptions machine;
   MaskedSum* masked = nullptr;
   if (options.config.privacy().has_secure_sum()) {
@@ -492,6 +494,7 @@ void RoundDriver::Perform(effect::Record& e) {
 void RoundDriver::Perform(effect::ReportRound& e) {
   const RoundReport report = Summarize(e, Seconds());
   Append(report);
+  if (report.epsilon) notes_[kEpsilonNote] = Json(*report.epsilon).ToString();
   for (const auto& observer : observers_) observer->OnCommit(e.round, report);
   if (on_round_) on_round_(report);
 }

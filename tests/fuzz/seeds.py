@@ -11,6 +11,7 @@ import base64
 import io
 import pathlib
 import random
+import struct
 import sys
 from collections.abc import Callable, Iterable
 
@@ -39,6 +40,25 @@ def npz() -> Iterable[bytes]:
         file = io.BytesIO()
         save(file, **arrays)
         yield file.getvalue()
+
+
+def ledger() -> Iterable[bytes]:
+    """The entry of a first update: after its length, and as a record of the file."""
+    def number(field: int, value: float) -> bytes:
+        return struct.pack("<Bd", field << 3 | 1, value)
+
+    def message(field: int, content: bytes) -> bytes:
+        return bytes([field << 3 | 2, len(content)]) + content
+
+    def block(offset: int, content: bytes) -> bytes:
+        checksum = xxhash.xxh3_64_intdigest(struct.pack("<Q", offset) + content)
+        return content + struct.pack("<Q", checksum)
+
+    plan = number(4, 3) + number(5, 1e-5) + b"\x40\x04\x48\x01" + number(10, 0.5) + number(11, 2)
+    entry = (message(2, number(1, 8) + number(2, 1e-5))
+             + message(3, message(1, plan) + b"\x10\x04") + message(4, b"\x10\x02"))
+    yield bytes([len(entry)]) + entry
+    yield block(48, struct.pack("<Q", len(entry))) + block(64, entry)
 
 
 def idx() -> bytes:
@@ -129,6 +149,7 @@ SEEDS: dict[str, Callable[[], Iterable[bytes]]] = {
                      rb'{"a": [1, -2.5e-3, true, null, "\ud83d\ude00\n"], "b": {}}'],
     "kit": lambda: [KIT, KIT + KIT_END + b"key separate\n",
                     KIT + KIT_END + b"<tls-key>\nMIIB\n</tls-key>\n"],
+    "ledger": ledger,
     "libsvm": lambda: [b"+1 1:0.5 3:-2 # first\n-1 qid:1 2:1e-3\n",
                        b"# Column indices are zero-based\n0 0:1 7:2\n3 1:4\n"],
     "measures": lambda: tapes(6),
@@ -137,6 +158,7 @@ SEEDS: dict[str, Callable[[], Iterable[bytes]]] = {
                         for log in files(RELEASED, "*/metrics.jsonl")],
     "npz": npz,
     "onnx": lambda: files(ROOT / "tests" / "exported", "*.onnx"),
+    "opened_sums": lambda: [bytes(range(200))],
     "picture": pictures,
     "rendezvous": lambda: tapes(2),
     "round": lambda: tapes(3),
@@ -149,6 +171,7 @@ SEEDS: dict[str, Callable[[], Iterable[bytes]]] = {
     "session": lambda: tapes(4),
     "set_sketch": lambda: tapes(11),
     "survey": lambda: tapes(7),
+    "description": lambda: tapes(7),
     "survey_questions": lambda: [b"\0", b"\1", *tapes(12)],
     "versioned_state": lambda: [
         b"PRLYSTA1" + xxhash.xxh3_64_intdigest(bytes(28)).to_bytes(8, "little") + bytes(28)],

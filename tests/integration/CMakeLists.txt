@@ -13,7 +13,18 @@ set_property(TEST ${outbound} APPEND PROPERTY FIXTURES_REQUIRED python_package)
 set_property(TEST ${outbound} APPEND PROPERTY
   ENVIRONMENT PYTHONPATH=${PROJECT_BINARY_DIR}/tests/python/site)
 parley_process_tests(tables private_survey)
+parley_process_tests(table_checks)
+parley_process_tests(epsilon)
 parley_process_tests(pictures ONNXRUNTIME)
+# As one test: importing pandas takes longer than any of its cases.
+add_test(NAME describe_test
+  COMMAND /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/describe_test.py
+          ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+set_tests_properties(describe_test PROPERTIES TIMEOUT 600)
+add_test(NAME site_results_test
+  COMMAND /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/site_results_test.py
+          ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+set_tests_properties(site_results_test PROPERTIES TIMEOUT 600)
 parley_process_tests(secure_sum ONNXRUNTIME)
 parley_process_tests(gossip_run BUT test_64_peers_on_an_exponential_graph)
 parley_process_tests(direction WITH ${PROJECT_SOURCE_DIR}/examples)

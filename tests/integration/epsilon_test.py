@@ -65,7 +65,8 @@ class EpsilonTest(unittest.TestCase):
         self.assertIn(f"{used:.4f}", self.parley("ls"))
         self.parley("model", "export", "runs/a", "out.safetensors")
         for source, epsilon in (("runs/a", used), ("out.safetensors", used),
-                                ("runs/a/best.safetensors", 3)):
+                                ("runs/a/best.safetensors", 3),
+                                ("runs/a/model.safetensors", used)):
             with self.subTest(source):
                 shown = self.json("model", "show", source)
                 self.assertEqual((shown["dp_epsilon"], shown["dp_unit"]), (epsilon, "row"))

@@ -19,10 +19,13 @@ add_library(parley_cli STATIC
   certs_request.cc
   certs_sign.cc
   command.cc
+  csv_argument.cc
   csv_writer.cc
   data_command.cc
   data_profile.cc
   demo_command.cc
+  describe_command.cc
+  description_text.cc
   ensemble_source.cc
   evaluate_command.cc
   explain_command.cc
@@ -36,6 +39,7 @@ add_library(parley_cli STATIC
   predict_command.cc
   predictor.cc
   privacy_command.cc
+  privacy_ledger.cc
   progress.cc
   replay_command.cc
   report_command.cc
@@ -56,11 +60,17 @@ add_library(parley_cli STATIC
   version_command.cc
   watch_command.cc
   ${demo_source}
+  starter_plan.cc
   starter_run.cc
+  trial_fit.cc
+  queued_sites.cc
+  study_cross_site.cc
+  summary_command.cc
+  text_table.cc
 )
 set_source_files_properties(topology_command.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 target_link_libraries(parley_cli PUBLIC
-  parley_study parley_study_decentralization parley_sim parley_server_host parley_server_store parley_client_rpc parley_client_state parley_certs parley_config parley_measures parley_prepare parley_report parley_files parley_topology
+  parley_study parley_study_cross_site parley_study_decentralization parley_sim parley_server_host parley_server_store parley_client_rpc parley_client_session parley_client_state parley_certs parley_config parley_measures parley_prepare parley_report parley_files parley_topology
   parley_rpc parley_wire parley_model parley_proto parley_base)
 
 add_executable(parley main.cc)

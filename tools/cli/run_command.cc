@@ -14,12 +14,14 @@
 #include "common/base/flags.h"
 #include "common/base/status_macros.h"
 #include "common/base/visible_text.h"
+#include "common/config/data_warnings.h"
 #include "common/config/facts.h"
 #include "common/config/ineffective_settings.h"
 #include "common/config/load.h"
 #include "common/report/direction_facts.h"
 #include "common/report/html_report.h"
 #include "common/report/metrics_log.h"
+#include "common/statistics/description_counts.h"
 #include "server/observers/best_model.h"
 #include "server/store/run_store.h"
 #include "tools/cli/command.h"
@@ -51,7 +53,8 @@ void PrintResult(const RunSummary& run) {
     absl::PrintF("  %-8s %s\n", i == 0 ? "limit" : "", (*words)[i]);
   }
   for (const auto& [what, file] :
-       {std::pair("report", kReportFile), std::pair("model", kModelFile),
+       {std::pair("report", kReportFile),
+        std::pair("table 1", kDescriptionFile), std::pair("model", kModelFile),
         std::pair("best", kBestFile), std::pair("metrics", kMetricsFile),
         std::pair("run file", kRunFile), std::pair("logs", "*.log")}) {
     const std::string path = absl::StrCat(run.folder, "/", file);
@@ -138,6 +141,10 @@ absl::StatusOr<v1::RunConfig> Configure(const std::string& file,
   options->clients = static_cast<int>(count);
   for (const std::string& warning : IneffectiveSettings(config)) {
     absl::FPrintF(stderr, "%s\n", warning);
+  }
+  // The coordinator finds these too, but writes them only to its log.
+  for (const std::string& warning : TrainWarnings(config)) {
+    absl::FPrintF(stderr, "warning: %s\n", warning);
   }
   return config;
 }

@@ -17,6 +17,7 @@
 #include "common/base/random.h"
 #include "common/base/status_macros.h"
 #include "common/config/build.h"
+#include "common/config/describe_rules.h"
 #include "common/config/facts.h"
 #include "common/config/measured_rounds.h"
 #include "common/config/run_text.h"
@@ -258,6 +259,7 @@ absl::Status AddClient(const SimulatorOptions& options,
   session.wants_part = member.part.has_value();
   session.part = member.part;
   session.fetches_model = false;
+  session.may_restart = false;
   session.log = [name, say = options.say](LogLevel level,
                                           absl::string_view text) {
     if (level == LogLevel::kInfo) return;  // thousands of clients join
@@ -304,6 +306,10 @@ absl::Status KeepWritten(const SimulatorOptions& options) {
 }
 
 absl::StatusOr<SimulatorResult> Simulate(SimulatorOptions options) {
+  if (DescribesOnly(options.config)) {
+    return absl::InvalidArgumentError(
+        "the run has no model and only describes, so it has no rounds");
+  }
   if (options.script.empty() && !(options.resume && HasBegun(options.folder))) {
     PARLEY_RETURN_IF_ERROR(MatchStartModel(&options.config));
   }

@@ -29,6 +29,8 @@
 //     RoundReport::direction)}, of the rounds at which it measured; of
 //     diagnostics.average_direction "peers/NAME", and Tr Ξ as "peers/layer/LAYER";
 //   disagreement: {round, findings: [[topic, sentence]]}, the latest of these;
+//   description: null, or the run's description.json;
+//   fit: null, or what `parley summary --json` prints;
 //   gossip: null, or of a gossip run {graph (SVG, or empty), rho (or null)};
 //   traffic: [from, to, bytes] of what its peers (indices of clients) sent;
 //   labels: {names, counts: [part][label], parts (also those not in counts),

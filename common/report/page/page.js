@@ -51,6 +51,7 @@ function showSummary(runs) {
     const tiles = Object.entries(outcome(runs[0], runs)).map(([name, value]) => element("div", {},
         element("span", {textContent: name}), element("b", {textContent: value})));
     summary.replaceChildren(element("div", {className: "tiles"}, ...tiles));
+    summary.hidden = runs[0].planned === 0 && Boolean(runs[0].description);  // It only describes.
     byId("title").textContent = runs[0].name;
     byId("reason").replaceChildren(
         stateOf(runs[0]), runs[0].reason === "" ? "" : `  ·  ${runs[0].reason}`);
@@ -277,7 +278,9 @@ function notesOf(runs) {
   const notes = [];
   for (const run of runs) {
     const whose = runs.length > 1 ? `${run.name}: ` : "";
-    if (run.round.length === 0) notes.push(`${whose}No round was completed, so there are no curves.`);
+    if (run.round.length === 0 && run.planned > 0) {
+      notes.push(`${whose}No round was completed, so there are no curves.`);
+    }
     if (run.stride > 1) {
       notes.push(`${whose}The charts show one round in every ${run.stride}, and the last of the ` +
                  `${run.rounds_run.toLocaleString("en")} rounds.`);
@@ -322,6 +325,8 @@ function draw(data) {
         element("p", {className: "quiet", textContent: run.labels.why})));
   }
   charts.push(...matrixSpecs(run).map((spec) => matrixChart(byId("run-charts"), spec)));
+  charts.push(...showDescription(run.description));
+  showFit(run.fit);
 }
 
 // Shows what has come to `data` since it was drawn. Charts stay where they are,

@@ -81,6 +81,14 @@ TEST(PrivacyRulesTest, SurveyedRunKeepsItsShare) {
   EXPECT_EQ(again.privacy().dp().survey_share(), 0.05);
 }
 
+// Clients repeat their work for free only under the very same settings.
+TEST(PrivacyRulesTest, ResumingLeavesNoTraceInTheSettings) {
+  v1::RunConfig config = LoadPrivate(kGood, {kDp});
+  config.mutable_data()->set_by_name(false);  // As ResumeRun does.
+  StateFacts(ProbeData(config).value(), &config);
+  EXPECT_FALSE(config.data().has_by_name());
+}
+
 TEST(PrivacyRulesTest, InheritedPreparationNeedsNoBudget) {
   const TempFolder folder;
   const std::string file = folder.path() + "/earlier.safetensors";
@@ -229,6 +237,8 @@ TEST(PrivacyRulesTest, WarnsOfWhatPrivacyOverrides) {
                         "model={custom { name: 'a' spec { tensors { name: "
                         "'steps' merge: COPY } } }}"}),
               ElementsAre(HasSubstr("steps")));
+  EXPECT_THAT(warnings({kDp, "privacy.dp.rounds_per_client=6", "cohort.max=1"}),
+              ElementsAre(HasSubstr("18 of the 20 rounds")));
   EXPECT_THAT(warnings({kDp, "privacy.dp.rows=40000"}),
               ElementsAre(HasSubstr("120000 rows")));
 }

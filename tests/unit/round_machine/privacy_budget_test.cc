@@ -217,13 +217,19 @@ TEST(DpRoundsTest, SelectsOnlyClientsWithBudgetAndThenFinishes) {
 }
 
 TEST(DpRoundsTest, EvaluatesBeforeItFinishesEarly) {
-  DpWorld world(DpRun(1, 3, /*held_out=*/true), {"a"});
+  v1::RunConfig config = DpRun(1, 3, /*held_out=*/true);
+  config.mutable_evaluation()->set_central(true);
+  DpWorld world(config, {"a"});
+  world.central = [](int64_t) {
+    return std::map<std::string, double>{{"loss", 1}};
+  };
   world.Train("a");
   world.uses["a"].set_updates(2);  // A crash has cost it an update.
   world.Train("a");
   world.Evaluate("a", {500, 400, 50});
   EXPECT_EQ(world.reports.size(), 2);
   EXPECT_EQ(world.HeldOut()["accuracy"], 0.8);
+  EXPECT_TRUE(world.reports.back().test_set);
   EXPECT_EQ(world.end->state, v1::FINISHED);
 }
 

@@ -116,7 +116,7 @@ TEST(Aggregator, MergesPartialAggregates) {
   for (int k = 0; k < 6; ++k) updates.emplace_back(RandomValues(k, n), k + 1);
   for (int k = 0; k < 6; ++k) {
     whole.Accumulate(updates[k].View()).IgnoreError();
-    (k < 2 ? left : right).Accumulate(updates[k].View());
+    ASSERT_TRUE((k < 2 ? left : right).Accumulate(updates[k].View()).ok());
   }
   left.Merge(right);
   EXPECT_EQ(left.weight(), whole.weight());
