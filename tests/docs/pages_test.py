@@ -33,6 +33,12 @@ USERS = {"[Aa]nchored": {"common/config/diagnostics_rules.cc"},
                         "common/report/run_warnings.h"},
          "EmbeddingMlp|embedding_mlp": {"common/config/earlier_model.cc",
                                         "common/config/image_rules.cc"},
+         "TrimmedMean|trimmed_mean": {"common/config/privacy_rules.cc"},
+         "[Ss]caffold": {"client/sdk/dp_sgd.cc"},
+         # privacy.dp has a clip_norm of its own.
+         "clip_norm": {str(path.relative_to(TOP)) for pattern in (
+             "*/privacy/*", "*/*/dp_*", "*/*/clipped_sum.*", "*/*/survey*", "*/*/*_privacy.cc")
+             for path in TOP.glob(pattern)},
          "brier": {"common/report/run_warnings.cc", "server/observers/best_model.cc"}}
 
 
@@ -100,7 +106,7 @@ class PagesTest(unittest.TestCase):
         for page in PAGES:
             commands = [c for b in page.blocks if b.language == "sh" for c in b.commands()]
             for part in (p for c in commands + page.spans for p in re.split(r" (?:&&|\||--) ", c)):
-                called = re.match(r"(parley-(server|client)|parley( (certs|model|study))?"
+                called = re.match(r"(parley-(server|client)|parley( (certs|model|privacy|study))?"
                                   r" [a-z][a-z-]*)(?= |$)", part)
                 if called:
                     with self.subTest(f"{page.name}: {part}"):

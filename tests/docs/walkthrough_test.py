@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 import pathlib
 import random
+import re
 import subprocess
 import sys
 import unittest
@@ -22,12 +23,13 @@ from reader import Reader  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 README, GOSSIP, UNCERTAINTY = "README.md", "docs/gossip.md", "docs/uncertainty.md"
+PRIVACY = "docs/privacy.md"
 
 
 class WalkthroughTest(unittest.TestCase):
     def follow(self, page: Page) -> pathlib.Path:
         folder = pathlib.Path(self.enterContext(TestFolder()))
-        for name in ("north.csv", "south.csv"):
+        for name in ("north.csv", "south.csv", "west.csv"):
             write_csv(folder / name, random.Random(name))
         with Reader(BIN, folder, page) as reader:
             reader.follow()
@@ -37,6 +39,37 @@ class WalkthroughTest(unittest.TestCase):
         last = rounds_of(self.follow(Page(README)) / "runs/first")[-1]
         self.assertEqual(sorted(last["counted"]), ["north", "south"])
         self.assertGreater(last["held_out"]["accuracy"], 0.85)
+
+    def test_the_readme_trains_with_a_third_site_and_a_secure_sum(self) -> None:
+        page = Page(README)
+        run = page.block("# first.textproto")
+        run.text = re.sub(r"cohort \{.*", "cohort { min: 3 }", run.text)
+        run.text += re.findall(r"`(privacy \{.*?)`", page.text)[0]
+        commands = page.block("parley certs init")
+        client = commands.text.splitlines()[-1].replace("south", "west")
+        commands.text = commands.text.replace("north south", "north south west") + client
+        last = rounds_of(self.follow(page) / "runs/first")[-1]
+        self.assertEqual(sorted(last["counted"]), ["north", "south", "west"])
+        self.assertGreater(last["held_out"]["accuracy"], 0.85)
+        self.assertEqual(last["evaluations"], [])
+
+    def test_three_sites_train_privately_until_a_budget_is_spent(self) -> None:
+        page = Page(PRIVACY)
+        folder = self.follow(page)
+        last = rounds_of(folder / "runs/private")[-1]
+        self.assertEqual((last["round"], len(last["counted"])), (20, 3))
+        self.assertTrue(2.9 < last["epsilon"] <= 3)
+
+        commands = page.block("parley certs init").commands()
+        server = next(c for c in commands if c.startswith("parley-server"))
+        north = next(c for c in commands if "north.kit" in c)
+        (folder / "examples").unlink()
+        with Reader(BIN, folder, page) as reader:
+            reader.serve(f"{server} --dir runs/second")
+            with self.assertRaisesRegex(AssertionError, "budget"):
+                reader.run(north)
+            receipt = reader.run("parley privacy ledger --site north-site.textproto")
+        self.assertRegex(receipt, r"(?is)refused.*budget")
 
     def test_gossip_makes_one_model_with_a_coordinator_or_a_list(self) -> None:
         folder = self.follow(Page(GOSSIP))
@@ -61,7 +94,7 @@ class WalkthroughTest(unittest.TestCase):
 
     def test_the_commands_of_all_other_pages_succeed(self) -> None:
         for page in pages():
-            if page.name not in (README, GOSSIP, UNCERTAINTY):
+            if page.name not in (README, GOSSIP, UNCERTAINTY, PRIVACY):
                 with self.subTest(page.name):
                     self.follow(page)
 

@@ -69,7 +69,7 @@ class Reader(contextlib.ExitStack):
                 continue
             for command in block.commands():
                 if command.startswith("parley-server"):
-                    self._serve(command)
+                    self.serve(command)
                 elif command.startswith("parley-client"):
                     self._clients.append(self._start(f"exec {command}"))
                 elif re.match(r"parley (run|simulate|study) ", command):
@@ -88,7 +88,7 @@ class Reader(contextlib.ExitStack):
         self.callback(terminal.close)
         return terminal
 
-    def _serve(self, command: str) -> None:
+    def serve(self, command: str) -> None:
         if "--listen" not in command and "--resume" not in command:
             raise AssertionError(f"{command}\nneeds --listen, for the test to choose a free port")
         self._finish(stop=True)
