@@ -23,7 +23,7 @@ from reader import Reader  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 README, GOSSIP, UNCERTAINTY = "README.md", "docs/gossip.md", "docs/uncertainty.md"
-PRIVACY = "docs/privacy.md"
+PRIVACY, STUDY = "docs/privacy.md", "docs/hospital-study.md"
 
 
 class WalkthroughTest(unittest.TestCase):
@@ -71,6 +71,17 @@ class WalkthroughTest(unittest.TestCase):
             receipt = reader.run("parley privacy ledger --site north-site.textproto")
         self.assertRegex(receipt, r"(?is)refused.*budget")
 
+    def test_the_study_across_hospitals_finds_the_true_hazard_ratios(self) -> None:
+        page = Page(STUDY)
+        folder = self.follow(page)
+        summary = [BIN / "parley", "summary"]
+        printed = subprocess.check_output([*summary, folder / "runs/odds-1"], text=True)
+        self.assertIn(page.block("Logistic regression").text, printed)
+        fit = json.loads(subprocess.check_output([*summary, folder / "runs/hazards-1", "--json"]))
+        for term, truth in zip(fit["terms"], (1.04, 1, 1.8, 0.6), strict=True):
+            self.assertTrue(term["ratio_low"] < truth < term["ratio_high"], term)
+        self.assertTrue((folder / "runs/describe-1/report.html").exists())
+
     def test_gossip_makes_one_model_with_a_coordinator_or_a_list(self) -> None:
         folder = self.follow(Page(GOSSIP))
         for run, last in (("ring", 200), ("a", 201), ("b", 201)):
@@ -94,7 +105,7 @@ class WalkthroughTest(unittest.TestCase):
 
     def test_the_commands_of_all_other_pages_succeed(self) -> None:
         for page in pages():
-            if page.name not in (README, GOSSIP, UNCERTAINTY, PRIVACY):
+            if page.name not in (README, GOSSIP, UNCERTAINTY, PRIVACY, STUDY):
                 with self.subTest(page.name):
                     self.follow(page)
 
