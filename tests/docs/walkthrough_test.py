@@ -60,14 +60,14 @@ class WalkthroughTest(unittest.TestCase):
         self.assertEqual((last["round"], len(last["counted"])), (20, 3))
         self.assertTrue(2.9 < last["epsilon"] <= 3)
 
-        commands = page.block("parley certs init").commands()
+        commands = page.block("parley explain").commands()
         server = next(c for c in commands if c.startswith("parley-server"))
         north = next(c for c in commands if "north.kit" in c)
         (folder / "examples").unlink()
         with Reader(BIN, folder, page) as reader:
             reader.serve(f"{server} --dir runs/second")
             with self.assertRaisesRegex(AssertionError, "budget"):
-                reader.run(north)
+                reader.run(f"{north} --server hub.example:7070")  # The kit has the old port.
             receipt = reader.run("parley privacy ledger --site north-site.textproto")
         self.assertRegex(receipt, r"(?is)refused.*budget")
 

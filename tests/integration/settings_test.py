@@ -115,6 +115,7 @@ SETTINGS = [
     ("diagnostics.average_direction={}", reported, ("built-in", *EXPORTS)),
     ("privacy.secure_sum={}", None, ALL),  # Two clients are too few.
     ("privacy.dp.epsilon=3", model, ALL[1:]),
+    ("describe={}", None, ALL),  # It needs CSV files.
     ("gossip.d_sgd.momentum=0.5", model, ()),
 ]
 

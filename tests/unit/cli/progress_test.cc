@@ -131,6 +131,7 @@ TEST(ProgressTest, LinesTellAllNumbersOfTheStatus) {
   status.set_consensus_distance(0.2);
   status.set_contraction(0.7);
   status.set_expected_contraction(0.8);
+  status.set_epsilon(1.5);
   const auto lines = [](const v1::RunStatus& status) {
     return FormatLiveLine(status, 1000) + FormatRoundLine(status);
   };
@@ -140,6 +141,7 @@ TEST(ProgressTest, LinesTellAllNumbersOfTheStatus) {
         field->cpp_type() == field->CPPTYPE_ENUM ||
         field->cpp_type() == field->CPPTYPE_BOOL ||
         field->name() == "certificate_end" ||  // the live page tells it
+        field->name() == "delta" ||            // It is the run file's.
         field->name() == "clients" || field->name() == "awaited" ||
         field->name() == "models") {  // which `detail` tells of
       continue;

@@ -3,6 +3,7 @@
 #include <deque>
 #include <map>
 
+#include "client/session/discretion.h"
 #include "client/session/survey_job.h"
 #include "common/wire/protocol.h"
 #include "server/aggregators/masked_sum.h"
@@ -230,10 +231,10 @@ TEST_F(PrivateSurveyTest, WithNoiseErrorsStayAtTheSite) {
   question.set_share(1);
   survey.mutable_task()->set_kind(v1::SURVEY);
   survey.mutable_task()->set_question(question.SerializeAsString());
-  EXPECT_THAT(
-      AnswerSurvey(survey, site.options, site.privacy).status().message(),
-      testing::AllOf(HasSubstr("its own log"),
-                     testing::Not(HasSubstr(".csv"))));
+  const auto answer = AnswerSurvey(survey, site.options, site.privacy);
+  EXPECT_THAT(std::string(ReasonToReport(config_, answer.status())),
+              testing::AllOf(HasSubstr("its own log"),
+                             testing::Not(HasSubstr(".csv"))));
 }
 
 }  // namespace

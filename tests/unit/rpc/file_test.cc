@@ -124,10 +124,11 @@ TEST_F(FileTest, ReadersThatHangAreGivenUp) {
     MutexLock lock(mu);
     while (hanging < FileSending::kMost) changed.Wait(mu);
   }
-  while (absl::IsResourceExhausted(Read(v1::RUN_FILE_CONFIG).status())) {
+  absl::Status read;
+  while (absl::IsResourceExhausted(read = Read(v1::RUN_FILE_CONFIG).status())) {
     std::this_thread::yield();
   }
-  EXPECT_OK(Read(v1::RUN_FILE_CONFIG));
+  EXPECT_OK(read);
   {
     MutexLock lock(mu);
     wake = true;
