@@ -57,8 +57,9 @@ TEST(ValueBinsTest, BinsAreLargeAndBoundTheQuartiles) {
     std::vector<double> values(10 + random() % 200);
     const int range = 2 << trial % 12;
     const double unit = trial % 5 < 2 ? 1 : std::pow(7.3, trial % 9 - 4);
+    const auto offset = range / 3;
     for (double& x : values) {
-      x = random() % 4 ? unit * (int(random() % range) - range / 3) : 0;
+      x = random() % 4 ? unit * (int(random() % range) - offset) : 0;
     }
     std::ranges::sort(values);
     for (const auto& bins : {BinsByRank(values, 10), BinsOnGrid(values, 10)}) {
