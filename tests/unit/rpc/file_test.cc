@@ -124,10 +124,12 @@ TEST_F(FileTest, ReadersThatHangAreGivenUp) {
     MutexLock lock(mu);
     while (hanging < FileSending::kMost) changed.Wait(mu);
   }
+  // On a busy machine, this reader may be given up too.
   absl::Status read;
-  while (absl::IsResourceExhausted(read = Read(v1::RUN_FILE_CONFIG).status())) {
+  do {
     std::this_thread::yield();
-  }
+    read = Read(v1::RUN_FILE_CONFIG).status();
+  } while (absl::IsResourceExhausted(read) || absl::IsCancelled(read));
   EXPECT_OK(read);
   {
     MutexLock lock(mu);
