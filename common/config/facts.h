@@ -31,6 +31,8 @@ struct DataFacts {
   std::vector<v1::PreparedColumn> prepared = {};
   // With privacy.dp.unit_column: the persons of each part, added up.
   int64_t persons = 0;
+  // privacy.dp as the noised survey that fitted `prepared` has completed it.
+  std::optional<v1::Dp> surveyed_dp = {};
 };
 
 // The labels that a run's model takes; kReal, which is any, for a custom one.
