@@ -12,7 +12,6 @@
 #include "absl/memory/memory.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
-#include "client/privacy/dp_request.h"
 #include "client/privacy/dp_update.h"
 #include "client/sdk/private_trainer.h"
 #include "client/tasks/failure_marks.h"
@@ -134,18 +133,49 @@ absl::Status DpClient::Configure(const v1::RunConfig& config, Trainer* trainer,
         "this client's trainer, which cannot clip each row's gradient; use a "
         "built-in model with parley-client, or privacy.dp.unit: CLIENT");
   }
-  absl::StatusOr<LedgerRequest> request = RequestOf(setup_, config, survey);
+  return Admit(config, survey ? Stage::kSurvey : Stage::kRounds, model_file);
+}
+
+absl::Status DpClient::ConfigureComposedSurvey(const v1::RunConfig& config) {
+  return Admit(config, Stage::kComposedSurvey, "");
+}
+
+absl::Status DpClient::Admit(const v1::RunConfig& config, Stage stage,
+                             absl::string_view model_file) {
+  request_.reset();
+  absl::StatusOr<LedgerRequest> request = RequestOf(setup_, config, stage);
   if (!request.ok()) return Marked(request.status(), kOverLimitMark);
   plan_ = {.survey = SurveyBudgetOf(config), .updates = 0};
-  if (!survey) {
+  if (stage == Stage::kRounds) {
     PARLEY_ASSIGN_OR_RETURN(plan_, PlanDp(config));
   }
-  PARLEY_RETURN_IF_ERROR(OfLedger(ledger_->Admit(*request, absl::Now())));
+  if (setup_.site.has_max_epsilon()) {
+    // A run that this site has accepted does not give way to a later one.
+    const bool accepted =
+        hold_ != nullptr || ledger_->accounts().HasCharged(request->plan.run());
+    hold_ = BudgetHold::Take(LedgerOptionsOf(setup_).path, *request);
+    if (!accepted) request->others = hold_->OtherPlans();
+  }
+  if (absl::Status fits = ledger_->Admit(*request, absl::Now()); !fits.ok()) {
+    hold_.reset();
+    return OfLedger(std::move(fits));
+  }
+  request->others.clear();
   if (request->plan.shares_noise()) WarnOfUnpinnedSharers(setup_.site);
   classifies_ = TargetKindOf(config.model()) != TargetKind::kReal;
   settings_ = SettingsDigest(setup_, config, model_file);
   request_ = *std::move(request);
   return absl::OkStatus();
+}
+
+int32_t DpClient::RenyiOrder() const {
+  if (!request_ || !setup_.site.has_max_epsilon()) return 0;
+  const v1::LedgerBudget budget = LedgerOptionsOf(setup_).budget;
+  const auto admission = ledger_->accounts().Admit(budget, *request_);
+  if (!admission.ok()) return 0;
+  // The cost for another unit depends on the divergence of twice the order.
+  const bool same_unit = request_->plan.unit_column() == budget.unit_column();
+  return admission->order() * (same_unit ? 1 : 2);
 }
 
 absl::StatusOr<TaskOutput> DpClient::Answer(TaskHandler handler,

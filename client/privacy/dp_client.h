@@ -10,7 +10,9 @@
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "client/privacy/dp_request.h"
 #include "client/privacy/privacy_setup.h"
+#include "client/state/budget_hold.h"
 #include "client/state/ledger.h"
 #include "client/tasks/task_handler.h"
 #include "common/config/dp_plan.h"
@@ -45,6 +47,14 @@ class DpClient {
   // model.
   absl::Status Configure(const v1::RunConfig& config, Trainer* trainer,
                          absl::string_view model_file = "");
+  // The same for a survey with Survey.composes.
+  absl::Status ConfigureComposedSurvey(const v1::RunConfig& config);
+
+  // Returns DataSummary.renyi_order for the configured survey.
+  int32_t RenyiOrder() const;
+
+  // Stops setting the rest of the run's plan aside, until the next Configure.
+  void ReleaseBudget() { hold_.reset(); }
 
   // Answers a task in place of `handler`, which it may call.
   absl::StatusOr<TaskOutput> Answer(TaskHandler handler, TaskInput& input,
@@ -61,6 +71,9 @@ class DpClient {
       absl::FunctionRef<absl::StatusOr<std::string>(const std::string& key)>;
 
   DpClient(PrivacySetup setup, std::unique_ptr<Ledger> ledger);
+
+  absl::Status Admit(const v1::RunConfig& config, Stage stage,
+                     absl::string_view model_file);
 
   absl::StatusOr<TaskOutput> TrainRows(TaskInput& input,
                                        const NoiseSharing& sharing);
@@ -89,6 +102,7 @@ class DpClient {
   const PrivacySetup setup_;
   const std::unique_ptr<Ledger> ledger_;
   std::optional<LedgerRequest> request_;  // Once Configure has succeeded.
+  std::unique_ptr<BudgetHold> hold_;      // Only if the site has a limit.
   DpPlan plan_;                           // It plans nothing in a survey.
   bool classifies_ = true;
   std::string settings_;  // A digest of the run and its configuration.

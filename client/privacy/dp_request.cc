@@ -3,6 +3,7 @@
 #include <cmath>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/flags.h"
 #include "common/base/status_macros.h"
@@ -31,6 +32,7 @@ absl::Status CheckDpRanges(const v1::RunConfig& config) {
     const auto number = static_cast<double>(value);
     return number >= low && number <= high;
   };
+  constexpr int kMaxOrders = 256;  // Ledgers choose among fewer.
   const v1::Sgd& sgd = local.sgd();
   const bool steps = local.has_gd() ? local.gd().steps() >= 1
                                     : sgd.batch_size() >= 1 &&
@@ -47,6 +49,15 @@ absl::Status CheckDpRanges(const v1::RunConfig& config) {
       {"privacy.dp.evaluation_share",
        !config.evaluation().federated() ||
            within(dp.evaluation_share(), 0.001, 0.9)},
+      {"privacy.dp.target",
+       !dp.has_target() || (within(dp.target().deviation(), 1e-9, 1e15) &&
+                            within(dp.target().mean(), -1e30, 1e30))},
+      {"privacy.dp.renyi_orders",
+       dp.renyi_orders_size() <= kMaxOrders &&
+           absl::c_all_of(dp.renyi_orders(),
+                          [&](int32_t order) {
+                            return within(order, 2, kMaxRenyiOrder);
+                          })},
       {"evaluation.every", within(config.evaluation().every(), 0, 1e9)},
       {"stop.rounds", within(config.stop().rounds(), 1, 1e9)},
       {"local", steps || !ProtectsRows(config)}};
@@ -98,16 +109,30 @@ Ledger::Options LedgerOptionsOf(const PrivacySetup& setup) {
 
 absl::StatusOr<LedgerRequest> RequestOf(const PrivacySetup& setup,
                                         const v1::RunConfig& config,
-                                        bool survey) {
+                                        Stage stage) {
+  const bool survey = stage != Stage::kRounds;
   PARLEY_RETURN_IF_ERROR(CheckDpRanges(config));
   const v1::Dp& dp = config.privacy().dp();
   const bool secure = config.privacy().has_secure_sum();
   const SurveyBudget share = SurveyBudgetOf(config);
   v1::LedgerPlan rounds = EmptyPlan(setup, config);
-  rounds.set_epsilon(dp.epsilon() - share.epsilon);
-  rounds.set_delta(dp.delta() - share.delta);
-  const bool estimated = survey && ProtectsRows(config) && !dp.has_rows();
-  if (estimated) {
+  const bool composed =
+      share.epsilon > 0 &&
+      (survey ? stage == Stage::kComposedSurvey : dp.compose_survey());
+  rounds.set_epsilon(dp.epsilon() - (composed ? 0 : share.epsilon));
+  rounds.set_delta(dp.delta() - (composed ? 0 : share.delta));
+  const bool estimated =
+      survey && !composed && ProtectsRows(config) && !dp.has_rows();
+  if (survey && composed) {
+    // The coordinator will keep the rounds within this Gaussian mechanism. For
+    // another unit, sampled rounds may cost a quarter more than it does.
+    const bool other_unit =
+        config.local().has_sgd() && !rounds.per_client() &&
+        rounds.unit_column() != ForLedger(setup.site.unit_column());
+    rounds.set_updates(1);
+    rounds.set_noise_multiplier(1 / share.rounds_mu /
+                                std::sqrt(other_unit ? 1.25 : 1));
+  } else if (estimated) {
     // One Gaussian mechanism stands in for the rounds.
     rounds.set_updates(1);
     rounds.set_noise_multiplier(
@@ -129,8 +154,12 @@ absl::StatusOr<LedgerRequest> RequestOf(const PrivacySetup& setup,
         "no noise meets the survey's budget; raise privacy.dp.survey_share");
   }
   v1::LedgerPlan questions = EmptyPlan(setup, config);
-  questions.set_epsilon(share.epsilon);
-  questions.set_delta(share.delta);
+  questions.set_epsilon(composed ? dp.epsilon() : share.epsilon);
+  questions.set_delta(composed ? dp.delta() : share.delta);
+  if (composed) {
+    questions.set_rounds_mu(share.rounds_mu);
+    questions.set_rounds_slack(share.rounds_slack);
+  }
   questions.set_shares_noise(secure);
   questions.set_survey_noise_multiplier(share.noise_multiplier);
   return LedgerRequest{std::move(questions), std::move(rounds), estimated};

@@ -14,12 +14,15 @@ namespace parley {
 // Says where the client's ledger is, and what limits it.
 Ledger::Options LedgerOptionsOf(const PrivacySetup& setup);
 
+// kComposedSurvey is a survey with Survey.composes.
+enum class Stage { kSurvey, kComposedSurvey, kRounds };
+
 // Returns what the run's survey, or its rounds, ask of the budget. Returns
 // InvalidArgument if a setting on which the noise depends is out of range, or
 // the errors of PlanDp.
 absl::StatusOr<LedgerRequest> RequestOf(const PrivacySetup& setup,
                                         const v1::RunConfig& config,
-                                        bool survey);
+                                        Stage stage);
 
 // Returns a digest of the client, its version, the run, an exported model's
 // file, and all settings except those that a resumed run may change.

@@ -7,6 +7,12 @@ namespace parley {
 
 absl::StatusOr<PrivacyStages> RunPrivacy::StagesFor(const v1::RunConfig& config,
                                                     const PrivacySetup& setup) {
+  // A session takes part in one run at a time.
+  for (Run& run : runs_) {
+    if (run.stages.dp && (run.name != setup.run || run.id != setup.run_id)) {
+      run.stages.dp->ReleaseBudget();
+    }
+  }
   PrivacyStages wanted;
   const v1::Privacy& privacy = config.privacy();
   if (!privacy.has_secure_sum() && !privacy.has_dp()) return wanted;

@@ -216,10 +216,10 @@ int BuiltinClientMain(int argc, char** argv) {
                  return MakeBridgeTrainer(bridge, config);
                };
          }
-         return [own_data = settings.own_data,
+         return [own_data = settings.own_data, name = settings.session.name,
                  only = settings.session.evaluate_only](
                     const v1::RunConfig& config, std::optional<int32_t> part) {
-           return MakeConfigTrainer(config, part, own_data, only);
+           return MakeConfigTrainer(config, part, own_data, only, name);
          };
        },
        .survey = AnswerSurveysFrom,
@@ -271,7 +271,7 @@ int RowsClientMain(int argc, char** argv, GetRows get_rows) {
       [&](const v1::RunConfig& config, const TrainerSetup& setup)
           -> absl::StatusOr<std::unique_ptr<Trainer>> {
         PARLEY_ASSIGN_OR_RETURN(const RowsInMemory rows, get_rows(setup));
-        return MakeRowsTrainer(config, rows, setup.evaluate_only);
+        return MakeRowsTrainer(config, rows, setup.evaluate_only, setup.client);
       });
 }
 

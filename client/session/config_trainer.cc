@@ -9,12 +9,14 @@
 #include "common/config/central_evaluator.h"
 #include "common/config/data_warnings.h"
 #include "common/config/dp_plan.h"
+#include "common/config/dp_target.h"
 #include "common/config/facts.h"
 #include "common/config/layout_check.h"
 #include "common/config/newton_rules.h"
 #include "common/config/own_data.h"
 #include "common/config/personal.h"
 #include "common/config/validate.h"
+#include "common/data/stable_split.h"
 #include "common/statistics/fit_design.h"
 
 namespace parley {
@@ -83,6 +85,16 @@ void EvaluateOnAllRows(v1::RunConfig* config) {
   config->mutable_data()->clear_held_out();
 }
 
+// With one seed, SplitStably would hold out the same kinds of rows at all
+// sites. A private run uses the seed for nothing else at a client.
+void SplitRowsByClient(absl::string_view client, v1::RunConfig* config) {
+  if (!ProtectsRows(*config) || !config->privacy().dp().unit_column().empty() ||
+      client.empty()) {
+    return;
+  }
+  config->set_seed(config->seed() + KeyOfId(client));
+}
+
 }  // namespace
 
 template <typename T>
@@ -115,6 +127,7 @@ absl::StatusOr<BuiltinTrainerOptions<T>> BuiltinOptionsOf(
   if (ProtectsRows(config)) {
     PARLEY_ASSIGN_OR_RETURN(const DpPlan plan, PlanDp(config));
     options.private_steps = plan.steps;
+    options.private_loss_scale = TargetVariance(config.privacy().dp());
   }
   return options;
 }
@@ -124,8 +137,10 @@ template absl::StatusOr<BuiltinTrainerOptions<double>> BuiltinOptionsOf(
     const v1::RunConfig&);
 
 absl::StatusOr<std::unique_ptr<Trainer>> MakeRowsTrainer(
-    v1::RunConfig config, const RowsInMemory& rows, bool evaluate_only) {
+    v1::RunConfig config, const RowsInMemory& rows, bool evaluate_only,
+    absl::string_view client) {
   PARLEY_RETURN_IF_ERROR(CheckRun(config));
+  SplitRowsByClient(client, &config);
   if (evaluate_only) EvaluateOnAllRows(&config);
   const size_t count = rows.targets.size();
   if (rows.features < 1 || count == 0 ||
@@ -143,8 +158,9 @@ absl::StatusOr<std::unique_ptr<Trainer>> MakeRowsTrainer(
 
 absl::StatusOr<std::unique_ptr<Trainer>> MakeConfigTrainer(
     v1::RunConfig config, std::optional<int32_t> part,
-    const std::string& own_data, bool evaluate_only) {
+    const std::string& own_data, bool evaluate_only, absl::string_view client) {
   PARLEY_RETURN_IF_ERROR(CheckRun(config));
+  if (!own_data.empty()) SplitRowsByClient(client, &config);
   if (evaluate_only) EvaluateOnAllRows(&config);
   if (config.model().has_custom()) {
     return absl::FailedPreconditionError(absl::StrCat(

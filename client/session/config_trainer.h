@@ -19,16 +19,19 @@ namespace parley {
 // Checks `config`, which came from a coordinator, loads the rows of `part` of
 // its data, or those of `own_data` (own_data.h) where that is not empty, and
 // makes the trainer for them. With `evaluate_only` it evaluates on all rows.
+// With privacy.dp, the name `client` takes part in choosing the held-out rows.
 // InvalidArgument: a configuration or data that does not do;
 // FailedPrecondition: a custom model, or no part and no data; otherwise as the
 // loaders.
 absl::StatusOr<std::unique_ptr<Trainer>> MakeConfigTrainer(
     v1::RunConfig config, std::optional<int32_t> part,
-    const std::string& own_data, bool evaluate_only = false);
+    const std::string& own_data, bool evaluate_only = false,
+    absl::string_view client = "");
 
 // The same for rows in memory, as LoadOwn has those of a file.
 absl::StatusOr<std::unique_ptr<Trainer>> MakeRowsTrainer(
-    v1::RunConfig config, const RowsInMemory& rows, bool evaluate_only = false);
+    v1::RunConfig config, const RowsInMemory& rows, bool evaluate_only = false,
+    absl::string_view client = "");
 
 // What clients with parts of the same run have in common: all but the rows.
 // `config` is checked and has its defaults and facts (StateFacts) filled in.

@@ -71,9 +71,13 @@ void UndoSurvey(const v1::RunConfig& open, v1::RunConfig& filled) {
   }
   if (!open.data().has_by_name()) data.clear_by_name();
   if (!open.has_data() && data.ByteSizeLong() == 0) filled.clear_data();
-  if (filled.privacy().has_dp() && !open.privacy().dp().has_rows()) {
-    filled.mutable_privacy()->mutable_dp()->clear_rows();
-  }
+  if (!filled.privacy().has_dp()) return;
+  const v1::Dp& asked = open.privacy().dp();
+  v1::Dp& dp = *filled.mutable_privacy()->mutable_dp();
+  if (!asked.has_rows()) dp.clear_rows();
+  if (!asked.has_compose_survey()) dp.clear_compose_survey();
+  if (!asked.has_target()) dp.clear_target();
+  *dp.mutable_renyi_orders() = asked.renyi_orders();
 }
 
 // Checks the limits first, so that nobody is asked about a run in vain.

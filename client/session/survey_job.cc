@@ -97,7 +97,11 @@ absl::StatusOr<v1::Surveyed> AnswerSurvey(const v1::Survey& survey,
   setup.surveys = true;
   PARLEY_ASSIGN_OR_RETURN(const PrivacyStages stages,
                           privacy.StagesFor(config, setup));
-  if (stages.dp) PARLEY_RETURN_IF_ERROR(stages.dp->Configure(config, nullptr));
+  if (stages.dp) {
+    PARLEY_RETURN_IF_ERROR(survey.composes()
+                               ? stages.dp->ConfigureComposedSurvey(config)
+                               : stages.dp->Configure(config, nullptr));
+  }
   v1::SurveyQuestion asked;
   const bool describes =
       asked.ParseFromString(survey.task().question()) && asked.has_describe();
@@ -111,6 +115,7 @@ absl::StatusOr<v1::Surveyed> AnswerSurvey(const v1::Survey& survey,
     v1::DataSummary& summary = *surveyed.mutable_summary();
     PARLEY_ASSIGN_OR_RETURN(summary, options.survey(config));
     if (config.has_privacy()) summary = WithoutStatistics(summary);
+    if (stages.dp) summary.set_renyi_order(stages.dp->RenyiOrder());
     return surveyed;
   }
 

@@ -1,5 +1,6 @@
 add_library(parley_client_state STATIC
   approvals.cc
+  budget_hold.cc
   identity.cc
   ledger.cc
   ledger_accounts.cc

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "common/base/status_macros.h"
+#include "common/config/saturating.h"
 #include "common/privacy/accountant.h"
 
 namespace parley {
@@ -65,11 +66,9 @@ double DivergenceOf(const v1::LedgerBudget& budget, const v1::LedgerPlan& plan,
 }
 
 bool IsValidAdmission(const v1::LedgerAdmission& admission) {
-  const v1::LedgerPlan& plan = admission.plan();
   const int order = admission.order();
   return (order == 0 || (order >= 2 && order <= kMaxLedgerOrder)) &&
-         plan.epsilon() > 0 && plan.delta() > 0 && plan.steps() >= 1 &&
-         plan.sampling_rate() > 0 && plan.sampling_rate() <= 1;
+         IsValidPlan(admission.plan());
 }
 
 absl::Status CheckPlanned(const v1::LedgerPlan& plan, AnswerCounts sent,
@@ -101,6 +100,11 @@ void AnswerCounts::Add(const AnswerCounts& other) {
   evaluations += other.evaluations;
 }
 
+bool IsValidPlan(const v1::LedgerPlan& plan) {
+  return plan.epsilon() > 0 && plan.delta() > 0 && plan.steps() >= 1 &&
+         plan.sampling_rate() > 0 && plan.sampling_rate() <= 1;
+}
+
 bool IsSameRun(const v1::LedgerRun& a, const v1::LedgerRun& b) {
   return a.id() == b.id() && a.name() == b.name() && a.client() == b.client();
 }
@@ -111,9 +115,10 @@ absl::Status LedgerAccounts::Check(const v1::LedgerEntry& entry) const {
   const v1::LedgerBudget& budget =
       entry.has_budget() ? entry.budget() : budget_;
   const AnswerCounts counts = CountsOf(charge);
-  const bool valid_admission = IsValidAdmission(admission) &&
-                               entry.has_charge() &&
-                               (order_ == 0 || admission.order() == order_);
+  const bool valid_admission =
+      IsValidAdmission(admission) && entry.has_charge() &&
+      (admission.prepaid() ? admission.order() == 0
+                           : order_ == 0 || admission.order() == order_);
   const bool valid_charge =
       charge.admission() < accounts_.size() + entry.has_admission() &&
       (counts.survey_share > 0 || counts.updates + counts.evaluations > 0);
@@ -133,6 +138,8 @@ absl::Status LedgerAccounts::Apply(const v1::LedgerEntry& entry) {
   if (entry.has_budget()) budget_ = entry.budget();
   if (entry.has_admission()) {
     accounts_.push_back({admission, {}, entry.unix_seconds()});
+  }
+  if (entry.has_admission() && !admission.prepaid()) {
     order_ = admission.order();
     if (order_ == 0) {
       reserved_epsilon_ += admission.plan().epsilon();
@@ -178,17 +185,43 @@ const LedgerAccounts::Account* LedgerAccounts::Find(
   return nullptr;
 }
 
+bool LedgerAccounts::IsPrepaid(const v1::LedgerPlan& rounds) const {
+  const v1::LedgerPlan* survey = nullptr;
+  for (const Account& account : accounts_) {
+    const v1::LedgerPlan& plan = account.admission.plan();
+    if (!IsSameRun(plan.run(), rounds.run())) continue;
+    if (account.admission.prepaid()) return false;  // It pays only once.
+    if (account.admission.order() == 0 && plan.rounds_mu() > 0) survey = &plan;
+  }
+  if (survey == nullptr || rounds.survey_noise_multiplier() > 0 ||
+      survey->per_client() != rounds.per_client() ||
+      survey->unit_column() != rounds.unit_column()) {
+    return false;
+  }
+  const double mu = GaussianMu(
+      {{rounds.sampling_rate(), rounds.noise_multiplier(),
+        Times(rounds.steps(), rounds.updates())},
+       {1, rounds.evaluation_noise_multiplier(), rounds.evaluations()}},
+      survey->rounds_slack());
+  return IsWithin(mu, survey->rounds_mu());
+}
+
 double LedgerAccounts::Need(const v1::LedgerBudget& budget,
                             const LedgerRequest& request, int order) const {
   const auto need = [&](const v1::LedgerPlan& plan) -> double {
     const Account* const known = Find(plan);
-    if (known != nullptr && known->admission.order() == 0) return 0;
+    if (known != nullptr ? known->admission.order() == 0 : IsPrepaid(plan)) {
+      return 0;
+    }
     const AnswerCounts sent = SentIn(plan.run());
     AnswerCounts rest = LimitsOf(plan);
     rest.Add({-sent.survey_share, 0, -sent.updates, -sent.evaluations});
     return DivergenceOf(budget, plan, rest, order);
   };
-  return need(request.plan) + (request.rounds ? need(*request.rounds) : 0);
+  double sum =
+      need(request.plan) + (request.rounds ? need(*request.rounds) : 0);
+  for (const v1::LedgerPlan& plan : request.others) sum += need(plan);
+  return sum;
 }
 
 double LedgerAccounts::EpsilonWith(const v1::LedgerBudget& budget, int order,
@@ -236,7 +269,9 @@ int LedgerAccounts::ChooseOrder(const v1::LedgerBudget& budget,
 
 bool LedgerAccounts::CanReserve(const v1::LedgerBudget& budget,
                                 const LedgerRequest& request) const {
-  if (order_ != 0 || budget.max_epsilon() == 0) return false;
+  if (order_ != 0 || budget.max_epsilon() == 0 || !request.others.empty()) {
+    return false;
+  }
   double epsilon = reserved_epsilon_, delta = reserved_delta_;
   const auto add = [&](const v1::LedgerPlan& plan) {
     if (Find(plan) != nullptr) return;
@@ -244,7 +279,7 @@ bool LedgerAccounts::CanReserve(const v1::LedgerBudget& budget,
     delta += plan.delta();
   };
   add(request.plan);
-  if (request.rounds) add(*request.rounds);
+  if (request.rounds && request.plan.rounds_mu() == 0) add(*request.rounds);
   return BudgetHolds(budget, epsilon) && IsWithin(delta, budget.delta());
 }
 
@@ -277,6 +312,10 @@ absl::StatusOr<v1::LedgerAdmission> LedgerAccounts::Admit(
   }
   v1::LedgerAdmission admission;
   *admission.mutable_plan() = request.plan;
+  const Account* const known = Find(request.plan);
+  admission.set_prepaid(known != nullptr ? known->admission.prepaid()
+                                         : IsPrepaid(request.plan));
+  if (admission.prepaid()) return admission;
   const int order = order_ != 0 ? order_ : ChooseOrder(budget, request);
   const double epsilon =
       EpsilonWith(budget, order, Need(budget, request, order));
@@ -287,9 +326,17 @@ absl::StatusOr<v1::LedgerAdmission> LedgerAccounts::Admit(
       (defers || !BudgetHolds(budget, epsilon))) {
     return admission;
   }
-  if (!BudgetHolds(budget, epsilon)) return Exceeded(budget, epsilon);
+  if (!BudgetHolds(budget, epsilon)) {
+    if (request.others.empty()) return Exceeded(budget, epsilon);
+    LedgerRequest alone = request;
+    alone.others.clear();
+    PARLEY_RETURN_IF_ERROR(Admit(budget, alone).status());
+    return absl::ResourceExhaustedError(absl::StrFormat(
+        "the run does not fit this site's privacy budget beside another run "
+        "that is in progress: together they would exceed max_epsilon %g",
+        budget.max_epsilon()));
+  }
   admission.set_order(order);
-  const Account* const known = Find(request.plan);
   return known != nullptr ? known->admission : admission;
 }
 
@@ -321,6 +368,7 @@ LedgerAccounts::Cost LedgerAccounts::CostOf(const v1::LedgerBudget& budget,
                                             const Account& account) const {
   const v1::LedgerPlan& plan = account.admission.plan();
   const double limit = budget.max_epsilon();
+  if (account.admission.prepaid()) return {};
   if (account.admission.order() == 0) {
     return {plan.epsilon(), limit > 0 ? plan.epsilon() / limit : 0};
   }

@@ -29,9 +29,12 @@ struct LedgerRequest {
   v1::LedgerPlan plan;
   // The rounds that follow a survey. They must fit too, but are admitted later.
   std::optional<v1::LedgerPlan> rounds = {};
-  bool rounds_estimated = false;  // They depend on the survey's results.
+  bool rounds_estimated = false;  // They may cost more than `rounds` says.
+  // The plans of other runs in progress. What remains of them must fit too.
+  std::vector<v1::LedgerPlan> others = {};
 };
 
+bool IsValidPlan(const v1::LedgerPlan& plan);
 bool IsSameRun(const v1::LedgerRun& a, const v1::LedgerRun& b);
 
 // A budget is spent in two stages. At first, a plan may reserve its whole
@@ -71,6 +74,10 @@ class LedgerAccounts {
   const std::string* AnswerWith(const std::string& noise) const;
   // Under all plans of the run.
   AnswerCounts SentIn(const v1::LedgerRun& run) const;
+  bool HasCharged(const v1::LedgerRun& run) const {
+    const AnswerCounts sent = SentIn(run);
+    return sent.questions + sent.updates + sent.evaluations > 0;
+  }
 
   // These two are for the delta and the unit of `budget`.
   double UsedEpsilon(const v1::LedgerBudget& budget) const {
@@ -85,6 +92,8 @@ class LedgerAccounts {
 
  private:
   const Account* Find(const v1::LedgerPlan& plan) const;
+  // Returns whether the reservation for the run's survey covers these rounds.
+  bool IsPrepaid(const v1::LedgerPlan& rounds) const;
   // Returns the divergence of all that the request may still send.
   double Need(const v1::LedgerBudget& budget, const LedgerRequest& request,
               int order) const;

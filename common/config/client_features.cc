@@ -83,6 +83,12 @@ std::vector<FeatureUse> MakeFeatureTable() {
        [](C c) { return c.privacy().has_secure_sum(); }},
       {{"privacy.dp"}, By::kProgram, [](C c) { return c.privacy().has_dp(); }},
       {{"privacy.dp.rows"}, By::kTrainer, ProtectsRows},
+      {{"privacy.dp.compose_survey"},
+       By::kProgram,
+       [](C c) { return c.privacy().dp().compose_survey(); }},
+      {{"privacy.dp.target"},
+       By::kProgram,
+       [](C c) { return c.privacy().dp().target().has_deviation(); }},
       {{"describe"}, By::kProgram, ClientsDescribe},
       {{"model.exported", {kMeasuresFeature}},
        By::kTrainer,
@@ -297,6 +303,9 @@ std::string FindUnknown(const google::protobuf::Message& message,
 const char* WayToSupport(const std::string& feature) {
   if (feature == "privacy.dp.rows") {
     return ", with --data instead of training code of your own";
+  }
+  if (feature == "privacy.dp.compose_survey") {
+    return ", or begin the run with privacy.dp.compose_survey: false";
   }
   if (feature == "aggregation.q_fed_avg") {
     return "; training code of your own must list this feature, and report "

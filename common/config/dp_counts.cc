@@ -11,6 +11,7 @@
 #include "absl/functional/function_ref.h"
 #include "common/base/status_macros.h"
 #include "common/config/build.h"
+#include "common/config/dp_target.h"
 #include "common/config/questionnaire.h"
 #include "common/config/survey.h"
 #include "common/data/csv_rows.h"
@@ -26,7 +27,7 @@ namespace {
 absl::Status CheckDpQuestion(const v1::RunConfig& config,
                              const v1::SurveyQuestion& question) {
   const v1::SurveyQuestion::Spreads& spreads = question.spreads();
-  const int columns = question.columns_size();
+  const int columns = CountedColumns(question);
   const bool valid_spreads =
       columns > 0 && spreads.centres_size() == columns &&
       spreads.radii_size() == columns &&
@@ -37,8 +38,9 @@ absl::Status CheckDpQuestion(const v1::RunConfig& config,
   const bool valid = config.privacy().has_dp() &&
                      (question.has_magnitudes() || valid_spreads) &&
                      question.share() >= 0.01 && question.share() <= 1 &&
-                     columns <= kMaxSurveyedColumns &&
-                     (columns == 0 || config.data().has_prepare());
+                     question.columns_size() <= kMaxSurveyedColumns &&
+                     (columns == 0 || config.data().has_prepare()) &&
+                     (!question.target() || HasSquaredLoss(config.model()));
   return valid ? absl::OkStatus() : InvalidSurveyQuestion();
 }
 
@@ -49,7 +51,7 @@ class UnitCounter {
   explicit UnitCounter(const v1::SurveyQuestion& question)
       : question_(question),
         width_(question.has_magnitudes() ? kMagnitudeBins : kSpreadBins),
-        bins_(width_ * question.columns_size()) {}
+        bins_(width_ * CountedColumns(question)) {}
 
   // `rows` is the number of rows of the field's unit.
   void Add(int column, absl::string_view field, FieldForm form, bool log,
@@ -77,7 +79,7 @@ class UnitCounter {
     ExactCounts exact;
     exact.counts.SetCounts("bins", bins);
     exact.counts.SetCounts("blanks", std::vector<int64_t>(kBlankCounts));
-    int parts = question_.columns_size();
+    int parts = CountedColumns(question_);
     if (question_.has_magnitudes()) {
       exact.counts.SetCounts("units", {units * kCountScale});
       ++parts;
@@ -171,6 +173,9 @@ absl::StatusOr<ExactCounts> CountCsv(CsvOptions csv,
           counter.Add(i, rows.fields()[layout.features[columns[i].feature]],
                       layout.form(), columns[i].log, size);
         }
+        if (!question.target()) return;
+        counter.Add(question.columns_size(), rows.fields()[*layout.target],
+                    layout.form(), /*log=*/false, size);
       }));
   return counter.Finish(units);
 }
@@ -184,7 +189,7 @@ absl::StatusOr<ExactCounts> CountOwn(const std::string& spec,
     return CountCsv(*csv, config, question);
   }
   PARLEY_RETURN_IF_ERROR(CheckDpQuestion(config, question));
-  if (!question.columns().empty()) return InvalidSurveyQuestion();
+  if (CountedColumns(question) > 0) return InvalidSurveyQuestion();
   PARLEY_ASSIGN_OR_RETURN(const SourceTargets targets, LoadTargets(source));
   return UnitCounter(question).Finish(
       ProtectsRows(config) ? std::ssize(targets.values) : 1);

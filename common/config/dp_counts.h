@@ -17,6 +17,11 @@ namespace parley {
 // much noise the other counts have, however the clients have shared it.
 inline constexpr int kBlankCounts = 256;
 
+// Returns the number of histograms in the answer.
+inline int CountedColumns(const v1::SurveyQuestion& question) {
+  return question.columns_size() + (question.target() ? 1 : 0);
+}
+
 struct ExactCounts {
   Tally counts;  // In units of 1 / kCountScale.
   // One protected unit changes all counts together by at most this norm, in

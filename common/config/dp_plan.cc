@@ -1,14 +1,12 @@
 #include "common/config/dp_plan.h"
 
 #include <algorithm>
-#include <array>
 #include <cmath>
-#include <map>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "common/base/mutex.h"
 #include "common/config/build.h"
+#include "common/config/dp_target.h"
 #include "common/config/saturating.h"
 #include "common/privacy/accountant.h"
 
@@ -49,12 +47,16 @@ std::vector<GaussianSteps> MechanismsOf(const DpPlan& plan, int64_t updates,
   return mechanisms;
 }
 
-// Sets the plan's two noise multipliers so that together they meet `epsilon`.
-void FindNoise(double epsilon, double evaluation_share, DpPlan& plan) {
-  const double delta = plan.delta - plan.survey.delta;
+// Sets the plan's two noise multipliers so that together they meet the budget.
+void FindNoise(const v1::Dp& dp, DpPlan& plan) {
+  const SurveyBudget& survey = plan.survey;
   const auto factor = [&](int64_t updates, int64_t evaluations) {
-    return CalibrateNoise(MechanismsOf(plan, updates, evaluations), epsilon,
-                          delta);
+    const auto mechanisms = MechanismsOf(plan, updates, evaluations);
+    return plan.composed
+               ? CalibrateNoiseToMu(mechanisms, survey.rounds_mu,
+                                    survey.rounds_slack, dp.renyi_orders())
+               : CalibrateNoise(mechanisms, dp.epsilon() - survey.epsilon,
+                                dp.delta() - survey.delta);
   };
   plan.noise_multiplier = 1;
   plan.noise_multiplier = factor(plan.updates, 0);
@@ -64,38 +66,36 @@ void FindNoise(double epsilon, double evaluation_share, DpPlan& plan) {
     // only nearly so, and the last calibration makes it exact.
     plan.evaluation_noise_multiplier = 1;
     plan.evaluation_noise_multiplier =
-        factor(0, plan.evaluations) / std::sqrt(evaluation_share);
-    plan.noise_multiplier /= std::sqrt(1 - evaluation_share);
+        factor(0, plan.evaluations) / std::sqrt(dp.evaluation_share());
+    plan.noise_multiplier /= std::sqrt(1 - dp.evaluation_share());
     const double both = factor(plan.updates, plan.evaluations);
     plan.noise_multiplier *= both;
     plan.evaluation_noise_multiplier =
         RoundNoiseUp(plan.evaluation_noise_multiplier * both);
   }
   plan.noise_multiplier = RoundNoiseUp(plan.noise_multiplier);
+  // The accountant's grid moves with the noise, so rounding up may have raised
+  // the bound slightly. The sites' ledgers check it exactly.
+  while (
+      plan.composed &&
+      std::isfinite(plan.noise_multiplier + plan.evaluation_noise_multiplier) &&
+      GaussianMu(MechanismsOf(plan, plan.updates, plan.evaluations),
+                 survey.rounds_slack) > survey.rounds_mu) {
+    plan.noise_multiplier = RoundNoiseUp(plan.noise_multiplier * 1.001);
+    if (plan.evaluations == 0) continue;
+    plan.evaluation_noise_multiplier =
+        RoundNoiseUp(plan.evaluation_noise_multiplier * 1.001);
+  }
 }
 
-// As FindNoise. The simulator's clients all ask for the same plan.
-void FindNoiseOnce(double epsilon, double evaluation_share, DpPlan& plan) {
-  constexpr size_t kMaxCached = 64;
-  using Question = std::array<double, 6>;
-  static auto& mutex = *new Mutex;
-  static auto& cache = *new std::map<Question, std::array<double, 2>>;
-  const Question question = {
-      epsilon,
-      plan.delta - plan.survey.delta,
-      evaluation_share,
-      plan.sampling_rate,
-      static_cast<double>(Times(plan.steps, plan.updates)),
-      static_cast<double>(plan.evaluations)};
-  const MutexLock lock(mutex);
-  if (const auto known = cache.find(question); known != cache.end()) {
-    plan.noise_multiplier = known->second[0];
-    plan.evaluation_noise_multiplier = known->second[1];
-    return;
-  }
-  FindNoise(epsilon, evaluation_share, plan);
-  if (cache.size() == kMaxCached) cache.clear();
-  cache[question] = {plan.noise_multiplier, plan.evaluation_noise_multiplier};
+// A classifier's gradient is bounded, and its loss has a curvature of at most
+// 1/4. Clipping at a quarter of the target's deviation makes a regression
+// stable at the same step sizes.
+double ClipNormOf(const v1::RunConfig& config) {
+  const v1::Dp& dp = config.privacy().dp();
+  if (!dp.target().has_deviation()) return dp.clip_norm();
+  const double offset = HasIntercept(config.model()) ? 0 : dp.target().mean();
+  return dp.clip_norm() * std::sqrt(TargetVariance(dp) + offset * offset) / 4;
 }
 
 }  // namespace
@@ -107,6 +107,12 @@ SurveyBudget SurveyBudgetOf(const v1::RunConfig& config) {
                          .delta = dp.survey_share() * dp.delta()};
   budget.noise_multiplier = RoundNoiseUp(
       CalibrateNoise({GaussianSteps()}, budget.epsilon, budget.delta));
+  budget.rounds_slack = (dp.delta() - budget.delta) / 3;
+  const double whole = CalibrateNoise({GaussianSteps()}, dp.epsilon(),
+                                      dp.delta() - budget.rounds_slack);
+  budget.rounds_mu = std::sqrt(std::max(
+      0.0, 1 / (whole * whole) -
+               1 / (budget.noise_multiplier * budget.noise_multiplier)));
   return budget;
 }
 
@@ -135,9 +141,11 @@ absl::StatusOr<DpPlan> PlanDp(const v1::RunConfig& config) {
     plan.batch_size = static_cast<double>(batch);
     plan.sampling_rate = plan.batch_size / static_cast<double>(dp.rows());
   }
-  plan.clip_norm = dp.clip_norm();
+  plan.clip_norm = ClipNormOf(config);
   plan.delta = dp.delta();
   plan.survey = SurveyBudgetOf(config);
+  plan.composed = dp.compose_survey() && plan.survey.epsilon > 0;
+  plan.start_epsilon = dp.start().epsilon();
   plan.steps = NoisedSteps(config);
   plan.shares_noise = SharesNoise(config);
   const int64_t rounds = config.stop().rounds();
@@ -150,8 +158,7 @@ absl::StatusOr<DpPlan> PlanDp(const v1::RunConfig& config) {
     plan.evaluations =
         std::min(plan.updates, every == 0 ? 1 : (rounds + every - 1) / every);
   }
-  FindNoiseOnce(dp.epsilon() - plan.survey.epsilon, dp.evaluation_share(),
-                plan);
+  FindNoise(dp, plan);
   if (!std::isfinite(plan.noise_multiplier + plan.evaluation_noise_multiplier +
                      plan.survey.noise_multiplier)) {
     return absl::InvalidArgumentError(absl::StrCat(
@@ -165,9 +172,17 @@ absl::StatusOr<DpPlan> PlanDp(const v1::RunConfig& config) {
 double EpsilonAfter(const DpPlan& plan, int64_t updates, int64_t evaluations) {
   const std::vector<GaussianSteps> mechanisms =
       MechanismsOf(plan, updates, plan.evaluations > 0 ? evaluations : 0);
-  if (mechanisms.empty()) return plan.survey.epsilon;
-  return plan.survey.epsilon +
-         PlannedEpsilon(mechanisms, plan.delta - plan.survey.delta);
+  const SurveyBudget& survey = plan.survey;
+  if (mechanisms.empty()) return plan.start_epsilon + survey.epsilon;
+  if (!plan.composed) {
+    return plan.start_epsilon + survey.epsilon +
+           PlannedEpsilon(mechanisms, plan.delta - survey.delta);
+  }
+  const GaussianSteps rounds = {
+      .noise_multiplier = 1 / GaussianMu(mechanisms, survey.rounds_slack)};
+  return plan.start_epsilon +
+         PlannedEpsilon({{.noise_multiplier = survey.noise_multiplier}, rounds},
+                        plan.delta - survey.rounds_slack);
 }
 
 }  // namespace parley

@@ -10,14 +10,20 @@
 
 namespace parley {
 
-// The survey's part of the budget. It is added to the part of the rounds, so
-// the rounds may be planned with the survey's results.
+inline constexpr int kMaxRenyiOrder = 8192;  // Of privacy.dp.renyi_orders.
+
+// The survey's part of the budget, and what it leaves to the rounds, which may
+// be planned with the survey's results.
 struct SurveyBudget {
   double epsilon = 0;  // 0 if the run's survey measures nothing.
   double delta = 0;
   // Of the one Gaussian mechanism, without sampling, that uses all of it. A
   // question that takes the share s of it has this multiplier divided by √s.
   double noise_multiplier = 0;
+  // With privacy.dp.compose_survey, the rounds keep GaussianMu for this slack
+  // within `rounds_mu`. Otherwise they get the rest of epsilon and delta.
+  double rounds_mu = 0;
+  double rounds_slack = 0;
 };
 
 // `config` has its defaults, before or after the survey.
@@ -28,6 +34,8 @@ struct DpPlan {
   double clip_norm = 1;
   double delta = 0;  // Of the whole run, with the survey.
   SurveyBudget survey;
+  bool composed = false;     // The run has a survey and compose_survey.
+  double start_epsilon = 0;  // Of the initial model.
 
   double sampling_rate = 1;
   double batch_size = 1;  // The expected units in one client's step.
@@ -51,8 +59,8 @@ bool SharesNoise(const v1::RunConfig& config);
 // noise meets the budget. Thread-safe; recent results are cached.
 absl::StatusOr<DpPlan> PlanDp(const v1::RunConfig& config);
 
-// Returns the run's epsilon, with the survey, for a client that has sent so
-// many updates and evaluations.
+// Returns the model's epsilon, with the survey and the initial model, for a
+// client that has sent so many updates and evaluations.
 double EpsilonAfter(const DpPlan& plan, int64_t updates, int64_t evaluations);
 
 }  // namespace parley

@@ -3,11 +3,15 @@
 #include <algorithm>
 #include <cmath>
 #include <map>
+#include <set>
 #include <string>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "common/config/build.h"
 #include "common/config/dp_counts.h"
+#include "common/config/dp_plan.h"
+#include "common/config/dp_target.h"
 #include "common/config/survey.h"
 #include "common/prepare/noisy_scale.h"
 #include "common/privacy/noise.h"
@@ -31,13 +35,21 @@ std::vector<double> WholeCounts(const Tally& sum, absl::string_view entry) {
 class DpQuestionnaire final : public Questionnaire {
  public:
   DpQuestionnaire(const v1::RunConfig& config,
-                  const std::vector<v1::PrepareColumn>& columns)
+                  const std::vector<v1::PrepareColumn>& columns,
+                  const std::vector<ClientSummary>& clients)
       : counts_rows_(NeedsRowCount(config)),
         training_share_(1 - config.data().held_out()) {
+    for (const ClientSummary& client : clients) {
+      if (!client.summary.has_renyi_order()) older_client_ = client.client;
+      const int32_t order = client.summary.renyi_order();
+      if (order >= 2 && order <= kMaxRenyiOrder) orders_.insert(order);
+    }
     if (columns.empty() && !counts_rows_) return;
     question_.emplace().mutable_magnitudes();
     question_->set_share(columns.empty() ? 1 : kMagnitudesShare);
     for (const auto& column : columns) question_->add_columns(column.name());
+    question_->set_target(MeasuresTarget(config.privacy().dp()) &&
+                          !columns.empty() && older_client_.empty());
   }
 
   std::optional<v1::SurveyQuestion> Question() const override {
@@ -50,7 +62,7 @@ class DpQuestionnaire final : public Questionnaire {
     const std::vector<double> units = WholeCounts(sum, "units");
     const std::vector<double> blanks = WholeCounts(sum, "blanks");
     const int width = asked.has_magnitudes() ? kMagnitudeBins : kSpreadBins;
-    if (std::ssize(bins) != width * asked.columns_size() ||
+    if (std::ssize(bins) != width * CountedColumns(asked) ||
         units.size() != (asked.has_magnitudes() ? 1 : 0) ||
         blanks.size() != kBlankCounts) {
       return MalformedSurveySum();
@@ -65,9 +77,10 @@ class DpQuestionnaire final : public Questionnaire {
       // Zooming in further pays only if there is little noise.
       spreads_ = spreads_left_ = units[0] > 100 * noise ? 4 : 2;
     }
-    for (int i = 0; i < asked.columns_size(); ++i) {
+    for (int i = 0; i < CountedColumns(asked); ++i) {
       const auto own = absl::MakeConstSpan(bins).subspan(i * width, width);
-      Column& column = columns_[asked.columns(i)];
+      Column& column =
+          i < asked.columns_size() ? columns_[asked.columns(i)] : target_;
       if (asked.has_magnitudes()) {
         column = {NoisyScale::FromMagnitudes(own, noise),
                   NoisyScale::HasText(own, noise)};
@@ -126,10 +139,36 @@ class DpQuestionnaire final : public Questionnaire {
 
   const v1::DataSummary* Labels() const override { return nullptr; }
 
-  void Complete(v1::RunConfig& config) const override {
-    if (!counts_rows_) return;
-    config.mutable_privacy()->mutable_dp()->set_rows(
-        std::llround(std::clamp(rows_, 1.0, 1e9)));
+  std::vector<std::string> Complete(v1::RunConfig& config) const override {
+    std::vector<std::string> warnings;
+    v1::Dp& dp = *config.mutable_privacy()->mutable_dp();
+    if (counts_rows_) dp.set_rows(std::llround(std::clamp(rows_, 1.0, 1e9)));
+    if (!dp.has_compose_survey() && dp.survey_share() > 0) {
+      dp.set_compose_survey(older_client_.empty());
+      if (!older_client_.empty()) {
+        warnings.push_back(absl::StrCat(
+            "the run needs more noise, because ", older_client_,
+            " is a client of Parley 0.3, which adds the epsilons of the survey "
+            "and the rounds"));
+      }
+    }
+    // Without sampling, the rounds have the expected cost at every order.
+    if (dp.compose_survey() && ProtectsRows(config) &&
+        config.local().has_sgd()) {
+      dp.mutable_renyi_orders()->Assign(orders_.begin(), orders_.end());
+    }
+    if (target_.scale) {
+      dp.mutable_target()->set_mean(target_.scale->centre());
+      dp.mutable_target()->set_deviation(
+          std::clamp(target_.scale->scale(), 1e-9, 1e15));
+    } else if (MeasuresTarget(dp)) {
+      dp.clear_target();
+      warnings.push_back(absl::StrCat(
+          "the survey could not measure the target, so clipped steps may not "
+          "reach it; ",
+          kStateTarget));
+    }
+    return warnings;
   }
 
  private:
@@ -141,12 +180,16 @@ class DpQuestionnaire final : public Questionnaire {
   void AskForSpreads() {
     v1::SurveyQuestion next;
     next.set_share((1 - kMagnitudesShare) / spreads_);
-    for (const auto& [name, column] : columns_) {
-      if (!column.scale) continue;
-      next.add_columns(name);
+    const auto add = [&next](const Column& column) {
+      if (!column.scale) return false;
       next.mutable_spreads()->add_centres(column.scale->centre());
       next.mutable_spreads()->add_radii(column.scale->radius());
+      return true;
+    };
+    for (const auto& [name, column] : columns_) {
+      if (add(column)) next.add_columns(name);
     }
+    next.set_target(add(target_));
     if (next.has_spreads()) question_ = std::move(next);
   }
 
@@ -154,17 +197,20 @@ class DpQuestionnaire final : public Questionnaire {
   const double training_share_;
   std::optional<v1::SurveyQuestion> question_;
   std::map<std::string, Column> columns_;
-  double rows_ = 0;  // Training units per client.
-  int spreads_ = 0;  // Questions of that kind.
+  Column target_;
+  std::string older_client_;  // A client of Parley 0.3, if there is one.
+  std::set<int32_t> orders_;  // The Rényi orders that the clients need.
+  double rows_ = 0;           // Training units per client.
+  int spreads_ = 0;           // Questions of that kind.
   int spreads_left_ = 0;
 };
 
 }  // namespace
 
 std::unique_ptr<Questionnaire> MakeDpQuestionnaire(
-    const v1::RunConfig& config,
-    const std::vector<v1::PrepareColumn>& columns) {
-  return std::make_unique<DpQuestionnaire>(config, columns);
+    const v1::RunConfig& config, const std::vector<v1::PrepareColumn>& columns,
+    const std::vector<ClientSummary>& clients) {
+  return std::make_unique<DpQuestionnaire>(config, columns, clients);
 }
 
 }  // namespace parley

@@ -7,13 +7,15 @@
 #include <vector>
 
 #include "common/config/questionnaire.h"
+#include "common/config/survey_result.h"
 
 namespace parley {
 
-// `columns` are those that need statistics. The questions' shares add up to at
-// most 1.
+// `columns` are those that need statistics, and `clients` have sent their
+// column names. The questions' shares add up to at most 1.
 std::unique_ptr<Questionnaire> MakeDpQuestionnaire(
-    const v1::RunConfig& config, const std::vector<v1::PrepareColumn>& columns);
+    const v1::RunConfig& config, const std::vector<v1::PrepareColumn>& columns,
+    const std::vector<ClientSummary>& clients);
 
 }  // namespace parley
 

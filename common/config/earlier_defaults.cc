@@ -5,6 +5,7 @@
 
 #include <vector>
 
+#include "common/config/dp_target.h"
 #include "common/config/load.h"
 #include "common/config/renamed.h"
 
@@ -98,6 +99,10 @@ void KeepDefaults(const v1::RunConfig& written, const v1::RunConfig& filled,
   for (v1::RunConfig& run : then) UseOldNames(run.mutable_evaluation());
   DropFacts(written, &then[1]);
   Keep(then[0], &then[1], then[2], config);
+  // The run began without the target's scale, or its survey could not find it.
+  if (MeasuresTarget(config->privacy().dp())) {
+    config->mutable_privacy()->mutable_dp()->clear_target();
+  }
   // Parley 0.2 named an exported model's classes after numeric labels.
   if (config->model().has_exported() && config->model().class_names().empty()) {
     *config->mutable_model()->mutable_class_names() =

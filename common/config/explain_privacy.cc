@@ -15,6 +15,7 @@
 #include "common/config/explain.h"
 #include "common/config/privacy_rules.h"
 #include "common/config/privacy_text.h"
+#include "common/config/survey.h"
 #include "common/privacy/sum_member.h"
 
 namespace parley {
@@ -113,8 +114,13 @@ void ExplainBudget(const v1::Dp& dp, const DpPlan& plan, std::string& text) {
     AddFact(text, "  for the survey",
             budget(plan.survey.epsilon, plan.survey.delta));
     AddFact(text, "  for the rounds",
-            budget(dp.epsilon() - plan.survey.epsilon,
-                   dp.delta() - plan.survey.delta));
+            plan.composed ? "the rest, composed with the survey"
+                          : budget(dp.epsilon() - plan.survey.epsilon,
+                                   dp.delta() - plan.survey.delta));
+  }
+  if (plan.start_epsilon > 0) {
+    AddFact(text, "with the initial model",
+            budget(plan.start_epsilon + dp.epsilon(), ModelDelta(dp)));
   }
   AddFact(text, "each client sends at most",
           absl::StrCat(Counted(plan.updates, "update"), " and ",
@@ -158,14 +164,20 @@ absl::StatusOr<Json> ExplainExamples(v1::RunConfig config, std::string& text) {
   return Json::Object().Set("examples", std::move(examples));
 }
 
-absl::StatusOr<Json> ExplainDp(const v1::RunConfig& config, std::string& text) {
-  const v1::Dp& dp = config.privacy().dp();
+absl::StatusOr<Json> ExplainDp(v1::RunConfig config, std::string& text) {
+  v1::Dp& dp = *config.mutable_privacy()->mutable_dp();
+  if (NeedsSurvey(config) && !dp.has_compose_survey()) {
+    dp.set_compose_survey(true);
+  }
   const bool counts_rows = ProtectsRows(config) && !dp.has_rows();
   v1::RunConfig sized = config;  // The budget's split is the same for any size.
   if (counts_rows) sized.mutable_privacy()->mutable_dp()->set_rows(100);
   PARLEY_ASSIGN_OR_RETURN(const DpPlan plan, PlanDp(sized));
   text += "\n# Differential privacy:\n";
   ExplainBudget(dp, plan, text);
+  if (const std::string left_out = NotCovered(config); !left_out.empty()) {
+    AddFact(text, "not covered", Printable(left_out));
+  }
   Json json;
   if (counts_rows) {
     PARLEY_ASSIGN_OR_RETURN(json, ExplainExamples(config, text));

@@ -314,6 +314,7 @@ absl::StatusOr<DataFacts> ProbeData(const v1::RunConfig& given) {
     PARLEY_ASSIGN_OR_RETURN(DataFacts facts, ProbeData(config));
     const auto& prepared = config.data().prepare().prepared();
     facts.prepared = {prepared.begin(), prepared.end()};
+    if (config.privacy().has_dp()) facts.surveyed_dp = config.privacy().dp();
     return facts;
   }
   const v1::RunConfig& config = given;
@@ -389,6 +390,9 @@ absl::StatusOr<DataFacts> ProbeData(const v1::RunConfig& given) {
 
 void StateFacts(const DataFacts& facts, v1::RunConfig* config) {
   if (config->model().has_custom() || DescribesOnly(*config)) return;
+  if (facts.surveyed_dp) {
+    *config->mutable_privacy()->mutable_dp() = *facts.surveyed_dp;
+  }
   StateDpRows(facts, config);
   if (facts.features > 0) config->mutable_model()->set_features(facts.features);
   if (facts.classes > 0) config->mutable_model()->set_classes(facts.classes);

@@ -3,7 +3,9 @@
 #include <google/protobuf/descriptor.h>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/str_cat.h"
 #include "common/base/log.h"
+#include "common/config/dp_target.h"
 
 namespace parley {
 namespace {
@@ -46,6 +48,12 @@ std::vector<const MeasureKind*> GoalsOf(const v1::Stop& stop) {
   return goals;
 }
 
+double NoiseMargin(const std::map<std::string, double>& found,
+                   absl::string_view measure) {
+  const auto noise = found.find(absl::StrCat(measure, kNoiseSuffix));
+  return noise == found.end() ? 0 : 2 * noise->second;
+}
+
 const MeasureKind* ReachedGoal(const v1::Stop& stop,
                                const std::map<std::string, double>& found) {
   for (const MeasureKind* const goal : GoalsOf(stop)) {
@@ -54,7 +62,9 @@ const MeasureKind* ReachedGoal(const v1::Stop& stop,
     const double wanted =
         stop.GetReflection()->GetDouble(stop, &FieldOf(*goal));
     const double is = measured->second;
-    if (goal->lower ? is <= wanted : is >= wanted) return goal;
+    const double margin = NoiseMargin(found, goal->name);
+    if (goal->lower ? is + margin <= wanted : is - margin >= wanted)
+      return goal;
   }
   return nullptr;
 }
@@ -86,6 +96,12 @@ bool EvaluatesCentrally(const v1::RunConfig& config) {
 
 void HideCoordinatorSettings(v1::RunConfig* config) {
   if (config->data().has_train()) config->clear_describe();
+  if (config->privacy().has_dp()) {
+    v1::Dp& dp = *config->mutable_privacy()->mutable_dp();
+    dp.clear_start();
+    if (!dp.compose_survey()) dp.clear_compose_survey();
+    if (MeasuresTarget(dp)) dp.clear_target();
+  }
   if (config->stop().has_patience()) {
     config->mutable_stop()->clear_patience();
     // Without patience, `best: false` would conflict with best_by.

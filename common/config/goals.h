@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/strings/string_view.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {
@@ -24,7 +25,17 @@ const std::vector<MeasureKind>& MeasureKinds();
 
 // Returns the measures for which `stop` sets a target.
 std::vector<const MeasureKind*> GoalsOf(const v1::Stop& stop);
-// Returns the first target that the metrics in `found` reach, or null.
+
+// With privacy.dp, a noised measure such as "accuracy" comes with the standard
+// deviation of its noise, whose name has this suffix.
+inline constexpr char kNoiseSuffix[] = "_dp_noise";
+// Returns by how much a measure in `found` must differ from another number for
+// the difference to count: two deviations of its noise, or 0 if it is exact.
+double NoiseMargin(const std::map<std::string, double>& found,
+                   absl::string_view measure);
+
+// Returns the first target that the metrics in `found` reach by more than their
+// NoiseMargin, or null.
 const MeasureKind* ReachedGoal(const v1::Stop& stop,
                                const std::map<std::string, double>& found);
 
@@ -40,9 +51,9 @@ MeasureKind RankingMeasure(const v1::RunConfig& config);
 // If it does, its results take precedence over those of the clients.
 bool EvaluatesCentrally(const v1::RunConfig& config);
 
-// Removes stop.patience, evaluation.custom and the settings that need them.
-// Only the coordinator acts on these, and clients of Parley 0.2 would refuse
-// the run.
+// Removes stop.patience, evaluation.custom, the settings that need them, and
+// parts of privacy.dp. Only the coordinator acts on these, and older clients
+// would refuse the run.
 void HideCoordinatorSettings(v1::RunConfig* config);
 
 // The aggregation.custom.name of the strategy that a script provides.

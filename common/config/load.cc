@@ -25,6 +25,7 @@
 #include "common/config/facts.h"
 #include "common/config/image_rules.h"
 #include "common/config/personal.h"
+#include "common/config/privacy_rules.h"
 #include "common/config/run_gossip.h"
 #include "common/config/validate.h"
 #include "common/data/encoding.h"
@@ -385,12 +386,16 @@ std::vector<Problem> CompleteRun(v1::RunConfig* config) {
   }
   TakeImageSizes(config);
   const bool has_survey_share = config->privacy().dp().has_survey_share();
+  const bool has_clip_norm = config->privacy().dp().has_clip_norm();
   FillDefaults(config);
   // Columns that the initial model has prepared need no privacy budget.
   if (config->privacy().has_dp() && InheritPreparation(config) &&
       !has_survey_share) {
     config->mutable_privacy()->mutable_dp()->clear_survey_share();
     FillDefaults(config);
+  }
+  if (!has_clip_norm && CanMeasureTarget(*config)) {
+    config->mutable_privacy()->mutable_dp()->mutable_target();
   }
   for (Problem& problem : ValidateRun(*config)) {
     problems.push_back(std::move(problem));

@@ -3,6 +3,7 @@
 #include <google/protobuf/text_format.h>
 
 #include <string>
+#include <utility>
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
@@ -15,9 +16,14 @@ namespace parley {
 FileNotes PrivacyNotes(const v1::RunConfig& config) {
   if (!config.privacy().has_dp()) return {};
   const v1::Dp& dp = config.privacy().dp();
-  return {{kEpsilonNote, Json(dp.epsilon()).ToString()},
-          {kDeltaNote, Json(dp.delta()).ToString()},
-          {kUnitNote, ProtectedUnit(dp)}};
+  FileNotes notes = {
+      {kEpsilonNote, Json(dp.start().epsilon() + dp.epsilon()).ToString()},
+      {kDeltaNote, Json(ModelDelta(dp)).ToString()},
+      {kUnitNote, ProtectedUnit(dp)}};
+  if (std::string left_out = NotCovered(config); !left_out.empty()) {
+    notes[kNotCoveredNote] = std::move(left_out);
+  }
+  return notes;
 }
 
 FileNotes ModelNotes(const v1::RunConfig& config) {

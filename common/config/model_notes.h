@@ -11,13 +11,14 @@ namespace parley {
 inline constexpr char kModelNote[] = "model";
 // The optional metadata key for the round that produced the model.
 inline constexpr char kRoundNote[] = "parley_round";
-// With privacy.dp: a bound on the privacy loss of the model, its delta, and the
-// protected unit.
+// With privacy.dp: a bound on the privacy loss of the model, its delta, the
+// protected unit, and what the bound does not cover, if anything.
 inline constexpr char kEpsilonNote[] = "dp_epsilon";
 inline constexpr char kDeltaNote[] = "dp_delta";
 inline constexpr char kUnitNote[] = "dp_unit";
+inline constexpr char kNotCoveredNote[] = "dp_not_covered";
 
-// Returns those three notes, with the whole budget as the bound, or none.
+// Returns those notes, with the whole budget as the bound, or none.
 FileNotes PrivacyNotes(const v1::RunConfig& config);
 
 // Returns PrivacyNotes, "columns" and "class_names" as JSON lists, unless they

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/config/aggregation_traits.h"
 #include "common/config/build.h"
+#include "common/config/dp_target.h"
 #include "common/config/goals.h"
 #include "common/config/privacy_text.h"
 #include "common/config/ranges.h"
@@ -180,6 +181,7 @@ class PrivacyRules {
            "it takes no gradient steps; use gd or sgd");
     CheckSurvey();
     CheckMeasures();
+    if (dp_.has_target()) CheckTarget();
     ProtectsRows(config_) ? CheckRowLevel() : CheckClientLevel();
   }
 
@@ -212,6 +214,20 @@ class PrivacyRules {
           path,
           "must not be set, because this run measures neither row counts nor "
           "column statistics at its clients");
+    }
+  }
+
+  void CheckTarget() {
+    const v1::DpTarget& target = dp_.target();
+    if (!HasSquaredLoss(config_.model())) {
+      complaints_.Conflict("privacy.dp.target",
+                           "requires model.linear_regression, or model.mlp "
+                           "with loss: SQUARED");
+    } else if (target.has_mean() != target.has_deviation() ||
+               !(target.has_mean() || CanMeasureTarget(config_))) {
+      complaints_.Conflict("privacy.dp.target",
+                           "must have mean and deviation; it may be empty only "
+                           "if the survey measures the columns of rows");
     }
   }
 
@@ -347,6 +363,18 @@ void WarnOfDp(const v1::RunConfig& config, std::vector<std::string>& warnings) {
         1 / units, ", because the run protects about ", FormatNumber(units),
         " ", ProtectedUnit(dp), "s"));
   }
+  if (HasSquaredLoss(config.model()) && !dp.has_target() &&
+      dp.clip_norm() == 1) {
+    warnings.push_back(absl::StrCat(
+        "steps that are clipped to privacy.dp.clip_norm 1 cannot reach large "
+        "targets; ",
+        kStateTarget));
+  }
+  if (dp.has_compose_survey() && dp.survey_share() == 0) {
+    warnings.push_back(
+        "privacy.dp.compose_survey has no effect because the run has no "
+        "survey");
+  }
   if (dp.rounds_per_client() > config.stop().rounds()) {
     warnings.push_back(
         "privacy.dp.rounds_per_client has no effect because it exceeds "
@@ -369,6 +397,11 @@ double DefaultSurveyShare(const v1::RunConfig& config) {
   const bool counts = ProtectsRows(config) && !config.data().has_train() &&
                       !config.privacy().dp().has_rows();
   return counts ? 0.05 : 0;
+}
+
+bool CanMeasureTarget(const v1::RunConfig& config) {
+  return ProtectsRows(config) && HasSquaredLoss(config.model()) &&
+         NeedsColumnStatistics(config);
 }
 
 PlannedCohort PlanCohort(const v1::RunConfig& config) {

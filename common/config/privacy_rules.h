@@ -17,6 +17,10 @@ inline constexpr double kDefaultEvaluationShare = 0.1;
 // survey has nothing to measure.
 double DefaultSurveyShare(const v1::RunConfig& config);
 
+// Returns whether the run is a regression whose survey will measure columns
+// with privacy.dp, and so can measure the target as well.
+bool CanMeasureTarget(const v1::RunConfig& config);
+
 // The functions below take a `config` that has its defaults.
 
 // The clients of a round if all partitions, or else cohort.min clients, are

@@ -9,6 +9,21 @@ const char* ProtectedUnit(const v1::Dp& dp) {
   return dp.unit_column().empty() ? "row" : "person";
 }
 
+double ModelDelta(const v1::Dp& dp) { return dp.delta() + dp.start().delta(); }
+
+std::string NotCovered(const v1::RunConfig& config) {
+  const v1::Dp& dp = config.privacy().dp();
+  if (!dp.start().not_covered().empty()) return dp.start().not_covered();
+  // Parley 0.3 did not record where a run started, and clients are not told.
+  if (!dp.has_start() &&
+      (config.start().has_run() || config.start().has_file())) {
+    return "the initial model, or the column statistics that came with it";
+  }
+  return config.model().has_exported()
+             ? "the weights that the model had when it was exported"
+             : "";
+}
+
 std::vector<std::string> PrivacySentences(const v1::RunConfig& config) {
   std::vector<std::string> sentences;
   const v1::Dp& dp = config.privacy().dp();
@@ -19,10 +34,20 @@ std::vector<std::string> PrivacySentences(const v1::RunConfig& config) {
             ? ""
             : absl::StrCat(" (column ", dp.unit_column(), ")"),
         ", with a budget of ε = ", dp.epsilon(), " at δ = ", dp.delta(), "."));
+    if (dp.start().epsilon() > 0) {
+      sentences.push_back(absl::StrCat(
+          "The model's privacy loss also includes ε = ", dp.start().epsilon(),
+          " and δ = ", dp.start().delta(),
+          " of the model that it started from."));
+    }
+    if (const std::string left_out = NotCovered(config); !left_out.empty()) {
+      sentences.push_back(absl::StrCat("The ε does not cover ", left_out, "."));
+    }
     sentences.push_back(
         config.evaluation().federated()
             ? "Training losses are withheld. Results on held-out rows are "
-              "noisy, and large losses are clipped."
+              "noised (± is two standard deviations of that noise), and large "
+              "losses are clipped."
             : "Training losses are withheld.");
   }
   if (config.privacy().has_secure_sum()) {

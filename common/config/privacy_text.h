@@ -12,6 +12,13 @@ namespace parley {
 // Returns "row", "person" or "client".
 const char* ProtectedUnit(const v1::Dp& dp);
 
+// Returns the delta of the run together with that of its initial model.
+double ModelDelta(const v1::Dp& dp);
+
+// Returns a phrase for what the model of a run with privacy.dp holds although
+// its epsilon does not cover it, or an empty string.
+std::string NotCovered(const v1::RunConfig& config);
+
 // Returns a sentence for each guarantee of the run, and for what it means for
 // the reported results.
 std::vector<std::string> PrivacySentences(const v1::RunConfig& config);

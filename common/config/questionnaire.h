@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "common/prepare/fit.h"
@@ -35,8 +36,8 @@ class Questionnaire {
       const v1::PrepareColumn& column) const = 0;
   // Returns the labels of all clients, or null if they were not asked for.
   virtual const v1::DataSummary* Labels() const = 0;
-  // Adds any other results to `config`.
-  virtual void Complete(v1::RunConfig&) const {}
+  // Adds any other results to `config`, and returns warnings about them.
+  virtual std::vector<std::string> Complete(v1::RunConfig&) const { return {}; }
 };
 
 // The largest answer for so many columns takes 3.6 MB.

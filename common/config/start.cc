@@ -3,6 +3,7 @@
 #include "common/base/random.h"
 #include "common/base/status_macros.h"
 #include "common/config/build.h"
+#include "common/config/dp_target.h"
 #include "common/config/facts.h"
 #include "common/config/personal.h"
 #include "common/files/parameter_file.h"
@@ -36,6 +37,17 @@ absl::Status Initialize(const v1::RunConfig& config, absl::string_view peer,
   return absl::OkStatus();
 }
 
+// `start` has all parameters of the model.
+void StartInterceptAtMean(const v1::RunConfig& config, ParameterVector& start) {
+  const v1::DpTarget& target = config.privacy().dp().target();
+  if (!target.has_mean() || !HasIntercept(config.model())) return;
+  if (start.dtype() == DType::kFloat32) {
+    start.As<float>().back() = static_cast<float>(target.mean());
+  } else {
+    start.As<double>().back() = target.mean();
+  }
+}
+
 // Returns all parameters of `spec`, as the seed draws them.
 absl::StatusOr<ParameterVector> DrawStart(const v1::RunConfig& config,
                                           const ParameterSpec& spec,
@@ -44,6 +56,7 @@ absl::StatusOr<ParameterVector> DrawStart(const v1::RunConfig& config,
   PARLEY_RETURN_IF_ERROR(spec.dtype() == DType::kFloat32
                              ? Initialize<float>(config, peer, &start)
                              : Initialize<double>(config, peer, &start));
+  StartInterceptAtMean(config, start);
   return start;
 }
 
@@ -83,7 +96,11 @@ absl::StatusOr<ParameterVector> StartOf(const v1::RunConfig& config,
     case v1::Start::KIND_NOT_SET:
       break;
   }
-  if (!from.has_random()) return ParameterVector(spec.dtype(), spec.elements());
+  if (!from.has_random()) {
+    ParameterVector zeros(spec.dtype(), spec.elements());
+    if (spec.elements() == all.elements()) StartInterceptAtMean(config, zeros);
+    return zeros;
+  }
   PARLEY_ASSIGN_OR_RETURN(ParameterVector start, DrawStart(config, all, peer));
   if (spec.elements() == all.elements()) return start;
   return SharedPart(all, start);

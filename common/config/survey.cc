@@ -195,6 +195,7 @@ absl::StatusOr<v1::DataSummary> SummarizeUnnamed(const DataSource& source,
 absl::StatusOr<std::vector<std::string>> PrepareTrainWithNoise(
     const CsvOptions& csv, v1::RunConfig* config) {
   PARLEY_ASSIGN_OR_RETURN(v1::DataSummary names, NamesIn(csv));
+  names.set_renyi_order(0);
   const std::vector<ClientSummary> all = {{"data.train", std::move(names)}};
   PARLEY_ASSIGN_OR_RETURN(const std::unique_ptr<Questionnaire> questionnaire,
                           MakeQuestionnaire(all, *config));
@@ -218,7 +219,11 @@ absl::StatusOr<std::vector<std::string>> PrepareTrainWithNoise(
     }
     PARLEY_RETURN_IF_ERROR(questionnaire->Take(noised, 1));
   }
-  return StateColumns(all, config, questionnaire.get());
+  PARLEY_ASSIGN_OR_RETURN(std::vector<std::string> notes,
+                          StateColumns(all, config, questionnaire.get()));
+  const std::vector<std::string> more = questionnaire->Complete(*config);
+  notes.insert(notes.end(), more.begin(), more.end());
+  return notes;
 }
 
 }  // namespace

@@ -311,7 +311,9 @@ absl::StatusOr<std::unique_ptr<Questionnaire>> MakeQuestionnaire(
         ": declare their low and high in data.prepare.column, or list fewer in "
         "data.columns"));
   }
-  if (config.privacy().has_dp()) return MakeDpQuestionnaire(config, ways);
+  if (config.privacy().has_dp()) {
+    return MakeDpQuestionnaire(config, ways, clients);
+  }
   return MakeSecureQuestionnaire(config, std::move(ways));
 }
 
@@ -351,7 +353,10 @@ absl::StatusOr<std::vector<std::string>> ApplySurvey(
     PARLEY_RETURN_IF_ERROR(StateDeclaredClasses(*config->mutable_model()));
   }
   PARLEY_RETURN_IF_ERROR(OrderClasses(*config->mutable_model()));
-  if (answered != nullptr) answered->Complete(*config);
+  if (answered != nullptr) {
+    const std::vector<std::string> more = answered->Complete(*config);
+    notes.insert(notes.end(), more.begin(), more.end());
+  }
   config->mutable_data()->set_by_name(true);
   return notes;
 }

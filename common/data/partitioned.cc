@@ -70,13 +70,19 @@ absl::Status KeepPersonsTogether(const PartitionOptions& options,
   return absl::OkStatus();
 }
 
+// Equal rows in different partitions are held out independently.
+uint64_t StableSeed(const DataPlan& plan, uint64_t part) {
+  return plan.held_out_column.empty() ? plan.seed + (part << 32) : plan.seed;
+}
+
 // `examples` are the rows of one partition.
 template <typename T>
 PartData<T> SplitPartStably(const DataPlan& plan, const PlannedData& planned,
-                            Examples<T> examples) {
+                            int64_t part, Examples<T> examples) {
   std::vector<int64_t> all(examples.rows);
   std::iota(all.begin(), all.end(), 0);
-  const RowSplit sides = SplitStably(examples, all, plan.held_out, plan.seed);
+  const RowSplit sides =
+      SplitStably(examples, all, plan.held_out, StableSeed(plan, part));
   const Partitioned<T> split(std::move(examples), {sides}, {});
   return PartData<T>{split.train(0), split.held_out(0), planned.class_rows};
 }
@@ -187,7 +193,7 @@ absl::StatusOr<PartData<T>> LoadPart(const DataPlan& plan,
   PARLEY_ASSIGN_OR_RETURN(Examples<T> examples,
                           Load<T>(plan, planned, RowFilter(rows), nullptr));
   if (plan.stable_split) {
-    return SplitPartStably(plan, planned, std::move(examples));
+    return SplitPartStably(plan, planned, part, std::move(examples));
   }
   auto [train, held] = SplitPart(plan, planned, part);
   if (held.empty()) {
@@ -213,7 +219,8 @@ absl::StatusOr<Partitioned<T>> LoadAllParts(const DataPlan& plan,
   std::vector<RowSplit> splits;
   if (plan.stable_split) {
     for (const std::vector<int64_t>& rows : planned.partition) {
-      splits.push_back(SplitStably(all, rows, plan.held_out, plan.seed));
+      splits.push_back(SplitStably(all, rows, plan.held_out,
+                                   StableSeed(plan, splits.size())));
     }
   } else {
     splits =

@@ -2,6 +2,8 @@
 
 #include <xxhash.h>
 
+#include <unordered_map>
+
 namespace parley {
 namespace {
 
@@ -35,9 +37,11 @@ RowSplit SplitStably(const Examples<T>& examples,
                      uint64_t seed) {
   if (share == 0) return {{rows.begin(), rows.end()}, {}};
   RowSplit split;
+  std::unordered_map<uint64_t, uint64_t> copies;  // By the rows' content.
   for (const int64_t row : rows) {
-    const uint64_t key = examples.unit.empty() ? KeyOfContent(examples, row)
-                                               : examples.unit[row];
+    uint64_t key = examples.unit.empty() ? KeyOfContent(examples, row)
+                                         : examples.unit[row];
+    if (examples.unit.empty()) key += copies[key]++;
     const double uniform =
         static_cast<double>(HashValues(&key, 1, seed) >> 11) * 0x1.0p-53;
     (uniform < share ? split.second : split.first).push_back(row);

@@ -17,8 +17,10 @@ namespace parley {
 uint64_t KeyOfId(absl::string_view id);
 
 // Holds out each of `rows` with the probability `share`. A hash of the seed and
-// the row's Examples::unit decides. Without units, the row's features and
-// target take its place, so equal rows stay together. Either side may be empty.
+// the row's Examples::unit decides. Without units, the row's features, its
+// target and the number of equal rows before it take its place. One more equal
+// row then adds one row to one side, wherever it is inserted. Either side may
+// be empty.
 template <typename T>
 RowSplit SplitStably(const Examples<T>& examples,
                      absl::Span<const int64_t> rows, double share,

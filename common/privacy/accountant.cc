@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "common/base/log.h"
 #include "common/base/mutex.h"
 #include "common/privacy/loss_distribution.h"
@@ -103,12 +104,15 @@ int64_t LastDigit(int64_t steps, int digits) {
   return std::max<int64_t>(std::bit_floor<uint64_t>(steps) >> (digits - 1), 1);
 }
 
+enum class Bound { kEpsilon, kMu };
+
 // Rounds each number of steps up to so many binary digits. Returns infinity for
 // settings so extreme that doubles cannot hold the losses.
-double ComposedEpsilon(Mechanisms mechanisms, double delta, int digits) {
+double ComposedBound(Bound bound, Mechanisms mechanisms, double delta,
+                     int digits) {
   if (delta < 1e-100) return kNoBound;
   std::vector<GaussianSteps> parts;
-  std::vector<double> key = {delta};
+  std::vector<double> key = {static_cast<double>(bound), delta};
   double all_steps = 0;
   double most_for_adding = 0;  // No loss in that direction is larger.
   for (auto [q, z, steps] : mechanisms) {
@@ -128,19 +132,21 @@ double ComposedEpsilon(Mechanisms mechanisms, double delta, int digits) {
     parts.push_back({q, z, steps - rest});
     if (rest > 0) parts.push_back({q, z, rest});
   }
-  const auto epsilon_for = [&](Neighbour neighbour) {
+  const auto bound_for = [&](Neighbour neighbour) {
     std::vector<std::shared_ptr<const LossDistribution>> losses;
     losses.reserve(parts.size());
     for (const GaussianSteps& part : parts) {
       losses.push_back(Losses(part, neighbour, delta));
     }
-    return LossDistribution::Epsilon(std::move(losses));
+    const LossDistribution all = LossDistribution::OfAll(std::move(losses));
+    return bound == Bound::kMu ? all.Mu() : all.Epsilon();
   };
   static auto* const memo = new Memo<std::vector<double>, double>;
   return *memo->Get(key, [&] {
-    const double removing = epsilon_for(Neighbour::kRemove);
-    if (removing >= most_for_adding) return removing;
-    return std::max(removing, epsilon_for(Neighbour::kAdd));
+    const double removing = bound_for(Neighbour::kRemove);
+    if (bound == Bound::kEpsilon && removing >= most_for_adding)
+      return removing;
+    return std::max(removing, bound_for(Neighbour::kAdd));
   });
 }
 
@@ -180,6 +186,45 @@ int FirstRung(const Function& epsilon_at, double target, int rung) {
   return high;
 }
 
+// Returns nearly the least factor for the noise at which `bound_of` is at most
+// `target`. `of_gaussian` gives the same bound for a Gaussian mechanism, and
+// `key` identifies the two functions.
+double Calibrate(Mechanisms mechanisms, double target, std::vector<double> key,
+                 absl::FunctionRef<double(double mu)> of_gaussian,
+                 absl::FunctionRef<double(Mechanisms)> bound_of) {
+  key.push_back(target);
+  const size_t without_steps = key.size();
+  for (const auto& [q, z, steps] : mechanisms) {
+    if (steps == 0) continue;
+    if (!(z > 0)) return kNoBound;
+    key.insert(key.end(), {q, z, static_cast<double>(steps)});
+  }
+  if (key.size() == without_steps) return 1;
+  // The central limit theorem gives a first guess (Bu et al. 2020).
+  const auto approximate = [&](double factor) {
+    double mu_squared = 0;
+    for (const auto& [q, z, steps] : mechanisms) {
+      if (steps == 0) continue;
+      const double one = 1 / (z * z * factor * factor);
+      mu_squared +=
+          static_cast<double>(steps) * std::min(one, q * q * std::expm1(one));
+    }
+    return of_gaussian(std::sqrt(mu_squared));
+  };
+  const auto planned = [&](double factor) {
+    std::vector<GaussianSteps> scaled(mechanisms.begin(), mechanisms.end());
+    for (GaussianSteps& part : scaled) part.noise_multiplier *= factor;
+    return bound_of(scaled);
+  };
+  // All clients of a simulation ask the same question.
+  static auto* const memo = new Memo<std::vector<double>, double>;
+  return *memo->Get(key, [&] {
+    const int rung = FirstRung(planned, target,
+                               FirstRung(approximate, target, kTopRung / 2));
+    return rung == kTopRung ? kNoBound : FactorAt(rung);
+  });
+}
+
 }  // namespace
 
 double PlannedEpsilon(Mechanisms mechanisms, double delta) {
@@ -199,43 +244,52 @@ double PlannedEpsilon(Mechanisms mechanisms, double delta) {
   // A round number of steps needs fewer compositions, so its bound may be lower
   // than that of slightly fewer steps. Trying it keeps epsilon from falling as
   // the steps grow.
-  return std::min({unsampled, ComposedEpsilon(mechanisms, delta, 10),
-                   ComposedEpsilon(mechanisms, delta, 6),
+  return std::min({unsampled,
+                   ComposedBound(Bound::kEpsilon, mechanisms, delta, 10),
+                   ComposedBound(Bound::kEpsilon, mechanisms, delta, 6),
                    BestRenyiEpsilon(mechanisms, delta)});
 }
 
 double CalibrateNoise(Mechanisms mechanisms, double epsilon, double delta) {
   if (!(epsilon >= 0 && delta > 0)) return kNoBound;
-  std::vector<double> key = {epsilon, delta};
+  return Calibrate(
+      mechanisms, epsilon, {0, delta},
+      [&](double mu) { return GaussianEpsilon(mu, delta); },
+      [&](Mechanisms scaled) { return PlannedEpsilon(scaled, delta); });
+}
+
+double GaussianMu(Mechanisms mechanisms, double slack,
+                  absl::Span<const int32_t> orders) {
+  double unsampled_squared = 0;
+  bool sampled = false;
   for (const auto& [q, z, steps] : mechanisms) {
     if (steps == 0) continue;
     if (!(z > 0)) return kNoBound;
-    key.insert(key.end(), {q, z, static_cast<double>(steps)});
+    unsampled_squared += static_cast<double>(steps) / (z * z);
+    sampled = sampled || q < 1;
   }
-  if (key.size() == 2) return 1;
-  // The central limit theorem gives a first guess (Bu et al. 2020).
-  const auto approximate = [&](double factor) {
-    double mu_squared = 0;
-    for (const auto& [q, z, steps] : mechanisms) {
-      if (steps == 0) continue;
-      const double one = 1 / (z * z * factor * factor);
-      mu_squared +=
-          static_cast<double>(steps) * std::min(one, q * q * std::expm1(one));
+  if (!sampled) return std::sqrt(unsampled_squared);
+  double mu = std::min({std::sqrt(unsampled_squared),
+                        ComposedBound(Bound::kMu, mechanisms, slack, 10),
+                        ComposedBound(Bound::kMu, mechanisms, slack, 6)});
+  for (const int32_t order : orders) {
+    double divergence = 0;
+    for (const GaussianSteps& mechanism : mechanisms) {
+      divergence += RenyiDivergence(mechanism, order);
     }
-    return GaussianEpsilon(std::sqrt(mu_squared), delta);
-  };
-  const auto planned = [&](double factor) {
-    std::vector<GaussianSteps> scaled(mechanisms.begin(), mechanisms.end());
-    for (GaussianSteps& part : scaled) part.noise_multiplier *= factor;
-    return PlannedEpsilon(scaled, delta);
-  };
-  // All clients of a simulation ask the same question.
-  static auto* const memo = new Memo<std::vector<double>, double>;
-  return *memo->Get(key, [&] {
-    const int rung = FirstRung(planned, epsilon,
-                               FirstRung(approximate, epsilon, kTopRung / 2));
-    return rung == kTopRung ? kNoBound : FactorAt(rung);
-  });
+    mu = std::max(mu, std::sqrt(2 * divergence / order));
+  }
+  return mu;
+}
+
+double CalibrateNoiseToMu(Mechanisms mechanisms, double mu, double slack,
+                          absl::Span<const int32_t> orders) {
+  if (!(mu > 0 && slack > 0)) return kNoBound;
+  std::vector<double> key = {1, slack, static_cast<double>(orders.size())};
+  key.insert(key.end(), orders.begin(), orders.end());
+  return Calibrate(
+      mechanisms, mu, std::move(key), [](double guess) { return guess; },
+      [&](Mechanisms scaled) { return GaussianMu(scaled, slack, orders); });
 }
 
 // Mironov, Talwar and Zhang 2019, Section 3.3: (order - 1) times the divergence

@@ -27,6 +27,20 @@ double PlannedEpsilon(absl::Span<const GaussianSteps> mechanisms, double delta);
 double CalibrateNoise(absl::Span<const GaussianSteps> mechanisms,
                       double epsilon, double delta);
 
+// Returns a mu such that the mechanisms together are as private as one Gaussian
+// mechanism whose sensitivity is mu deviations: at every epsilon, their delta
+// exceeds its delta by at most `slack`, and their Rényi divergence at each of
+// `orders` is at most its divergence. Unlike PlannedEpsilon, this bound
+// composes with an earlier Gaussian mechanism even if that one's result has
+// chosen the mechanisms: the squares of the two mus add up, and `slack` is
+// added to delta. Thread-safe.
+double GaussianMu(absl::Span<const GaussianSteps> mechanisms, double slack,
+                  absl::Span<const int32_t> orders = {});
+
+// As CalibrateNoise, so that GaussianMu is at most `mu`.
+double CalibrateNoiseToMu(absl::Span<const GaussianSteps> mechanisms, double mu,
+                          double slack, absl::Span<const int32_t> orders = {});
+
 // Returns the Rényi divergence of an order of at least 2. Divergences of one
 // order add up, even if each mechanism is chosen after the ones before it.
 double RenyiDivergence(const GaussianSteps& mechanism, int order);

@@ -15,6 +15,22 @@ constexpr double kLargeLoss = 600;
 
 double NormalTail(double x) { return std::erfc(x / std::numbers::sqrt2) / 2; }
 
+// Returns the x at which the logarithm of NormalTail has that value. Beyond 30,
+// where the tail is replaced by its asymptote, the result is slightly too high.
+double TailQuantile(double log_tail) {
+  const auto log_tail_at = [](double x) {
+    return x < 30 ? std::log(NormalTail(x))
+                  : -x * x / 2 - std::log(x * std::sqrt(2 * std::numbers::pi));
+  };
+  double low = -9;
+  double high = std::sqrt(std::max(-2 * log_tail, 0.0));
+  for (int i = 0; i < 48; ++i) {
+    const double middle = (low + high) / 2;
+    (log_tail_at(middle) > log_tail ? low : high) = middle;
+  }
+  return high;
+}
+
 // Returns the mass of the standard normal distribution between two points.
 double NormalMass(double a, double b) {
   if (a > b) std::swap(a, b);
@@ -205,7 +221,7 @@ LossDistribution LossDistribution::Compose(const LossDistribution& other,
                           steps_ + other.steps_, delta_, density);
 }
 
-double LossDistribution::Epsilon(
+LossDistribution LossDistribution::OfAll(
     std::vector<std::shared_ptr<const LossDistribution>> parts) {
   // The widest part comes last, so that only the last grid's error matters.
   // That grid can be finer, because nothing is composed with it.
@@ -217,7 +233,28 @@ double LossDistribution::Epsilon(
     const int density = std::max(all.density_, parts[i]->density_);
     all = all.Compose(*parts[i], i + 1 < parts.size() ? density : 4 * density);
   }
-  return all.Epsilon();
+  return all;
+}
+
+// The test "the loss is at least that of this atom" has the power P and the
+// size Q. These points are the corners of the mechanism's trade-off curve, and
+// the Gaussian curve P = Phi(mu + Phi^-1(Q)) is concave (Dong, Roth and Su
+// 2022), so it suffices that it passes above each of them, less `delta`.
+double LossDistribution::Mu() const {
+  const double allowed = delta_ * std::exp(-1e-7 - steps_ * 1e-13);
+  if (infinite_mass_ > allowed) return std::numeric_limits<double>::infinity();
+  double power = infinite_mass_;
+  double size = 0;  // Times the exponential of the atom's loss.
+  double mu = 0;
+  for (size_t i = atoms_.size(); i-- > 0 && atoms_[i].loss > 0;) {
+    if (size > 0) size *= std::exp(atoms_[i].loss - atoms_[i + 1].loss);
+    size += atoms_[i].mass;
+    power += atoms_[i].mass;
+    if (power <= allowed) continue;
+    mu = std::max(mu, TailQuantile(std::log(size) - atoms_[i].loss) -
+                          TailQuantile(std::log(power - allowed)));
+  }
+  return mu;
 }
 
 double LossDistribution::Epsilon() const {

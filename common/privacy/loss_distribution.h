@@ -31,10 +31,18 @@ class LossDistribution {
   // Returns the loss of both mechanisms together. They have the same `delta`.
   LossDistribution Compose(const LossDistribution& other) const;
 
-  // Returns the least epsilon of at least 0 for all parts together, or
-  // infinity. There is at least one part, and all have the same `delta`.
-  static double Epsilon(
+  // Returns the loss of all parts together. There is at least one part, and all
+  // have the same `delta`.
+  static LossDistribution OfAll(
       std::vector<std::shared_ptr<const LossDistribution>> parts);
+
+  // Returns the least epsilon of at least 0, or infinity.
+  double Epsilon() const;
+
+  // Returns the least mu such that, at every epsilon of at least 0, this loss's
+  // delta exceeds that of a Gaussian mechanism with the sensitivity mu by at
+  // most `delta`. Returns infinity if there is none.
+  double Mu() const;
 
  private:
   struct Atom {
@@ -51,7 +59,6 @@ class LossDistribution {
                                 double spread, int density);
 
   LossDistribution Compose(const LossDistribution& other, int density) const;
-  double Epsilon() const;
 
   std::vector<Atom> atoms_;
   double infinite_mass_;

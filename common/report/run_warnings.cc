@@ -2,10 +2,12 @@
 
 #include <algorithm>
 #include <cmath>
+#include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "common/config/build.h"
+#include "common/config/dp_target.h"
 #include "common/config/facts.h"
 #include "common/config/goals.h"
 #include "common/report/evaluations.h"
@@ -70,7 +72,9 @@ RunWarnings::RunWarnings(const v1::RunConfig& config)
       has_cross_entropy_(TargetKindOf(config.model()) != TargetKind::kReal &&
                          !config.model().has_exported() &&
                          config.model().logistic().loss() !=
-                             v1::Logistic::EXPONENTIAL) {
+                             v1::Logistic::EXPONENTIAL),
+      has_squared_loss_(HasSquaredLoss(config.model())),
+      dp_(config.privacy().dp()) {
   for (const MeasureKind* const goal : GoalsOf(config.stop())) {
     awaited_[absl::StrCat("stop.", goal->name)] = goal->name;
   }
@@ -136,6 +140,36 @@ std::string RunWarnings::CompareWithConstant() const {
       *train_loss_, std::log(classes));
 }
 
+std::string RunWarnings::JudgeNoised() const {
+  std::string doubt;
+  const char* advice =
+      "more rows or a higher privacy.dp.epsilon make the noise smaller";
+  if (last_.accuracy && classes_ >= 2) {
+    const double margin = NoiseMargin(last_.measures, "accuracy");
+    const double chance = 1 / static_cast<double>(classes_);
+    if (*last_.accuracy - margin > chance) return "";
+    doubt = absl::StrFormat(
+        "accuracy is %.1f ± %.1f %%, and guessing gives %.1f %%",
+        100 * *last_.accuracy, 100 * margin, 100 * chance);
+  } else if (has_squared_loss_ && last_.loss) {
+    // Without the target's scale, only a loss near its cap of 4 is suspect.
+    const double margin = NoiseMargin(last_.measures, "loss");
+    const double limit = dp_.has_target() ? TargetVariance(dp_) / 2 : 3;
+    if (*last_.loss + margin < limit) return "";
+    doubt = absl::StrFormat(
+        "loss is %.4g ± %.2g, and %s", *last_.loss, margin,
+        dp_.has_target()
+            ? absl::StrFormat("predicting the mean gives about %.4g", limit)
+            : "each row's loss is cut off at 4");
+    if (!dp_.has_target()) advice = kStateTarget;
+  } else {
+    return "";
+  }
+  return absl::StrCat(
+      "the run does not show that the model has learned: its noised held-out ",
+      doubt, "; ", advice);
+}
+
 std::vector<std::string> RunWarnings::Get() const {
   std::vector<std::string> warnings;
   if (round_ == 0) return warnings;
@@ -143,7 +177,11 @@ std::vector<std::string> RunWarnings::Get() const {
     warnings.push_back(absl::StrCat(
         setting, " had no effect, because no evaluation reported ", measure));
   }
-  if (const std::string how = CompareWithConstant(); !how.empty()) {
+  if (dp_.has_epsilon() && NoiseMargin(last_.measures, "loss") > 0) {
+    if (std::string doubt = JudgeNoised(); !doubt.empty()) {
+      warnings.push_back(std::move(doubt));
+    }
+  } else if (const std::string how = CompareWithConstant(); !how.empty()) {
     warnings.push_back(absl::StrCat(
         "the model is worse than a constant predictor: ", how,
         ". Check the step size, the number of rounds and the features"));

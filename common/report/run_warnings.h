@@ -28,10 +28,15 @@ class RunWarnings {
  private:
   // Returns how the last model is worse than a constant, or an empty string.
   std::string CompareWithConstant() const;
+  // Returns the warning about a last evaluation that has the noise of
+  // privacy.dp, or an empty string if it shows that the model has learned.
+  std::string JudgeNoised() const;
 
   int64_t classes_;      // 0 if there are none or they are unknown
   bool weighs_classes_;  // the training loss has class weights
   bool has_cross_entropy_;
+  bool has_squared_loss_;
+  v1::Dp dp_;
   // The measures that have not arrived yet, by the settings that name them.
   std::map<std::string, std::string> awaited_;
   int64_t round_ = 0;

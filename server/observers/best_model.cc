@@ -49,6 +49,8 @@ bool IsBetter(const BestRound& a, const BestRound& than) {
     const double* const y = Find(than, kind->name);
     if (x == nullptr && y == nullptr) continue;
     if (x == nullptr || y == nullptr) return x != nullptr;
+    // If noise hides the difference, the round with more training wins.
+    if (std::abs(*x - *y) < NoiseMargin(a.found, kind->name)) return true;
     if (*x != *y) return kind->lower ? *x < *y : *x > *y;
     measured = true;
   }
@@ -99,8 +101,10 @@ std::optional<BestRound> ReadBest(const std::string& path,
 std::string ToText(const BestRound& best) {
   for (const MeasureKind* const kind : RankingMeasures(best.by)) {
     if (const double* const value = Find(best, kind->name)) {
-      return absl::StrFormat("round %d (%s %.4g)", best.round, kind->name,
-                             *value);
+      const double margin = NoiseMargin(best.found, kind->name);
+      return absl::StrFormat(
+          "round %d (%s %.4g%s)", best.round, kind->name, *value,
+          margin > 0 ? absl::StrFormat(" ± %.2g", margin) : "");
     }
   }
   return absl::StrCat("round ", best.round);

@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/config/measured_rounds.h"
+#include "common/config/privacy_text.h"
 #include "common/report/metrics_log.h"
 #include "server/observers/best_model.h"
 #include "server/observers/direction_meter.h"
@@ -33,7 +34,7 @@ class LossObserver final : public RoundObserver {
 class PrivacyObserver final : public RoundObserver {
  public:
   explicit PrivacyObserver(const ObserverOptions& options)
-      : delta_(options.config.privacy().dp().delta()) {
+      : delta_(ModelDelta(options.config.privacy().dp())) {
     if (options.committed_rounds == 0) return;
     // If the file is lost, the status has no epsilon until the next round.
     ForEachRound(absl::StrCat(options.folder, "/", kMetricsFile),

@@ -9,7 +9,9 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
+#include "common/config/dp_target.h"
 #include "common/config/facts.h"
+#include "common/config/goals.h"
 #include "common/measures/row_shares.h"
 #include "common/privacy/noise.h"
 #include "parley/v1/measures.pb.h"
@@ -150,13 +152,19 @@ void Evaluation::FinishNoised(Round& round, int32_t clients) {
         "held-out rows, fewer evaluations or a higher "
         "privacy.dp.evaluation_share"));
   }
-  const auto mean = [units](int64_t sum) {
-    return std::clamp(static_cast<double>(sum) / units, 0.0, 1.0);
+  const auto report = [&](const char* name, int64_t sum, double scale) {
+    const double mean = std::clamp(static_cast<double>(sum) / units, 0.0, 1.0);
+    round.measures[name] = scale * mean;
+    // The sum and the number of units have independent noise.
+    round.measures[absl::StrCat(name, kNoiseSuffix)] =
+        scale * std::hypot(1, mean) * deviation * kCountScale / units;
   };
-  if (TargetKindOf(context_.options.config.model()) != TargetKind::kReal) {
-    round.measures["accuracy"] = mean(counts[1]);
+  const v1::RunConfig& config = context_.options.config;
+  if (TargetKindOf(config.model()) != TargetKind::kReal) {
+    report("accuracy", counts[1], 1);
   }
-  round.measures["loss"] = mean(counts[2]) * kMaxUnitLoss;
+  report("loss", counts[2],
+         kMaxUnitLoss * TargetVariance(config.privacy().dp()));
   round.record.mutable_held_out()->insert(round.measures.begin(),
                                           round.measures.end());
 }

@@ -67,7 +67,7 @@ bool PrivacyBudget::MayEvaluate(const std::string& client) const {
 }
 
 double PrivacyBudget::Epsilon() {
-  double epsilon = plan_.survey.epsilon;
+  double epsilon = EpsilonAfter(plan_, 0, 0);
   for (Peak& peak : peaks_) {
     if (!peak.epsilon) {
       peak.epsilon =

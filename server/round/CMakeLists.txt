@@ -26,6 +26,7 @@ add_library(parley_server_round STATIC
   round_driver.cc
   round_summary.cc
   run_model.cc
+  start_privacy.cc
   step_coder.cc
   survey_driver.cc
 )

@@ -40,6 +40,8 @@ void MetricWatch::Add(int64_t round,
     best_ = value;
     unimproved_ = 0;
   }
+  // A noised measure that is within its margin may well have improved.
+  if (std::abs(value - best_) < NoiseMargin(metrics, metric_)) unimproved_ = 0;
 }
 
 std::optional<std::string> MetricWatch::OutOfPatience() const {

@@ -15,6 +15,7 @@
 #include "common/files/parameter_file.h"
 #include "common/wire/encoding.h"
 #include "common/wire/spec.h"
+#include "server/round/start_privacy.h"
 #include "server/store/checkpoint.h"
 #include "server/store/run_store.h"
 
@@ -122,7 +123,9 @@ absl::Status MatchStartModel(v1::RunConfig* config) {
       earlier = EarlierModel{ModelPart((*reader)->head().opened().config())};
     }
   }
-  return MatchEarlierModel(earlier, config);
+  PARLEY_RETURN_IF_ERROR(MatchEarlierModel(earlier, config));
+  StateStartPrivacy(config);
+  return absl::OkStatus();
 }
 
 }  // namespace parley

@@ -19,6 +19,9 @@ SurveyMachine::SurveyMachine(v1::RunConfig config,
       run_id_(options.run_id),
       submitted_by_(options.submitted_by),
       machine_(options, make_program) {
+  const v1::Dp& dp = config_.privacy().dp();
+  composes_ = dp.survey_share() > 0 &&
+              (dp.compose_survey() || !dp.has_compose_survey());
   // As in MakeWelcome.
   HideCoordinatorSettings(&config_);
   if (config_.has_gossip()) config_.clear_cohort();
@@ -119,6 +122,7 @@ bool SurveyMachine::TranslateOut(effect::Send& e) {
     if (config_.has_privacy()) {
       survey.set_run_id(run_id_);
       survey.set_submitted_by(submitted_by_);
+      survey.set_composes(composes_);
     }
   } else {
     return e.message.has_goodbye();

@@ -36,6 +36,7 @@ class SurveyMachine {
   const uint64_t term_;
   const uint64_t run_id_;
   const std::string submitted_by_;
+  bool composes_ = false;  // As Survey.composes.
   RoundMachine machine_;
   std::map<SessionId, v1::TaskId> tasks_;  // The latest, by admitted session.
   std::string detail_;                     // Of the latest status.

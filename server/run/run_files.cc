@@ -12,6 +12,7 @@
 #include "absl/time/clock.h"
 #include "common/base/json.h"
 #include "common/base/status_macros.h"
+#include "common/config/privacy_text.h"
 #include "common/files/file_io.h"
 #include "common/report/html_report.h"
 #include "common/report/metrics_log.h"
@@ -149,7 +150,7 @@ absl::Status WriteEnd(const v1::RunConfig& config, const v1::RunEnded& ended,
   status.set_state(state);
   status.set_detail(ended.reason());
   status.set_rounds(config.stop().rounds());
-  status.set_delta(config.privacy().dp().delta());
+  status.set_delta(ModelDelta(config.privacy().dp()));
   const std::string metrics = absl::StrCat(folder, "/", kMetricsFile);
   std::error_code error;
   if (std::filesystem::exists(metrics, error)) {

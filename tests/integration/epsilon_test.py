@@ -58,11 +58,11 @@ class EpsilonTest(unittest.TestCase):
                               "evaluation.every=2", "--set", "stop.accuracy=0.1")
         used = rounds_of(self.folder / "runs/a")[-1]["epsilon"]
         self.assertTrue(0 < used < 2.5, used)
-        self.assertIn("ε ", printed)
+        self.assertRegex(printed, r"accuracy [\d.]+ ± [\d.]+ %  ε ")
         status = json.loads((self.folder / "runs/a/status.json").read_text())
         self.assertEqual((status["epsilon"], status["delta"]), (used, 1e-5))
         self.assertEqual(self.json("ls")["epsilon"], used)
-        self.assertIn(f"{used:.4f}", self.parley("ls"))
+        self.assertRegex(self.parley("ls"), rf"± [\d.]+ % +{used:.4f}")
         self.parley("model", "export", "runs/a", "out.safetensors")
         for source, epsilon in (("runs/a", used), ("out.safetensors", used),
                                 ("runs/a/best.safetensors", 3),
@@ -70,6 +70,29 @@ class EpsilonTest(unittest.TestCase):
             with self.subTest(source):
                 shown = self.json("model", "show", source)
                 self.assertEqual((shown["dp_epsilon"], shown["dp_unit"]), (epsilon, "row"))
+
+    def test_the_label_covers_the_initial_model_or_says_that_it_does_not(self):
+        def label(name, *settings, run="run.textproto"):
+            sets = [word for one in ("stop.rounds=1", *settings) for word in ("--set", one)]
+            self.parley("simulate", run, "--dir", name, *sets)
+            return self.json("model", "show", name)
+
+        (self.folder / "plain.textproto").write_text(RUN.replace("privacy", "#"))
+        self.assertNotIn("dp_epsilon", label("plain", run="plain.textproto"))
+        self.assertNotIn("dp_not_covered", label("first"))
+        self.parley("model", "export", "first", "first.safetensors")
+        for start in ("run=first", "file=first.safetensors"):
+            second = label(start[:3], "start." + start, "privacy.dp.epsilon=1")
+            self.assertTrue(3.9 < second["dp_epsilon"] <= 4, second)
+            self.assertEqual(second["dp_delta"], 2e-5)
+            self.assertNotIn("dp_not_covered", second)
+        status = json.loads((self.folder / "fil/status.json").read_text())
+        self.assertEqual((status["epsilon"], status["delta"]), (second["dp_epsilon"], 2e-5))
+        for name, *settings in (("tuned", "start.run=plain"), ("again", "start.run=tuned"),
+                                ("fleet", "start.run=first", "privacy.dp.unit=CLIENT",
+                                 "data.held_out=0")):
+            self.assertIn("initial model", label(name, *settings)["dp_not_covered"])
+        self.assertIn("does not cover", self.parley("model", "show", "again"))
 
     def test_a_run_on_own_data_is_explained_for_example_sizes(self):
         (self.folder / "own.textproto").write_text("""

@@ -36,16 +36,19 @@ class PrivateSurveyTest(unittest.TestCase):
                              f"{rng.choice(['icu', 'ward-' + site])},{int(age + dose > 0)}")
             (self.folder / f"{site}.csv").write_text("\n".join(lines) + "\n")
 
-    def train(self, name, privacy):
+    def train(self, name, privacy, text=RUN, target="y", limits=None):
         """Returns the completed run file and the coordinator's log."""
         run, log = self.folder / f"{name}.textproto", self.folder / f"{name}.log"
-        run.write_text(RUN + privacy)
+        run.write_text(text + privacy)
+        for site in SITES:
+            (self.folder / f"{site}.site").write_text(limits or "")
         with contextlib.ExitStack() as stack:
             server = stack.enter_context(Server(BIN, run, self.folder / name, "--log", log))
             for site in SITES:
                 client = subprocess.Popen(
                     [BIN / "parley-client", "--name", site, "--server", server.address,
-                     "--data", f"csv:{site}.csv,target=y", "--state", f"{name}-{site}",
+                     "--data", f"csv:{site}.csv,target={target}", "--state", f"{name}-{site}",
+                     *(["--site", f"{site}.site"] if limits else []),
                      "--log", f"{name}-{site}.log"], cwd=self.folder)
                 stack.callback(client.wait)
                 stack.callback(client.kill)
@@ -66,6 +69,17 @@ class PrivateSurveyTest(unittest.TestCase):
             self.assertNotIn("icu", run + log)
             self.assertAlmostEqual(int(re.search(r"\brows: (\d+)", run)[1]), 1600, delta=100)
             self.assertGreater(rounds_of(self.folder / name)[-1]["held_out"]["accuracy"], 0.7)
+
+    def test_a_regression_reaches_a_target_of_any_scale_within_the_sites_budgets(self):
+        # The age has the mean 55 and the deviation 10, and y and dose explain two thirds of it.
+        text = RUN.replace("logistic", "linear_regression").replace("128", "32")
+        run, log = self.train("age", "privacy { dp { epsilon: 3 } }", text, "age",
+                              "max_epsilon: 4")
+        self.assertIn("renyi_orders", run)
+        self.assertNotIn("does not show", log)
+        printed = subprocess.run([BIN / "parley", "evaluate", "age", "north.csv", "--target", "age"],
+                                 cwd=self.folder, capture_output=True, text=True, check=True)
+        self.assertLess(float(re.search(r"rmse +(\S+)", printed.stdout)[1]), 8.5)
 
 
 if __name__ == "__main__":

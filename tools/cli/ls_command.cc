@@ -27,18 +27,14 @@ using Row = std::vector<std::string>;  // as long as all others
 std::string TextOf(std::optional<double> loss) {
   return loss.has_value() ? absl::StrFormat("%.4f", *loss) : "-";
 }
-std::string PercentOf(std::optional<double> accuracy) {
-  return accuracy.has_value() ? absl::StrFormat("%.1f %%", 100 * *accuracy)
-                              : "-";
-}
 
 Row RowOf(const RunSummary& run) {
   return {
       run.folder,
       run.state,
       absl::StrCat(run.rounds, "/", run.planned),
-      TextOf(run.loss),
-      PercentOf(run.accuracy),
+      run.loss ? FormatLoss(*run.loss, run.measures) : "-",
+      run.accuracy ? FormatAccuracy(*run.accuracy, run.measures) : "-",
       absl::FormatTime("%Y-%m-%d %H:%M", run.started, absl::LocalTimeZone()),
       FormatSize(run.size)};
 }
@@ -79,9 +75,10 @@ Row RowOf(const v1::RunStatus& run, bool submitters) {
   Row row = {run.run(),
              absl::AsciiStrToLower(v1::RunState_Name(run.state())),
              absl::StrCat(CommittedRounds(run), "/", run.rounds()),
-             TextOf(run.has_loss() ? std::optional(run.loss()) : std::nullopt),
-             PercentOf(run.has_accuracy() ? std::optional(run.accuracy())
-                                          : std::nullopt),
+             run.has_loss() ? FormatLoss(run.loss(), MeasuresOf(run)) : "-",
+             run.has_accuracy()
+                 ? FormatAccuracy(run.accuracy(), MeasuresOf(run))
+                 : "-",
              absl::StrJoin(run.tags(), ",")};
   if (submitters) {
     row.push_back(run.submitted_by().empty() ? "-" : run.submitted_by());

@@ -51,11 +51,13 @@ struct Guarantee {
   double epsilon = 0;
   double delta = 0;
   std::string unit;
+  std::string not_covered;
 };
 
 // Returns nothing unless the model was trained with privacy.dp.
 std::optional<Guarantee> GuaranteeOf(FileNotes notes) {
-  Guarantee guarantee = {.unit = notes[kUnitNote]};
+  Guarantee guarantee = {.unit = notes[kUnitNote],
+                         .not_covered = notes[kNotCoveredNote]};
   if (absl::SimpleAtod(notes[kEpsilonNote], &guarantee.epsilon) &&
       absl::SimpleAtod(notes[kDeltaNote], &guarantee.delta)) {
     return guarantee;
@@ -89,6 +91,9 @@ Json ToJson(const SourcedModel& model) {
     json.Set(kEpsilonNote, guarantee->epsilon)
         .Set(kDeltaNote, guarantee->delta)
         .Set(kUnitNote, guarantee->unit);
+    if (!guarantee->not_covered.empty()) {
+      json.Set(kNotCoveredNote, guarantee->not_covered);
+    }
   }
   return json;
 }
@@ -106,6 +111,10 @@ void Print(const SourcedModel& model) {
     absl::PrintF("differential privacy for each %s: epsilon %.4g, delta %g\n",
                  VisibleText(guarantee->unit), guarantee->epsilon,
                  guarantee->delta);
+    if (!guarantee->not_covered.empty()) {
+      absl::PrintF("this epsilon does not cover %s\n",
+                   VisibleText(guarantee->not_covered));
+    }
   }
   size_t width = 0;
   for (const TensorSpec& tensor : spec.tensors()) {

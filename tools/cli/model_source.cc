@@ -70,7 +70,8 @@ absl::StatusOr<SourcedModel> ReadFile(const std::string& path) {
   } else if (!absl::IsNotFound(part.status())) {
     return part.status();
   }
-  for (const char* const key : {kEpsilonNote, kDeltaNote, kUnitNote}) {
+  for (const char* const key :
+       {kEpsilonNote, kDeltaNote, kUnitNote, kNotCoveredNote}) {
     if (notes->contains(key)) model.privacy[key] = notes->at(key);
   }
   const auto round = notes->find(kRoundNote);

@@ -179,12 +179,15 @@ void PrintReceipt(const Receipt& receipt) {
     PrintReceiptLine("  sent", SentAnswersText(account));
     PrintReceiptLine(
         "  cost",
-        absl::StrFormat("epsilon %.4g %s%s", cost.epsilon,
-                        account.admission.order() == 0
-                            ? absl::StrFormat("and delta %g for its whole plan",
-                                              plan.delta())
-                            : "by itself",
-                        share(cost.share)));
+        account.admission.prepaid()
+            ? "included in that of its survey"
+            : absl::StrFormat(
+                  "epsilon %.4g %s%s", cost.epsilon,
+                  account.admission.order() == 0
+                      ? absl::StrFormat("and delta %g for its whole plan",
+                                        plan.delta())
+                      : "by itself",
+                  share(cost.share)));
   }
   for (const v1::LedgerEntry& entry : receipt.accounts.refusals()) {
     PrintReceiptRun("Refused run", entry.refusal().run());

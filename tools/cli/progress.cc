@@ -12,6 +12,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/time/clock.h"
 #include "common/base/visible_text.h"
+#include "common/config/goals.h"
 #include "common/measures/personal_measures.h"
 
 namespace parley {
@@ -47,7 +48,8 @@ std::optional<double> ValueIf(bool present, double value) {
 
 std::string Quality(const v1::RunStatus& status) {
   return FormatQuality(ValueIf(status.has_loss(), status.loss()),
-                       ValueIf(status.has_accuracy(), status.accuracy()));
+                       ValueIf(status.has_accuracy(), status.accuracy()),
+                       MeasuresOf(status));
 }
 
 template <typename Map>
@@ -135,10 +137,11 @@ std::string Compose(const v1::RunStatus& status, int cells, bool with_phase) {
   }
   parts.push_back(std::move(head));
   if (status.has_loss()) {
-    parts.push_back(absl::StrFormat("loss %.4f", status.loss()));
+    parts.push_back("loss " + FormatLoss(status.loss(), MeasuresOf(status)));
   }
   if (status.has_accuracy()) {
-    parts.push_back(absl::StrFormat("acc %.1f %%", 100 * status.accuracy()));
+    parts.push_back("acc " +
+                    FormatAccuracy(status.accuracy(), MeasuresOf(status)));
   }
   if (const auto own = MeasureIn(status.measures(), kPersonalAccuracy)) {
     parts.push_back(absl::StrFormat("personal %.1f %%", 100 * *own));
@@ -190,17 +193,34 @@ std::string FormatSpan(absl::Duration span) {
   return absl::StrFormat("%d:%02d", s / 60, s % 60);
 }
 
+std::map<std::string, double> MeasuresOf(const v1::RunStatus& status) {
+  return {status.measures().begin(), status.measures().end()};
+}
+
+std::string FormatLoss(double loss,
+                       const std::map<std::string, double>& measures) {
+  std::string text = std::abs(loss) < 1e6 ? absl::StrFormat("%.4f", loss)
+                                          : absl::StrFormat("%.3g", loss);
+  const double margin = NoiseMargin(measures, "loss");
+  if (margin > 0) absl::StrAppendFormat(&text, " ± %.2g", margin);
+  return text;
+}
+
+std::string FormatAccuracy(double accuracy,
+                           const std::map<std::string, double>& measures) {
+  const double margin = NoiseMargin(measures, "accuracy");
+  return margin > 0
+             ? absl::StrFormat("%.1f ± %.1f %%", 100 * accuracy, 100 * margin)
+             : absl::StrFormat("%.1f %%", 100 * accuracy);
+}
+
 std::string FormatQuality(std::optional<double> loss,
-                          std::optional<double> accuracy) {
+                          std::optional<double> accuracy,
+                          const std::map<std::string, double>& measures) {
   std::vector<std::string> parts;
-  if (loss.has_value()) {
-    parts.push_back(std::abs(*loss) < 1e6
-                        ? absl::StrFormat("loss %.4f", *loss)
-                        : absl::StrFormat("loss %.3g", *loss));
-  }
-  if (accuracy.has_value()) {
-    parts.push_back(absl::StrFormat("accuracy %.1f %%", 100 * *accuracy));
-  }
+  if (loss) parts.push_back("loss " + FormatLoss(*loss, measures));
+  if (accuracy)
+    parts.push_back("accuracy " + FormatAccuracy(*accuracy, measures));
   return absl::StrJoin(parts, "  ");
 }
 

@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <cstdio>
+#include <map>
 #include <optional>
 #include <set>
 #include <string>
@@ -23,9 +24,18 @@ namespace parley {
 std::string FormatSize(uint64_t bytes);
 // "0:07", "12:34", "1:02:03".
 std::string FormatSpan(absl::Duration span);
-// "loss 0.5123  accuracy 81.2 %", or what there is of it.
+// "loss 0.5123  accuracy 81.2 %", or what there is of it. If `measures` say
+// that these are noised, they get their NoiseMargin, as in "81.2 ± 3.4 %".
 std::string FormatQuality(std::optional<double> loss,
-                          std::optional<double> accuracy);
+                          std::optional<double> accuracy,
+                          const std::map<std::string, double>& measures = {});
+// The same without the words, for one of the two.
+std::string FormatLoss(double loss,
+                       const std::map<std::string, double>& measures);
+std::string FormatAccuracy(double accuracy,
+                           const std::map<std::string, double>& measures);
+// Returns RunStatus.measures in the form that these functions take.
+std::map<std::string, double> MeasuresOf(const v1::RunStatus& status);
 
 // Returns "personal loss 0.2123  accuracy 91.2 %" for an evaluation on held-out
 // rows with personal.ditto, and otherwise nothing.

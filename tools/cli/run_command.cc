@@ -48,7 +48,8 @@ void PrintResult(const RunSummary& run) {
   absl::PrintF("run %s %s after %d of %d rounds%s%s\n", run.run, run.state,
                run.rounds, run.planned, run.reason.empty() ? "" : ": ",
                VisibleText(run.reason));
-  const std::string quality = FormatQuality(run.loss, run.accuracy);
+  const std::string quality =
+      FormatQuality(run.loss, run.accuracy, run.measures);
   absl::PrintF("  result   %s%sin %s, ↑%s ↓%s\n", quality,
                quality.empty() ? "" : "  ",
                FormatSpan(absl::Seconds(run.seconds)), FormatSize(run.bytes_up),
@@ -56,7 +57,8 @@ void PrintResult(const RunSummary& run) {
   if (const std::string personal = FormatPersonal(run.held_out);
       !personal.empty()) {
     absl::PrintF("  held out %s; shared model %s\n", personal,
-                 FormatQuality(run.held_out.loss, run.held_out.accuracy));
+                 FormatQuality(run.held_out.loss, run.held_out.accuracy,
+                               run.held_out.measures));
   }
   if (run.epsilon) absl::PrintF("  privacy  %s\n", FormatEpsilon(run.epsilon));
   // Of diagnostics.direction_gap; a damaged file is the report's to tell.

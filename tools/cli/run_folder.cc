@@ -15,6 +15,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
+#include "common/config/goals.h"
 #include "common/files/file_io.h"
 #include "common/files/output.h"
 #include "common/report/metrics_log.h"
@@ -136,6 +137,7 @@ absl::StatusOr<RunSummary> ReadRunSummary(const std::string& folder) {
           !quality.empty()) {
         run.loss = quality.loss;
         run.accuracy = quality.accuracy;
+        run.measures = quality.measures;
       }
       if (!report.held_out.empty()) run.held_out = report.held_out;
       // Of those the journal has no rounds.
@@ -212,6 +214,9 @@ Json ToJson(const RunSummary& run) {
                                        absl::UTCTimeZone()))
       .Set("size", run.size);
   if (run.epsilon) json.Set("epsilon", *run.epsilon);
+  for (const auto& [name, value] : run.measures) {
+    if (name.ends_with(kNoiseSuffix)) json.Set(name, value);
+  }
   if (!run.warnings.empty()) {
     Json warnings = Json::Array();
     for (const std::string& warning : run.warnings) warnings.Add(warning);

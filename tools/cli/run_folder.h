@@ -3,6 +3,7 @@
 #define PARLEY_TOOLS_CLI_RUN_FOLDER_H_
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -33,10 +34,11 @@ struct RunSummary {
   int64_t planned = 0;         // stop.rounds
   std::optional<double> loss;  // the last of RoundReport::quality
   std::optional<double> accuracy;
-  EvaluationReport held_out;          // The latest.
-  std::optional<double> epsilon;      // With privacy.dp.
-  std::vector<std::string> warnings;  // of RunWarnings
-  double seconds = 0;  // until the last round was committed
+  std::map<std::string, double> measures;  // Of the same evaluation.
+  EvaluationReport held_out;               // The latest.
+  std::optional<double> epsilon;           // With privacy.dp.
+  std::vector<std::string> warnings;       // of RunWarnings
+  double seconds = 0;                      // until the last round was committed
   uint64_t bytes_up = 0;
   uint64_t bytes_down = 0;
   absl::Time started;

@@ -48,7 +48,7 @@ std::string RoundLine(const RoundReport& round, int64_t rounds) {
   std::string line = absl::StrCat("round ", round.round, "/", rounds);
   for (const std::string& part :
        {FormatQuality(quality.loss ? quality.loss : round.train_loss,
-                      quality.accuracy),
+                      quality.accuracy, quality.measures),
         FormatPersonal(round.held_out), FormatEpsilon(round.epsilon), direction,
         mixing}) {
     if (!part.empty()) absl::StrAppend(&line, "  ", part);

@@ -63,8 +63,8 @@ absl::Status StateDataFacts(absl::Span<Cell> cells) {
     v1::RunConfig key;  // what the facts can depend on
     *key.mutable_data() = cell.config.data();
     *key.mutable_model() = cell.config.model();
-    key.mutable_privacy()->mutable_dp()->set_unit_column(
-        cell.config.privacy().dp().unit_column());
+    // Column statistics have the noise of their cell's budget, or none.
+    *key.mutable_privacy() = cell.config.privacy();
     key.set_seed(cell.config.seed());
     const std::string text = key.SerializeAsString();
     auto it = known.find(text);

@@ -49,7 +49,7 @@ function measureSpecs(lines, runs) {
     // What clients of a custom model tell; errors of bins are for people who read
     // the numbers.
     ...[...known].filter((name) => !own(MEASURES, name) && !PERSONAL.includes(name) &&
-                                   !/^(auc|average_precision)_error$/.test(name))
+                                   !/^(auc|average_precision)_error$|_dp_noise$/.test(name))
         .map((name) => [`measure/${name}`, `${shorten(name, 40)} (custom measure)`, [name]]),
   ];
   // A chart for each place, or there would be too many lines.

@@ -17,6 +17,13 @@ function latestOf(run, name) {
       .find((value) => value !== null) ?? null;
 }
 
+// Returns two standard deviations of the noise that privacy.dp has added to a
+// result on held-out rows, as text. It is empty if the result shown is exact.
+function noiseMargin(run, name, format) {
+  const noise = has(run[`test_set_${name}`]) ? null : latestOf(run, `${name}_dp_noise`);
+  return noise === null ? "" : ` ± ${format(2 * noise)}`;
+}
+
 // The numbers that a run ended with, as text; "–" where there is none.
 function outcome(run, runs) {
   const text = (value, format) => value === null ? "–" : format(value);
@@ -26,8 +33,8 @@ function outcome(run, runs) {
       last(run.peers_accuracy);
   return {
     Rounds: `${run.rounds_run.toLocaleString("en")} / ${run.planned.toLocaleString("en")}`,
-    Accuracy: text(accuracy, FORMATS.percent),
-    Loss: text(loss, FORMATS.number),
+    Accuracy: text(accuracy, FORMATS.percent) + noiseMargin(run, "accuracy", FORMATS.percent),
+    Loss: text(loss, FORMATS.number) + noiseMargin(run, "loss", FORMATS.number),
     ...runs.some((one) => has(personalColumn(one, "accuracy")))
         ? {"Personal accuracy": text(last(personalColumn(run, "accuracy")), FORMATS.percent)}
         : runs.some(hasPersonal) ? {"Personal loss": text(last(personalColumn(run, "loss")), FORMATS.number)} : {},

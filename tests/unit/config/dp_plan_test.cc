@@ -138,5 +138,47 @@ TEST(PrivacyNotesTest, ModelFilesStateTheGuarantee) {
   EXPECT_EQ(notes[kUnitNote], "person");
 }
 
+TEST(DpPlanTest, ComposingTheSurveySavesAFifthOfTheNoise) {
+  v1::RunConfig config = DpRun({"local.gd={}", "data.prepare.auto={}"});
+  v1::Dp& dp = *config.mutable_privacy()->mutable_dp();
+  dp.set_rows(500);
+  const DpPlan added = PlanDp(config).value();
+  dp.set_compose_survey(true);
+  const DpPlan plan = PlanDp(config).value();
+  EXPECT_NEAR(plan.noise_multiplier / added.noise_multiplier, 0.8, 0.01);
+  EXPECT_EQ(plan.survey.noise_multiplier, added.survey.noise_multiplier);
+  const double mu = std::sqrt(20 / std::pow(plan.noise_multiplier, 2) +
+                              std::pow(plan.evaluation_noise_multiplier, -2) +
+                              std::pow(plan.survey.noise_multiplier, -2));
+  EXPECT_LE(ExactDelta(mu, 3) + plan.survey.rounds_slack, 1e-5);
+  EXPECT_LE(EpsilonAfter(plan, 20, 1), 3);
+  EXPECT_GT(EpsilonAfter(plan, 20, 1), 2.98);
+}
+
+TEST(DpPlanTest, ComposedPlansMeetExtremeBudgets) {
+  for (const char* budget :
+       {"privacy.dp={epsilon: 0.01 delta: 0.01 survey_share: 0.9}",
+        "privacy.dp={epsilon: 0.05 delta: 1e-12}",
+        "privacy.dp={epsilon: 1000}"}) {
+    v1::RunConfig config = DpRun({budget, "data.prepare.auto={}"});
+    v1::Dp& dp = *config.mutable_privacy()->mutable_dp();
+    dp.set_rows(500);
+    dp.set_compose_survey(true);
+    ASSERT_OK_AND_ASSIGN(const DpPlan plan, PlanDp(config));
+    EXPECT_LE(EpsilonAfter(plan, 20, 1), dp.epsilon()) << budget;
+  }
+}
+
+TEST(PrivacyNotesTest, SayWhatAnUnrecordedStartLeavesOut) {
+  v1::RunConfig config = DpRun({});
+  EXPECT_FALSE(PrivacyNotes(config).contains(kNotCoveredNote));
+  config.mutable_start()->set_run("earlier");
+  EXPECT_THAT(PrivacyNotes(config)[kNotCoveredNote],
+              HasSubstr("initial model"));
+  config.clear_start();
+  config.mutable_model()->mutable_exported();
+  EXPECT_THAT(PrivacyNotes(config)[kNotCoveredNote], HasSubstr("exported"));
+}
+
 }  // namespace
 }  // namespace parley

@@ -3,7 +3,9 @@
 #include <random>
 
 #include "common/config/facts.h"
+#include "common/config/goals.h"
 #include "common/config/own_data.h"
+#include "common/config/start.h"
 #include "tests/unit/config/surveyed_sites.h"
 
 namespace parley {
@@ -34,6 +36,24 @@ class DpSurveyTest : public SurveyedSites {
     return csv;
   }
 
+  // Adds three sites whose target has the mean 135 and the deviation 12.
+  v1::RunConfig Pressures(const std::string& dp = "") {
+    for (int site = 0; site < 3 && sites_.size() < 3; ++site) {
+      std::mt19937 engine(site);
+      std::normal_distribution<double> normal;
+      std::string csv = "x,y\n";
+      for (int i = 0; i < 1000; ++i) {
+        const double x = normal(engine);
+        absl::StrAppend(&csv, x, ",", 135 + 12 * x, "\n");
+      }
+      AddSite(csv);
+    }
+    return Load(absl::StrCat(
+        "model { linear_regression {} } data { prepare { auto {} } } "
+        "privacy { dp { epsilon: 3 ",
+        dp, " } }"));
+  }
+
   // Expects that the rows `added` change no answer by more than its norm.
   void ExpectBounded(const v1::RunConfig& config, const std::string& rows,
                      const std::string& added) {
@@ -46,6 +66,7 @@ class DpSurveyTest : public SurveyedSites {
     question.add_columns("b");
     v1::SurveyQuestion spreads = question;
     question.mutable_magnitudes();
+    question.set_target(config.model().has_linear_regression());
     for (const double radius : {3.0, 1e-300}) {
       spreads.mutable_spreads()->add_centres(1);
       spreads.mutable_spreads()->add_radii(radius);
@@ -86,6 +107,32 @@ TEST_F(DpSurveyTest, OneUnitChangesTheCountsByAtMostTheNorm) {
     ExpectBounded(Private("unit: CLIENT"), "", person + rows);
   }
   EXPECT_GT(largest_, 0.99);
+  v1::RunConfig regression = Private();
+  regression.mutable_model()->mutable_linear_regression();
+  ExpectBounded(regression, rows, "r,1,1,1e119\n");
+}
+
+TEST_F(DpSurveyTest, MeasuresTheTargetOfARegression) {
+  ASSERT_OK_AND_ASSIGN(const v1::RunConfig config, Survey(Pressures()));
+  const v1::Dp& dp = config.privacy().dp();
+  EXPECT_TRUE(dp.compose_survey());
+  EXPECT_NEAR(dp.target().mean(), 135, 2);
+  EXPECT_NEAR(dp.target().deviation(), 12, 3);
+  EXPECT_DOUBLE_EQ(PlanDp(config)->clip_norm, dp.target().deviation() / 4);
+  EXPECT_FLOAT_EQ(StartOf(config)->As<float>().back(), dp.target().mean());
+  // A stated clipping norm keeps its unit.
+  EXPECT_EQ(PlanDp(*Survey(Pressures("clip_norm: 1")))->clip_norm, 1);
+}
+
+TEST_F(DpSurveyTest, AnOlderClientGetsOnlySettingsThatItKnows) {
+  older_sites_ = 1;
+  ASSERT_OK_AND_ASSIGN(v1::RunConfig config, Survey(Pressures()));
+  EXPECT_THAT(notes_,
+              ElementsAre(HasSubstr("site0"), HasSubstr("privacy.dp.target")));
+  for (const auto& question : questions_) EXPECT_FALSE(question.target());
+  HideCoordinatorSettings(&config);
+  EXPECT_FALSE(config.privacy().dp().has_compose_survey());
+  EXPECT_FALSE(config.privacy().dp().has_target());
 }
 
 TEST_F(DpSurveyTest, ScalesNumbersAndDropsTheRest) {

@@ -51,6 +51,8 @@ class SurveyedSites : public testing::Test {
       PARLEY_ASSIGN_OR_RETURN(const auto all, SummarizeOwn(site, config));
       clients.push_back({absl::StrCat("site", clients.size()),
                          config.has_privacy() ? WithoutStatistics(all) : all});
+      if (clients.size() > older_sites_)
+        clients.back().summary.set_renyi_order(0);
     }
     std::unique_ptr<Questionnaire> questionnaire;
     questions_.clear();
@@ -74,6 +76,7 @@ class SurveyedSites : public testing::Test {
 
   TempFiles files_;
   std::vector<std::string> sites_;
+  size_t older_sites_ = 0;  // So many answer as clients of Parley 0.3 do.
   std::vector<v1::SurveyQuestion> questions_;  // Of the latest survey.
   std::vector<std::string> notes_;
 

@@ -35,6 +35,26 @@ class DpBudget : public testing::Test {
     return site_.Count("rows", 1).status();
   }
 
+  // Answers the survey of a coordinator that composes, and completes `config`
+  // as that coordinator would.
+  absl::Status ComposedSurvey(v1::RunConfig& config, int64_t rows) {
+    ++site_.setup.run_id;
+    PARLEY_ASSIGN_OR_RETURN(site_.bench.privacy.dp,
+                            DpClient::Create(site_.setup));
+    DpClient& client = *site_.bench.privacy.dp;
+    PARLEY_RETURN_IF_ERROR(client.ConfigureComposedSurvey(config));
+    v1::Dp& dp = *config.mutable_privacy()->mutable_dp();
+    dp.set_rows(rows);
+    dp.set_compose_survey(true);
+    if (client.RenyiOrder() > 0) dp.add_renyi_orders(client.RenyiOrder());
+    return site_.Count("rows", 1).status();
+  }
+  // Plays the rounds of the run whose survey was answered last.
+  absl::Status PlayAfterSurvey(const v1::RunConfig& config) {
+    --site_.setup.run_id;
+    return Play(config);
+  }
+
   LedgerAccounts Accounts() const { return Ledger::Read(site_.ledger).value(); }
   double Used() const { return Accounts().UsedEpsilon(Accounts().budget()); }
   // Canonne, Kamath and Steinke 2020, Proposition 12.
@@ -139,6 +159,63 @@ TEST_F(DpBudget, ChargesWhatRanIfTheSettingsChangeUnderOneId) {
               1e-9);
 }
 
+TEST_F(DpBudget, RoundsFitIfTheirSurveyWasAdmitted) {
+  site_.Limit(4);
+  int runs = 0;
+  for (const char* unit :
+       {"", "patient", "", "patient", "", "", "", "", "", ""}) {
+    v1::RunConfig config = DpRun("epsilon: 1.2 survey_share: 0.25",
+                                 {"local.sgd={batch_size: 4 steps: 3}"});
+    config.mutable_privacy()->mutable_dp()->set_unit_column(unit);
+    const double before = runs == 0 ? 0 : Used();
+    if (!ComposedSurvey(config, 20000).ok()) {
+      EXPECT_EQ(Used(), before);
+      continue;
+    }
+    ASSERT_OK(PlayAfterSurvey(config));
+    ++runs;
+  }
+  EXPECT_THAT(runs, testing::AllOf(testing::Ge(4), testing::Lt(10)));
+  EXPECT_LE(Used(), 4);
+}
+
+TEST_F(DpBudget, AComposedSurveyReservesItsWholeRunOnce) {
+  site_.Limit(3);
+  v1::RunConfig config =
+      DpRun("epsilon: 3", {"local.sgd={batch_size: 4 steps: 3}"});
+  ASSERT_OK(ComposedSurvey(config, 20000));
+  EXPECT_EQ(Used(), 3);
+  v1::RunConfig lie = config;
+  lie.mutable_privacy()->mutable_dp()->set_epsilon(3.1);
+  EXPECT_THAT(PlayAfterSurvey(lie), IsRefusedWith("is spent"));
+  ASSERT_OK(PlayAfterSurvey(config));
+  EXPECT_EQ(Used(), 3);
+  config.mutable_stop()->set_rounds(8);
+  EXPECT_THAT(site_.Configure(config), IsRefusedWith("is spent"));
+}
+
+TEST_F(DpBudget, ComposedRoundsWithoutTheirSurveyCostTheWholeEpsilon) {
+  site_.Limit(2.9);
+  v1::RunConfig config =
+      DpRun("epsilon: 3 survey_share: 0.25 compose_survey: true");
+  config.mutable_privacy()->mutable_dp()->set_rows(40);
+  config.mutable_data()->set_by_name(true);
+  EXPECT_THAT(Begin(config), IsRefusedWith("exceeds"));
+}
+
+TEST_F(DpBudget, SetsAPlanAsideWhileItsRunIsInProgress) {
+  site_.Limit(4);
+  DpSite other(folder_);
+  other.setup = site_.setup;
+  other.setup.run = "other";
+  other.UseRows(DpRun(kRowDp), SomeRows());
+  ASSERT_OK(Begin(DpRun(kRowDp)));
+  ASSERT_OK(site_.Train(1));
+  EXPECT_THAT(other.Start(DpRun(kRowDp)), IsRefusedWith("in progress"));
+  site_.bench.privacy.dp.reset();
+  EXPECT_OK(other.Start(DpRun(kRowDp)));
+}
+
 TEST_F(DpBudget, ChecksEachChargeOfConcurrentRuns) {
   site_.Limit(4);
   DpSite other(folder_);
@@ -146,6 +223,7 @@ TEST_F(DpBudget, ChecksEachChargeOfConcurrentRuns) {
   other.setup.run = "other";
   other.UseRows(DpRun(kRowDp), SomeRows());
   ASSERT_OK(Begin(DpRun(kRowDp)));
+  site_.bench.privacy.dp->ReleaseBudget();  // As a client of Parley 0.3.
   ASSERT_OK(other.Start(DpRun(kRowDp)));
   ASSERT_OK(site_.Train(1));
   for (int round = 1; round <= 4; ++round) ASSERT_OK(other.Train(round));

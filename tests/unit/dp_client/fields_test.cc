@@ -94,6 +94,8 @@ std::map<std::string, FieldClass> FieldClasses() {
       {"Leave", "reason unfit temporary", kOpen},
       {"Surveyed", "summary answer failed", kInside},
       {"Surveyed", "failure", kOpen},
+      // It depends on the site's budget and the run's settings.
+      {"DataSummary", "renyi_order", kOpen},
       {"DataSummary", "column", kInside},
       {"DataSummary", "features image_channels image_height image_width",
        kOpen},

@@ -151,7 +151,7 @@ TEST_F(DpLedgerFile, ProcessesShareOneBudget) {
     site_.setup.run = absl::StrCat("run ", i);
     int sent = 0;
     absl::Status status;
-    while (status.ok()) {
+    while (status.ok() || absl::StrContains(status.message(), "in progress")) {
       ++site_.setup.run_id;
       status = site_.Start(config);
       for (int round = 1; round <= 4 && status.ok(); ++round) {
@@ -169,6 +169,7 @@ TEST_F(DpLedgerFile, ProcessesShareOneBudget) {
     sent += WEXITSTATUS(status);
   }
   EXPECT_EQ(site_.ChargedUpdates(), sent);
+  EXPECT_EQ(sent % 4, 0);  // No run was refused midway.
   const LedgerAccounts accounts = Ledger::Read(site_.ledger).value();
   EXPECT_LE(accounts.UsedEpsilon(accounts.budget()), 4);
   EXPECT_GT(accounts.UsedEpsilon(accounts.budget()), 3.7);

@@ -47,6 +47,19 @@ TEST(BestModelTest, TakesTheLowestLoss) {
   EXPECT_EQ(ToText(best.best()), "round 9 (loss 0.5)");
 }
 
+TEST(BestModelTest, PrefersTheLaterRoundWithinTheNoise) {
+  BestModel best(TestFolder(), 0);
+  const auto take = [&best](int64_t round, double loss) {
+    RoundReport report = Report(round, loss, std::nullopt);
+    report.held_out.measures["loss_dp_noise"] = 0.1;
+    return best.Take(report);
+  };
+  EXPECT_TRUE(take(1, 0.5));
+  EXPECT_TRUE(take(2, 0.6));
+  EXPECT_FALSE(take(3, 0.9));
+  EXPECT_EQ(ToText(best.best()), "round 2 (loss 0.6 ± 0.2)");
+}
+
 TEST(BestModelTest, UsesOtherMeasuresWithoutLoss) {
   BestModel best(TestFolder(), 0);
   EXPECT_TRUE(best.Take(Report(1, std::nullopt, 0.9)));

@@ -136,5 +136,22 @@ TEST(MetricWatchTest, IsExplained) {
                     HasSubstr("for 2 evaluations")));
 }
 
+TEST(MetricWatchTest, DoesNotTakeNoiseForAResult) {
+  const v1::RunConfig config =
+      *WatchedRun("stop { rounds: 99 patience: 1 accuracy: 0.8 }");
+  MetricWatch watch(config);
+  watch.Add(1, {{"loss", 1}, {"loss_dp_noise", 0.1}});
+  watch.Add(2, {{"loss", 1.15}, {"loss_dp_noise", 0.1}});
+  EXPECT_EQ(watch.OutOfPatience(), std::nullopt);
+  watch.Add(3, {{"loss", 1.25}, {"loss_dp_noise", 0.1}});
+  EXPECT_NE(watch.OutOfPatience(), std::nullopt);
+  const auto reached = [&config](double noise) {
+    return ReachedGoal(config.stop(),
+                       {{"accuracy", 0.9}, {"accuracy_dp_noise", noise}});
+  };
+  EXPECT_EQ(reached(0.06), nullptr);
+  EXPECT_NE(reached(0.04), nullptr);
+}
+
 }  // namespace
 }  // namespace parley

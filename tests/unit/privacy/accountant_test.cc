@@ -1,9 +1,10 @@
 #include "common/privacy/accountant.h"
 
+#include <algorithm>
 #include <cmath>
 #include <cstdint>
 #include <limits>
-#include <memory>
+#include <utility>
 #include <vector>
 
 #include "common/privacy/loss_distribution.h"
@@ -66,8 +67,7 @@ TEST(AccountantTest, ComposedDistributionsBoundTheExactFormula) {
       for (int64_t steps = 2; steps < 2000000; steps *= 2) {
         losses = losses.Compose(losses);
         const double exact = PlannedEpsilon({{1, 100, steps}}, delta);
-        const double bound = LossDistribution::Epsilon(
-            {std::make_shared<const LossDistribution>(losses)});
+        const double bound = losses.Epsilon();
         EXPECT_GE(bound, exact) << steps << " " << delta;
         EXPECT_LT(bound, 1.01 * exact) << steps << " " << delta;
       }
@@ -123,6 +123,46 @@ TEST(AccountantTest, HandlesTheEndsOfEachRange) {
   EXPECT_EQ(PlannedEpsilon({endless}, 1e-5), BestRenyiEpsilon({endless}, 1e-5));
   EXPECT_EQ(CalibrateNoise({{0.1, 1, 0}}, 1, 1e-5), 1);
   EXPECT_EQ(CalibrateNoise({{1, 1, 1}}, 1e-30, 1e-300), kUnbounded);
+}
+
+// The exact delta of one Gaussian mechanism on a Poisson sample, for removing a
+// unit, from the threshold test on its output.
+double SampledDelta(double q, double z, double epsilon) {
+  const auto tail = [](double x) { return std::erfc(x / std::sqrt(2)) / 2; };
+  const double ratio = (std::expm1(epsilon) + q) / q;
+  const double threshold = z * std::log(ratio) + 0.5 / z;
+  return q * (tail(threshold - 1 / z) - ratio * tail(threshold));
+}
+
+TEST(AccountantTest, GaussianMuIsTheLeastThatBoundsEveryDelta) {
+  constexpr double kSlack = 2.5e-6;
+  for (const auto& [q, z] : {std::pair{0.01, 0.6}, {0.2, 1.0}, {0.9, 3.0}}) {
+    const auto excess = [&](double mu) {
+      double most = -1;
+      for (int i = 0; i < 1500; ++i) {
+        most = std::max(most, SampledDelta(q, z, i / 100.0) -
+                                  SampledDelta(1, 1 / mu, i / 100.0));
+      }
+      return most;
+    };
+    const double mu = GaussianMu({{q, z, 1}}, kSlack);
+    EXPECT_LE(excess(mu), kSlack) << q;
+    EXPECT_GT(excess(0.98 * mu), kSlack) << q;
+  }
+  EXPECT_DOUBLE_EQ(GaussianMu({{1, 4, 9}, {1, 1, 1}}, kSlack), 1.25);
+  EXPECT_EQ(GaussianMu({}, kSlack), 0);
+}
+
+TEST(AccountantTest, CalibrationToMuAlsoBoundsTheNamedOrders) {
+  const GaussianSteps steps = {0.0016, 1, 1875};
+  const auto with_noise = [&](absl::Span<const int32_t> orders) {
+    return GaussianSteps{steps.sampling_rate,
+                         CalibrateNoiseToMu({steps}, 0.5, 1e-6, orders),
+                         steps.steps};
+  };
+  EXPECT_NEAR(GaussianMu({with_noise({})}, 1e-6), 0.5, 0.005);
+  EXPECT_GT(RenyiDivergence(with_noise({}), 12), 100);
+  EXPECT_LE(RenyiDivergence(with_noise({3, 12}), 12), 12 * 0.5 * 0.5 / 2);
 }
 
 }  // namespace

@@ -47,6 +47,27 @@ TEST(RunWarningsTest, ComparesClassifierWithClassFrequencies) {
               testing::HasSubstr("Brier score is 0.1 against 0.09"));
 }
 
+TEST(RunWarningsTest, JudgesNoisedResultsByTheirMargin) {
+  const auto warnings = [](const std::string& model, const std::string& dp,
+                           double loss, std::optional<double> accuracy) {
+    return WarningsAfter(
+        "model { " + model + " } privacy { dp { epsilon: 3 " + dp + " } }",
+        {loss, accuracy, {{"loss_dp_noise", 0.2}, {"accuracy_dp_noise", 0.1}}});
+  };
+  const std::string logistic = "logistic {} classes: 2";
+  EXPECT_EQ(warnings(logistic, "", 1, 0.75), "");
+  EXPECT_THAT(warnings(logistic, "", 1, 0.65),
+              testing::HasSubstr("65.0 ± 20.0 %"));
+  EXPECT_THAT(warnings(logistic, "", 1, 0.4),
+              testing::Not(testing::HasSubstr("worse")));
+  const std::string linear = "linear_regression {}";
+  const std::string target = "target { mean: 135 deviation: 12 }";
+  EXPECT_EQ(warnings(linear, target, 32, {}), "");
+  EXPECT_THAT(warnings(linear, target, 80, {}), testing::HasSubstr("about 72"));
+  EXPECT_THAT(warnings(linear, "", 4, {}),
+              testing::HasSubstr("privacy.dp.target"));
+}
+
 TEST(RunWarningsTest, UsesBalancedAccuracyWithClassWeights) {
   const std::string run =
       "model { logistic {} } local { class_weight: BALANCED }";

@@ -169,9 +169,17 @@ TEST(DpRoundsTest, ReportsEpsilonAndThePooledEvaluation) {
   ASSERT_EQ(world.reports.size(), 2);
   EXPECT_EQ(world.reports[0].round.epsilon(), EpsilonAfter(plan, 1, 0));
   EXPECT_EQ(world.reports[1].round.epsilon(), EpsilonAfter(plan, 2, 1));
-  EXPECT_THAT(world.HeldOut(),
-              ElementsAre(Pair("accuracy", 0.9),
-                          Pair("loss", 0.1 * UnitEvaluation::kMaxLoss)));
+  // Each of two clients adds noise for the norm √3 to each count.
+  const double noise = plan.evaluation_noise_multiplier * std::sqrt(6) / 1000;
+  EXPECT_THAT(
+      world.HeldOut(),
+      ElementsAre(
+          Pair("accuracy", 0.9),
+          Pair("accuracy_dp_noise",
+               testing::DoubleNear(noise * std::sqrt(1.81), 1e-9)),
+          Pair("loss", 0.1 * UnitEvaluation::kMaxLoss),
+          Pair("loss_dp_noise",
+               testing::DoubleNear(4 * noise * std::sqrt(1.01), 1e-9))));
   EXPECT_EQ(world.end->reason, "all rounds are done");
 }
 
@@ -184,7 +192,7 @@ TEST(DpRoundsTest, ClampsNoisyResultsAndWithholdsMeaninglessOnes) {
     return world.HeldOut();
   };
   EXPECT_THAT(results({500, 510, -3}),
-              ElementsAre(Pair("accuracy", 1), Pair("loss", 0)));
+              testing::IsSupersetOf({Pair("accuracy", 1), Pair("loss", 0)}));
   EXPECT_THAT(results({5, 4, 1}), IsEmpty());
   EXPECT_THAT(results({-5, 4, 1}), IsEmpty());
 }

@@ -169,5 +169,27 @@ TEST_F(PrivateRowsTest, RowsInMemoryFollowThePlanAndTheStableSplit) {
   EXPECT_EQ(plain->AsPrivate(), nullptr);
 }
 
+TEST_F(PrivateRowsTest, EqualRowsAreHeldOutIndependently) {
+  const v1::RunConfig config = PrivateRun("", "");
+  const auto held_out = [&config](size_t copies, const std::string& client) {
+    const RowsInMemory rows = {1, std::vector<float>(copies, 1),
+                               std::vector<float>(copies, 1)};
+    return MakeRowsTrainer(config, rows, false, client)
+               .value()
+               ->AsPrivate()
+               ->EvaluateUnits(ParameterVector(DType::kFloat32, 2))
+               .units /
+           kCountScale;
+  };
+  EXPECT_NEAR(held_out(1000, "a"), 300, 50);
+  // One more copy moves no other.
+  int64_t sites = 0;
+  for (int i = 1; i <= 100; ++i) {
+    EXPECT_THAT(held_out(i + 1, "a") - held_out(i, "a"), testing::AnyOf(0, 1));
+    sites += held_out(1, absl::StrCat("site", i));
+  }
+  EXPECT_NEAR(sites, 30, 15);
+}
+
 }  // namespace
 }  // namespace parley

@@ -1,0 +1,98 @@
+#include "server/round/start_privacy.h"
+
+#include <cmath>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "common/base/data_root.h"
+#include "common/base/log.h"
+#include "common/base/printable.h"
+#include "common/config/model_notes.h"
+#include "common/config/privacy_text.h"
+#include "common/files/parameter_file.h"
+#include "server/store/checkpoint.h"
+#include "server/store/run_store.h"
+
+namespace parley {
+namespace {
+
+// A checkpoint is labelled with its run's whole budget, so the label also holds
+// for any checkpoint that the run writes before this one loads it.
+std::optional<FileNotes> LabelOfCheckpoint(const std::string& path) {
+  auto file = FileReader::OpenData(path);
+  if (!file.ok()) return std::nullopt;
+  const auto reader = CheckpointReader::Open(*std::move(file));
+  if (!reader.ok()) return std::nullopt;
+  return PrivacyNotes((*reader)->head().opened().config());
+}
+
+FileNotes LabelOfFile(const std::string& path) {
+  if (!IsParameterFile(path))
+    return LabelOfCheckpoint(path).value_or(FileNotes());
+  const absl::StatusOr<DataPath> file = DataPath::Find(path);
+  if (!file.ok()) return {};
+  return ReadFileNotes(file->place()).value_or(FileNotes());
+}
+
+// Looks in the same order as LoadRunModel.
+FileNotes LabelOfRun(const std::string& folder) {
+  for (const std::string& path : ListCheckpoints(folder)) {
+    if (auto label = LabelOfCheckpoint(path)) return *std::move(label);
+  }
+  return LabelOfFile(absl::StrCat(folder, "/", kModelFile));
+}
+
+v1::DpStart StartWithLabel(FileNotes label, const v1::RunConfig& config) {
+  const std::string initial =
+      config.data().prepare().prepared().empty()
+          ? "the initial model"
+          : "the initial model and its column statistics";
+  double epsilon = 0;
+  double delta = 0;
+  v1::DpStart start;
+  if (!absl::SimpleAtod(label[kEpsilonNote], &epsilon) ||
+      !absl::SimpleAtod(label[kDeltaNote], &delta) ||
+      !(epsilon >= 0 && delta >= 0 && std::isfinite(epsilon + delta))) {
+    start.set_not_covered(
+        absl::StrCat(initial, ", for which no privacy guarantee is known"));
+  } else if (label[kUnitNote] != ProtectedUnit(config.privacy().dp())) {
+    start.set_not_covered(absl::StrCat(initial, ", for which each ",
+                                       Printable(label[kUnitNote]),
+                                       " was the protected unit"));
+  } else {
+    start.set_epsilon(epsilon);
+    start.set_delta(delta);
+    // The earlier label is about the same model, so its words still apply.
+    start.set_not_covered(Printable(label[kNotCoveredNote]));
+  }
+  return start;
+}
+
+}  // namespace
+
+void StateStartPrivacy(v1::RunConfig* config) {
+  if (!config->privacy().has_dp()) return;
+  v1::Dp& dp = *config->mutable_privacy()->mutable_dp();
+  const v1::Start& start = config->start();
+  if (start.has_run() || start.has_file()) {
+    *dp.mutable_start() = StartWithLabel(
+        start.has_run() ? LabelOfRun(start.run()) : LabelOfFile(start.file()),
+        *config);
+  } else if (!config->data().prepare().prepared().empty() &&
+             !dp.has_compose_survey()) {  // The run's own survey would set it.
+    dp.mutable_start()->set_not_covered(
+        "the column statistics in the run file's data.prepare.prepared");
+  }
+  // A custom model nearly always starts from a file of untrained weights.
+  if (!dp.start().not_covered().empty() &&
+      !(config->model().has_custom() && start.has_file())) {
+    LogWarning("the epsilon of this run does not cover ",
+               dp.start().not_covered(),
+               "; the model is private only if these come from public data");
+  }
+}
+
+}  // namespace parley
