@@ -152,7 +152,7 @@ absl::Status DpClient::Admit(const v1::RunConfig& config, Stage stage,
   if (setup_.site.has_max_epsilon()) {
     // A run that this site has accepted does not give way to a later one.
     const bool accepted =
-        hold_ != nullptr || ledger_->accounts().HasCharged(request->plan.run());
+        hold_ != nullptr || ledger_->accounts().HasBegun(request->plan);
     hold_ = BudgetHold::Take(LedgerOptionsOf(setup_).path, *request);
     if (!accepted) request->others = hold_->OtherPlans();
   }

@@ -185,42 +185,57 @@ const LedgerAccounts::Account* LedgerAccounts::Find(
   return nullptr;
 }
 
+// A run gets a new id after its survey, so only the names connect the two.
+const LedgerAccounts::Account* LedgerAccounts::SurveyBefore(
+    const v1::LedgerPlan& rounds) const {
+  if (rounds.survey_noise_multiplier() > 0) return nullptr;
+  const auto latest = std::find_if(
+      accounts_.rbegin(), accounts_.rend(), [&rounds](const Account& account) {
+        const v1::LedgerRun& run = account.admission.plan().run();
+        return run.name() == rounds.run().name() &&
+               run.client() == rounds.run().client();
+      });
+  return latest != accounts_.rend() && latest->sent.questions > 0 ? &*latest
+                                                                  : nullptr;
+}
+
+bool LedgerAccounts::HasBegun(const v1::LedgerPlan& plan) const {
+  return Find(plan) != nullptr || SurveyBefore(plan) != nullptr;
+}
+
 bool LedgerAccounts::IsPrepaid(const v1::LedgerPlan& rounds) const {
-  const v1::LedgerPlan* survey = nullptr;
-  for (const Account& account : accounts_) {
-    const v1::LedgerPlan& plan = account.admission.plan();
-    if (!IsSameRun(plan.run(), rounds.run())) continue;
-    if (account.admission.prepaid()) return false;  // It pays only once.
-    if (account.admission.order() == 0 && plan.rounds_mu() > 0) survey = &plan;
-  }
-  if (survey == nullptr || rounds.survey_noise_multiplier() > 0 ||
-      survey->per_client() != rounds.per_client() ||
-      survey->unit_column() != rounds.unit_column()) {
+  const Account* const account = SurveyBefore(rounds);
+  if (account == nullptr || account->admission.order() != 0) return false;
+  const v1::LedgerPlan& survey = account->admission.plan();
+  if (survey.rounds_mu() == 0 || survey.per_client() != rounds.per_client() ||
+      survey.unit_column() != rounds.unit_column()) {
     return false;
   }
   const double mu = GaussianMu(
       {{rounds.sampling_rate(), rounds.noise_multiplier(),
         Times(rounds.steps(), rounds.updates())},
        {1, rounds.evaluation_noise_multiplier(), rounds.evaluations()}},
-      survey->rounds_slack());
-  return IsWithin(mu, survey->rounds_mu());
+      survey.rounds_slack());
+  return IsWithin(mu, survey.rounds_mu());
 }
 
 double LedgerAccounts::Need(const v1::LedgerBudget& budget,
                             const LedgerRequest& request, int order) const {
   const auto need = [&](const v1::LedgerPlan& plan) -> double {
     const Account* const known = Find(plan);
-    if (known != nullptr ? known->admission.order() == 0 : IsPrepaid(plan)) {
-      return 0;
-    }
+    if (known != nullptr && known->admission.order() == 0) return 0;
     const AnswerCounts sent = SentIn(plan.run());
     AnswerCounts rest = LimitsOf(plan);
     rest.Add({-sent.survey_share, 0, -sent.updates, -sent.evaluations});
     return DivergenceOf(budget, plan, rest, order);
   };
-  double sum =
-      need(request.plan) + (request.rounds ? need(*request.rounds) : 0);
-  for (const v1::LedgerPlan& plan : request.others) sum += need(plan);
+  double sum = need(request.plan);
+  if (request.rounds && !(Find(request.plan) && IsPrepaid(*request.rounds))) {
+    sum += need(*request.rounds);
+  }
+  for (const v1::LedgerPlan& plan : request.others) {
+    if (!IsPrepaid(plan)) sum += need(plan);
+  }
   return sum;
 }
 

@@ -74,10 +74,8 @@ class LedgerAccounts {
   const std::string* AnswerWith(const std::string& noise) const;
   // Under all plans of the run.
   AnswerCounts SentIn(const v1::LedgerRun& run) const;
-  bool HasCharged(const v1::LedgerRun& run) const {
-    const AnswerCounts sent = SentIn(run);
-    return sent.questions + sent.updates + sent.evaluations > 0;
-  }
+  // Returns whether the plan, or the survey that it follows, has been charged.
+  bool HasBegun(const v1::LedgerPlan& plan) const;
 
   // These two are for the delta and the unit of `budget`.
   double UsedEpsilon(const v1::LedgerBudget& budget) const {
@@ -92,6 +90,8 @@ class LedgerAccounts {
 
  private:
   const Account* Find(const v1::LedgerPlan& plan) const;
+  // Returns the survey of the same run, if no rounds have followed it yet.
+  const Account* SurveyBefore(const v1::LedgerPlan& rounds) const;
   // Returns whether the reservation for the run's survey covers these rounds.
   bool IsPrepaid(const v1::LedgerPlan& rounds) const;
   // Returns the divergence of all that the request may still send.

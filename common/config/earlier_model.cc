@@ -16,6 +16,7 @@
 #include "common/base/data_root.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
+#include "common/config/dp_target.h"
 #include "common/config/facts.h"
 #include "common/config/load.h"
 #include "common/config/model_notes.h"
@@ -244,6 +245,10 @@ absl::Status MatchClasses(const EarlierModel& earlier, v1::RunConfig* config) {
 absl::Status MatchAll(const EarlierModel& earlier, v1::RunConfig* config) {
   const v1::RunConfig& then = earlier.part;
   PARLEY_RETURN_IF_ERROR(MatchPreparation(then.data(), config->mutable_data()));
+  // No survey will measure columns that the earlier model has prepared.
+  if (then.data().has_prepare() && MeasuresTarget(config->privacy().dp())) {
+    config->mutable_privacy()->mutable_dp()->clear_target();
+  }
   PARLEY_RETURN_IF_ERROR(MatchImages(then.data(), config->mutable_data()));
   PARLEY_RETURN_IF_ERROR(MatchColumns(then.data(), config->mutable_data()));
   PARLEY_RETURN_IF_ERROR(MatchAlphabet(then.data(), config->mutable_data()));

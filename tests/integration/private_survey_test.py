@@ -70,6 +70,13 @@ class PrivateSurveyTest(unittest.TestCase):
             self.assertAlmostEqual(int(re.search(r"\brows: (\d+)", run)[1]), 1600, delta=100)
             self.assertGreater(rounds_of(self.folder / name)[-1]["held_out"]["accuracy"], 0.7)
 
+    def test_one_run_with_its_survey_may_use_a_whole_budget(self):
+        self.train("all", "privacy { dp { epsilon: 3 } }", limits="max_epsilon: 3")
+        receipt = subprocess.run([BIN / "parley", "privacy", "ledger", "--site", "north.site"],
+                                 cwd=self.folder, capture_output=True, text=True, check=True)
+        self.assertRegex(receipt.stdout, r"Used +epsilon 3, 100.0 %")
+        self.assertIn("3 of 3 planned updates", receipt.stdout)
+
     def test_a_regression_reaches_a_target_of_any_scale_within_the_sites_budgets(self):
         # The age has the mean 55 and the deviation 10, and y and dose explain two thirds of it.
         text = RUN.replace("logistic", "linear_regression").replace("128", "32")

@@ -49,11 +49,6 @@ class DpBudget : public testing::Test {
     if (client.RenyiOrder() > 0) dp.add_renyi_orders(client.RenyiOrder());
     return site_.Count("rows", 1).status();
   }
-  // Plays the rounds of the run whose survey was answered last.
-  absl::Status PlayAfterSurvey(const v1::RunConfig& config) {
-    --site_.setup.run_id;
-    return Play(config);
-  }
 
   LedgerAccounts Accounts() const { return Ledger::Read(site_.ledger).value(); }
   double Used() const { return Accounts().UsedEpsilon(Accounts().budget()); }
@@ -172,7 +167,7 @@ TEST_F(DpBudget, RoundsFitIfTheirSurveyWasAdmitted) {
       EXPECT_EQ(Used(), before);
       continue;
     }
-    ASSERT_OK(PlayAfterSurvey(config));
+    ASSERT_OK(Play(config));
     ++runs;
   }
   EXPECT_THAT(runs, testing::AllOf(testing::Ge(4), testing::Lt(10)));
@@ -187,8 +182,8 @@ TEST_F(DpBudget, AComposedSurveyReservesItsWholeRunOnce) {
   EXPECT_EQ(Used(), 3);
   v1::RunConfig lie = config;
   lie.mutable_privacy()->mutable_dp()->set_epsilon(3.1);
-  EXPECT_THAT(PlayAfterSurvey(lie), IsRefusedWith("is spent"));
-  ASSERT_OK(PlayAfterSurvey(config));
+  EXPECT_THAT(Play(lie), IsRefusedWith("is spent"));
+  ASSERT_OK(Play(config));
   EXPECT_EQ(Used(), 3);
   config.mutable_stop()->set_rounds(8);
   EXPECT_THAT(site_.Configure(config), IsRefusedWith("is spent"));
