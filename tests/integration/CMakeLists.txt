@@ -1,7 +1,7 @@
 # The programs as a user runs them.
 parley_process_tests(run recovery queue cohort remote released conversation study usage folder vanished gossip gossip_end gossip_outage
   pairwise data certs access site)
-parley_process_tests(faulty)
+parley_process_tests(faulty released_03)
 parley_process_tests(newton)
 parley_process_tests(slow_links)
 parley_process_tests(strategies)

@@ -31,7 +31,7 @@ from processes import Server  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 RELEASED = HERE.parent / "released"
-RECORDED = [path for release in ("0.1.0", "0.2.0")
+RECORDED = [path for release in ("0.1.0", "0.2.0", "0.3.0")
             for path in sorted((RELEASED / release / "conversations").glob("*.txt"))]
 # Others each time, for people, or unknown to the release that hears it, which
 # passes it over.

@@ -81,9 +81,10 @@ class ReleasedTest(unittest.TestCase):
         journal = self.folder / "normalised" / "journal"
         flip_bit(journal, FIRST_RECORD)
         damaged = journal.read_bytes()
+        saved = int(max(journal.parent.glob("checkpoint-????????")).name[-8:])
         said = self.finish("normalised", self.clients())
         self.assertIn(f"{journal}.damaged-1", said)
-        self.assertIn("resumes after round 100", said)
+        self.assertIn(f"resumes after round {saved}", said)
         self.assertEqual(pathlib.Path(f"{journal}.damaged-1").read_bytes(), damaged)
 
     def test_local_tensors_go_on(self) -> None:
@@ -117,6 +118,10 @@ class ReleasedTest(unittest.TestCase):
 
 class Released02Test(ReleasedTest):
     release = "0.2.0"
+
+
+class Released03Test(ReleasedTest):
+    release = "0.3.0"
 
 
 if __name__ == "__main__":

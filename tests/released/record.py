@@ -53,6 +53,14 @@ RUNS = {
     # Options that require features. Releases after 0.1 have this run.
     "options": TRAINING.replace("local { ", "local { adam_w {} clip_norm: 0.5 class_weight: "
                                 "BALANCED ").replace("0.2\n", "0.2 held_out_by_class: true\n"),
+    # Releases after 0.2 have these runs.
+    "scaffold": TRAINING.replace("momentum {}", "scaffold {}"),
+    "compressed": TRAINING.replace("softmax {}", "mlp { hidden: 16 }")
+    + "wire { compress { ratio: 4 } }\n",
+    "overlap": TRAINING.replace("momentum {}", "plain {}") + "wire { overlap: true }\n",
+    "fit": """model { linear_regression {} } local { newton {} }
+data { train { regression { rows: 60 features: 3 } } partition { parts: 2 } }
+""",
 }
 
 

@@ -107,6 +107,13 @@ def passes(message: Message | None) -> bool:
         message.WhichOneof("kind") in PASSING
 
 
+def lane(message: Message) -> tuple[str, ...]:
+    """Messages keep their order only within a lane: a peer confirms its neighbour's model while
+    it may still be sending its own."""
+    confirms = isinstance(message, peer_pb2.PeerMessage) and message.HasField("received")
+    return ("received",) if confirms else ()
+
+
 def speaker(first: Any) -> str:
     """Who dialled, by what it says first."""
     if isinstance(first, pb.ClientMessage):
@@ -201,7 +208,8 @@ class Script:
                 said_some.add(key)
             else:
                 try:
-                    message = self._queue(line.side, *key).get(timeout=PATIENCE)
+                    message = self._queue(line.side, *key, *lane(line.message)).get(
+                        timeout=PATIENCE)
                 except queue.Empty:
                     message = None
                 if message is None:
@@ -246,13 +254,13 @@ class Script:
             return self._queues[key]
 
     def _listen(self, key: tuple[str, str], messages: Iterable[Any]) -> None:
-        heard = self._queue("<" if self._ours == ">" else ">", *key)
+        theirs = "<" if self._ours == ">" else ">"
 
         def listen() -> None:
             try:
                 for message in messages:
                     if not passes(message):
-                        heard.put(message)
+                        self._queue(theirs, *key, *lane(message)).put(message)
             except grpc.RpcError:
                 pass  # the end, whatever its status
 
