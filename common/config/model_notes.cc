@@ -20,6 +20,11 @@ FileNotes PrivacyNotes(const v1::RunConfig& config) {
       {kEpsilonNote, Json(dp.start().epsilon() + dp.epsilon()).ToString()},
       {kDeltaNote, Json(ModelDelta(dp)).ToString()},
       {kUnitNote, ProtectedUnit(dp)}};
+  if (dp.target().has_deviation()) {
+    notes[kTargetNote] =
+        absl::StrCat("mean: ", Json(dp.target().mean()).ToString(),
+                     " deviation: ", Json(dp.target().deviation()).ToString());
+  }
   if (std::string left_out = NotCovered(config); !left_out.empty()) {
     notes[kNotCoveredNote] = std::move(left_out);
   }

@@ -17,6 +17,8 @@ inline constexpr char kEpsilonNote[] = "dp_epsilon";
 inline constexpr char kDeltaNote[] = "dp_delta";
 inline constexpr char kUnitNote[] = "dp_unit";
 inline constexpr char kNotCoveredNote[] = "dp_not_covered";
+// privacy.dp.target as text, for runs that start from the model.
+inline constexpr char kTargetNote[] = "dp_target";
 
 // Returns those notes, with the whole budget as the bound, or none.
 FileNotes PrivacyNotes(const v1::RunConfig& config);

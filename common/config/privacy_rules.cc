@@ -363,12 +363,22 @@ void WarnOfDp(const v1::RunConfig& config, std::vector<std::string>& warnings) {
         1 / units, ", because the run protects about ", FormatNumber(units),
         " ", ProtectedUnit(dp), "s"));
   }
-  if (HasSquaredLoss(config.model()) && !dp.has_target() &&
+  // An initial model that has not been read yet may supply the target's scale.
+  const bool unread = !dp.has_start() &&
+                      (config.start().has_run() || config.start().has_file());
+  if (HasSquaredLoss(config.model()) && !dp.has_target() && !unread &&
       dp.clip_norm() == 1) {
     warnings.push_back(absl::StrCat(
         "steps that are clipped to privacy.dp.clip_norm 1 cannot reach large "
         "targets; ",
         kStateTarget));
+  }
+  // A custom model nearly always starts from a file of untrained weights.
+  if (!dp.start().not_covered().empty() &&
+      !(config.model().has_custom() && config.start().has_file())) {
+    warnings.push_back(absl::StrCat(
+        "the epsilon of this run does not cover ", dp.start().not_covered(),
+        "; the result is private only if that was made from public data"));
   }
   if (dp.has_compose_survey() && dp.survey_share() == 0) {
     warnings.push_back(

@@ -157,9 +157,11 @@ std::string RunWarnings::JudgeNoised() const {
     const double limit = dp_.has_target() ? TargetVariance(dp_) / 2 : 3;
     if (*last_.loss + margin < limit) return "";
     doubt = absl::StrFormat(
-        "loss is %.4g ± %.2g, and %s", *last_.loss, margin,
+        "loss is %.4g ± %.3g, and %s", *last_.loss, margin,
         dp_.has_target()
-            ? absl::StrFormat("predicting the mean gives about %.4g", limit)
+            ? absl::StrFormat("predicting the mean gives about %.4g if the "
+                              "rough deviation in privacy.dp.target is right",
+                              limit)
             : "each row's loss is cut off at 4");
     if (!dp_.has_target()) advice = kStateTarget;
   } else {

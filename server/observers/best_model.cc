@@ -104,7 +104,7 @@ std::string ToText(const BestRound& best) {
       const double margin = NoiseMargin(best.found, kind->name);
       return absl::StrFormat(
           "round %d (%s %.4g%s)", best.round, kind->name, *value,
-          margin > 0 ? absl::StrFormat(" ± %.2g", margin) : "");
+          margin > 0 ? absl::StrFormat(" ± %.3g", margin) : "");
     }
   }
   return absl::StrCat("round ", best.round);

@@ -1,5 +1,7 @@
 #include "server/round/start_privacy.h"
 
+#include <google/protobuf/text_format.h>
+
 #include <cmath>
 #include <optional>
 #include <string>
@@ -8,10 +10,10 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/data_root.h"
-#include "common/base/log.h"
 #include "common/base/printable.h"
 #include "common/config/model_notes.h"
 #include "common/config/privacy_text.h"
+#include "common/config/validate.h"
 #include "common/files/parameter_file.h"
 #include "server/store/checkpoint.h"
 #include "server/store/run_store.h"
@@ -71,6 +73,18 @@ v1::DpStart StartWithLabel(FileNotes label, const v1::RunConfig& config) {
   return start;
 }
 
+// A clipping norm other than the default is in the target's own units.
+void InheritTarget(const std::string& note, v1::RunConfig* config) {
+  v1::RunConfig with_target = *config;
+  v1::Dp& dp = *with_target.mutable_privacy()->mutable_dp();
+  if (!note.empty() && !dp.has_target() && dp.clip_norm() == 1 &&
+      google::protobuf::TextFormat::ParseFromString(note,
+                                                    dp.mutable_target()) &&
+      CheckRun(with_target).ok()) {
+    *config = std::move(with_target);
+  }
+}
+
 }  // namespace
 
 void StateStartPrivacy(v1::RunConfig* config) {
@@ -78,20 +92,14 @@ void StateStartPrivacy(v1::RunConfig* config) {
   v1::Dp& dp = *config->mutable_privacy()->mutable_dp();
   const v1::Start& start = config->start();
   if (start.has_run() || start.has_file()) {
-    *dp.mutable_start() = StartWithLabel(
-        start.has_run() ? LabelOfRun(start.run()) : LabelOfFile(start.file()),
-        *config);
+    FileNotes label =
+        start.has_run() ? LabelOfRun(start.run()) : LabelOfFile(start.file());
+    *dp.mutable_start() = StartWithLabel(label, *config);
+    InheritTarget(label[kTargetNote], config);
   } else if (!config->data().prepare().prepared().empty() &&
              !dp.has_compose_survey()) {  // The run's own survey would set it.
     dp.mutable_start()->set_not_covered(
         "the column statistics in the run file's data.prepare.prepared");
-  }
-  // A custom model nearly always starts from a file of untrained weights.
-  if (!dp.start().not_covered().empty() &&
-      !(config->model().has_custom() && start.has_file())) {
-    LogWarning("the epsilon of this run does not cover ",
-               dp.start().not_covered(),
-               "; the model is private only if these come from public data");
   }
 }
 

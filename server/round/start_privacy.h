@@ -6,10 +6,10 @@
 
 namespace parley {
 
-// Sets privacy.dp.start of a run that has not begun, from the label of its
-// initial model, and logs a warning if the run's epsilon will not cover all of
-// the result. Does nothing without privacy.dp. An initial model that cannot be
-// read counts as not private; loading it reports the error.
+// Sets privacy.dp.start of a run that has not begun from the label of its
+// initial model, which may also supply privacy.dp.target. Does nothing without
+// privacy.dp. An initial model that cannot be read counts as not private;
+// loading it reports the error.
 void StateStartPrivacy(v1::RunConfig* config);
 
 }  // namespace parley

@@ -94,6 +94,14 @@ class EpsilonTest(unittest.TestCase):
             self.assertIn("initial model", label(name, *settings)["dp_not_covered"])
         self.assertIn("does not cover", self.parley("model", "show", "again"))
 
+    def test_a_regression_passes_the_scale_of_its_target_on(self):
+        text = RUN.replace("softmax", "linear_regression").replace("mixture", "regression")
+        (self.folder / "run.textproto").write_text(text)
+        self.parley("simulate", "run.textproto", "--dir", "first", "--set",
+                    "privacy.dp.target={mean: 0.25 deviation: 7.5}")
+        self.parley("simulate", "run.textproto", "--dir", "second", "--set", "start.run=first")
+        self.assertIn("deviation: 7.5", (self.folder / "second/run.textproto").read_text())
+
     def test_a_run_on_own_data_is_explained_for_example_sizes(self):
         (self.folder / "own.textproto").write_text("""
             model { logistic {} } data { prepare { auto {} } held_out: 0.2 } cohort { min: 4 }

@@ -71,7 +71,7 @@ absl::StatusOr<SourcedModel> ReadFile(const std::string& path) {
     return part.status();
   }
   for (const char* const key :
-       {kEpsilonNote, kDeltaNote, kUnitNote, kNotCoveredNote}) {
+       {kEpsilonNote, kDeltaNote, kUnitNote, kNotCoveredNote, kTargetNote}) {
     if (notes->contains(key)) model.privacy[key] = notes->at(key);
   }
   const auto round = notes->find(kRoundNote);

@@ -202,7 +202,7 @@ std::string FormatLoss(double loss,
   std::string text = std::abs(loss) < 1e6 ? absl::StrFormat("%.4f", loss)
                                           : absl::StrFormat("%.3g", loss);
   const double margin = NoiseMargin(measures, "loss");
-  if (margin > 0) absl::StrAppendFormat(&text, " ± %.2g", margin);
+  if (margin > 0) absl::StrAppendFormat(&text, " ± %.3g", margin);
   return text;
 }
 

@@ -16,6 +16,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/config/goals.h"
+#include "common/config/privacy_text.h"
 #include "common/files/file_io.h"
 #include "common/files/output.h"
 #include "common/report/metrics_log.h"
@@ -148,6 +149,10 @@ absl::StatusOr<RunSummary> ReadRunSummary(const std::string& folder) {
       run.bytes_down += report.bytes_down;
     }
     run.warnings = warnings.Get();
+    if (run.epsilon && !NotCovered(config).empty()) {
+      run.warnings.push_back("the epsilon does not cover " +
+                             NotCovered(config));
+    }
   }
   std::error_code error;
   const fs::directory_iterator end;
