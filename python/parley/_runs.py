@@ -76,18 +76,20 @@ class Run:
     def best(self) -> Parameters:
         """The model of the best round: by lowest loss, or by the score in `checkpoints.best_by`.
 
-        If no round was evaluated, this is the same as `parameters`.
-
         Raises:
-            FileNotFoundError: If the best model was not saved. To save it, set
-                `checkpoints { best: true }` in the run file.
+            FileNotFoundError: If no best round was chosen, because no evaluation had a measure
+                to rank by, or if its model was not saved.
         """
         if self.config.HasField("gossip"):
             raise FileNotFoundError("a gossip run keeps no best model; use run.parameters")
-        evaluated = (self.metrics.latest("loss"), self.metrics.latest("accuracy"))
-        chosen = (evaluated != (None, None) or self.config.checkpoints.best_by
-                  or self.config.checkpoints.HasField("best_by_metric"))
-        return self._model(_files.BEST if chosen else _files.MODEL)
+        try:
+            return self._model(_files.BEST)
+        except FileNotFoundError as error:
+            raise FileNotFoundError(
+                f"the run {self.name} has no best model; run.parameters is its latest. Choosing "
+                "one needs an evaluation that reports a measure such as the loss, or the metric "
+                "that best_by names (checkpoints.best_by_metric in a run file). A large model "
+                "also needs checkpoints { best: true }") from error
 
     @property
     def log(self) -> str:

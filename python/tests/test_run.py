@@ -129,8 +129,21 @@ def test_clients_with_data_of_their_own_in_a_thread_and_a_run_file(tmp_path):
     (run,) = done
     assert (run.name, run.folder) == ("mine", tmp_path / "mine")
     assert run.parameters["w"] == 4 and run.parameters["w"].dtype == np.float32
-    assert run.best["w"] == 4 and run.loss is None  # nobody has evaluated, nor said a loss
+    assert run.loss is None  # nobody has evaluated, nor said a loss
+    with pytest.raises(FileNotFoundError, match="no best model"):
+        run.best
     assert list(run.config.tags) == ["a", "b"]
+
+
+def test_the_best_model_is_only_one_that_a_measure_chose():
+    def best_by(measure):
+        return parley.run(lambda p, task: parley.Update({"w": p["w"] + 1}, 1),
+                          lambda p, task: parley.Evaluation(1, {measure: task.round % 3 / 2}),
+                          start={"w": np.zeros(1)}, clients=1, rounds=3).best
+
+    assert best_by("auc")["w"] == 2
+    with pytest.raises(FileNotFoundError, match="no best model.*best_by"):
+        best_by("dice")
 
 
 @pytest.mark.parametrize("simulate", [False, True])

@@ -57,7 +57,7 @@ def test_only_trainable_tensors_travel_and_the_result_is_a_whole_state_dict():
     run = parley.run(client, clients=2, rounds=2)
     whole = parley.run(client, start=parley.torch.read(model), clients=2, rounds=2)
     assert (run.metrics[0]["bytes_up"], whole.metrics[0]["bytes_up"]) == (2 * 4 * 26, 2 * 4 * 62)
-    assert list(run.parameters) == list(run.best) == list(model.state_dict())
+    assert list(run.parameters) == list(model.state_dict())
     for name, values in whole.parameters.items():
         np.testing.assert_array_equal(run.parameters[name], values)
     assert np.shares_memory(run.parameters["0.weight"], model[0].weight.numpy())
