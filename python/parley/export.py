@@ -9,25 +9,28 @@ ONNX Runtime. To use it, set model { exported { path: "mine.onnx" } } in a run f
 
 from __future__ import annotations
 
-import copy
+import contextlib
 import inspect
 import itertools
+import logging
 import os
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 import onnx
 import torch
 from torch import Tensor
 
-from ._exporter import _export_check, _loss_facts, _onnx_file, _recurrent, _training_step
 from ._dial import Path
+from ._exporter import _export_check, _hidden_state, _loss_facts, _onnx_file, _training_step
+from ._exporter._snapshot import Snapshot
 from ._exporter._status_line import StatusLine
 from ._exporter._training_step import Batch, Loss, Parts
 from ._version import VERSION
 
 FORMAT = "1"
+_CHECKED_STEPS = 3
 _TYPES = (torch.float32, torch.int64, torch.bool)
 _NORMS = (torch.nn.modules.batchnorm._BatchNorm,)
 _LARGEST_INTEGER = 2 ** 24  # Clients keep buffers in float32.
@@ -44,11 +47,15 @@ def export_model(model: torch.nn.Module, loss: Loss, example_batch: tuple[Any, T
 
     The loss is called on random outputs and targets to find its class axis, its alignment and
     the targets that it ignores. Runs report only the measures that follow from these. Before
-    the file is written, its gradients are checked against PyTorch's on the example batch.
+    the file is written, it is checked against plain PyTorch steps of the model and the loss on
+    the example batch.
 
     Args:
-        model: The model to export. It is not modified.
+        model: The model to export. The export calls it and then restores its state, so no other
+            thread may use it in the meantime.
         loss: Function of the model's output and the targets that returns the batch's mean loss.
+            It may use the model, as a penalty on the weights does. Its trainable parameters, if
+            any, must also be the model's.
         example_batch: (inputs, targets) as a DataLoader yields them, with at least two rows.
             Training may use other batch sizes. The inputs are a tensor, a list of tensors, or a
             dict of keyword arguments for the model.
@@ -56,7 +63,8 @@ def export_model(model: torch.nn.Module, loss: Loss, example_batch: tuple[Any, T
 
     Raises:
         NotImplementedError: If a module or the loss does something that cannot be exported, such
-            as branching on a tensor's values. The message names the module.
+            as branching on a tensor's values, or keeping state outside the model's buffers. The
+            message names the module or the state.
         ValueError: If the model or the batch is not supported, or they do not fit together.
         RuntimeError: If the exported training step does not match PyTorch's.
 
@@ -68,15 +76,43 @@ def export_model(model: torch.nn.Module, loss: Loss, example_batch: tuple[Any, T
     folder, name = os.path.split(os.path.abspath(path))
     if not os.path.isdir(folder):
         raise ValueError(f"cannot write {path}: the folder {folder} does not exist")
-    with StatusLine(f"Exporting {name}") as status, _training_step.portable():
-        parts = Parts.in_float32(_copy_of(model))
-        _recurrent.take_apart(parts.model)
-        exported = _export(parts, loss, example, status)
+    with StatusLine(f"Exporting {name}") as status:
+        with _borrowed(model, loss) as (parts, start), _training_step.portable():
+            _warn_of_modes(parts)
+            exported = _export(parts, start, loss, example, status)
         status.show("writing the file")
         onnx.save(exported, path)
 
 
-def _export(parts: Parts, loss: Loss, example: Batch, status: StatusLine) -> onnx.ModelProto:
+@contextlib.contextmanager
+def _borrowed(model: torch.nn.Module, loss: Loss) -> Iterator[tuple[Parts, Snapshot]]:
+    """Prepares the user's own objects for the export, and restores them afterwards. A copy of
+    the model would lack its tensors' hooks, and closures would still refer to the original."""
+    with contextlib.ExitStack() as stack:
+        stack.enter_context(torch.random.fork_rng(devices=[]))
+        given = Snapshot(model, loss, copies=lambda tensor: False)
+        stack.callback(given.restore)
+        given.drop_gradients()
+        parts = Parts.in_float32(model)
+        start = Snapshot(model, loss)
+        stack.callback(start.restore)
+        parts.restart = start.restore
+        yield parts, start
+
+
+def _warn_of_modes(parts: Parts) -> None:
+    norms = {name: module for name, module in parts.model.named_modules()
+             if isinstance(module, _NORMS) and parts.model.training and not module.training}
+    parts.in_mode(training=True)
+    if woken := [name for name, module in norms.items() if module.training]:
+        logging.getLogger("parley").warning(
+            "%s is in evaluation mode, but clients train it in training mode, as after "
+            "model.train(). To keep its statistics fixed, call model.train() and then eval() on "
+            "only the BatchNorm layers", woken[0])
+
+
+def _export(parts: Parts, start: Snapshot, loss: Loss, example: Batch,
+            status: StatusLine) -> onnx.ModelProto:
     recorder = _training_step.Recorder(parts, loss, example, status.show)
     step = recorder.training_step()
     status.show("examining the loss")
@@ -90,6 +126,9 @@ def _export(parts: Parts, loss: Loss, example: Batch, status: StatusLine) -> onn
         {"parley.format": FORMAT, "parley.fewest_rows": str(few), **facts.notes(),
          "parley.software": f"torch {torch.__version__}, onnx {onnx.__version__}"}, VERSION)
     status.show("comparing with PyTorch")
+    # Another number of rows than was traced shows that the graphs work for any.
+    batch = recorder.batch if recorder.other_branches else example.resized(4)
+    _hidden_state.check(parts, loss, batch, start)
     for rows, place in recorder.other_branches.items():
         try:
             _export_check.check(exported, parts, loss, example.resized(rows), facts.predictions)
@@ -106,18 +145,8 @@ def _export(parts: Parts, loss: Loss, example: Batch, status: StatusLine) -> onn
         next(p for p in exported.metadata_props if p.key == "parley.fewest_rows").value = "2"
     except Exception:  # PyTorch fails on one row too.
         pass
-    # Another number of rows than was traced shows that the graphs work for any.
-    batch = recorder.batch if recorder.other_branches else example.resized(4)
-    _export_check.check(exported, parts, loss, batch, facts.predictions)
+    _export_check.check(exported, parts, loss, batch, facts.predictions, _CHECKED_STEPS)
     return exported
-
-
-def _copy_of(model: torch.nn.Module) -> torch.nn.Module:
-    try:
-        return copy.deepcopy(model).cpu()
-    except (RuntimeError, TypeError) as error:
-        raise ValueError(f"the export works on a copy of the model, but copy.deepcopy fails: "
-                         f"{error}") from error
 
 
 def _batch_of(model: torch.nn.Module, example: Any) -> Batch:

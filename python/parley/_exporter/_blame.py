@@ -40,6 +40,10 @@ class Blame:
             self._gradient = f"the gradient of {self._places[index]}"
         return self._gradient or self._stack[-1]
 
+    def move_to(self, place: str) -> None:
+        """Names the code that runs next, after the backward pass."""
+        self._gradient = place
+
     def _enter(self, module: torch.nn.Module, *_: Any) -> None:
         name = self._names.get(id(module))
         if name is not None:

@@ -1,22 +1,24 @@
-"""Compares an exported model in ONNX Runtime with the same model in PyTorch."""
+"""Compares an exported model in ONNX Runtime with plain PyTorch steps of the user's model."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+import math
+from collections.abc import Callable
 from typing import Any
 
-import numpy as np
 import onnx
 import onnxruntime
 import torch
 from torch import Tensor
 
-from . import _onnx_file, _training_step
-from ._training_step import Batch, Draws, Loss, Parts
+from . import _eager, _onnx_file, _training_step
+from ._eager import Tensors, distance, has_nan, norm
+from ._training_step import Batch, Loss, Parts
 
-Tensors = Mapping[str, Tensor]
 _ATTEMPTS = 3
 _NUDGE = 1e-5  # A relative change of the parameters that is of the order of rounding errors.
+_ADVICE = ("Check that the model and the loss keep no state outside the model's buffers, and draw "
+           "random numbers only from PyTorch")
 
 
 class Mismatch(RuntimeError):
@@ -59,67 +61,70 @@ class Session:
 
 def step_results(session: Session, parts: Parts, loss: Loss, batch: Batch,
                  parameters: Tensors) -> tuple[Tensors, Tensors]:
-    """Returns the training step's outputs from PyTorch and from ONNX Runtime."""
+    """Returns the outputs of a plain step in PyTorch, which changes the model's buffers, and
+    those of the exported step at `parameters`."""
     draws = session.draws(len(batch.targets))
 
     def draw(name: str, shape: Any) -> Tensor:
+        if name not in draws or draws[name].numel() != math.prod(shape):
+            raise Mismatch("PyTorch draws other random numbers than the exported model. " + _ADVICE)
         return draws[name].reshape(shape).clone()
-    with _training_step.portable(), Draws(draw):
-        want = _training_step.step(parts, loss, batch,
-                                   {**_training_step.copied_state(parts), **parameters})
-    return want, session.run({**parameters, **parts.buffers, **batch.tensors(), **draws})
+    buffers = _eager.buffers(parts)
+    want = _eager.step(parts, loss, batch, draw)
+    return want, session.run({**parameters, **buffers, **batch.tensors(), **draws})
 
 
 def check(exported: onnx.ModelProto, parts: Parts, loss: Loss, batch: Batch,
-          predictions: Callable[[Tensor], Tensor]) -> None:
-    """Raises Mismatch if an output of the training step or of the evaluation differs."""
-    _check_step(Session(exported, 0), parts, loss, batch)
-    want = _training_step.evaluate(parts, loss, batch, _training_step.copied_state(parts),
-                                   predictions)
-    got = Session(exported, 1).run({**parts.learned, **parts.buffers, **batch.tensors()})
+          predictions: Callable[[Tensor], Tensor], steps: int = 1) -> None:
+    """Raises Mismatch if an output differs in one of the first training steps, or in an
+    evaluation at the parameters of the last one. The model is left changed."""
+    _check_steps(Session(exported, 0), parts, loss, batch, steps)
+    buffers = _eager.buffers(parts)
+    want = _training_step.evaluate(parts, loss, batch, predictions)
+    got = Session(exported, 1).run({**parts.learned, **buffers, **batch.tensors()})
     difference = _difference(want, got, want)
     if difference:
         raise Mismatch(f"the evaluation's {difference}")
 
 
-def _check_step(session: Session, parts: Parts, loss: Loss, batch: Batch) -> None:
+def _check_steps(session: Session, parts: Parts, loss: Loss, batch: Batch, steps: int) -> None:
     # A rounding error can flip a ReLU, which changes the gradient by much more than itself. After
-    # a mismatch, the step is therefore repeated nearby, where it may differ from PyTorch's about as
-    # much as that differs from before.
+    # a mismatch, the steps are therefore repeated nearby, where one may differ from PyTorch's about
+    # as much as that differs from before. For the same reason, both sides take each step from
+    # PyTorch's parameters and buffers.
     generator = torch.Generator().manual_seed(0)
-    parameters, before = parts.learned, None
-    for _ in range(_ATTEMPTS):
-        want, got = step_results(session, parts, loss, batch, parameters)
-        difference = _difference(want, got, before or want)
-        if not difference:
+    failed: dict[int, tuple[Tensors, str]] = {}
+    for attempt in range(_ATTEMPTS):
+        parts.restart()
+        for p in parts.learned.values() if attempt else ():
+            p.data += (_NUDGE * torch.randn(p.shape, generator=generator)
+                       * torch.where(p == 0, 1, p.data))
+        for step in range(steps):
+            want, got = step_results(session, parts, loss, batch, parts.learned)
+            if step and any(map(has_nan, want.values())):
+                # The steps have left the model's domain, so only the start can be compared.
+                return _check_steps(session, parts, loss, batch, 1)
+            if not attempt or step in failed:
+                before, _ = failed.pop(step, (want, ""))
+                if difference := _difference(want, got, before):
+                    failed[step] = want, difference
+            if step + 1 < steps:
+                _eager.descend(want, parts.learned)
+        if not failed:
             return
-        before = want
-        parameters = {k: p.detach() + _NUDGE * torch.randn(p.shape, generator=generator)
-                      * torch.where(p == 0, 1, p.detach())
-                      for k, p in parts.learned.items()}
-    raise Mismatch(f"the training step's {difference}")
+    raise Mismatch(f"in training step {min(failed) + 1}, the {failed[min(failed)][1]}")
 
 
 def _difference(want: Tensors, got: Tensors, nearby: Tensors) -> str | None:
     """Describes the first output that differs."""
-    # Some gradients, such as that of a bias before BatchNorm, consist of rounding errors.
-    floor = 1e-4 * max([0.01, *[_norm(t) for k, t in want.items() if k.startswith("gradient:")]])
+    floor = 1e-4 * _eager.largest_gradient(want)
     for name, here in got.items():
         there = want[name]
-        if there.isnan().any():
+        if has_nan(there):
             raise ValueError(f"PyTorch computes NaN for {name} on the first rows of the example "
                              "batch, so the export cannot be checked; use other rows")
-        apart = _distance(here, there) if here.shape == there.shape else np.inf
-        if not apart <= 1e-2 * _norm(there) + 2 * _distance(there, nearby[name]) + floor:
-            return (f"{name} has the norm {_norm(there):.2g} in PyTorch, and differs by "
-                    f"{apart:.2g} in the exported model. Check that the model and the loss keep no "
-                    "state outside their buffers, and draw random numbers only from PyTorch")
+        apart = distance(here, there)
+        if not apart <= 1e-2 * norm(there) + 2 * distance(there, nearby[name]) + floor:
+            return (f"{name} has the norm {norm(there):.2g} in PyTorch, and differs by "
+                    f"{apart:.2g} in the exported model. {_ADVICE}")
     return None
-
-
-def _norm(x: Tensor) -> float:
-    return float(x.float().nan_to_num(0, 0, 0).norm())
-
-
-def _distance(a: Tensor, b: Tensor) -> float:
-    return float(torch.where(a == b, 0, a.float() - b.float()).norm())

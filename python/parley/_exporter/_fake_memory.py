@@ -84,20 +84,20 @@ class Memory:
         self._kept: list[Tensor] = []  # So that no id is used again.
 
     def has(self, tensor: Tensor) -> bool:
-        return _key(tensor) in self._storages
+        return key_of(tensor) in self._storages
 
     def define(self, tensor: Tensor, value: Value) -> None:
         """Sets the value of a new tensor or view."""
         self._kept.append(tensor)
         if not self.has(tensor):
-            self._storages[_key(tensor)] = _Storage(_Layout.of(tensor), value, {})
-        self._storages[_key(tensor)].views[id(tensor)] = value
+            self._storages[key_of(tensor)] = _Storage(_Layout.of(tensor), value, {})
+        self._storages[key_of(tensor)].views[id(tensor)] = value
 
     def forget_view(self, tensor: Tensor) -> None:
-        self._storages[_key(tensor)].views.pop(id(tensor), None)
+        self._storages[key_of(tensor)].views.pop(id(tensor), None)
 
     def read(self, tensor: Tensor) -> Value:
-        storage = self._storages[_key(tensor)]
+        storage = self._storages[key_of(tensor)]
         if id(tensor) not in storage.views:
             layout, value = _Layout.of(tensor), storage.value
             if layout != storage.layout:
@@ -110,7 +110,7 @@ class Memory:
     def write(self, tensor: Tensor, value: Value) -> None:
         """Overwrites a tensor, and with it all that share its memory."""
         if self.has(tensor):
-            storage, layout = self._storages[_key(tensor)], _Layout.of(tensor)
+            storage, layout = self._storages[key_of(tensor)], _Layout.of(tensor)
             count = product(storage.layout.shape)
             if layout == storage.layout or layout.covers(count):
                 storage.layout, storage.value = layout, value
@@ -123,5 +123,6 @@ class Memory:
         self.define(tensor, value)
 
 
-def _key(tensor: Tensor) -> int:
+def key_of(tensor: Tensor) -> int:
+    """Returns a number that the tensors with the same memory share."""
     return int(tensor.untyped_storage()._cdata)

@@ -28,18 +28,28 @@ def _hard_sigmoid(x: Value) -> Value:
     return x.op("HardSigmoid", alpha=1 / 6, beta=0.5)
 
 
-RULES.update(
+@RULES.of("threshold_backward")
+def _relu_gradient(c: Call, g: Value, x: Value, threshold: float) -> Value:
+    if c.graph.has_poles:  # `g` may be infinite or NaN where it does not count.
+        return where(c, x.op("Greater", threshold), g, 0)
     # This steep ramp from 0 to 1 is faster than a comparison and a cast.
-    threshold_backward=lambda c, g, x, threshold: g * (x - threshold).op(
-        "HardSigmoid", alpha=1e38, beta=0.0),
+    return g * (x - threshold).op("HardSigmoid", alpha=1e38, beta=0.0)
+
+
+@RULES.of("hardsigmoid_backward")
+def _hard_sigmoid_gradient(c: Call, g: Value, x: Value) -> Value:
+    inside = _between(x, -3, 3)
+    return (where(c, inside, g, 0) if c.graph.has_poles else g * inside) * (1 / 6)
+
+
+RULES.update(
     hardtanh_backward=lambda c, g, x, low, high: where(c, _between(x, low, high), g, 0),
     hardsigmoid=lambda c, x: _hard_sigmoid(x),
-    hardsigmoid_backward=lambda c, g, x: g * _between(x, -3, 3) * (1 / 6),
     hardswish=lambda c, x: x * _hard_sigmoid(x),
     hardswish_backward=lambda c, g, x: g * (_hard_sigmoid(x) + x * _between(x, -3, 3) * (1 / 6)),
     silu=lambda c, x: x * x.op("Sigmoid"),
     silu_backward=lambda c, g, x: g * x.op("Sigmoid") * (x - x * x.op("Sigmoid") + 1),
-    sigmoid_backward=lambda c, g, y: g * (y - y * y),
+    sigmoid_backward=lambda c, g, y: g * (1 - y) * y,
     tanh_backward=lambda c, g, y: g * (1 - y * y),
     native_dropout_backward=lambda c, g, kept, scale: g * (c.value(kept) * scale),
     _softmax_backward_data=lambda c, g, y, dim, _: y * (g - (g * y).sum(dim, keep=True)),

@@ -56,7 +56,8 @@ class LossFacts:
         if self.kind == "reals":
             return output.reshape(output.shape[0], -1)
         if self.kind != "classes":
-            p = torch.sigmoid(output) if self.kind == "logit" else output
+            # ONNX Runtime's own sigmoid would give all confident predictions the same probability.
+            p = 1 / (1 + torch.exp(-output)) if self.kind == "logit" else output
             p = p.reshape(p.shape[0], -1)
             return torch.stack([1 - p, p], -1)
         scores = _by_target(output, self.axis)

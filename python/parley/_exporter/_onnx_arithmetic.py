@@ -45,8 +45,8 @@ def _as_number(x: Value) -> Value:
     return x.cast(torch.int32) if x.dtype == torch.bool else x
 
 
-for _op in ("Abs Neg Sign Exp Log Pow Sqrt Reciprocal Relu Sigmoid Erf Sin Cos Tan Asin Acos Atan "
-            "Sinh Cosh Tanh Asinh Acosh Atanh").split():
+for _op in ("Abs Neg Sign Exp Log Pow Sqrt Reciprocal Relu Erf Sin Cos Tan Asin Acos Atan "
+            "Sinh Cosh Asinh Acosh Atanh").split():
     RULES[_op.lower()] = functools.partial(_direct, _op)
 for _name, _op in {"floor": "Floor", "ceil": "Ceil", "round.default": "Round"}.items():
     RULES[_name] = functools.partial(_rounding, _op)
@@ -68,7 +68,6 @@ RULES.update(
     log2=lambda c, x: c.value(x).op("Log") / math.log(2),
     log10=lambda c, x: c.value(x).op("Log") / math.log(10),
     fmod=lambda c, a, b: c.value(a).op("Mod", b, fmod=1),
-    expm1=lambda c, x: c.value(x).op("Exp") - 1,
     add=lambda c, a, b, alpha: _as_number(c.value(a)) + _scaled(c, b, alpha),
     sub=lambda c, a, b, alpha: c.value(a) - _scaled(c, b, alpha),
     rsub=lambda c, a, b, alpha: c.value(b) - _scaled(c, a, alpha),
@@ -88,6 +87,31 @@ def _scaled(c: Call, x: Any, alpha: Any) -> Any:
 def _log1p(c: Call, x: Value) -> Value:
     x = c.value(x)
     return where(c, x.op("Abs").op("Less", 0.01), x * (1 - x * (0.5 - x / 3)), (x + 1).op("Log"))
+
+
+@RULES.of("expm1")
+def _expm1(c: Call, x: Value) -> Value:
+    x = c.value(x)
+    if not c.graph.has_poles:
+        return x.op("Exp") - 1
+    return where(c, x.op("Abs").op("Less", 0.01), x * (x * (x / 6 + 0.5) + 1), x.op("Exp") - 1)
+
+
+# ONNX Runtime's Sigmoid and Tanh are off by up to 3e-7. They reach their limits too early, and
+# can exceed them.
+@RULES.of("sigmoid")
+def _sigmoid(c: Call, x: Value) -> Value:
+    x = c.value(x)
+    return (x.op("Neg").op("Exp") + 1).op("Reciprocal") if c.graph.has_poles else x.op("Sigmoid")
+
+
+@RULES.of("tanh")
+def _tanh(c: Call, x: Value) -> Value:
+    x = c.value(x)
+    if not c.graph.has_poles:
+        return x.op("Tanh")
+    tail = 1 - ((x.op("Abs") * 2).op("Exp") + 1).op("Reciprocal") * 2
+    return where(c, x.op("Abs").op("Less", 1), x.op("Tanh"), x.op("Sign") * tail)
 
 
 @RULES.of("pow.Tensor_Scalar")

@@ -139,7 +139,10 @@ class Value:
 
 
 class Graph:
-    def __init__(self) -> None:
+    def __init__(self, has_poles: bool = False) -> None:
+        # A logarithm, a root or a quotient magnifies tiny errors, and has infinite gradients. If
+        # the computation has one, rules use slower forms that equal PyTorch's at the extremes too.
+        self.has_poles = has_poles
         self.inputs: list[Value] = []
         self.symbols: dict[Any, Value] = {}  # The int64 or float32 scalar of each sympy symbol.
         self._nodes: dict[Any, Node] = {}

@@ -24,7 +24,7 @@ from torch.utils._python_dispatch import TorchDispatchMode, _disable_current_mod
 from torch.utils._pytree import tree_leaves, tree_map
 
 from . import _convolution, _gradients, _onnx_arithmetic, _onnx_indexing, _pooling
-from ._fake_memory import Memory, shape_of, size_of
+from ._fake_memory import Memory, key_of, shape_of, size_of
 from ._onnx_fallback import Fallback
 from ._onnx_graph import TYPES, Call, Graph, Unsupported, Value, is_static, product
 from ._resizing import Resizing
@@ -43,21 +43,23 @@ class Tracer(TorchDispatchMode):  # type: ignore[misc]
     """Builds one graph. Declare the inputs, compute under `tracing`, and call `finish`.
 
     `place` is called for each operator, and returns the name of the module that is running.
+    Graph explains `has_poles`.
     """
 
-    def __init__(self, place: Callable[[], str]) -> None:
+    def __init__(self, place: Callable[[], str], has_poles: bool) -> None:
         super().__init__()
         # On a machine without a GPU, FakeTensorMode registers a pretend CUDA device. At its first
         # use, autograd starts a thread for each device, after which no forked process can compute
         # gradients. So that first use has to come before.
         with torch.enable_grad():
             torch.ones((), requires_grad=True).backward()
-        self._graph, self._place = Graph(), place
+        self._graph, self._place = Graph(has_poles), place
         self._fake = FakeTensorMode(shape_env=ShapeEnv(), allow_non_fake_inputs=True)
         self._memory = Memory(self._graph)
         self._fallback = Fallback(self._graph)
         self._rows: Any = None
         self._guard_places: list[str] = []  # Where each assumption about the sizes was made.
+        self._changing: dict[int, str] = {}  # The real parameters and buffers, by their memory.
 
     @contextlib.contextmanager
     def tracing(self) -> Iterator[None]:
@@ -71,6 +73,7 @@ class Tracer(TorchDispatchMode):  # type: ignore[misc]
             fake = torch.empty(tensor.shape, dtype=tensor.dtype)
         if stored is None:
             value = self._graph.input(name, tensor.dtype, tensor.shape)
+            self._changing[key_of(tensor)] = name
         else:
             value = self._graph.free(name, stored).with_shape(tensor.shape).cast(tensor.dtype)
         self._memory.define(fake, value)
@@ -112,6 +115,10 @@ class Tracer(TorchDispatchMode):  # type: ignore[misc]
         shape = shape_of(tensor)
         return shape[:1] == (size_of(self._rows),) and all(map(is_static, shape[1:]))
 
+    def is_input(self, name: str, tensor: Tensor) -> bool:
+        """Returns whether the tensor still has the value of the input `name`."""
+        return self._read(tensor).name == name
+
     def finish(self, outputs: Mapping[str, Tensor]) -> onnx.GraphProto:
         return self._graph.finish({name: self._read(tensor) for name, tensor in outputs.items()},
                                   self._fallback.expand)
@@ -140,6 +147,10 @@ class Tracer(TorchDispatchMode):  # type: ignore[misc]
         real = tensor.constant if isinstance(tensor, FakeTensor) else tensor
         if real is None:
             raise Unsupported("uses a tensor that is left over from an earlier call")
+        if name := self._changing.get(key_of(real)):
+            raise Unsupported(f"uses a tensor that shares its memory with {name}, which cannot be "
+                              f"exported; read {name} from the model in each step, or make a fixed "
+                              "copy with detach().clone()")
         with _disable_current_modes():
             return self._graph.value(real.detach().cpu().numpy(), real.dtype)
 

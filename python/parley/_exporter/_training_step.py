@@ -9,7 +9,9 @@ run's seed decides what dropout drops.
 from __future__ import annotations
 
 import contextlib
+import functools
 import itertools
+import re
 import warnings
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -18,17 +20,26 @@ from typing import Any
 import onnx
 import torch
 from torch import Tensor
-from torch.func import functional_call
 from torch.nn.attention import SDPBackend, sdpa_kernel
+from torch.nn.utils.stateless import _reparametrize_module
+from torch.overrides import TorchFunctionMode
 from torch.utils._python_dispatch import TorchDispatchMode
+from torch.utils._pytree import tree_leaves, tree_map
 
+from .._torch_reach import leaves_of, nodes_of
 from ._blame import Blame
+from ._hooks import Hooks
 from ._onnx_graph import Unsupported
+from ._recurrent import LayerByLayer
 from ._tracer import Tracer
 
 aten: Any = torch.ops.aten
 Loss = Callable[..., Tensor]
 HALF = (torch.bfloat16, torch.float16)
+_SWITCHED = (torch.nn.modules.batchnorm._NormBase, torch.nn.modules.dropout._DropoutNd)
+_POLES = re.compile("(Log|Log2|Log10|Log1P|Logit|Xlogy|SpecialXlog1Py|SpecialEntr|Sqrt|Rsqrt|Pow|"
+                    "Div|Reciprocal|BinaryCrossEntropy|Acos|Asin|Acosh|Atanh|Atan2|Erfinv|Lgamma|"
+                    "Digamma|LinalgVectorNorm|Hypot|Std)Backward[0-9]|CopySlices", re.IGNORECASE)
 
 
 class Draws(TorchDispatchMode):  # type: ignore[misc]
@@ -91,6 +102,20 @@ class _Means(TorchDispatchMode):  # type: ignore[misc]
         return op(*args, **(kwargs or {}))
 
 
+class _StandIns(TorchFunctionMode):  # type: ignore[misc]
+    """Replaces tensors by their ids, for code that holds a model's tensors in a closure."""
+
+    def __init__(self, others: Mapping[int, Tensor]) -> None:
+        super().__init__()
+        self._others = others
+
+    def __torch_function__(self, function: Any, types: Any, args: Any = (),
+                           kwargs: Any = None) -> Any:
+        if any(id(x) in self._others for x in tree_leaves((args, kwargs))):
+            args, kwargs = tree_map(lambda x: self._others.get(id(x), x), (args, kwargs))
+        return function(*args, **(kwargs or {}))
+
+
 @dataclass
 class Parts:
     """A model's tensors, by PyTorch's names."""
@@ -100,6 +125,8 @@ class Parts:
     buffers: dict[str, Tensor] = field(default_factory=dict)  # Those in the state dict.
     constant: dict[str, Tensor] = field(default_factory=dict)  # Frozen, or not saved.
     stored: dict[str, torch.dtype] = field(default_factory=dict)  # The constants' types in a file.
+    resting: list[torch.nn.Module] = field(default_factory=list)  # Never in training mode.
+    restart: Callable[[], None] = lambda: None  # Undoes what calls of the model and loss changed.
 
     @classmethod
     def of(cls, model: torch.nn.Module) -> Parts:
@@ -110,16 +137,36 @@ class Parts:
         for name, buffer in model.named_buffers():
             (parts.buffers if name in saved else parts.constant)[name] = buffer
         parts.stored = {name: tensor.dtype for name, tensor in parts.constant.items()}
+        # Single layers are switched off on purpose, whereas a pretrained part is loaded that way.
+        resting = [child for module in model.modules() if module.training
+                   for child in module.children() if not child.training]
+        if all(isinstance(module, _SWITCHED) for module in resting):
+            parts.resting = resting
         return parts
 
     @classmethod
     def in_float32(cls, model: torch.nn.Module) -> Parts:
-        """Widens the model's 16-bit tensors in place. Its constants are stored as they were."""
+        """Moves the model to the CPU, and widens its 16-bit tensors. Its constants are stored as
+        they were."""
         parts = cls.of(model)
         for tensor in parts.tensors():
-            if tensor.dtype in HALF:
-                tensor.data = tensor.data.float()
+            if tensor.dtype in HALF or not tensor.is_cpu:
+                tensor.data = tensor.data.to("cpu", torch.float32 if tensor.dtype in HALF else None)
         return parts
+
+    def in_mode(self, training: bool) -> torch.nn.Module:
+        self.model.train(training)
+        for module in self.resting:
+            module.eval()
+        return self.model
+
+    @contextlib.contextmanager
+    def replaced_by(self, state: dict[str, Tensor]) -> Iterator[None]:
+        """Makes all code use `state` for these tensors. At the end, `state` receives the buffers
+        that the model has assigned."""
+        others = {id(tensor): state[name] for name, tensor in zip(self.names(), self.tensors())}
+        with _reparametrize_module(self.model, state, tie_weights=True), _StandIns(others):
+            yield
 
     def names(self) -> list[str]:
         return [*self.learned, *self.buffers, *self.constant]
@@ -148,14 +195,9 @@ class Batch:
         return Batch({k: v[chosen] for k, v in self.inputs.items()}, self.targets[chosen],
                      self.by_name)
 
-    def call(self, model: torch.nn.Module, state: dict[str, Tensor] | None = None) -> Any:
-        """Calls the model with `state` in place of its tensors, and with copies of its buffers."""
-        if state is None:
-            state = {name: buffer.clone() for name, buffer in model.named_buffers()}
+    def call(self, model: torch.nn.Module) -> Any:
         inputs = {name: x.clone() for name, x in self.inputs.items()}
-        if self.by_name:
-            return functional_call(model, state, (), inputs)
-        return functional_call(model, state, tuple(inputs.values()))
+        return model(**inputs) if self.by_name else model(*inputs.values())
 
 
 def tensor_of(output: Any) -> Tensor:
@@ -170,30 +212,21 @@ def tensor_of(output: Any) -> Tensor:
                      "tuple or dict whose first entry is the predictions")
 
 
-def step(parts: Parts, loss: Loss, batch: Batch, state: dict[str, Tensor]) -> dict[str, Tensor]:
-    """Computes the outputs of the training step from `state`, whose buffers it changes."""
-    parameters = {k: state[k].detach().requires_grad_() for k in parts.learned}
-    state = {**state, **parameters}
-    with torch.enable_grad():
-        error = loss(batch.call(parts.model.train(), state), batch.targets)
-        gradients = torch.autograd.grad(error, list(parameters.values()), allow_unused=True)
+def step_outputs(error: Tensor, parameters: Mapping[str, Tensor],
+                 gradients: Mapping[str, Tensor | None],
+                 buffers: Mapping[str, Tensor]) -> dict[str, Tensor]:
     return {"loss": error.detach().reshape(()).float(),
-            **{f"gradient:{k}": torch.zeros_like(p) if g is None else g
-               for (k, p), g in zip(parameters.items(), gradients)},
-            **{f"new:{k}": state[k].detach() for k in parts.buffers}}
+            **{f"gradient:{k}": torch.zeros_like(parameters[k]) if g is None else g
+               for k, g in gradients.items()},
+            **{f"new:{k}": buffer.detach() for k, buffer in buffers.items()}}
 
 
-def evaluate(parts: Parts, loss: Loss, batch: Batch, state: dict[str, Tensor],
+def evaluate(parts: Parts, loss: Loss, batch: Batch,
              predictions: Callable[[Tensor], Tensor]) -> dict[str, Tensor]:
     with torch.no_grad(), _Means():
-        output = batch.call(parts.model.eval(), state)
-        return {"loss": loss(output, batch.targets).reshape(()).float(),
+        output = batch.call(parts.in_mode(training=False))
+        return {"loss": loss(output, batch.targets.clone()).reshape(()).float(),
                 "said": predictions(tensor_of(output)).float(), "output": tensor_of(output)}
-
-
-def copied_state(parts: Parts) -> dict[str, Tensor]:
-    """Returns a state with which `step` and `evaluate` leave the model unchanged."""
-    return {**parts.learned, **{k: b.clone() for k, b in parts.model.named_buffers()}}
 
 
 @contextlib.contextmanager
@@ -202,12 +235,23 @@ def portable() -> Iterator[None]:
     fast_path = torch.backends.mha.get_fastpath_enabled()
     with warnings.catch_warnings():
         warnings.simplefilter("ignore")
-        with sdpa_kernel(SDPBackend.MATH), torch.backends.mkldnn.flags(enabled=False):
+        with sdpa_kernel(SDPBackend.MATH), torch.backends.mkldnn.flags(enabled=False), \
+                LayerByLayer():
             torch.backends.mha.set_fastpath_enabled(False)
             try:
                 yield
             finally:
                 torch.backends.mha.set_fastpath_enabled(fast_path)
+
+
+def _has_pole(node: Any) -> bool:
+    """Returns whether the derivative of a node of autograd may be unbounded."""
+    name = type(node).__name__
+    if name == "PowBackward0":  # Its exponent is a number.
+        return bool(node._saved_exponent < 1)
+    if name.startswith("DivBackward") and not any(n for n, _ in node.next_functions[1:]):
+        return False  # Its divisor is constant.
+    return bool(_POLES.fullmatch(name)) or isinstance(node, torch.autograd.function.FunctionCtx)
 
 
 class Recorder:
@@ -217,6 +261,7 @@ class Recorder:
                  show: Callable[[str, str], None]) -> None:
         self._parts, self._loss, self._example, self._show = parts, loss, example, show
         self.other_branches: dict[int, str] = {}  # See Tracer.other_branches.
+        self._has_poles = False
         # The number of rows is no other size, so that none is mistaken for it.
         sizes = {n for t in [*parts.tensors(), *example.tensors().values()] for n in t.shape}
         self.batch = example.resized(next(
@@ -225,42 +270,83 @@ class Recorder:
 
     def output(self, training: bool) -> Any:
         """Returns the model's real output for `batch`, once the loss has accepted it."""
-        def compute(batch: Batch) -> Any:
-            with torch.no_grad(), torch.random.fork_rng(devices=[]):
-                output = batch.call(self._parts.model.train(training))
-                self._loss(output, batch.targets)
-            return output
-        with Blame(self._parts.model).watching(lambda: compute(self._example)):
-            return compute(self.batch)
+        with Blame(self._parts.model).watching(lambda: self._forward(self._example, training)):
+            return self._forward(self.batch, training)
+
+    def _forward(self, batch: Batch, training: bool) -> Any:
+        self._parts.restart()
+        with torch.set_grad_enabled(training):
+            output = batch.call(self._parts.in_mode(training))
+            error = self._loss(output, batch.targets.clone())
+        if training and isinstance(error, Tensor):
+            self._has_poles = any(map(_has_pole, nodes_of(error)))
+        return output
 
     def training_step(self) -> onnx.GraphProto:
-        def compute(batch: Batch, state: dict[str, Tensor]) -> dict[str, Tensor]:
-            return step(self._parts, self._loss, batch, state)
         self.output(training=True)  # Modules that cache a tensor at first use get a real one.
-        return self._trace("tracing the training step", compute, is_random=True)
+        hooks = {name: Hooks(parameter) for name, parameter in self._parts.learned.items()}
+        return self._trace("tracing the training step", functools.partial(self._step, hooks),
+                           training=True)
+
+    def _step(self, hooks: Mapping[str, Hooks], batch: Batch, state: dict[str, Tensor],
+              tracer: Tracer, blame: Blame) -> dict[str, Tensor]:
+        parts = self._parts
+        parameters = {k: state[k].detach().requires_grad_() for k in parts.learned}
+        state.update(parameters)
+        with parts.replaced_by(state), torch.enable_grad():
+            error = self._loss(batch.call(parts.in_mode(training=True)), batch.targets)
+            leaves = leaves_of(error)
+            if bypassed := [k for k, p in parts.learned.items() if id(p) in leaves]:
+                raise Unsupported(
+                    f"reaches {bypassed[0]} through a tensor from before the step, whose gradient "
+                    "cannot be exported; read the parameter from the model in each step, and make "
+                    "a fixed copy with detach().clone()")
+            gradients = dict(zip(parameters, torch.autograd.grad(
+                error, list(parameters.values()), allow_unused=True)))
+            for name, gradient in gradients.items():
+                if gradient is not None:
+                    blame.move_to(f"the gradient hook of {name}")
+                    gradients[name] = hooks[name].apply(gradient)
+        blame.move_to("the training step")
+        if changed := [k for k, p in parameters.items() if not tracer.is_input(k, p)]:
+            raise Unsupported(
+                f"changes the parameter {changed[0]} in place, but only an optimizer's steps can "
+                "be exported; compute the constrained weight from the parameter instead, as "
+                "torch.nn.utils.parametrize does")
+        return step_outputs(error, parameters, gradients, {k: state[k] for k in parts.buffers})
 
     def evaluation(self, predictions: Callable[[Tensor], Tensor]) -> onnx.GraphProto:
-        def compute(batch: Batch, state: dict[str, Tensor]) -> dict[str, Tensor]:
-            return evaluate(self._parts, self._loss, batch, state, predictions)
+        def compute(batch: Batch, state: dict[str, Tensor], *_: Any) -> dict[str, Tensor]:
+            with self._parts.replaced_by(state):
+                return evaluate(self._parts, self._loss, batch, predictions)
         self._parts.model.train()  # Drops what modules cached of their parameters in eval mode.
-        return self._trace("tracing the evaluation", compute, is_random=False)
+        return self._trace("tracing the evaluation", compute, training=False)
 
-    def _trace(self, stage: str, compute: Callable[[Batch, dict[str, Tensor]], dict[str, Tensor]],
-               is_random: bool) -> onnx.GraphProto:
+    def _trace(self, stage: str, compute: Callable[..., dict[str, Tensor]],
+               training: bool) -> onnx.GraphProto:
         parts, blame = self._parts, Blame(self._parts.model)
 
         def place() -> str:
             self._show(stage, blame.place())
             return blame.place()
-        tracer = Tracer(place)
+
+        def run_eagerly() -> None:
+            parts.restart()
+            with torch.set_grad_enabled(training):
+                error = self._loss(self._example.call(parts.in_mode(training)),
+                                   self._example.targets.clone())
+                if training:
+                    error.backward()
+        tracer = Tracer(place, self._has_poles)
         blame.before_switch = tracer.check_rows
         state = {name: tracer.state(name, tensor, parts.stored.get(name))
                  for name, tensor in zip(parts.names(), parts.tensors())}
         *inputs, targets = tracer.batch(self.batch.tensors())
         batch = Batch(dict(zip(self.batch.inputs, inputs)), targets, self.batch.by_name)
-        with blame.watching(lambda: compute(self._example, copied_state(parts))), \
-                tracer.tracing(), Draws(tracer.random if is_random else _refuse_draw):
-            outputs = compute(batch, state)
+        with blame.watching(run_eagerly), tracer.tracing(), \
+                Draws(tracer.random if training else _refuse_draw):
+            outputs = compute(batch, state, tracer, blame)
+        parts.restart()
         if "said" in outputs and not tracer.has_rows(outputs["said"]):
             raise ValueError("the first dimension of the model's output must be the batch, and the "
                              "others must not depend on the batch")
