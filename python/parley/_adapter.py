@@ -8,7 +8,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any
 
 from ._client import Client
-from ._job import Evaluate, Train
+from ._job import Evaluate, Task, Train
 from ._wire import Parameters
 
 
@@ -23,7 +23,8 @@ class Adapter(Client):
                  select: Callable[[Collection[str]], Mapping[str, Any]] | None = None,
                  start: Callable[[bool], Mapping[str, Any]] | None = None,
                  complete: Callable[[Parameters], Parameters] | None = None,
-                 model_params: Mapping[str, str] | None = None, **own: Any) -> None:
+                 model_params: Mapping[str, str] | None = None, adds_noise: bool = False,
+                 **own: Any) -> None:
         """
         options, own: the user's and the adapter's arguments for Client.
         sgd: the values that parley.run uses for fields that `local.sgd` leaves out.
@@ -34,6 +35,7 @@ class Adapter(Client):
             the clients' `model_params` differ, so that nothing can stay at the sites.
         complete: adds the tensors that did not travel to a result of parley.run.
         model_params: what parley.run and parley.serve add to model.custom.params.
+        adds_noise: the client is known to add noise for privacy, so parley.run seeds it secretly.
         """
         for name in ("data", "target", "features", "check"):
             if name in options:
@@ -43,7 +45,7 @@ class Adapter(Client):
         self.sgd = sgd or {}
         self.layout = layout or {}
         self.start, self.complete = start, complete
-        self.model_params = model_params or {}
+        self.model_params, self.adds_noise = model_params or {}, adds_noise
         self._bench = dataclasses.replace(self._bench, select=select)
 
 
@@ -54,6 +56,13 @@ def default_start(clients: Sequence[Client]) -> Mapping[str, Any] | None:
         return first.parameters
     return first.start(any(getattr(other, "model_params", {}) != first.model_params
                            for other in clients))
+
+
+def seed_of(task: Task, public: bool) -> int:
+    """Returns the seed for a task's generators. `public` selects the run's seed instead of a
+    Secret, except in parley.run, which makes its own choice."""
+    secret = not public if task._secretly is None else task._secretly
+    return task.secret_seed if secret else task.seed
 
 
 def check_epochs(epochs: Any) -> None:

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import dataclasses
 import functools
+import hashlib
 import logging
 import math
+import secrets
 import threading
 from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass, field
@@ -16,7 +18,7 @@ import numpy as np
 from . import _proto
 from ._dial import Refused
 from ._own_data import OwnData, Rows
-from ._seeds import derive
+from ._seeds import Secret, derive
 from ._task_state import TaskState
 from ._types import cast, check_exact, types_of
 from ._wire import (MAX_SPEC_BYTES, Array, Parameters, Sink, Spec, Tensor, chunks, encode,
@@ -63,6 +65,10 @@ class Task:
     correction: Optional[Mapping[str, Array]] = field(default=None, repr=False, compare=False)
     _state: Callable[[], Any] = field(default_factory=lambda: functools.cache(lambda: {}),
                                       repr=False, compare=False)
+    _secret: Callable[[], int] = field(default_factory=lambda: _new_secret(), repr=False,
+                                       compare=False)
+    # Whether adapters seed from secret_seed. parley.run decides that; None leaves it to them.
+    _secretly: Optional[bool] = field(default=False, repr=False, compare=False)
 
     @property
     def state(self) -> dict[str, Any]:
@@ -78,9 +84,19 @@ class Task:
     def seed(self) -> int:
         """A 32-bit seed derived from the run's seed, the client's name and the round.
 
-        The coordinator can compute it, so do not use it for privacy noise.
+        The coordinator can compute it, so use secret_seed for privacy noise.
         """
         return derive(self.config.seed, self.client, self.round)
+
+    @property
+    def secret_seed(self) -> int:
+        """A 256-bit seed that only this client knows, for np.random.default_rng.
+
+        Every task has a new one, except that a secure sum can be repeated after a crash: there,
+        a task with the same round, settings and parameters has the same seed. With
+        Client.run(state=...), this also holds after a restart.
+        """
+        return self._secret()
 
     @property
     def rows(self) -> Rows:
@@ -112,6 +128,10 @@ class Task:
         if not 0 <= done <= 1:
             raise ValueError(f"task.progress() needs a fraction from 0 to 1, got {fraction}")
         self._tell(done)
+
+
+def _new_secret() -> Callable[[], int]:
+    return functools.cache(lambda: Secret(secrets.randbits(256)))
 
 
 @dataclass(frozen=True)
@@ -215,7 +235,8 @@ class Workbench:
         the function's exception, or an error that says what is wrong with its result."""
         assert self.evaluate is not None
         with self.state.use(None) as state:
-            told = self.evaluate(parameters, self._task(request, None, state))
+            told = self.evaluate(parameters, self._task("evaluate", request, parameters, None,
+                                                        state))
             _expect(told, Evaluation, "evaluate")
             if float(told.examples) == 0:
                 raise NoRows("this client has no rows to evaluate on")
@@ -226,7 +247,7 @@ class Workbench:
         """The same for the train function. Also returns its tensors, in the run's precision."""
         assert self.train is not None
         with self.state.use(request.round) as state:
-            task = self._task(request, correction, state)
+            task = self._task("train", request, parameters, correction, state)
             update = self.train(parameters, task)
             task.check()
             _expect(update, Update, "train")
@@ -240,12 +261,28 @@ class Workbench:
                                  "local_steps")
             return result, self._checked(update.parameters)
 
-    def _task(self, request: Request, correction: Parameters | None,
-              state: Callable[[], dict[str, Any]]) -> Task:
+    def _task(self, kind: str, request: Request, parameters: Parameters,
+              correction: Parameters | None, state: Callable[[], dict[str, Any]]) -> Task:
+        secret = (self._repeatable_secret(kind, request, parameters, correction or {})
+                  if self.config.privacy.HasField("secure_sum") else _new_secret())
         task = Task(request.round, request.client, request.values, self.config, request.cancelled,
-                    request.progress, *self.part, self.rows, correction, state)
+                    request.progress, *self.part, self.rows, correction, state, secret, None)
         task.check()
         return task
+
+    def _repeatable_secret(self, kind: str, request: Request,
+                           *payloads: Parameters) -> Callable[[], int]:
+        # The seed depends on all that the coordinator chooses. Otherwise it could get two
+        # different results with the same noise, and subtract them.
+        config = _proto.RunConfig.FromString(self.config.SerializeToString())
+        config.ClearField("stop")  # A resumed run may have more rounds.
+        digest = hashlib.sha256(repr((
+            kind, request.round, request.client, sorted(request.values.items()),
+            config.SerializeToString(deterministic=True))).encode())
+        for payload in payloads:
+            for values in payload.values():
+                digest.update(np.ascontiguousarray(values).data)
+        return lambda: Secret.of(self.state.secret() + digest.digest())
 
     def _checked(self, trained: Mapping[str, Any]) -> Parameters:
         if wrong := self.spec.difference(trained):

@@ -34,13 +34,14 @@ def run(train: Learner | Sequence[Learner] | None = None, evaluate: Evaluate | N
         simulate: bool = False, retries: int = 0, progress: bool = True,
         gossip: str | None = None, aggregate: Aggregate | None = None,
         evaluate_central: EvaluateCentral | None = None, patience: int | None = None,
-        best_by: BestBy | None = None, resume: bool = False) -> Run:
+        best_by: BestBy | None = None, resume: bool = False,
+        reproducible: bool | None = None) -> Run:
     """Train a model with a coordinator and several clients on this machine.
 
     Before each function call, the generators of random, NumPy and PyTorch are seeded from
-    the run's seed, the client's name and the round. Exceptions from your functions are
-    re-raised here. Ctrl-C or a notebook's stop button ends all processes; load_run(folder)
-    then reads the results so far.
+    the run's seed, the client's name and the round; but see `reproducible`. Exceptions from
+    your functions are re-raised here. Ctrl-C or a notebook's stop button ends all processes;
+    load_run(folder) then reads the results so far.
 
     Args:
         train: A train function as for parley.Client, or a Client, or a list with one of these
@@ -73,6 +74,9 @@ def run(train: Learner | Sequence[Learner] | None = None, evaluate: Evaluate | N
             Default: the loss.
         resume: Continue the run in `folder` from its last checkpoint, or start it if there is
             none. Pass the same arguments as before. A gossip run cannot be resumed.
+        reproducible: Whether the clients' random numbers follow from the run's seed. Pass False
+            if their code adds noise to protect privacy. Default: True, except for a client that
+            uses Opacus or Flower's LocalDpMod.
 
     Returns:
         A Run with the final model and the metrics.
@@ -92,7 +96,7 @@ def run(train: Learner | Sequence[Learner] | None = None, evaluate: Evaluate | N
         raise ValueError(f"clients is {clients}; it must be at least 1")
     if isinstance(train, Sequence) and clients not in (None, len(train)):
         raise ValueError(f"clients is {clients}, but train is a list of length {len(train)}")
-    members = members_of(train, evaluate, clients or launch.clients or 4)
+    members = members_of(train, evaluate, clients or launch.clients or 4, reproducible)
     if members:
         if start is None:
             start = launch.asked.start(default_start([member.given for member in members]))
@@ -103,8 +107,9 @@ def run(train: Learner | Sequence[Learner] | None = None, evaluate: Evaluate | N
     elif run is None or start is not None or evaluate is not None:
         raise TypeError("train is missing: pass a training function or a Client. To train a "
                         "built-in model instead, pass a run file and omit start and evaluate")
-    elif retries:
-        raise TypeError("the argument retries requires the argument train")
+    elif retries or reproducible is not None:
+        raise TypeError(f"the argument {'retries' if retries else 'reproducible'} requires the "
+                        "argument train")
     elif simulate and (aggregate or evaluate_central or resume):
         raise TypeError("the simulator of built-in clients does not support aggregate, "
                         "evaluate_central or resume; remove simulate=True")

@@ -16,7 +16,7 @@ from ._client import Client
 from ._coordinator_process import CoordinatorProcess
 from ._dial import Refused, Unreachable
 from ._job import Cancelled, Evaluate, Task, Train
-from ._seeds import Stream, derive, seeded, streams_in
+from ._seeds import Stream, adds_noise, derive, seeded, streams_in
 from ._wire import Parameters
 from ._workers import Worker
 
@@ -53,7 +53,7 @@ class Member:
 
 
 def members_of(train: Learner | Sequence[Learner] | None, evaluate: Evaluate | None,
-               count: int) -> list[Member]:
+               count: int, reproducible: bool | None) -> list[Member]:
     """Raises ValueError if the clients' parameters do not mean the same, or names clash."""
     if train is None:
         return []
@@ -75,8 +75,11 @@ def members_of(train: Learner | Sequence[Learner] | None, evaluate: Evaluate | N
             name = f"{name or 'client'}-{i + 1:0{len(str(len(clients)))}}"
         common = [stream for key, stream in streams[i].items() if users[key] > 1]
         part, parts = client._bench.part
+        secret = (not reproducible if reproducible is not None
+                  else client.adds_noise if isinstance(client, Adapter)
+                  else adds_noise(*functions[i].values()))
         members.append(Member(
-            name, {kind: partial(_call_seeded, f, kind, common)
+            name, {kind: partial(_call_seeded, f, kind, common, secret)
                    for kind, f in functions[i].items()},
             client, (part + parts * i, parts * count) if shared else (part, parts)))
     if len({member.name for member in members}) < len(members):
@@ -93,10 +96,10 @@ def _check_layouts(clients: Sequence[Client]) -> None:
                                  f"must have the same {key}, in the same order")
 
 
-def _call_seeded(function: Function, kind: str,
-                 streams: Sequence[Stream], parameters: Parameters, task: Task) -> Any:
-    with seeded(derive(task.seed, kind), streams):
-        return function(parameters, task)
+def _call_seeded(function: Function, kind: str, streams: Sequence[Stream], secret: bool,
+                 parameters: Parameters, task: Task) -> Any:
+    with seeded(derive(task.secret_seed if secret else task.seed, kind), streams):
+        return function(parameters, dataclasses.replace(task, _secretly=secret))
 
 
 def run_members(members: Sequence[Member], coordinator: CoordinatorProcess, folder: pathlib.Path,

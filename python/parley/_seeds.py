@@ -1,9 +1,10 @@
-"""Makes the random numbers of a task depend only on the run's seed, the client and the round."""
+"""Seeds the generators for a task, from the run's seed or from a secret of the site."""
 
 from __future__ import annotations
 
 import contextlib
 import functools
+import hashlib
 import os
 import pickle
 import random
@@ -29,8 +30,23 @@ if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=_replace_lock)
 
 
+class Secret(int):
+    """A seed of 256 bits. A coordinator could try all seeds of 32 bits on a noised update."""
+
+    @classmethod
+    def of(cls, data: bytes) -> Secret:
+        return cls.from_bytes(hashlib.sha256(data).digest(), "little")
+
+    def words(self) -> Any:
+        """Returns enough 32-bit words for the whole state of a Mersenne Twister."""
+        return np.frombuffer(hashlib.shake_256(self.to_bytes(32, "little")).digest(4 * 624), "<u4")
+
+
 def derive(*keys: int | str) -> int:
-    """Returns a seed of 32 bits, which every library accepts."""
+    """Returns a Secret if the first key is one. Otherwise returns a seed of 32 bits, which every
+    library accepts."""
+    if isinstance(keys[0], Secret):
+        return Secret.of(repr(keys).encode())
     return int(xxhash.xxh3_64_intdigest(repr(keys).encode())) >> 32
 
 
@@ -50,24 +66,63 @@ def seeded(seed: int, streams: Iterable[Stream] = ()) -> Iterator[None]:
     with _lock, contextlib.ExitStack() as stack:
         for i, stream in [*((-1, one) for one in _global_streams()), *enumerate(streams)]:
             stack.callback(stream.set_state, stream.get_state())
-            stream.seed(derive(seed, i, stream.salt))
+            # The user's seeds add nothing to a secret, and may differ after a restart.
+            stream.seed(derive(seed, i, 0 if isinstance(seed, Secret) else stream.salt))
         yield
 
 
 def _global_streams() -> Iterator[Stream]:
     yield Stream(random.getstate, random.setstate, random.seed, 0)
-    yield Stream(np.random.get_state, np.random.set_state, np.random.seed, 1)
+    yield Stream(np.random.get_state, np.random.set_state,
+                 lambda seed: np.random.seed(numpy_seed(seed)), 1)
     if (torch := sys.modules.get("torch")) is not None:
         if torch.cuda.is_initialized():  # manual_seed below seeds all devices
             yield Stream(torch.cuda.get_rng_state_all, torch.cuda.set_rng_state_all, int, 2)
-        yield Stream(torch.get_rng_state, torch.set_rng_state, torch.manual_seed, 2)
+        yield Stream(torch.get_rng_state, torch.set_rng_state,
+                     functools.partial(_seed_torch, torch), 2)
+
+
+def numpy_seed(seed: int) -> Any:
+    """Returns the seed in a form that np.random.RandomState accepts."""
+    return seed.words() if isinstance(seed, Secret) else seed
+
+
+def _seed_torch(owner: Any, seed: int) -> None:
+    """`owner` is a generator, or the module torch for the default generators of all devices."""
+    generator = owner.manual_seed(seed % 2 ** 64)
+    if isinstance(seed, Secret) and generator.device.type == "cpu":
+        # On a CPU, manual_seed uses only 32 bits. They become the first of the Mersenne Twister's
+        # words, which take 64 bits each and follow a header of 24 bytes.
+        state = generator.get_state()
+        words = state.numpy()[24:24 + 8 * 624].view(np.uint64)
+        if len(words) != 624 or int(words[0]) != seed % 2 ** 32:
+            raise RuntimeError("cannot seed this version of PyTorch secretly, because its "
+                               "generator's state has an unknown layout")
+        words[:] = seed.words()
+        generator.set_state(state)
 
 
 def streams_in(*roots: Any) -> dict[int, Stream]:
     """Returns, by id, the generator objects that `roots` refer to through attributes,
     closures and global names. Lists and dicts are not searched: they may be large, and
     generators in them are usually one for each client."""
-    found: dict[int, Stream] = {}
+    return {id(value): stream for value in _reachable(roots)
+            if (stream := stream_of(value)) is not None}
+
+
+def adds_noise(*roots: Any) -> bool:
+    """Returns whether `roots` refer to Opacus, in the ways that streams_in() searches."""
+    def modules(value: Any) -> list[Any]:
+        if isinstance(value, types.ModuleType):
+            return [value.__name__]
+        kinds = value.__mro__ if isinstance(value, type) else type(value).__mro__
+        return [kind.__module__ for kind in kinds]
+    return "opacus" in sys.modules and any(
+        str(name).partition(".")[0] == "opacus"
+        for value in _reachable(roots) for name in modules(value))
+
+
+def _reachable(roots: Iterable[Any]) -> Iterator[Any]:
     global_ones = (getattr(random.seed, "__self__", None),
                    getattr(np.random.rand, "__self__", None),
                    getattr(sys.modules.get("torch"), "default_generator", None))
@@ -79,15 +134,12 @@ def streams_in(*roots: Any) -> dict[int, Stream]:
             if id(value) in seen:
                 continue
             seen[id(value)] = value
-            if (stream := _stream_of(value)) is not None:
-                found[id(value)] = stream
-            else:
-                below += _referents(value)
+            yield value
+            below += _referents(value)
         level = below
-    return found
 
 
-def _stream_of(value: Any) -> Stream | None:
+def stream_of(value: Any) -> Stream | None:
     def salt(state: Any) -> int:
         return int(xxhash.xxh3_64_intdigest(pickle.dumps(state, 4)))
 
@@ -96,14 +148,16 @@ def _stream_of(value: Any) -> Stream | None:
         return Stream(value.getstate, value.setstate, value.seed, salt(value.getstate()))
     if kind is np.random.RandomState:
         get_state = functools.partial(value.get_state, legacy=False)
-        return Stream(get_state, value.set_state, value.seed, salt(get_state()))
+        return Stream(get_state, value.set_state, lambda seed: value.seed(numpy_seed(seed)),
+                      salt(get_state()))
     if kind is np.random.Generator:
         bits = value.bit_generator
         set_state = functools.partial(setattr, bits, "state")
         return Stream(lambda: bits.state, set_state,
                       lambda seed: set_state(type(bits)(seed).state), salt(bits.state))
     if kind is getattr(sys.modules.get("torch"), "Generator", None):
-        return Stream(value.get_state, value.set_state, value.manual_seed, value.initial_seed())
+        return Stream(value.get_state, value.set_state, functools.partial(_seed_torch, value),
+                      value.initial_seed())
     return None
 
 

@@ -6,12 +6,14 @@ import contextlib
 import os
 import pathlib
 import pickle
+import secrets
 from collections.abc import Callable, Iterator
 from typing import Any
 
 import xxhash
 
-_MAGIC = b"PARLEYS1"  # client/state/FORMAT.md describes the file
+_MAGIC = b"PARLEYS1"  # client/state/FORMAT.md describes the files
+_SECRET_BYTES = 32
 
 
 class TaskState:
@@ -24,6 +26,7 @@ class TaskState:
         Without a folder, the state lasts as long as this object."""
         self._path = pathlib.Path(folder, "state.pickle") if folder else None
         self._round, self._before, self._latest = 0, b"", b""
+        self._secret = b""
         if self._path is None or not self._path.exists():
             return
         data = self._path.read_bytes()
@@ -54,21 +57,38 @@ class TaskState:
         kept = ((self._round, self._before, latest) if training_round is None
                 else (training_round, start, latest))
         if kept != (self._round, self._before, self._latest):
-            self._write(pickle.dumps(kept, 5))
+            if self._path is not None:
+                data = pickle.dumps(kept, 5)
+                _write(self._path, _MAGIC, xxhash.xxh3_64_digest(data), data)
             self._round, self._before, self._latest = kept
 
-    def _write(self, data: bytes) -> None:
-        if self._path is None:
-            return
-        self._path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        new = self._path.with_suffix(".new")
-        with open(new, "wb") as file:
-            file.writelines((_MAGIC, xxhash.xxh3_64_digest(data), data))
-            file.flush()
-            os.fsync(file.fileno())
-        new.replace(self._path)
-        folder = os.open(self._path.parent, os.O_RDONLY)
-        try:
-            os.fsync(folder)
-        finally:
-            os.close(folder)
+    def secret(self) -> bytes:
+        """Returns this client's random bytes for the run, which the first call creates and saves.
+        Raises ValueError if their file is damaged."""
+        if not self._secret:
+            secret = secrets.token_bytes(_SECRET_BYTES)
+            if self._path is not None:
+                path = self._path.with_name("secret")
+                if not path.exists():
+                    _write(path, secret)
+                if len(secret := path.read_bytes()) != _SECRET_BYTES:
+                    raise ValueError(f"{path} is damaged; it holds this client's secret seed for "
+                                     "the run: restore it from a backup, or delete it to get "
+                                     "a new one")
+            self._secret = secret
+        return self._secret
+
+
+def _write(path: pathlib.Path, *pieces: bytes) -> None:
+    path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+    new = path.with_suffix(".new")
+    with open(new, "wb", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
+        file.writelines(pieces)
+        file.flush()
+        os.fsync(file.fileno())
+    new.replace(path)
+    folder = os.open(path.parent, os.O_RDONLY)
+    try:
+        os.fsync(folder)
+    finally:
+        os.close(folder)

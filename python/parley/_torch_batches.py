@@ -13,7 +13,7 @@ import torch
 from torch.utils import data
 
 from ._job import Task
-from ._seeds import Stream, derive, seeded
+from ._seeds import Secret, Stream, derive, seeded
 from ._torch_objective import rebuilt, rows_of
 
 Draw = Callable[[Iterable[Any]], list[Any]]  # runs a sampler for one epoch
@@ -24,9 +24,13 @@ _USE_A_LIST = "pass parley.run a list of clients, each with its own loader"
 class Batches:
     """The batches of one task, epoch by epoch."""
 
-    def __init__(self, loader: Any, task: Task, streams: Sequence[Stream]) -> None:
-        """`streams` are the loader's generators. Raises ValueError as divide() does."""
+    def __init__(self, loader: Any, task: Task, seed: int, streams: Sequence[Stream]) -> None:
+        """`seed` is the task's, and `streams` are the loader's generators. Raises ValueError as
+        divide() does."""
         self._whole, self._task, self._streams = loader, task, streams
+        # Unless it is secret, all clients make the same draw, so that together they see what the
+        # loader alone would.
+        self._seed = seed if isinstance(seed, Secret) else task.config.seed
         self._loader = divide(loader, task, self._draw)
         self._set_epoch(0, 1)
 
@@ -78,8 +82,7 @@ class Batches:
                     one.set_epoch((self._task.round - 1) * epochs + index)
 
     def _draw(self, sampler: Iterable[Any]) -> list[Any]:
-        # All clients make the same draw, so together they see what the loader alone would.
-        with seeded(derive(self._task.config.seed, self._task.round, self._epoch), self._streams):
+        with seeded(derive(self._seed, self._task.round, self._epoch), self._streams):
             return list(sampler)
 
 

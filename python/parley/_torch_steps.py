@@ -73,6 +73,17 @@ def check_fed_nova(model: torch.nn.Module, make: MakeOptimizer, config: Any) -> 
                          "optimizer")
 
 
+def check_opacus(config: Any) -> None:
+    """Raises ValueError for the settings that Opacus would not honour."""
+    if config.local.HasField("gd"):
+        raise ValueError("local.gd joins all batches into one, but Opacus accounts for the "
+                         "loader's batches; use local.sgd")
+    for name in ("proximal", "clip_norm"):
+        if getattr(config.local, name):
+            raise ValueError(f"local.{name} would have no effect, because Opacus replaces the "
+                             "gradient with its own; remove it from the run file")
+
+
 class Plan:
     """The batches that a client trains on in one round."""
 

@@ -89,11 +89,14 @@ def client(app: Any, *, parameters: Any = None, config: Config = None,
             raise TypeError(f"{name} must be a dict or a function of the round's number, not "
                             f"{type(value).__name__}")
     keys = {name: options.pop(name) for name in _KEY_ARGUMENTS if name in options}
-    site = _Site(App.of(_client_app(app), keys), instance,
+    app = _client_app(app)
+    site = _Site(App.of(app, keys), instance,
                  None if parameters is None else _named(parameters),
                  {"train": config, "evaluate": evaluate_config},
                  flatten_dict(dict(run_config or {})), dict(node_config or {}))
-    return _FlowerClient(site, options)
+    # An app creates its objects during a task, so only the import shows that it uses Opacus.
+    return _FlowerClient(site, options, "opacus" in sys.modules or any(
+        kind.__name__ == "LocalDpMod" for mod in app._mods for kind in type(mod).__mro__))
 
 
 def to_list(parameters: Mapping[str, Any]) -> list[Array]:
@@ -108,7 +111,7 @@ def to_list(parameters: Mapping[str, Any]) -> list[Array]:
 class _FlowerClient(Adapter):
     """A client that asks for its initial model only when that is needed, as Flower does."""
 
-    def __init__(self, site: _Site, options: Mapping[str, Any]) -> None:
+    def __init__(self, site: _Site, options: Mapping[str, Any], adds_noise: bool) -> None:
         trains, evaluates = site.handles("train"), site.handles("evaluate")
         if not (trains or evaluates):
             raise ValueError("the Flower client can neither train nor evaluate: it needs fit or "
@@ -116,7 +119,8 @@ class _FlowerClient(Adapter):
         train: Any = site.train if trains else None
         super().__init__(train, site.evaluate if evaluates else None, options,
                          parameters=site.given, check=site.check,
-                         select=None if site.given is None else site.select)
+                         select=None if site.given is None else site.select,
+                         adds_noise=adds_noise)
         self._initial_model = functools.cache(
             functools.partial(site.initial, *options.get("part", (0, 1))))
 

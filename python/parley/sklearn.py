@@ -11,10 +11,10 @@ from typing import Any
 import numpy as np
 from sklearn import base, utils
 
-from ._adapter import Adapter, check_epochs, refuse_unsupported, require_measures
+from ._adapter import Adapter, check_epochs, refuse_unsupported, require_measures, seed_of
 from ._client import Client
 from ._job import Evaluation, Task, Update
-from ._seeds import derive
+from ._seeds import derive, numpy_seed
 from ._sklearn_measures import measure
 from ._wire import Parameters
 
@@ -90,7 +90,9 @@ def client(estimator: Any, x: Any, y: Any, *, classes: Any = None, held_out: flo
 
     def train(parameters: Parameters, task: Task) -> Update:
         own, model = rows(task)[0], model_of(parameters)
-        model.random_state = np.random.RandomState(derive(task.seed, salt))
+        # scikit-learn's own estimators only shuffle, but another may add noise for privacy.
+        seed = seed_of(task, public=type(model).__module__.startswith("sklearn."))
+        model.random_state = np.random.RandomState(numpy_seed(derive(seed, salt)))
         _advance(model, (task.round - 1) * epochs * len(own))
         for _ in range(epochs):
             task.check()

@@ -11,16 +11,17 @@ from typing import Any
 import torch
 from torch.utils.data import DataLoader
 
-from ._adapter import Adapter, check_epochs, refuse_unsupported, require_measures
+from ._adapter import Adapter, check_epochs, refuse_unsupported, require_measures, seed_of
 from ._client import Client
 from ._job import Evaluation, Task, Update
-from ._seeds import derive, seeded, streams_in
+from ._seeds import Secret, adds_noise, derive, seeded, streams_in
 from ._torch_batches import Batches, batch_size_of, divide
 from ._torch_measures import Meter
 from ._torch_objective import Loss, Objective, map_tensors
+from ._torch_reach import check_loss_parameters
 from ._torch_state import SharedState, Tensors, listed, to_array
 from ._torch_steps import (MakeOptimizer, Plan, Stepper, check_batches, check_fed_nova,
-                           check_optimizer, check_scaffold, restoring)
+                           check_opacus, check_optimizer, check_scaffold, restoring)
 from ._wire import Parameters
 
 _UNSUPPORTED = ("local.exact_prox", "local.step_size.loss_normalised", "local.class_weight",
@@ -30,19 +31,21 @@ _UNSUPPORTED = ("local.exact_prox", "local.step_size.loss_normalised", "local.cl
 def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[Any] | None = None, *,
            test: Iterable[Any] | None = None, epochs: int | None = None,
            optimizer: MakeOptimizer = None, device: torch.device | str | int | None = None,
-           **options: Any) -> Client:
+           reproducible: bool = False, **options: Any) -> Client:
     """Create a client that trains a PyTorch model.
 
     Only trainable parameters and buffers travel, tied ones once; the result's `parameters`
     has them. Every site must have the same frozen parameters.
 
-    The run's seed determines shuffling and dropout. A run is refused if it contradicts an
-    argument, or has a setting that this client cannot apply.
+    In Client.run, shuffling, dropout and noise come from a seed that only this client knows.
+    parley.run uses the run's seed instead, unless the client uses Opacus. A run is refused if it
+    contradicts an argument, or has a setting that this client cannot apply.
 
     Args:
         model: The model to train. Its current state is the client's initial parameters.
         loss: Function of the model's output and the targets that returns the loss. Default:
             the model gets the targets too and returns its loss, as Hugging Face models do.
+            Its trainable parameters, if any, must also be the model's.
         loader: DataLoader of this client's batches: (inputs, targets), longer tuples, or dicts.
             parley.run(client, clients=4) divides the rows that its sampler selects among the
             clients.
@@ -54,6 +57,8 @@ def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[An
             Default: from `local`, or else SGD with a step size of 0.1.
         device: Where to train, such as "cuda". The model is moved there for its first task.
             Default: where the model is. Batches are moved to the model's device.
+        reproducible: Use the run's seed in Client.run too. The coordinator can then compute
+            every random number, so noise protects nothing. This is refused with Opacus.
         **options: Further arguments for parley.Client, such as name.
 
     Returns:
@@ -74,6 +79,12 @@ def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[An
     place = None if device is None else torch.device(device)
     shared, objective = SharedState(model), Objective(model, loss)
     streams = list(streams_in(loader, test, model, loss).values())
+    noise_streams = list(streams_in(optimizer).values())
+    private = adds_noise(loader, model, loss, optimizer)
+    if private and reproducible:
+        raise ValueError("reproducible=True would let the coordinator compute Opacus's noise; "
+                         "remove it. To repeat an experiment on this machine, pass it to "
+                         "parley.run instead")
 
     def check(config: Any) -> None:
         refuse_unsupported(config, "parley.torch.client", _UNSUPPORTED, ["step_size"])
@@ -87,7 +98,17 @@ def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[An
             check_scaffold(model, optimizer, config)
         if config.aggregation.HasField("fed_nova"):
             check_fed_nova(model, optimizer, config)
+        if private:
+            check_opacus(config)
         shared.check(config)
+
+    @contextlib.contextmanager
+    def batches_of(rows: Iterable[Any] | None, task: Task, kind: str) -> Iterator[Batches]:
+        """Also seeds the generators until the block ends."""
+        seed = seed_of(task, public=reproducible)
+        with seeded(derive(seed, kind), streams + noise_streams * isinstance(seed, Secret)), \
+                Batches(rows, task, seed, streams) as batches:
+            yield batches
 
     def prepare(parameters: Parameters, training: bool) -> Meter:
         # Moving the model only now lets a forked client be the first to use the GPU.
@@ -101,8 +122,7 @@ def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[An
 
     def measure(rows: Iterable[Any] | None, parameters: Parameters, task: Task) -> Meter:
         meter = prepare(parameters, training=False)
-        with seeded(derive(task.seed, "evaluate"), streams), torch.no_grad(), \
-                Batches(rows, task, streams) as batches:
+        with torch.no_grad(), batches_of(rows, task, "evaluate") as batches:
             for batch in batches.epoch(0, 1):
                 meter(batch)
         return meter
@@ -112,13 +132,19 @@ def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[An
         if task.config.aggregation.HasField("q_fed_avg"):
             start = measure(loader, parameters, task).metrics()
         meter = prepare(parameters, training=True)
-        with seeded(derive(task.seed, "train"), streams), restoring(optimizer), \
-                Batches(loader, task, streams) as batches:
+
+        def error_of(batch: Any) -> torch.Tensor:
+            error = meter(batch)
+            if meter.batches == 1:
+                check_loss_parameters(model, loss, error)
+            return error
+
+        with restoring(optimizer), batches_of(loader, task, "train") as batches:
             plan = Plan(batches, task.config, epochs or 1)
             stepper = Stepper(model, optimizer, task, plan.steps)
             for batch in plan:
                 task.check()
-                stepper.step(functools.partial(meter, batch),
+                stepper.step(functools.partial(error_of, batch),
                              functools.partial(objective, batch, contextlib.nullcontext()))
         metrics = meter.metrics() | ({"start_loss": start["loss"]} if "loss" in start else {})
         return Update(shared.trained(parameters), examples=plan.rows or meter.rows / (epochs or 1),
@@ -136,7 +162,7 @@ def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[An
                    features=["local.clip_norm", "local.adam_w", "aggregation.scaffold",
                              "aggregation.q_fed_avg"],
                    check=check, select=shared.select, start=shared.start, complete=shared.complete,
-                   model_params=shared.model_params(),
+                   model_params=shared.model_params(), adds_noise=private,
                    sgd={name: value for name, value in sgd.items() if value is not None})
 
 

@@ -9,7 +9,7 @@ with open(sys.argv[1], "rb") as file:
     project = tomllib.load(file)["project"]
 print(*project["dependencies"], *project["optional-dependencies"]["export"], "pytest", "pandas",
       "scikit-learn", "safetensors", "tensorboard", "kubernetes-validate", "transformers", "peft",
-      "timm", "flwr", sep="\n")
+      "timm", "flwr", "opacus", sep="\n")
 PYTHON
 )
 [ "$(cat "$venv/installed.txt" 2>/dev/null)" = "$wanted" ] && exit 0
