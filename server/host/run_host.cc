@@ -23,10 +23,12 @@ namespace parley {
 namespace {
 
 v1::Goodbye OverGoodbye(const std::string& name, const v1::RunStatus& status) {
-  v1::Goodbye goodbye;
+  const bool failed = status.state() == v1::FAILED;  // Perhaps in its survey.
+  v1::Goodbye goodbye =
+      FarewellOf(status.state(), failed ? kFailureForSites : status.detail(),
+                 /*resumes=*/false);
   goodbye.set_reason(
-      absl::StrCat("run ", name, " has ended: ", status.detail()));
-  goodbye.set_run_over(status.state() == v1::FINISHED);
+      absl::StrCat("run ", name, " has ended: ", goodbye.reason()));
   goodbye.set_more_runs(true);
   return goodbye;
 }

@@ -96,7 +96,11 @@ std::string StatusReporter::ReportWaiting() {
   context_.out.Say(text);
   waited_ = outdated_ = true;
   ReportStatus();
-  return text;
+  // Every site hears the result, so it must not quote what one has reported.
+  const step::Wait* const wait = flow_.wait();
+  if (wait != nullptr && !wait->clients_conflict) return wait->reason;
+  return flow_.running() != nullptr ? "waiting for other clients to respond"
+                                    : "waiting for the coordinator";
 }
 
 absl::Time StatusReporter::NextTimer() const {

@@ -21,8 +21,8 @@ class StatusReporter {
 
   // Reports a new phase at once, and other changes at most every 100 ms.
   void ReportStatus();
-  // If nothing has changed for 10 s, logs and returns what the run waits for.
-  // Otherwise returns an empty string.
+  // If nothing has changed for 10 s, logs what the run waits for, and returns
+  // what the clients may hear of it. Otherwise returns an empty string.
   std::string ReportWaiting();
   absl::Time NextTimer() const;
 

@@ -8,8 +8,29 @@
 #include "common/config/goals.h"
 #include "common/wire/offer.h"
 #include "common/wire/protocol.h"
+#include "server/run/farewell.h"
 
 namespace parley {
+namespace {
+
+// Every site hears this. The status's own detail may quote another site's
+// errors, columns and classes.
+std::string NoticeOfSurvey(const v1::RunStatus& status) {
+  if (status.no_client_fits()) {
+    return "the run cannot start with its clients' data; the reason is in the "
+           "coordinator's log";
+  }
+  const std::string text =
+      "collecting column names and statistics: waiting for ";
+  for (const v1::ClientStatus& client : status.client()) {
+    if (client.state() != "done" && client.reason().empty()) {
+      return text + client.name();
+    }
+  }
+  return text + "more clients";
+}
+
+}  // namespace
 
 SurveyMachine::SurveyMachine(v1::RunConfig config,
                              const RoundMachineOptions& options,
@@ -33,6 +54,8 @@ std::vector<RoundEffect> SurveyMachine::Step(RoundEvent event, absl::Time now) {
     TranslateIn(*received, out);
   } else if (const auto* closed = std::get_if<event::SessionClosed>(&event)) {
     tasks_.erase(closed->session);
+  } else if (auto* written = std::get_if<event::RunWritten>(&event)) {
+    if (written->state == v1::FAILED) written->reason = kFailureForSites;
   }
   if (now >= machine_timer_) machine_timer_ = absl::InfiniteFuture();
   for (RoundEffect& effect : machine_.Step(std::move(event), now)) {
@@ -45,7 +68,7 @@ std::vector<RoundEffect> SurveyMachine::Step(RoundEvent event, absl::Time now) {
     if (const auto* end = std::get_if<effect::EndSession>(&effect)) {
       tasks_.erase(end->session);
     } else if (const auto* e = std::get_if<effect::StatusChanged>(&effect)) {
-      detail_ = e->status.detail();
+      detail_ = NoticeOfSurvey(e->status);
     }
     out.push_back(std::move(effect));
   }

@@ -114,11 +114,21 @@ TEST_F(SurveyTest, WaitsForSitesWhoseDataAgree) {
   Pass(1);
   EXPECT_TRUE(status_.no_client_fits());
   EXPECT_THAT(status_.detail(), HasSubstr("site1 has no column Alter"));
+  Pass(10);
+  EXPECT_THAT(last_[1].notice().text(), HasSubstr("coordinator's log"));
+  EXPECT_THAT(last_[1].notice().text(), testing::Not(HasSubstr("Alter")));
   Step(event::SessionClosed{2, absl::OkStatus()});
   Pass(15);
   Join(3);
   Answer(3);
   EXPECT_EQ(results_.size(), 1);
+}
+
+TEST_F(SurveyTest, DoesNotTellTheSitesWhyItFailed) {
+  Begin("cohort { min: 2 }");
+  Join(1);
+  Step(event::RunWritten{v1::FAILED, "site1 has no column Alter"});
+  EXPECT_THAT(last_[1].goodbye().reason(), HasSubstr("coordinator's log"));
 }
 
 TEST_F(SurveyTest, SaysWhyNoSiteFitsAndGivesUp) {
