@@ -19,6 +19,7 @@
 #include "absl/time/clock.h"
 #include "common/base/status_macros.h"
 #include "common/certs/private_file.h"
+#include "common/rpc/certificate_name.h"
 #include "common/rpc/public_key.h"
 
 namespace parley {
@@ -84,6 +85,27 @@ std::string KeysOf(const std::vector<Signer>& signers) {
   std::string text;
   for (const Signer& signer : signers) text += ToPem(signer.key.get());
   return text;
+}
+
+// Returns whether a client may accept `certificate` for the server `host`.
+bool MayPassFor(X509* certificate, const std::string& host) {
+  std::vector<std::string> names = AlternativeNamesIn(certificate);
+  // Some clients fall back on the common name.
+  const X509_NAME* const subject = X509_get_subject_name(certificate);
+  for (int at = -1;
+       (at = X509_NAME_get_index_by_NID(subject, NID_commonName, at)) >= 0;) {
+    names.push_back(
+        TextOf(X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, at))));
+  }
+  return std::any_of(names.begin(), names.end(), [&](const std::string& name) {
+    return MayBeSameHost(name, host);
+  });
+}
+
+// This holds for a coordinator's certificate, even if another program made it.
+bool IsOnlyForServers(X509* certificate) {
+  return (X509_get_extended_key_usage(certificate) &
+          (XKU_SSL_SERVER | XKU_SSL_CLIENT)) == XKU_SSL_SERVER;
 }
 
 }  // namespace
@@ -346,6 +368,40 @@ absl::Status AuthorityFolder::CheckNew(const Subject& subject) const {
   return absl::OkStatus();
 }
 
+absl::Status AuthorityFolder::CheckHostsAreFree(const Subject& subject) const {
+  const bool coordinator = subject.role == "coordinator";
+  const Issued* const before = Latest(subject.name);
+  std::vector<std::string> hosts = subject.hosts;
+  hosts.push_back(subject.name);
+  for (const std::string& host : hosts) {
+    // A coordinator can always renew the names that it has.
+    if (coordinator && before != nullptr && !before->entry.revoked &&
+        IsOnlyForServers(before->certificate.get()) &&
+        (host == subject.name ||
+         std::ranges::count(before->entry.subject.hosts, host) > 0)) {
+      continue;
+    }
+    for (const Issued& one : issued_) {
+      const Subject& other = one.entry.subject;
+      X509* const certificate = one.certificate.get();
+      // An expired certificate still counts if it may be renewed.
+      const bool counts = !one.entry.revoked && (one.entry.period.end >= now_ ||
+                                                 Latest(other.name) == &one);
+      const bool conflicts = coordinator ? other.role == "client"
+                                         : subject.role == "client" &&
+                                               IsOnlyForServers(certificate);
+      if (!counts || !conflicts || !MayPassFor(certificate, host)) continue;
+      return absl::AlreadyExistsError(absl::StrCat(
+          "the name ", host, " is covered by the certificate of the ",
+          coordinator ? "site " : "coordinator ", other.name,
+          ", so a site could pose as the coordinator; choose another name, or "
+          "first run `parley certs revoke ",
+          other.name, "`"));
+    }
+  }
+  return absl::OkStatus();
+}
+
 absl::StatusOr<CertificateEntry> AuthorityFolder::Add(const Subject& subject,
                                                       absl::Duration lifetime) {
   PARLEY_RETURN_IF_ERROR(CheckNew(subject));
@@ -402,7 +458,10 @@ absl::StatusOr<CertificateEntry> AuthorityFolder::Sign(const std::string& name,
   }
   const Subject subject = {name, terms.role.empty() ? "client" : terms.role,
                            terms.hosts};
-  if (!renews) PARLEY_RETURN_IF_ERROR(CheckNew(subject));
+  if (!renews) {
+    PARLEY_RETURN_IF_ERROR(CheckNew(subject));
+    PARLEY_RETURN_IF_ERROR(CheckHostsAreFree(subject));
+  }
   PARLEY_ASSIGN_OR_RETURN(const bool held, HoldsKey(name));
   absl::StatusOr<CertificateEntry> made =
       renews ? Reissue(*before, terms, std::move(key))
@@ -426,6 +485,7 @@ absl::StatusOr<CertificateEntry> AuthorityFolder::Reissue(
         " was issued by another program and has no role; specify --role"));
   }
   PARLEY_RETURN_IF_ERROR(CheckSubject(subject));
+  PARLEY_RETURN_IF_ERROR(CheckHostsAreFree(subject));
   const Period& period = before.period;
   // One that its authority's end cut short says nothing about the next.
   const bool cut = std::any_of(authorities_.begin(), authorities_.end(),
@@ -555,6 +615,14 @@ bool AuthorityFolder::HasServer(const std::string& host) const {
            (X509_check_host(certificate, host.data(), host.size(), 0,
                             nullptr) == 1 ||
             X509_check_ip_asc(certificate, host.c_str(), 0) == 1);
+  });
+}
+
+bool AuthorityFolder::KnowsHost(const std::string& name) const {
+  return std::any_of(issued_.begin(), issued_.end(), [&](const Issued& one) {
+    X509* const certificate = one.certificate.get();
+    return (!one.entry.revoked || IsOnlyForServers(certificate)) &&
+           MayPassFor(certificate, name);
   });
 }
 

@@ -90,6 +90,10 @@ class AuthorityFolder {
   // Returns InvalidArgument if `subject` is invalid, or AlreadyExists if its
   // name has an unrevoked certificate or a file. Add does the same check.
   absl::Status CheckNew(const Subject& subject) const;
+  // A site's certificate is also valid for a server, so a site and a
+  // coordinator must not share a name. Returns AlreadyExists if they would.
+  // Renew and Sign do this check; the caller of Add has to.
+  absl::Status CheckHostsAreFree(const Subject& subject) const;
 
   // Add, Renew and Sign issue a certificate that never outlasts its authority.
   absl::StatusOr<CertificateEntry> Add(const Subject& subject,
@@ -113,6 +117,9 @@ class AuthorityFolder {
 
   // Returns whether a server certificate is valid for `host`.
   bool HasServer(const std::string& host) const;
+  // Returns whether a client may take `name` for a host in a certificate that
+  // is not revoked, or in one that a coordinator has had.
+  bool KnowsHost(const std::string& name) const;
 
  private:
   AuthorityFolder(std::string path, absl::Time now)

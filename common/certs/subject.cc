@@ -68,7 +68,35 @@ std::string AlternativeName(const std::string& name) {
   return absl::StrCat(IsIpAddress(name) ? "IP:" : "DNS:", name);
 }
 
+std::string CanonicalHost(absl::string_view name) {
+  const std::string host =
+      absl::AsciiStrToLower(name.substr(0, name.find_last_not_of('.') + 1));
+  // Unlike inet_pton, inet_aton reads 127.1 and 0x7f000001, as resolvers do.
+  in_addr v4;
+  in6_addr v6;
+  const std::string mapped = "::ffff:";
+  char text[INET6_ADDRSTRLEN] = "";
+  if (inet_aton(host.c_str(), &v4) != 0) {
+    return mapped + inet_ntop(AF_INET, &v4, text, sizeof text);
+  }
+  return inet_pton(AF_INET6, host.c_str(), &v6) == 1
+             ? inet_ntop(AF_INET6, &v6, text, sizeof text)
+             : host;
+}
+
+bool MatchesWildcard(absl::string_view host, absl::string_view wildcard) {
+  const size_t dot = host.find('.');
+  return dot != host.npos && absl::ConsumePrefix(&wildcard, "*") &&
+         host.substr(dot) == wildcard;
+}
+
 }  // namespace
+
+bool MayBeSameHost(absl::string_view a, absl::string_view b) {
+  const std::string one = CanonicalHost(a), other = CanonicalHost(b);
+  return one == other || MatchesWildcard(one, other) ||
+         MatchesWildcard(other, one);
+}
 
 absl::Status CheckSubject(const Subject& subject) {
   if (FindRole(subject.role) == nullptr) {

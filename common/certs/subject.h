@@ -14,7 +14,7 @@ namespace parley {
 struct Subject {
   std::string name;  // of a client, or the host of a coordinator
   // "client", "viewer", "researcher", "operator" or "coordinator". It sets the
-  // key usage only; permissions come from the coordinator's access policy.
+  // key usage, and the permissions at a coordinator without an access policy.
   std::string role;
   // Additional host names and IP addresses.
   std::vector<std::string> hosts;
@@ -28,6 +28,11 @@ inline constexpr char kRoles[] =
 // name is not a host name or IP address. The caller must check that the name is
 // a valid client name.
 absl::Status CheckSubject(const Subject& subject);
+
+// Returns whether some TLS client may take two names for the same host. Clients
+// ignore case and trailing dots, and an IP address has many spellings. Either
+// name may be a wildcard.
+bool MayBeSameHost(absl::string_view a, absl::string_view b);
 
 // These return OpenSSL configuration syntax, for a checked subject.
 std::string ExtendedKeyUsageOf(absl::string_view role);

@@ -133,8 +133,10 @@ int CertsAdd(int argc, const char* const* argv) {
        "Issues a private key and a certificate for each NAME, which is the\n"
        "name of a client or user, or the host name of a coordinator.\n",
        "The roles are client (also for peers in gossip runs), viewer,\n"
-       "researcher, operator and coordinator. If peers find each other\n"
-       "through a peer list, pass each peer's listed address as --san.\n"
+       "researcher, operator and coordinator. A role decides what its holder\n"
+       "may do, unless the coordinator has a --policy. If peers find each\n"
+       "other through a peer list, pass each peer's listed address as --san.\n"
+       "A client cannot have a name or address of a coordinator.\n"
        "\n"
        "Examples:\n"
        "  $ parley certs add coordinator.example --role coordinator --san "
@@ -165,6 +167,7 @@ int CertsAdd(int argc, const char* const* argv) {
     absl::Status status = CheckSubject(subject);
     if (status.ok()) status = CheckClientName(name);
     if (status.ok()) status = (*folder)->CheckNew(subject);
+    if (status.ok()) status = (*folder)->CheckHostsAreFree(subject);
     if (absl::IsInvalidArgument(status)) return flags.UsageError(status);
     if (!status.ok()) return Complain(status);
   }

@@ -32,12 +32,18 @@ struct SignOptions {
 // The requester chose `name`, and a client's certificate is also valid for a
 // server of that name, so it must not be a host of another certificate.
 absl::Status CheckRequestedName(const AuthorityFolder& folder,
-                                const std::string& name) {
+                                const std::string& name,
+                                const SignOptions& options) {
+  const std::optional<CertificateEntry> before = folder.Find(name);
+  // Otherwise the request renews or replaces a certificate of the same kind.
+  const bool is_new =
+      !before || (before->revoked && before->subject.role == "coordinator" &&
+                  options.terms.role != "coordinator");
   absl::Status status = CheckClientName(absl::CEscape(name));
   if (name.empty()) {
     status = absl::InvalidArgumentError(
         "the request does not have exactly one common name (CN)");
-  } else if (status.ok() && !folder.Find(name) && folder.HasServer(name)) {
+  } else if (status.ok() && is_new && folder.KnowsHost(name)) {
     status = absl::AlreadyExistsError(absl::StrCat(
         "the requested name ", name, " is a host of another certificate"));
   }
@@ -58,7 +64,7 @@ absl::Status SignRequest(AuthorityFolder& folder, const std::string& text,
         options.fingerprint, "; ask the site to send both again"));
   }
   if (options.name.empty()) {
-    PARLEY_RETURN_IF_ERROR(CheckRequestedName(folder, request.name));
+    PARLEY_RETURN_IF_ERROR(CheckRequestedName(folder, request.name, options));
   }
   const std::string& name = options.name.empty() ? request.name : options.name;
   const std::optional<CertificateEntry> before = folder.Find(name);
@@ -67,6 +73,16 @@ absl::Status SignRequest(AuthorityFolder& folder, const std::string& text,
   if (role == "coordinator" && !options.servers.empty()) {
     return absl::InvalidArgumentError(absl::StrCat(
         name, " is a coordinator, which has no kit; omit --server"));
+  }
+  std::vector<std::string> hosts = options.terms.hosts;
+  hosts.push_back(name);
+  for (const std::string& server : options.servers) {
+    for (const std::string& host : hosts) {
+      if (!MayBeSameHost(host, SplitAddress(server).host)) continue;
+      return absl::InvalidArgumentError(absl::StrCat(
+          "the name ", host, " is that of the coordinator at --server ", server,
+          "; choose another name with --name or --san"));
+    }
   }
   PARLEY_ASSIGN_OR_RETURN(
       const CertificateEntry made,

@@ -351,5 +351,26 @@ TEST_F(AuthorityFolderTest, CommandsAtOnceLoseNothing) {
   }
 }
 
+TEST_F(AuthorityFolderTest, ASiteAndACoordinatorNeverShareAName) {
+  const auto taken = StatusIs(StatusCode::kAlreadyExists, "pose as");
+  ASSERT_OK(Open()->Add({"hub", "coordinator", {"*.hub", "10.0.0.7"}}, kDay));
+  const auto folder = Open(2 * kDay);  // An expired name is still taken.
+  for (const char* name : {"HUB", "hub.", "a.hub", "10.0.0.7.", "10.7"}) {
+    EXPECT_THAT(folder->Sign(name, *MakeKey(), {}), taken) << name;
+  }
+  EXPECT_THAT(folder->CheckHostsAreFree({"a", "client", {"10.0.0.7"}}), taken);
+  EXPECT_THAT(folder->Renew("hub", {.role = "client"}), taken);
+  ASSERT_OK(folder->Add({"next.example.", "client", {}}, kDay));
+  EXPECT_THAT(folder->Renew("next.example.", {.hosts = {"hub"}}), taken);
+
+  EXPECT_THAT(folder->CheckHostsAreFree({"next.example", "coordinator", {}}),
+              taken);
+  EXPECT_THAT(folder->Renew("hub", {.hosts = {"*.example"}}), taken);
+  EXPECT_OK(folder->Renew("hub", {}));
+  ASSERT_OK(folder->Revoke("next.example."));
+  EXPECT_OK(
+      folder->CheckHostsAreFree({"next.example", "coordinator", {"hub"}}));
+}
+
 }  // namespace
 }  // namespace parley
