@@ -127,6 +127,20 @@ absl::Status Flags::Parse(absl::Span<const absl::string_view> args) {
   return absl::OkStatus();
 }
 
+absl::Status Flags::CheckNotEmpty(
+    absl::Span<const absl::string_view> names) const {
+  for (const Flag& flag : flags_) {
+    if (flag.given &&
+        std::find(names.begin(), names.end(), flag.name) != names.end() &&
+        std::get<std::string*>(flag.target)->empty()) {
+      return absl::InvalidArgumentError(
+          absl::StrCat("--", flag.name, " is empty; give a ", flag.value,
+                       ", or omit the flag for no restriction"));
+    }
+  }
+  return absl::OkStatus();
+}
+
 std::optional<int> Flags::ParseMain(int argc, const char* const* argv) {
   const std::vector<absl::string_view> args(argv + std::min(argc, 1),
                                             argv + argc);

@@ -66,6 +66,10 @@ class Flags {
   // kExitUsage.
   int UsageError(const absl::Status& why) const;
 
+  // Returns InvalidArgument if one of these flags was given, but is empty. An
+  // unset shell variable must not turn off the restriction that a flag sets.
+  absl::Status CheckNotEmpty(absl::Span<const absl::string_view> names) const;
+
   const std::vector<std::string>& arguments() const { return arguments_; }
   bool help_asked() const { return help_; }
   std::string Help() const;

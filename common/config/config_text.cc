@@ -2,11 +2,13 @@
 
 #include <google/protobuf/descriptor.h>
 #include <google/protobuf/io/tokenizer.h>
+#include <google/protobuf/io/zero_copy_stream_impl_lite.h>
 
 #include <algorithm>
 #include <utility>
 
 #include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "common/config/field_path.h"
@@ -128,6 +130,37 @@ int TooDeep(absl::string_view text) {
   return -1;
 }
 
+// Finds the empty lists among those that say who or what is admitted: all lists
+// of a site's file, and cohort.clients. The parsed message cannot tell them
+// from omitted lists, which admit everybody.
+std::vector<Complaint> EmptyAdmissionLists(const std::string& text,
+                                           const Descriptor& kind) {
+  using google::protobuf::io::Tokenizer;
+  const bool site = kind.full_name() == "parley.v1.Site";
+  if (!site && !absl::StrContains(text, "clients")) return {};
+  google::protobuf::io::ArrayInputStream stream(text.data(),
+                                                static_cast<int>(text.size()));
+  Collector ignored;
+  Tokenizer tokens(&stream, &ignored);
+  tokens.set_comment_style(Tokenizer::SH_COMMENT_STYLE);
+  std::vector<Complaint> found;
+  Complaint field = {};  // The latest name.
+  while (tokens.Next()) {
+    const Tokenizer::Token& token = tokens.current();
+    if (token.type == Tokenizer::TYPE_IDENTIFIER) {
+      field = {token.line, token.text};
+    } else if (token.text == "]" && tokens.previous().text == "[" &&
+               (site || field.text == "clients")) {
+      found.push_back(
+          {field.line,
+           absl::StrCat(field.text,
+                        " is an empty list, so nothing would be admitted; add "
+                        "an entry, or remove the field for no restriction")});
+    }
+  }
+  return found;
+}
+
 }  // namespace
 
 ConfigText ConfigText::Parse(absl::string_view text,
@@ -149,6 +182,10 @@ ConfigText ConfigText::Parse(absl::string_view text,
       break;
     }
     lines[line].clear();
+  }
+  for (const Complaint& c :
+       EmptyAdmissionLists(decoded, *kind.GetDescriptor())) {
+    result.AddError(c.line, c.text);
   }
   std::stable_sort(
       result.errors_.begin(), result.errors_.end(),
