@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
@@ -10,12 +11,32 @@
 #include "common/base/utf8.h"
 #include "common/rpc/address.h"
 #include "common/rpc/key_material.h"
+#include "common/rpc/openssl_ptr.h"
 
 namespace parley {
 namespace {
 
 constexpr size_t kLongestRun = 200;  // that is told of, whatever was asked for
 constexpr size_t kLongestReason = 2000;
+constexpr size_t kMaxCachedRoles = 16384;
+
+// `parley certs` writes the subject "OU=ROLE, CN=NAME", and omits a long name.
+// The units in other subjects are not roles.
+std::string RoleInCertificate(const std::string& pem) {
+  const std::vector<CertificatePtr> chain = ParseCertificates(pem);
+  if (chain.empty()) return "";
+  const X509_NAME* const subject = X509_get_subject_name(chain[0].get());
+  const bool named =
+      X509_NAME_get_index_by_NID(subject, NID_commonName, -1) == 1;
+  if (X509_NAME_get_index_by_NID(subject, NID_organizationalUnitName, -1) !=
+          0 ||
+      X509_NAME_entry_count(subject) != (named ? 2 : 1)) {
+    return "";
+  }
+  const std::string unit =
+      TextOf(X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, 0)));
+  return unit == absl::AsciiStrToLower(unit) ? unit : "";
+}
 
 }  // namespace
 
@@ -24,7 +45,8 @@ Access* Access::Unrestricted() {
   return access;
 }
 
-absl::Status Access::Rules::Check(const Caller& caller, Action action) const {
+absl::Status Access::Rules::Check(const Caller& caller, absl::string_view role,
+                                  Action action) const {
   if (caller.is_owner) return absl::OkStatus();
   if (!trust.ok()) return trust.status();
   if (*trust != nullptr) {
@@ -37,7 +59,17 @@ absl::Status Access::Rules::Check(const Caller& caller, Action action) const {
                        "' is no longer admitted: ", valid.message()));
     }
   }
-  return policy ? policy->Check(caller.name, action) : absl::OkStatus();
+  return policy ? policy->Check(caller.name, action, role)
+                : CheckCertificateRole(caller.name, role, action);
+}
+
+std::string Access::RoleOf(const std::string& certificate) {
+  if (certificate.empty()) return "";
+  MutexLock lock(mu_);
+  if (roles_.size() >= kMaxCachedRoles) roles_.clear();
+  const auto [known, added] = roles_.try_emplace(certificate);
+  if (added) known->second = RoleInCertificate(certificate);
+  return known->second;
 }
 
 Access::Rules Access::rules() {
@@ -72,7 +104,9 @@ void Access::ReviewOpenCalls() {
     }
   }
   for (const auto& call : calls) {
-    const absl::Status allowed = current.Check(call->caller(), call->action());
+    const Caller& caller = call->caller();
+    const absl::Status allowed =
+        current.Check(caller, RoleOf(caller.certificate), call->action());
     if (!allowed.ok()) End(*call, allowed);
   }
 }
@@ -98,7 +132,7 @@ void Access::Follow(const std::shared_ptr<OpenCall>& call) {
 }
 
 absl::Status Access::Decide(const Caller& caller, Action action) {
-  return rules().Check(caller, action);
+  return rules().Check(caller, RoleOf(caller.certificate), action);
 }
 
 absl::Status Access::Check(const Caller& caller, Action action,
@@ -125,6 +159,13 @@ absl::Status Access::CheckStop(const Caller& caller, const v1::RunStatus& run) {
 bool Access::MayView(absl::string_view name) {
   MutexLock lock(mu_);
   return policy_ == nullptr || policy_->Check(name, Action::kView).ok();
+}
+
+bool Access::RoleMayView(const std::string& certificate) {
+  const std::string role = RoleOf(certificate);
+  MutexLock lock(mu_);
+  return policy_ != nullptr ||
+         CheckCertificateRole("", role, Action::kView).ok();
 }
 
 bool Access::RecordRefusal(const Caller& caller, absl::string_view run,

@@ -4,6 +4,7 @@
 
 #include <atomic>
 #include <cstddef>
+#include <map>
 #include <memory>
 #include <string>
 #include <utility>
@@ -58,8 +59,8 @@ class OpenCall {
   std::atomic<bool> ended_ = false;  // by Access
 };
 
-// Without a policy, every caller whose certificate chain verifies may do
-// everything. Thread-safe.
+// Without a policy, a caller whose certificate chain verifies may do what the
+// certificate's role allows, or everything if it has none. Thread-safe.
 class Access {
  public:
   // If `tls` has an authority, callers are verified against the current
@@ -85,6 +86,9 @@ class Access {
 
   // Returns whether the certificate name `name` may view the live page.
   bool MayView(absl::string_view name);
+  // Returns false if there is no policy, and the role in this PEM certificate
+  // does not allow that.
+  bool RoleMayView(const std::string& certificate);
 
   // Decides again on each open call. Expels those that are denied, and
   // interrupts those that are unauthenticated, so that they can reconnect with
@@ -111,9 +115,11 @@ class Access {
     // Null if callers need no certificate.
     absl::StatusOr<std::shared_ptr<const TrustStore>> trust;
 
-    absl::Status Check(const Caller& caller, Action action) const;
+    absl::Status Check(const Caller& caller, absl::string_view role,
+                       Action action) const;
   };
   Rules rules();
+  std::string RoleOf(const std::string& certificate);
   void End(OpenCall& call, const absl::Status& why);
 
   const std::unique_ptr<AuditLog> audit_;  // may be null
@@ -121,6 +127,8 @@ class Access {
   Mutex mu_;
   std::shared_ptr<const Policy> policy_ GUARDED_BY(mu_);
   std::vector<std::weak_ptr<OpenCall>> open_ GUARDED_BY(mu_);
+  // By certificate, because parsing one for each decision would be slow.
+  std::map<std::string, std::string> roles_ GUARDED_BY(mu_);
   RefusalCount refusals_;
   size_t tidy_at_ GUARDED_BY(mu_) = 0;  // size at which open_ is pruned
 };

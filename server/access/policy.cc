@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "absl/algorithm/container.h"
+#include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
@@ -37,6 +39,7 @@ Demand DemandOf(Action action) {
     case Action::kFetchModel:
       return {"fetch the model of a run", v1::CLIENT, kClients | kViewers};
     case Action::kView:
+    case Action::kViewProgress:
       return {"view runs", v1::VIEWER, kViewers};
     case Action::kSubmit:
       return {"submit runs", v1::RESEARCHER, kResearchers};
@@ -96,7 +99,31 @@ std::vector<Problem> ProblemsOf(const v1::AccessPolicy& policy) {
   return problems;
 }
 
+absl::Status Denied(absl::string_view name, const Demand& demand,
+                    absl::string_view but) {
+  const std::string who =
+      name.empty() ? "a caller without a certificate"
+                   : absl::StrCat("'", absl::Utf8SafeCHexEscape(name), "'");
+  return absl::PermissionDeniedError(
+      absl::StrCat(who, " may not ", demand.what, ": this requires the role ",
+                   v1::Role_Name(demand.least), ", but ", but));
+}
+
 }  // namespace
+
+absl::Status CheckCertificateRole(absl::string_view name,
+                                  absl::string_view role, Action action) {
+  const Demand demand = DemandOf(action);
+  v1::Role granted;
+  if (!v1::Role_Parse(absl::AsciiStrToUpper(role), &granted) ||
+      (Bit(granted) & demand.roles) != 0 || action == Action::kViewProgress) {
+    return absl::OkStatus();
+  }
+  return Denied(name, demand,
+                absl::StrCat("the certificate has the role ", role,
+                             "; use another certificate, or grant the role to "
+                             "this name in the coordinator's --policy"));
+}
 
 absl::StatusOr<Policy> Policy::Parse(absl::string_view text,
                                      const std::string& path) {
@@ -130,20 +157,22 @@ const Policy::Rule* Policy::Find(absl::string_view name) const {
   return rule == rules_.end() ? nullptr : &*rule;
 }
 
-absl::Status Policy::Check(absl::string_view name, Action action) const {
+absl::Status Policy::Check(absl::string_view name, Action action,
+                           absl::string_view role) const {
   const Demand demand = DemandOf(action);
   const Rule* const rule = Find(name);
-  if (rule != nullptr && (rule->roles & demand.roles) != 0) {
-    return absl::OkStatus();
+  if (rule == nullptr) {
+    return Denied(name, demand,
+                  "the coordinator's policy has no rule for this caller");
   }
-  const std::string who =
-      name.empty() ? "a caller without a certificate"
-                   : absl::StrCat("'", absl::Utf8SafeCHexEscape(name), "'");
-  return absl::PermissionDeniedError(absl::StrCat(
-      who, " may not ", demand.what, ": this requires the role ",
-      v1::Role_Name(demand.least), ", but the coordinator's policy ",
-      rule == nullptr ? "has no rule for this caller"
-                      : absl::StrCat("grants only ", RolesText(rule->roles))));
+  if ((rule->roles & demand.roles) == 0) {
+    return Denied(name, demand,
+                  absl::StrCat("the coordinator's policy grants only ",
+                               RolesText(rule->roles)));
+  }
+  return role == "viewer" && !absl::c_linear_search(rule->patterns, name)
+             ? CheckCertificateRole(name, role, action)
+             : absl::OkStatus();
 }
 
 }  // namespace parley

@@ -15,6 +15,7 @@ enum class Action {
   kTakePart,    // in runs, as a client
   kFetchModel,  // the exported model that a run's clients train
   kView,
+  kViewProgress,  // of runs, without what their sites have reported
   kSubmit,
   kStopOwn,
   kStopAny,
@@ -22,6 +23,11 @@ enum class Action {
   kRemoveOwn,
   kRemoveAny,
 };
+
+// Decides for a coordinator without a policy, by the `role` that `parley certs`
+// has put into the caller's certificate. Without one, everything is allowed.
+absl::Status CheckCertificateRole(absl::string_view name,
+                                  absl::string_view role, Action action);
 
 // A validated v1::AccessPolicy. Immutable once parsed.
 class Policy {
@@ -33,7 +39,10 @@ class Policy {
 
   // Returns PermissionDenied, with the required role, unless `name` may perform
   // `action`. `name` is from a certificate, or empty if the caller has none.
-  absl::Status Check(absl::string_view name, Action action) const;
+  // If the `role` in the certificate is "viewer", only a rule that spells out
+  // the name can allow more than viewing.
+  absl::Status Check(absl::string_view name, Action action,
+                     absl::string_view role = "") const;
 
  private:
   struct Rule {

@@ -48,6 +48,9 @@ class RunAdmin {
     std::move(done)(absl::UnimplementedError("runs cannot be removed here"));
   }
 
+  // Without a queue, Remove deletes nothing.
+  virtual bool has_queue() const { return true; }
+
   // Where the run's files are (run_file_reader.h). Of a queue also where the
   // run has been over for long, or was never there: the folder tells.
   virtual absl::StatusOr<std::string> FolderOf(const std::string& run) = 0;

@@ -132,7 +132,7 @@ class RunHost final : public Coordinator, public RunAdmin, public LiveSource {
 
   RunHost(RunHostOptions options, std::unique_ptr<QueueFolder> queue);
 
-  bool has_queue() const { return queue_ != nullptr; }
+  bool has_queue() const final { return queue_ != nullptr; }
   RunPtr MakeRun(v1::RunConfig config, std::string folder, bool resume,
                  const std::string& submitted_by = "") const;
 

@@ -115,6 +115,7 @@ class HttpServer::Impl {
         source_(*source),
         files_(options.security.tls),
         host_names_(options.host_names),
+        role_may_view_(options.role_may_view),
         sites_(options.sites),
         page_(absl::StrReplaceAll(kLiveHtml, {{"<!-- body -->", kBodyHtml}})),
         script_(absl::StrCat("(() => {\n\"use strict\";\n", kPageJs, kLiveJs,
@@ -270,6 +271,7 @@ class HttpServer::Impl {
   LiveSource& source_;
   const TlsFiles files_;
   std::vector<std::string> host_names_;
+  const decltype(Options::role_may_view) role_may_view_;
   const decltype(Options::sites) sites_;
   const std::string page_;
   const std::string script_;
@@ -391,7 +393,9 @@ HttpServer::Impl::Gate HttpServer::Impl::GateFor(const Request& request) {
               .authorization = request.get_header_value("Authorization"),
               .has_certificate = !certificate.pem.empty(),
               .certificate_name = certificate.name,
-              .address = request.remote_addr}] {
+              .address = request.remote_addr,
+              .role_may_view = role_may_view_ == nullptr ||
+                               role_may_view_(certificate.pem)}] {
     if (visitor.has_certificate) {
       PARLEY_RETURN_IF_ERROR(tls_->Verify(certificate));
     }

@@ -48,6 +48,8 @@ class HttpServer {
     // signed, may see the runs. Thread-safe, and asked again while a
     // page is open. Null: any.
     std::function<bool(const std::string& name)> may_view = nullptr;
+    // The same for the role in the visitor's PEM certificate.
+    std::function<bool(const std::string& certificate)> role_may_view = nullptr;
     // Called for each refused request or handshake, with the name in the
     // visitor's certificate, if any. Thread-safe. May be null.
     std::function<void(const std::string& name, const std::string& host,

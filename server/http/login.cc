@@ -108,7 +108,7 @@ absl::StatusOr<std::unique_ptr<Login>> Login::Make(std::string token_file,
 }
 
 absl::Status Login::Check(const Visitor& visitor) {
-  if (visitor.has_certificate &&
+  if (visitor.has_certificate && visitor.role_may_view &&
       (may_view_ == nullptr || may_view_(visitor.certificate_name))) {
     return absl::OkStatus();
   }

@@ -36,6 +36,7 @@ class Login {
     bool has_certificate = false;
     std::string certificate_name = "";
     std::string address = "";
+    bool role_may_view = true;  // by the role in the certificate
   };
   // Returns Unauthenticated for a missing or invalid token, PermissionDenied if
   // a required certificate is missing or not authorized, ResourceExhausted

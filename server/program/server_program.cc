@@ -141,6 +141,9 @@ absl::StatusOr<LiveView> StartLiveView(const ServerSettings& settings,
   options.may_view = [access](const std::string& name) {
     return access->MayView(name);
   };
+  options.role_may_view = [access](const std::string& certificate) {
+    return access->RoleMayView(certificate);
+  };
   options.on_refusal = [access](const std::string& name,
                                 const std::string& host,
                                 const std::string& reason) {
@@ -426,6 +429,12 @@ ServerExit SetUpAndRun(const Flags& flags, ServerSettings& settings,
     }
   }
 
+  // By now, an empty flag has the value that the folder remembers, if any.
+  if (absl::Status status = flags.CheckNotEmpty(
+          {"policy", "tls-ca", "tls-crl", "data-root", "http-token"});
+      !status.ok()) {
+    return usage_error(status);
+  }
   const absl::StatusOr<std::unique_ptr<AccessFiles>> access =
       OpenAccess(settings);
   if (!access.ok()) return usage_error(access.status());

@@ -89,8 +89,9 @@ void ServerSettings::AddTo(Flags* flags) {
              "Access policy, which gives certificate names the roles\n"
              "CLIENT, VIEWER, RESEARCHER or OPERATOR, for example:\n"
              "rule { name: \"site-*\" role: CLIENT }\n"
-             "Changes take effect within seconds. Default: every caller\n"
-             "may do everything.");
+             "Changes take effect within seconds. Default: the role\n"
+             "that `parley certs` gave each certificate. Callers\n"
+             "without one may do everything.");
   flags->Add("http-token", &http_token, "FILE",
              "File of tokens that grant access to the live page, as a\n"
              "browser password or a bearer token: one per line, at least\n"

@@ -23,18 +23,31 @@ grpc::ServerUnaryReactor* Answer(grpc::CallbackServerContext* context,
   return reactor;
 }
 
+bool SeesOnlyProgress(Access& access, const Caller& caller) {
+  return !access.Decide(caller, Action::kView).ok();
+}
+
+// Removes the texts that may quote a site's errors, files and columns.
+void KeepOnlyProgress(v1::RunStatus& status) {
+  status.clear_detail();
+  status.clear_folder();
+  status.clear_client();
+}
+
 // Answers with the first status that it hears. Deletes itself.
 class GetStatusReactor final : public grpc::ServerUnaryReactor {
  public:
   GetStatusReactor(RunAdmin* admin, LiveCalls* calls, const std::string& run,
-                   v1::RunStatus* response)
+                   bool only_progress, v1::RunStatus* response)
       : admin_(admin), response_(response), live_(calls) {
-    const auto watch = admin_->Watch(run, [this](const v1::RunStatus& status) {
-      if (!First()) return;
-      *response_ = status;
-      MakeTextValid(response_);
-      Finish(grpc::Status::OK);
-    });
+    const auto watch =
+        admin_->Watch(run, [this, only_progress](const v1::RunStatus& status) {
+          if (!First()) return;
+          *response_ = status;
+          if (only_progress) KeepOnlyProgress(*response_);
+          MakeTextValid(response_);
+          Finish(grpc::Status::OK);
+        });
     if (watch.ok()) {
       watch_ = *watch;
     } else if (First()) {
@@ -104,12 +117,14 @@ class WatchReactor final : public grpc::ServerWriteReactor<v1::RunStatus>,
   // To be returned to gRPC.
   static WatchReactor* Open(RunAdmin* admin, Access* access, Caller caller,
                             LiveCalls* calls, const std::string& run) {
-    const absl::Status allowed = access->Check(caller, Action::kView, run);
+    const absl::Status allowed =
+        access->Check(caller, Action::kViewProgress, run);
+    const bool only_progress = SeesOnlyProgress(*access, caller);
     auto reactor =
         std::make_shared<WatchReactor>(admin, std::move(caller), calls);
     reactor->self_ = reactor;
     if (allowed.ok()) {
-      reactor->Begin(run);
+      reactor->Begin(run, only_progress);
       access->Follow(reactor);
     } else {
       reactor->Expel(allowed);
@@ -118,20 +133,22 @@ class WatchReactor final : public grpc::ServerWriteReactor<v1::RunStatus>,
   }
 
   WatchReactor(RunAdmin* admin, Caller caller, LiveCalls* calls)
-      : OpenCall(std::move(caller), Action::kView),
+      : OpenCall(std::move(caller), Action::kViewProgress),
         admin_(admin),
         live_(calls) {}
 
-  void Begin(const std::string& run) {
-    const auto watch = admin_->Watch(run, [this](const v1::RunStatus& status) {
-      {
-        MutexLock lock(mu_);
-        if (over_) return;
-        latest_ = status;
-        over_ = HasEnded(status.state());
-      }
-      Advance();
-    });
+  void Begin(const std::string& run, bool only_progress) {
+    const auto watch =
+        admin_->Watch(run, [this, only_progress](const v1::RunStatus& status) {
+          {
+            MutexLock lock(mu_);
+            if (over_) return;
+            latest_ = status;
+            if (only_progress) KeepOnlyProgress(*latest_);
+            over_ = HasEnded(status.state());
+          }
+          Advance();
+        });
     if (watch.ok()) {
       watch_ = *watch;
     } else {
@@ -228,10 +245,12 @@ v1::RunStatus AdminService::Meant(const std::string& run) const {
 grpc::ServerUnaryReactor* AdminService::GetStatus(
     grpc::CallbackServerContext* context, const v1::StatusRequest* request,
     v1::RunStatus* response) {
+  const Caller caller = WhoCalls(*context);
   const absl::Status allowed =
-      access_->Check(WhoCalls(*context), Action::kView, request->run());
+      access_->Check(caller, Action::kViewProgress, request->run());
   if (!allowed.ok()) return Answer(context, allowed);
-  return new GetStatusReactor(admin_, &calls_, request->run(), response);
+  return new GetStatusReactor(admin_, &calls_, request->run(),
+                              SeesOnlyProgress(*access_, caller), response);
 }
 
 grpc::ServerWriteReactor<v1::RunStatus>* AdminService::Watch(
@@ -280,8 +299,11 @@ grpc::ServerUnaryReactor* AdminService::Remove(
   const std::string& run = request->run();
   const bool is_own =
       !caller.name.empty() && caller.name == Meant(run).submitted_by();
-  const absl::Status allowed = access_->Check(
-      caller, is_own ? Action::kRemoveOwn : Action::kRemoveAny, run);
+  // Without a queue, no role would help, and the answer says so.
+  const Action action = !admin_->has_queue() ? Action::kViewProgress
+                        : is_own             ? Action::kRemoveOwn
+                                             : Action::kRemoveAny;
+  const absl::Status allowed = access_->Check(caller, action, run);
   if (!allowed.ok()) return Answer(context, allowed);
   // The call, and with it `response`, lives until the reactor is finished.
   grpc::ServerUnaryReactor* const reactor = context->DefaultReactor();
@@ -302,10 +324,12 @@ grpc::ServerUnaryReactor* AdminService::Remove(
 grpc::ServerUnaryReactor* AdminService::ListRuns(
     grpc::CallbackServerContext* context, const v1::ListRunsRequest*,
     v1::ListRunsReply* response) {
-  const absl::Status allowed =
-      access_->Check(WhoCalls(*context), Action::kView);
+  const Caller caller = WhoCalls(*context);
+  const absl::Status allowed = access_->Check(caller, Action::kViewProgress);
   if (!allowed.ok()) return Answer(context, allowed);
+  const bool only_progress = SeesOnlyProgress(*access_, caller);
   for (v1::RunStatus& run : admin_->Runs()) {
+    if (only_progress) KeepOnlyProgress(run);
     run.clear_client();
     *response->add_run() = std::move(run);
   }

@@ -56,6 +56,25 @@ TEST(AccessTest, ACertificateThatHasEndedLetsNobodyInAnyMore) {
   EXPECT_EQ(was->expelled + stays->expelled + stays->interrupted, 0);
 }
 
+TEST(AccessTest, OnlyARuleForItsNamePromotesAViewer) {
+  const TestAuthority authority;
+  const auto viewer = [&](const std::string& name) {
+    return Caller{
+        name,
+        authority.Make(name, TestAuthority::Around(absl::Hours(1)), "viewer")
+            .cert};
+  };
+  Access access;
+  EXPECT_OK(access.Decide(viewer("ann"), Action::kView));
+  EXPECT_FALSE(access.Decide(viewer("ann"), Action::kSubmit).ok());
+  access.SetPolicy(
+      *Policy::Parse("rule { name: ['ann', '*'] role: OPERATOR }", "policy"));
+  EXPECT_OK(access.Decide(viewer("ann"), Action::kSubmit));
+  EXPECT_OK(access.Decide(viewer("bob"), Action::kView));
+  EXPECT_THAT(access.Decide(viewer("bob"), Action::kSubmit),
+              StatusIs(absl::StatusCode::kPermissionDenied, "role viewer"));
+}
+
 TEST(RefusalCountTest, TellsOfSomeAMinuteAndCountsTheOthers) {
   RefusalCount refusals;
   const absl::Time now = absl::Now();
