@@ -1,5 +1,10 @@
 #include "client/session/site_hours.h"
 
+#include <regex.h>
+#include <sys/stat.h>
+
+#include <cstdlib>
+#include <ctime>
 #include <utility>
 #include <vector>
 
@@ -7,7 +12,7 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
-#include "absl/time/civil_time.h"
+#include "absl/strings/strip.h"
 #include "common/base/printable.h"
 #include "common/config/complaints.h"
 
@@ -48,6 +53,35 @@ std::string HoursProblem(absl::string_view value, absl::string_view rule) {
   return absl::StrCat("is \"", Printable(value), "\": ", rule);
 }
 
+// Recognizes rules such as "JST-9" and "CET-1CEST,M3.5.0,M10.5.0/3". The C
+// library silently takes UTC for what it cannot parse.
+bool IsPosixZoneRule(const std::string& text) {
+  const std::string name = "([A-Za-z]{3,}|<[A-Za-z0-9+-]{3,}>)";
+  const std::string minutes = "(:[0-5]?[0-9]){0,2}";
+  const std::string offset = "[+-]?([01]?[0-9]|2[0-4])" + minutes;
+  const std::string change =
+      ",(M(0?[1-9]|1[0-2])\\.[1-5]\\.[0-6]|J?([0-2]?[0-9]?[0-9]|3[0-5][0-9]|"
+      "36[0-5]))(/[+-]?[0-9]{1,3}" +
+      minutes + ")?";
+  const std::string pattern =
+      absl::StrCat("^", name, offset, "(", name, "(", offset, ")?(", change,
+                   change, ")?)?$");
+  regex_t rule;
+  if (regcomp(&rule, pattern.c_str(), REG_EXTENDED | REG_NOSUB) != 0) {
+    return false;
+  }
+  const bool matches = regexec(&rule, text.c_str(), 0, nullptr, 0) == 0;
+  regfree(&rule);
+  return matches;
+}
+
+std::tm MachineTime(absl::Time time) {
+  const std::time_t seconds = absl::ToTimeT(time);
+  std::tm local = {};
+  localtime_r(&seconds, &local);
+  return local;
+}
+
 }  // namespace
 
 TrainingHours::TrainingHours(const v1::Site& site, Complaints* complaints) {
@@ -61,9 +95,9 @@ TrainingHours::TrainingHours(const v1::Site& site, Complaints* complaints) {
                       "has no effect without hours; set hours, or remove it");
     return;
   }
-  if (site.time_zone().empty()) {
-    zone_ = absl::LocalTimeZone();
-  } else if (!absl::LoadTimeZone(site.time_zone(), &zone_)) {
+  if (site.time_zone().empty() || site.time_zone() == "localtime") {
+    UseMachineZone(problems);
+  } else if (!absl::LoadTimeZone(site.time_zone(), &*zone_)) {
     problems.Value("time_zone",
                    HoursProblem(site.time_zone(),
                                 "must name a zone of this machine's time zone "
@@ -73,6 +107,32 @@ TrainingHours::TrainingHours(const v1::Site& site, Complaints* complaints) {
   for (int i = 0; i < site.hours_size(); ++i) {
     Add(site.hours(i), absl::StrCat("hours[", i, "]"), problems);
   }
+}
+
+// absl::LocalTimeZone would silently take UTC if it cannot load the zone.
+void TrainingHours::UseMachineZone(Complaints& complaints) {
+  constexpr char kSystemZone[] = "/etc/localtime";
+  const char* const variable = std::getenv("TZ");
+  std::string name(
+      absl::StripPrefix(variable != nullptr ? variable : kSystemZone, ":"));
+  if (name == "localtime") name = kSystemZone;
+  // A machine without a zone runs on UTC, but a dangling link names a zone.
+  struct stat link = {};
+  if (name.empty() || (name == kSystemZone && lstat(kSystemZone, &link) != 0) ||
+      absl::LoadTimeZone(name, &*zone_)) {
+    return;
+  }
+  if (IsPosixZoneRule(name)) {
+    tzset();
+    zone_.reset();
+    return;
+  }
+  complaints.Value(
+      "hours",
+      absl::StrCat("needs this machine's time zone, but ",
+                   variable != nullptr ? "TZ=" : "", Printable(name),
+                   " is neither a zone that can be loaded nor a POSIX rule; "
+                   "correct it, install the package tzdata, or set time_zone"));
 }
 
 void TrainingHours::Add(const v1::SiteHours& range, const std::string& path,
@@ -121,9 +181,9 @@ void TrainingHours::Add(const v1::SiteHours& range, const std::string& path,
 }
 
 bool TrainingHours::IsOpen(absl::Time time) const {
-  const absl::CivilMinute local = absl::ToCivilMinute(time, zone_);
-  const int day = static_cast<int>(absl::GetWeekday(local));
-  return open_[day * kMinutesPerDay + local.hour() * 60 + local.minute()];
+  const std::tm local = zone_ ? absl::ToTM(time, *zone_) : MachineTime(time);
+  const int day = (local.tm_wday + 6) % 7;
+  return open_[day * kMinutesPerDay + local.tm_hour * 60 + local.tm_min];
 }
 
 std::optional<absl::Time> TrainingHours::ClosedUntil(absl::Time time) const {
@@ -139,7 +199,12 @@ std::optional<absl::Time> TrainingHours::ClosedUntil(absl::Time time) const {
 }
 
 std::string TrainingHours::Format(absl::Time time) const {
-  return absl::FormatTime("%a %Y-%m-%d %H:%M %Z", time, zone_);
+  if (zone_) return absl::FormatTime("%a %Y-%m-%d %H:%M %Z", time, *zone_);
+  const std::tm local = MachineTime(time);
+  return absl::FormatTime(
+             "%a %Y-%m-%d %H:%M ", time,
+             absl::FixedTimeZone(static_cast<int>(local.tm_gmtoff))) +
+         local.tm_zone;
 }
 
 }  // namespace parley

@@ -34,10 +34,12 @@ class TrainingHours {
 
   void Add(const v1::SiteHours& range, const std::string& path,
            Complaints& complaints);
+  void UseMachineZone(Complaints& complaints);
   bool IsOpen(absl::Time time) const;
 
   std::bitset<kMinutesPerWeek> open_;  // By minute, from Monday at 00:00.
-  absl::TimeZone zone_;
+  // If it is not set, TZ holds a POSIX rule, which the C library applies.
+  std::optional<absl::TimeZone> zone_ = absl::UTCTimeZone();
 };
 
 }  // namespace parley
