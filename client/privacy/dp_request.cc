@@ -93,12 +93,13 @@ Ledger::Options LedgerOptionsOf(const PrivacySetup& setup) {
   constexpr double kDeltaWithoutLimit = 1e-5;
   const v1::Site& site = setup.site;
   Ledger::Options options;
-  if (!site.ledger().empty()) {
-    options.path = site.ledger();
-    options.state_folder = setup.state_folder;
-  } else if (!setup.state_folder.empty()) {
+  if (!setup.state_folder.empty()) {
     options.path =
         absl::StrCat(setup.state_folder, "/", setup.client, kLedgerSuffix);
+  }
+  if (!site.ledger().empty()) {
+    options.client_path = std::exchange(options.path, site.ledger());
+    options.state_folder = setup.state_folder;
   }
   options.budget.set_max_epsilon(site.max_epsilon());
   options.budget.set_delta(site.has_delta() ? site.delta()

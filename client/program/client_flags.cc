@@ -12,6 +12,7 @@
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "client/program/site_flags.h"
+#include "client/session/abandoned_ledgers.h"
 #include "client/session/site.h"
 #include "client/state/identity.h"
 #include "common/base/machine.h"
@@ -306,6 +307,7 @@ std::optional<int> ParseClientFlags(int argc, char** argv,
              "error. SIGHUP reopens it.");
   if (std::optional<int> code = flags->ParseMain(argc, argv)) return *code;
   absl::Status status = script.Open(settings);
+  status.Update(flags->CheckNotEmpty({"site", "data-root", "tls-crl"}));
   if (!status.ok()) return flags->UsageError(status);
   SessionDriverOptions& session = settings->session;
   settings->site_file = site.site;
@@ -321,6 +323,9 @@ std::optional<int> ParseClientFlags(int argc, char** argv,
   if (status.ok()) {
     status = site.PrepareApprovals(settings->state, session.name, &session.site,
                                    settings->check);
+  }
+  if (status.ok() && !settings->check && !settings->gossip.any()) {
+    status = AdoptAbandonedLedgers(site.site, session.site);
   }
   if (!status.ok()) {
     return flags->UsageError(status);

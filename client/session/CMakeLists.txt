@@ -1,4 +1,5 @@
 add_library(parley_client_session STATIC
+  abandoned_ledgers.cc
   client_runs.cc
   config_trainer.cc
   discretion.cc

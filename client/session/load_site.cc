@@ -12,6 +12,7 @@
 #include "client/session/site.h"
 #include "client/session/site_hours.h"
 #include "client/state/identity.h"
+#include "client/state/ledger.h"
 #include "common/base/nearest.h"
 #include "common/base/status_macros.h"
 #include "common/config/complaints.h"
@@ -111,7 +112,13 @@ absl::Status ResolveBudget(const std::string& path, v1::Site* site) {
     site->set_delta(kDefaultSiteDelta);
   }
   if (!site->has_max_epsilon() && site->ledger().empty()) {
-    return absl::OkStatus();
+    // The default ledger stays in use if the limit is lifted, unless it is kept
+    // for persons: that requires unit_column, and so max_epsilon.
+    const absl::StatusOr<LedgerAccounts> kept =
+        Ledger::Read(path + kLedgerSuffix);
+    if (!kept.ok() || !kept->budget().unit_column().empty()) {
+      return absl::OkStatus();
+    }
   }
   std::error_code error;
   const std::filesystem::path file = std::filesystem::absolute(path, error);
@@ -120,7 +127,7 @@ absl::Status ResolveBudget(const std::string& path, v1::Site* site) {
         path, ": cannot determine the ledger's path: ", error.message()));
   }
   site->set_ledger(site->ledger().empty()
-                       ? file.string() + ".ledger"
+                       ? file.string() + kLedgerSuffix
                        : (file.parent_path() / site->ledger()).string());
   return absl::OkStatus();
 }

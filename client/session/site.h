@@ -22,7 +22,7 @@ namespace parley {
 // Returns InvalidArgument with one line per problem in the file, in line order,
 // or a file system error if it cannot be read. Makes `ledger` an absolute path,
 // and resolves `approval.folder`. If `max_epsilon` is set, fills in the
-// defaults of `ledger` and `delta`.
+// defaults of `ledger` and `delta`; otherwise only a `ledger` that exists.
 absl::StatusOr<v1::Site> LoadSite(const std::string& path);
 
 // Returns whether the site must review a run before it joins.

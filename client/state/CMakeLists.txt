@@ -5,6 +5,7 @@ add_library(parley_client_state STATIC
   ledger.cc
   ledger_accounts.cc
   ledger_file.cc
+  ledger_history.cc
   local_tensors.cc
   versioned_state.cc
 )

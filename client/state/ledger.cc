@@ -30,6 +30,7 @@ absl::StatusOr<std::unique_ptr<Ledger>> Ledger::Open(Options options) {
   PARLEY_RETURN_IF_ERROR(
       ledger->Update({}, absl::Time(), [] { return v1::LedgerEntry(); }));
   ledger->secret_ = ledger->file_ ? ledger->file_->secret() : RandomKey();
+  PARLEY_RETURN_IF_ERROR(ledger->CountEarlier());
   return ledger;
 }
 

@@ -6,6 +6,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
@@ -20,6 +21,19 @@ namespace parley {
 
 // Of the ledgers that clients keep in their state folders.
 inline constexpr char kLedgerSuffix[] = ".ledger";
+// If this is appended to such a path, it names the client's LedgerLink.
+inline constexpr char kLinkSuffix[] = ".link";
+
+// Records which site's ledger a client has used last.
+struct LedgerLink {
+  std::string id;
+  std::string path;  // Empty if there is none.
+};
+// Returns an empty link if the file does not exist.
+absl::StatusOr<LedgerLink> ReadLedgerLink(const std::string& path);
+
+// Returns whether a client whose site had no ledger has kept this one.
+bool IsClientLedger(const std::string& path, const LedgerAccounts& accounts);
 
 // Any number of objects and processes may share one file. The methods return
 // the errors of LedgerFile, and the refusals of LedgerAccounts, which they
@@ -30,6 +44,9 @@ class Ledger {
     std::string path;               // If it is empty, nothing is stored.
     std::string state_folder = {};  // As in LedgerFile.
     v1::LedgerBudget budget;
+    // If `path` is the site's, the ledger that the client has without one.
+    std::string client_path = {};
+    std::vector<std::string> earlier = {};  // Further ledgers of the site.
   };
   enum class Outcome {
     kCharged,
@@ -37,10 +54,13 @@ class Ledger {
     kNoiseUsed,  // The noise covers another answer. This one must not be sent.
   };
 
-  // Creates the file if there never was one.
+  // Creates the file if there never was one. Copies the charges of the earlier
+  // ledgers into it, and of those that the state folder shows were used.
   static absl::StatusOr<std::unique_ptr<Ledger>> Open(Options options);
   // Changes nothing.
   static absl::StatusOr<LedgerAccounts> Read(const std::string& path);
+  // Returns the accounts that Open would find, but changes nothing.
+  static absl::StatusOr<LedgerAccounts> ReadWithEarlier(Options options);
 
   // Checks that all of the request fits what is left, but sets nothing aside.
   absl::Status Admit(const LedgerRequest& request, absl::Time now);
@@ -67,6 +87,9 @@ class Ledger {
       absl::FunctionRef<absl::StatusOr<v1::LedgerEntry>()> decide);
   v1::LedgerEntry RefusalOf(const v1::LedgerRun& run,
                             absl::string_view reason) const;
+  absl::Status CountEarlier();
+  // Adds the entries of another ledger that this one lacks.
+  absl::Status CopyFrom(LedgerFile& file);
 
   const Options options_;
   std::optional<LedgerFile> file_;

@@ -9,11 +9,13 @@
 #include <cerrno>
 #include <cstring>
 #include <filesystem>
+#include <system_error>
 #include <utility>
 
 #include "absl/cleanup/cleanup.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
 #include "common/files/file_io.h"
 #include "common/privacy/crypto.h"
@@ -63,7 +65,23 @@ absl::StatusOr<int> OpenLocked(const std::string& path, int flags, int lock) {
   return fd;
 }
 
+std::string LengthName(const std::string& ledger) {
+  return absl::StrCat("ledger-", absl::Hex(Checksum(ledger), absl::kZeroPad16),
+                      kLengthSuffix);
+}
+
 }  // namespace
+
+std::vector<std::string> RegularFilesIn(const std::string& folder) {
+  std::vector<std::string> files;
+  std::error_code error, ignored;
+  for (std::filesystem::directory_iterator entry(folder, error), end;
+       !error && entry != end; entry.increment(error)) {
+    if (entry->is_regular_file(ignored)) files.push_back(entry->path());
+  }
+  std::sort(files.begin(), files.end());
+  return files;
+}
 
 absl::Status ReadLedgerRecords(absl::string_view bytes, uint64_t& offset,
                                LedgerFile::Reader read) {
@@ -94,21 +112,47 @@ absl::Status ReadLedgerRecords(absl::string_view bytes, uint64_t& offset,
 }
 
 LedgerFile::LedgerFile(std::string path, const std::string& state_folder)
-    : path_(std::move(path)), length_paths_{path_ + ".length"} {
+    : path_(std::move(path)), length_paths_{path_ + kLengthSuffix} {
   if (state_folder.empty()) return;
-  length_paths_.push_back(
-      absl::StrCat(state_folder, "/ledger-",
-                   absl::Hex(Checksum(path_), absl::kZeroPad16), ".length"));
+  length_paths_.push_back(absl::StrCat(state_folder, "/", LengthName(path_)));
+}
+
+absl::Status LedgerFile::CheckNoneIsLost(
+    const std::string& state_folder, const std::vector<std::string>& known) {
+  const uint64_t length = std::max(LedgerFile(known[0], "").KnownLength(),
+                                   uint64_t{kLedgerHeaderBytes});
+  for (const std::string& path : RegularFilesIn(state_folder)) {
+    const std::string name = std::filesystem::path(path).filename();
+    const auto is_of = [&name](const std::string& ledger) {
+      return LengthName(ledger) == name;
+    };
+    if (!name.starts_with("ledger-") || !name.ends_with(kLengthSuffix) ||
+        name.size() != LengthName("").size() ||
+        std::ranges::any_of(known, is_of) ||
+        LeadingWord(ReadWhole(path).value_or("")) <= length) {
+      continue;
+    }
+    return absl::DataLossError(absl::StrCat(
+        path, " shows that this client has used another privacy ledger than ",
+        known[0],
+        ", so the budget that has been used is unknown. Name that ledger in "
+        "the --site file's `ledger`. To forget all earlier runs instead, "
+        "delete ",
+        path));
+  }
+  return absl::OkStatus();
+}
+
+std::string LedgerFile::LengthPathsText() const {
+  return absl::StrJoin(length_paths_, " and ");
 }
 
 absl::Status LedgerFile::Damaged(absl::string_view how) const {
-  std::string lengths = length_paths_[0];
-  if (length_paths_.size() > 1) lengths += " and " + length_paths_[1];
   return absl::DataLossError(absl::StrCat(
       "the privacy ledger ", path_, " ", how,
       ", so the budget that has been used is unknown. Restore it. To forget "
       "all earlier runs instead, delete it together with ",
-      lengths));
+      LengthPathsText()));
 }
 
 uint64_t LedgerFile::KnownLength() const {

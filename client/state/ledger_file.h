@@ -14,6 +14,13 @@
 
 namespace parley {
 
+// Of the copies of a ledger's length.
+inline constexpr char kLengthSuffix[] = ".length";
+
+// Returns the paths of the regular files in `folder`, sorted, or none if it
+// cannot be listed.
+std::vector<std::string> RegularFilesIn(const std::string& folder);
+
 // It holds no descriptor or lock between calls. Its methods return DataLoss if
 // the file is damaged, shortened, replaced or missing, or an error of the file
 // system. Thread-compatible.
@@ -35,6 +42,14 @@ class LedgerFile {
   // disk.
   absl::Status Update(Reader read, absl::FunctionRef<std::string()> decide);
 
+  // Returns DataLoss if `state_folder` has the length of a ledger that is not
+  // among `known`, and that was longer than the first of them is.
+  static absl::Status CheckNoneIsLost(const std::string& state_folder,
+                                      const std::vector<std::string>& known);
+
+  const std::string& path() const { return path_; }
+  // Names the copies of the length, for messages.
+  std::string LengthPathsText() const;
   // Empty before the first successful call.
   const std::string& secret() const { return secret_; }
 

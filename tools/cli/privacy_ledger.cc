@@ -2,15 +2,19 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <system_error>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/strip.h"
 #include "absl/time/time.h"
 #include "client/privacy/dp_request.h"
+#include "client/session/abandoned_ledgers.h"
 #include "client/session/site.h"
 #include "client/state/ledger.h"
 #include "common/base/flags.h"
@@ -201,53 +205,86 @@ absl::StatusOr<Receipt> ReadReceipt(const std::string& path) {
   return Receipt{path, accounts.budget(), std::move(accounts)};
 }
 
+// Returns the names of the clients that have a ledger or a link in `folder`.
+std::set<std::string> ClientsWithLedgers(const std::string& folder) {
+  std::set<std::string> clients;
+  for (const std::string& file : RegularFilesIn(folder)) {
+    const std::filesystem::path path =
+        std::string(absl::StripSuffix(file, kLinkSuffix));
+    if (path.extension() == kLedgerSuffix) clients.insert(path.stem());
+  }
+  return clients;
+}
+
+absl::StatusOr<Receipt> ReceiptWithEarlier(const Ledger::Options& options) {
+  PARLEY_ASSIGN_OR_RETURN(LedgerAccounts accounts,
+                          Ledger::ReadWithEarlier(options));
+  return Receipt{options.path, options.budget, std::move(accounts)};
+}
+
+absl::StatusOr<std::vector<Receipt>> ReceiptsIn(const std::string& folder) {
+  std::map<std::string, Receipt> by_path;  // Clients may share a ledger.
+  for (const std::string& client : ClientsWithLedgers(folder)) {
+    const std::string own = absl::StrCat(folder, "/", client, kLedgerSuffix);
+    PARLEY_ASSIGN_OR_RETURN(const LedgerLink link,
+                            ReadLedgerLink(own + kLinkSuffix));
+    const std::string& path = link.path.empty() ? own : link.path;
+    PARLEY_ASSIGN_OR_RETURN(Receipt receipt, ReadReceipt(path));
+    if (!link.path.empty()) {
+      Ledger::Options options = LedgerOptionsOf({.client = client});
+      if (receipt.budget.delta() > 0) options.budget = receipt.budget;
+      options.path = path;
+      options.state_folder = folder;
+      options.client_path = own;
+      PARLEY_ASSIGN_OR_RETURN(receipt, ReceiptWithEarlier(options));
+    }
+    by_path.emplace(path, std::move(receipt));
+  }
+  if (by_path.empty()) {
+    return absl::NotFoundError(absl::StrCat(
+        "cannot find a privacy ledger in ", folder,
+        "; if the client's --site file has max_epsilon, use --site"));
+  }
+  std::vector<Receipt> receipts;
+  for (auto& [path, receipt] : by_path) receipts.push_back(std::move(receipt));
+  return receipts;
+}
+
 // The site's file may have another budget than the ledger last recorded.
-absl::StatusOr<Receipt> ReceiptOfSite(const std::string& path) {
+absl::StatusOr<std::vector<Receipt>> ReceiptsOfSite(const std::string& path,
+                                                    const std::string& state) {
   PARLEY_ASSIGN_OR_RETURN(const v1::Site site, LoadSite(path));
-  const Ledger::Options options = LedgerOptionsOf({.client = "", .site = site});
-  if (options.path.empty()) {
+  if (site.ledger().empty()) {
+    if (!state.empty()) return ReceiptsIn(state);
     return absl::NotFoundError(absl::StrCat(
         path,
         " has neither max_epsilon nor ledger; use --state with the client's "
         "state folder"));
   }
-  absl::StatusOr<Receipt> receipt = ReadReceipt(options.path);
-  // The first run creates the ledger.
-  if (absl::IsNotFound(receipt.status())) receipt = Receipt{options.path};
-  if (receipt.ok()) receipt->budget = options.budget;
-  return receipt;
-}
-
-absl::StatusOr<std::vector<Receipt>> ReceiptsIn(const std::string& folder) {
-  std::vector<std::string> paths;
-  std::error_code error;
-  for (std::filesystem::directory_iterator entry(folder, error), end;
-       !error && entry != end; entry.increment(error)) {
-    if (entry->path().extension() == kLedgerSuffix) {
-      paths.push_back(entry->path());
+  const std::set<std::string> clients = ClientsWithLedgers(state);
+  Ledger::Options options =
+      LedgerOptionsOf({.client = clients.empty() ? "" : *clients.begin(),
+                       .site = site,
+                       .state_folder = state});
+  options.earlier = FindAbandonedLedgers(path, site);
+  for (const std::string& client : clients) {
+    const std::string own = absl::StrCat(state, "/", client, kLedgerSuffix);
+    // The client's latest name is the one with a link.
+    if (std::error_code error;
+        std::filesystem::exists(own + kLinkSuffix, error)) {
+      options.client_path = own;
     }
   }
-  if (error || paths.empty()) {
-    return absl::NotFoundError(absl::StrCat(
-        "cannot find a privacy ledger in ", folder, ": ",
-        error ? error.message()
-              : "if the client's --site file has max_epsilon, use --site"));
-  }
-  std::sort(paths.begin(), paths.end());
-  std::vector<Receipt> receipts;
-  for (const std::string& path : paths) {
-    PARLEY_ASSIGN_OR_RETURN(receipts.emplace_back(), ReadReceipt(path));
-  }
-  return receipts;
+  PARLEY_ASSIGN_OR_RETURN(Receipt receipt, ReceiptWithEarlier(options));
+  return std::vector{std::move(receipt)};
 }
 
 absl::StatusOr<std::vector<Receipt>> FindReceipts(const Flags& flags,
                                                   const std::string& site,
                                                   const std::string& state) {
+  if (!site.empty()) return ReceiptsOfSite(site, state);
   if (!state.empty()) return ReceiptsIn(state);
-  PARLEY_ASSIGN_OR_RETURN(
-      Receipt receipt,
-      site.empty() ? ReadReceipt(flags.arguments()[0]) : ReceiptOfSite(site));
+  PARLEY_ASSIGN_OR_RETURN(Receipt receipt, ReadReceipt(flags.arguments()[0]));
   return std::vector{std::move(receipt)};
 }
 
@@ -257,20 +294,19 @@ int PrivacyLedger(int argc, const char* const* argv) {
   Flags flags(
       {"parley privacy ledger", "[FILE]",
        "Prints a site's privacy ledger: its budget, what each run has used of\n"
-       "it, and the runs that were refused. Name the ledger's FILE, or use\n"
-       "--site or --state. The runs' shares of the budget add up, but their\n"
-       "epsilons do not.\n",
+       "it, and the runs that were refused. Name the ledger's FILE, or give\n"
+       "the client's --site, --state or both to include its earlier ledgers.\n"
+       "The runs' shares of the budget add up, but their epsilons do not.\n",
        "Example:\n  $ parley privacy ledger --site site.textproto\n", 0, 1});
   std::string site, state;
   bool json = false;
   flags.Add("site", &site, "FILE", "The client's --site file.");
-  flags.Add("state", &state, "DIR",
-            "The client's --state folder, if its site has no ledger.");
+  flags.Add("state", &state, "DIR", "The client's --state folder.");
   flags.Add("json", &json, "", "Print one JSON object for each ledger.");
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
-  if (flags.arguments().size() + !site.empty() + !state.empty() != 1) {
+  if (flags.arguments().size() + !(site.empty() && state.empty()) != 1) {
     return flags.UsageError(absl::InvalidArgumentError(
-        "give exactly one of FILE, --site and --state"));
+        "give exactly one FILE, or else --site, --state or both"));
   }
   const auto receipts = FindReceipts(flags, site, state);
   if (!receipts.ok()) return Complain(receipts.status());
