@@ -12,6 +12,7 @@ add_library(parley_client_session STATIC
   personal_setup.cc
   session_driver.cc
   peer_outbox.cc
+  requested_files.cc
   same_work.cc
   session_machine.cc
   session_machine_job.cc

@@ -1,13 +1,17 @@
 #include "client/session/offer_review.h"
 
+#include <sys/stat.h>
+
 #include <algorithm>
 #include <filesystem>
 #include <optional>
 #include <set>
 #include <system_error>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "client/session/requested_files.h"
 #include "client/session/session_setup.h"
 #include "client/session/site.h"
 #include "client/tasks/failure_marks.h"
@@ -108,6 +112,8 @@ absl::Status AllowsOffer(const SessionDriverOptions& options,
 }  // namespace
 
 bool Covers(const v1::RunRequest& decided, v1::RunRequest offered) {
+  if (!CoversFiles(decided, offered)) return false;
+  *offered.mutable_files() = decided.files();
   offered.set_working_folder(decided.working_folder());
   if (decided.survey()) {
     offered.set_survey(true);
@@ -130,14 +136,45 @@ OfferReview::OfferReview(const SessionDriverOptions& options,
   request_.set_data(options.own_data);
   request_.set_evaluate_only(options.evaluate_only);
   request_.set_site_min_rows(options.site.min_rows());
-  std::error_code ignored;  // It only helps to show the data's columns.
+  std::error_code ignored;
   request_.set_working_folder(std::filesystem::current_path(ignored).string());
   allowed_ = AllowsOffer(options, offer, request_);
 }
 
-absl::StatusOr<std::string> OfferReview::Check() const {
+void OfferReview::FollowFiles() {
+  const auto changed = [this] {
+    struct stat facts = {};
+    return stat(request_.files(0).path().c_str(), &facts) == 0
+               ? absl::TimeFromTimespec(facts.st_ctim)
+               : absl::InfinitePast();
+  };
+  if (request_.files().empty()) DescribeFiles(request_);
+  if (request_.files().empty()) return;
+  const absl::Time now = changed();
+  // A header that could not be read may be in the middle of being written.
+  if (std::exchange(data_changed_, now) != now ||
+      request_.files(0).columns().empty()) {
+    DescribeFiles(request_);
+  }
+}
+
+bool OfferReview::IsCoveredBy(v1::RunRequest filed,
+                              const ApprovalFolder::Entry& entry) const {
+  // Parley 0.3 recorded no files, and showed the columns that the data had at
+  // the time of the decision.
+  if (filed.files().empty() && entry.decision != Decision::kPending &&
+      (entry.decision == Decision::kRejected ||
+       data_changed_ <= entry.changed || request_.files(0).columns().empty() ||
+       !ListedColumns(filed.config().data()).empty())) {
+    *filed.mutable_files() = request_.files();
+  }
+  return Covers(filed, request_);
+}
+
+absl::StatusOr<std::string> OfferReview::Check() {
   if (!allowed_.ok()) return Marked(allowed_, kPublicMark);
   if (!needs_approval_) return std::string();
+  FollowFiles();
   const absl::StatusOr<Decision> decision = FindDecision();
   if (!decision.ok()) {
     return absl::StrCat("waiting for approval, which fails at the site: ",
@@ -155,21 +192,24 @@ absl::StatusOr<std::string> OfferReview::Check() const {
 absl::StatusOr<Decision> OfferReview::FindDecision() const {
   PARLEY_ASSIGN_OR_RETURN(const auto entries, folder_.List(request_.run_id()));
   std::optional<Decision> found;
+  std::vector<ApprovalFolder::Entry> outdated;
   for (const ApprovalFolder::Entry& entry : entries) {
     const absl::StatusOr<v1::RunRequest> filed = folder_.Read(entry);
     // It has just been decided, and the next check will find the decision.
     if (absl::IsNotFound(filed.status())) return Decision::kPending;
     if (absl::IsDataLoss(filed.status())) continue;
     PARLEY_RETURN_IF_ERROR(filed.status());
-    if (Covers(*filed, request_)) {
+    if (IsCoveredBy(*filed, entry)) {
       // A rejection outweighs an approval, and both outweigh a request.
       found = std::max(found.value_or(entry.decision), entry.decision);
     } else if (entry.decision == Decision::kPending &&
                filed->client() == request_.client()) {
-      folder_.Remove(entry);  // The run has changed since.
+      outdated.push_back(entry);  // The run or the data has changed since.
     }
   }
+  // In this order, `parley approve` always finds a request for the run.
   if (!found) PARLEY_RETURN_IF_ERROR(folder_.Add(request_));
+  for (const ApprovalFolder::Entry& entry : outdated) folder_.Remove(entry);
   return found.value_or(Decision::kPending);
 }
 

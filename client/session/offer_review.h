@@ -7,6 +7,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "absl/time/time.h"
 #include "client/session/session_driver.h"
 #include "client/state/approvals.h"
 #include "parley/v1/coordinator.pb.h"
@@ -15,10 +16,12 @@
 namespace parley {
 
 // Returns whether a decision about `decided` also applies to `offered`: they
-// are equal, except for what a survey that `decided` includes has filled in.
+// are equal, except for what a survey that `decided` includes has filled in,
+// and `offered` reads only files and columns that `decided` has shown.
 bool Covers(const v1::RunRequest& decided, v1::RunRequest offered);
 
-// The review of one offer. It reads none of the site's data. Not thread-safe.
+// The review of one offer. Of the site's data it reads only the column names.
+// Not thread-safe.
 class OfferReview {
  public:
   OfferReview(const SessionDriverOptions& options, const v1::Registered& offer);
@@ -26,16 +29,22 @@ class OfferReview {
   // Returns "" if the client may take part now, or else what it is waiting for.
   // An error means that the site refuses the run. All of these are meant for
   // the coordinator. Files a request if none covers the offer.
-  absl::StatusOr<std::string> Check() const;
+  absl::StatusOr<std::string> Check();
   // Removes the pending request, if there is one.
   void Cancel() const;
 
  private:
   absl::StatusOr<Decision> FindDecision() const;
+  // Reads the column names again if the data has changed.
+  void FollowFiles();
+  bool IsCoveredBy(v1::RunRequest filed,
+                   const ApprovalFolder::Entry& entry) const;
 
   const bool needs_approval_;
   const ApprovalFolder folder_;
   v1::RunRequest request_;
+  // When the data had last changed, as of request_.files.
+  absl::Time data_changed_ = absl::InfinitePast();
   absl::Status allowed_;  // By the site's limits.
 };
 

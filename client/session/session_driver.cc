@@ -120,11 +120,14 @@ class SessionDriver::Impl {
     });
   }
 
-  void Handle(SessionEvent event) {
+  void Step(SessionEvent event) {
     for (SessionEffect& effect :
          machine_.Step(std::move(event), seams_.clock->Now())) {
       std::visit([this](auto& e) { Perform(e); }, effect);
     }
+  }
+  void Handle(SessionEvent event) {
+    Step(std::move(event));
     SetTimer();
     FinishIfQuiet();
   }
@@ -173,11 +176,18 @@ class SessionDriver::Impl {
                            e.registered->more_runs());
       }
       review_.emplace(options_, *e.registered);
+      reviewed_offer_ = e.offer;
     }
     Post(session_event::Reviewed{e.offer, review_->Check(),
                                  options_.wall_clock()});
   }
   void Perform(session_effect::CancelReview&) { review_->Cancel(); }
+  // The data may have got a new column between the last review and its reading.
+  void ReviewAfterReading() {
+    if (!review_ || !options_.site.has_approval()) return;
+    Step(session_event::Reviewed{reviewed_offer_, review_->Check(),
+                                 options_.wall_clock()});
+  }
 
   // ---------------------------------------------------------- effects: work
 
@@ -219,6 +229,7 @@ class SessionDriver::Impl {
                     Say(note->first, note->second);
                   }
                 }
+                ReviewAfterReading();
                 Handle(session_event::TrainerMade{trainer, status});
               };
             });
@@ -235,6 +246,7 @@ class SessionDriver::Impl {
     RunWork(Kind::kSurvey, [this, e = std::move(e)]() -> Closure {
       auto answer = AnswerSurvey(e.request, options_, privacy_);
       return [this, survey = e.survey, answer = std::move(answer)]() mutable {
+        ReviewAfterReading();
         Handle(session_event::Surveyed{survey, std::move(answer)});
       };
     });
@@ -531,6 +543,7 @@ class SessionDriver::Impl {
   std::atomic<bool> ends_ = false;  // the same, for its work
   std::unique_ptr<Connection> connection_;
   std::optional<OfferReview> review_;  // Of the latest offer.
+  uint64_t reviewed_offer_ = 0;
   ParameterSpec spec_;
   std::shared_ptr<SpareVectors> spares_;  // from the first task on
   std::shared_ptr<Workbench> bench_;      // shared with the work under way

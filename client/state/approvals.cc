@@ -91,6 +91,7 @@ absl::StatusOr<std::vector<ApprovalFolder::Entry>> ApprovalFolder::List(
       continue;
     }
     entry->received = absl::TimeFromTimespec(facts.st_mtim);
+    entry->changed = absl::TimeFromTimespec(facts.st_ctim);
     entries.push_back(*std::move(entry));
   }
   if (error) {
@@ -118,11 +119,18 @@ absl::StatusOr<v1::RunRequest> ApprovalFolder::Read(const Entry& entry) const {
 
 absl::Status ApprovalFolder::Add(const v1::RunRequest& request) const {
   PARLEY_ASSIGN_OR_RETURN(std::vector<Entry> pending, List());
-  std::erase_if(pending, [](const Entry& entry) {
-    return entry.decision != Decision::kPending;
+  // The run's earlier request is about to be removed.
+  std::erase_if(pending, [&request](const Entry& entry) {
+    return entry.decision != Decision::kPending ||
+           entry.run_id == request.run_id();
   });
   for (size_t i = 0; i + kMaxPending <= pending.size(); ++i) Remove(pending[i]);
   const std::string bytes = SerializeRequest(request);
+  if (bytes.size() > kMaxRequestBytes) {
+    return absl::FailedPreconditionError(
+        absl::StrCat("the request and its column names exceed ",
+                     kMaxRequestBytes, " bytes"));
+  }
   Entry entry;
   entry.run_id = request.run_id();
   entry.id = RequestId(bytes);

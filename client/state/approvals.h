@@ -45,6 +45,7 @@ class ApprovalFolder {
     std::string id;  // The request's hash, as 32 hexadecimal digits.
     Decision decision = Decision::kPending;
     absl::Time received;
+    absl::Time changed;  // When it was filed, or last decided.
   };
 
   explicit ApprovalFolder(std::string path) : path_(std::move(path)) {}

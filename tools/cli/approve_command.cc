@@ -10,7 +10,9 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/time/clock.h"
 #include "absl/time/time.h"
+#include "client/session/requested_files.h"
 #include "client/session/site.h"
 #include "client/state/approvals.h"
 #include "common/base/flags.h"
@@ -155,7 +157,10 @@ absl::Status ReviewRequest(const ApprovalFolder& folder,
         "several requests have this name; choose one by its ID");
   }
   const FiledRequest& filed = matches.front();
-  absl::PrintF("%s\n", ExplainRequest(filed.request));
+  v1::RunRequest shown = filed.request;
+  // A client of Parley 0.3 records no files.
+  if (shown.files().empty()) DescribeFiles(shown);
+  absl::PrintF("%s\n", ExplainRequest(shown));
   if (flags.settings) {
     absl::PrintF("%s\n", VisibleText(PrintRun(filed.request.config()), "\n"));
   }
@@ -171,9 +176,31 @@ absl::Status ReviewRequest(const ApprovalFolder& folder,
   return absl::OkStatus();
 }
 
+// If the data of a pending request has new columns, a running client replaces
+// the request within a second. This waits for that, to show the current one.
+void AwaitCurrentRequest(const ApprovalFolder& folder, const std::string& run) {
+  const auto is_outdated = [&](const ApprovalFolder::Entry& entry) {
+    if (entry.decision != Decision::kPending) return false;
+    const absl::StatusOr<v1::RunRequest> filed = folder.Read(entry);
+    if (!filed.ok() || filed->config().name() != run ||
+        filed->files().empty()) {
+      return false;
+    }
+    v1::RunRequest current = *filed;
+    DescribeFiles(current);
+    return !CoversFiles(*filed, current);
+  };
+  for (int tries = 0; tries < 50; ++tries) {
+    const auto entries = folder.List();
+    if (!entries.ok() || std::ranges::none_of(*entries, is_outdated)) return;
+    absl::SleepFor(absl::Milliseconds(100));
+  }
+}
+
 // `name` is empty to list the requests.
 absl::Status RunApprove(const ApprovalFolder& folder, const std::string& name,
                         const ApproveFlags& flags) {
+  if (!name.empty()) AwaitCurrentRequest(folder, name);
   PARLEY_ASSIGN_OR_RETURN(auto requests, ReadRequests(folder));
   // A run with such a name must not pass for another request.
   const bool is_id = IsRequestId(name);

@@ -1,8 +1,6 @@
 #include "tools/cli/run_request_text.h"
 
 #include <algorithm>
-#include <filesystem>
-#include <system_error>
 #include <variant>
 #include <vector>
 
@@ -10,6 +8,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
+#include "client/session/requested_files.h"
 #include "common/base/printable.h"
 #include "common/base/visible_text.h"
 #include "common/config/client_state.h"
@@ -17,8 +16,6 @@
 #include "common/config/describe_rules.h"
 #include "common/config/own_data_form.h"
 #include "common/config/privacy_text.h"
-#include "common/config/survey.h"
-#include "common/data/csv_rows.h"
 
 namespace parley {
 namespace {
@@ -79,16 +76,6 @@ std::string WorkOfRequest(const v1::RunRequest& request) {
                                             : "federated training");
 }
 
-// Returns the feature columns of the client's file, or nothing if it cannot.
-std::vector<std::string> HeaderOfOwnData(const v1::RunRequest& request,
-                                         CsvOptions csv) {
-  csv.path = std::filesystem::path(request.working_folder()) / csv.path;
-  std::error_code error;  // Reading a pipe would take the client's data.
-  if (!std::filesystem::is_regular_file(csv.path, error)) return {};
-  const absl::StatusOr<CsvRows> rows = CsvRows::Open(csv);
-  return rows.ok() ? rows->FeatureColumns() : std::vector<std::string>();
-}
-
 void AddRequestedData(const v1::RunRequest& request, RequestPage& page) {
   const v1::RunConfig& config = request.config();
   const v1::Data& data = config.data();
@@ -109,11 +96,17 @@ void AddRequestedData(const v1::RunRequest& request, RequestPage& page) {
                                    ", read on this machine unless the "
                                    "coordinator sends it"));
   }
+  for (const v1::RequestedFile& file : request.files()) {
+    page.Add("File", file.path());
+  }
   const auto form = ReadOwnDataForm(request.data());
   const auto* csv = form.ok() ? std::get_if<CsvOptions>(&*form) : nullptr;
-  std::vector<std::string> columns = ColumnsToRead(data);
+  std::vector<std::string> columns = ListedColumns(data);
   const bool all = columns.empty();
-  if (all && csv != nullptr) columns = HeaderOfOwnData(request, *csv);
+  if (all && !request.files().empty()) {
+    const auto& header = request.files(0).columns();
+    columns.assign(header.begin(), header.end());
+  }
   page.Add("Columns", absl::StrCat(!all              ? ""
                                    : columns.empty() ? "all"
                                                      : "all: ",

@@ -12,8 +12,7 @@ namespace parley {
 std::string RequestedModel(const v1::RunRequest& request);
 
 // Returns lines that state the submitter, the model, the columns and what would
-// leave the site. The request need not be valid, and its text is escaped. Reads
-// the header of the client's CSV file if the run uses all columns.
+// leave the site. The request need not be valid, and its text is escaped.
 std::string ExplainRequest(const v1::RunRequest& request);
 
 }  // namespace parley

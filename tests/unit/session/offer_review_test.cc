@@ -5,12 +5,16 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <cstdlib>
 #include <filesystem>
 #include <functional>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
+#include "client/session/requested_files.h"
 #include "client/session/site.h"
 #include "client/session/site_hours.h"
 #include "common/config/load.h"
@@ -132,6 +136,57 @@ TEST_F(OfferReviewTest, BindsTheApprovalToTheRunAndTheClient) {
   }
 }
 
+TEST_F(OfferReviewTest, CoversOnlyTheColumnsThatWereShown) {
+  const std::string file = path_ + "/rows.csv";
+  options_.own_data = "csv:" + file + ",target=y";
+  Approve();  // The file is missing, so no column was shown.
+  WriteAll(file, "age,ward,y\n1,a,0\n");
+  Approve();
+  OfferReview running(options_, offer_);
+  WriteAll(file, "ward,y,age\nb,1,2\n");
+  EXPECT_EQ(*running.Check(), "");
+  absl::SleepFor(absl::Milliseconds(20));  // A tick of the file system's clock.
+  WriteAll(file, "age,ward,hiv,y\n1,a,0,0\n");
+  EXPECT_EQ(*running.Check(), "waiting for approval");
+  // After the survey, the run names its columns.
+  v1::Data& data = *offer_.mutable_config()->mutable_data();
+  data.add_columns("AGE");
+  EXPECT_EQ(*Check(), "");
+  data.add_columns("hiv");
+  EXPECT_EQ(*Check(), "waiting for approval");
+}
+
+TEST_F(OfferReviewTest, CoversOnlyTheFileThatWasShown) {
+  v1::RunRequest here, there;
+  here.set_data("libsvm:rows");
+  there = here;
+  here.set_working_folder("/here");
+  there.set_working_folder("/there");
+  DescribeFiles(here);
+  DescribeFiles(there);
+  EXPECT_FALSE(Covers(here, there));
+  EXPECT_THAT(ListedColumns(FromText<v1::Data>(
+                  "columns: 'a' prepare { prepared { name: 'b' } }")),
+              testing::ElementsAre("a", "b"));
+}
+
+TEST_F(OfferReviewTest, AnApprovalWithoutFilesHoldsUntilTheDataChanges) {
+  const std::string file = path_ + "/rows.csv";
+  options_.own_data = "csv:" + file + ",target=y";
+  WriteAll(file, "age,y\n1,0\n");
+  ASSERT_OK(Check());
+  const ApprovalFolder::Entry entry = folder_.List()->front();
+  v1::RunRequest released = *folder_.Read(entry);
+  released.clear_files();  // As Parley 0.3 wrote it.
+  folder_.Remove(entry);
+  ASSERT_OK(folder_.Add(released));
+  Decide(Decision::kApproved);
+  EXPECT_EQ(*Check(), "");
+  absl::SleepFor(absl::Milliseconds(20));
+  WriteAll(file, "age,hiv,y\n1,0,0\n");
+  EXPECT_EQ(*Check(), "waiting for approval");
+}
+
 TEST_F(OfferReviewTest, IgnoresADamagedApproval) {
   Approve();
   WriteAll(std::filesystem::directory_iterator(path_)->path(), "");
@@ -209,6 +264,69 @@ TEST(TrainingHoursTest, FollowsSummerTime) {
   EXPECT_EQ(Reopens(berlin + R"(days: "sun" from: "02:00" to: "02:30" })",
                     "2027-03-21 12:00"),
             "2027-04-04 00:00");
+}
+
+// Sets TZ while it exists.
+class MachineZone {
+ public:
+  explicit MachineZone(const char* zone) {
+    if (const char* old = std::getenv("TZ")) old_ = old;
+    setenv("TZ", zone, 1);
+  }
+  ~MachineZone() { old_ ? setenv("TZ", old_->c_str(), 1) : unsetenv("TZ"); }
+
+ private:
+  std::optional<std::string> old_;
+};
+
+TEST(TrainingHoursTest, FollowsTheMachinesZone) {
+  const std::string evenings = R"(hours { from: "19:00" })";
+  for (const char* zone :
+       {"Europe/Berlin", ":Europe/Berlin", ":/usr/share/zoneinfo/Europe/Berlin",
+        "CET-1CEST,M3.5.0,M10.5.0/3", "<+01>-1:00<+02>-2,J87/2,300"}) {
+    const MachineZone machine(zone);
+    EXPECT_EQ(Reopens(evenings, "2027-03-27 12:00"), "2027-03-27 18:00")
+        << zone;
+    EXPECT_EQ(Reopens(evenings, "2027-03-28 12:00"), "2027-03-28 17:00")
+        << zone;
+  }
+  const MachineZone machine("JST-9");
+  EXPECT_EQ(
+      TrainingHours(FromText<v1::Site>(evenings)).Format(absl::UnixEpoch()),
+      "Thu 1970-01-01 09:00 JST");
+}
+
+TEST(SiteFileTest, RefusesHoursInAnUnknownZone) {
+  const std::string path = TestFolder() + "/site.textproto";
+  for (const char* zone :
+       {"Europe/Bonn", "JST", ":/none", "CET-1CEST,M13.5.0"}) {
+    const MachineZone machine(zone);
+    WriteAll(path, "hours {}");
+    EXPECT_THAT(LoadSite(path),
+                StatusIs(absl::StatusCode::kInvalidArgument, "set time_zone"));
+    WriteAll(path, "hours {} time_zone: 'UTC'");
+    EXPECT_OK(LoadSite(path));
+  }
+}
+
+TEST(SiteFileTest, AnEmptyListAdmitsNobody) {
+  const auto empty = StatusIs(absl::StatusCode::kInvalidArgument, "empty list");
+  const std::string path = TestFolder() + "/site.textproto";
+  for (const char* text :
+       {"submitters: []", "models: [\n # 'mlp'\n]", "hours: []",
+        "hours: [{ days: 'mon' }, { days: [] }]", "secure_sum { sites [] }"}) {
+    WriteAll(path, text);
+    EXPECT_THAT(LoadSite(path), empty) << text;
+  }
+  WriteAll(path,
+           "submitters: ['[]'] hours: [{ days: 'mon' }, {}] # models: []");
+  EXPECT_OK(LoadSite(path));
+  const std::string run =
+      "model { logistic {} } local { gd {} step_size { initial: 1 } } "
+      "stop { rounds: 1 } tags: [] cohort { min: 1 ";
+  EXPECT_OK(LoadRunText(run + "}", "run"));
+  EXPECT_THAT(LoadRunText(run + "clients: [] }", "run"), empty);
+  EXPECT_THAT(LoadRunText(run + "}", "run", {"cohort.clients=[]"}), empty);
 }
 
 TEST(SiteFileTest, ReportsInvalidHoursRatesAndSubmitters) {

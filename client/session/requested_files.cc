@@ -1,0 +1,93 @@
+#include "client/session/requested_files.h"
+
+#include <algorithm>
+#include <filesystem>
+#include <set>
+#include <system_error>
+#include <utility>
+#include <variant>
+
+#include "absl/strings/ascii.h"
+#include "common/config/facts.h"
+#include "common/config/own_data_form.h"
+#include "common/config/survey.h"
+#include "common/data/csv_rows.h"
+
+namespace parley {
+
+std::vector<std::string> ListedColumns(const v1::Data& data) {
+  std::vector<std::string> columns = ColumnsToRead(data);
+  std::set<std::string> known(columns.begin(), columns.end());
+  // A client reads the prepared columns, whatever data.columns says.
+  for (const v1::PreparedColumn& column : data.prepare().prepared()) {
+    if (known.insert(column.name()).second) columns.push_back(column.name());
+  }
+  return columns;
+}
+
+void DescribeFiles(v1::RunRequest& request) {
+  request.clear_files();
+  const v1::RunConfig& config = request.config();
+  DataSource source;
+  if (auto form = ReadOwnDataForm(request.data()); form.ok()) {
+    source.kind = *std::move(form);
+  } else if (request.data().empty() && config.data().train().has_csv()) {
+    v1::RunConfig bare;  // The other settings have not been checked.
+    *bare.mutable_data()->mutable_train() = config.data().train();
+    if (config.data().has_by_name()) {
+      bare.mutable_data()->set_by_name(config.data().by_name());
+    }
+    source = SourceOf(bare, bare.data().train(), "train");
+  } else {
+    return;
+  }
+  for (const std::string& path : PathsOf(source)) {
+    request.add_files()->set_path(
+        (std::filesystem::path(request.working_folder()) / path).string());
+  }
+  auto* const csv = std::get_if<CsvOptions>(&source.kind);
+  if (csv == nullptr) return;
+  v1::RequestedFile& file = *request.mutable_files(0);
+  std::error_code error;  // Reading a pipe would take the client's data.
+  if (!std::filesystem::is_regular_file(file.path(), error)) return;
+  csv->path = file.path();
+  csv->maker = NoFeatures();
+  const absl::StatusOr<CsvRows> rows = CsvRows::Open(*csv);
+  if (!rows.ok()) return;
+  for (std::string& name : rows->FeatureColumns()) {
+    file.add_columns(std::move(name));
+  }
+  const CsvLayout& layout = rows->layout();
+  if (layout.target) file.set_target(layout.names[*layout.target]);
+}
+
+bool CoversFiles(const v1::RunRequest& decided, const v1::RunRequest& offered) {
+  if (!std::ranges::equal(decided.files(), offered.files(), {},
+                          &v1::RequestedFile::path, &v1::RequestedFile::path)) {
+    return false;
+  }
+  if (offered.files().empty() ||
+      !ListedColumns(decided.config().data()).empty()) {
+    return true;
+  }
+  const v1::RequestedFile& then = decided.files(0);
+  const v1::RequestedFile& now = offered.files(0);
+  // No names were shown, which is right only if there are none to show.
+  if (then.columns().empty()) return now.columns().empty();
+  if (!now.target().empty() && now.target() != then.target()) return false;
+  const std::vector<std::string> listed =
+      ListedColumns(offered.config().data());
+  // A run's names match those of a file in any case.
+  const auto key = [&listed](const std::string& name) {
+    return listed.empty() ? name : absl::AsciiStrToLower(name);
+  };
+  std::set<std::string> shown;
+  for (const std::string& name : then.columns()) shown.insert(key(name));
+  const auto was_shown = [&](const std::string& name) {
+    return shown.contains(key(name));
+  };
+  return listed.empty() ? std::ranges::all_of(now.columns(), was_shown)
+                        : std::ranges::all_of(listed, was_shown);
+}
+
+}  // namespace parley
