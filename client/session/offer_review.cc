@@ -84,6 +84,15 @@ void UndoSurvey(const v1::RunConfig& open, v1::RunConfig& filled) {
   *dp.mutable_renyi_orders() = asked.renyi_orders();
 }
 
+// Moving an older file into place changes only its ctime. So does restoring it
+// from a backup together with the approvals, which the minute allows for.
+bool HasChangedSince(const std::string& path, absl::Time time) {
+  struct stat facts = {};
+  return stat(path.c_str(), &facts) != 0 ||
+         absl::TimeFromTimespec(facts.st_mtim) > time ||
+         absl::TimeFromTimespec(facts.st_ctim) > time + absl::Minutes(1);
+}
+
 // Checks the limits first, so that nobody is asked about a run in vain.
 absl::Status AllowsOffer(const SessionDriverOptions& options,
                          const v1::Registered& offer, v1::RunRequest& request) {
@@ -162,10 +171,12 @@ bool OfferReview::IsCoveredBy(v1::RunRequest filed,
                               const ApprovalFolder::Entry& entry) const {
   // Parley 0.3 recorded no files, and showed the columns that the data had at
   // the time of the decision.
-  if (filed.files().empty() && entry.decision != Decision::kPending &&
+  if (filed.files().empty() && !request_.files().empty() &&
+      entry.decision != Decision::kPending &&
       (entry.decision == Decision::kRejected ||
-       data_changed_ <= entry.changed || request_.files(0).columns().empty() ||
-       !ListedColumns(filed.config().data()).empty())) {
+       request_.files(0).columns().empty() ||
+       !ListedColumns(filed.config().data()).empty() ||
+       !HasChangedSince(request_.files(0).path(), entry.changed))) {
     *filed.mutable_files() = request_.files();
   }
   return Covers(filed, request_);
