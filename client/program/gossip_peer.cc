@@ -201,7 +201,7 @@ class Reporter {
       }
       Say(report.round, "data.test", of);
     }
-    warnings_->Add(report);
+    if (const auto warning = warnings_->Add(report)) LogWarning(*warning);
     unwritten_.push_back(std::move(report));
     WriteRounds();
   }

@@ -28,6 +28,7 @@ add_library(parley_report STATIC
   description_file.cc
   direction_facts.cc
   disagreement_view.cc
+  divergence_watch.cc
   event_file.cc
   fit_report.cc
   gossip_facts.cc

@@ -74,7 +74,8 @@ RunWarnings::RunWarnings(const v1::RunConfig& config)
                          config.model().logistic().loss() !=
                              v1::Logistic::EXPONENTIAL),
       has_squared_loss_(HasSquaredLoss(config.model())),
-      dp_(config.privacy().dp()) {
+      dp_(config.privacy().dp()),
+      divergence_(config) {
   for (const MeasureKind* const goal : GoalsOf(config.stop())) {
     awaited_[absl::StrCat("stop.", goal->name)] = goal->name;
   }
@@ -89,16 +90,14 @@ RunWarnings::RunWarnings(const v1::RunConfig& config)
   }
 }
 
-void RunWarnings::Add(const RoundReport& report) {
+std::optional<std::string> RunWarnings::Add(const RoundReport& report) {
   round_ = report.round;
   if (report.train_loss) train_loss_ = report.train_loss;
-  if (report.quality().empty()) return;
-  last_ = report.quality();
-  if (awaited_.empty()) return;
-  const std::map<std::string, double> found = NumbersOf(last_);
-  std::erase_if(awaited_, [&found](const auto& setting) {
-    return found.contains(setting.second);
+  if (!report.quality().empty()) last_ = report.quality();
+  std::erase_if(awaited_, [this](const auto& setting) {
+    return NumbersOf(last_).contains(setting.second);
   });
+  return divergence_.Add(report);
 }
 
 std::string RunWarnings::CompareWithConstant() const {
@@ -175,6 +174,7 @@ std::string RunWarnings::JudgeNoised() const {
 std::vector<std::string> RunWarnings::Get() const {
   std::vector<std::string> warnings;
   if (round_ == 0) return warnings;
+  if (const auto verdict = divergence_.Verdict()) warnings.push_back(*verdict);
   for (const auto& [setting, measure] : awaited_) {
     warnings.push_back(absl::StrCat(
         setting, " had no effect, because no evaluation reported ", measure));

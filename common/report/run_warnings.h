@@ -8,19 +8,22 @@
 #include <string>
 #include <vector>
 
+#include "common/report/divergence_watch.h"
 #include "common/report/round_report.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {
 
-// Takes a run's rounds in order, and warns if the last model is worse than a
-// constant predictor, or if `stop` or `checkpoints.best_by` names a measure
-// that no evaluation reported. Thread-compatible.
+// Takes a run's rounds in order, and warns if training diverges, if the last
+// model is worse than a constant predictor, or if `stop` or
+// `checkpoints.best_by` names a measure that no evaluation reported.
+// Thread-compatible.
 class RunWarnings {
  public:
   explicit RunWarnings(const v1::RunConfig& config);
 
-  void Add(const RoundReport& report);
+  // Returns a warning that should not wait for the end of the run, if any.
+  std::optional<std::string> Add(const RoundReport& report);
 
   // Returns one sentence for each warning.
   std::vector<std::string> Get() const;
@@ -37,6 +40,7 @@ class RunWarnings {
   bool has_cross_entropy_;
   bool has_squared_loss_;
   v1::Dp dp_;
+  DivergenceWatch divergence_;
   // The measures that have not arrived yet, by the settings that name them.
   std::map<std::string, std::string> awaited_;
   int64_t round_ = 0;

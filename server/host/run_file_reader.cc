@@ -9,6 +9,7 @@
 #include "absl/memory/memory.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
+#include "common/config/goals.h"
 #include "common/config/load.h"
 #include "common/files/safetensors.h"
 #include "common/report/html_report.h"
@@ -83,13 +84,19 @@ std::string FirstModel(const v1::RunConfig& config) {
       " (checkpoints.every), after a minute of rounds, or when the run ends");
 }
 
-std::string FirstBest(const v1::RunConfig& config) {
+std::string FirstBest(const v1::RunConfig& config, bool over) {
   const v1::Evaluation& evaluation = config.evaluation();
   if (config.checkpoints().has_best() && !config.checkpoints().best()) {
     return "no best model is kept, because checkpoints.best is false";
   }
-  if (!evaluation.central() && !evaluation.federated()) {
+  if (!EvaluatesCentrally(config) && !evaluation.federated()) {
     return "no best model is kept, because the run has no evaluation";
+  }
+  if (over) {
+    return absl::StrCat(
+        "no best model was chosen: either the model has over 64 MiB and the "
+        "run file lacks checkpoints { best: true }, or ",
+        kNoRanking);
   }
   return absl::StrCat(
       "the file is written after the first evaluated round (evaluation.every "
@@ -121,7 +128,7 @@ std::string WhyMissing(const std::string& folder, v1::RunFile file) {
     case v1::RUN_FILE_BEST_MODEL:
       if (gossip) return "in a gossip run, each peer keeps its own model";
       return config.ok()
-                 ? FirstBest(*config)
+                 ? FirstBest(*config, over)
                  : "the file is written after the first evaluated round";
     case v1::RUN_FILE_REPORT:
       return "the report is written when the run ends";

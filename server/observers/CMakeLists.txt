@@ -3,7 +3,6 @@ add_library(parley_server_observers STATIC
   best_model.cc
   client_drift.cc
   direction_meter.cc
-  loss_watch.cc
   observers.cc
 )
 target_link_libraries(parley_server_observers PUBLIC parley_data parley_server_programs)

@@ -115,6 +115,7 @@ bool KeepsBest(const v1::RunConfig& config, const ParameterSpec& spec) {
   return config.checkpoints().has_best()
              ? config.checkpoints().best()
              : config.checkpoints().has_best_by_metric() ||
+                   BestBy(config) != nullptr ||
                    spec.elements() * SizeOf(spec.dtype()) <= kMostBytes;
 }
 

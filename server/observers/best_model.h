@@ -20,6 +20,11 @@ inline constexpr char kBestFile[] = "best.safetensors";
 // The best model as of the last checkpoint, which a resumed run continues with.
 inline constexpr char kBestBeforeFile[] = "best-before.safetensors";
 
+// Why a run that has been evaluated has no best model.
+inline constexpr char kNoRanking[] =
+    "no evaluation reported a loss or another measure that ranks the rounds; "
+    "name a metric in checkpoints.best_by_metric";
+
 // The prefix of the file's notes that hold measures, as in "parley_auc".
 inline constexpr char kMeasureNotes[] = "parley_";
 

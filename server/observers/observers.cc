@@ -9,26 +9,10 @@
 #include "common/report/metrics_log.h"
 #include "server/observers/best_model.h"
 #include "server/observers/direction_meter.h"
-#include "server/observers/loss_watch.h"
 #include "server/observers/round_observer.h"
 
 namespace parley {
 namespace {
-
-class LossObserver final : public RoundObserver {
- public:
-  explicit LossObserver(ObserverHost* host) : host_(*host) {}
-
-  void OnCommit(const v1::RoundCommitted&, const RoundReport& report) override {
-    if (auto warning = watch_.Take(report)) {
-      host_.Say(LogLevel::kWarning, *std::move(warning));
-    }
-  }
-
- private:
-  ObserverHost& host_;
-  LossWatch watch_;
-};
 
 // Puts the privacy loss of the committed rounds into the status.
 class PrivacyObserver final : public RoundObserver {
@@ -61,12 +45,14 @@ class BestModelObserver final : public RoundObserver {
       : host_(*host),
         spec_(options.spec),
         central_(EvaluatesCentrally(options.config)),
+        requested_(options.config.checkpoints().best()),
         by_(RankingMeasure(options.config)),
         best_(options.folder, options.committed_rounds, options.notes, &by_) {}
 
   void OnCommit(const v1::RoundCommitted&, const RoundReport& report) override {
     // The clients' results cannot be compared with the coordinator's.
     if (central_ && report.test_set.empty()) return;
+    evaluated_ = evaluated_ || !report.quality().empty();
     if (!best_.Take(report)) return;
     host_.Write(
         [this, best = best_.best()] {
@@ -77,18 +63,24 @@ class BestModelObserver final : public RoundObserver {
   absl::Status BeforeCheckpoint() override { return best_.Sync(); }
   void AfterCheckpoint() override { best_.Settle(); }
   void OnEnd() override {
-    if (best_.best().round == 0) return;
-    host_.Say(LogLevel::kInfo,
-              absl::StrCat("the best model is from ", ToText(best_.best()),
-                           ", saved as ", kBestFile));
+    if (best_.best().round > 0) {
+      host_.Say(LogLevel::kInfo,
+                absl::StrCat("the best model is from ", ToText(best_.best()),
+                             ", saved as ", kBestFile));
+    } else if (evaluated_) {
+      host_.Say(requested_ ? LogLevel::kWarning : LogLevel::kInfo,
+                absl::StrCat("no best model was chosen, because ", kNoRanking));
+    }
   }
 
  private:
   ObserverHost& host_;
   const ParameterSpec spec_;
   const bool central_;
+  const bool requested_;  // The run file asks for a best model.
   const MeasureKind by_;
   BestModel best_;
+  bool evaluated_ = false;
 };
 
 class DirectionObserver final : public RoundObserver {
@@ -193,7 +185,6 @@ class DirectionObserver final : public RoundObserver {
 std::vector<std::unique_ptr<RoundObserver>> MakeObservers(
     ObserverOptions options, ObserverHost* host) {
   std::vector<std::unique_ptr<RoundObserver>> observers;
-  observers.push_back(std::make_unique<LossObserver>(host));
   if (options.config.privacy().has_dp()) {
     observers.push_back(std::make_unique<PrivacyObserver>(options));
   }

@@ -235,7 +235,9 @@ void BasicDriver::Append(const v1::JournalRecord& record) {
 }
 
 void BasicDriver::Append(const RoundReport& report) {
-  warnings_.Add(report);
+  if (const auto warning = warnings_.Add(report)) {
+    Say(LogLevel::kWarning, *warning);
+  }
   AppendTo(metrics_.get(), report);
 }
 

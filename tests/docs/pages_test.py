@@ -28,7 +28,7 @@ SOURCES = ("proto/parley/v1/run.proto", "common/**/*", "server/**/*", "client/**
            "tools/cli/*", "tools/sim/*")
 # Files that use a checklist's example, and need not know of another one like it.
 USERS = {"[Aa]nchored": {"common/config/diagnostics_rules.cc", "common/config/local_rules.cc"},
-         "train_loss": {"server/rendezvous/gossip_progress.cc", "server/observers/loss_watch.cc",
+         "train_loss": {"server/rendezvous/gossip_progress.cc", "common/report/divergence_watch.cc",
                         "tools/cli/simulate_command.cc", "common/report/run_warnings.cc",
                         "common/report/run_warnings.h"},
          "EmbeddingMlp|embedding_mlp": {"common/config/earlier_model.cc",

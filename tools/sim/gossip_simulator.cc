@@ -153,10 +153,7 @@ class Recorder {
   absl::Status Finish(const ParameterVector& model, const std::string& note) {
     if (last_report_) Tell(*last_report_, model);
     PARLEY_RETURN_IF_ERROR(error_);
-    for (const std::string& warning : warnings_.Get()) {
-      options_.say ? options_.say(LogLevel::kWarning, warning)
-                   : Log(LogLevel::kWarning, warning);
-    }
+    for (const std::string& warning : warnings_.Get()) Warn(warning);
     status_.set_run(options_.config.name());
     status_.set_state(v1::FINISHED);
     status_.set_detail(absl::StrCat(
@@ -172,6 +169,11 @@ class Recorder {
   }
 
  private:
+  void Warn(const std::string& text) const {
+    options_.say ? options_.say(LogLevel::kWarning, text)
+                 : Log(LogLevel::kWarning, text);
+  }
+
   bool IsLast(int64_t round) const { return round == last_round_; }
 
   bool Evaluates(int64_t round) const {
@@ -268,7 +270,7 @@ class Recorder {
                                      model_.evaluator->confusion());
     }
     EndIfReached(report);
-    warnings_.Add(report);
+    if (const auto warning = warnings_.Add(report)) Warn(*warning);
     status_.set_round(std::max(status_.round(), report.round));
     SetEvaluation(report.quality(), &status_);
     status_.set_seconds(report.elapsed_seconds);

@@ -111,6 +111,9 @@ TEST(BestModelTest, IsKeptOfSmallModelsOrWhereTheRunFileSaysSo) {
   v1::RunConfig config;
   EXPECT_TRUE(KeepsBest(config, spec(64)));
   EXPECT_FALSE(KeepsBest(config, spec(65)));
+  config.mutable_checkpoints()->set_best_by(v1::Checkpoints::AUC);
+  EXPECT_TRUE(KeepsBest(config, spec(65)));
+  config.mutable_checkpoints()->clear_best_by();
   config.mutable_checkpoints()->set_best(true);
   EXPECT_TRUE(KeepsBest(config, spec(65)));
   config.mutable_checkpoints()->set_best(false);

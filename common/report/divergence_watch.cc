@@ -1,0 +1,171 @@
+#include "common/report/divergence_watch.h"
+
+#include <algorithm>
+#include <cmath>
+#include <limits>
+#include <numeric>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "common/measures/personal_measures.h"
+
+namespace parley {
+namespace {
+
+constexpr char kTrainingLoss[] = "training loss";
+constexpr int kStretch = 10;  // The values over which a loss shows its level.
+
+// A loss diverges if `length` values in a row exceed `factor` times its level.
+struct Rise {
+  int length;
+  double factor;
+};
+constexpr Rise kRises[] = {{kStretch, 2}, {3, 5}, {1, 100}};
+
+// Changes below this share of the first loss do not matter.
+constexpr double kNegligibleShare = 1e-3;
+
+// Peers drift apart if their squared distance has doubled in each of the last
+// three blocks of rounds. Healthy peers on a slowly mixing graph move apart at
+// most at a constant speed, which multiplies it by 16/9 in the last of them.
+constexpr int kBlockRounds = 4;
+constexpr int kBlocks = 4;
+
+std::string DivergenceAdvice(const v1::RunConfig& config) {
+  const v1::Gossip& gossip = config.gossip();
+  const char* other = "";
+  if (gossip.has_d_sgd() &&
+      gossip.d_sgd().order() != v1::DSgd::ADAPT_THEN_COMBINE) {
+    other = ", or gossip { d_sgd { order: ADAPT_THEN_COMBINE } }";
+  } else if (gossip.has_choco()) {
+    other = ", or a lower gossip.choco.consensus_step";
+  } else if (config.aggregation().has_fed_buff()) {
+    other = ", or a higher aggregation.fed_buff.staleness_power";
+  }
+  return absl::StrCat(". Try a smaller step size", other);
+}
+
+std::optional<double> ValueNamed(const std::map<std::string, double>& values,
+                                 const char* name) {
+  const auto found = values.find(name);
+  return found == values.end() ? std::nullopt : std::optional(found->second);
+}
+
+void KeepLatest(double value, size_t most, std::deque<double>& values) {
+  values.push_back(std::isnan(value) ? std::numeric_limits<double>::infinity()
+                                     : value);
+  if (values.size() > most) values.pop_front();
+}
+
+}  // namespace
+
+DivergenceWatch::DivergenceWatch(const v1::RunConfig& config)
+    : gossips_(config.has_gossip()), advice_(DivergenceAdvice(config)) {}
+
+std::optional<std::string> DivergenceWatch::Add(const RoundReport& report) {
+  // A further client's data may have a higher loss than the others'.
+  if (report.clients > most_clients_) {
+    most_clients_ = report.clients;
+    if (!Verdict()) losses_.clear();
+  }
+  AddLoss(kTrainingLoss, report.train_loss, report.round);
+  AddLoss("test loss", report.test_set.loss, report.round);
+  AddLoss("peers' test loss", report.peers.loss, report.round);
+  if (!report.epsilon) {  // Otherwise the clients' evaluations are noised.
+    AddLoss("held-out loss", report.held_out.loss, report.round);
+    AddLoss("personal models' loss",
+            ValueNamed(report.held_out.measures, kPersonalLoss), report.round);
+  }
+  // A peer without a coordinator knows only its neighbours.
+  std::optional<double> distance =
+      ValueNamed(report.metrics, kConsensusDistance);
+  if (!distance) distance = ValueNamed(report.metrics, kNeighbourDistance);
+  if (distance && gossips_) {
+    KeepLatest(*distance, size_t{kBlocks} * kBlockRounds, distances_);
+    drifting_rounds_ = PeersDriftApart() ? drifting_rounds_ + 1 : 0;
+  }
+  if (warned_) return std::nullopt;
+  const std::optional<std::string> found = Find(kStretch);
+  if (!found) return std::nullopt;
+  warned_ = true;
+  return absl::StrCat("round ", report.round,
+                      ": training seems to diverge: ", *found, advice_);
+}
+
+std::optional<std::string> DivergenceWatch::Verdict() const {
+  const std::optional<std::string> found = Find(1);
+  if (!found) return std::nullopt;
+  return absl::StrCat("training was diverging in the last rounds: ", *found,
+                      advice_);
+}
+
+void DivergenceWatch::AddLoss(const std::string& name,
+                              std::optional<double> value, int64_t round) {
+  if (!value) return;
+  if (!losses_.contains(name)) {
+    if (*value == 0 || !std::isfinite(*value)) return;
+    losses_[name] = {
+        .first = *value, .level = *value, .level_round = round, .latest = {}};
+  }
+  Loss& loss = losses_[name];
+  loss.negative = loss.negative || *value < 0;
+  KeepLatest(*value, kStretch, loss.latest);
+  const double highest = *std::ranges::max_element(loss.latest);
+  if (highest >= loss.level) return;
+  loss.level = highest;
+  loss.level_round = round;
+}
+
+bool DivergenceWatch::PeersDriftApart() const {
+  if (distances_.size() < size_t{kBlocks} * kBlockRounds) return false;
+  double before = 0;
+  for (auto block = distances_.begin(); block != distances_.end();
+       block += kBlockRounds) {
+    const double highest = *std::max_element(block, block + kBlockRounds);
+    if (highest <= 2 * before) return false;
+    before = highest;
+  }
+  // The gradients of a network that leaves a plateau grow in the same way.
+  const auto training = losses_.find(kTrainingLoss);
+  if (training == losses_.end()) return true;
+  const std::deque<double>& loss = training->second.latest;
+  const auto middle = loss.begin() + std::ssize(loss) / 2;
+  return std::accumulate(middle, loss.end(), 0.0) >
+         std::accumulate(loss.begin(), middle, 0.0);
+}
+
+std::optional<std::string> DivergenceWatch::Find(int least_length) const {
+  std::string found;
+  // Overfitting raises the evaluations' losses too, but more slowly.
+  const double evaluation_slack = losses_.contains(kTrainingLoss) ? 10 : 3;
+  for (const auto& [name, loss] : losses_) {
+    const double slack = name == kTrainingLoss ? 1 : evaluation_slack;
+    // A loss that can be negative has no natural zero.
+    const double unit =
+        loss.negative ? std::max(std::abs(loss.first), loss.first - loss.level)
+                      : std::max(loss.level, kNegligibleShare * loss.first);
+    const auto holds = [&, &loss = loss](const Rise& rise) {
+      return rise.length >= least_length &&
+             rise.length <= std::ssize(loss.latest) &&
+             *std::min_element(loss.latest.end() - rise.length,
+                               loss.latest.end()) >
+                 loss.level + (slack * rise.factor - 1) * unit;
+    };
+    if (std::ranges::none_of(kRises, holds)) continue;
+    found =
+        absl::StrFormat("the %s has risen from %.4g in round %d to %.4g", name,
+                        loss.level, loss.level_round, loss.latest.back());
+    if (name == kTrainingLoss) break;
+  }
+  if (drifting_rounds_ >= least_length) {
+    absl::StrAppendFormat(
+        &found,
+        "%sthe peers are drifting apart (their squared distance has grown from "
+        "%.3g to %.3g in %d rounds)",
+        found.empty() ? "" : ", and ", distances_.front(), distances_.back(),
+        distances_.size() - 1);
+  }
+  return found.empty() ? std::nullopt : std::optional(found);
+}
+
+}  // namespace parley
