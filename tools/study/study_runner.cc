@@ -6,6 +6,7 @@
 #include <cmath>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
@@ -14,6 +15,7 @@
 #include "common/base/executor.h"
 #include "common/base/log.h"
 #include "common/config/build.h"
+#include "common/config/ineffective_settings.h"
 #include "common/files/file_io.h"
 #include "common/report/round_report.h"
 #include "server/store/resumed_run.h"
@@ -256,9 +258,11 @@ absl::Status StudyRunner::SimulateCell(
     if (options_.interrupted && options_.interrupted()) Stop();
     return !stopping();
   };
+  const std::vector<std::string> of_settings = IneffectiveSettings(cell.config);
   options.say = [&, this](LogLevel level, const std::string& text) {
     if (level == LogLevel::kInfo || stopping()) return;
-    {
+    // A warning about a setting must not hide why the run fails later.
+    if (!absl::c_linear_search(of_settings, text)) {
       MutexLock lock(mu_);
       if (!first_warning->empty()) return;  // what it led to, or the same
       *first_warning = text;
