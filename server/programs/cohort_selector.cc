@@ -30,6 +30,29 @@ int32_t LeastClients(const v1::RunConfig& config) {
                    config.privacy().has_secure_sum() ? kMinSumClients : 1});
 }
 
+// Returns the wait for cohort.expected clients, if it applies. It ends early if
+// a client has left, since that one may never return.
+std::optional<step::Wait> AwaitExpected(RoundContext& context, int64_t round) {
+  const v1::Cohort& cohort = context.options.config.cohort();
+  const auto have = static_cast<int32_t>(context.registry.size());
+  const int64_t missing = cohort.expected() - have -
+                          std::ssize(context.registry.misfits().refusals());
+  const absl::Time until = context.begun_at + Phase::kPatience;
+  if (missing <= 0 || round != context.options.committed_rounds + 1 ||
+      context.gone_at > context.begun_at || context.out.now >= until) {
+    return std::nullopt;
+  }
+  step::Wait wait;
+  wait.started = round > 1 || context.options.started;
+  wait.awaited = wait.started ? 0 : std::max(0, cohort.min() - have);
+  wait.until = until;
+  wait.reason = absl::StrCat(
+      "waiting for ", missing, " more client", missing == 1 ? "" : "s", " (",
+      have, " of ", cohort.expected(), " registered)",
+      have >= cohort.min() ? ContinuesIn(until - context.out.now) : "");
+  return wait;
+}
+
 }  // namespace
 
 const v1::RoundOpened* CohortSelector::Earlier(int64_t round) const {
@@ -67,6 +90,7 @@ std::optional<step::Wait> CohortSelector::Gate(int64_t round) {
   const absl::Time now = context_.out.now;
   const auto have = static_cast<int32_t>(context_.registry.size());
   most_registered_ = std::max<int64_t>(most_registered_, have);
+  if (auto expected = AwaitExpected(context_, round)) return expected;
   step::Wait wait;
   if (const v1::RoundOpened* earlier = Earlier(round)) {
     const int64_t missing = MissingFrom(*earlier);

@@ -36,6 +36,7 @@ v1::RunConfig Decisive(v1::RunConfig config) {
   if (config.has_cohort()) {  // for whom it waits
     config.mutable_cohort()->clear_min();
     config.mutable_cohort()->clear_min_to_continue();
+    config.mutable_cohort()->clear_expected();
     config.mutable_cohort()->clear_too_few();
     config.mutable_cohort()->clear_clients();
     config.mutable_cohort()->clear_label();

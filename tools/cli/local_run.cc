@@ -134,6 +134,10 @@ absl::StatusOr<std::string> LocalRun::StartServer() {
   for (const std::string& set : options_.sets) {
     argv.insert(argv.end(), {"--set", set});
   }
+  if (expects_all_) {
+    argv.insert(argv.end(),
+                {"--set", absl::StrCat("cohort.expected=", asked_.size())});
+  }
   const absl::StatusOr<size_t> started =
       children_->Start({"parley-server", std::move(argv), log, ready[1]});
   close(ready[1]);
@@ -189,6 +193,7 @@ absl::Status LocalRun::ChooseClients() {
       LoadRunFile(options_.run_file, options_.sets);
   if (!config.ok()) config = v1::RunConfig();  // the coordinator says why
   PARLEY_ASSIGN_OR_RETURN(asked_, AskedHere(*config, options_.clients));
+  expects_all_ = ShouldExpect(*config, static_cast<int64_t>(asked_.size()));
   if (asked_.size() < static_cast<size_t>(options_.clients)) {
     printer_->Say(
         absl::StrCat("starting ", asked_.size(), " of ", options_.clients,

@@ -107,6 +107,7 @@ class LocalRun {
   std::vector<size_t> client_of_;  // by the children's numbers; the server's
                                    // stands for none
   std::atomic<bool> run_ended_ = false;  // says the coordinator
+  bool expects_all_ = false;  // The first round waits for all of `asked_`.
   bool client_failed_ = false;
   bool stopped_ = false;   // by us
   std::string abandoned_;  // why no client can bring it to its end

@@ -38,4 +38,9 @@ absl::StatusOr<std::vector<int64_t>> AskedHere(const v1::RunConfig& config,
       "'cohort.clients=[]' --set 'cohort.label=[]'"));
 }
 
+bool ShouldExpect(const v1::RunConfig& config, int64_t clients) {
+  const v1::Cohort& cohort = config.cohort();
+  return cohort.has_min() && cohort.min() < clients && cohort.expected() == 0;
+}
+
 }  // namespace parley

@@ -21,6 +21,10 @@ std::string ClientNameOf(int64_t index, int64_t clients);
 absl::StatusOr<std::vector<int64_t>> AskedHere(const v1::RunConfig& config,
                                                int64_t clients);
 
+// Returns whether whoever starts this many clients has to set cohort.expected,
+// so that the order in which they connect does not decide the first rounds.
+bool ShouldExpect(const v1::RunConfig& config, int64_t clients);
+
 }  // namespace parley
 
 #endif  // PARLEY_TOOLS_SIM_CLIENT_NAME_H_

@@ -343,6 +343,10 @@ absl::StatusOr<SimulatorResult> Simulate(SimulatorOptions options) {
 
   PARLEY_ASSIGN_OR_RETURN(const std::vector<Member> members,
                           MembersOf(options, parts));
+  if (const auto count = static_cast<int32_t>(members.size());
+      options.script.empty() && ShouldExpect(options.config, count)) {
+    options.config.mutable_cohort()->set_expected(count);
+  }
 
   Watcher watcher(&options, &federation);
   RoundDriverOptions driver;

@@ -65,6 +65,7 @@ const std::map<std::string, Use>& Uses() {
       {"cohort.min_to_continue", kRefused},
       {"evaluation.only", kRefused},
       {"evaluation.custom", kRefused},
+      {"cohort.expected", kRefused},
       {"cohort.max", kRefused},
       {"cohort.over_selection", kRefused},
       {"cohort.deadline_seconds", kRefused},
