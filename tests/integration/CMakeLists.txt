@@ -3,6 +3,13 @@ parley_process_tests(run recovery queue cohort remote released conversation stud
   pairwise data certs access site)
 parley_process_tests(faulty released_03)
 parley_process_tests(newton)
+parley_process_tests(divergence expected_clients)
+# Random combinations of features: a few seeds always, and many among the slow tests.
+set(combinations ${CMAKE_CURRENT_SOURCE_DIR}/combinations_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+add_test(NAME combinations_test COMMAND /usr/bin/python3 ${combinations} 0 3)
+set_tests_properties(combinations_test PROPERTIES TIMEOUT 900)
+add_test(NAME many_combinations_test COMMAND /usr/bin/python3 ${combinations} 4 299)
+set_tests_properties(many_combinations_test PROPERTIES TIMEOUT 7200 LABELS slow)
 parley_process_tests(slow_links)
 parley_process_tests(strategies)
 parley_process_tests(personal ONNXRUNTIME)
