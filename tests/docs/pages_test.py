@@ -33,14 +33,17 @@ USERS = {"[Aa]nchored": {"common/config/diagnostics_rules.cc", "common/config/lo
                         "common/report/run_warnings.h"},
          "EmbeddingMlp|embedding_mlp": {"common/config/earlier_model.cc",
                                         "common/config/image_rules.cc"},
-         "AdamW|adam_w": {"client/sdk/trainer.h", "common/config/personal_rules.cc"},
+         "AdamW|adam_w": {"client/sdk/trainer.h", "common/config/personal_rules.cc",
+                          "common/config/ineffective_settings.cc"},
          "GeometricMedian|geometric_median": {"common/config/compression.cc"},
          "[Ss]caffold": {"common/config/personal_rules.cc",
                          "common/config/strategy_rules.cc",
+                         "common/config/ineffective_settings.cc",
                          "client/sdk/dp_sgd.cc"},
          # privacy.dp has a clip_norm of its own.
          "clip_norm": {str(path.relative_to(TOP)) for pattern in (
-             "*/privacy/*", "*/*/dp_*", "*/*/clipped_sum.*", "*/*/survey*", "*/*/*_privacy.cc")
+             "*/privacy/*", "*/*/dp_*", "*/*/clipped_sum.*", "*/*/survey*", "*/*/*_privacy.cc",
+             "*/*/privacy_rules.cc", "common/config/load.cc")
              for path in TOP.glob(pattern)},
          "brier": {"common/report/run_warnings.cc", "server/observers/best_model.cc"}}
 
