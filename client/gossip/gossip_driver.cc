@@ -353,7 +353,7 @@ class GossipDriver::Impl {
   const GossipDriverSeams seams_;
 
   // Of the sequence; `state_` also of the lanes.
-  std::vector<std::string> addresses_;  // by index in the epoch
+  SharedStrings addresses_;  // by index in the epoch
   const std::unique_ptr<PeerState> state_;
   GossipMachine machine_;
   std::optional<PairwiseMachine> pairwise_;

@@ -22,6 +22,7 @@
 #include "client/gossip/peer_link.h"
 #include "client/gossip/peer_state.h"
 #include "client/gossip/round_watcher.h"
+#include "client/gossip/shared_strings.h"
 #include "client/sdk/trainer.h"
 #include "common/base/clock.h"
 #include "common/base/executor.h"
@@ -51,8 +52,8 @@ struct GossipDriverOptions {
   // flows and average_every.
   GossipMachineOptions machine;
   AlgorithmOptions algorithm;
-  std::vector<std::string> addresses;  // of all peers
-  ParameterVector start;               // this peer's initial model
+  SharedStrings addresses;  // of all peers
+  ParameterVector start;    // this peer's initial model
   // Both run on the node's sequence and must not block. `state` does not change
   // during the call.
   std::function<void(const GossipRound&, const PeerState& state)> on_round;

@@ -11,7 +11,7 @@ GossipMachine::GossipMachine(GossipMachineOptions options,
                              std::shared_ptr<EdgePlan> plan, Rng jitter)
     : GossipMachineState(std::move(options), std::move(plan)),
       dialer_({.hello = &hello_,
-               .names = &names_,
+               .names = &names(),
                .neighbours = &neighbours_,
                .effects = &effects_,
                .hello_to = [this](const auto& n) { return HelloMessage(n); },

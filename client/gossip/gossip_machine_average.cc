@@ -64,7 +64,7 @@ bool GossipMachine::NeedsForAverage(int peer) const {
 void GossipMachine::PlanAverage() {
   average_->plan_by = absl::InfiniteFuture();
   AllToAllObstacle obstacle =
-      FindAllToAllObstacle(hello_, names_, neighbours_, dialer_.HeadStart());
+      FindAllToAllObstacle(hello_, names(), neighbours_, dialer_.HeadStart());
   // The ring needs fewer links, so it may succeed where all-to-all has failed.
   if (averages_.failed) obstacle = {"the previous average failed"};
   if (obstacle.reason.empty()) {

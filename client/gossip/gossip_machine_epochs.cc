@@ -99,7 +99,7 @@ void GossipMachine::ChangeEpoch() {
     index_of[next.names[i]] = static_cast<int>(i);
   }
   std::vector<int> index;
-  for (const std::string& name : names_) {
+  for (const std::string& name : names()) {
     const auto it = index_of.find(name);
     index.push_back(it == index_of.end() ? -1 : it->second);
   }
@@ -131,6 +131,7 @@ void GossipMachine::ChangeEpoch() {
   }
   neighbours_ = std::move(stay);
   names_ = std::move(next.names);
+  dialer_.SetNames(&names());
   plan_ = std::move(next.plan);
   self_ = next.self;
   peers_ = plan_->peers();

@@ -27,7 +27,7 @@ class GossipMachineState {
   int64_t epoch() const { return hello_.epoch(); }
   uint64_t schedule_hash() const { return hello_.schedule_hash(); }
   // Of the epoch's peers, by index.
-  const std::vector<std::string>& names() const { return names_; }
+  const std::vector<std::string>& names() const { return names_.list(); }
   // Edges of the last round that were used and given up, for reports.
   int used_edges() const { return used_edges_; }
   int lost_edges() const { return lost_edges_; }
@@ -109,7 +109,7 @@ class GossipMachineState {
 
   // The epoch.
   v1::PeerHello hello_;
-  std::vector<std::string> names_;
+  SharedStrings names_;
   std::shared_ptr<EdgePlan> plan_;  // shared by all peers of a process
   int self_;
   int peers_;

@@ -11,13 +11,14 @@
 #include "absl/time/time.h"
 #include "client/gossip/edge_plan.h"
 #include "client/gossip/peer_dialer.h"
+#include "client/gossip/shared_strings.h"
 #include "parley/v1/peer.pb.h"
 
 namespace parley {
 
 struct GossipMachineOptions {
-  v1::PeerHello hello;             // of this peer; `round` is filled in
-  std::vector<std::string> names;  // of all peers
+  v1::PeerHello hello;  // of this peer; `round` is filled in
+  SharedStrings names;  // of all peers
   int64_t rounds = 0;
   int64_t model_bytes = 0;
   bool trains_first = false;  // before it prepares what it sends
@@ -118,7 +119,7 @@ struct Average {  // of a round
   int in_step = 0;   // that comes next
   int out_step = 0;  // that goes next
   Part in = Part::kWaiting;
-  bool token = false;      // all before this peer hold the average
+  bool token = false;  // all before this peer hold the average
   // This peer has said that it holds the average, by passing the token on or
   // by voting. From then on, others may commit it.
   bool forwarded = false;

@@ -94,10 +94,13 @@ absl::StatusOr<GossipRun> MakeGossipRun(const v1::RunConfig& config,
            .epoch = membership.epoch,
            .peers = static_cast<int64_t>(membership.peers.size())}));
   PARLEY_ASSIGN_OR_RETURN(node.start, StartOf(config));
+  std::vector<std::string> names, addresses;
   for (const GossipPeer& peer : membership.peers) {
-    node.machine.names.push_back(peer.name);
-    node.addresses.push_back(peer.address);
+    names.push_back(peer.name);
+    addresses.push_back(peer.address);
   }
+  node.machine.names = std::move(names);
+  node.addresses = std::move(addresses);
   node.machine.rounds = config.stop().rounds();
   node.machine.average_every = config.gossip().average_every();
   node.machine.edge_timeout = absl::Seconds(config.gossip().edge_seconds());

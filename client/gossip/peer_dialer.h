@@ -31,9 +31,9 @@ struct PeerContact {
   int failures = 0;
   bool met = false;  // it was up before
   bool left = false;
-  bool ahead = false;    // in a later epoch, as it has said
-  bool refused = false;  // they do not fit
-  std::string refusal;   // why, as either has said last
+  bool ahead = false;      // in a later epoch, as it has said
+  bool refused = false;    // they do not fit
+  std::string refusal;     // why, as either has said last
   std::string dial_error;  // Why this peer's last dial failed.
   bool answered = false;   // It is reachable, although it may have no link.
   // Only all-to-all averages use the link, and they can do without it. It is
@@ -89,6 +89,10 @@ class PeerDialer {
   // From here on a neighbour that does not fit is not dialled again; before,
   // the right one may still come in its place.
   void BeginRun() { begun_ = true; }
+  // Replaces Options::names for a new epoch.
+  void SetNames(const std::vector<std::string>* names) {
+    options_.names = names;
+  }
 
   // Another peer dialled, with the name of its verified certificate, or none.
   void Accept(uint64_t link, std::string certificate_name, absl::Time now);
@@ -163,7 +167,7 @@ class PeerDialer {
     options_.effects->emplace_back(std::move(effect));
   }
 
-  const Options options_;
+  Options options_;
   Rng jitter_;
   bool begun_ = false;
   std::map<uint64_t, Stranger> strangers_;

@@ -41,8 +41,7 @@ PeerState::PeerState(const AlgorithmOptions& options, ParameterVector start,
       self_(self),
       peers_(peers),
       x_(std::move(start)),
-      delta_(x_.dtype(), x_.elements()),
-      omegas_(peers) {
+      delta_(x_.dtype(), x_.elements()) {
   added_ = balance();
   if (joins) TakeNothing();
   if (traits_.pairs) {
@@ -259,7 +258,7 @@ void PeerState::TakeNothing() {
 void PeerState::ChangeEpoch(const gossip_effect::ChangeEpoch& change) {
   self_ = change.self;
   peers_ = static_cast<int>(change.addresses.size());
-  omegas_.assign(peers_, 0);
+  omegas_.clear();
   for (auto& [peer, flow] : std::exchange(flows_, {})) {
     const int index = change.index[peer];
     if (index >= 0 && !change.begins_anew[index]) {
@@ -336,7 +335,7 @@ void PeerState::OpenAllToAll(bool plain) {
 // Adds in the ring's order: segment s starts with peer s.
 void PeerState::SumSegment(const gossip_effect::SumSegment& sum) {
   if (sum.piece == 0) {
-    omegas_ = sum.omegas;
+    for (int i = 0; i < peers_; ++i) omegas_[i] = sum.omegas[i];
     omegas_[self_] = omega_;
     mixed_ = std::move(spare_);
   }
@@ -375,7 +374,7 @@ double PeerState::TakeMean(ParameterVector* mixed, double* omega) const {
 
 double PeerState::MeanOmega() const {
   double sum = 0;
-  for (const double o : omegas_) sum += o;
+  for (const auto& [peer, omega] : omegas_) sum += omega;
   return sum / peers_;
 }
 
@@ -467,9 +466,10 @@ std::shared_ptr<ChunkSource> PeerState::Source(int peer,
 
 double PeerState::OmegaOf(const v1::PeerStep& step) const {
   if (step.use() == v1::FLOW) return omega_;
-  if (step.use() == v1::ALL_TO_ALL && step.step() == 0) return omegas_[self_];
-  if (step.use() == v1::AVERAGE && step.step() < peers_ - 1) {
-    return omegas_[(self_ - step.step() + peers_) % peers_];
+  if ((step.use() == v1::ALL_TO_ALL && step.step() == 0) ||
+      (step.use() == v1::AVERAGE && step.step() < peers_ - 1)) {
+    const auto known = omegas_.find((self_ - step.step() + peers_) % peers_);
+    return known == omegas_.end() ? 0 : known->second;
   }
   return 1;
 }

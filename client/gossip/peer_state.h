@@ -151,7 +151,7 @@ class PeerState {
   double mixed_omega_ = 0;
   std::map<int, double> given_;  // weights, by peer
   double neighbour_distance_ = 0;
-  std::vector<double> omegas_;  // of an average, by peer
+  std::map<int, double> omegas_;  // of an average, by peer; absent means 0
 
   std::multimap<int, Kept> doubts_;
   std::map<int, Flow> flows_;

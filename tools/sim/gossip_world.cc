@@ -51,12 +51,10 @@ absl::StatusOr<std::unique_ptr<GossipWorld>> GossipWorld::Create(
   std::unique_ptr<GossipWorld> world(new GossipWorld(std::move(options)));
   std::vector<int> members(world->options_.schedule->peers());
   for (size_t i = 0; i < members.size(); ++i) members[i] = static_cast<int>(i);
-  world->first_ = world->MembershipOf(
-      members, 0, 1, std::make_shared<EdgePlan>(world->options_.schedule));
-  GossipMembership membership = world->first_;
+  world->first_ = Roster(world->MembershipOf(
+      members, 0, 1, std::make_shared<EdgePlan>(world->options_.schedule)));
   for (const int peer : members) {
-    membership.self = peer;
-    PARLEY_RETURN_IF_ERROR(world->AddNode(peer, membership));
+    PARLEY_RETURN_IF_ERROR(world->AddNode(peer, peer, world->first_));
   }
   return world;
 }
@@ -92,7 +90,7 @@ GossipMembership GossipWorld::MembershipOf(
   return membership;
 }
 
-absl::Status GossipWorld::AddNode(int peer, GossipMembership membership) {
+absl::Status GossipWorld::AddNode(int peer, int index, const Roster& roster) {
   GossipDriverOptions node;
   v1::PeerHello& hello = node.machine.hello;
   hello.set_protocol_version(kProtocolVersion);
@@ -100,22 +98,22 @@ absl::Status GossipWorld::AddNode(int peer, GossipMembership membership) {
   hello.set_run_id(1);
   hello.set_spec_hash(options_.spec_hash);
   hello.set_name(NameOf(options_, peer));
-  hello.set_index(membership.self);
+  hello.set_index(index);
   hello.set_incarnation(static_cast<uint64_t>(peer) + 1 +
                         1000000 * incarnations_[peer]++);
-  hello.set_epoch(membership.epoch);
+  hello.set_epoch(roster.epoch);
   hello.set_all_to_all(!options_.ring_only || !options_.ring_only(peer));
   hello.set_software("parley simulate");
-  node.machine.names = std::move(membership.names);
-  node.addresses = std::move(membership.addresses);
+  node.machine.names = roster.names;
+  node.addresses = roster.addresses;
   node.machine.rounds = options_.rounds;
   node.machine.average_every = options_.average_every;
   node.machine.final_average = options_.final_average;
   node.machine.edge_timeout = options_.edge_timeout;
   node.machine.start_wait = options_.start_wait;
   node.machine.epoch_wait = options_.epoch_wait;
-  node.machine.first_round = membership.first_round;
-  node.machine.joins = membership.epoch > 0;
+  node.machine.first_round = roster.first_round;
+  node.machine.joins = roster.epoch > 0;
   node.algorithm = options_.algorithm;
   node.start = options_.start(peer);
   if (options_.on_round) {
@@ -143,7 +141,7 @@ absl::Status GossipWorld::AddNode(int peer, GossipMembership membership) {
                             .clock = &world_,
                             .control = world_.control(),
                             .work = world_.work(),
-                            .plan = std::move(membership.plan),
+                            .plan = roster.plan,
                             .trainer = trainers_.back().get()}));
   network_.Listen(peer, nodes_[peer].get());
   return absl::OkStatus();
@@ -169,7 +167,7 @@ absl::Status GossipWorld::ChangeMembership(
                    });
       continue;
     }
-    PARLEY_RETURN_IF_ERROR(AddNode(peer, membership));
+    PARLEY_RETURN_IF_ERROR(AddNode(peer, membership.self, Roster(membership)));
     StartNode(peer);
   }
   return absl::OkStatus();
@@ -199,9 +197,7 @@ absl::Status GossipWorld::Restart(int peer) {
   dead_.push_back(std::move(nodes_[peer]));
   killed_[peer] = false;
   network_.CutOff(peer, false);
-  GossipMembership membership = first_;
-  membership.self = peer;
-  PARLEY_RETURN_IF_ERROR(AddNode(peer, std::move(membership)));
+  PARLEY_RETURN_IF_ERROR(AddNode(peer, peer, first_));
   StartNode(peer);
   return absl::OkStatus();
 }

@@ -96,7 +96,19 @@ class GossipWorld {
   GossipMembership MembershipOf(const std::vector<int>& members, int64_t epoch,
                                 int64_t first_round,
                                 std::shared_ptr<EdgePlan> plan) const;
-  absl::Status AddNode(int peer, GossipMembership membership);
+  // A GossipMembership whose lists all peers share.
+  struct Roster {
+    explicit Roster(const GossipMembership& membership = {})
+        : epoch(membership.epoch),
+          first_round(membership.first_round),
+          names(membership.names),
+          addresses(membership.addresses),
+          plan(membership.plan) {}
+    int64_t epoch, first_round;
+    SharedStrings names, addresses;
+    std::shared_ptr<EdgePlan> plan;
+  };
+  absl::Status AddNode(int peer, int index, const Roster& roster);
   void StartNode(int peer);
 
   const GossipWorldOptions options_;
@@ -108,7 +120,7 @@ class GossipWorld {
   std::vector<bool> killed_;
   std::vector<bool> done_;
   std::vector<uint64_t> incarnations_;
-  GossipMembership first_;
+  Roster first_;
   int running_ = 0;
   absl::Status error_;
 };
