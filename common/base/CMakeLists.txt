@@ -8,6 +8,7 @@ add_library(parley_base STATIC
   log.cc
   machine.cc
   nearest.cc
+  out_of_memory.cc
   printable.cc
   random.cc
   service_manager.cc

@@ -1,11 +1,13 @@
 #include "common/base/machine.h"
 
 #include <sched.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cmath>
 #include <fstream>
+#include <limits>
 #include <thread>
 #include <vector>
 
@@ -118,6 +120,20 @@ int CoresOfMask() {
   return static_cast<int>(std::thread::hardware_concurrency());
 }
 
+// Returns the limit on the memory that the process has written to.
+int64_t ResidentLimit() {
+  const int64_t all = int64_t{sysconf(_SC_PHYS_PAGES)} * sysconf(_SC_PAGE_SIZE);
+  return std::min(all, ReadGroupLimits().memory.value_or(all));
+}
+
+int64_t SoftLimit(int resource) {
+  constexpr rlim_t kNone = std::numeric_limits<int64_t>::max();
+  rlimit limit;
+  return static_cast<int64_t>(getrlimit(resource, &limit) == 0
+                                  ? std::min(limit.rlim_cur, kNone)
+                                  : kNone);
+}
+
 }  // namespace
 
 GroupLimits ReadGroupLimits(const std::string& root) {
@@ -156,8 +172,21 @@ int UsableCores() {
 }
 
 int64_t UsableMemory() {
-  const int64_t all = int64_t{sysconf(_SC_PHYS_PAGES)} * sysconf(_SC_PAGE_SIZE);
-  return std::min(all, ReadGroupLimits().memory.value_or(all));
+  return std::min(
+      {ResidentLimit(), SoftLimit(RLIMIT_AS), SoftLimit(RLIMIT_DATA)});
+}
+
+int64_t MemoryLeft() {
+  static const int64_t resident_limit = ResidentLimit();
+  // In pages. Those of files do not count, because the kernel can drop them.
+  int64_t mapped = 0, resident = 0, of_files = 0, unused = 0, data = 0;
+  std::ifstream("/proc/self/statm") >> mapped >> resident >> of_files >>
+      unused >> unused >> data;
+  const int64_t page = sysconf(_SC_PAGE_SIZE);
+  return std::max<int64_t>(
+      0, std::min({resident_limit - (resident - of_files) * page,
+                   SoftLimit(RLIMIT_AS) - mapped * page,
+                   SoftLimit(RLIMIT_DATA) - data * page}));
 }
 
 }  // namespace parley

@@ -12,8 +12,13 @@ namespace parley {
 // allow, at least 1.
 int UsableCores();
 
-// Returns the machine's memory in bytes, or the cgroup limit if that is lower.
+// Returns the machine's memory in bytes, or the limit of the cgroup, of
+// `ulimit -v` or of `ulimit -d` if that is lower.
 int64_t UsableMemory();
+
+// Returns how many more bytes the process may use within those limits. It reads
+// /proc, so call it only before large allocations.
+int64_t MemoryLeft();
 
 // The lowest limits in the process's cgroup (v1 or v2) and its ancestors;
 // nullopt means no limit. `root` prefixes /proc and mount paths, for tests.

@@ -192,7 +192,8 @@ absl::StatusOr<Examples<T>> LoadArrays(const ArraysOptions& options,
   Examples<T> examples;
   examples.rows = filter.count(set.rows);
   examples.features = set.features;
-  PARLEY_RETURN_IF_ERROR(CheckDenseSize(examples.rows, examples.features));
+  PARLEY_RETURN_IF_ERROR(
+      CheckDenseRoom(examples.rows, examples.features, sizeof(T)));
   examples.dense.resize(examples.rows * examples.features);
   examples.target.resize(examples.rows);
   int64_t column = 0;

@@ -77,6 +77,8 @@ absl::StatusOr<Examples<T>> LoadCifar10(const Cifar10Options& options,
   Examples<T> examples;
   examples.rows = static_cast<int64_t>(records.kept.size());
   examples.features = kCifar10Features;
+  PARLEY_RETURN_IF_ERROR(
+      CheckDenseRoom(examples.rows, examples.features, sizeof(T)));
   examples.target.reserve(records.kept.size());
   for (const int64_t row : records.kept) {
     examples.target.push_back(static_cast<T>(records.labels[row]));

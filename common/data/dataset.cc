@@ -98,6 +98,20 @@ absl::Status CheckDenseSize(int64_t rows, int64_t features) {
                    kMaxDenseElements, " values"));
 }
 
+absl::Status CheckDenseRoom(int64_t rows, int64_t features,
+                            size_t value_bytes) {
+  PARLEY_RETURN_IF_ERROR(CheckDenseSize(rows, features));
+  constexpr int64_t kWorthChecking = 8 << 20;
+  const int64_t bytes = rows * features * static_cast<int64_t>(value_bytes);
+  if (bytes < kWorthChecking) return absl::OkStatus();
+  const int64_t left = MemoryLeft();
+  if (bytes <= left) return absl::OkStatus();
+  return absl::ResourceExhaustedError(
+      absl::StrCat(rows, " rows of ", features, " features need ", bytes,
+                   " bytes, but only ", left, " of the ", UsableMemory(),
+                   " bytes of usable memory are left"));
+}
+
 template <typename T>
 Dataset<T>::Dataset(Examples<T> examples) : end_(examples.rows) {
   const auto rows = static_cast<size_t>(examples.rows);

@@ -41,6 +41,10 @@ struct Examples {
 // is memory for.
 absl::Status CheckDenseSize(int64_t rows, int64_t features);
 
+// Like CheckDenseSize for an array that is about to be allocated, whose values
+// have `value_bytes` each. It also counts the memory that is already in use.
+absl::Status CheckDenseRoom(int64_t rows, int64_t features, size_t value_bytes);
+
 // A view of rows [begin, end) of shared arrays: copying and slicing are cheap,
 // and slices of one set share its memory. Thread-safe (immutable).
 template <typename T>

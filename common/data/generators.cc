@@ -174,7 +174,8 @@ absl::StatusOr<Examples<T>> Generate(const O& options, uint64_t seed,
   Examples<T> examples;
   examples.rows = filter.count(options.rows);
   examples.features = options.features;
-  PARLEY_RETURN_IF_ERROR(CheckDenseSize(examples.rows, examples.features));
+  PARLEY_RETURN_IF_ERROR(
+      CheckDenseRoom(examples.rows, examples.features, sizeof(T)));
   const absl::Span<const int64_t> kept = filter.rows();
   ReserveHugePages(examples.rows * examples.features, examples.dense);
   examples.dense.resize(examples.rows * examples.features);

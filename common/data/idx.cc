@@ -148,7 +148,8 @@ absl::StatusOr<Examples<T>> LoadIdx(const IdxOptions& options,
   Examples<T> examples;
   examples.rows = filter.count(rows);
   examples.features = images.row_bytes;
-  PARLEY_RETURN_IF_ERROR(CheckDenseSize(examples.rows, examples.features));
+  PARLEY_RETURN_IF_ERROR(
+      CheckDenseRoom(examples.rows, examples.features, sizeof(T)));
   // Reserved, not filled: memory is used up as rows arrive.
   ReserveHugePages(examples.rows * examples.features, examples.dense);
   examples.target.reserve(examples.rows);

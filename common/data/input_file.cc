@@ -14,6 +14,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
 #include "common/base/data_root.h"
+#include "common/base/machine.h"
 #include "common/base/status_macros.h"
 #include "common/data/file_kind.h"
 #include "common/data/spooled_pipe.h"
@@ -43,6 +44,13 @@ absl::Status CheckContent(const std::string& path, absl::string_view begin) {
 }
 
 }  // namespace
+
+absl::Status TooLargeForMemory(const std::string& path) {
+  return absl::ResourceExhaustedError(
+      absl::StrCat(path, ": the data does not fit in the ", UsableMemory(),
+                   " bytes of usable memory; use fewer rows or columns, or "
+                   "allow the process more memory"));
+}
 
 absl::StatusOr<std::unique_ptr<InputFile>> InputFile::Open(
     const std::string& path) {
@@ -125,6 +133,15 @@ InputFile::InputFile(std::string path, gzFile file, int64_t size_on_disk,
 InputFile::~InputFile() { gzclose_r(file_); }
 
 absl::StatusOr<int64_t> InputFile::Read(char* out, int64_t n) {
+  // In a container no allocation fails: the process would be killed instead.
+  constexpr int64_t kCheckEvery = 4 << 20;
+  if (unchecked_ >= kCheckEvery) {
+    static const int64_t reserve =
+        std::min(8 * kCheckEvery, UsableMemory() / 16);
+    if (MemoryLeft() < reserve) return TooLargeForMemory(path_);
+    unchecked_ = 0;
+  }
+  unchecked_ += n;
   int64_t done = 0;
   while (done < n) {
     const int got =

@@ -27,7 +27,8 @@ class InputFile {
   InputFile& operator=(const InputFile&) = delete;
 
   // Reads `n` bytes, fewer only at the end. DataLoss: the gzip data is cut off
-  // or damaged, or the disk failed.
+  // or damaged, or the disk failed. ResourceExhausted: what the caller has kept
+  // of the file has nearly filled the memory.
   absl::StatusOr<int64_t> Read(char* out, int64_t n);
 
   // InvalidArgument unless the file holds at least `bytes` when unpacked, which
@@ -52,7 +53,11 @@ class InputFile {
   const uint64_t size_on_disk_;
   const bool compressed_;
   const std::unique_ptr<Unpacker> unpacker_;  // null: none is needed
+  int64_t unchecked_ = 0;  // Bytes read since the memory was checked.
 };
+
+// Returns ResourceExhausted with a message that names the file and the memory.
+absl::Status TooLargeForMemory(const std::string& path);
 
 }  // namespace parley
 

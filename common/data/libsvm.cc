@@ -11,9 +11,11 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
+#include "common/base/machine.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/data/index_base.h"
+#include "common/data/input_file.h"
 #include "common/data/line_reader.h"
 #include "common/data/parse_number.h"
 
@@ -60,6 +62,8 @@ class Base {
   bool known_;
   bool zero_;
 };
+
+constexpr int64_t kEntriesWorthChecking = 1 << 20;
 
 // The rows that the filter keeps, sparse. Unless `all` is null, it gets the
 // targets of all rows and the index base.
@@ -143,6 +147,13 @@ absl::StatusOr<Examples<T>> Parse(const LibsvmOptions& options,
                                          wrong));
       }
       if (keep && !beyond) {
+        // The vectors are about to double.
+        if (kept.value.size() == kept.value.capacity() &&
+            std::ssize(kept.value) >= kEntriesWorthChecking &&
+            2 * kept.value.size() * sizeof(T) >
+                static_cast<size_t>(MemoryLeft())) {
+          return TooLargeForMemory(options.path);
+        }
         kept.column.push_back(static_cast<int32_t>(index - 1));
         kept.value.push_back(value);
       }
@@ -210,7 +221,8 @@ absl::StatusOr<Examples<T>> LoadLibsvm(const LibsvmOptions& options,
   PARLEY_ASSIGN_OR_RETURN(Examples<T> examples,
                           Parse<T>(options, filter, nullptr));
   if (!options.dense) return examples;
-  PARLEY_RETURN_IF_ERROR(CheckDenseSize(examples.rows, examples.features));
+  PARLEY_RETURN_IF_ERROR(
+      CheckDenseRoom(examples.rows, examples.features, sizeof(T)));
   return Densify(std::move(examples));
 }
 

@@ -134,7 +134,8 @@ absl::StatusOr<Examples<T>> LoadText(const TextOptions& options,
   Examples<T> examples;
   examples.rows = filter.count(characters.rows);
   examples.features = options.context;
-  PARLEY_RETURN_IF_ERROR(CheckDenseSize(examples.rows, examples.features));
+  PARLEY_RETURN_IF_ERROR(
+      CheckDenseRoom(examples.rows, examples.features, sizeof(T)));
   examples.dense.reserve(examples.rows * examples.features);
   examples.target.reserve(examples.rows);
   for (int64_t row = 0; row < characters.rows; ++row) {

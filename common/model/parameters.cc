@@ -23,6 +23,8 @@
 #include "absl/strings/string_view.h"
 #include "common/base/huge_pages.h"
 #include "common/base/log.h"
+#include "common/base/machine.h"
+#include "common/base/out_of_memory.h"
 #include "common/kernels/kernels.h"
 
 namespace parley {
@@ -35,6 +37,7 @@ constexpr size_t kAlignment = 64;
 // a peer took four models more than it held. Below, the heap is faster, as its
 // pages are there already.
 constexpr size_t kMappedBytes = 8 << 20;
+constexpr size_t kCheckedBytes = 32 << 20;
 
 // Preceded by its size.
 char* Allocate(size_t bytes, bool zeros) {
@@ -42,6 +45,10 @@ char* Allocate(size_t bytes, bool zeros) {
       (bytes + kAlignment - 1) / kAlignment * kAlignment + kAlignment;
   void* block;
   if (size >= kMappedBytes) {
+    // Beyond a container's limit, mmap succeeds and the process is killed
+    // later.
+    if (size >= kCheckedBytes && size > static_cast<size_t>(MemoryLeft()))
+      ExitOutOfMemory();
     block = mmap(nullptr, size, PROT_READ | PROT_WRITE,
                  MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
     if (block == MAP_FAILED) block = nullptr;
@@ -50,10 +57,7 @@ char* Allocate(size_t bytes, bool zeros) {
     block = std::aligned_alloc(kAlignment, size);
     if (block != nullptr && zeros) std::memset(block, 0, size);
   }
-  if (block == nullptr) {
-    Fatal(__FILE__, __LINE__,
-          absl::StrCat("out of memory: cannot allocate ", size, " bytes"));
-  }
+  if (block == nullptr) ExitOutOfMemory();
   std::memcpy(block, &size, sizeof(size));
   return static_cast<char*>(block) + kAlignment;
 }

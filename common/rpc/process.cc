@@ -19,6 +19,7 @@
 #include "absl/time/clock.h"
 #include "common/base/log.h"
 #include "common/base/mutex.h"
+#include "common/base/out_of_memory.h"
 
 namespace parley {
 namespace {
@@ -92,6 +93,8 @@ void LogProtobuf(google::protobuf::LogLevel level, const char*, int,
 }  // namespace
 
 void TuneProcess() {
+  ExitIfMemoryRunsOut();
+
   // Memory of receive buffers, of chunks, stays in the process instead of being
   // mapped, faulted in and unmapped again for each of them. What is much larger
   // is mapped: each thread would keep what it has freed. The padding is less
@@ -99,6 +102,11 @@ void TuneProcess() {
   mallopt(M_MMAP_THRESHOLD, 8 << 20);
   mallopt(M_TRIM_THRESHOLD, -1);  // never
   mallopt(M_TOP_PAD, 4 << 20);
+  // Each further arena reserves 64 MiB of what `ulimit -v` allows.
+  if (rlimit space;
+      getrlimit(RLIMIT_AS, &space) == 0 && space.rlim_cur != RLIM_INFINITY) {
+    mallopt(M_ARENA_MAX, 2);
+  }
 
   absl::SetMutexDeadlockDetectionMode(absl::OnDeadlockCycle::kIgnore);
 

@@ -12,8 +12,8 @@ namespace parley {
 // piece of work before those that they wake (an exchange takes a third less),
 // turns Abseil's deadlock detection off, raises the limit of open files to what
 // is allowed (gRPC 1.51 stops listening for good once it runs out), has gRPC
-// look up names as the system does, ignores SIGPIPE, and sends the complaints
-// of gRPC and protobuf to our log.
+// look up names as the system does, ignores SIGPIPE, reports exhausted memory,
+// and sends the complaints of gRPC and protobuf to our log.
 void TuneProcess();
 
 // Likewise, for a coordinator. Has gRPC 1.51 keep to the size of receive

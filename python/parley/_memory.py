@@ -1,9 +1,10 @@
-"""How much memory this process may use: a container's limit counts."""
+"""How much memory this process may use: a container's limit and ulimit count."""
 
 from __future__ import annotations
 
 import os
 import pathlib
+import sys
 from collections.abc import Iterator
 
 _UNKNOWN = 16 << 30
@@ -39,4 +40,9 @@ def usable_memory(root: pathlib.Path = pathlib.Path("/")) -> int:
             limits.append(int(file.read_text()))
         except (OSError, ValueError):  # not there, or "max"
             pass
+    if sys.platform != "win32":
+        import resource
+        for kind in (resource.RLIMIT_AS, resource.RLIMIT_DATA):
+            if (soft := resource.getrlimit(kind)[0]) != resource.RLIM_INFINITY:
+                limits.append(soft)
     return min(limits)

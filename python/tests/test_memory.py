@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pathlib
+import resource
 
 import pytest
 
@@ -28,3 +29,10 @@ def test_the_limit_of_a_control_group_counts(tmp_path: pathlib.Path, group: str,
     assert usable_memory(tmp_path) == 4096
     write(tmp_path / "sys/fs/cgroup" / file, "max\n")
     assert usable_memory(tmp_path) == machine
+
+
+@pytest.mark.parametrize("kind", [resource.RLIMIT_AS, resource.RLIMIT_DATA])
+def test_ulimit_counts(monkeypatch: pytest.MonkeyPatch, kind: int) -> None:
+    none = resource.RLIM_INFINITY
+    monkeypatch.setattr(resource, "getrlimit", lambda of: (4096 if of == kind else none, none))
+    assert usable_memory() == 4096
