@@ -15,7 +15,7 @@ FROM debian:bookworm-slim AS programs
 RUN apt-get update \
  && apt-get install -y --no-install-recommends \
     libgrpc++1.51 libgrpc29 libprotobuf32 libabsl20220623 libxxhash0 zlib1g libssl3 libstdc++6 \
-    libcpp-httplib0.11 libprometheus-cpp-core1.0 libjpeg62-turbo libpng16-16 openssl tzdata \
+    libcpp-httplib0.11 libprometheus-cpp-core1.0 libjpeg62-turbo libpng16-16 libutf8proc2 openssl tzdata \
  && rm -rf /var/lib/apt/lists/* \
  && groupadd --gid 1000 parley && useradd --uid 1000 --gid 1000 --create-home parley \
  && install -d -o parley -g parley -m 1777 /parley/runs /parley/data /state \

@@ -129,6 +129,13 @@ std::vector<FeatureUse> MakeFeatureTable() {
              c.data().prepare().prepared(),
              [](const auto& x) { return !x.text().reference().empty(); });
        }},
+      {{"data.prepare.codes"},
+       By::kTrainer,
+       [](C c) {
+         return absl::c_any_of(
+             c.data().prepare().prepared(),
+             [](const auto& x) { return x.text().as_written(); });
+       }},
       // Clients of 0.2 keep the incomplete rows, and so divide other rows.
       {{"data.prepare.skip_missing", {}, true},
        By::kTrainer,
@@ -150,6 +157,20 @@ std::vector<FeatureUse> MakeFeatureTable() {
        By::kTrainer,
        [](C c) {
          return c.diagnostics().average_direction().probe().has_image_folder();
+       }},
+      {{"data.train.image_folder.skip_damaged", {}, true},
+       By::kTrainer,
+       [](C c) { return c.data().train().image_folder().skip_damaged(); }},
+      {{"data.test.image_folder.skip_damaged"},
+       By::kProgram,
+       [](C c) {
+         return c.has_gossip() && c.data().test().image_folder().skip_damaged();
+       }},
+      {{"diagnostics.average_direction.probe.image_folder.skip_damaged"},
+       By::kTrainer,
+       [](C c) {
+         const v1::Source& probe = c.diagnostics().average_direction().probe();
+         return probe.image_folder().skip_damaged();
        }},
       {{"data.partition.consecutive", {}, true},
        By::kTrainer,

@@ -10,7 +10,7 @@
 #include "common/config/facts.h"
 #include "common/config/image_rules.h"
 #include "common/data/cifar10.h"
-#include "common/prepare/column_summarizer.h"
+#include "common/data/codes.h"
 #include "common/prepare/declared.h"
 #include "common/prepare/fit.h"
 
@@ -224,8 +224,12 @@ class DataRules {
     std::set<std::string> known;
     for (int i = 0; i < text.categories_size(); ++i) {
       const std::string& category = text.categories(i);
+      const std::string code = CodeText(category);
       const bool missing = IsMissing(category);
-      if (missing || !known.insert(FieldText(category, FieldForm())).second) {
+      if (missing || !known
+                          .emplace(ValueOfCode(code) ? WithoutZeroFraction(code)
+                                                     : category)
+                          .second) {
         complaints_.Conflict(
             absl::StrCat(path, ".categories[", i, "]"),
             absl::StrCat("is \"", category, "\", which ",

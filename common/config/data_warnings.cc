@@ -1,5 +1,6 @@
 #include "common/config/data_warnings.h"
 
+#include <algorithm>
 #include <deque>
 #include <map>
 #include <utility>
@@ -11,8 +12,10 @@
 #include "common/config/facts.h"
 #include "common/config/own_data_form.h"
 #include "common/config/survey.h"
+#include "common/data/codes.h"
 #include "common/data/csv_rows.h"
 #include "common/data/encoding.h"
+#include "common/data/spelling.h"
 #include "common/files/file_io.h"
 #include "common/prepare/column_summarizer.h"
 #include "common/prepare/foreign_values.h"
@@ -52,7 +55,8 @@ absl::StatusOr<std::vector<ClientSummary>> SummarizeSites(
     if (!more) break;
     if (csv.skip_missing && rows.LacksFeature()) continue;
     const std::string key =
-        layout.group ? AsUtf8(rows.fields()[*layout.group]) : name;
+        layout.group ? ComposedText(AsUtf8(rows.fields()[*layout.group]))
+                     : name;
     if (sites.size() == kSitesChecked && !sites.contains(key)) continue;
     Site& site = sites[key];
     if (++site.rows > kRowsCheckedPerSite) {
@@ -115,6 +119,35 @@ std::optional<CsvOptions> PreparedCsv(const std::string& spec,
   return csv;
 }
 
+// Returns what it has found if the file cannot be read to its end.
+ForeignValues FindForeignValues(const CsvOptions& csv,
+                                const v1::Prepare& prepare) {
+  ForeignValues foreign(prepare);
+  absl::StatusOr<CsvRows> rows = CsvRows::Open(csv);
+  if (!rows.ok()) return foreign;
+  const CsvLayout& layout = rows->layout();
+  while (rows->Next().value_or(false)) {
+    if (csv.skip_missing && rows->LacksFeature()) continue;
+    for (size_t i = 0; i < layout.features.size(); ++i) {
+      foreign.Add(i, rows->fields()[layout.features[i]], layout.form());
+    }
+  }
+  return foreign;
+}
+
+// No survey shows how a file spells the numbers among declared categories.
+Warnings DeclaredCodeWarnings(const CsvOptions& csv,
+                              const v1::Prepare& prepare) {
+  const bool declares =
+      std::ranges::any_of(prepare.column(), [](const auto& way) {
+        return std::ranges::any_of(
+            way.text().categories(),
+            [](const auto& text) { return ValueOfCode(text).has_value(); });
+      });
+  if (!declares || prepare.prepared().empty()) return {};
+  return Shortened(FindForeignValues(csv, prepare).CodeWarnings());
+}
+
 }  // namespace
 
 Warnings ReadDataWarnings(const std::string& folder) {
@@ -142,31 +175,22 @@ Warnings SurveyWarnings(const std::vector<ClientSummary>& clients,
 
 Warnings TrainWarnings(const v1::RunConfig& config) {
   const v1::Data& data = config.data();
-  if (!data.train().has_csv() || !data.has_prepare() ||
-      config.privacy().has_dp()) {
-    return {};
-  }
+  if (!data.train().has_csv() || !data.has_prepare()) return {};
   CsvOptions csv =
       std::get<CsvOptions>(SourceOf(config, data.train(), "train").kind);
   csv.group = data.partition().by_column().column();
-  return CheckFile(csv, "data.train", data.prepare());
+  Warnings warnings = DeclaredCodeWarnings(csv, data.prepare());
+  if (config.privacy().has_dp()) return warnings;
+  for (std::string& warning : CheckFile(csv, "data.train", data.prepare()))
+    warnings.push_back(std::move(warning));
+  return warnings;
 }
 
 Warnings ForeignValueWarnings(const std::string& spec,
                               const v1::RunConfig& config) {
   const std::optional<CsvOptions> csv = PreparedCsv(spec, config);
   if (!csv) return {};
-  absl::StatusOr<CsvRows> rows = CsvRows::Open(*csv);
-  if (!rows.ok()) return {};
-  const CsvLayout& layout = rows->layout();
-  ForeignValues foreign(config.data().prepare());
-  while (rows->Next().value_or(false)) {
-    if (csv->skip_missing && rows->LacksFeature()) continue;
-    for (size_t i = 0; i < layout.features.size(); ++i) {
-      foreign.Add(i, rows->fields()[layout.features[i]], layout.form());
-    }
-  }
-  return Shortened(foreign.Warnings());
+  return Shortened(FindForeignValues(*csv, config.data().prepare()).Warnings());
 }
 
 Warnings OwnDataWarnings(const std::string& spec, const v1::RunConfig& config) {
@@ -174,7 +198,8 @@ Warnings OwnDataWarnings(const std::string& spec, const v1::RunConfig& config) {
                           config.start().has_file() ||
                           config.data().has_train();
   const std::optional<CsvOptions> csv = PreparedCsv(spec, config);
-  if (!unsurveyed || !csv) return {};
+  if (!csv) return {};
+  if (!unsurveyed) return DeclaredCodeWarnings(*csv, config.data().prepare());
   Warnings warnings = CheckFile(*csv, "this site", config.data().prepare());
   for (std::string& warning : ForeignValueWarnings(spec, config)) {
     warnings.push_back(std::move(warning));

@@ -8,7 +8,6 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/functional/function_ref.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/config/build.h"
@@ -18,6 +17,7 @@
 #include "common/config/survey.h"
 #include "common/config/validate.h"
 #include "common/data/csv_rows.h"
+#include "common/data/spelling.h"
 #include "common/statistics/describer.h"
 #include "common/statistics/site_description.h"
 
@@ -48,10 +48,22 @@ absl::Status ReadSiteRows(CsvOptions csv, const v1::RunConfig& config,
   const CsvLayout& layout = rows.layout();
   std::vector<std::string> names =
       csv.columns.empty() ? rows.FeatureColumns() : csv.columns;
+  // Sites must agree on a name's Unicode form, and follow the run file's.
+  const DescriptionOptions options = DescriptionOptionsOf(config);
+  for (std::string& own : names) {
+    const std::string composed = ComposedText(own);
+    if (csv.columns.empty() && composed != own &&
+        !absl::c_linear_search(names, composed))
+      own = composed;
+  }
+  for (const std::string& name : options.categorical) {
+    const auto own = std::ranges::find(names, ComposedText(name));
+    if (own != names.end() && !absl::c_linear_search(names, name)) *own = name;
+  }
   for (const std::string& name : {curves.time(), curves.by()}) {
     if (absl::c_linear_search(names, name)) continue;
     for (std::string& own : names) {
-      if (absl::EqualsIgnoreCase(own, name)) own = name;
+      if (NameKey(own) == NameKey(name)) own = name;
     }
   }
   std::map<const SiteTable*, std::vector<SiteColumn*>> columns_of;

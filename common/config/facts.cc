@@ -90,6 +90,13 @@ void ReadOutcomes(const v1::RunConfig& config, CsvOptions& csv) {
   if (config.model().has_cox()) csv.outcome = CsvOptions::Outcome::kEvent;
   if (config.model().has_poisson()) csv.outcome = CsvOptions::Outcome::kCount;
   csv.duration = DurationColumnOf(config.model());
+  if (TargetKindOf(config.model()) != TargetKind::kReal) {
+    // A run that has begun has by_name, and gets names only from its survey.
+    const bool named = !config.model().class_names().empty() ||
+                       !config.data().has_by_name() || NeedsSurvey(config);
+    csv.numerals = named ? CsvOptions::Numerals::kClassNames
+                         : CsvOptions::Numerals::kClassIndices;
+  }
   // A saved model has no `local`, but keeps its references.
   csv.marks_imputed =
       config.local().has_newton() ||
@@ -202,8 +209,10 @@ DataSource SourceOf(const v1::RunConfig& config, const v1::Source& source,
                                    config.model().exported().inputs().end()}};
       break;
     case v1::Source::kImageFolder:
-      result.kind = ImageFolderOptions{source.image_folder().path(),
-                                       TransformOf(config.data().images())};
+      result.kind = ImageFolderOptions{
+          .path = source.image_folder().path(),
+          .transform = TransformOf(config.data().images()),
+          .skip_damaged = source.image_folder().skip_damaged()};
       break;
     case v1::Source::KIND_NOT_SET:
       break;  // refused by ValidateRun; the loader refuses its empty path
@@ -326,7 +335,10 @@ absl::StatusOr<DataFacts> ProbeData(const v1::RunConfig& given) {
     return facts;
   }
 
-  const DataSource train = SourceOf(config, config.data().train(), "train");
+  DataSource train = SourceOf(config, config.data().train(), "train");
+  // The reader then warns of identifiers that may be one person's.
+  if (auto* csv = std::get_if<CsvOptions>(&train.kind))
+    csv->unit = IdColumnOf(config);
   PARLEY_RETURN_IF_ERROR(CheckImages(config, train));
   if (model.has_cnn()) {
     PARLEY_ASSIGN_OR_RETURN(const std::optional<ImageShape> image,
@@ -369,6 +381,8 @@ absl::StatusOr<DataFacts> ProbeData(const v1::RunConfig& given) {
   }
   PARLEY_ASSIGN_OR_RETURN(const TargetMap map,
                           TargetMap::CreateFor(kind, targets, names));
+  if (const std::string doubt = DoubtClassNames(targets, names); !doubt.empty())
+    LogWarning("data.train: ", doubt);
   PARLEY_RETURN_IF_ERROR(CheckFacts(config, targets.features, map.classes()));
   if (model.has_exported()) {
     PARLEY_RETURN_IF_ERROR(CheckExportedTargets(model, names, targets.values));

@@ -172,7 +172,7 @@ absl::Status CheckExportedImages(const v1::Images& images,
 }
 
 absl::StatusOr<ImageFolderOptions> OwnFolderOptions(const v1::Data& data,
-                                                    const std::string& path) {
+                                                    ImageFolderOptions folder) {
   if (!data.has_images()) {
     return absl::InvalidArgumentError(
         "the run does not take pictures: its run file has no data.images, "
@@ -187,7 +187,8 @@ absl::StatusOr<ImageFolderOptions> OwnFolderOptions(const v1::Data& data,
     return absl::InvalidArgumentError(absl::StrCat(
         "data.images is invalid: ", data.images().ShortDebugString()));
   }
-  return ImageFolderOptions{path, TransformOf(data.images())};
+  folder.transform = TransformOf(data.images());
+  return folder;
 }
 
 absl::StatusOr<TargetMap> MapOfSubfolders(const v1::Model& model,

@@ -25,10 +25,10 @@ void CheckImageRules(const v1::RunConfig& config, Complaints& complaints);
 absl::Status CheckExportedImages(const v1::Images& images,
                                  const ExportedFile& file);
 
-// Returns the options for reading a folder that the run file does not name, or
+// Completes the options of a folder that the run file does not name. Returns
 // InvalidArgument if the run has no data.images.
 absl::StatusOr<ImageFolderOptions> OwnFolderOptions(const v1::Data& data,
-                                                    const std::string& path);
+                                                    ImageFolderOptions folder);
 
 // Maps the subfolders in `folder` to the model's classes: by model.class_names
 // or, if there are none, by the numbers that the subfolders are named after.

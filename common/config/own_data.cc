@@ -78,7 +78,7 @@ absl::Status Complete(const v1::RunConfig& config, Kind& kind) {
     return absl::OkStatus();
   };
   const auto complete_images = [&](ImageFolderOptions& folder) -> absl::Status {
-    PARLEY_ASSIGN_OR_RETURN(folder, OwnFolderOptions(data, folder.path));
+    PARLEY_ASSIGN_OR_RETURN(folder, OwnFolderOptions(data, folder));
     return absl::OkStatus();
   };
   return std::visit(
@@ -246,6 +246,11 @@ absl::StatusOr<PartData<T>> LoadOwn(const std::string& spec,
         "assuming that this file's feature indices start at 1, although those "
         "of the run file's data start at 0: add zero_based=yes to --data if "
         "they start at 0, or zero_based=no to confirm");
+  }
+  if (std::string doubt =
+          DoubtClassNames(targets, ClassNamesOf(config.model()));
+      !doubt.empty()) {
+    targets.doubts.push_back(std::move(doubt));
   }
   LogNotes(absl::StrCat("--data ", spec), targets);
   return TakeOwn<T>(config, source, std::move(examples), targets);

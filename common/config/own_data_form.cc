@@ -210,8 +210,14 @@ std::optional<Kind> ReadArrays(absl::string_view rest) {
 }
 
 std::optional<Kind> ReadImages(absl::string_view rest) {
-  ImageFolderOptions folder{.path = PathOf(rest)};
-  if (folder.path.empty()) return std::nullopt;
+  const std::optional<Options> options = ReadOptions(rest, {"skip_damaged"});
+  if (!options) return std::nullopt;
+  ImageFolderOptions folder{.path = options->path};
+  for (const auto& [name, value] : options->values) {
+    const std::optional<bool> truth = TruthOf(value);
+    if (!truth) return std::nullopt;
+    folder.skip_damaged = *truth;
+  }
   return folder;
 }
 
@@ -233,7 +239,7 @@ constexpr Form kForms[] = {
     {"cifar10", "PATH[,PATH]...", ReadCifar10},
     {"text", "PATH", ReadText},
     {"arrays", "PATH[,target=NAME]", ReadArrays},
-    {"images", "FOLDER", ReadImages},
+    {"images", "FOLDER[,skip_damaged=yes]", ReadImages},
 };
 
 }  // namespace

@@ -5,6 +5,7 @@
 #include "common/base/printable.h"
 #include "common/config/facts.h"
 #include "common/data/csv_number.h"
+#include "common/data/spelling.h"
 
 namespace parley {
 namespace {
@@ -19,7 +20,7 @@ bool HasTwoClasses(const v1::Model& model) {
 
 bool IsSameLabel(const std::string& a, const std::string& b) {
   double x = 0, y = 0;
-  return absl::EqualsIgnoreCase(a, b) ||
+  return NameKey(a) == NameKey(b) ||
          (ReadNumber(a, Decimal::kPoint, x) == nullptr &&
           ReadNumber(b, Decimal::kPoint, y) == nullptr && x == y);
 }
@@ -37,7 +38,8 @@ absl::Status OrderClasses(v1::Model& model) {
   }
   if (!names.empty()) {
     // An exact match comes first, because two classes may differ in case.
-    if (names[0] != positive && IsSameLabel(names[1], positive)) {
+    if (ComposedText(names[0]) != ComposedText(positive) &&
+        IsSameLabel(names[1], positive)) {
       return absl::OkStatus();
     }
     if (!IsSameLabel(names[0], positive)) {

@@ -13,6 +13,8 @@
 #include "common/base/status_macros.h"
 #include "common/base/utf8.h"
 #include "common/config/facts.h"
+#include "common/data/codes.h"
+#include "common/prepare/column_summarizer.h"
 #include "common/privacy/set_sketch.h"
 
 namespace parley {
@@ -34,10 +36,11 @@ constexpr char kNumberLabelTag[] = "numb";  // The bytes of a double.
 constexpr char kTextLabelTag[] = "text";
 constexpr char kClassesTag[] = "clas";  // DataSummary.classes, in decimal.
 
-void AddValues(const v1::ColumnSummary& column, int place, StringCounts& out) {
+void AddValues(const v1::ColumnSummary& column, int place, bool as_written,
+               StringCounts& out) {
   for (const v1::TextCount& value : column.text()) {
-    out[absl::StrCat(absl::Dec(place, absl::kZeroPad4), value.text())] =
-        value.rows();
+    out[absl::StrCat(absl::Dec(place, absl::kZeroPad4),
+                     TextOf(value, as_written))] += value.rows();
   }
 }
 
@@ -62,13 +65,13 @@ int64_t ChunksOf(const StringCounts& strings) {
 }
 
 absl::StatusOr<Tally> TallyTotals(
-    const std::vector<const v1::ColumnSummary*>& columns,
+    bool as_written, const std::vector<const v1::ColumnSummary*>& columns,
     const v1::DataSummary& summary) {
   std::vector<int64_t> counts;
   std::vector<ExactSum> sums;
   for (const v1::ColumnSummary* column : columns) {
     StringCounts values;
-    AddValues(*column, 0, values);
+    AddValues(*column, 0, as_written, values);
     counts.insert(
         counts.end(),
         {column->numbers(), column->texts(), column->missing(),
@@ -87,18 +90,19 @@ absl::StatusOr<Tally> TallyTotals(
   return tally;
 }
 
-Tally TallyValues(const v1::SurveyQuestion::Values& question,
+Tally TallyValues(const v1::SurveyQuestion& question,
                   const std::vector<const v1::ColumnSummary*>& columns,
                   const v1::DataSummary& summary) {
   StringCounts strings;
   std::vector<int64_t> others;
   for (const v1::ColumnSummary* column : columns) {
-    AddValues(*column, static_cast<int>(others.size()), strings);
+    AddValues(*column, static_cast<int>(others.size()), question.as_written(),
+              strings);
     others.push_back(column->other_texts());
   }
-  if (question.labels()) AddLabels(summary, strings);
+  if (question.values().labels()) AddLabels(summary, strings);
   Tally tally;
-  tally.SetCounts("sketch", MakeSetSketch(strings, question.chunks()));
+  tally.SetCounts("sketch", MakeSetSketch(strings, question.values().chunks()));
   tally.SetCounts("others", others);
   return tally;
 }
@@ -115,10 +119,14 @@ absl::Status TooManyValues() {
 
 class SecureQuestionnaire final : public Questionnaire {
  public:
-  SecureQuestionnaire(std::vector<v1::PrepareColumn> columns, bool labels)
-      : ways_(std::move(columns)), asks_labels_(labels) {
+  SecureQuestionnaire(std::vector<v1::PrepareColumn> columns, bool labels,
+                      bool as_written)
+      : ways_(std::move(columns)),
+        asks_labels_(labels),
+        as_written_(as_written && !ways_.empty()) {
     if (ways_.empty() && !labels) return;
     question_.emplace().mutable_totals();
+    question_->set_as_written(as_written_);
     for (const auto& way : ways_) question_->add_columns(way.name());
   }
 
@@ -160,6 +168,7 @@ class SecureQuestionnaire final : public Questionnaire {
       return MalformedSurveySum();
     }
     v1::SurveyQuestion next;
+    next.set_as_written(as_written_);
     int64_t chunks = asks_labels_ ? label_chunks[0] : 0;
     for (size_t i = 0; i < ways_.size(); ++i) {
       const v1::PrepareColumn& way = ways_[i];
@@ -175,6 +184,10 @@ class SecureQuestionnaire final : public Questionnaire {
       rest.set_numbers(count[kNumbers] - count[kSummed]);
       rest.set_texts(count[kTexts]);
       rest.set_missing(count[kMissing]);
+      if (as_written_) {
+        summed.set_as_written(false);
+        rest.set_as_written(false);
+      }
       if (way.has_text() || (!way.has_number() && count[kTexts] > 0)) {
         next.add_columns(way.name());
         chunks += count[kChunks];
@@ -241,14 +254,20 @@ class SecureQuestionnaire final : public Questionnaire {
       return true;
     }
     if (number < 0 || number >= asked.columns_size()) return false;
-    v1::TextCount& added = *columns_[asked.columns(number)].rest.add_text();
-    added.set_text(value);
+    v1::ColumnSummary& column = columns_[asked.columns(number)].rest;
+    v1::TextCount& added = *column.add_text();
+    added.set_text(as_written_ ? FieldText(value, FieldForm()) : value);
     added.set_rows(count);
+    if (added.text() != value) added.set_written(value);
+    // A site reports a zero fraction only if it also has the number without.
+    if (as_written_ && (IsCode(value) || WithoutZeroFraction(value) != value))
+      column.set_as_written(true);
     return true;
   }
 
   const std::vector<v1::PrepareColumn> ways_;
   const bool asks_labels_;
+  const bool as_written_;
   std::optional<v1::SurveyQuestion> question_;
   std::map<std::string, Pooled> columns_;
   v1::DataSummary labels_;
@@ -257,10 +276,12 @@ class SecureQuestionnaire final : public Questionnaire {
 }  // namespace
 
 std::unique_ptr<Questionnaire> MakeSecureQuestionnaire(
-    const v1::RunConfig& config, std::vector<v1::PrepareColumn> columns) {
+    const v1::RunConfig& config, std::vector<v1::PrepareColumn> columns,
+    bool as_written) {
   const bool labels = TargetKindOf(config.model()) != TargetKind::kReal &&
                       config.model().class_names().empty();
-  return std::make_unique<SecureQuestionnaire>(std::move(columns), labels);
+  return std::make_unique<SecureQuestionnaire>(std::move(columns), labels,
+                                               as_written);
 }
 
 absl::StatusOr<Tally> TallySummary(const v1::SurveyQuestion& question,
@@ -280,8 +301,9 @@ absl::StatusOr<Tally> TallySummary(const v1::SurveyQuestion& question,
     if (column.empty()) return InvalidSurveyQuestion();
     columns.push_back(column.mapped());
   }
-  if (question.has_totals()) return TallyTotals(columns, summary);
-  return TallyValues(question.values(), columns, summary);
+  if (question.has_totals())
+    return TallyTotals(question.as_written(), columns, summary);
+  return TallyValues(question, columns, summary);
 }
 
 }  // namespace parley

@@ -11,8 +11,10 @@
 namespace parley {
 
 // `columns` are those that need statistics.
+// `as_written` says that all clients can report codes such as 0420.
 std::unique_ptr<Questionnaire> MakeSecureQuestionnaire(
-    const v1::RunConfig& config, std::vector<v1::PrepareColumn> columns);
+    const v1::RunConfig& config, std::vector<v1::PrepareColumn> columns,
+    bool as_written);
 
 // Returns a client's answer, given its SummarizeOwn. Returns InvalidArgument if
 // the question is invalid.

@@ -9,7 +9,6 @@
 #include <utility>
 #include <variant>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/config/build.h"
@@ -21,6 +20,7 @@
 #include "common/config/validate.h"
 #include "common/data/csv_number.h"
 #include "common/data/csv_rows.h"
+#include "common/data/spelling.h"
 #include "common/prepare/column_summarizer.h"
 #include "common/privacy/noise.h"
 #include "common/wire/protocol.h"
@@ -40,7 +40,7 @@ std::string SpelledAs(const std::vector<std::string>& names,
     return column;
   }
   for (const std::string& name : names) {
-    if (absl::EqualsIgnoreCase(name, column)) return name;
+    if (NameKey(name) == NameKey(column)) return name;
   }
   return column;
 }
@@ -100,6 +100,8 @@ void TellLabels(const SourceTargets& targets, v1::DataSummary* summary) {
   }
   const std::set<double> labels(targets.values.begin(), targets.values.end());
   summary->mutable_label()->Assign(labels.begin(), labels.end());
+  summary->mutable_label_written()->Assign(targets.spellings.begin(),
+                                           targets.spellings.end());
   summary->set_classes(targets.classes);
 }
 
@@ -282,8 +284,7 @@ absl::StatusOr<DataSource> SurveyedSource(const std::string& spec,
   source.seed = config.seed();
   PARLEY_ASSIGN_OR_RETURN(source.kind, ReadOwnDataForm(spec));
   if (auto* const folder = std::get_if<ImageFolderOptions>(&source.kind)) {
-    PARLEY_ASSIGN_OR_RETURN(*folder,
-                            OwnFolderOptions(config.data(), folder->path));
+    PARLEY_ASSIGN_OR_RETURN(*folder, OwnFolderOptions(config.data(), *folder));
   } else if (auto* const csv = std::get_if<CsvOptions>(&source.kind)) {
     csv->columns = ColumnsToRead(config.data());
     csv->by_name = true;
@@ -329,7 +330,10 @@ v1::DataSummary WithoutStatistics(const v1::DataSummary& summary) {
   names.set_image_height(summary.image_height());
   names.set_image_width(summary.image_width());
   for (const v1::ColumnSummary& column : summary.column()) {
-    names.add_column()->set_name(column.name());
+    v1::ColumnSummary& named = *names.add_column();
+    named.set_name(column.name());
+    // This says only that the client can report codes.
+    if (column.has_as_written()) named.set_as_written(false);
   }
   return names;
 }

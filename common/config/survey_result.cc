@@ -6,7 +6,6 @@
 #include <set>
 #include <utility>
 
-#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
@@ -16,7 +15,9 @@
 #include "common/config/ranges.h"
 #include "common/config/secure_survey.h"
 #include "common/config/survey.h"
+#include "common/data/codes.h"
 #include "common/data/csv_number.h"
+#include "common/data/spelling.h"
 #include "common/prepare/declared.h"
 #include "common/prepare/preparer.h"
 #include "common/prepare/reference.h"
@@ -26,37 +27,82 @@ namespace {
 
 using ColumnsByName = std::map<std::string, std::vector<ClientColumn>>;
 
+// Returns a client's numeric labels as its file writes them.
+std::vector<std::string> WrittenLabels(const v1::DataSummary& summary) {
+  std::vector<std::string> labels;
+  for (int i = 0; i < summary.label_size(); ++i) {
+    const bool written =
+        i < summary.label_written_size() &&
+        ValueOfCode(summary.label_written(i)) == summary.label(i);
+    labels.push_back(written ? summary.label_written(i)
+                             : UsualDigits(summary.label(i)));
+  }
+  return labels;
+}
+
 // Labels of all clients, as if one had them: numbers where all are, of which
-// yes and no are 1 and 0.
+// yes and no are 1 and 0. Its doubts are about labels in several spellings.
 SourceTargets Together(const std::vector<ClientSummary>& clients) {
   SourceTargets all;
-  std::set<double> numbers;
-  std::map<std::string, std::string> texts;  // by small letters
+  std::map<double, std::string> numbers;
+  std::map<std::string, std::string> texts;  // by NameKey
+  std::string merged;
+  const auto add_number = [&](double label, const std::string& text) {
+    std::string& known = numbers.emplace(label, text).first->second;
+    if (known == text) return;
+    merged = DoubtSpellings("the labels", {known, text});
+    if (text.size() > known.size()) known = text;
+  };
+  const auto add_text = [&texts](const std::string& label) {
+    std::string& known = texts.emplace(NameKey(label), label).first->second;
+    known = std::min(known, label, [](const auto& a, const auto& b) {
+      return std::pair(ComposedText(a), a.size()) <
+             std::pair(ComposedText(b), b.size());
+    });
+  };
   bool are_text = false;
-  for (const ClientSummary& client : clients) {
-    all.classes = std::max(all.classes, client.summary.classes());
-    for (const double label : client.summary.label()) {
-      numbers.insert(label);
-      texts.emplace(FormatNumber(label), FormatNumber(label));
+  std::string in_case;
+  for (const auto& [client, summary] : clients) {
+    all.classes = std::max(all.classes, summary.classes());
+    const std::vector<std::string> written = WrittenLabels(summary);
+    for (int i = 0; i < summary.label_size(); ++i) {
+      add_number(summary.label(i), written[i]);
+      add_text(written[i]);
     }
-    for (const std::string& label : client.summary.label_text()) {
+    std::map<std::string, std::string> own;
+    for (const std::string& label : summary.label_text()) {
       const std::optional<bool> truth = TruthOf(label);
-      if (truth) numbers.insert(*truth ? 1 : 0);
+      if (truth) add_number(*truth ? 1 : 0, *truth ? "1" : "0");
       are_text = are_text || !truth;
-      const auto [at, is_new] =
-          texts.emplace(absl::AsciiStrToLower(label), label);
-      at->second = std::min(at->second, label);
+      add_text(label);
+      const auto [first, is_new] = own.emplace(NameKey(label), label);
+      if (!is_new && in_case.empty())
+        in_case = DoubtSpellings("the labels", {first->second, label});
     }
+  }
+  if (const std::string& doubt = are_text ? in_case : merged; !doubt.empty()) {
+    all.doubts.push_back(doubt +
+                         ", and are taken for one class; if they are two, list "
+                         "the classes in model.class_names");
   }
   if (!are_text) {
-    all.values = {numbers.begin(), numbers.end()};
+    for (const auto& [label, text] : numbers) {
+      all.values.push_back(label);
+      all.spellings.push_back(text);
+    }
     return all;
   }
-  for (const auto& [letters, text] : texts) all.labels.push_back(text);
+  for (const auto& [key, text] : texts) all.labels.push_back(text);
   std::sort(all.labels.begin(), all.labels.end());
   all.classes = static_cast<int64_t>(all.labels.size());
   all.values.resize(all.labels.size());
   std::iota(all.values.begin(), all.values.end(), 0);
+  if (const std::string doubt = DoubtSpellings("the labels", all.labels);
+      !doubt.empty()) {
+    all.doubts.push_back(doubt +
+                         "; if they are one class, a client can map its labels "
+                         "with --data ...,replace=COLUMN:OLD=NEW");
+  }
   return all;
 }
 
@@ -74,7 +120,8 @@ std::string LabelsOf(const ClientSummary& client) {
 }
 
 absl::Status StateClasses(const std::vector<ClientSummary>& clients,
-                          v1::RunConfig* config) {
+                          v1::RunConfig* config,
+                          std::vector<std::string>& notes) {
   v1::Model* const model = config->mutable_model();
   const TargetKind kind = TargetKindOf(*model);
   if (kind == TargetKind::kReal) return absl::OkStatus();
@@ -82,7 +129,10 @@ absl::Status StateClasses(const std::vector<ClientSummary>& clients,
   // An exported model gets numbers unchanged, and each client checks its own.
   if (model->has_exported() && all.labels.empty()) return absl::OkStatus();
   std::vector<std::string> names = ClassNamesOf(*model);
-  if (names.empty()) names = ClassNamesOf(kind, all, model->classes());
+  if (names.empty()) {
+    names = ClassNamesOf(kind, all, model->classes());
+    notes.insert(notes.end(), all.doubts.begin(), all.doubts.end());
+  }
   const absl::StatusOr<TargetMap> map = TargetMap::CreateFor(kind, all, names);
   if (!map.ok()) {
     std::vector<std::string> labels;
@@ -164,8 +214,10 @@ std::vector<std::string> OrderOf(const ColumnsByName& columns,
 // Returns how each feature column is to be prepared, in the run's order.
 absl::StatusOr<std::vector<v1::PrepareColumn>> WaysOf(
     const ColumnsByName& columns, const v1::Data& data) {
+  std::set<std::string> names;
+  for (const auto& [name, told] : columns) names.insert(ComposedText(name));
   for (const v1::PrepareColumn& way : data.prepare().column()) {
-    if (columns.contains(way.name())) continue;
+    if (names.contains(ComposedText(way.name()))) continue;
     return absl::InvalidArgumentError(absl::StrCat(
         "data.prepare.column names ", way.name(),
         ", which is not a feature: it is misspelled, ignored, the target, or "
@@ -235,11 +287,15 @@ absl::StatusOr<bool> HaveNames(const std::vector<ClientSummary>& clients) {
 
 std::optional<v1::PrepareColumn> WayOf(const v1::Prepare& prepare,
                                        const std::string& column) {
-  for (const v1::PrepareColumn& way : prepare.column()) {
-    if (way.name() == column) return way;
+  const auto& listed = prepare.column();
+  auto found = std::ranges::find(listed, column, &v1::PrepareColumn::name);
+  if (found == listed.end()) {
+    found = std::ranges::find(
+        listed, ComposedText(column),
+        [](const auto& way) { return ComposedText(way.name()); });
   }
-  if (!prepare.has_auto_()) return std::nullopt;
-  v1::PrepareColumn way;
+  if (found == listed.end() && !prepare.has_auto_()) return std::nullopt;
+  v1::PrepareColumn way = found == listed.end() ? v1::PrepareColumn() : *found;
   way.set_name(column);
   return way;
 }
@@ -314,7 +370,14 @@ absl::StatusOr<std::unique_ptr<Questionnaire>> MakeQuestionnaire(
   if (config.privacy().has_dp()) {
     return MakeDpQuestionnaire(config, ways, clients);
   }
-  return MakeSecureQuestionnaire(config, std::move(ways));
+  const bool as_written =
+      std::ranges::all_of(ways, [&columns](const auto& way) {
+        return std::ranges::all_of(columns.at(way.name()),
+                                   [](const ClientColumn& told) {
+                                     return told.summary->has_as_written();
+                                   });
+      });
+  return MakeSecureQuestionnaire(config, std::move(ways), as_written);
 }
 
 absl::StatusOr<std::vector<std::string>> ApplySurvey(
@@ -346,9 +409,10 @@ absl::StatusOr<std::vector<std::string>> ApplySurvey(
   PARLEY_RETURN_IF_ERROR(CheckFacts(*config, features, 0));
   config->mutable_model()->set_features(features);
   if (answered == nullptr) {
-    PARLEY_RETURN_IF_ERROR(StateClasses(clients, config));
+    PARLEY_RETURN_IF_ERROR(StateClasses(clients, config, notes));
   } else if (const v1::DataSummary* labels = answered->Labels()) {
-    PARLEY_RETURN_IF_ERROR(StateClasses({{"their data", *labels}}, config));
+    PARLEY_RETURN_IF_ERROR(
+        StateClasses({{"their data", *labels}}, config, notes));
   } else {
     PARLEY_RETURN_IF_ERROR(StateDeclaredClasses(*config->mutable_model()));
   }

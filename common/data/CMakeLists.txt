@@ -1,6 +1,7 @@
 add_library(parley_data STATIC
   arrays.cc
   cifar10.cc
+  codes.cc
   csv.cc
   csv_date.cc
   csv_edits.cc
@@ -27,6 +28,7 @@ add_library(parley_data STATIC
   picture.cc
   picture_files.cc
   picture_jpeg.cc
+  picture_orientation.cc
   picture_png.cc
   source.cc
   spelling.cc
@@ -40,7 +42,7 @@ add_library(parley_data STATIC
 target_link_libraries(parley_data
   PUBLIC parley_base parley_files parley_model absl::span absl::status absl::statusor
          ZLIB::ZLIB
-  PRIVATE absl::cleanup absl::strings JPEG::JPEG PNG::PNG PkgConfig::XXHASH)
+  PRIVATE absl::cleanup absl::strings JPEG::JPEG PNG::PNG PkgConfig::UTF8PROC PkgConfig::XXHASH)
 # The headers of libjpeg and libpng define macros with common names.
 set_source_files_properties(picture_jpeg.cc picture_png.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 target_precompile_headers(parley_data REUSE_FROM parley_precompiled_common)

@@ -1,6 +1,8 @@
 #include "common/data/csv.h"
 
 #include <algorithm>
+#include <set>
+#include <tuple>
 #include <unordered_map>
 #include <utility>
 
@@ -9,6 +11,7 @@
 #include "absl/strings/string_view.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
+#include "common/data/codes.h"
 #include "common/data/csv_number.h"
 #include "common/data/csv_rows.h"
 #include "common/data/csv_troubles.h"
@@ -25,32 +28,36 @@ bool IsNumeral(absl::string_view text) {
   return absl::SimpleAtod(text, &ignored);
 }
 
-// A column of texts, which become ranks once all are known.
+// A column of texts, which become ranks once all are known. Of the Unicode
+// forms of a text, the first one stands for all.
 class Texts {
  public:
   void Add(const std::string& text) {
-    rows_.push_back(static_cast<int64_t>(
-        numbers_.emplace(text, numbers_.size()).first->second));
+    const auto [at, is_new] =
+        numbers_.emplace(ComposedText(text), distinct_.size());
+    if (is_new) distinct_.push_back(text);
+    rows_.push_back(static_cast<int64_t>(at->second));
   }
   const std::vector<int64_t>& ranks() const { return rows_; }
+  const std::vector<std::string>& distinct() const { return distinct_; }
 
   // Returns the distinct texts in order: that of bytes, or by number where all
   // are numbers and `may_count`. From then on ranks() are places in it.
   std::vector<std::string> Rank(bool may_count) {
-    std::vector<std::pair<double, std::string>> order;
-    for (const auto& [text, number] : numbers_) {
+    std::vector<std::tuple<double, std::string, size_t>> order;
+    for (const std::string& text : distinct_) {
       double value = 0;
       may_count = may_count && ParseNumber(text, value) == nullptr;
-      order.emplace_back(value, text);
+      order.emplace_back(value, text, order.size());
     }
-    for (auto& [value, text] : order) {
+    for (auto& [value, text, number] : order) {
       if (!may_count) value = 0;
     }
     std::sort(order.begin(), order.end());
     std::vector<std::string> texts;
     std::vector<int64_t> rank(order.size());
-    for (auto& [value, text] : order) {
-      rank[numbers_[text]] = static_cast<int64_t>(texts.size());
+    for (auto& [value, text, number] : order) {
+      rank[number] = static_cast<int64_t>(texts.size());
       texts.push_back(std::move(text));
     }
     for (int64_t& row : rows_) row = rank[row];
@@ -58,18 +65,29 @@ class Texts {
   }
 
  private:
-  std::unordered_map<std::string, size_t> numbers_;  // as they come
+  std::unordered_map<std::string, size_t> numbers_;  // in `distinct_`
+  std::vector<std::string> distinct_;
   std::vector<int64_t> rows_;
 };
+
+// Returns whether the values of these numbers tell them all apart.
+bool ValuesIdentify(const std::vector<std::string>& numbers) {
+  std::set<std::optional<double>> values;
+  return std::ranges::all_of(numbers, [&values](const std::string& text) {
+    return !IsLongCode(text) && values.insert(ValueOfCode(text)).second;
+  });
+}
 
 // The column of targets.
 class Targets {
  public:
-  Targets(const std::optional<std::vector<std::string>>& labels,
-          CsvOptions::Outcome outcome, Decimal decimal)
-      : labels_(labels), outcome_(outcome), decimal_(decimal) {
+  Targets(const CsvOptions& options, Decimal decimal)
+      : labels_(options.labels),
+        outcome_(options.outcome),
+        numerals_(options.numerals),
+        decimal_(decimal) {
     if (labels_) are_text_ = !labels_->empty();
-    if (outcome != CsvOptions::Outcome::kAny) are_text_ = false;
+    if (outcome_ != CsvOptions::Outcome::kAny) are_text_ = false;
   }
 
   // What is wrong with the next row's target as a T, or null.
@@ -86,16 +104,20 @@ class Targets {
       if (outcome_ == CsvOptions::Outcome::kCount && !wrong && narrow < 0) {
         return "is negative, but model.poisson takes counts";
       }
+      if (!wrong && !labels_ &&
+          numerals_ != CsvOptions::Numerals::kQuantities) {
+        texts_.Add(TruthOf(field) ? absl::StrCat(narrow) : Code(field));
+      }
       return wrong ? wrong
                    : ReadNumber(field, decimal_, values_.emplace_back());
     }
     const std::string text = AsUtf8(field);
     if (labels_) {
-      const auto found =
-          std::lower_bound(labels_->begin(), labels_->end(), text);
+      auto found = std::lower_bound(labels_->begin(), labels_->end(), text);
       if (found == labels_->end() || *found != text) {
-        return "is not a label of the training set";
+        found = std::ranges::find(*labels_, Code(field), ComposedText);
       }
+      if (found == labels_->end()) return "is not a label of the training set";
       values_.push_back(static_cast<double>(found - labels_->begin()));
       return nullptr;
     }
@@ -108,21 +130,35 @@ class Targets {
   }
 
   int64_t rows() const {
-    return static_cast<int64_t>(values_.size() + texts_.ranks().size());
+    return static_cast<int64_t>(
+        std::max(values_.size(), texts_.ranks().size()));
   }
 
   void Finish(SourceTargets& out) && {
+    const std::vector<std::string>& distinct = texts_.distinct();
     if (labels_) {
       out.labels = *labels_;
-    } else if (are_text_ && *are_text_) {
+    } else if (*are_text_ || (numerals_ == CsvOptions::Numerals::kClassNames &&
+                              !ValuesIdentify(distinct))) {
       out.labels = texts_.Rank(false);
       values_.assign(texts_.ranks().begin(), texts_.ranks().end());
+    } else if (std::string doubt = DoubtSpellings("the labels", distinct);
+               !doubt.empty()) {
+      out.doubts.push_back(doubt +
+                           ", and are taken for one class; if they are two, "
+                           "list the classes in model.class_names");
+    } else if (std::ranges::any_of(distinct, IsCode)) {
+      out.spellings = texts_.Rank(true);
     }
     out.classes = static_cast<int64_t>(out.labels.size());
     out.values = std::move(values_);
   }
 
  private:
+  std::string Code(absl::string_view field) const {
+    return std::string(WithoutZeroFraction(CodeText(field, decimal_)));
+  }
+
   // A number by the file's own marks; yes and no are names of classes.
   bool IsNumberHere(absl::string_view text) const {
     double ignored;
@@ -131,6 +167,7 @@ class Targets {
 
   const std::optional<std::vector<std::string>>& labels_;
   const CsvOptions::Outcome outcome_;
+  const CsvOptions::Numerals numerals_;
   const Decimal decimal_;
   std::optional<bool> are_text_;  // none: no row yet
   std::vector<double> values_;
@@ -147,18 +184,15 @@ absl::Status BadValue(const CsvRows& rows, const std::string& column,
                                  QuoteValue(text.substr(0, 40)), " ", wrong));
 }
 
-// Warns of the first two labels that look like one class.
-void DoubtLabels(SourceTargets& targets) {
-  std::unordered_map<std::string, absl::string_view> by_key;
-  for (const std::string& label : targets.labels) {
-    const auto [first, is_new] = by_key.emplace(SpellingKey(label), label);
-    if (is_new) continue;
-    targets.doubts.push_back(absl::StrCat(
-        "the labels ", QuoteValue(first->second), " and ", QuoteValue(label),
-        " differ only in spelling; if they are one class, correct the file or "
-        "use --data ...,replace=COLUMN:OLD=NEW"));
-    return;
-  }
+// Warns of the first two values that look like one.
+void DoubtValues(const std::string& what,
+                 const std::vector<std::string>& values, const char* meaning,
+                 SourceTargets& targets) {
+  const std::string doubt = DoubtSpellings(what, values);
+  if (doubt.empty()) return;
+  targets.doubts.push_back(absl::StrCat(
+      doubt, "; if they are one ", meaning,
+      ", correct the file or use --data ...,replace=COLUMN:OLD=NEW"));
 }
 
 class NoFeatureMaker final : public FeatureMaker {
@@ -180,7 +214,7 @@ struct Parsed {
   SourceTargets targets;  // of all rows
 };
 
-constexpr size_t kRowsBeforeReserve = 1000;
+constexpr int64_t kRowsBeforeEstimate = 1000;
 
 template <typename T>
 class Parser {
@@ -193,7 +227,7 @@ class Parser {
         listener_(listener),
         rows_(std::move(rows)),
         layout_(rows_.layout()),
-        targets_(options.labels, options.outcome, layout_.decimal),
+        targets_(options, layout_.decimal),
         troubles_(options.path) {
     if (listener != nullptr) {
       listener->Begin(rows_.FeatureColumns(), layout_.form());
@@ -291,8 +325,9 @@ class Parser {
       if (group.empty()) return Bad(*layout_.group, "");
       groups_.Add(AsUtf8(group));
     }
-    if (layout_.unit && fields[*layout_.unit].empty()) {
-      return Bad(*layout_.unit, "");
+    if (layout_.unit) {
+      if (fields[*layout_.unit].empty()) return Bad(*layout_.unit, "");
+      if (layout_.unit != layout_.group) units_.emplace(fields[*layout_.unit]);
     }
     if (target.empty()) return Bad(*layout_.target, "");
     const bool keep = filter_.Keeps(targets_.rows());
@@ -315,25 +350,36 @@ class Parser {
     Examples<T>& kept = parsed_.kept;
     kept_rows_.push_back(targets_.rows() - 1);
     if (layout_.unit) {
-      kept.unit.push_back(KeyOfId(AsUtf8(fields[*layout_.unit])));
+      kept.unit.push_back(KeyOfId(fields[*layout_.unit]));
     }
-    PARLEY_RETURN_IF_ERROR(
-        CheckDenseSize(static_cast<int64_t>(kept_rows_.size()), kept.features));
-    if (kept_rows_.size() == kRowsBeforeReserve) Reserve();
+    if (kept.dense.size() + row_.size() > kept.dense.capacity()) {
+      PARLEY_RETURN_IF_ERROR(Reserve());
+    }
     kept.dense.insert(kept.dense.end(), row_.begin(), row_.end());
     return absl::OkStatus();
   }
 
-  // By the rows so far. What is not used takes no memory, while vectors that
-  // grow are there twice for a moment.
-  void Reserve() {
-    const double share = rows_.share();
-    if (share <= 0) return;
-    const auto rows = static_cast<int64_t>(
-        1.1 * static_cast<double>(kept_rows_.size()) / share);
-    if (!CheckDenseSize(rows, parsed_.kept.features).ok()) return;
-    parsed_.kept.dense.reserve(rows * parsed_.kept.features);
-    kept_rows_.reserve(rows);
+  // Makes room for the rows that the file seems to have, or for as many as fit.
+  // What is not used takes no memory, while vectors that grow are there twice
+  // for a moment.
+  absl::Status Reserve() {
+    const int64_t rows = std::ssize(kept_rows_);
+    const int64_t features = parsed_.kept.features;
+    const double share = rows < kRowsBeforeEstimate ? 0 : rows_.share();
+    auto wanted =
+        static_cast<int64_t>(static_cast<double>(rows) *
+                             (share > 0 ? std::max(1.1 / share, 1.25) : 2));
+    while (true) {
+      const absl::Status fits = CheckDenseRoom(wanted, features, sizeof(T));
+      if (fits.ok()) break;
+      if (wanted == rows) {
+        return absl::ResourceExhaustedError(
+            absl::StrCat(options_.path, ": its first ", fits.message()));
+      }
+      wanted = std::max(rows, wanted - wanted / 8 - 1);
+    }
+    parsed_.kept.dense.reserve(wanted * features);
+    return absl::OkStatus();
   }
 
   absl::Status Skip() {
@@ -351,17 +397,24 @@ class Parser {
     Examples<T>& kept = parsed_.kept;
     SourceTargets& all = parsed_.targets;
     all.columns = rows_.FeatureColumns();
-    std::move(targets_).Finish(all);
-    if (layout_.group) {
-      groups_.Rank(true);
-      all.groups = groups_.ranks();
-    }
     all.notes = layout_.notes;
     all.doubts = layout_.doubts;
+    std::move(targets_).Finish(all);
+    const auto doubt_ids = [&](size_t column,
+                               const std::vector<std::string>& ids) {
+      DoubtValues(
+          absl::StrCat("column ", layout_.names[column], ": the identifiers"),
+          ids, "person or group", all);
+    };
+    if (layout_.group) {
+      doubt_ids(*layout_.group, groups_.Rank(true));
+      all.groups = groups_.ranks();
+    }
+    if (layout_.unit) doubt_ids(*layout_.unit, {units_.begin(), units_.end()});
     for (std::string& unused : rows_.UnusedEdits()) {
       all.doubts.push_back(std::move(unused));
     }
-    DoubtLabels(all);
+    DoubtValues("the labels", all.labels, "class", all);
     if (skipped_ > 0) {
       all.notes.push_back(
           absl::StrCat("skipped ", skipped_, " rows with missing values"));
@@ -388,6 +441,7 @@ class Parser {
   const CsvLayout& layout_;
   Targets targets_;
   Texts groups_;
+  std::set<std::string> units_;
   CsvTroubles troubles_;
   std::vector<absl::string_view> heard_;
   std::vector<double> made_;  // the row before it is rounded

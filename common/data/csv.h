@@ -99,6 +99,12 @@ struct CsvOptions {
   std::string duration = {};
   // Whether to fill in Examples::imputed, and to warn of such rows.
   bool marks_imputed = false;
+
+  // What numeric targets stand for. If they are the names of classes, they
+  // become text when a number cannot tell them apart, as 0420 and 420. If they
+  // are the indices of classes, that only causes a warning.
+  enum class Numerals { kQuantities, kClassIndices, kClassNames };
+  Numerals numerals = Numerals::kQuantities;
 };
 
 // Features are numbers as csv_number.h reads them, stored dense. Targets are

@@ -7,7 +7,9 @@
 #include "common/base/nearest.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
+#include "common/data/codes.h"
 #include "common/data/encoding.h"
+#include "common/data/spelling.h"
 
 namespace parley {
 namespace {
@@ -28,7 +30,8 @@ absl::StatusOr<CsvEdits> CsvEdits::Create(const CsvOptions& options,
   CsvEdits edits(layout.decimal);
   const auto find = [&](const char* option,
                         const std::string& name) -> absl::StatusOr<Column*> {
-    const auto at = std::find(layout.names.begin(), layout.names.end(), name);
+    const auto at =
+        std::ranges::find(layout.names, ComposedText(name), ComposedText);
     if (at == layout.names.end()) {
       return absl::InvalidArgumentError(absl::StrCat(
           options.path, ": cannot ", option,
@@ -42,7 +45,8 @@ absl::StatusOr<CsvEdits> CsvEdits::Create(const CsvOptions& options,
     PARLEY_ASSIGN_OR_RETURN(Column* const column, find("replace", name));
     const size_t index = column->replacements.size();
     column->replacements.push_back({from, to});
-    column->by_text[from] = index;
+    column->by_text[ComposedText(from)] = index;
+    if (IsClearlyCode(CodeText(from)) || IsLongCode(from)) continue;
     std::optional<double> number = NumeralOf(from, layout.decimal);
     if (!number) number = NumeralOf(from, Decimal::kPoint);
     if (number) column->by_number[*number] = index;
@@ -51,23 +55,34 @@ absl::StatusOr<CsvEdits> CsvEdits::Create(const CsvOptions& options,
     PARLEY_ASSIGN_OR_RETURN(Column* const column, find("scale", name));
     column->factor = column->factor.value_or(1) * factor;
   }
+  // All readers must agree on which rows are one person's.
+  if (layout.unit) edits.columns_[*layout.unit].is_unit = true;
   return edits;
 }
 
 void CsvEdits::Apply(std::vector<absl::string_view>& fields) {
   for (auto& [place, column] : columns_) {
-    if (place < fields.size()) fields[place] = Edit(column, fields[place]);
+    if (place >= fields.size()) continue;
+    fields[place] = Edit(column, fields[place]);
+    if (column.is_unit) {
+      fields[place] = column.composed = ComposedText(AsUtf8(fields[place]));
+    }
   }
 }
 
 absl::string_view CsvEdits::Edit(Column& column,
                                  absl::string_view field) const {
-  const auto replace = [&column](size_t index) -> absl::string_view {
-    column.replacements[index].used = true;
+  const auto replace = [&](size_t index) -> absl::string_view {
+    std::vector<std::string>& matched = column.replacements[index].matched;
+    if (matched.size() < 2) {
+      std::string text(WithoutZeroFraction(CodeText(field, decimal_)));
+      if (matched.empty() || matched[0] != text)
+        matched.push_back(std::move(text));
+    }
     return column.replacements[index].to;
   };
   if (!column.by_text.empty()) {
-    const auto text = column.by_text.find(AsUtf8(field));
+    const auto text = column.by_text.find(ComposedText(AsUtf8(field)));
     if (text != column.by_text.end()) return replace(text->second);
   }
   if (column.by_number.empty() && !column.factor) return field;
@@ -89,7 +104,14 @@ std::vector<std::string> CsvEdits::Unused() const {
   std::vector<std::string> warnings;
   for (const auto& [place, column] : columns_) {
     for (const Replacement& replacement : column.replacements) {
-      if (replacement.used) continue;
+      const std::vector<std::string>& matched = replacement.matched;
+      if (matched.size() > 1) {
+        warnings.push_back(absl::StrCat(
+            "the replace option changed both ", QuoteValue(matched[0]), " and ",
+            QuoteValue(matched[1]), " in column ", column.name,
+            "; if they are different codes, give each its own replace option"));
+      }
+      if (!matched.empty()) continue;
       warnings.push_back(absl::StrCat(
           "the replace option changed nothing: column ", column.name,
           " has no value ", QuoteValue(replacement.from)));

@@ -26,13 +26,15 @@ class CsvEdits {
   bool empty() const { return columns_.empty(); }
   // Edits a row. The new fields are valid until the next call.
   void Apply(std::vector<absl::string_view>& fields);
-  // Returns a warning for each option that has not changed any row so far.
+  // Returns a warning for each option that has not changed any row so far, or
+  // has replaced different codes.
   std::vector<std::string> Unused() const;
 
  private:
   struct Replacement {
     std::string from, to;
-    bool used = false;
+    // The first two spellings that it has replaced, without a zero fraction.
+    std::vector<std::string> matched = {};
   };
   struct Column {
     std::string name;
@@ -42,6 +44,8 @@ class CsvEdits {
     std::map<double, size_t> by_number;
     std::optional<double> factor;
     std::string scaled;  // The latest scaled field.
+    bool is_unit = false;
+    std::string composed;  // The latest field of the unit.
   };
 
   explicit CsvEdits(Decimal decimal) : decimal_(decimal) {}

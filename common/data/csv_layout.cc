@@ -14,6 +14,7 @@
 #include "common/base/utf8.h"
 #include "common/data/csv_sample.h"
 #include "common/data/encoding.h"
+#include "common/data/spelling.h"
 
 namespace parley {
 namespace {
@@ -27,8 +28,13 @@ constexpr struct {
                    {'\t', "tabs"},
                    {'|', "vertical bars"}};
 
-bool Same(absl::string_view a, absl::string_view b, bool exactly) {
-  return exactly ? a == b : absl::EqualsIgnoreCase(a, b);
+// The ways in which a column's name may match, best first.
+enum class NameMatch { kExact, kUnicodeForm, kCase };
+
+bool Same(absl::string_view a, absl::string_view b, NameMatch match) {
+  if (match == NameMatch::kExact) return a == b;
+  return match == NameMatch::kCase ? NameKey(a) == NameKey(b)
+                                   : ComposedText(a) == ComposedText(b);
 }
 
 // Whether the text is a word for a missing value that may also be a category.
@@ -100,7 +106,7 @@ class Finder {
   }
   std::string FileName(const std::string& name) const {
     for (const auto& [from, to] : options_.renamed) {
-      if (to == name) return from;
+      if (ComposedText(to) == ComposedText(name)) return from;
     }
     return name;
   }
@@ -283,15 +289,17 @@ class Finder {
   }
 
   absl::StatusOr<size_t> Column(const std::string& name) {
-    for (const bool exactly : {true, false}) {
+    for (const NameMatch match :
+         {NameMatch::kExact, NameMatch::kUnicodeForm, NameMatch::kCase}) {
       std::optional<size_t> found;
       for (size_t i = 0; i < layout_.names.size(); ++i) {
-        if (!Same(layout_.names[i], name, exactly)) continue;
+        if (!Same(layout_.names[i], name, match)) continue;
         if (found) return Error(layout_.header, Twice(name));
         found = i;
       }
       if (!found) continue;
-      if (!exactly) {
+      if (match == NameMatch::kUnicodeForm) layout_.names[*found] = name;
+      if (match == NameMatch::kCase) {
         Note("using column ", layout_.names[*found], " as ", name,
              " (the names differ only in case)");
       }
@@ -373,9 +381,12 @@ class Finder {
       taken.insert(*duration);
     }
     PARLEY_RETURN_IF_ERROR(Rename());
+    if (Features().empty() && options_.by_name) {
+      PARLEY_RETURN_IF_ERROR(ComposeNames());
+    }
     // There may be as many as the file has: to look through all for each would
     // take minutes.
-    absl::flat_hash_map<absl::string_view, size_t> places;
+    absl::flat_hash_map<std::string, size_t> places;
     for (size_t i = 0; i < layout_.names.size(); ++i) {
       places.emplace(layout_.names[i], i);
     }
@@ -423,6 +434,18 @@ class Finder {
     for (const auto& [from, to] : options_.renamed) {
       if (std::count(layout_.names.begin(), layout_.names.end(), to) > 1) {
         return Error(layout_.header, Twice(to));
+      }
+    }
+    return absl::OkStatus();
+  }
+
+  // The names are compared with those in other sites' files.
+  absl::Status ComposeNames() {
+    std::set<std::string> names;
+    for (std::string& name : layout_.names) {
+      name = ComposedText(name);
+      if (!name.empty() && !names.insert(name).second) {
+        return Error(layout_.header, Twice(name));
       }
     }
     return absl::OkStatus();

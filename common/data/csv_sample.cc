@@ -10,6 +10,7 @@
 #include "common/data/csv_records.h"
 #include "common/data/encoding.h"
 #include "common/data/parse_number.h"
+#include "common/data/spelling.h"
 
 namespace parley {
 namespace {
@@ -56,9 +57,8 @@ size_t FindCsvHeader(const std::vector<CsvRow>& rows, const std::string& column,
     if (filled > widest && !title &&
         std::any_of(rows[i].fields.begin(), rows[i].fields.end(),
                     [&](const std::string& name) {
-                      return exactly
-                                 ? AsUtf8(name) == column
-                                 : absl::EqualsIgnoreCase(AsUtf8(name), column);
+                      return exactly ? AsUtf8(name) == column
+                                     : NameKey(AsUtf8(name)) == NameKey(column);
                     })) {
       return i;
     }

@@ -10,6 +10,7 @@
 #include "common/base/status_macros.h"
 #include "common/base/utf8.h"
 #include "common/data/picture_files.h"
+#include "common/data/spelling.h"
 
 namespace parley {
 namespace {
@@ -72,15 +73,19 @@ absl::StatusOr<LabelledPictures> ListByClass(
     numbers.emplace(label, std::ssize(numbers));
   }
 
-  std::vector<int64_t> class_rows(targets.classes);
   std::vector<std::string> without_class;
   for (std::string& file : files.pictures) {
-    const size_t slash = file.find('/');
-    if (slash == std::string::npos) {
-      without_class.push_back(std::move(file));
-      continue;
-    }
-    const absl::string_view label(file.data(), slash);
+    (absl::StrContains(file, '/') ? listed.files : without_class)
+        .push_back(std::move(file));
+  }
+  if (options.skip_damaged) {
+    PARLEY_ASSIGN_OR_RETURN(std::string skipped,
+                            RemoveDamagedPictures(options.path, listed.files));
+    if (!skipped.empty()) targets.doubts.push_back(std::move(skipped));
+  }
+  std::vector<int64_t> class_rows(targets.classes);
+  for (const std::string& file : listed.files) {
+    const absl::string_view label(file.data(), file.find('/'));
     const auto number = numbers.find(label);
     if (number == numbers.end()) {
       return invalid("the subfolder ", QuoteFileName(label),
@@ -88,7 +93,6 @@ absl::StatusOr<LabelledPictures> ListByClass(
     }
     ++class_rows[number->second];
     targets.values.push_back(static_cast<double>(number->second));
-    listed.files.push_back(std::move(file));
   }
   if (listed.files.empty()) {
     return invalid(
@@ -96,6 +100,10 @@ absl::StatusOr<LabelledPictures> ListByClass(
         "class");
   }
 
+  if (std::string doubt = DoubtSpellings("the subfolders", targets.labels);
+      !doubt.empty()) {
+    targets.doubts.push_back(doubt + "; if they are one class, merge them");
+  }
   if (!without_class.empty()) {
     targets.doubts.push_back(absl::StrCat(
         "skipping pictures that are in no class's subfolder: ",
@@ -131,7 +139,7 @@ absl::StatusOr<Examples<T>> LoadImageFolder(const ImageFolderOptions& options,
   examples.rows = filter.count(total);
   examples.features = listed.targets.features;
   if (const absl::Status fits =
-          CheckDenseSize(examples.rows, examples.features);
+          CheckDenseRoom(examples.rows, examples.features, sizeof(T));
       !fits.ok()) {
     return absl::ResourceExhaustedError(absl::StrCat(
         options.path, ": ", fits.message(),
@@ -140,12 +148,12 @@ absl::StatusOr<Examples<T>> LoadImageFolder(const ImageFolderOptions& options,
   ReserveHugePages(examples.rows * examples.features, examples.dense);
   for (int64_t row = 0; row < total; ++row) {
     if (!filter.Keeps(row)) continue;
-    PARLEY_ASSIGN_OR_RETURN(const Picture picture,
-                            ReadPicture(options.path, listed.files[row],
-                                        options.transform.shape.channels));
+    const absl::StatusOr<Picture> picture = ReadPicture(
+        options.path, listed.files[row], options.transform.shape.channels);
+    if (!picture.ok()) return SuggestSkipping(picture.status());
     const size_t begin = examples.dense.size();
     examples.dense.resize(begin + examples.features);
-    TransformPicture(picture, options.transform, &examples.dense[begin]);
+    TransformPicture(*picture, options.transform, &examples.dense[begin]);
     examples.target.push_back(static_cast<T>(listed.targets.values[row]));
   }
   return examples;

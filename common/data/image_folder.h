@@ -21,6 +21,8 @@ struct ImageFolderOptions {
   // The labels of the training set that this folder goes with, if any. A
   // target is then the position of the subfolder's name in this list.
   std::vector<std::string> labels = {};
+  // Whether pictures that cannot be decoded are left out, with a warning.
+  bool skip_damaged = false;
 };
 
 // Decodes the pictures that the filter keeps. Returns InvalidArgument if the
@@ -31,7 +33,7 @@ template <typename T>
 absl::StatusOr<Examples<T>> LoadImageFolder(const ImageFolderOptions& options,
                                             RowFilter filter = RowFilter());
 
-// Lists the folder without decoding any picture.
+// Lists the folder. Pictures are decoded only for `skip_damaged`.
 absl::StatusOr<SourceTargets> LoadImageFolderTargets(
     const ImageFolderOptions& options);
 

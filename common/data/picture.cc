@@ -36,33 +36,6 @@ absl::StatusOr<StoredPicture> DecodeAnyFormat(absl::string_view bytes,
   return absl::InvalidArgumentError("the file is neither JPEG nor PNG");
 }
 
-// Returns the Orientation tag of the first TIFF directory, from 1 to 8. Like
-// picture viewers, it takes a missing or malformed tag for 1, upright.
-int ExifOrientation(absl::string_view tiff) {
-  const bool big_endian = absl::StartsWith(tiff, "MM");
-  if (!big_endian && !absl::StartsWith(tiff, "II")) return 1;
-  const auto number = [&](uint64_t at, int bytes) {
-    uint64_t value = 0;
-    if (at + bytes > tiff.size()) return value;
-    for (int i = 0; i < bytes; ++i) {
-      value = value << 8 |
-              static_cast<uint8_t>(tiff[at + (big_endian ? i : bytes - 1 - i)]);
-    }
-    return value;
-  };
-  constexpr uint64_t kOrientationTag = 0x0112, kLongType = 4, kEntryBytes = 12;
-  const uint64_t directory = number(4, 4);
-  const uint64_t entries = number(directory, 2);
-  for (uint64_t i = 0; i < entries; ++i) {
-    const uint64_t entry = directory + 2 + i * kEntryBytes;
-    if (number(entry, 2) != kOrientationTag) continue;
-    const uint64_t value =
-        number(entry + 8, number(entry + 2, 2) == kLongType ? 4 : 2);
-    return value >= 1 && value <= 8 ? static_cast<int>(value) : 1;
-  }
-  return 1;
-}
-
 Picture TurnUpright(Picture stored, int orientation) {
   if (orientation == 1) return stored;
   // Orientations 2 to 8 reverse the stored rows or columns, or swap the axes.
@@ -133,7 +106,7 @@ absl::StatusOr<Picture> DecodePicture(absl::string_view bytes, int64_t channels,
   PARLEY_ASSIGN_OR_RETURN(StoredPicture stored,
                           DecodeAnyFormat(bytes, max_pixels));
   Picture picture =
-      TurnUpright(std::move(stored.picture), ExifOrientation(stored.exif));
+      TurnUpright(std::move(stored.picture), OrientationOf(stored.metadata));
   ConvertChannels(channels, &picture);
   return picture;
 }

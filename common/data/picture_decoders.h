@@ -8,18 +8,18 @@
 #define PARLEY_COMMON_DATA_PICTURE_DECODERS_H_
 
 #include <cstdint>
-#include <string>
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "common/data/picture.h"
+#include "common/data/picture_orientation.h"
 
 namespace parley {
 
 // A picture as the file stores it: not yet turned, and grey if the file is.
 struct StoredPicture {
   Picture picture;
-  std::string exif;  // From the TIFF header on. Empty if there is none.
+  PictureMetadata metadata;
 };
 
 absl::StatusOr<StoredPicture> DecodeJpeg(absl::string_view bytes,

@@ -4,10 +4,12 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
+#include <xxhash.h>
 
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
+#include <map>
 #include <set>
 #include <utility>
 
@@ -16,6 +18,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "common/base/data_root.h"
+#include "common/base/mutex.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 
@@ -164,6 +167,26 @@ absl::StatusOr<std::string> ReadPictureBytes(const FolderEntry& entry) {
   return bytes;
 }
 
+// Returns the status of DecodePicture. A run lists a folder several times, so
+// the process remembers the result for each content.
+absl::Status CheckDecodes(absl::string_view bytes) {
+  struct Results {
+    Mutex mu;
+    std::map<uint64_t, absl::Status> by_hash GUARDED_BY(mu);
+  };
+  static Results& results = *new Results;
+  const uint64_t hash = XXH3_64bits(bytes.data(), bytes.size());
+  {
+    MutexLock lock(results.mu);
+    const auto known = results.by_hash.find(hash);
+    if (known != results.by_hash.end()) return known->second;
+  }
+  const absl::Status status = DecodePicture(bytes, 3).status();
+  MutexLock lock(results.mu);
+  if (!absl::IsResourceExhausted(status)) results.by_hash[hash] = status;
+  return status;
+}
+
 }  // namespace
 
 bool HasPictureExtension(absl::string_view name) {
@@ -195,6 +218,40 @@ absl::StatusOr<Picture> ReadPicture(const std::string& folder,
   absl::StatusOr<Picture> picture = DecodePicture(bytes, channels);
   if (picture.ok()) return picture;
   return entry.Error(picture.status().code(), picture.status().message());
+}
+
+absl::StatusOr<std::string> RemoveDamagedPictures(
+    const std::string& folder, std::vector<std::string>& pictures) {
+  std::vector<std::string> whole;
+  std::string first;
+  for (const std::string& file : pictures) {
+    const FolderEntry entry = {folder, file};
+    PARLEY_ASSIGN_OR_RETURN(const std::string bytes, ReadPictureBytes(entry));
+    const absl::Status status = CheckDecodes(bytes);
+    if (status.ok()) {
+      whole.push_back(file);
+    } else if (!absl::IsInvalidArgument(status)) {
+      return entry.Error(status.code(), status.message());
+    } else if (first.empty()) {
+      first = absl::StrCat(QuoteFileName(file), ": ", status.message());
+    }
+  }
+  if (first.empty()) return first;
+  if (whole.empty()) {
+    return absl::InvalidArgumentError(
+        absl::StrCat(folder, ": all pictures are damaged, such as ", first));
+  }
+  const size_t all = std::exchange(pictures, std::move(whole)).size();
+  return absl::StrCat("skipping damaged pictures: ", all - pictures.size(),
+                      " of ", all, ", such as ", first);
+}
+
+absl::Status SuggestSkipping(const absl::Status& status) {
+  if (!absl::IsInvalidArgument(status)) return status;
+  return absl::InvalidArgumentError(absl::StrCat(
+      status.message(),
+      "; to leave such pictures out, use images:FOLDER,skip_damaged=yes, or "
+      "skip_damaged in a run file's image_folder"));
 }
 
 std::string QuoteFileName(absl::string_view name) {

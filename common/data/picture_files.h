@@ -38,6 +38,16 @@ std::string DescribeOtherFiles(const PictureFiles& files);
 absl::StatusOr<Picture> ReadPicture(const std::string& folder,
                                     const std::string& file, int64_t channels);
 
+// Removes from `pictures`, which are relative to `folder`, those that are
+// damaged or of another format. Returns a warning that counts them, or "" if
+// there are none. Returns InvalidArgument if none is left, and ReadPicture's
+// other errors.
+absl::StatusOr<std::string> RemoveDamagedPictures(
+    const std::string& folder, std::vector<std::string>& pictures);
+
+// Adds the remedy to an error of ReadPicture, if the picture is damaged.
+absl::Status SuggestSkipping(const absl::Status& status);
+
 // Returns a file or class name as it appears in messages.
 std::string QuoteFileName(absl::string_view name);
 

@@ -9,8 +9,8 @@
 #include <jerror.h>
 // clang-format on
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/strip.h"
 #include "common/base/status_macros.h"
 #include "common/data/picture_decoders.h"
 
@@ -39,9 +39,9 @@ class JpegDecoder {
     PARLEY_RETURN_IF_ERROR(Try(&JpegDecoder::ReadHeader));
     PARLEY_RETURN_IF_ERROR(
         CheckPictureSize(jpeg_.image_width, jpeg_.image_height, max_pixels));
-    std::string exif = FindExif();
+    PictureMetadata metadata = FindMetadata();
     PARLEY_RETURN_IF_ERROR(Try(&JpegDecoder::ReadPixels));
-    return StoredPicture{std::move(picture_), std::move(exif)};
+    return StoredPicture{std::move(picture_), std::move(metadata)};
   }
 
  private:
@@ -71,6 +71,10 @@ class JpegDecoder {
 
   absl::Status Try(void (JpegDecoder::*step)()) {
     if (setjmp(on_error_) != 0) {
+      if (errors_.msg_code == JERR_OUT_OF_MEMORY) {
+        return absl::ResourceExhaustedError(
+            "there is not enough memory to decode the picture");
+      }
       return absl::InvalidArgumentError(absl::StrCat(
           "the JPEG file is damaged or unsupported (", message_, ")"));
     }
@@ -87,13 +91,20 @@ class JpegDecoder {
     jpeg_read_header(&jpeg_, TRUE);
   }
 
-  std::string FindExif() const {
+  PictureMetadata FindMetadata() const {
+    PictureMetadata metadata;
     for (auto* marker = jpeg_.marker_list; marker; marker = marker->next) {
-      absl::string_view data(reinterpret_cast<const char*>(marker->data),
-                             marker->data_length);
-      if (absl::ConsumePrefix(&data, {"Exif\0\0", 6})) return std::string(data);
+      const absl::string_view data(reinterpret_cast<const char*>(marker->data),
+                                   marker->data_length);
+      // EXIF data may continue in further markers.
+      if (absl::StartsWith(data, {"Exif\0\0", 6})) {
+        absl::StrAppend(&metadata.exif, data.substr(6));
+      } else if (absl::StartsWith(data,
+                                  {"http://ns.adobe.com/xap/1.0/\0", 29})) {
+        metadata.xmp = std::string(data);
+      }
     }
-    return "";
+    return metadata;
   }
 
   void ReadPixels() {

@@ -21,17 +21,14 @@ class PngDecoder {
   PngDecoder(const PngDecoder&) = delete;
   PngDecoder& operator=(const PngDecoder&) = delete;
 
-  absl::StatusOr<StoredPicture> Decode(int64_t max_pixels) && {
+  absl::StatusOr<Picture> Decode(int64_t max_pixels) && {
     PARLEY_RETURN_IF_ERROR(Try(&PngDecoder::ReadHeader));
     picture_.height = png_get_image_height(png_, info_);
     picture_.width = png_get_image_width(png_, info_);
     PARLEY_RETURN_IF_ERROR(
         CheckPictureSize(picture_.width, picture_.height, max_pixels));
     PARLEY_RETURN_IF_ERROR(Try(&PngDecoder::ReadPixels));
-    png_bytep exif = nullptr;
-    png_uint_32 size = 0;
-    png_get_eXIf_1(png_, info_, &size, &exif);
-    return StoredPicture{std::move(picture_), std::string(exif, exif + size)};
+    return std::move(picture_);
   }
 
  private:
@@ -51,6 +48,10 @@ class PngDecoder {
 
   absl::Status Try(void (PngDecoder::*step)()) {
     if (setjmp(on_error_) != 0) {
+      if (std::strstr(message_, "memory") != nullptr) {
+        return absl::ResourceExhaustedError(
+            "there is not enough memory to decode the picture");
+      }
       return absl::InvalidArgumentError(
           absl::StrCat("the PNG file is damaged (", message_, ")"));
     }
@@ -68,8 +69,6 @@ class PngDecoder {
     png_set_user_limits(png_, PNG_UINT_31_MAX, PNG_UINT_31_MAX);
     // Skips text and colour profiles, which may unpack to any size.
     png_set_keep_unknown_chunks(png_, PNG_HANDLE_CHUNK_NEVER, nullptr, -1);
-    png_set_keep_unknown_chunks(png_, PNG_HANDLE_CHUNK_AS_DEFAULT,
-                                reinterpret_cast<png_const_bytep>("eXIf"), 1);
     png_read_info(png_, info_);
   }
 
@@ -105,7 +104,9 @@ class PngDecoder {
 
 absl::StatusOr<StoredPicture> DecodePng(absl::string_view bytes,
                                         int64_t max_pixels) {
-  return PngDecoder(bytes).Decode(max_pixels);
+  PARLEY_ASSIGN_OR_RETURN(Picture picture,
+                          PngDecoder(bytes).Decode(max_pixels));
+  return StoredPicture{std::move(picture), FindPngMetadata(bytes)};
 }
 
 }  // namespace parley

@@ -6,13 +6,15 @@
 #include <optional>
 #include <set>
 
-#include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/string_view.h"
+#include "common/base/printable.h"
 #include "common/base/status_macros.h"
+#include "common/data/codes.h"
 #include "common/data/csv_number.h"
+#include "common/data/spelling.h"
 
 namespace parley {
 namespace {
@@ -37,6 +39,67 @@ bool IsLabelNumber(const std::string& text, double& value) {
 std::string Listed(absl::Span<const std::string> names) {
   return absl::StrCat(absl::StrJoin(names.subspan(0, kMostLabelsListed), ", "),
                       names.size() > kMostLabelsListed ? ", ..." : "");
+}
+
+// Finds labels among the names of classes, which are borrowed.
+class ClassFinder {
+ public:
+  explicit ClassFinder(absl::Span<const std::string> names) : names_(names) {
+    for (int64_t i = 0; i < std::ssize(names); ++i) {
+      by_text_.emplace(names[i], i);
+      by_form_.emplace(ComposedText(names[i]), i);
+      by_key_.emplace(NameKey(names[i]), i);
+      double value;
+      if (IsLabelNumber(names[i], value)) by_value_[value].push_back(i);
+    }
+  }
+
+  std::optional<int64_t> Find(const std::string& label) const {
+    if (by_text_.contains(label)) return by_text_.at(label);
+    if (const auto at = by_form_.find(ComposedText(label));
+        at != by_form_.end())
+      return at->second;
+    if (const auto at = by_key_.find(NameKey(label)); at != by_key_.end())
+      return at->second;
+    double value;
+    if (IsLongCode(label) || !IsLabelNumber(label, value) ||
+        !by_value_.contains(value))
+      return std::nullopt;
+    // A further code could mean any of several.
+    if (IsCode(label) && by_value_.at(value).size() > 1) return std::nullopt;
+    return Plainest(by_value_.at(value));
+  }
+
+  // Returns the class of each number that is written in the usual way.
+  std::map<double, int64_t> ByValue() const {
+    std::map<double, int64_t> classes;
+    for (const auto& [value, some] : by_value_) classes[value] = Plainest(some);
+    return classes;
+  }
+
+ private:
+  int64_t Plainest(const std::vector<int64_t>& classes) const {
+    return *std::ranges::min_element(
+        classes, {}, [this](int64_t i) { return IsCode(names_[i]); });
+  }
+
+  const absl::Span<const std::string> names_;
+  std::map<std::string, int64_t> by_text_, by_form_, by_key_;
+  std::map<double, std::vector<int64_t>> by_value_;
+};
+
+// Returns the labels with one Unicode form of each, the composed one if the
+// source has it.
+std::vector<std::string> InOneForm(const std::vector<std::string>& labels) {
+  const std::set<std::string> all(labels.begin(), labels.end());
+  std::set<std::string> seen;
+  std::vector<std::string> names;
+  for (const std::string& label : labels) {
+    const std::string composed = ComposedText(label);
+    if (composed != label && all.contains(composed)) continue;
+    if (seen.insert(composed).second) names.push_back(label);
+  }
+  return names;
 }
 
 }  // namespace
@@ -118,15 +181,12 @@ absl::StatusOr<TargetMap> TargetMap::CreateNamed(
     return absl::InvalidArgumentError(absl::StrCat(
         "expected 2 class names for a binary model, got ", names.size()));
   }
-  std::map<std::string, int64_t> by_text, by_letters;
-  std::map<double, int64_t> by_value;
-  for (size_t i = 0; i < names.size(); ++i) {
-    const auto number = static_cast<int64_t>(i);
-    by_text.emplace(names[i], number);
-    by_letters.emplace(absl::AsciiStrToLower(names[i]), number);
-    double value;
-    if (IsLabelNumber(names[i], value)) by_value.emplace(value, number);
-  }
+  const ClassFinder finder(names);
+  const auto unknown = [&names](const std::string& label) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("the label \"", absl::CEscape(label.substr(0, 40)),
+                     "\" is not one of the run's classes: ", Listed(names)));
+  };
   TargetMap map;
   map.kind_ = kind;
   map.classes_ = static_cast<int64_t>(names.size());
@@ -135,6 +195,14 @@ absl::StatusOr<TargetMap> TargetMap::CreateNamed(
     map.numbers_.push_back(number);
   };
   if (source.labels.empty()) {
+    std::map<double, int64_t> by_value = finder.ByValue();
+    for (const std::string& label : source.spellings) {
+      const auto known = by_value.find(ValueOfCode(label).value_or(INFINITY));
+      if (known == by_value.end()) continue;  // Apply names its row.
+      const std::optional<int64_t> number = finder.Find(label);
+      if (!number) return unknown(label);
+      known->second = *number;
+    }
     for (const auto& [value, number] : by_value) add(value, number);
     if (map.labels_.empty()) {
       return absl::InvalidArgumentError(
@@ -145,21 +213,9 @@ absl::StatusOr<TargetMap> TargetMap::CreateNamed(
   }
   // Texts stand in `values` by their place among the labels.
   for (size_t i = 0; i < source.labels.size(); ++i) {
-    const std::string& label = source.labels[i];
-    const auto text = by_text.find(label);
-    const auto letters = by_letters.find(absl::AsciiStrToLower(label));
-    double value;
-    if (text != by_text.end()) {
-      add(static_cast<double>(i), text->second);
-    } else if (letters != by_letters.end()) {
-      add(static_cast<double>(i), letters->second);
-    } else if (IsLabelNumber(label, value) && by_value.contains(value)) {
-      add(static_cast<double>(i), by_value[value]);
-    } else {
-      return absl::InvalidArgumentError(
-          absl::StrCat("the label \"", absl::CEscape(label.substr(0, 40)),
-                       "\" is not one of the run's classes: ", Listed(names)));
-    }
+    const std::optional<int64_t> number = finder.Find(source.labels[i]);
+    if (!number) return unknown(source.labels[i]);
+    add(static_cast<double>(i), *number);
   }
   return map;
 }
@@ -168,8 +224,9 @@ std::vector<std::string> ClassNamesOf(TargetKind kind,
                                       const SourceTargets& source,
                                       int64_t classes) {
   if (kind == TargetKind::kReal) return {};
-  if (kind == TargetKind::kSign && source.labels.size() > 2) return {};
-  if (source.labels.size() > 1) return source.labels;
+  std::vector<std::string> names = InOneForm(source.labels);
+  if (kind == TargetKind::kSign && names.size() > 2) return {};
+  if (names.size() > 1) return names;
   if (source.classes > 0) return {};
   const std::set<double> labels(source.values.begin(), source.values.end());
   const auto count = static_cast<double>(labels.size());
@@ -188,11 +245,35 @@ std::vector<std::string> ClassNamesOf(TargetKind kind,
              most < std::max(count, static_cast<double>(classes))) {
     return {};
   }
-  std::vector<std::string> names;
+  if (source.spellings.size() == labels.size()) return source.spellings;
   for (const double label : labels) {
     names.push_back(absl::StrCat(static_cast<int64_t>(label)));
   }
   return names;
+}
+
+std::string DoubtClassNames(const SourceTargets& source,
+                            absl::Span<const std::string> names) {
+  std::vector<std::string> labels =
+      source.labels.empty() ? source.spellings : source.labels;
+  if (labels.empty() && std::ranges::any_of(names, IsCode)) {
+    for (const double value :
+         std::set(source.values.begin(), source.values.end())) {
+      labels.push_back(UsualDigits(value));
+    }
+  }
+  const ClassFinder finder(names);
+  for (const std::string& label : labels) {
+    const std::optional<int64_t> number = finder.Find(label);
+    if (!number) continue;
+    const std::string& name = names[*number];
+    if (name == label || !(IsCode(label) || IsCode(name))) continue;
+    return absl::StrCat("the label ", QuoteValue(label),
+                        " is taken for the class ", QuoteValue(name),
+                        ", which is the same number; if it is another class, "
+                        "list both in model.class_names");
+  }
+  return "";
 }
 
 template <typename T>

@@ -31,6 +31,8 @@ struct SourceTargets {
   // What was recognised about the file, and what may be wrong about it.
   std::vector<std::string> notes = {};
   std::vector<std::string> doubts = {};
+  // The CodeText of each numeric class label, if one is a code such as 0420.
+  std::vector<std::string> spellings = {};
 };
 
 // Made from all training targets and then applied to each part and to the test
@@ -52,10 +54,10 @@ class TargetMap {
 
   // The same for a source, with all the classes that it knows of; or, where
   // there are `names` and classes, with those: the i-th name is class i (kSign:
-  // 2i − 1). A label has a name that is the same text but for small and capital
-  // letters, or the same number; yes and true are 1, no and false 0.
-  // InvalidArgument also: kReal, but the targets are texts; a label that none
-  // of the names is.
+  // 2i − 1). A label has the name that is the same text, or else the same but
+  // for case and Unicode form, or else the same number; yes and true are 1, no
+  // and false 0. InvalidArgument also: kReal, but the targets are texts; a
+  // label that none of the names is.
   static absl::StatusOr<TargetMap> CreateFor(
       TargetKind kind, const SourceTargets& source,
       absl::Span<const std::string> names = {});
@@ -90,6 +92,11 @@ class TargetMap {
 std::vector<std::string> ClassNamesOf(TargetKind kind,
                                       const SourceTargets& source,
                                       int64_t classes);
+
+// Returns a warning if a label of the source is taken for one of `names` only
+// because it is the same number, as 0420 and 420. Otherwise returns "".
+std::string DoubtClassNames(const SourceTargets& source,
+                            absl::Span<const std::string> names);
 
 }  // namespace parley
 

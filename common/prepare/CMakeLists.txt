@@ -1,4 +1,5 @@
 add_library(parley_prepare STATIC
+  categories.cc
   column_summarizer.cc
   declared.cc
   fit.cc

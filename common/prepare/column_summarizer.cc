@@ -3,11 +3,13 @@
 #include <algorithm>
 #include <charconv>
 #include <cmath>
+#include <tuple>
 #include <utility>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/printable.h"
+#include "common/data/codes.h"
 #include "common/data/encoding.h"
 #include "common/prepare/declared.h"
 
@@ -46,6 +48,11 @@ std::string FieldText(absl::string_view field, FieldForm form) {
   char text[32];
   const auto end = std::to_chars(text, text + sizeof text, x).ptr;
   return std::string(text, end);
+}
+
+const std::string& TextOf(const v1::TextCount& value, bool as_written) {
+  return as_written && !value.written().empty() ? value.written()
+                                                : value.text();
 }
 
 const char* ReadPrepared(absl::string_view field, FieldForm form, bool log,
@@ -103,12 +110,14 @@ void ColumnSummarizer::AddNumber(double x) {
 }
 
 void ColumnSummarizer::AddText(absl::string_view field, FieldForm form) {
-  std::string text = FieldText(field, form);
-  const auto found = texts_.find(text);
+  std::string code = CodeText(field, form);
+  decomposed_ = decomposed_ ||
+                (code != field && !ValueOfCode(code) && code != AsUtf8(field));
+  const auto found = texts_.find(code);
   if (found != texts_.end()) {
-    ++found->second;
+    ++found->second.rows;
   } else if (texts_.size() < kMostTexts) {
-    texts_.emplace(std::move(text), 1);
+    texts_.emplace(std::move(code), Value{FieldText(field, form), 1});
   } else {
     ++texts_left_out_;
   }
@@ -120,23 +129,34 @@ void ColumnSummarizer::AddText(absl::string_view field, FieldForm form) {
 }
 
 void ColumnSummarizer::TellTexts(v1::ColumnSummary* summary) const {
-  std::vector<std::pair<int64_t, absl::string_view>> order;
+  absl::flat_hash_map<absl::string_view, int> spellings;
+  for (const auto& [code, value] : texts_)
+    ++spellings[WithoutZeroFraction(code)];
+  std::vector<std::tuple<int64_t, absl::string_view, absl::string_view>> order;
   int64_t left_out = texts_left_out_;
-  for (const auto& [text, rows] : texts_) {
-    if (rows >= min_rows_) {
-      order.emplace_back(-rows, text);
+  bool as_written = decomposed_;
+  for (const auto& [code, value] : texts_) {
+    // 7.0 is 7, unless the column has both.
+    const absl::string_view whole = WithoutZeroFraction(code);
+    const bool has_both = spellings[whole] > 1;
+    as_written = as_written || has_both || IsCode(code);
+    if (value.rows >= min_rows_) {
+      order.emplace_back(-value.rows, value.text, has_both ? code : whole);
     } else {
-      left_out += rows;
+      left_out += value.rows;
     }
   }
   std::sort(order.begin(), order.end());
-  for (size_t i = kMostTold; i < order.size(); ++i) left_out -= order[i].first;
+  for (size_t i = kMostTold; i < order.size(); ++i)
+    left_out -= std::get<0>(order[i]);
   order.resize(std::min(order.size(), kMostTold));
-  for (const auto& [rows, text] : order) {
+  for (const auto& [rows, text, written] : order) {
     v1::TextCount& told = *summary->add_text();
     told.set_text(std::string(text));
     told.set_rows(-rows);
+    if (written != text) told.set_written(std::string(written));
   }
+  summary->set_as_written(as_written);
   summary->set_other_texts(left_out);
 }
 
@@ -148,6 +168,7 @@ absl::StatusOr<v1::ColumnSummary> ColumnSummarizer::Finish() && {
   v1::ColumnSummary summary;
   summary.set_name(as_.name());
   if (IsDeclared(as_)) return summary;
+  summary.set_as_written(false);
   summary.set_numbers(numbers_);
   summary.set_texts(others_);
   summary.set_missing(missing_);

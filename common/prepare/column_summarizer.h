@@ -19,8 +19,12 @@
 
 namespace parley {
 
-// Returns the canonical text of a CSV field: 1, 1.0 and 1,0 all yield "1".
+// Returns a CSV field's category if numbers match by value: 1, 01, 1.0 and 1,0
+// all yield "1". If they match as written, it is CodeText.
 std::string FieldText(absl::string_view field, FieldForm form);
+
+// Returns the category of a reported value.
+const std::string& TextOf(const v1::TextCount& value, bool as_written);
 
 // Parses a number or date into `x`, applying log1p if `log` is set. Returns
 // null on success, or else a static description of the error.
@@ -62,7 +66,12 @@ class ColumnSummarizer {
   std::priority_queue<double> low_;
   std::priority_queue<double, std::vector<double>, std::greater<>> high_;
   Quantiles quantiles_;
-  absl::flat_hash_map<std::string, int64_t> texts_;
+  struct Value {
+    std::string text;  // The FieldText of its first row.
+    int64_t rows = 0;
+  };
+  absl::flat_hash_map<std::string, Value> texts_;  // by CodeText
+  bool decomposed_ = false;     // A text was not in Unicode's form NFC.
   int64_t texts_left_out_ = 0;  // rows
   std::string wrong_;
   std::string first_text_;

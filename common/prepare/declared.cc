@@ -5,6 +5,7 @@
 #include <set>
 #include <string>
 
+#include "common/data/codes.h"
 #include "common/prepare/column_summarizer.h"
 
 namespace parley {
@@ -57,10 +58,16 @@ v1::PreparedColumn PrepareDeclared(const v1::PrepareColumn& column) {
     *prepared.mutable_number() = PrepareRange(column.number());
     return prepared;
   }
-  std::set<std::string> texts;
+  std::set<std::string> by_value, written;
   for (const std::string& category : column.text().categories()) {
-    texts.insert(FieldText(category, FieldForm()));
+    by_value.insert(FieldText(category, FieldForm()));
+    written.emplace(WithoutZeroFraction(CodeText(category)));
   }
+  const bool as_written = written.size() > by_value.size() ||
+                          std::ranges::any_of(written, IsClearlyCode) ||
+                          std::ranges::any_of(written, IsLongCode);
+  const std::set<std::string>& texts = as_written ? written : by_value;
+  prepared.mutable_text()->set_as_written(as_written);
   prepared.mutable_text()->mutable_text()->Assign(texts.begin(), texts.end());
   prepared.mutable_text()->set_others(true);
   return prepared;

@@ -4,12 +4,16 @@
 #include <cmath>
 #include <limits>
 #include <map>
+#include <set>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "common/base/printable.h"
 #include "common/base/status_macros.h"
+#include "common/data/codes.h"
 #include "common/measures/exact_sum.h"
 #include "common/measures/wide.h"
+#include "common/prepare/column_summarizer.h"
 #include "common/prepare/declared.h"
 #include "common/prepare/mixed_column.h"
 #include "common/prepare/quantiles.h"
@@ -173,16 +177,62 @@ absl::StatusOr<FittedColumn> FitNumber(const v1::PrepareColumn& as,
   return fitted;
 }
 
+// Returns "'A' and 'B'" for the first two reported spellings of one value for
+// which `matters` holds, or else "".
+template <typename Predicate>
+std::string FindTwoSpellings(const std::vector<ClientColumn>& told,
+                             Predicate matters) {
+  std::map<std::string, std::set<std::string>> spellings;
+  for (const ClientColumn& column : told) {
+    for (const v1::TextCount& text : column.summary->text()) {
+      spellings[text.text()].insert(TextOf(text, true));
+    }
+  }
+  for (const auto& [value, all] : spellings) {
+    for (auto b = all.begin(), a = b++; b != all.end(); a = b++) {
+      if (matters(*a, *b)) {
+        return absl::StrCat(QuoteValue(Printable(*a, 40)), " and ",
+                            QuoteValue(Printable(*b, 40)));
+      }
+    }
+  }
+  return "";
+}
+
+// Returns a warning if it is a guess whether two spellings are one category.
+std::string DoubtCodes(const std::string& name,
+                       const std::vector<ClientColumn>& told, bool as_written) {
+  // CheckSites compares the sites' spellings, unless they are added up.
+  const std::string two = FindTwoSpellings(told, [&](const auto& a,
+                                                     const auto& b) {
+    return ValueOfCode(a) && (!as_written || told[0].client.empty() ||
+                              WithoutZeroFraction(a) == WithoutZeroFraction(b));
+  });
+  if (two.empty()) return "";
+  return absl::StrCat(
+      "column ", name, " has both ", two,
+      as_written ? ", which are different categories; if they are one, correct "
+                   "the file or use --data ...,replace=COLUMN:OLD=NEW"
+                 : ", which are one category because a client of an earlier "
+                   "release takes part; update it to keep them apart");
+}
+
 FittedColumn FitText(const v1::PrepareColumn& as,
                      const std::vector<ClientColumn>& told) {
   FittedColumn fitted;
   std::map<std::string, int64_t> rows;
   int64_t others = 0;
+  // Clients before Parley 0.4 can match numbers only by value.
+  const bool as_written =
+      std::ranges::all_of(told, &v1::ColumnSummary::has_as_written,
+                          &ClientColumn::summary) &&
+      std::ranges::any_of(told, &v1::ColumnSummary::as_written,
+                          &ClientColumn::summary);
   for (const ClientColumn& column : told) {
     others += column.summary->other_texts();
     fitted.has_missing = fitted.has_missing || column.summary->missing() > 0;
     for (const v1::TextCount& text : column.summary->text()) {
-      rows[text.text()] += text.rows();
+      rows[TextOf(text, as_written)] += text.rows();
     }
   }
   std::vector<std::pair<int64_t, std::string>> order;
@@ -203,10 +253,18 @@ FittedColumn FitText(const v1::PrepareColumn& as,
   for (auto& [count, text] : order) out.add_text(std::move(text));
   std::sort(out.mutable_text()->begin(), out.mutable_text()->end());
   out.set_others(others > 0);
+  out.set_as_written(as_written);
+  fitted.note = DoubtCodes(as.name(), told, as_written);
   return fitted;
 }
 
 }  // namespace
+
+std::string FindTwoCodes(const std::vector<ClientColumn>& told) {
+  return FindTwoSpellings(told, [](const auto& a, const auto& b) {
+    return IsClearlyCode(a) || IsClearlyCode(b);
+  });
+}
 
 absl::StatusOr<FittedColumn> FitColumn(const v1::PrepareColumn& as,
                                        const std::vector<ClientColumn>& told) {
@@ -232,6 +290,13 @@ absl::StatusOr<FittedColumn> FitColumn(const v1::PrepareColumn& as,
     }
   } else {
     PARLEY_ASSIGN_OR_RETURN(fitted, FitNumber(found, told));
+    const std::string two = FindTwoCodes(told);
+    if (!as.has_number() && !two.empty()) {
+      fitted.note = absl::StrCat("column ", as.name(), " has both ", two,
+                                 ", which are read as one number; if they are "
+                                 "codes, add column { name: \"",
+                                 as.name(), "\" text {} } to data.prepare");
+    }
   }
   fitted.prepared.set_name(as.name());
   return fitted;

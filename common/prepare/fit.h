@@ -35,6 +35,10 @@ struct FittedColumn {
 absl::StatusOr<FittedColumn> FitColumn(const v1::PrepareColumn& as,
                                        const std::vector<ClientColumn>& told);
 
+// Returns "'0420' and '420'" if the clients report two such codes for one
+// number that are unlikely to be measurements, or else "".
+std::string FindTwoCodes(const std::vector<ClientColumn>& told);
+
 }  // namespace parley
 
 #endif  // PARLEY_COMMON_PREPARE_FIT_H_

@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "common/base/printable.h"
+#include "common/data/codes.h"
 #include "common/data/spelling.h"
 #include "common/prepare/column_summarizer.h"
 #include "common/prepare/declared.h"
@@ -23,23 +24,26 @@ constexpr double kEnoughForMean = 20;
 }  // namespace
 
 ForeignValues::ForeignValues(const v1::Prepare& prepare) {
-  absl::flat_hash_map<absl::string_view, const v1::PrepareColumn*> ways;
-  for (const v1::PrepareColumn& way : prepare.column()) ways[way.name()] = &way;
+  absl::flat_hash_map<std::string, const v1::PrepareColumn*> ways;
+  for (const v1::PrepareColumn& way : prepare.column())
+    ways[ComposedText(way.name())] = &way;
   for (const v1::PreparedColumn& as : prepare.prepared()) {
     Column& column = columns_.emplace_back();
     column.as = as;
-    const v1::PrepareColumn& way = ways.contains(as.name())
-                                       ? *ways[as.name()]
-                                       : v1::PrepareColumn::default_instance();
+    const v1::PrepareColumn* const listed = ways[ComposedText(as.name())];
+    const v1::PrepareColumn& way =
+        listed ? *listed : v1::PrepareColumn::default_instance();
     const v1::PrepareNumber::Scale scale = way.number().scale();
     column.has_scale = scale != v1::PrepareNumber::NONE;
     column.standardized = scale <= v1::PrepareNumber::STANDARDIZE &&
                           !IsDeclared(way) && !as.number().log();
-    column.known.insert(as.text().text().begin(), as.text().text().end());
-    if (!as.text().reference().empty()) {
-      column.known.insert(as.text().reference());
-    }
-    for (const std::string& text : column.known) {
+    column.categories = Categories(as.text());
+    for (const std::string& text : way.text().categories())
+      column.declared.insert(CodeText(text));
+    std::vector<std::string> known(as.text().text().begin(),
+                                   as.text().text().end());
+    if (!as.text().reference().empty()) known.push_back(as.text().reference());
+    for (const std::string& text : known) {
       std::string& usual = column.spellings[SpellingKey(text)];
       if (usual.empty() || text < usual) usual = text;
     }
@@ -51,7 +55,7 @@ void ForeignValues::Add(size_t column, absl::string_view field,
   if (IsMissing(field)) return;
   Column& at = columns_[column];
   at.as.has_number() ? AddNumber(at, field, form)
-                     : AddCategory(at, FieldText(field, form));
+                     : AddCategory(at, field, form);
 }
 
 void ForeignValues::AddNumber(Column& column, absl::string_view field,
@@ -77,9 +81,18 @@ void ForeignValues::AddNumber(Column& column, absl::string_view field,
   if (++column.foreign == 1) column.example = std::string(field);
 }
 
-void ForeignValues::AddCategory(Column& column, const std::string& text) {
+void ForeignValues::AddCategory(Column& column, absl::string_view field,
+                                FieldForm form) {
   ++column.values;
-  if (column.known.contains(text)) return;
+  const std::string text = CodeText(field, form);
+  if (column.categories.Find(field, form)) {
+    if (!column.as.text().as_written() && column.guessed.empty() &&
+        IsCode(text) && !column.declared.contains(text)) {
+      column.guessed = text;
+      column.guessed_as = FieldText(field, form);
+    }
+    return;
+  }
   if (++column.foreign == 1) column.example = text;
   if (column.spellings.contains(SpellingKey(text)) && ++column.respelled == 1) {
     column.respelled_example = text;
@@ -142,6 +155,13 @@ std::string ForeignValues::CategoryWarning(const Column& column) {
         QuoteValue(from), ", which it knows as ", QuoteValue(to),
         "; map them with replace=", name, ":", from, "=", to);
   }
+  if (!column.guessed.empty()) {
+    return absl::StrCat(
+        "column ", name, ": values such as ", QuoteValue(column.guessed),
+        " are taken for the category ", QuoteValue(column.guessed_as),
+        ", which is the same number; if they are different codes, a new run "
+        "must have both as categories");
+  }
   // With a feature for other categories, the training data had rare ones too.
   const int64_t expected = column.as.text().others() ? column.values / 4 : 0;
   if (column.foreign <= expected) return "";
@@ -160,6 +180,15 @@ std::vector<std::string> ForeignValues::Warnings() const {
                                               : CategoryWarning(column));
   }
   std::erase(warnings, "");
+  return warnings;
+}
+
+std::vector<std::string> ForeignValues::CodeWarnings() const {
+  std::vector<std::string> warnings;
+  for (const Column& column : columns_) {
+    if (!column.guessed.empty() || ValueOfCode(column.respelled_example))
+      warnings.push_back(CategoryWarning(column));
+  }
   return warnings;
 }
 

@@ -11,6 +11,7 @@
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/string_view.h"
 #include "common/data/csv_number.h"
+#include "common/prepare/categories.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {
@@ -26,6 +27,8 @@ class ForeignValues {
   // Returns at most one warning for each column. They quote values, so they
   // must not leave the site.
   std::vector<std::string> Warnings() const;
+  // Returns only those about codes, such as 0420 where the category is 420.
+  std::vector<std::string> CodeWarnings() const;
 
  private:
   struct Column {
@@ -39,8 +42,11 @@ class ForeignValues {
     int64_t dates = 0;
     double sum = 0, square_sum = 0;  // of the numbers that are not dates
 
-    // The categories of the model, and the same by their SpellingKey.
-    absl::flat_hash_set<std::string> known;
+    Categories categories;
+    absl::flat_hash_set<std::string> declared;  // as CodeText
+    // A code that only its value matches to a category, and that category.
+    std::string guessed, guessed_as;
+    // The categories of the model by their SpellingKey.
     absl::flat_hash_map<std::string, std::string> spellings;
     int64_t respelled = 0;
     std::string respelled_example;
@@ -48,7 +54,8 @@ class ForeignValues {
 
   static void AddNumber(Column& column, absl::string_view field,
                         FieldForm form);
-  static void AddCategory(Column& column, const std::string& text);
+  static void AddCategory(Column& column, absl::string_view field,
+                          FieldForm form);
   static std::string NumberWarning(const Column& column);
   static std::string CategoryWarning(const Column& column);
 

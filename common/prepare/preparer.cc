@@ -22,15 +22,13 @@ Preparer::Preparer(
     bool lenient)
     : lenient_(lenient) {
   for (const v1::PreparedColumn& as : columns) {
-    Column& column = columns_.emplace_back(Column{as, features_, {}});
+    columns_.push_back({as, features_, Categories(as.text())});
     names_.push_back(as.name());
     if (as.has_number()) {
       features_ += as.number().indicator() ? 2 : 1;
       continue;
     }
-    for (const std::string& text : as.text().text()) {
-      column.places.emplace(text, features_++);
-    }
+    features_ += as.text().text_size();
     if (as.text().others()) ++features_;
   }
 }
@@ -57,11 +55,10 @@ const char* Preparer::Make(size_t column, absl::string_view field,
   std::fill(out, out + width, 0.0);
   const bool missing = IsMissing(field);
   if (missing && as.reference().empty()) return nullptr;
-  const std::string text = missing ? kMissingCategory : FieldText(field, form);
-  if (!missing && text == as.reference()) return nullptr;
-  const auto found = at.places.find(text);
-  if (found != at.places.end()) {
-    row[found->second] = 1;
+  const std::optional<int> index =
+      at.categories.Find(missing ? kMissingCategory : field, form);
+  if (index) {
+    if (*index != Categories::kReference) out[*index] = 1;
   } else if (as.others()) {
     out[width - 1] = 1;
   }
@@ -74,8 +71,7 @@ bool Preparer::Imputes(size_t column, absl::string_view field,
   const Column& at = columns_[column];
   const v1::PreparedText& as = at.as.text();
   if (as.reference().empty() || as.others()) return false;
-  const std::string text = FieldText(field, form);
-  return text != as.reference() && !at.places.contains(text);
+  return !at.categories.Find(field, form);
 }
 
 }  // namespace parley

@@ -4,11 +4,11 @@
 
 #include <cstdint>
 #include <string>
-#include <unordered_map>
 #include <vector>
 
 #include "common/data/csv.h"
 #include "common/data/csv_number.h"
+#include "common/prepare/categories.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {
@@ -31,8 +31,8 @@ class Preparer final : public FeatureMaker {
  private:
   struct Column {
     v1::PreparedColumn as;
-    size_t first;                                    // its first feature
-    std::unordered_map<std::string, size_t> places;  // feature by category
+    size_t first;  // its first feature
+    Categories categories;
   };
 
   const bool lenient_;

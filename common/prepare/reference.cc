@@ -6,7 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "common/prepare/column_summarizer.h"
+#include "common/prepare/categories.h"
 #include "common/prepare/declared.h"
 
 namespace parley {
@@ -15,11 +15,16 @@ absl::Status UseReference(const v1::PrepareColumn& as, FittedColumn& fitted) {
   if (!fitted.prepared.has_text()) return absl::OkStatus();
   std::string reference = fitted.most_frequent;
   if (!as.text().reference().empty()) {
-    reference = FieldText(as.text().reference(), FieldForm());
+    reference = as.text().reference();
   } else if (IsDeclared(as)) {
-    reference = FieldText(as.text().categories(0), FieldForm());
+    reference = as.text().categories(0);
   }
   v1::PreparedText& out = *fitted.prepared.mutable_text();
+  if (std::ranges::count(out.text(), reference) == 0) {
+    const std::optional<int> index =
+        Categories(out).Find(reference, FieldForm());
+    if (index) reference = out.text(*index);
+  }
   std::vector<std::string> texts(out.text().begin(), out.text().end());
   if (std::erase(texts, reference) == 0) {
     constexpr size_t kFew = 20;

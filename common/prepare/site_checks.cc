@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <deque>
 #include <map>
 
 #include "absl/strings/match.h"
@@ -9,6 +10,7 @@
 #include "absl/strings/str_join.h"
 #include "common/base/printable.h"
 #include "common/data/spelling.h"
+#include "common/prepare/column_summarizer.h"
 
 namespace parley {
 namespace {
@@ -22,7 +24,8 @@ using RowsByText = std::map<std::string, double>;
 RowsByText FrequentTexts(const ClientColumn& site) {
   RowsByText rows;
   for (const v1::TextCount& value : site.summary->text()) {
-    rows[value.text()] += static_cast<double>(value.rows());
+    rows[TextOf(value, site.summary->has_as_written())] +=
+        static_cast<double>(value.rows());
   }
   return rows;
 }
@@ -172,7 +175,17 @@ std::string SiteRemedy(const std::string& options) {
 }
 
 std::vector<std::string> CheckSites(const v1::PreparedColumn& as,
-                                    const std::vector<ClientColumn>& sites) {
+                                    const std::vector<ClientColumn>& told) {
+  // If one client reports numbers by value, all are compared in that way.
+  std::vector<ClientColumn> sites = told;
+  std::deque<v1::ColumnSummary> by_value;
+  if (!std::ranges::all_of(told, &v1::ColumnSummary::has_as_written,
+                           &ClientColumn::summary)) {
+    for (ClientColumn& site : sites) {
+      by_value.emplace_back(*site.summary).clear_as_written();
+      site.summary = &by_value.back();
+    }
+  }
   std::vector<std::string> warnings =
       CheckVocabularies(sites, [&as](const ClientColumn& site) {
         const auto& values = site.summary->text();

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
+#include "common/data/spelling.h"
 #include "common/statistics/description_result.h"
 #include "common/statistics/site_description.h"
 
@@ -72,6 +73,16 @@ absl::Status Describer::Take(
     return absl::OkStatus();
   }
   NoteNames(sites);
+  for (int i = 0; i <= question_.columns_size(); ++i) {
+    const std::string doubt = DoubtSpellings(
+        "the values", SortedLevels(sum.Texts(Counted::kLevel, i)));
+    if (doubt.empty()) continue;
+    notes_.push_back(absl::StrCat(
+        "In ",
+        i < question_.columns_size() ? question_.columns(i)
+                                     : names_.begin()->second.target(),
+        ", ", doubt, ", and are counted separately."));
+  }
   result_ =
       DescriptionResult(options_, question_, names_.begin()->second.target(),
                         sites, sum, answers, notes_);

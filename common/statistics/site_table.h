@@ -29,12 +29,14 @@ class SiteColumn {
   double number(int64_t row) const { return numbers_[row]; }
   // Returns null for a missing value or a number. Yes and no are texts.
   const std::string* text(int64_t row) const {
-    return text_of_row_[row] < 0 ? nullptr : &texts_[text_of_row_[row]];
+    return text_of_row_[row] < 0 || !std::isnan(numbers_[row])
+               ? nullptr
+               : &texts_[text_of_row_[row]];
   }
   bool missing(int64_t row) const {
     return std::isnan(numbers_[row]) && text_of_row_[row] < 0;
   }
-  bool has_texts() const { return !texts_.empty(); }
+  bool has_texts() const { return has_texts_; }
   bool has_dates() const { return has_dates_; }
   // Returns whether there are more than `most` different values.
   bool HasMoreValuesThan(size_t most) const;
@@ -42,9 +44,11 @@ class SiteColumn {
 
  private:
   std::vector<double> numbers_;
+  // An index of `texts_` for a text, or a number such as 0420 or 7.0; else -1.
   std::vector<int32_t> text_of_row_;
   std::vector<std::string> texts_;
   absl::flat_hash_map<std::string, int32_t> index_of_text_;
+  bool has_texts_ = false;
   bool has_dates_ = false;
 };
 

@@ -23,7 +23,8 @@ from ._version import VERSION
 from ._wire import encodings
 
 # Parley's programs survey the rows of a client with data, and hold some out.
-_DATA_FEATURES = ("survey", "data.held_out_by_column", "data.held_out_by_class")
+_DATA_FEATURES = ("survey", "data.held_out_by_column", "data.held_out_by_class",
+                  "data.prepare.codes")
 _NATIVE_ONLY_FEATURES = ("aggregation.scaffold",)
 
 

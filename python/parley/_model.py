@@ -57,7 +57,7 @@ class Model:
         header, rows = self._ask(frame)
         classes = {name[2:-1] for name in header[1:]}
         said = [row[0] for row in rows]
-        if all(map(_is_plain_number, classes)):
+        if all(map(_is_plain_number, classes)) and len(set(map(float, classes))) == len(classes):
             return np.array(said, float)
         # The program writes an apostrophe before a name that looks like a formula.
         return np.array([name if name in classes else name[1:] for name in said], str)

@@ -3,6 +3,7 @@ native clients."""
 
 from __future__ import annotations
 
+import logging
 import pathlib
 import subprocess
 import tempfile
@@ -75,4 +76,8 @@ class OwnData:
                               capture_output=True, encoding="utf-8", check=False)
         if done.returncode != 0:
             raise ValueError(done.stderr.strip())
+        for line in done.stderr.splitlines():
+            _, is_warning, text = line.partition(" W ")
+            if is_warning:
+                logging.getLogger("parley").warning("%s", text)
         return done.stdout

@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "common/data/codes.h"
 #include "common/data/csv_date.h"
 #include "common/data/csv_layout.h"
 #include "common/data/csv_number.h"
@@ -24,6 +25,7 @@ class FieldReader final : public CsvListener {
   void Take(absl::Span<const absl::string_view> fields) override {
     for (const absl::string_view field : fields) {
       SpellingKey(field);
+      IsClearlyCode(CodeText(field, form_));
       double x;
       ReadNumber(field, form_.decimal, x);
       for (const DateOrder order :

@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterable
 
 import numpy as np
 import xxhash
-from PIL import Image
+from PIL import Image, PngImagePlugin
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 RELEASED = ROOT / "tests" / "released" / "0.1.0"
@@ -82,6 +82,18 @@ def pictures() -> Iterable[bytes]:
                 file = io.BytesIO()
                 image.convert(mode).save(file, kind, **options)
                 yield file.getvalue()
+    for key, text in (("Raw profile type exif", f"\nexif\n32\n{exif.tobytes().hex()}\n"),
+                      ("XML:com.adobe.xmp", '<a tiff:Orientation="6"/>')):
+        for packed in (False, True):
+            for add in (PngImagePlugin.PngInfo.add_text, PngImagePlugin.PngInfo.add_itxt):
+                chunks, file = PngImagePlugin.PngInfo(), io.BytesIO()
+                add(chunks, key, text, zip=packed)
+                image.save(file, "png", pnginfo=chunks)
+                yield file.getvalue()
+    xmp = b"http://ns.adobe.com/xap/1.0/\0<tiff:Orientation>8"
+    file = io.BytesIO()
+    image.save(file, "jpeg")
+    yield b"\xff\xd8\xff\xe1" + struct.pack(">H", len(xmp) + 2) + xmp + file.getvalue()[2:]
 
 
 def messages() -> Iterable[bytes]:

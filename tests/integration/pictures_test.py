@@ -17,7 +17,7 @@ import zlib
 from typing import Any
 
 import numpy as np
-from PIL import Image, ImageOps
+from PIL import Image, ImageOps, PngImagePlugin
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from folders import TestFolder  # noqa: E402
@@ -127,7 +127,7 @@ class PicturesTest(unittest.TestCase):
     def client(self, server: Server, folder: str, *flags: str) -> subprocess.Popen[str]:
         client = subprocess.Popen(
             [BIN / "parley-client", "--server", server.address, "--name", folder,
-             "--data", f"images:{folder}", *flags],
+             *(() if "--data" in flags else ("--data", f"images:{folder}")), *flags],
             cwd=self.folder, stderr=subprocess.PIPE, text=True)
         self.addCleanup(client.communicate)
         self.addCleanup(client.kill)
@@ -191,6 +191,62 @@ class PicturesTest(unittest.TestCase):
         # Pillow clips 16-bit grey at 255, which makes most pictures white.
         deep = png((np.asarray(grey).astype("u2") * 257).astype(">u2"), 0)
         np.testing.assert_allclose(self.rows([deep], 43, 61)[0, 1] * 255, grey, atol=1e-9)
+
+    def test_orientation_outside_the_exif_block(self) -> None:
+        photo = photograph().resize((12, 9))
+
+        def exif(orientation: int | None) -> bytes:
+            tags = Image.Exif()
+            tags.update({0x010F: "maker", **({0x0112: orientation} if orientation else {})})
+            return bytes(tags.tobytes())
+
+        def with_text(key: str, text: str, international: bool, packed: bool, **more: Any) -> bytes:
+            chunks = PngImagePlugin.PngInfo()
+            (chunks.add_itxt if international else chunks.add_text)(key, text, zip=packed)
+            return encoded(photo, "png", pnginfo=chunks, **more)
+
+        digits = exif(6).hex()
+        profile = ("Raw profile type exif", f"\nexif\n  44\n{digits[:40]}\n{digits[40:]}\n")
+        xmp = ("XML:com.adobe.xmp", '<a tiff:Orientation="8"/>')
+        files = [with_text(*text, international, packed) for text in (profile, xmp)
+                 for international in (False, True) for packed in (False, True)]
+        # The EXIF block counts first.
+        files += [with_text(*text, True, False, exif=exif(orientation))
+                  for text in (profile, xmp) for orientation in (None, 1, 3)]
+        self.assert_like_pillow(files, 9, 12)
+        # Older versions of Pillow do not read a JPEG file's XMP.
+        marker = b"http://ns.adobe.com/xap/1.0/\0<tiff:Orientation>5</tiff:Orientation>"
+        jpeg = (b"\xff\xd8\xff\xe1" + struct.pack(">H", len(marker) + 2) + marker
+                + encoded(photo, "jpeg")[2:])
+        np.testing.assert_array_equal(
+            *self.rows([jpeg, encoded(photo, "jpeg", exif=exif(5))], 12, 9))
+
+    def test_damaged_files_can_be_skipped(self) -> None:
+        self.make_set("all", "dark", "light")
+        self.save("all/dark/3a.png", (self.folder / "all/dark/1.png").read_bytes()[:99])
+        self.save("all/light/0a.jpg", b"")
+        data, count = "images:all,skip_damaged=yes", "damaged pictures: 2 of 18"
+        text = self.parley("data", data)
+        self.assertIn(count, text)
+        self.save("run.textproto", text.encode())
+        self.parley("simulate", "run.textproto", "--dir", "out")
+        result = json.loads(self.parley("evaluate", "out", data, "--json"))
+        self.assertEqual((result["rows"], result["accuracy"]), (16, 1))
+        self.assertEqual(len(self.parley("predict", "out", data).splitlines()), 1 + 16)
+        self.assertIn("skip_damaged", self.parley("predict", "out", "all", fails=True))
+        run = self.write("softmax {}", IMAGES, "cohort { min: 1 }")
+        with Server(BIN, run, self.folder / "site") as server:
+            client = self.client(server, "all", "--data", data)
+            self.assertIn(count, client.communicate(timeout=200)[1])
+            self.assertEqual(server.wait(), 0)
+
+    def test_unicode_forms_of_a_subfolder_are_one_class(self) -> None:
+        self.make_set("all", *LEVELS)
+        (self.folder / "all/dark").rename(self.folder / "all/K\u00e4fer")
+        (self.folder / "all/grey").rename(self.folder / "all/Ka\u0308fer")
+        self.parley("simulate", self.write("logistic {}", f"{TRAIN} {IMAGES}"), "--dir", "out")
+        self.assertEqual(self.parley("predict", "out", "all").splitlines()[0],
+                         "file,prediction,p(K\u00e4fer),p(light)")
 
     def test_damaged_files_are_named(self) -> None:
         photo = photograph().resize((64, 48))

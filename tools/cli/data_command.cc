@@ -9,7 +9,9 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "common/base/flags.h"
+#include "common/base/log.h"
 #include "common/base/status_macros.h"
+#include "common/config/data_warnings.h"
 #include "common/config/facts.h"
 #include "common/config/load.h"
 #include "common/config/own_data.h"
@@ -90,8 +92,11 @@ absl::Status WriteRows(const std::string& data, const std::string& run,
   PARLEY_ASSIGN_OR_RETURN(const v1::RunConfig config, LoadRunFile(run));
   PARLEY_ASSIGN_OR_RETURN(const PartData<double> rows,
                           LoadOwn<double>(data, config));
+  for (const std::string& warning : OwnDataWarnings(data, config))
+    LogWarning(warning);
   PARLEY_RETURN_IF_ERROR(
-      CheckDenseSize(rows.train.rows(), rows.train.features()));
+      CheckDenseRoom(rows.train.rows() + rows.held_out.rows(),
+                     rows.train.features(), 2 * sizeof(double)));
   std::vector<TensorSpec> tensors;
   std::vector<double> values;
   AddRows("", rows.train, &tensors, &values);
@@ -121,7 +126,8 @@ int DataCommand(int argc, const char* const* argv) {
        "per\n"
        "class. The command then checks every picture, counts them by class "
        "and\n"
-       "prints a run file.\n"
+       "prints a run file. images:FOLDER,skip_damaged=yes leaves out damaged "
+       "ones.\n"
        "\n"
        "Examples:\n"
        "  $ parley data mine.csv\n"
@@ -161,7 +167,7 @@ int DataCommand(int argc, const char* const* argv) {
     return written.ok() ? kExitOk : Complain(written);
   }
   for (const std::string& file : flags.arguments()) {
-    const std::optional<std::string> folder = PicturePathOf(file);
+    const std::optional<ImageFolderOptions> folder = PicturesOf(file);
     if (!folder) continue;
     if (flags.arguments().size() > 1 || !target.empty()) {
       return flags.UsageError(absl::InvalidArgumentError(

@@ -149,7 +149,7 @@ std::string TextsOf(const Counts& texts, int64_t all) {
   for (const v1::TextCount& text : texts) {
     if (shown.size() == kFewTexts) break;
     shown.push_back(absl::StrFormat(
-        "%s (%.0f %%)", Shown(text.text()),
+        "%s (%.0f %%)", Shown(TextOf(text, true)),
         100.0 * static_cast<double>(text.rows()) / static_cast<double>(all)));
   }
   const size_t more = static_cast<size_t>(texts.size()) - shown.size();
@@ -196,6 +196,16 @@ absl::StatusOr<DataProfile> ProfileCsv(CsvOptions source) {
                           std::move(profiler).Finish(&targets.doubts));
   profile.rows = static_cast<int64_t>(targets.values.size());
   if (has_target) CountLabels(targets, &profile);
+  if (has_target && profile.whole && !profile.real) {
+    // They may be the codes of classes, such as 0420 and 420.
+    source.numerals = CsvOptions::Numerals::kClassNames;
+    Profiler unused;
+    PARLEY_ASSIGN_OR_RETURN(
+        const SourceTargets classes,
+        ListenToCsv(source, RowFilter(absl::Span<const int64_t>()), unused));
+    profile.labels.clear();
+    CountLabels(classes, &profile);
+  }
   profile.notes = std::move(targets.notes);
   for (const std::string& doubt : targets.doubts) {
     profile.notes.push_back("warning: " + doubt);

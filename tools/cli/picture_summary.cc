@@ -19,13 +19,14 @@
 namespace parley {
 namespace {
 
-std::string PictureRunFile(const std::string& folder, int64_t rows) {
+std::string PictureRunFile(const ImageFolderOptions& options, int64_t rows) {
+  const std::string& folder = options.path;
   std::error_code error;
   const std::string path = std::filesystem::absolute(folder, error);
   return absl::StrFormat(
       "\nmodel { cnn { conv { channels: 16 } conv { channels: 32 } } }\n"
       "data {\n"
-      "  train { image_folder { path: \"%s\" } }\n"
+      "  train { image_folder { path: \"%s\"%s } }\n"
       "  images { height: 32 width: 32 mean: [0.5, 0.5, 0.5] std: [0.25, 0.25, "
       "0.25] }\n"
       "  partition { parts: %d }\n"
@@ -34,31 +35,39 @@ std::string PictureRunFile(const std::string& folder, int64_t rows) {
       "local { sgd { epochs: 1 } step_size { initial: 0.05 } }\n"
       "stop { rounds: 20 }\n",
       absl::Utf8SafeCEscape(error ? folder : path),
+      options.skip_damaged ? " skip_damaged: true" : "",
       std::clamp<int64_t>(rows / 5, 1, 4));
 }
 
 }  // namespace
 
-absl::StatusOr<std::string> SummarizePictures(const std::string& folder) {
+absl::StatusOr<std::string> SummarizePictures(
+    const ImageFolderOptions& options) {
+  const std::string& folder = options.path;
   PARLEY_ASSIGN_OR_RETURN(const SourceTargets targets,
-                          LoadImageFolderTargets({folder}));
+                          LoadImageFolderTargets(options));
   PARLEY_ASSIGN_OR_RETURN(const PictureFiles files, ListPictures(folder));
   std::set<int64_t> widths, heights;
   std::vector<std::string> failures;
+  bool damaged = false;
   for (const std::string& file : files.pictures) {
     if (!absl::StrContains(file, '/')) continue;  // It has no class.
     const absl::StatusOr<Picture> picture = ReadPicture(folder, file, 3);
     if (picture.ok()) {
       widths.insert(picture->width);
       heights.insert(picture->height);
-    } else {
+    } else if (!options.skip_damaged) {
+      damaged = damaged || absl::IsInvalidArgument(picture.status());
       failures.emplace_back(picture.status().message());
     }
   }
   if (!failures.empty() || widths.empty()) {
     return absl::InvalidArgumentError(absl::StrCat(
         "cannot read ", failures.size(), " of ", targets.values.size(),
-        " pictures:\n", absl::StrJoin(failures, "\n")));
+        " pictures:\n", absl::StrJoin(failures, "\n"),
+        damaged ? "\nto leave out damaged pictures, use "
+                  "images:FOLDER,skip_damaged=yes"
+                : ""));
   }
   std::string text = absl::StrFormat(
       "# %s: %d pictures, %d to %d pixels wide and %d to %d high\n",
@@ -74,7 +83,7 @@ absl::StatusOr<std::string> SummarizePictures(const std::string& folder) {
     absl::StrAppendFormat(&text, "# %8d  %s\n", rows[i],
                           Printable(targets.labels[i]));
   }
-  return text + PictureRunFile(folder, std::ssize(targets.values));
+  return text + PictureRunFile(options, std::ssize(targets.values));
 }
 
 }  // namespace parley

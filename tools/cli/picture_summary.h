@@ -5,13 +5,16 @@
 #include <string>
 
 #include "absl/status/statusor.h"
+#include "common/data/image_folder.h"
 
 namespace parley {
 
 // Decodes every picture, and returns a run file that trains on the folder, with
 // the classes and picture sizes as comments. Returns InvalidArgument, listing
-// all pictures that cannot be read, or the errors of LoadImageFolderTargets.
-absl::StatusOr<std::string> SummarizePictures(const std::string& folder);
+// all pictures that cannot be read and are not skipped, or the errors of
+// LoadImageFolderTargets.
+absl::StatusOr<std::string> SummarizePictures(
+    const ImageFolderOptions& options);
 
 }  // namespace parley
 

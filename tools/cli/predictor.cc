@@ -45,8 +45,11 @@ absl::StatusOr<v1::RunConfig> ModelOf(const SourcedModel& model) {
 // As ReadOwnDataForm, for what may be a path alone.
 absl::StatusOr<std::string> WordOf(const DataToPredict& data,
                                    const v1::RunConfig& run) {
-  if (const std::optional<std::string> path = PicturePathOf(data.data)) {
-    if (data.target.empty()) return absl::StrCat("images:", *path);
+  if (const auto pictures = PicturesOf(data.data)) {
+    if (data.target.empty()) {
+      return absl::StrCat("images:", pictures->path,
+                          pictures->skip_damaged ? ",skip_damaged=yes" : "");
+    }
     return absl::InvalidArgumentError(
         "--target does not apply to pictures, whose labels are the names of "
         "their subfolders");

@@ -12,6 +12,7 @@
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/config/positive_class.h"
+#include "common/data/spelling.h"
 #include "common/prepare/fit.h"
 #include "common/prepare/preparer.h"
 #include "common/prepare/reference.h"
@@ -33,7 +34,7 @@ const v1::ColumnSummary* FindProfiled(const DataProfile& file,
   const v1::ColumnSummary* found = nullptr;
   for (const v1::ColumnSummary& column : file.columns) {
     if (column.name() == name) return &column;
-    if (absl::EqualsIgnoreCase(column.name(), name)) found = &column;
+    if (NameKey(column.name()) == NameKey(name)) found = &column;
   }
   return found;
 }
@@ -110,6 +111,13 @@ absl::Status ChooseColumns(StarterPlan& plan) {
     // margin allows for the rows that are held out.
     if (!FitProfiled(sites, false, 2 * kDefaultMinRows).ok()) {
       plan.as_text.push_back(name);
+    }
+    if (const std::string two = FindTwoCodes(sites);
+        !two.empty() && std::ranges::count(plan.as_text, name) == 0) {
+      plan.notes.push_back(
+          absl::StrCat("warning: column ", name, " has both ", two,
+                       "; if they are different codes, add column { name: \"",
+                       Printable(name), "\" text {} } to data.prepare"));
     }
     for (const ClientColumn& site : sites) {
       plan.lists_columns = plan.lists_columns || site.summary->name() != name;

@@ -111,11 +111,12 @@ absl::Status ReadUnlabelledCsv(const v1::RunConfig& run, CsvOptions csv,
 // Reads one picture, or all below a folder, whether or not they have a class.
 template <typename T>
 absl::Status ReadUnlabelledPictures(const v1::RunConfig& run,
-                                    const std::string& path, bool alone,
+                                    const ImageFolderOptions& given, bool alone,
                                     TakeRows<T> take) {
   constexpr size_t kPicturesAtOnce = 32;
+  const std::string& path = given.path;
   PARLEY_ASSIGN_OR_RETURN(ImageFolderOptions folder,
-                          OwnFolderOptions(run.data(), path));
+                          OwnFolderOptions(run.data(), given));
   const ImageShape& shape = folder.transform.shape;
   const int64_t features = shape.channels * shape.height * shape.width;
   PARLEY_RETURN_IF_ERROR(CheckFacts(run, features, 0));
@@ -129,6 +130,11 @@ absl::Status ReadUnlabelledPictures(const v1::RunConfig& run,
     if (!files.others.empty())
       LogWarning(path, ": ", DescribeOtherFiles(files));
   }
+  if (folder.skip_damaged) {
+    PARLEY_ASSIGN_OR_RETURN(const std::string skipped,
+                            RemoveDamagedPictures(folder.path, files.pictures));
+    if (!skipped.empty()) LogWarning(path, ": ", skipped);
+  }
   UnlabelledRows<T> some;
   if (!alone) AddCell(some.style, "file", &some.header);
   std::vector<T> dense;
@@ -140,10 +146,10 @@ absl::Status ReadUnlabelledPictures(const v1::RunConfig& run,
     dense.resize(names.size() * features);
     some.lines.assign(names.size(), "");
     for (size_t i = 0; i < names.size(); ++i) {
-      PARLEY_ASSIGN_OR_RETURN(
-          const Picture picture,
-          ReadPicture(folder.path, names[i], shape.channels));
-      TransformPicture(picture, folder.transform, &dense[i * features]);
+      const absl::StatusOr<Picture> picture =
+          ReadPicture(folder.path, names[i], shape.channels);
+      if (!picture.ok()) return SuggestSkipping(picture.status());
+      TransformPicture(*picture, folder.transform, &dense[i * features]);
       if (!alone) AddCell(some.style, AsUtf8(names[i]), &some.lines[i]);
     }
     some.batch.rows = std::ssize(names);
@@ -173,23 +179,23 @@ v1::RunConfig WithAnyLabels(v1::RunConfig run, const DataSource& source) {
 
 }  // namespace
 
-std::optional<std::string> PicturePathOf(const std::string& data) {
+std::optional<ImageFolderOptions> PicturesOf(const std::string& data) {
   if (const auto form = ReadOwnDataForm(data); form.ok()) {
     const auto* const folder = std::get_if<ImageFolderOptions>(&*form);
     if (folder == nullptr) return std::nullopt;
-    return folder->path;
+    return *folder;
   }
   std::error_code error;
   if (HasPictureExtension(data) || std::filesystem::is_directory(data, error))
-    return data;
+    return ImageFolderOptions{data};
   return std::nullopt;
 }
 
 template <typename T>
 absl::Status ReadUnlabelled(const v1::RunConfig& run, const DataToPredict& data,
                             TakeRows<T> take) {
-  if (const std::optional<std::string> path = PicturePathOf(data.data)) {
-    return ReadUnlabelledPictures<T>(run, *path, data.alone, take);
+  if (const auto pictures = PicturesOf(data.data)) {
+    return ReadUnlabelledPictures<T>(run, *pictures, data.alone, take);
   }
   const auto form = ReadOwnDataForm(data.data);
   if (!form.ok() || std::holds_alternative<CsvOptions>(*form)) {

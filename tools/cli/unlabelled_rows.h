@@ -9,6 +9,7 @@
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
+#include "common/data/image_folder.h"
 #include "common/model/batch.h"
 #include "parley/v1/run.pb.h"
 #include "tools/cli/csv_writer.h"
@@ -17,9 +18,9 @@ namespace parley {
 
 inline constexpr int64_t kRowsAtOnce = 1024;
 
-// Returns the path if `data` is images:PATH, a folder, or a file that is named
-// like a picture.
-std::optional<std::string> PicturePathOf(const std::string& data);
+// Returns the path and options if `data` is images:PATH, a folder, or a file
+// that is named like a picture.
+std::optional<ImageFolderOptions> PicturesOf(const std::string& data);
 
 // `data` is the path of a CSV file or of pictures, or a --data argument of
 // parley-client. If it names no target column, `target` is used, or the run's

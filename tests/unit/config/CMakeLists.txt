@@ -15,7 +15,7 @@ parley_test(privacy_config_test
   LIBS parley_config parley_test_support)
 
 parley_test(private_survey_test
-  SOURCES dp_survey_test.cc secure_survey_test.cc
+  SOURCES codes_test.cc dp_survey_test.cc secure_survey_test.cc
   LIBS parley_config parley_test_support)
 
 # For a release to keep: tests/released/README.md.

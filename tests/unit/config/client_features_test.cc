@@ -138,6 +138,23 @@ TEST(ClientFeaturesTest, BundlesOf02DoNotCoverLaterFeatures) {
   EXPECT_OK(Check(run, ClientFeatureNames()));
 }
 
+TEST(ClientFeaturesTest, CodesAndSkippedPicturesNeedTheirOwnFeatures) {
+  for (const auto& [feature, run] : std::map<std::string, std::string>{
+           {"data.prepare.codes",
+            "data { prepare { prepared { text { as_written: true } } } }"},
+           {"data.train.image_folder.skip_damaged",
+            "data { train { image_folder { skip_damaged: true } } }"},
+           {"data.test.image_folder.skip_damaged",
+            "data { test { image_folder { skip_damaged: true } } } gossip "
+            "{}"}}) {
+    std::vector<std::string> features = ClientFeatureNames();
+    EXPECT_OK(Check(run, features));
+    std::erase(features, feature);
+    EXPECT_THAT(Check(run, features),
+                StatusIs(StatusCode::kFailedPrecondition, feature));
+  }
+}
+
 TEST(ClientFeaturesTest, ClientsOf02MayNotEvaluateASequenceModel) {
   const auto check = [](const std::string& model, bool evaluates,
                         const std::vector<std::string>& features) {
@@ -175,6 +192,8 @@ TEST(ClientFeaturesTest, EveryFieldAddedSince01HasAFeatureOrNeedsNone) {
       // The feature data.prepare.reference.
       "data.prepare.column[0].text.reference",
       "data.prepare.prepared[0].text.reference",
+      // The feature data.prepare.codes.
+      "data.prepare.prepared[0].text.as_written",
       // Clients of 0.1 keep taking columns by position; the log names them.
       "model.class_names", "data.columns", "data.by_name"};
   const std::vector<std::string> features = ClientFeatureNames();

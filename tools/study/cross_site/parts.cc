@@ -15,6 +15,7 @@
 #include "common/config/survey_result.h"
 #include "common/data/csv_rows.h"
 #include "common/data/encoding.h"
+#include "common/data/spelling.h"
 #include "common/prepare/column_summarizer.h"
 #include "tools/sim/client_name.h"
 
@@ -32,14 +33,15 @@ absl::StatusOr<std::vector<std::string>> PartValues(
   CsvOptions csv = TrainCsv(config);
   csv.group = config.data().partition().by_column().column();
   PARLEY_ASSIGN_OR_RETURN(CsvRows rows, CsvRows::Open(csv));
-  std::set<std::string> texts;
+  std::set<std::string> texts, composed;
   while (true) {
     PARLEY_ASSIGN_OR_RETURN(const bool more, rows.Next());
     if (!more) break;
     if (csv.skip_missing && rows.LacksFeature()) continue;
-    texts.insert(AsUtf8(rows.fields()[*rows.layout().group]));
+    const std::string text = AsUtf8(rows.fields()[*rows.layout().group]);
+    if (composed.insert(ComposedText(text)).second) texts.insert(text);
   }
-  std::map<double, std::string> numbers;
+  std::multimap<double, std::string> numbers;
   for (const std::string& text : texts) {
     double number = 0;
     if (!absl::SimpleAtod(text, &number) || !std::isfinite(number)) {

@@ -1,0 +1,34 @@
+#include "common/prepare/categories.h"
+
+#include "common/data/codes.h"
+#include "common/data/spelling.h"
+#include "common/prepare/column_summarizer.h"
+
+namespace parley {
+
+Categories::Categories(const v1::PreparedText& as)
+    : as_written_(as.as_written()) {
+  // A model may have both Unicode forms of a text, which then stay apart.
+  for (const bool composed : {false, true}) {
+    const auto add = [&](const std::string& text, int index) {
+      indices_.emplace(composed ? ComposedText(text) : text, index);
+    };
+    if (!as.reference().empty()) add(as.reference(), kReference);
+    for (int i = 0; i < as.text_size(); ++i) add(as.text(i), i);
+  }
+}
+
+std::optional<int> Categories::Find(absl::string_view field,
+                                    FieldForm form) const {
+  const std::string text =
+      as_written_ ? CodeText(field, form) : FieldText(field, form);
+  auto found = indices_.find(text);
+  if (found == indices_.end()) {
+    found = as_written_ ? indices_.find(WithoutZeroFraction(text))
+                        : indices_.find(ComposedText(text));
+  }
+  if (found == indices_.end()) return std::nullopt;
+  return found->second;
+}
+
+}  // namespace parley

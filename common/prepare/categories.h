@@ -1,0 +1,33 @@
+// Matches CSV fields to the categories of a prepared text column.
+#ifndef PARLEY_COMMON_PREPARE_CATEGORIES_H_
+#define PARLEY_COMMON_PREPARE_CATEGORIES_H_
+
+#include <optional>
+#include <string>
+
+#include "absl/container/flat_hash_map.h"
+#include "absl/strings/string_view.h"
+#include "common/data/csv_number.h"
+#include "parley/v1/run.pb.h"
+
+namespace parley {
+
+// Immutable and thread-safe.
+class Categories {
+ public:
+  static constexpr int kReference = -1;
+
+  explicit Categories(const v1::PreparedText& as = {});
+
+  // Returns the index of the field's category in as.text(), or kReference, or
+  // nullopt if it has none.
+  std::optional<int> Find(absl::string_view field, FieldForm form) const;
+
+ private:
+  bool as_written_;
+  absl::flat_hash_map<std::string, int> indices_;
+};
+
+}  // namespace parley
+
+#endif  // PARLEY_COMMON_PREPARE_CATEGORIES_H_
