@@ -7,11 +7,11 @@
 #include <utility>
 #include <variant>
 
-#include "absl/strings/ascii.h"
 #include "common/config/facts.h"
 #include "common/config/own_data_form.h"
 #include "common/config/survey.h"
 #include "common/data/csv_rows.h"
+#include "common/data/spelling.h"
 
 namespace parley {
 
@@ -77,9 +77,9 @@ bool CoversFiles(const v1::RunRequest& decided, const v1::RunRequest& offered) {
   if (!now.target().empty() && now.target() != then.target()) return false;
   const std::vector<std::string> listed =
       ListedColumns(offered.config().data());
-  // A run's names match those of a file in any case.
+  // A run's names match those of a file in any case and Unicode form.
   const auto key = [&listed](const std::string& name) {
-    return listed.empty() ? name : absl::AsciiStrToLower(name);
+    return listed.empty() ? name : NameKey(name);
   };
   std::set<std::string> shown;
   for (const std::string& name : then.columns()) shown.insert(key(name));
