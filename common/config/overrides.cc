@@ -183,13 +183,6 @@ class Override {
     const Reflection& reflection = *message->GetReflection();
     PARLEY_ASSIGN_OR_RETURN(const std::unique_ptr<Message> parsed,
                             ParseValue(*message, field, path_, value_));
-    if (field.full_name() == "parley.v1.Cohort.clients" &&
-        reflection.FieldSize(*parsed, &field) == 0) {
-      return Invalid(absl::StrCat(
-          path_,
-          " is an empty list, so no client would be admitted; name the "
-          "clients, or use \"*\" for all"));
-    }
     if (segment.index < 0) {
       reflection.ClearField(message, &field);
       if (const std::string other = OtherName(path_); !other.empty()) {

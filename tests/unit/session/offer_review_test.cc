@@ -326,7 +326,8 @@ TEST(SiteFileTest, AnEmptyListAdmitsNobody) {
       "stop { rounds: 1 } tags: [] cohort { min: 1 ";
   EXPECT_OK(LoadRunText(run + "}", "run"));
   EXPECT_THAT(LoadRunText(run + "clients: [] }", "run"), empty);
-  EXPECT_THAT(LoadRunText(run + "}", "run", {"cohort.clients=[]"}), empty);
+  // This is how --set removes a field.
+  EXPECT_OK(LoadRunText(run + "clients: 'a' }", "run", {"cohort.clients=[]"}));
 }
 
 TEST(SiteFileTest, ReportsInvalidHoursRatesAndSubmitters) {
