@@ -80,9 +80,12 @@ std::optional<RunEnd> EndOf(const PeerTable& peers, bool robust) {
   const int models = ModelsOf(peers);
   if (models == 1) return RunEnd(v1::FINISHED, rounds);
   // What the run is for is one.
-  return RunEnd(v1::FAILED,
-                absl::StrCat(rounds, "; but the peers ended with ", models,
-                             " different models: ", SayWhose(peers)));
+  return RunEnd(v1::FAILED, absl::StrCat(rounds, "; but ", SayModels(peers)));
+}
+
+std::string SayModels(const PeerTable& peers) {
+  return absl::StrCat("the peers ended with ", ModelsOf(peers),
+                      " different models: ", SayWhose(peers));
 }
 
 void AddEvaluations(const PeerTable& peers, const v1::RunConfig& config,

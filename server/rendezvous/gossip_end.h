@@ -35,6 +35,10 @@ bool NoneHasAverage(const PeerTable& peers);
 void AddEvaluations(const PeerTable& peers, const v1::RunConfig& config,
                     RoundReport* last);
 
+// Says how many models the peers ended with, and whose to use. It quotes
+// nothing that a peer has reported.
+std::string SayModels(const PeerTable& peers);
+
 // Who is lost, and why; empty: nobody.
 std::string SayLost(const PeerTable& peers);
 

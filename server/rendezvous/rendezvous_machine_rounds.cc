@@ -254,7 +254,12 @@ void RendezvousMachine::Impl::EndRun() {
 }
 
 void RendezvousMachine::Impl::On(event::RunWritten& e) {
-  reception_.Close(FarewellOf(e.state, e.reason, resumes_));
+  v1::Goodbye goodbye = FarewellOf(e.state, e.reason, resumes_);
+  // Each peer has to know if its model is not the common one.
+  if (e.state == v1::FAILED && ModelsOf(peers_) > 1) {
+    goodbye.set_reason(SayModels(peers_));
+  }
+  reception_.Close(std::move(goodbye));
   out_.Add(effect::Dismissed{});  // whoever is away goes on by itself
 }
 
