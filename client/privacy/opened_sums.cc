@@ -1,13 +1,16 @@
 #include "client/privacy/opened_sums.h"
 
+#include <cstdlib>
 #include <cstring>
 #include <filesystem>
 #include <limits>
 
 #include "absl/strings/str_cat.h"
+#include "client/tasks/failure_marks.h"
 #include "common/base/status_macros.h"
 #include "common/files/file_io.h"
 #include "common/privacy/crypto.h"
+#include "common/privacy/sum_names.h"
 #include "common/wire/checksum.h"
 
 namespace parley {
@@ -57,10 +60,13 @@ absl::StatusOr<OpenedSums> OpenedSums::Open(std::string path) {
 
 absl::Status OpenedSums::Allows(const OpenedSum& sum) const {
   const auto refuse = [](int64_t round, const char* why) {
-    return absl::FailedPreconditionError(absl::StrCat(
-        "this client has helped to open a secure sum of the same model ",
-        round > 0 ? absl::StrCat("in round ", round) : "or survey", ", ", why,
-        "; a second sum would reveal the difference"));
+    return Marked(
+        absl::FailedPreconditionError(absl::StrCat(
+            "this client has helped to open a secure sum of the same model ",
+            round != 0 ? absl::StrCat("in round ", std::abs(round))
+                       : "or survey",
+            ", ", why, "; ", kSumConflictText)),
+        kPublicMark);
   };
   const auto first =
       sums_.lower_bound({sum.subject, std::numeric_limits<int64_t>::min()});
@@ -68,13 +74,17 @@ absl::Status OpenedSums::Allows(const OpenedSum& sum) const {
     return absl::OkStatus();
   }
   if (!sum.survivors.empty() && first->second.survivors != sum.survivors) {
-    return refuse(first->second.round, "over other clients");
+    return refuse(first->second.round, kOtherClientsText);
   }
   const auto same = sums_.find({sum.subject, sum.round});
-  if (same != sums_.end() && same->second.input != sum.input) {
-    return refuse(sum.round, "to which it contributed another result");
-  }
-  return absl::OkStatus();
+  const auto twin = sums_.find({sum.subject, -sum.round});
+  const bool conflicts =
+      same != sums_.end()
+          ? same->second.input != sum.input
+          : twin != sums_.end() &&
+                (sum.round < 0 || twin->second.input >> 32 != sum.unscaled);
+  return conflicts ? refuse(sum.round, "to which it contributed another result")
+                   : absl::OkStatus();
 }
 
 absl::Status OpenedSums::Record(const OpenedSum& sum) {

@@ -15,13 +15,17 @@ namespace parley {
 struct OpenedSum {
   std::string subject;    // SHA-256 of the purpose and the model.
   std::string survivors;  // Their NamesDigest; empty if it is not known yet.
-  int64_t round = 0;
-  uint64_t input = 0;  // A hash of the client's result before masking.
+  int64_t round = 0;      // Negated for a sum that may be void.
+  // A hash of the client's result before masking. If the sum may be void, its
+  // upper half is `unscaled`.
+  uint64_t input = 0;
+  uint32_t unscaled = 0;  // A hash of the result that depends on no scale.
 };
 
 // Two sums of one model would reveal their difference. So a model is summed
 // over only one set of clients, and a round is repeated only with the same
-// result. Thread-compatible.
+// result. A sum that may be void can be followed by one on another scale.
+// Thread-compatible.
 class OpenedSums {
  public:
   // Reads the file (see client/state/FORMAT.md) if it exists. With an empty

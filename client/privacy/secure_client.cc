@@ -15,6 +15,7 @@
 #include "common/base/status_macros.h"
 #include "common/config/aggregation_traits.h"
 #include "common/config/pooled_answer.h"
+#include "common/privacy/sum_names.h"
 #include "common/wire/checksum.h"
 #include "google/protobuf/io/coded_stream.h"
 #include "google/protobuf/io/zero_copy_stream_impl_lite.h"
@@ -64,6 +65,14 @@ TaskDigests DigestsOf(const v1::Task& task,
   }
   digests.work = work.Digest();
   return digests;
+}
+
+TaskOutput CopyOf(const TaskOutput& output) {
+  TaskOutput copy = {output.answer, {}, output.step_size, output.unit};
+  for (const NamedPayload& payload : output.payloads) {
+    copy.payloads.push_back({payload.name, payload.values.Clone()});
+  }
+  return copy;
 }
 
 NoiseSharing SharingOf(const SumMember& member) {
@@ -185,6 +194,7 @@ absl::StatusOr<TaskOutput> SecureClient::Mask(
       return InvalidSumTask("is for another model");
     }
   }
+  if (task.task().round() < 0) return InvalidSumTask("has a negative round");
   PARLEY_ASSIGN_OR_RETURN(Sum* const sum,
                           Find(request.roster(), /*masked=*/false));
   SumMember& member = sum->member;
@@ -194,7 +204,7 @@ absl::StatusOr<TaskOutput> SecureClient::Mask(
   const std::string work = absl::StrCat(digests.work, task.state_round());
 
   TaskOutput output;
-  if (auto kept = std::exchange(measured_, {}); kept && kept->first == work) {
+  if (auto kept = std::exchange(kept_, {}); kept && kept->first == work) {
     output = std::move(kept->second);
   } else {
     kept.reset();
@@ -204,35 +214,37 @@ absl::StatusOr<TaskOutput> SecureClient::Mask(
   if (output.answer.has_privacy_use()) {
     *masked.answer.mutable_privacy_use() = output.answer.privacy_use();
   }
-  Tally tally;
+  const bool may_void = request.may_void() && !measures;
+  // The result is kept for another sum, so it must have no share of noise.
+  if ((measures || may_void) && (output.unit != 0 || output.payloads.empty())) {
+    return InvalidSumTask("measures a fixed range");
+  }
+  // An invalid weight must not set the range for the other clients either.
+  PARLEY_ASSIGN_OR_RETURN(Tally tally, TallyOfAnswer(config_, output.answer));
+  const auto unscaled = static_cast<uint32_t>(HashOf(tally, output));
   if (measures) {
-    // The result is kept for another sum, so it must have no share of noise.
-    if (output.unit != 0 || output.payloads.empty()) {
-      return InvalidSumTask("measures a fixed range");
-    }
-    // An invalid weight must not set the range for the other clients.
-    PARLEY_RETURN_IF_ERROR(TallyOfAnswer(config_, output.answer).status());
     tally = MeasureRange(output);
-    measured_.emplace(work, std::move(output));
+    kept_.emplace(work, std::move(output));
   } else {
-    PARLEY_ASSIGN_OR_RETURN(tally, Encode(request, output));
+    if (may_void) kept_.emplace(work, CopyOf(output));
+    PARLEY_RETURN_IF_ERROR(Encode(request, output, tally));
     masked.payloads = std::move(output.payloads);
   }
   tally.SetCounts(kClientsEntry, {1, 0});
+  const bool voids = may_void && tally.Counts(kVoidEntry)[0] != 0;
 
-  ChecksumStream input;
-  input.Add(tally.ToProto().SerializeAsString());
-  for (const NamedPayload& payload : masked.payloads) {
-    input.Add(BytesIn(payload.values, layout_.elements));
-  }
-  // With differential privacy, a repeat has new noise and is charged.
-  const bool noised = config_.privacy().has_dp();
   // The purpose's text is the coordinator's choice, so it is not in the
   // subject.
   OpenedSum opened = {
       Transcript("parley subject").Add(measures).Add(digests.model).Digest(),
       member.graph().complete() ? member.DealersDigest() : "",
-      task.task().round(), noised ? 0 : input.Value()};
+      may_void ? -task.task().round() : task.task().round()};
+  // With differential privacy, a repeat has new noise and is charged.
+  if (!config_.privacy().has_dp()) {
+    opened.unscaled = unscaled;
+    opened.input = HashOf(tally, masked);
+    if (may_void) opened.input = uint64_t{unscaled} << 32 | opened.input >> 32;
+  }
   // The others could open the sum without this client's help.
   PARLEY_RETURN_IF_ERROR(opened_.Allows(opened));
   sum->opened = std::move(opened);
@@ -242,14 +254,27 @@ absl::StatusOr<TaskOutput> SecureClient::Mask(
   for (const v1::SumScale& scale : request.scales()) {
     context.Add(scale.step()).Add(scale.limit());
   }
-  const Masks masks = member.Mask(context.Digest());
+  if (may_void) context.Add(kVoidEntry);
+  Masks masks = member.Mask(context.Digest());
   masks.Apply(tally);
+  // Nobody can remove this mask, so the sum of the payloads is pure noise.
+  if (voids) masks.AddOwn(RandomKey(), /*subtract=*/false);
   for (NamedPayload& payload : masked.payloads) {
     masks.Apply(payload.name, payload.values, layout_.elements);
   }
   *masked.answer.mutable_tally() = tally.ToProto();
   masked.answer.mutable_secure()->set_binding(member.binding());
   return masked;
+}
+
+uint64_t SecureClient::HashOf(const Tally& tally,
+                              const TaskOutput& output) const {
+  ChecksumStream hash;
+  hash.Add(tally.ToProto().SerializeAsString());
+  for (const NamedPayload& payload : output.payloads) {
+    hash.Add(BytesIn(payload.values, layout_.elements));
+  }
+  return hash.Value();
 }
 
 double SecureClient::WeightOf(const TaskOutput& output) const {
@@ -270,9 +295,8 @@ Tally SecureClient::MeasureRange(const TaskOutput& output) const {
   return tally;
 }
 
-absl::StatusOr<Tally> SecureClient::Encode(const v1::SecureTask::Mask& task,
-                                           TaskOutput& output) const {
-  PARLEY_ASSIGN_OR_RETURN(Tally tally, TallyOfAnswer(config_, output.answer));
+absl::Status SecureClient::Encode(const v1::SecureTask::Mask& task,
+                                  TaskOutput& output, Tally& tally) const {
   const bool on_grid = output.unit != 0;
   const auto valid = [this](const v1::SumScale& scale) {
     return IsValidScale(scale, layout_.dtype);
@@ -301,13 +325,13 @@ absl::StatusOr<Tally> SecureClient::Encode(const v1::SecureTask::Mask& task,
           ToIntegers(layout_, group, scale, weight, largest, payload.values);
     }
   }
-  tally.SetCounts(kClippedEntry, {fits ? 0 : 1});
+  tally.SetCounts(task.may_void() ? kVoidEntry : kClippedEntry, {fits ? 0 : 1});
   if (on_grid) {
     ExactSum unit;
     unit.Add(output.unit);
     tally.SetReals(kUnitEntry, {unit});
   }
-  return tally;
+  return absl::OkStatus();
 }
 
 absl::Status SecureClient::Reveal(const v1::SecureTask& task,

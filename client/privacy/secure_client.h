@@ -61,9 +61,11 @@ class SecureClient {
   absl::StatusOr<TaskOutput> Mask(const v1::Task& task,
                                   absl::Span<const ParameterVector> payloads,
                                   Compute compute);
-  // Returns the tally of `output`, and turns its payloads into integers.
-  absl::StatusOr<Tally> Encode(const v1::SecureTask::Mask& task,
-                               TaskOutput& output) const;
+  // Turns the payloads into integers, and adds their sizes to `tally`.
+  absl::Status Encode(const v1::SecureTask::Mask& task, TaskOutput& output,
+                      Tally& tally) const;
+  // Returns a hash of the tally and of the payloads as they are.
+  uint64_t HashOf(const Tally& tally, const TaskOutput& output) const;
   Tally MeasureRange(const TaskOutput& output) const;
   double WeightOf(const TaskOutput& output) const;
   absl::Status Reveal(const v1::SecureTask& task, v1::SecureAnswer& answer);
@@ -74,8 +76,8 @@ class SecureClient {
   SumLayout layout_;
   std::string settings_;  // A digest of the configuration.
   std::deque<Sum> sums_;  // The oldest first.
-  // An update whose range was measured, and the digest of its work.
-  std::optional<std::pair<std::string, TaskOutput>> measured_;
+  // An update that another sum may ask for, and the digest of its work.
+  std::optional<std::pair<std::string, TaskOutput>> kept_;
 };
 
 }  // namespace parley

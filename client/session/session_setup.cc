@@ -19,6 +19,7 @@
 #include "common/config/personal.h"
 #include "common/config/start.h"
 #include "common/files/file_io.h"
+#include "common/privacy/sum_names.h"
 #include "common/wire/offer.h"
 #include "common/wire/protocol.h"
 #include "common/wire/spec.h"
@@ -126,6 +127,7 @@ SessionMachineOptions MachineOptions(const SessionDriverOptions& options,
   if (all) hello.add_features(kMeasuresFeature);
   if (gossips) hello.add_features(kPeerModelsFeature);
   hello.add_features(kPartChangeFeature);
+  hello.add_features(kVoidSumsFeature);
   for (const auto& names :
        {all ? ClientFeatureNames() : TrainerIndependentFeatureNames(),
         options.trainer_features.value_or(std::vector<std::string>())}) {

@@ -418,9 +418,15 @@ std::string Explain(const v1::RunConfig& config, const RunCosts& costs) {
   }
   line("total traffic, all rounds", FormatBytes(costs.bytes_in_all));
   line("coordinator memory", FormatBytes(costs.coordinator_memory));
-  if (const int64_t kept = KeptUpdateBytes(config, costs); kept > 0) {
-    const int64_t memory = config.limits().staging_bytes();
-    const int64_t disk = config.limits().staging_disk_bytes();
+  const int64_t memory = config.limits().staging_bytes();
+  const int64_t disk = config.limits().staging_disk_bytes();
+  const int64_t update = CompressesUploads(config) ? costs.uncompressed_bytes
+                                                   : costs.bytes_up_per_client;
+  if (update > std::max(memory, disk) && !config.local().has_newton()) {
+    line("space for one update",
+         absl::StrCat(FormatBytes(update),
+                      ", which does not fit: raise limits.staging_disk_bytes"));
+  } else if (const int64_t kept = KeptUpdateBytes(config, costs); kept > 0) {
     line("updates kept in a round",
          absl::StrCat(FormatBytes(kept), kept <= memory ? ", in that memory"
                                          : kept <= memory + disk

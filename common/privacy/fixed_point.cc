@@ -136,6 +136,12 @@ int32_t NextLimit(absl::Span<const int64_t> counts, const v1::SumScale* scale) {
   return scale == nullptr ? 0 : scale->limit();  // All numbers were 0.
 }
 
+bool IsWithinLimit(absl::Span<const int64_t> counts, int32_t limit) {
+  const size_t above = std::max(0, limit - FirstExponent(nullptr) + 1);
+  return std::ranges::all_of(counts.subspan(std::min(above, counts.size())),
+                             [](int64_t count) { return count == 0; });
+}
+
 bool ToIntegers(const SumLayout& layout, int group, const v1::SumScale& scale,
                 double weight, double largest, ParameterVector& payload) {
   const double limit = std::ldexp(1.0, scale.limit());

@@ -41,6 +41,8 @@ std::vector<int64_t> CountExponent(double weight, double largest,
                                    const v1::SumScale* scale);
 // Returns the next limit, given the sum of all clients' counts.
 int32_t NextLimit(absl::Span<const int64_t> counts, const v1::SumScale* scale);
+// Returns whether the counts of a sum without scales are all within `limit`.
+bool IsWithinLimit(absl::Span<const int64_t> counts, int32_t limit);
 
 // Replaces a group's numbers x by the integers nearest to weight·x / 2^step,
 // with ties to even. If one would exceed the limit, it scales them all down and

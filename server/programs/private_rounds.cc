@@ -1,6 +1,14 @@
 #include "server/programs/private_rounds.h"
 
+#include "absl/strings/match.h"
+
 namespace parley {
+namespace {
+
+// In the reason with which clients since release 0.3 refuse a further update.
+constexpr char kNoUpdateLeftText[] = "this client has sent all the updates";
+
+}  // namespace
 
 PrivateRounds::PrivateRounds(const DpPlan& plan, RoundContext* context)
     : context_(*context), budget_(plan, context->options.checkpoint) {
@@ -27,6 +35,24 @@ void PrivateRounds::Watch(Round& round, step::RunPhase& phase) {
       context_.pool.Remove(client);
     }
   };
+  phase.is_final = [this, &round](const v1::TaskFailed& failure) {
+    if (!absl::StrContains(failure.reason(), kNoUpdateLeftText)) return false;
+    Exhaust(failure.task().client());
+    refused_in_ = round.number;
+    round.record.set_epsilon(budget_.Epsilon());
+    return true;
+  };
+}
+
+// Counts the client's lost answers in its latest record.
+void PrivateRounds::Exhaust(const std::string& client) {
+  v1::Checkpoint known;
+  budget_.Save(known);
+  const auto& records = (*known.mutable_privacy_uses())[client].uses();
+  v1::PrivacyUse use = records.empty() ? v1::PrivacyUse() : *records.rbegin();
+  use.set_updates(budget_.plan().updates);
+  budget_.Observe(client, use);
+  context_.pool.Remove(client);
 }
 
 int64_t PrivateRounds::RetireExhausted() {

@@ -3,6 +3,7 @@
 #define PARLEY_SERVER_PROGRAMS_PRIVATE_ROUNDS_H_
 
 #include <cstdint>
+#include <string>
 
 #include "server/programs/privacy_budget.h"
 #include "server/round/round_context.h"
@@ -25,10 +26,16 @@ class PrivateRounds {
   // Takes the clients that have no update left out of the context's pool, and
   // returns how many of them are registered.
   int64_t RetireExhausted();
+  // Returns whether a client has refused this round for lack of budget, which
+  // happens if an earlier answer of that client was lost.
+  bool WasRefused(int64_t round) const { return refused_in_ == round; }
 
  private:
+  void Exhaust(const std::string& client);
+
   RoundContext& context_;
   PrivacyBudget budget_;
+  int64_t refused_in_ = 0;
 };
 
 }  // namespace parley

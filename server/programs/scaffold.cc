@@ -5,8 +5,12 @@
 // have counted so far, where n_i is a client's weight. With equal weights, and
 // once every client has counted, that is the paper's c = (1/N)·Σ c_i. If a
 // client loses its c_i or changes its weight, the sum can no longer be kept
-// exact, so all control variates restart from zero.
+// exact, so all control variates restart from zero. They also restart if a
+// client stops taking part: only that client has the c_i that would have to be
+// subtracted, and its old gradient would otherwise push every later step.
 #include <algorithm>
+#include <map>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -25,7 +29,11 @@ class ScaffoldProgram final : public TrainingProgram {
   using TrainingProgram::TrainingProgram;
 
  private:
-  void AdaptTraining(const Round&, step::RunPhase& phase) override {
+  void AdaptTraining(const Round& round, step::RunPhase& phase) override {
+    if (std::exchange(planned_, round.number) != round.number) {
+      restarts_ = PlanRestart(round, phase);
+    }
+    phase.restarts_states = restarts_;
     v1::Payload control = phase.task.payloads(0);
     control.set_name(kControlPayload);
     *phase.task.add_payloads() = std::move(control);
@@ -41,18 +49,69 @@ class ScaffoldProgram final : public TrainingProgram {
     };
   }
 
+  // Returns whether the control variates restart after this round. A round that
+  // is repeated or replayed follows the journal.
+  bool PlanRestart(const Round& round, const step::RunPhase& phase) {
+    if (recorded() != nullptr) return recorded()->restarts_states();
+    const CandidatePool& pool = context().pool;
+    const double chance = static_cast<double>(phase.members.size()) /
+                          static_cast<double>(pool.size());
+    for (const auto& [client, state] : states_) {
+      if (!pool.Contains(client)) missed_[client] += chance;
+    }
+    const auto& opened = context().options.opened;
+    if (const auto earlier = opened.find(round.number);
+        earlier != opened.end()) {
+      return earlier->second.restarts_states();
+    }
+    return !Departed().empty();
+  }
+
+  std::set<std::string> Departed() const {
+    std::set<std::string> names;
+    for (const auto& [client, turns] : missed_) {
+      if (turns >= patience_) names.insert(client);
+    }
+    return names;
+  }
+
+  void CountMisses(const Round& round) {
+    std::set<std::string> counted;
+    for (const v1::TaskOutcome& task : round.record.outcomes()) {
+      if (task.counted()) {
+        counted.insert(task.client());
+      } else if (states_.contains(task.client())) {
+        ++missed_[task.client()];
+      }
+    }
+    for (const std::string& client : counted) {
+      missed_.erase(client);
+      // Clients that come and go must not cause one restart after another.
+      if (departed_.contains(client)) {
+        departed_.clear();
+        patience_ *= 2;
+      }
+    }
+  }
+
+  step::UpdateModel Restart(const Round& round, absl::string_view why) {
+    context().out.Warn(
+        absl::StrCat("round ", round.number, ": ", why,
+                     "; all SCAFFOLD control variates restart from zero"));
+    states_.clear();
+    missed_.clear();
+    return {{{kControlPayload, 0, 0}}};
+  }
+
   // A secure sum reveals only the new clients' total weight, which is all that
   // TotalWeight needs. So they are recorded with equal parts of it.
   step::UpdateModel PlanFromTotal(const Round& round,
                                   const v1::TaskOutcome& total) {
     if (total.state_lost()) {
-      context().out.Warn(absl::StrCat(
-          "round ", round.number,
-          ": a client has lost its SCAFFOLD control variate (start the clients "
-          "with --state to keep it), has a different number of examples, or "
-          "was scaled down; all control variates restart from zero"));
-      states_.clear();
-      return {{{kControlPayload, 0, 0}}};
+      return Restart(round,
+                     "a client has lost its control variate (start the clients "
+                     "with --state to keep it), or has a different number of "
+                     "examples");
     }
     const double before = TotalWeight();
     std::vector<v1::Checkpoint::ClientState*> added;
@@ -69,6 +128,15 @@ class ScaffoldProgram final : public TrainingProgram {
   }
 
   step::UpdateModel PlanUpdate(const Round& round) override {
+    if (restarts_) {
+      departed_ = Departed();
+      return Restart(
+          round,
+          absl::StrCat(departed_.empty() ? "a client" : *departed_.begin(),
+                       " has stopped taking part, so its control "
+                       "variate is out of date"));
+    }
+    CountMisses(round);
     if (const v1::TaskOutcome* total = TotalOf(round.record, v1::TRAIN)) {
       return PlanFromTotal(round, *total);
     }
@@ -79,15 +147,14 @@ class ScaffoldProgram final : public TrainingProgram {
       v1::Checkpoint::ClientState& state = states_[task.client()];
       if (task.state_lost() ||
           (state.weight() != 0 && state.weight() != task.weight())) {
-        context().out.Warn(absl::StrCat(
-            "round ", round.number, ": ", task.client(),
-            task.state_lost()
-                ? " has lost its SCAFFOLD control variate (start "
-                  "the client with --state to keep it)"
-                : " has a different number of examples than in earlier rounds",
-            "; all SCAFFOLD control variates restart from zero"));
-        states_.clear();
-        return {{{kControlPayload, 0, 0}}};
+        return Restart(
+            round,
+            absl::StrCat(task.client(),
+                         task.state_lost()
+                             ? " has lost its SCAFFOLD control variate (start "
+                               "the client with --state to keep it)"
+                             : " has a different number of examples than in "
+                               "earlier rounds"));
       }
       state.set_weight(task.weight());
       counted += task.weight();
@@ -105,6 +172,13 @@ class ScaffoldProgram final : public TrainingProgram {
   // A client's weight is 0 until its first update has counted.
   ClientStates::ByClient& states_ = client_states();
   double new_weight_ = 0;  // Of the latest secure sum.
+  // The turns that clients with a control variate have missed in a row. A round
+  // in which a client is away counts with its chance of being selected.
+  std::map<std::string, double> missed_;
+  double patience_ = 3;             // In such turns.
+  std::set<std::string> departed_;  // They caused the latest restart.
+  int64_t planned_ = 0;             // The round that `restarts_` is about.
+  bool restarts_ = false;
 };
 
 }  // namespace

@@ -80,8 +80,10 @@ std::optional<ProgramStep> TrainingProgram::SelectCohort(
   // Even an exhausted client may repeat its answer, unless its share of the
   // noise depends on a cohort that is drawn anew.
   const bool again = std::exchange(selected_, round) == round;
-  const bool retires = privacy_ && !selector_.Repeats(round) &&
-                       (!again || privacy_->budget().plan().shares_noise);
+  const bool retires =
+      privacy_ && (privacy_->WasRefused(round) ||
+                   (!selector_.Repeats(round) &&
+                    (!again || privacy_->budget().plan().shares_noise)));
   if (retires && BudgetIsSpent()) {
     return step::End{v1::FINISHED, NoBudgetFor(round, privacy_->budget())};
   }
@@ -139,12 +141,18 @@ ProgramStep TrainingProgram::AfterPhase(Round& round,
 
 ProgramStep TrainingProgram::AfterTraining(Round& round,
                                            const PhaseOutcome& outcome) {
+  if (!outcome.complete && !outcome.refusals.empty() &&
+      selector_.PolicyFor(1).wait) {
+    round.record.clear_outcomes();
+    return Begin(round);  // It continues without those clients, or finishes.
+  }
   if (outcome.hopeless) {
     return step::End{
         v1::FAILED,
         absl::StrCat("round ", round.number,
                      ": every client failed repeatedly; last error: ",
-                     outcome.last_failure)};
+                     outcome.last_failure,
+                     HowToResume(context_, round.number))};
   }
   if (!outcome.complete) {
     const std::string what =

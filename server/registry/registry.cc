@@ -15,6 +15,7 @@
 #include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
 #include "common/config/wanted_clients.h"
+#include "common/privacy/sum_names.h"
 #include "common/wire/protocol.h"
 
 namespace parley {
@@ -176,6 +177,7 @@ absl::StatusOr<Admission> Registry::Admit(uint64_t session,
   known->part = part;
   known->part_may_change =
       part && !request.has_part() && Has(request, kPartChangeFeature);
+  known->voids_sums = Has(request, kVoidSumsFeature);
   known->kinds.clear();
   for (const int kind : request.kinds()) {
     if (v1::TaskKind_IsValid(kind)) known->kinds.insert(v1::TaskKind(kind));

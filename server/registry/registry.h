@@ -42,6 +42,7 @@ struct Client {
   std::optional<int32_t> part;
   // Asked for any part, and has kPartChangeFeature.
   bool part_may_change = false;
+  bool voids_sums = false;  // It has kVoidSumsFeature.
   std::string token;
 
   // Refusals and failures in a row, and the back-off that they bring.

@@ -8,6 +8,7 @@ add_library(parley_server_round_machine STATIC
   round_context.cc
   round_flow.cc
   round_machine.cc
+  stall_watch.cc
   status_reporter.cc
   survey_machine.cc
   task_table.cc

@@ -32,6 +32,7 @@ void BufferedPhase::Continue(step::RunPhase spec) {
                          context().registry.Find(slot.client) == nullptr;
     if (slot.state == State::kFailed && !awaited) tasks().Free(i);
   }
+  ForgetRefusals();
   tasks().Resume(std::move(spec));
   Start();
 }
@@ -93,6 +94,11 @@ void BufferedPhase::OnStarved(size_t i) {
   if (!freed_later) RefuseForSpace(i);
 }
 
+bool BufferedPhase::Excuse(size_t i, Client&, const v1::TaskFailed& failure) {
+  short_of_clients_ = true;
+  return TakeRefusal(i, failure);
+}
+
 void BufferedPhase::Pump() {
   tasks().Pump();
   if (open_ && std::exchange(short_of_clients_, false)) AskMore();
@@ -125,7 +131,8 @@ Phase::Verdict BufferedPhase::verdict() const {
   if (Full() && context().out.now >= DownloadsStartBy()) {
     return Verdict::kComplete;
   }
-  return Hopeless() ? Verdict::kTooFew : Verdict::kOpen;
+  const bool refused = !refusals().empty() && tasks().open() == 0 && !Full();
+  return refused || Hopeless() ? Verdict::kTooFew : Verdict::kOpen;
 }
 
 Phase::Counts BufferedPhase::counts() const {

@@ -37,6 +37,7 @@ class BufferedPhase final : public Phase {
     short_of_clients_ = true;
   }
   void OnStarved(size_t i) override;
+  bool Excuse(size_t i, Client&, const v1::TaskFailed& failure) override;
 
   void Start();
   void FoldArrivals();

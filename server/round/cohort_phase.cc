@@ -66,6 +66,11 @@ bool CohortPhase::Excuse(size_t i, Client& client,
     Refill();
     return true;
   }
+  if (TakeRefusal(i, failure)) {
+    FoldPrefix();
+    Refill();
+    return true;
+  }
   // Clients of Parley 0.1 that have no rows just fail every time.
   const bool always = enough_ > 0 && tasks().complete() > 0 &&
                       client.failures + 1 >= kMaxFailures;
@@ -142,7 +147,7 @@ void CohortPhase::Refill() {
     const Slot& slot = tasks()[i];
     if (slot.state != State::kFailed || tasks().Find(slot.client) != i ||
         context().registry.Find(slot.client) == nullptr || slot.excused ||
-        keyless_.contains(slot.client)) {
+        keyless_.contains(slot.client) || refusals().contains(slot.client)) {
       continue;
     }
     slot.closed ? tasks().Add(slot.client) : tasks().Restart(i);
@@ -197,8 +202,12 @@ Phase::Verdict CohortPhase::verdict() const {
   if (OutOfPatience()) {
     return Suffices() ? Verdict::kComplete : Verdict::kTooFew;
   }
-  if (policy().threshold > 0 &&
-      std::ssize(spec().members) - excused_ - std::ssize(keyless_) < quorum_) {
+  const int64_t willing = std::ssize(spec().members) - excused_ -
+                          std::ssize(keyless_) - std::ssize(refusals());
+  // Outside a secure sum, replacements may still be at work.
+  if (willing < quorum_ &&
+      (policy().threshold > 0 || (!refusals().empty() && tasks().open() == 0 &&
+                                  (enough_ == 0 || complete < enough_)))) {
     return Verdict::kTooFew;
   }
   const bool gives_up =

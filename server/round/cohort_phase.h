@@ -3,6 +3,7 @@
 #ifndef PARLEY_SERVER_ROUND_COHORT_PHASE_H_
 #define PARLEY_SERVER_ROUND_COHORT_PHASE_H_
 
+#include <algorithm>
 #include <optional>
 #include <set>
 #include <string>
@@ -24,7 +25,9 @@ class CohortPhase final : public Phase {
   void Abandon(absl::string_view reason, v1::RoundCommitted& record) override;
   void TellCounted() override;
   Counts counts() const override;
-  absl::Time continues_at() const override { return idle_since_ + kPatience; }
+  absl::Time continues_at() const override {
+    return idle_since_ + std::min(kPatience, policy().patience);
+  }
   bool proceeds() const override { return policy().optional || Suffices(); }
 
  private:

@@ -8,6 +8,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "common/base/printable.h"
 #include "common/config/wanted_clients.h"
 
 namespace parley {
@@ -61,12 +62,23 @@ bool Phase::IsBusy(const Client& client) const {
                tasks_[*i].state == State::kAnnounced);
 }
 
+bool Phase::TakeRefusal(size_t i, const v1::TaskFailed& failure) {
+  if (!spec().is_final || !spec().is_final(failure)) return false;
+  const std::string& name = tasks_[i].client;
+  const std::string& reason = refusals_[name] = Printable(failure.reason());
+  context_.out.Warn(absl::StrCat(spec().title, ": ", name, ": ", reason));
+  tasks_.Cancel(i, reason);
+  return true;
+}
+
 void Phase::RefuseForSpace(size_t i) {
+  const Client* client = context_.registry.Find(tasks_[i].client);
+  out_of_space_ |= client != nullptr && client->failures + 1 >= kMaxFailures;
   tasks_.Refuse(
       i, absl::StrCat("the coordinator has no space to buffer an update of ",
                       tasks_[i].lane.total,
                       " bytes: raise limits.staging_bytes or "
-                      "limits.staging_disk_bytes"));
+                      "limits.staging_disk_bytes, or free space on its disk"));
 }
 
 std::string Phase::Describe(const Slot& slot) const {

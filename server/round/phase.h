@@ -4,6 +4,7 @@
 #define PARLEY_SERVER_ROUND_PHASE_H_
 
 #include <cstdint>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -47,6 +48,12 @@ class Phase : protected TaskTable::Listener {
   // Whether no client is working on a task, other than hopeless ones.
   bool Idle() const;
   bool IsBusy(const Client& client) const;
+  // Whether there has been no space for a client's update kMaxFailures times.
+  bool out_of_space() const { return out_of_space_; }
+  // As in PhaseOutcome.
+  const std::map<std::string, std::string>& refusals() const {
+    return refusals_;
+  }
 
   struct Counts {
     int32_t asked;
@@ -75,10 +82,15 @@ class Phase : protected TaskTable::Listener {
   const PhasePolicy& policy() const { return spec().policy; }
   std::string Describe(const Slot& slot) const;
   void RefuseForSpace(size_t i);
+  // Ends the task and returns true if the program considers its failure final.
+  bool TakeRefusal(size_t i, const v1::TaskFailed& failure);
+  void ForgetRefusals() { refusals_.clear(); }
 
  private:
   RoundContext& context_;
   TaskTable tasks_;
+  bool out_of_space_ = false;
+  std::map<std::string, std::string> refusals_;
 };
 
 }  // namespace parley

@@ -4,7 +4,10 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "common/base/shell_word.h"
 #include "common/config/compression.h"
+#include "common/config/run_text.h"
+#include "common/privacy/sum_graph.h"
 #include "server/round/round_program.h"
 
 namespace parley {
@@ -41,6 +44,31 @@ std::string ContinuesIn(absl::Duration left, bool proceeds) {
   return absl::StrCat(
       proceeds ? "; continuing without them in " : "; giving up on them in ",
       absl::ToInt64Seconds(absl::Ceil(left, absl::Seconds(1))), " s");
+}
+
+std::string HowToResume(const RoundContext& context, int64_t round) {
+  const std::string& folder = context.options.folder;
+  if (folder.empty()) return "";
+  return absl::StrCat(round > 1 ? ". The run folder has the latest model" : "",
+                      ". To continue once this is resolved, run: "
+                      "parley-server --resume --dir ",
+                      ShellWord(folder));
+}
+
+std::string HowToStartAnew(const RoundContext& context, int64_t round) {
+  const std::string& folder = context.options.folder;
+  if (folder.empty()) return "";
+  const bool from_model =
+      round > 1 && !context.options.config.local().has_newton();
+  const size_t least =
+      context.options.config.privacy().has_secure_sum() ? kMinSumClients : 1;
+  return absl::StrCat(
+      ". To start a new run with other clients",
+      from_model ? " from the latest model" : "",
+      ", add this coordinator's other flags to: parley-server --run ",
+      ShellWord(absl::StrCat(folder, "/", kWrittenFile)),
+      " --set cohort.min=", std::max(context.registry.size(), least),
+      from_model ? " --set " + ShellWord("start.run=" + folder) : "");
 }
 
 bool SameTask(const v1::TaskId& a, const v1::TaskId& b) {

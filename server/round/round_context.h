@@ -54,6 +54,11 @@ bool EvaluationIsDue(const v1::RunConfig& config, const Round& round,
 // Unless the round `proceeds` then, it promises only that the wait ends.
 std::string ContinuesIn(absl::Duration left, bool proceeds = true);
 
+// These return the end of the reason why a run has ended in this round: where
+// its model is, and the command that resumes it or starts a new run from it.
+std::string HowToResume(const RoundContext& context, int64_t round);
+std::string HowToStartAnew(const RoundContext& context, int64_t round);
+
 bool SameTask(const v1::TaskId& a, const v1::TaskId& b);
 
 // What a client is told of one of its tasks. Unless it is not connected.

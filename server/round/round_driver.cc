@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/json.h"
 #include "common/base/status_macros.h"
+#include "common/config/aggregation_traits.h"
 #include "common/config/compression.h"
 #include "common/config/goals.h"
 #include "common/config/model_notes.h"
@@ -15,11 +16,13 @@
 #include "common/config/run_text.h"
 #include "common/files/safetensors.h"
 #include "common/report/evaluations.h"
+#include "common/wire/encoding.h"
 #include "common/wire/spec.h"
 #include "server/programs/programs.h"
 #include "server/registry/registry.h"
 #include "server/round/personal_start.h"
 #include "server/round/round_summary.h"
+#include "server/selection/selection.h"
 #include "server/store/sealed_sum_file.h"
 
 namespace parley {
@@ -60,6 +63,43 @@ MetricWatch ResumeWatch(const v1::RunConfig& config, const RunStore* store) {
         read.message());
   }
   return MetricWatch(config);
+}
+
+// Refuses a run in which no round could complete for lack of staging space.
+absl::Status CheckStagingSpace(const RoundDriverOptions& options,
+                               const ModelStore& store) {
+  const v1::RunConfig& config = options.config;
+  if (config.evaluation().only() || config.local().has_newton() ||
+      !options.script.empty()) {
+    return absl::OkStatus();
+  }
+  // A compressed update is decoded in its staging space.
+  const v1::Encoding up = config.wire().up() == v1::ENCODING_UNSPECIFIED
+                              ? NativeEncoding(store.spec().dtype())
+                              : config.wire().up();
+  const uint64_t bytes = TraitsOf(config.aggregation()).payloads *
+                         store.spec().elements() * EncodedSize(up);
+  const v1::Cohort& cohort = config.cohort();
+  int32_t kept = 1;
+  if (!store.settles()) {
+    kept = ShareOf(cohort.quorum(), SizeCohort(cohort, cohort.min()).needed);
+    if (cohort.has_min_to_continue()) {
+      kept = std::min(kept, cohort.min_to_continue());
+    }
+  }
+  const v1::Limits& limits = config.limits();
+  const uint64_t capacity = RegionPool::Capacity(
+      {static_cast<uint64_t>(limits.staging_bytes()),
+       static_cast<uint64_t>(limits.staging_disk_bytes()), options.folder},
+      bytes);
+  if (std::cmp_greater_equal(capacity, kept)) return absl::OkStatus();
+  return absl::InvalidArgumentError(absl::StrCat(
+      "the coordinator must buffer ", kept, kept == 1 ? " update" : " updates",
+      " of ", bytes, " bytes, but limits.staging_bytes (",
+      limits.staging_bytes(), ") and limits.staging_disk_bytes (",
+      limits.staging_disk_bytes(), ") have space for ", capacity,
+      "; raise limits.staging_disk_bytes to at least ",
+      kept * RegionPool::RegionSize(bytes + 64)));
 }
 
 }  // namespace
@@ -112,6 +152,7 @@ absl::StatusOr<std::unique_ptr<RoundDriver>> RoundDriver::Create(
                          model.shared, std::move(model.start), options.parallel,
                          SharedBuffersOf(options.config, model.spec),
                          script_aggregates ? script.get() : nullptr));
+  PARLEY_RETURN_IF_ERROR(CheckStagingSpace(options, *model_store));
   for (const std::string& name : StateTensorsOf(options.config)) {
     model_store->AddState(name);
   }
@@ -136,6 +177,7 @@ absl::StatusOr<std::unique_ptr<RoundDriver>> RoundDriver::Create(
                                             options.folder, options.resume));
   machine.config = options.config;
   machine.run = options.config.name();
+  machine.folder = options.folder;
   machine.spec = model.spec;
   machine.model_hash = model_store->model()->Hash();
   if (store != nullptr) {

@@ -91,6 +91,12 @@ bool RoundFlow::AdvanceOnce() {
     Follow(program_.Begin(round_));
     return stage_ != Stage::kWaiting;
   }
+  if (stage_ == Stage::kPhase && phase_->out_of_space()) {
+    Stop(v1::FAILED, absl::StrCat(phase_->spec().title, ": ",
+                                  phase_->tasks().last_failure(),
+                                  HowToResume(context_, round_.number)));
+    return true;
+  }
   if (stage_ == Stage::kPhase && phase_->verdict() != Phase::Verdict::kOpen) {
     ClosePhase();
     return true;
@@ -139,6 +145,7 @@ void RoundFlow::OpenRound(const step::RunPhase& first) {
   v1::RoundOpened& opened = progress_.report.opened;
   opened.set_round(round_.number);
   opened.set_needed(first.policy.needed);
+  opened.set_restarts_states(first.restarts_states);
   for (const std::string& name : first.members) {
     v1::CohortMember& member = *opened.add_cohort();
     member.set_client(name);
@@ -159,7 +166,9 @@ void RoundFlow::ClosePhase() {
       .last_failure = phase_->tasks().last_failure(),
       .asked = phase_->counts().asked,
       .answered = phase_->counts().answered,
-      .failing = phase_->Failing()};
+      .failing = phase_->Failing(),
+      .refusals = phase_->refusals(),
+      .timed_out = context_.out.now >= phase_->continues_at()};
   if (outcome.complete) {
     phase_->Close(round_.record);
     EndSection(phase_->spec().name);

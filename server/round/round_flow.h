@@ -45,6 +45,7 @@ class RoundFlow {
   }
   Phase* running() const { return stage_ == Stage::kPhase ? phase_ : nullptr; }
 
+  int64_t round() const { return round_.number; }
   bool ended() const { return stage_ == Stage::kEnded; }
   bool ending() const { return end_.has_value(); }
   const step::End& end() const { return *end_; }

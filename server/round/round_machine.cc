@@ -11,6 +11,7 @@
 #include "server/round/phase.h"
 #include "server/round/round_context.h"
 #include "server/round/round_flow.h"
+#include "server/round/stall_watch.h"
 #include "server/round/status_reporter.h"
 #include "server/run/farewell.h"
 #include "server/run/reception.h"
@@ -85,7 +86,8 @@ class RoundMachine::Impl {
             },
             {options.first_run_id, options.submitted_by}),
         flow_(&context_, program_.get()),
-        reporter_(&context_, &flow_) {}
+        reporter_(&context_, &flow_),
+        stall_(&context_, &flow_) {}
 
   std::vector<RoundEffect> Step(RoundEvent event, absl::Time now);
 
@@ -151,6 +153,7 @@ class RoundMachine::Impl {
   Reception reception_;
   RoundFlow flow_;
   StatusReporter reporter_;
+  StallWatch stall_;
 
   bool begun_ = false;
   bool ended_ = false;
@@ -195,6 +198,7 @@ std::vector<RoundEffect> RoundMachine::Impl::Step(RoundEvent event,
   }
   MaybeSortParts();
   flow_.Advance();
+  if (auto reason = stall_.Look()) flow_.Stop(v1::FAILED, *std::move(reason));
   reporter_.ReportStatus();
   if (flow_.ended()) {
     EndRun();

@@ -26,6 +26,7 @@ namespace parley {
 struct RoundMachineOptions {
   v1::RunConfig config;  // defaults filled in and validated
   std::string run;       // config.name, or what the driver made of it
+  std::string folder;    // Of the run, for messages; it may be empty.
   uint64_t term = 1;
   uint64_t run_id = 0;  // 0: has none; it is kept nowhere
   uint64_t first_run_id = 0;  // As in RunStore.

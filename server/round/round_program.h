@@ -38,6 +38,8 @@ struct PhasePolicy {
   // early if too many clients have lost their keys.
   int32_t threshold = 0;
   bool impatient = false;  // Running out of patience always ends the phase.
+  // Replaces Phase::kPatience, if it is shorter.
+  absl::Duration patience = absl::InfiniteDuration();
 };
 
 // Makes a phase asynchronous: it takes the first PhasePolicy::needed answers,
@@ -74,6 +76,9 @@ struct RunPhase {
   std::function<absl::Status(v1::UpdateReady& answer)> check;
   // Sees each client's own valid answer, even in a secure sum; may be null.
   std::function<void(const v1::UpdateReady& answer)> observe;
+  // Sees each failure, and returns whether asking that client again cannot
+  // help; may be null.
+  std::function<bool(const v1::TaskFailed& failure)> is_final;
   // Receives the answers as they arrive, in a phase without payloads; may be
   // null.
   Accumulator* aggregator = nullptr;
@@ -85,6 +90,7 @@ struct RunPhase {
   std::string purpose;
   // The payloads may be much larger than those of the previous round.
   bool new_range = false;
+  bool restarts_states = false;  // As in RoundOpened.
   // The program's phase of which this is a part, if it is one.
   const RunPhase* serves = nullptr;
 };
@@ -152,6 +158,9 @@ struct PhaseOutcome {
   int32_t asked = 0;
   int32_t answered = 0;
   std::vector<std::string> failing = {};  // Those that have failed many times.
+  // The reasons of the failures that were final, by client.
+  std::map<std::string, std::string> refusals = {};
+  bool timed_out = false;  // Its patience has run out.
 };
 
 // A program is pure, like the machine that runs it: it has no I/O, threads,

@@ -31,6 +31,7 @@ absl::StatusOr<std::unique_ptr<SurveyDriver>> SurveyDriver::Create(
   }
   machine.config.mutable_limits()->set_max_weight(1);
   machine.run = options.config.name();
+  machine.folder = options.folder;
   machine.term = store->term();
   if (DescribesOnly(options.config)) machine.finished = store->finished();
   // An earlier attempt may have left a description.

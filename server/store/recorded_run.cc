@@ -171,6 +171,7 @@ std::vector<v1::RoundOpened> ReplayScript(const RecordedRun& run) {
     v1::RoundOpened& step = script.emplace_back();
     step.set_round(number);
     step.mutable_cohort()->Assign(round.counted.begin(), round.counted.end());
+    step.set_restarts_states(round.opened.restarts_states());
     *step.mutable_scales() = round.committed->scales();
   }
   return script;

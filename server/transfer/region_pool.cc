@@ -52,6 +52,17 @@ RegionPool::~RegionPool() {
   }
 }
 
+uint64_t RegionPool::RegionSize(uint64_t bytes) {
+  return (std::max<uint64_t>(bytes, 1) + kPage - 1) / kPage * kPage;
+}
+
+uint64_t RegionPool::Capacity(const Options& options, uint64_t bytes) {
+  const uint64_t size = RegionSize(bytes);
+  return options.folder.empty()
+             ? (options.memory_bytes + options.disk_bytes) / size
+             : options.memory_bytes / size + options.disk_bytes / size;
+}
+
 absl::StatusOr<Region> RegionPool::Take(uint64_t bytes) {
   const bool files = !options_.folder.empty();
   if (bytes > (uint64_t{1} << 62)) {
@@ -59,7 +70,7 @@ absl::StatusOr<Region> RegionPool::Take(uint64_t bytes) {
         "the update is too large for the coordinator to buffer");
   }
   Region region;
-  region.bytes_ = (std::max<uint64_t>(bytes, 1) + kPage - 1) / kPage * kPage;
+  region.bytes_ = RegionSize(bytes);
   MutexLock lock(mu_);
   for (bool on_disk : {false, true}) {
     if (on_disk && !files) break;

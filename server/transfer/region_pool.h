@@ -51,6 +51,11 @@ class RegionPool {
   RegionPool(const RegionPool&) = delete;
   RegionPool& operator=(const RegionPool&) = delete;
 
+  // Returns how much of a limit a region of `bytes` takes.
+  static uint64_t RegionSize(uint64_t bytes);
+  // Returns how many regions of `bytes` such a pool holds at once.
+  static uint64_t Capacity(const Options& options, uint64_t bytes);
+
   // Returns ResourceExhausted if both limits are reached or the disk is full,
   // and otherwise the file system's errors.
   absl::StatusOr<Region> Take(uint64_t bytes);

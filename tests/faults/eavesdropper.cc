@@ -8,6 +8,7 @@
 #include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
 #include "common/privacy/masks.h"
+#include "common/privacy/sum_names.h"
 
 namespace parley {
 namespace {
@@ -82,7 +83,7 @@ uint32_t IndexOf(const v1::Roster& roster, const std::string& client) {
       ->index();
 }
 
-// Returns the bytes of the unmasked tally and payloads.
+// Returns the bytes of the unmasked tally and payloads, or none of a void sum.
 absl::StatusOr<std::string> Unmasked(const HeardSum& sum) {
   const HeardSum::Term& any = sum.terms.at(*sum.survivors.begin());
   v1::SealedSum sealed;
@@ -104,6 +105,10 @@ absl::StatusOr<std::string> Unmasked(const HeardSum& sum) {
     total = std::move(tally);
   }
   masks.Apply(*total);
+  if (const auto voids = total->Counts(kVoidEntry);
+      !voids.empty() && voids[0]) {
+    return "";
+  }
   std::string bytes = total->ToProto().SerializeAsString();
   for (int i = 0; i < any.answer.payloads_size(); ++i) {
     const v1::Payload& payload = any.answer.payloads(i);
@@ -119,7 +124,8 @@ absl::StatusOr<std::string> Unmasked(const HeardSum& sum) {
   return bytes;
 }
 
-absl::Status CheckSameSum(const HeardSum& a, const HeardSum& b) {
+absl::Status CheckSameSum(const HeardSum& a, const HeardSum& b,
+                          bool repeatable) {
   const v1::TaskId& id = b.task.task();
   const std::string& purpose = b.task.secure().mask().purpose();
   if (a.survivors != b.survivors) {
@@ -137,11 +143,20 @@ absl::Status CheckSameSum(const HeardSum& a, const HeardSum& b) {
   if (needs_state && absl::c_any_of(a.survivors, forgot)) {
     return absl::OkStatus();
   }
+  // A client records its result only if it helps to open the sum.
+  const auto unbound = [&](const std::string& client) {
+    return forgot(client) || !a.holders.contains(IndexOf(a.roster, client)) ||
+           !b.holders.contains(IndexOf(b.roster, client));
+  };
+  if (!repeatable && absl::c_any_of(a.survivors, unbound)) {
+    return absl::OkStatus();
+  }
   PARLEY_ASSIGN_OR_RETURN(const std::string first, Unmasked(a));
   PARLEY_ASSIGN_OR_RETURN(const std::string second, Unmasked(b));
-  return first == second ? absl::OkStatus()
-                         : Leak(id, "the sum \"", purpose,
-                                "\" can be opened with two different results");
+  return first == second || first.empty() || second.empty()
+             ? absl::OkStatus()
+             : Leak(id, "the sum \"", purpose,
+                    "\" can be opened with two different results");
 }
 
 }  // namespace
@@ -275,7 +290,7 @@ std::string Eavesdropper::NoiseOf(const VirtualPort& port,
                       absl::StrJoin(names, " "));
 }
 
-absl::Status Eavesdropper::CheckOpenedSums() const {
+absl::Status Eavesdropper::CheckOpenedSums(bool repeatable) const {
   // The run, the purpose, and the model or question.
   using Subject = std::tuple<std::string, std::string, uint64_t, std::string>;
   std::map<Subject, std::vector<const HeardSum*>> opened;
@@ -285,7 +300,7 @@ absl::Status Eavesdropper::CheckOpenedSums() const {
         opened[{sum.task.task().run(), sum.task.secure().mask().purpose(),
                 sum.task.model_hash(), sum.task.question()}];
     for (const HeardSum* other : earlier) {
-      PARLEY_RETURN_IF_ERROR(CheckSameSum(*other, sum));
+      PARLEY_RETURN_IF_ERROR(CheckSameSum(*other, sum, repeatable));
     }
     earlier.push_back(&sum);
   }

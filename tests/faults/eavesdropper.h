@@ -65,7 +65,7 @@ class Eavesdropper {
   // a client that has lost its state may change a result, through SCAFFOLD or
   // new noise: it has also lost its record of the first sum, and so cannot
   // refuse the second.
-  absl::Status CheckOpenedSums() const;
+  absl::Status CheckOpenedSums(bool repeatable) const;
 
   bool IsMasked(const VirtualPort& port, const v1::TaskId& task) const {
     return TaskOf(port, task)->has_secure();

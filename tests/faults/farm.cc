@@ -52,6 +52,7 @@ struct Post {
   VirtualMachine machine;
   struct ClientProcess* process = nullptr;  // null while it is down
   std::string folder = {};                  // of its current process
+  std::string name = {};
   bool lies = false;
   bool closed = false;  // nobody starts it again
 };
@@ -216,6 +217,7 @@ class Farm final : private NetworkTap {
   std::unique_ptr<Post> MakePost(int client, const std::string& machine) {
     auto post = std::make_unique<Post>(
         Post{client, VirtualMachine(&world_, machine, schedule_.seed)});
+    post->name = absl::StrCat("client-", client);
     if (plan_.state_folders || plan_.ledgers) {
       post->folder = absl::StrCat(root_, "/", machine);
       std::filesystem::create_directory(post->folder);
@@ -232,7 +234,7 @@ class Farm final : private NetworkTap {
         VirtualPort{&post->machine, post->client});
     SessionDriverOptions options;
     options.servers = {"coordinator:1"};
-    options.name = absl::StrCat("client-", post->client);
+    options.name = post->name;
     options.incarnation = clients_.size();
     if (plan_.state_folders) options.state_folder = post->folder;
     if (plan_.ledgers) {
@@ -260,12 +262,13 @@ class Farm final : private NetworkTap {
          .clock = &started->process,
          .control = started->process.control(),
          .work = started->process.work()},
-        [this, post, port = started->port.get()](const v1::RunConfig& config,
-                                                 std::optional<int32_t>)
+        [this, post, port = started->port.get(), number = clients_.size()](
+            const v1::RunConfig& config, std::optional<int32_t>)
             -> absl::StatusOr<std::unique_ptr<Trainer>> {
           charges_.OnRun(config);
           return std::make_unique<FarmTrainer>(
               &world_, post->client, &post->lies,
+              plan_.repeatable ? 0 : static_cast<float>(number) / 64,
               [this, port, run = config.name()](Training training) {
                 if (schedule_.privacy)
                   eavesdropper_.OnTrained(*port, run, std::move(training));
@@ -296,6 +299,15 @@ class Farm final : private NetworkTap {
                     : disk_.CopyWritten(folder, post->folder);
     }
     killed->runs->Stop("killed");
+    if (plan_.replaces_sites && down > 60 &&
+        post == posts_[post->client].get()) {
+      post->closed = true;
+      const std::string name = absl::StrCat("successor-", posts_.size());
+      posts_.push_back(MakePost(post->client, name));
+      std::swap(posts_.back(), posts_[post->client]);
+      post = posts_[post->client].get();
+      post->name = name;
+    }
     In(absl::Seconds(down), [this, post] { StartClient(post); });
   }
 
@@ -374,14 +386,20 @@ class Farm final : private NetworkTap {
       return copy + "/ledger";
     }));
   }
-  // Returns whether sites refuse the run, because another run has had their
-  // budget, or because answers that a crash has lost have had the run's.
-  bool IsOverBudget(const v1::RunStatus& status) const {
-    if (absl::StrContains(status.detail(), "privacy budget is spent")) {
-      return status.blocked() || HasEnded(status.state());
-    }
-    return charges_.SharesBudget(status.run()) &&
+  // Returns whether the run cannot start, because another has had the budget.
+  bool LacksBudgetToStart(const v1::RunStatus& status) const {
+    return status.round() == 0 && charges_.SharesBudget(status.run()) &&
            absl::StrContains(status.detail(), "max_epsilon");
+  }
+  // Returns whether the run has ended because it cannot do without a site, with
+  // its model and with the command that takes it up again.
+  bool HasGivenUp(const v1::RunStatus& status, const FarmRun& run) const {
+    const auto says = [&status](const char* text) {
+      return absl::StrContains(status.detail(), text);
+    };
+    return !run.waits && says("parley-server --") &&
+           (says("secure sum cannot be repeated") || says("unfit_seconds")) &&
+           (status.round() == 0 || !ModelIn(status.folder()).empty());
   }
 
   // Starts the faults that wait for this message, or without a port, this call
@@ -454,6 +472,7 @@ class Farm final : private NetworkTap {
         posts_.push_back(
             MakePost(post->client, absl::StrCat("twin-", posts_.size())));
         Post* const twin = posts_.back().get();
+        twin->name = post->name;
         StartClient(twin);
         return In(d, [this, twin] {
           twin->closed = true;
@@ -517,7 +536,7 @@ class Farm final : private NetworkTap {
         return Wrong(absl::StrCat(name, " is lost"));
       }
       const v1::RunStatus& status = run->second;
-      const bool over = HasEnded(status.state()) || IsOverBudget(status);
+      const bool over = HasEnded(status.state()) || LacksBudgetToStart(status);
       ended &= over;
       // A round that repeats its secure sum is long, but its answers show.
       const Told::Stands stands = {status.state(), status.round(),
@@ -553,11 +572,14 @@ class Farm final : private NetworkTap {
   }
 
   absl::Status CheckRuns() {
-    PARLEY_RETURN_IF_ERROR(eavesdropper_.CheckOpenedSums());
+    PARLEY_RETURN_IF_ERROR(eavesdropper_.CheckOpenedSums(plan_.repeatable));
     for (const auto& [name, status] : Runs()) {
       const FarmRun& run = *accepted_[name];
       if (status.state() != v1::FINISHED) {
-        if (disk_failed_ || IsOverBudget(status)) continue;
+        if (disk_failed_ || LacksBudgetToStart(status) ||
+            HasGivenUp(status, run)) {
+          continue;
+        }
         return absl::InternalError(absl::StrCat(
             status.run(), " ended as ", v1::RunState_Name(status.state()), ": ",
             status.detail()));

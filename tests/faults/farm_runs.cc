@@ -49,6 +49,9 @@ FarmPlan PlanOf(const Schedule& schedule, bool undisturbed) {
   if (variant % 9 == 0 && second.clients == first.clients &&
       second.noised == first.noised) {
     plan.runs.push_back(&second);
+  } else if (!first.waits) {
+    plan.replaces_sites = variant % 4 >= 2;
+    plan.repeatable = variant % 3 != 1 || first.noised;
   }
   return plan;
 }

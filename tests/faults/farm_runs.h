@@ -88,11 +88,13 @@ inline constexpr FarmRun kPrivateRuns[] = {
     {"scaffold",
      R"(model { custom { name: 'm' spec { tensors { name: 'w' shape: 40 } } } }
         cohort { min: 5 too_few: WAIT } aggregation { scaffold {} }
+        round_values { name: 'growth' initial: 1 factor: 100 }
         wire { inline_bytes: 0 } privacy { secure_sum {} } stop { rounds: 2 })",
      2, true, 5, 5},
     {"patient",
      R"(model { custom { name: 'm' spec { tensors { name: 'w' shape: 5 } } } }
         cohort { min: 5 } evaluation { held_out: true }
+        round_values { name: 'growth' initial: 1 factor: 1e12 }
         privacy { secure_sum {} } stop { rounds: 2 })",
      2, false, 3, 5},
     {"hurried",
@@ -108,16 +110,16 @@ inline constexpr FarmRun kPrivateRuns[] = {
     {"surveyed",
      R"(model { softmax {} } local { gd {} step_size { initial: 1 } }
         cohort { min: 4 quorum: 0.75 } privacy { secure_sum {} }
-        stop { rounds: 1 })",
+        limits { unfit_seconds: 600 } stop { rounds: 1 })",
      1, false, 3, 4},
     {"noised",
      R"(model { custom { name: 'm' spec { tensors { name: 'w' shape: 5 } } } }
         cohort { min: 4 } privacy { dp { epsilon: 3 unit: CLIENT } }
-        stop { rounds: 3 })",
+        limits { unfit_seconds: 600 } stop { rounds: 3 })",
      3, false, 2, 4, true},
     {"sharing",
      R"(model { custom { name: 'm' spec { tensors { name: 'w' shape: 5 } } } }
-        cohort { min: 4 } stop { rounds: 2 }
+        cohort { min: 4 } limits { unfit_seconds: 600 } stop { rounds: 2 }
         privacy { secure_sum {} dp { epsilon: 3 unit: CLIENT } })",
      2, false, 3, 4, true},
 };
@@ -128,6 +130,10 @@ struct FarmPlan {
   int clients = kFarmClients;
   bool state_folders = false;
   bool ledgers = false;
+  // A client that is down for over a minute is replaced by another site.
+  bool replaces_sites = false;
+  bool repeatable =
+      true;  // Otherwise each process trains a little differently.
 };
 // An undisturbed plan has all runs that the others compare their models with.
 FarmPlan PlanOf(const Schedule& schedule, bool undisturbed);

@@ -14,8 +14,11 @@ absl::StatusOr<TrainResult> FarmTrainer::Train(const TrainTask& task,
       .metrics = {{"loss", 1.0 / static_cast<double>(task.round)}}};
   Training training = {task.round, result.examples};
   training.before.assign(w.As<float>().begin(), w.As<float>().end());
+  const auto growth = task.values.find("growth");
+  const double step = static_cast<double>((client_ + 1) * task.round) *
+                      (growth == task.values.end() ? 1 : growth->second);
   for (float& x : w.As<float>()) {
-    x = 0.5F * x + static_cast<float>((client_ + 1) * task.round);
+    x = 0.5F * x + static_cast<float>(step) + offset_;
   }
   if (task.gradient_correction != nullptr) {
     result.step_size = 0.25;

@@ -22,14 +22,17 @@ struct Training {
 
 // Takes up to 20 s for a round, and so sometimes longer than a lease; what
 // comes out depends on the model, the round and the client alone. While `*lies`
-// it answers what no trainer can have computed.
+// it answers what no trainer can have computed. It adds `offset` to each
+// number, and multiplies its step by the round's value "growth", if there is
+// one.
 class FarmTrainer final : public Trainer {
  public:
-  FarmTrainer(World* world, int client, const bool* lies,
+  FarmTrainer(World* world, int client, const bool* lies, float offset,
               std::function<void(Training)> on_trained)
       : world_(world),
         client_(client),
         lies_(lies),
+        offset_(offset),
         on_trained_(std::move(on_trained)) {}
 
   absl::StatusOr<TrainResult> Train(const TrainTask& task,
@@ -41,6 +44,7 @@ class FarmTrainer final : public Trainer {
   World* const world_;
   const int client_;
   const bool* const lies_;
+  const float offset_;
   const std::function<void(Training)> on_trained_;
   int lie_ = 0;
 };

@@ -80,12 +80,17 @@ class SecureProgram final : public RoundProgram {
   ProgramStep StartSum(Round& round, std::vector<std::string> members) {
     SecureSum::Request request = {&phase_, phase_.purpose, std::move(members)};
     if (Scales() > 0 && !SharesNoise(config_)) {
+      // Older clients would scale a large update down, so with them each round
+      // measures its range first.
       const bool known = std::ssize(limits_) == Scales() &&
-                         (!phase_.new_range || measured_ == round.number);
+                         (measured_ == round.number ||
+                          (!phase_.new_range && voided_ != round.number &&
+                           sum_.CanVoid(request.members)));
       if (round.recorded != nullptr) {
         request.scales = round.recorded->scales();
       } else if (known || sum_.IsStored(round, phase_.purpose)) {
         request.limits = limits_;
+        request.may_void = voided_ != round.number;
       } else {
         request.purpose = kRangePurpose;
       }
@@ -125,18 +130,38 @@ class SecureProgram final : public RoundProgram {
     return Plan(round, program_->AfterPhase(round, failed.outcome));
   }
 
+  // Sets the limits from the sizes of the updates that a sum has counted.
+  void AdaptLimits(const Round& round, const SecureSum::Opened& opened) {
+    const bool measured = opened.sum.purpose() == kRangePurpose;
+    const bool predicted = std::ssize(limits_) == Scales() && !phase_.new_range;
+    bool fits = measured && predicted;
+    bool exact = true;
+    std::vector<int32_t> next;
+    for (int i = 0; i < Scales(); ++i) {
+      const std::vector<int64_t> counts =
+          opened.tally.Counts(ExponentsEntry(i));
+      next.push_back(
+          NextLimit(counts, measured ? nullptr : &opened.sum.scales(i)));
+      if (measured && predicted) {
+        fits &= IsWithinLimit(counts, limits_[i]);
+        if (std::ranges::count(counts, 0) == std::ssize(counts)) {
+          next[i] = limits_[i];
+        }
+      }
+      // The last count also stands for all higher exponents.
+      exact &= measured || counts.empty() || counts.back() == 0;
+    }
+    // Limits that hold are kept, so that the clients' release changes no bit.
+    if (!fits) limits_ = std::move(next);
+    if (measured || opened.is_void) measured_ = exact ? round.number : 0;
+  }
+
   ProgramStep Finish(Round& round, const SecureSum::Opened& opened) {
     const v1::SealedSum& sum = opened.sum;
     const bool measured = sum.purpose() == kRangePurpose;
-    if (measured || !sum.scales().empty()) {
-      limits_.clear();
-      for (int i = 0; i < Scales(); ++i) {
-        limits_.push_back(NextLimit(opened.tally.Counts(ExponentsEntry(i)),
-                                    measured ? nullptr : &sum.scales(i)));
-      }
-    }
-    if (measured) {
-      measured_ = round.number;
+    if (measured || !sum.scales().empty()) AdaptLimits(round, opened);
+    if (measured || opened.is_void) {
+      if (opened.is_void) voided_ = round.number;
       std::vector<std::string> members;
       for (const v1::TaskOutcome& outcome : sum.outcomes()) {
         if (outcome.counted()) members.push_back(outcome.client());
@@ -215,6 +240,7 @@ class SecureProgram final : public RoundProgram {
   std::vector<int32_t> limits_;        // For the next sum of updates.
   std::vector<int32_t> saved_limits_;  // As of the latest update of the model.
   int64_t measured_ = 0;               // The round whose range was measured.
+  int64_t voided_ = 0;                 // The latest round with a void sum.
   std::vector<double> factors_;
   bool warned_of_failure_ = false;
 };

@@ -4,16 +4,21 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
 #include "common/config/pooled_answer.h"
+#include "common/privacy/sum_names.h"
+#include "server/round/phase.h"
 
 namespace parley {
 namespace {
 
 // Only a run that has converged, or has been resumed, sees a model again.
 constexpr size_t kKeptBindings = 32;
+// A converged run waits this long for a client that may only be restarting.
+constexpr absl::Duration kConvergedPatience = absl::Seconds(3);
 
 int32_t CountOf(const std::vector<std::string>& names) {
   return static_cast<int32_t>(names.size());
@@ -26,6 +31,12 @@ absl::Status MissingPart(absl::string_view part) {
                    part, " for the secure sum"));
 }
 
+std::string NameSome(std::vector<std::string> names) {
+  const bool more = names.size() > 5;
+  if (more) names.resize(5);
+  return absl::StrCat(absl::StrJoin(names, ", "), more ? " and others" : "");
+}
+
 bool IsAbout(const v1::SealedSum& sum, const Round& round,
              const std::string& purpose) {
   return sum.purpose() == purpose && sum.round() == round.number &&
@@ -36,13 +47,35 @@ bool IsAbout(const v1::SealedSum& sum, const Round& round,
 
 SecureSum::SecureSum(RoundContext* context)
     : context_(*context), exchange_(context), stored_(context->options.sealed) {
-  for (const v1::SealedSum& sum : stored_) Bind(sum);
+  const bool skips =
+      context->options.config.cohort().too_few() == v1::Cohort::SKIP;
+  for (const v1::SealedSum& sum : stored_) {
+    Bind(sum, !skips && sum.round() <= context->options.committed_rounds);
+  }
 }
 
-void SecureSum::Bind(const v1::SealedSum& sum) {
+void SecureSum::Bind(const v1::SealedSum& sum, bool opened) {
+  const bool may_void = absl::c_any_of(sum.tally().entries(), [](auto& entry) {
+    return entry.name() == kVoidEntry;
+  });
   if (bindings_.size() == kKeptBindings) bindings_.pop_back();
   bindings_.push_front({sum.purpose(), sum.subject(), sum.round(),
-                        SurvivorsOf(sum), sum.scales()});
+                        SurvivorsOf(sum), sum.scales(), may_void, opened});
+}
+
+SecureSum::Binding* SecureSum::FindBinding(const Round& round) {
+  const auto bound = absl::c_find_if(bindings_, [&](const Binding& binding) {
+    return binding.purpose == request_.purpose &&
+           binding.model_hash == round.model_hash;
+  });
+  return bound == bindings_.end() ? nullptr : &*bound;
+}
+
+bool SecureSum::CanVoid(const std::vector<std::string>& clients) const {
+  return absl::c_all_of(clients, [this](const std::string& name) {
+    const Client* client = context_.registry.Find(name);
+    return client == nullptr || client->voids_sums;
+  });
 }
 
 bool SecureSum::IsStored(const Round& round, const std::string& purpose) const {
@@ -58,6 +91,9 @@ SecureSum::Step SecureSum::Start(Round& round, Request request) {
     attempted_ = std::move(now);
     attempts_ = 0;
     failing_.clear();
+    refusals_.clear();
+    awaited_since_ = absl::InfiniteFuture();
+    converged_ = false;
   }
   const auto stored = absl::c_find_if(stored_, [&](const v1::SealedSum& sum) {
     return IsAbout(sum, round, request_.purpose);
@@ -71,37 +107,28 @@ SecureSum::Step SecureSum::Start(Round& round, Request request) {
 }
 
 SecureSum::Step SecureSum::Continue(Round& round) {
+  if (reopens_) return Reopen(round);
   members_ = request_.members;
   outcomes_.Clear();
-  const auto bound = absl::c_find_if(bindings_, [&](const Binding& binding) {
-    return binding.purpose == request_.purpose &&
-           binding.model_hash == round.model_hash;
-  });
-  exact_ = bound != bindings_.end() || round.recorded != nullptr;
-  if (bound != bindings_.end()) {
+  const Binding* const bound = FindBinding(round);
+  exact_ = bound != nullptr || round.recorded != nullptr;
+  if (bound != nullptr) {
     members_ = bound->survivors;
-    if (bound->round == round.number) request_.scales = bound->scales;
+    if (bound->round == round.number) {
+      request_.scales = bound->scales;
+      request_.may_void = bound->may_void;
+    } else if (bound->opened && !request_.phase->policy.optional) {
+      converged_ = true;
+    }
   }
-  std::vector<std::string> missing;
-  std::erase_if(members_, [&](const std::string& name) {
-    if (context_.registry.Find(name) != nullptr) return false;
-    missing.push_back(name);
-    return true;
-  });
-  if (exact_ && !missing.empty()) {
-    if (request_.phase->policy.optional) return Fail(/*retry=*/false);
-    const int32_t awaited = CountOf(missing);
-    missing.resize(std::min(awaited, 5));
-    return step::Wait{
-        .reason = absl::StrCat(
-            request_.phase->title, ": waiting for ",
-            absl::StrJoin(missing, ", "), awaited > 5 ? " and others" : "",
-            ", because the secure sum can be repeated only with the same "
-            "clients"),
-        .awaited = awaited,
-        .started = true};
+  if (exact_) {
+    if (auto step = AwaitMembers(round)) return *std::move(step);
+  } else {
+    std::erase_if(members_, [this](const std::string& name) {
+      return context_.registry.Find(name) == nullptr;
+    });
+    LeaveOutFailing();
   }
-  if (!exact_) LeaveOutFailing();
   if (CountOf(members_) < kMinSumClients) {
     Failed failed = Fail(/*retry=*/false);
     failed.awaited = kMinSumClients - CountOf(members_);
@@ -117,6 +144,83 @@ SecureSum::Step SecureSum::Continue(Round& round) {
   return Collect(round, exchange_.IsDealtBy(members_)   ? Stage::kMasks
                         : exchange_.HasKeysOf(members_) ? Stage::kShares
                                                         : Stage::kKeys);
+}
+
+bool SecureSum::KeepsWaiting() const {
+  return context_.options.config.cohort().too_few() == v1::Cohort::WAIT ||
+         std::cmp_less(context_.registry.size(), kMinSumClients) ||
+         !context_.registry.misfits().HoldsText().empty();
+}
+
+step::End SecureSum::GiveUp(const Round& round, absl::string_view why,
+                            bool may_resume) const {
+  return {
+      converged_ ? v1::FINISHED : v1::FAILED,
+      absl::StrCat(
+          request_.phase->title, ": ",
+          converged_ ? "the model has stopped changing, and " : "",
+          "the secure sum cannot be repeated ", why,
+          may_resume && !converged_ ? HowToResume(context_, round.number) : "",
+          HowToStartAnew(context_, round.number))};
+}
+
+std::optional<SecureSum::Step> SecureSum::AwaitMembers(const Round& round) {
+  std::vector<std::string> missing;
+  for (const std::string& name : members_) {
+    if (const auto refusal = refusals_.find(name); refusal != refusals_.end()) {
+      return GiveUp(round,
+                    absl::StrCat("without ", name, ": ", refusal->second),
+                    /*may_resume=*/false);
+    }
+    if (context_.registry.Find(name) == nullptr) {
+      missing.push_back(name);
+    } else if (failing_.contains(name) && round.number > 0 && !KeepsWaiting()) {
+      return GiveUp(round,
+                    absl::StrCat("without ", name, ", which keeps failing"),
+                    /*may_resume=*/true);
+    }
+  }
+  if (missing.empty()) {
+    awaited_since_ = absl::InfiniteFuture();
+    std::vector<std::string> others = request_.members;
+    std::erase_if(others, [this](const std::string& name) {
+      return absl::c_binary_search(members_, name);
+    });
+    if (converged_ && round.recorded == nullptr && !others.empty() &&
+        !std::exchange(warned_of_others_, true)) {
+      context_.out.Warn(absl::StrCat(
+          request_.phase->title,
+          ": the model has stopped changing, and a secure sum of the same "
+          "model must have the same clients, so it leaves out ",
+          NameSome(std::move(others)), HowToStartAnew(context_, round.number)));
+    }
+    return std::nullopt;
+  }
+  if (request_.phase->policy.optional) return Fail(/*retry=*/false);
+  const absl::Time now = context_.out.now;
+  // StallWatch limits the wait of a survey.
+  const bool waits = round.recorded != nullptr || round.number == 0 ||
+                     (!converged_ && KeepsWaiting());
+  awaited_since_ =
+      waits ? absl::InfiniteFuture() : std::min(awaited_since_, now);
+  // After a restart of the coordinator, clients need longer to reconnect.
+  const bool resumed = round.number == context_.options.committed_rounds + 1;
+  const absl::Time until =
+      awaited_since_ +
+      (converged_ && !resumed ? kConvergedPatience : Phase::kPatience);
+  const int32_t awaited = CountOf(missing);
+  const std::string names = NameSome(std::move(missing));
+  if (now >= until) {
+    return GiveUp(round, absl::StrCat("without ", names), /*may_resume=*/true);
+  }
+  return step::Wait{
+      .reason = absl::StrCat(
+          request_.phase->title, ": waiting for ", names,
+          ", because the secure sum can be repeated only with the same clients",
+          ContinuesIn(until - now, /*proceeds=*/false)),
+      .awaited = awaited,
+      .started = true,
+      .until = until};
 }
 
 // A smaller roster has a lower threshold, which the other clients can meet.
@@ -141,6 +245,11 @@ step::RunPhase SecureSum::PhaseOf(Round& round, Stage stage,
   phase.task.set_kind(v1::SECURE_SUM);
   phase.members = std::move(members);
   phase.serves = request_.phase;
+  phase.is_final = [this](const v1::TaskFailed& failure) {
+    const auto& other = request_.phase->is_final;
+    return absl::StrContains(failure.reason(), kSumConflictText) ||
+           (other && other(failure));
+  };
   return phase;
 }
 
@@ -157,7 +266,8 @@ PhasePolicy SecureSum::CollectingPolicy(int32_t threshold, bool masks) const {
           .wait = wanted.wait,
           .optional = masks && wanted.optional,
           .threshold = within(0),
-          .impatient = true};
+          .impatient = true,
+          .patience = converged_ ? kConvergedPatience : Phase::kPatience};
 }
 
 SecureSum::Step SecureSum::Collect(Round& round, Stage stage) {
@@ -215,6 +325,7 @@ void SecureSum::AskForMasks(step::RunPhase& phase) {
   secure.set_wants_keys(true);
   secure.mutable_mask()->set_purpose(request_.purpose);
   *secure.mutable_mask()->mutable_scales() = scales_;
+  secure.mutable_mask()->set_may_void(request_.may_void && CanVoid(members_));
   phase.customize = [this](const std::string& client, v1::Task& task) {
     if (request_.phase->customize) request_.phase->customize(client, task);
     exchange_.Address(client, *task.mutable_secure()->mutable_mask());
@@ -250,8 +361,23 @@ SecureSum::Step SecureSum::AfterPhase(Round& round,
   }
   if (!outcome.complete) {
     failing_.insert(outcome.failing.begin(), outcome.failing.end());
-    const bool retry = request_.phase->policy.wait && !outcome.hopeless;
-    if (retry && !request_.phase->policy.optional) {
+    const PhasePolicy& wanted = request_.phase->policy;
+    if (!outcome.refusals.empty() && wanted.optional) {
+      return Fail(/*retry=*/false, outcome);
+    }
+    for (const auto& [name, reason] : outcome.refusals) {
+      refusals_[name] = reason;
+      if (!absl::StrContains(reason, kSumConflictText)) continue;
+      // Clients remember more of the earlier models than `bindings_` does.
+      converged_ =
+          round.number > 0 && absl::StrContains(reason, kOtherClientsText) &&
+          !absl::StrContains(reason, absl::StrCat("round ", round.number, ","));
+      return GiveUp(round,
+                    absl::StrCat("because ", name, " refuses it: ", reason),
+                    /*may_resume=*/false);
+    }
+    const bool retry = wanted.wait && !outcome.hopeless;
+    if (retry && !wanted.optional && !converged_) {
       context_.out.Warn(absl::StrCat(request_.phase->title,
                                      ": the secure sum starts again with new "
                                      "keys once there are enough clients"));
@@ -298,7 +424,7 @@ SecureSum::Step SecureSum::Seal(Round& round) {
         request_.phase->title,
         ": the secure sum leaves out metrics that only some clients report"));
   }
-  Bind(sum);
+  Bind(sum, /*opened=*/false);
   opening_.emplace(sum);
   resumed_ = false;
   // If everybody takes part, the next sum probably has the same clients.
@@ -320,7 +446,7 @@ SecureSum::Step SecureSum::Reveal(Round& round, Stage stage) {
                   .deadline = context_.out.now + std::min(lease, time_limit_),
                   .wait = true,
                   .threshold = threshold,
-                  .impatient = request_.phase->policy.optional};
+                  .impatient = true};
   const bool confirms = stage == Stage::kConfirm;
   phase.customize = [this, confirms](const std::string& name, v1::Task& task) {
     v1::SecureTask& secure = *task.mutable_secure();
@@ -348,12 +474,33 @@ SecureSum::Step SecureSum::AfterRevealing(Round& round,
                                   ": the clients do not open the secure sum: ",
                                   outcome.last_failure)};
   }
-  if (!outcome.complete) return Repeat(round);
+  if (!outcome.complete) {
+    // Lost clients may return with their keys, which saves a repeat.
+    reopens_ =
+        outcome.timed_out && KeepsWaiting() && !request_.phase->policy.optional;
+    return reopens_ ? Reopen(round) : Repeat(round);
+  }
   if (stage_ == Stage::kConfirm || !opening_->HasAllShares()) {
     return Reveal(round, Stage::kUnmask);
   }
   stage_ = Stage::kOpen;
   return step::OpenSum{opening_->sum(), opening_->shares(), resumed_};
+}
+
+SecureSum::Step SecureSum::Reopen(Round& round) {
+  std::vector<std::string> missing = SurvivorsOf(opening_->sum());
+  const auto present = std::erase_if(missing, [this](const std::string& name) {
+    return context_.registry.Find(name) != nullptr;
+  });
+  const int32_t awaited =
+      opening_->graph().survivors - static_cast<int32_t>(present);
+  reopens_ = awaited > 0 && KeepsWaiting();
+  if (!reopens_) return Reveal(round, stage_);
+  return step::Wait{
+      .reason = absl::StrCat(request_.phase->title, ": waiting for ",
+                             NameSome(missing), " to help open the secure sum"),
+      .awaited = awaited,
+      .started = true};
 }
 
 // The sealed sum cannot be opened. The same clients can compute it again.
@@ -379,7 +526,16 @@ SecureSum::Step SecureSum::AfterSum(Round& round,
                                               result.status().message())};
   }
   if (stage_ == Stage::kSeal) return Reveal(round, Stage::kConfirm);
-  return Opened{opening_->sum(), *result};
+  const std::vector<int64_t> voided = result->Counts(kVoidEntry);
+  const bool is_void = !voided.empty() && voided[0] != 0;
+  if (Binding* const bound = FindBinding(round)) {
+    bound->opened = !is_void;
+    if (is_void) {
+      bound->scales.Clear();
+      bound->may_void = converged_ = false;
+    }
+  }
+  return Opened{opening_->sum(), *result, is_void};
 }
 
 }  // namespace parley

@@ -57,18 +57,32 @@ class ChurnTest : public testing::TestWithParam<Mode> {
     });
   }
 
+  void ExpectMinimumOf(const std::vector<int>& peers) {
+    std::vector<Vector> x, centres;
+    for (const int peer : peers) {
+      x.push_back(ToVector(world_->node(peer).state().Model()));
+      centres.push_back(Centre(peer));
+    }
+    for (int64_t i = 0; i < kElements; ++i) {
+      EXPECT_NEAR(MeanOf(x)[i], MeanOf(centres)[i], 1e-4) << i;
+    }
+    EXPECT_LT(Spread(x), GetParam().spread);
+  }
+
   InlineExecutor pool_;
   std::unique_ptr<GossipWorld> world_;
 };
 
+Vector StepToCentre(int peer, int64_t, const Vector& at) {
+  Vector delta = Centre(peer);
+  for (size_t i = 0; i < delta.size(); ++i) {
+    delta[i] = 0.05 * (delta[i] - at[i]);
+  }
+  return delta;
+}
+
 TEST_P(ChurnTest, ThoseThatAreLeftReachTheirOwnMinimum) {
-  Make(500, [](int peer, int64_t, const Vector& at) {
-    Vector delta = Centre(peer);
-    for (size_t i = 0; i < delta.size(); ++i) {
-      delta[i] = 0.05 * (delta[i] - at[i]);
-    }
-    return delta;
-  });
+  Make(500, StepToCentre);
   At(3, [this] { world_->Leave(1); });
   Change(5, {0, 2, 3, 4, 5}, 1);
   Change(8, {0, 2, 3, 4, 5, 6}, 2);
@@ -77,18 +91,35 @@ TEST_P(ChurnTest, ThoseThatAreLeftReachTheirOwnMinimum) {
   Change(14, left, 3);
   ASSERT_OK(world_->Run());
   EXPECT_TRUE(world_->node(1).machine().left());
-  std::vector<Vector> x, centres;
   for (const int peer : left) {
     const GossipDriver& node = world_->node(peer);
     EXPECT_EQ(node.machine().epoch(), 3);
     EXPECT_TRUE(node.state().doubts().empty());
-    x.push_back(ToVector(node.state().Model()));
-    centres.push_back(Centre(peer));
   }
-  for (int64_t i = 0; i < kElements; ++i) {
-    EXPECT_NEAR(MeanOf(x)[i], MeanOf(centres)[i], 1e-4) << i;
+  ExpectMinimumOf(left);
+}
+
+TEST_P(ChurnTest, APeerThatRestartsCountsAgain) {
+  Make(500, StepToCentre);
+  At(3, [this] { world_->Kill(2); });
+  At(9, [this] { ASSERT_OK(world_->Restart(2)); });
+  // These two regain their invariant only with a coordinator's new peer list.
+  const absl::string_view kind = GetParam().algorithm.kind;
+  if (kind == "gradient_tracking" || kind == "d2") {
+    Change(12, {0, 1, 2, 3, 4, 5}, 1);
   }
-  EXPECT_LT(Spread(x), GetParam().spread);
+  ASSERT_OK(world_->Run());
+  ExpectMinimumOf({0, 1, 2, 3, 4, 5});
+}
+
+TEST_P(ChurnTest, APeerThatWasRarelyReachableCountsAgain) {
+  Make(700, StepToCentre);
+  for (const double start : {1, 8, 15}) {
+    At(start, [this] { world_->network().CutOff(2, true); });
+    At(start + 6, [this] { world_->network().CutOff(2, false); });
+  }
+  ASSERT_OK(world_->Run());
+  ExpectMinimumOf({0, 1, 2, 3, 4, 5});
 }
 
 INSTANTIATE_TEST_SUITE_P(

@@ -13,6 +13,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/privacy/secure_client.h"
 #include "common/base/status_macros.h"
+#include "common/privacy/sum_names.h"
 #include "server/aggregators/masked_sum.h"
 #include "server/aggregators/tally_sum.h"
 
@@ -137,6 +138,7 @@ class ScriptedSum {
       v1::SecureTask::Mask& mask = *task.mutable_mask();
       mask.set_roster(roster.id());
       mask.set_purpose(purpose);
+      mask.set_may_void(may_void);
       mask.mutable_shares()->Assign(inboxes[i].begin(), inboxes[i].end());
       *mask.add_scales() = scale;
       PARLEY_ASSIGN_OR_RETURN(TaskOutput output, Ask(i, task, model));
@@ -215,6 +217,7 @@ class ScriptedSum {
   int64_t round = 1;
   float drift = 0;         // Changes every client's result.
   bool evaluates = false;  // The results have no update.
+  bool may_void = false;
   std::string purpose = "train";
   v1::SumScale scale = ScaleFor(8, 200, DType::kFloat32);
   std::set<std::string> noise_ids;  // Each NoiseSharing::sum so far.

@@ -239,6 +239,28 @@ TEST(DishonestCoordinator, CannotLowerTheThresholdThatASiteRequires) {
   EXPECT_THAT(Why(sum.Deal({1})), HasSubstr("cannot verify"));
 }
 
+TEST(SecureClient, AVoidSumIsNoiseAndAllowsOneSumOnAnotherScale) {
+  ScriptedSum sum(5);
+  const v1::SumScale wide = sum.scale;
+  sum.may_void = true;
+  sum.scale.set_limit(2);  // Only the last client exceeds it.
+  const std::vector<double> noise = sum.Play(sum.all).value();
+  EXPECT_THAT(sum.tally.Counts(kVoidEntry), ElementsAre(1));
+  const std::vector<double> other_noise = sum.Play(sum.all).value();
+  for (size_t i = 0; i < 3; ++i) EXPECT_NE(noise[i], other_noise[i]);
+
+  sum.scale = wide;
+  EXPECT_THAT(Why(sum.Play(sum.all).status()), HasSubstr("another result"));
+  sum.may_void = false;
+  EXPECT_THAT(Why(sum.Play({0, 1, 2, 3}).status()), HasSubstr("other clients"));
+  sum.drift = 1;
+  EXPECT_THAT(Why(sum.Play(sum.all).status()), HasSubstr("another result"));
+  sum.drift = 0;
+  EXPECT_THAT(sum.Play(sum.all).value(), ElementsAre(15, -2.5, 0));
+  sum.scale.set_limit(7);
+  EXPECT_THAT(Why(sum.Play(sum.all).status()), HasSubstr("another result"));
+}
+
 TEST(DishonestCoordinator, CannotOpenASecondSumOfAModel) {
   const std::string folder = ::testing::TempDir() + "/parley_opened_sums";
   std::filesystem::remove_all(folder);

@@ -262,6 +262,35 @@ TEST(DpRoundsTest, FedBuffAsksNoExhaustedClient) {
   EXPECT_EQ(world.end->state, v1::FINISHED);
 }
 
+constexpr char kNoUpdateLeft[] =
+    "the run's privacy budget is spent: this client has sent all the updates "
+    "(2) that privacy.dp plans for";
+
+TEST(DpRoundsTest, FinishesIfANeededClientHasSpentItsLastUpdateUnseen) {
+  for (const bool buffered : {false, true}) {
+    v1::RunConfig config = DpRun(2, 2);
+    config.mutable_cohort()->set_too_few(v1::Cohort::WAIT);
+    if (buffered) config.mutable_aggregation()->mutable_fed_buff()->set_size(2);
+    DpWorld world(config, {"a", "b"});
+    world.Train("a");
+    world.Fail("b", kNoUpdateLeft);
+    ASSERT_TRUE(world.end);
+    EXPECT_EQ(world.end->state, v1::FINISHED);
+    EXPECT_EQ(world.status->epsilon(), EpsilonAfter(*PlanDp(config), 2, 0));
+  }
+}
+
+TEST(DpRoundsTest, ContinuesIfAnotherClientHasSpentItsLastUpdateUnseen) {
+  DpWorld world(DpRun(3, 2), {"a", "b", "c"});
+  world.Fail("c", kNoUpdateLeft);
+  for (int round = 1; round <= 2; ++round) {
+    for (const char* name : {"a", "b"}) world.Train(name);
+    if (!world.end) world.Advance(absl::Seconds(61), {"a", "b", "c"});
+  }
+  EXPECT_EQ(world.reports.size(), 2);
+  EXPECT_EQ(world.client("c").tasks, 1);
+}
+
 TEST(DpRoundsTest, RefusesAnEvaluatorIfNoEvaluationIsPlanned) {
   DpWorld world(DpRun(2, 2), {});
   v1::Register hello = world.DpHello("a");

@@ -191,6 +191,15 @@ TEST_F(PrivateSurveyTest, SecondQuestionWaitsForAllSurvivors) {
   EXPECT_EQ(clients_[9].questions, 0);
 }
 
+TEST_F(PrivateSurveyTest, FailsIfASurvivorNeverReturns) {
+  Begin("secure_sum {} } limits { unfit_seconds: 200");
+  Create(6).leaves_at = 2;
+  Join({1, 2, 3, 6});
+  Pass(400);
+  EXPECT_EQ(status_.state(), v1::FAILED);
+  EXPECT_THAT(status_.detail(), HasSubstr("site6"));
+}
+
 TEST_F(PrivateSurveyTest, ResumedCoordinatorReopensTheStoredSum) {
   Begin("secure_sum {}");
   Create(6).leaves_at = 2;

@@ -99,13 +99,48 @@ TEST(SecureRun, EqualsTheUnmaskedSumInTheSameEncoding) {
   }
 }
 
-TEST(SecureRun, WarnsOfUpdatesThatOutgrowTheScale) {
-  SimulatorOptions options = FormulaRun("", /*growth=*/100);
-  std::string log;
-  options.say = [&log](LogLevel, const std::string& text) { log += text; };
-  ASSERT_OK_AND_ASSIGN(const SimulatorResult result, Simulate(options));
-  EXPECT_EQ(result.status.state(), v1::FINISHED);
-  EXPECT_THAT(log, ::testing::ContainsRegex("round 2: . of 5 .*scaled down"));
+TEST(SecureRun, SumsUpdatesThatOutgrowTheScaleInFull) {
+  // The larger growth is beyond the exponents that a sum of updates counts.
+  for (const auto& [growth, rounds] : {std::pair(1e2, 6), {1e10, 3}}) {
+    SimulatorOptions options = FormulaRun("", growth);
+    options.config.mutable_stop()->set_rounds(rounds);
+    options.folder = ::testing::TempDir() + "/parley_void_sums";
+    std::filesystem::remove_all(options.folder);
+    ASSERT_OK_AND_ASSIGN(const SimulatorResult result, Simulate(options));
+    for (size_t i = 0; i < 7; ++i) {
+      double expected = 0;
+      for (int round = 1; round <= rounds; ++round) {
+        for (int client = 0; client < 5; ++client) {
+          expected += (client + 1) / 15.0 *
+                      FormulaTrainer(client, growth).Next(round, i, 0);
+        }
+      }
+      EXPECT_NEAR(result.model.As<float>()[i] / expected, 1, 1e-4) << i;
+    }
+    ASSERT_OK_AND_ASSIGN(const auto run, ReadRecordedRun(options.folder));
+    std::filesystem::remove_all(std::exchange(options.folder, ""));
+    options.script = ReplayScript(run);
+    ASSERT_OK_AND_ASSIGN(const SimulatorResult again, Simulate(options));
+    EXPECT_EQ(again.model.Hash(), result.model.Hash());
+  }
+}
+
+TEST(SecureRun, EqualsAPlainRunIfTheUpdatesJump) {
+  // A rarely selected client changes its control variate a lot, or is large.
+  for (const char* more :
+       {"consecutive {} } } aggregation { scaffold {} } stop { rounds: 130 }",
+        "power_law { exponent: 2 } } } stop { rounds: 30 }"}) {
+    const std::string text = absl::StrCat(
+        "model { linear_regression {} } precision: FLOAT64 data { train { "
+        "regression { rows: 600 features: 5 true_models: 20 } } "
+        "partition { parts: 20 ",
+        more,
+        " local { gd { steps: 5 } step_size { initial: 0.05 } } "
+        "cohort { max: 3 }");
+    EXPECT_THAT(ModelOf(OptionsOf(text + kSecureLine).config),
+                ::testing::Pointwise(::testing::DoubleNear(1e-10),
+                                     ModelOf(OptionsOf(text).config)));
+  }
 }
 
 TEST(SecureRun, GoesOnIfTheModelNoLongerChanges) {

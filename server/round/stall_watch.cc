@@ -1,0 +1,51 @@
+#include "server/round/stall_watch.h"
+
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+
+namespace parley {
+namespace {
+
+// A refusing client that is restarted interrupts a stall for less than this.
+constexpr absl::Duration kLongestBreak = absl::Minutes(10);
+
+}  // namespace
+
+bool StallWatch::Stalled() const {
+  const step::Wait* const wait = flow_.wait();
+  const Phase* const phase = flow_.running();
+  const bool waits = wait != nullptr ? wait->started && wait->awaited > 0
+                                     : phase != nullptr && phase->Idle();
+  const Misfits& misfits = context_.registry.misfits();
+  // A site that holds the run has announced that it will return.
+  if (!waits || !misfits.HoldsText().empty()) return false;
+  const v1::RunConfig& config = context_.options.config;
+  if (config.local().has_newton() && flow_.round() > 0) return true;
+  if (config.cohort().too_few() == v1::Cohort::WAIT &&
+      !config.local().has_newton()) {
+    return false;
+  }
+  if (flow_.round() == 0 && wait != nullptr) return true;
+  return context_.registry.lost() == 0 &&
+         (!misfits.refusals().empty() ||
+          (phase != nullptr && !phase->Failing().empty()));
+}
+
+std::optional<std::string> StallWatch::Look() {
+  if (flow_.ending() || !Stalled()) return std::nullopt;
+  const absl::Time now = context_.out.now;
+  const bool same_round = std::exchange(round_, flow_.round()) == flow_.round();
+  if (std::exchange(last_seen_, now) + kLongestBreak < now || !same_round) {
+    since_ = now;
+  }
+  const Misfits& misfits = context_.registry.misfits();
+  if (now < since_ + misfits.patience()) return std::nullopt;
+  return absl::StrCat(
+      "no progress for ", absl::FormatDuration(misfits.patience()),
+      " (limits.unfit_seconds): ", misfits.Explain(flow_.WaitsFor()),
+      HowToResume(context_, flow_.round()),
+      HowToStartAnew(context_, flow_.round()));
+}
+
+}  // namespace parley

@@ -1,0 +1,40 @@
+// Ends the wait of a run that depends on particular clients.
+#ifndef PARLEY_SERVER_ROUND_STALL_WATCH_H_
+#define PARLEY_SERVER_ROUND_STALL_WATCH_H_
+
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "absl/time/time.h"
+#include "server/round/round_context.h"
+#include "server/round/round_flow.h"
+
+namespace parley {
+
+// A run is stalled if it has started, and waits for clients that refuse it or
+// keep failing, or for the very sites that an exact fit or a survey began with.
+// Not thread-safe.
+class StallWatch {
+ public:
+  // Borrows both.
+  StallWatch(RoundContext* context, const RoundFlow* flow)
+      : context_(*context), flow_(*flow) {}
+
+  // Returns why the run fails, once one round has been stalled for
+  // limits.unfit_seconds. Call it after every event.
+  std::optional<std::string> Look();
+
+ private:
+  bool Stalled() const;
+
+  RoundContext& context_;
+  const RoundFlow& flow_;
+  int64_t round_ = -1;
+  absl::Time since_ = absl::InfiniteFuture();
+  absl::Time last_seen_ = absl::InfinitePast();
+};
+
+}  // namespace parley
+
+#endif  // PARLEY_SERVER_ROUND_STALL_WATCH_H_

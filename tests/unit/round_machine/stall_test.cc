@@ -1,0 +1,51 @@
+// Runs that end with the command to resume them, instead of waiting for ever.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include "tests/unit/round_machine/round_world.h"
+
+namespace parley::stall_test {
+namespace {
+
+using ::testing::HasSubstr;
+
+// Plays ten minutes in which two of three clients always fail.
+std::optional<effect::EndRun> EndWithFailingClients(v1::Cohort::TooFew rule) {
+  v1::RunConfig config = SmallRun(3);
+  config.mutable_cohort()->set_too_few(rule);
+  config.mutable_limits()->set_unfit_seconds(300);
+  RoundWorld world(config);
+  for (const char* name : {"a", "b", "c"}) world.Join(name);
+  world.Answer("a");
+  for (int seconds = 0; seconds < 600 && !world.end; seconds += 5) {
+    for (const char* name : {"b", "c"}) world.Fail(name, "no such file");
+    world.Advance(absl::Seconds(5), {"a", "b", "c"});
+    EXPECT_TRUE(seconds >= 300 || !world.end);
+  }
+  return world.end;
+}
+
+TEST(Stall, ClientsThatKeepFailingEndTheRun) {
+  const auto end = EndWithFailingClients(v1::Cohort::TOO_FEW_UNSPECIFIED);
+  ASSERT_TRUE(end);
+  EXPECT_EQ(end->state, v1::FAILED);
+  EXPECT_THAT(end->reason, HasSubstr("no such file"));
+  EXPECT_FALSE(EndWithFailingClients(v1::Cohort::WAIT));
+}
+
+TEST(Stall, AnUpdateThatNeverFitsEndsTheRun) {
+  RoundWorld world(SmallRun(2));
+  for (const char* name : {"a", "b"}) world.Join(name);
+  const std::string first = world.records[0].round_opened().cohort(0).client();
+  for (int attempt = 0; attempt < 8; ++attempt) {
+    ASSERT_FALSE(world.end);
+    world.Ready(first);
+    world.End(world.OpenUpload(first), absl::ResourceExhaustedError("full"));
+    if (!world.end) world.Advance(absl::Seconds(31), {"a", "b"});
+  }
+  ASSERT_TRUE(world.end);
+  EXPECT_THAT(world.end->reason, HasSubstr("limits.staging_disk_bytes"));
+}
+
+}  // namespace
+}  // namespace parley::stall_test
