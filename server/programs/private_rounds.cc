@@ -37,15 +37,13 @@ void PrivateRounds::Watch(Round& round, step::RunPhase& phase) {
   };
   phase.is_final = [this, &round](const v1::TaskFailed& failure) {
     if (!absl::StrContains(failure.reason(), kNoUpdateLeftText)) return false;
-    Exhaust(failure.task().client());
-    refused_in_ = round.number;
-    round.record.set_epsilon(budget_.Epsilon());
+    Exhaust(failure.task().client(), round);
     return true;
   };
 }
 
 // Counts the client's lost answers in its latest record.
-void PrivateRounds::Exhaust(const std::string& client) {
+void PrivateRounds::Exhaust(const std::string& client, Round& round) {
   v1::Checkpoint known;
   budget_.Save(known);
   const auto& records = (*known.mutable_privacy_uses())[client].uses();
@@ -53,10 +51,22 @@ void PrivateRounds::Exhaust(const std::string& client) {
   use.set_updates(budget_.plan().updates);
   budget_.Observe(client, use);
   context_.pool.Remove(client);
+  refused_in_ = round.number;
+  round.record.set_epsilon(budget_.Epsilon());
+}
+
+int32_t PrivateRounds::NoteDeparted(Round& round) {
+  departed_ = 0;
+  for (const auto& [client, reason] : context_.registry.misfits().refusals()) {
+    if (!absl::StrContains(reason, kNoUpdateLeftText)) continue;
+    ++departed_;
+    if (!budget_.exhausted().contains(client)) Exhaust(client, round);
+  }
+  return departed_;
 }
 
 int64_t PrivateRounds::RetireExhausted() {
-  int64_t registered = 0;
+  int64_t registered = departed_;
   for (const std::string& client : budget_.exhausted()) {
     context_.pool.Remove(client);  // It returns there whenever it registers.
     if (context_.registry.Find(client) != nullptr) ++registered;

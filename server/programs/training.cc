@@ -72,8 +72,14 @@ bool TrainingProgram::BudgetIsSpent() {
 }
 
 std::optional<ProgramStep> TrainingProgram::SelectCohort(
-    int64_t round, step::RunPhase& phase) {
-  if (auto wait = selector_.Gate(round)) {
+    Round& current, step::RunPhase& phase) {
+  const int64_t round = current.number;
+  const int32_t spent = privacy_ ? privacy_->NoteDeparted(current) : 0;
+  // Clients that have left for lack of budget are not waited for.
+  const bool complete = spent > 0 && selector_.HasTrainers() &&
+                        std::cmp_greater_equal(context_.registry.size() + spent,
+                                               config_.cohort().min());
+  if (auto wait = selector_.Gate(round); wait && !complete) {
     // The gate waits for a client that can train if all are exhausted.
     if (selector_.HasTrainers() || !BudgetIsSpent()) return *std::move(wait);
   }
@@ -97,7 +103,7 @@ ProgramStep TrainingProgram::Begin(Round& round) {
   }
   step::RunPhase phase;
   if (const auto& script = context_.options.script; script.empty()) {
-    if (auto step = SelectCohort(round.number, phase)) return *std::move(step);
+    if (auto step = SelectCohort(round, phase)) return *std::move(step);
   } else if (replayed_ < script.size()) {
     round.recorded = recorded_ = &script[replayed_++];
     round.number = recorded_->round();

@@ -40,7 +40,8 @@ class TrainingProgram : public RoundProgram {
 
  private:
   // Fills in the phase's cohort, or returns the step to take instead.
-  std::optional<ProgramStep> SelectCohort(int64_t round, step::RunPhase& phase);
+  std::optional<ProgramStep> SelectCohort(Round& current,
+                                          step::RunPhase& phase);
   bool BudgetIsSpent();
   void NameClientStates(step::RunPhase& phase) const;
   ProgramStep AfterTraining(Round& round, const PhaseOutcome& outcome);

@@ -397,6 +397,8 @@ class Farm final : private NetworkTap {
     const auto says = [&status](const char* text) {
       return absl::StrContains(status.detail(), text);
     };
+    // A run whose own budget is spent finishes, unless a sum is still sealed.
+    if (says("unfit_seconds") && says("run's privacy budget")) return false;
     return !run.waits && says("parley-server --") &&
            (says("secure sum cannot be repeated") || says("unfit_seconds")) &&
            (status.round() == 0 || !ModelIn(status.folder()).empty());

@@ -377,7 +377,7 @@ SecureSum::Step SecureSum::AfterPhase(Round& round,
                     /*may_resume=*/false);
     }
     const bool retry = wanted.wait && !outcome.hopeless;
-    if (retry && !wanted.optional && !converged_) {
+    if (retry && !wanted.optional && !converged_ && outcome.refusals.empty()) {
       context_.out.Warn(absl::StrCat(request_.phase->title,
                                      ": the secure sum starts again with new "
                                      "keys once there are enough clients"));
