@@ -101,7 +101,7 @@ GROUPS = {
     "minimum": [Feature("cohort.min=5", changes_model=False)],
     "held out": each("data.held_out=0.2?", "", ";data.held_out_by_class=true"),
     "preparation": [Feature("data.prepare.auto={}")],
-    "precision": [Feature("precision=FLOAT64")],
+    "precision": [Feature("precision=FLOAT64", changes_model=None)],  # A fit has it anyway.
     "end": each("?", "stop.patience=3", "evaluation.every=5", changes_model=None),
     "faults": each("faults={clients: 1 ? {}}", "flip_signs", "flip_labels", changes_model=None),
 }

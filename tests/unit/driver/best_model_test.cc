@@ -10,6 +10,7 @@
 #include "common/config/load.h"
 #include "common/files/parameter_file.h"
 #include "common/files/safetensors.h"
+#include "server/observers/round_observer.h"
 #include "tests/support/faulty_disk.h"
 #include "tests/unit/driver/driver_bench.h"
 #include "tests/unit/store/folder.h"
@@ -118,6 +119,33 @@ TEST(BestModelTest, IsKeptOfSmallModelsOrWhereTheRunFileSaysSo) {
   EXPECT_TRUE(KeepsBest(config, spec(65)));
   config.mutable_checkpoints()->set_best(false);
   EXPECT_FALSE(KeepsBest(config, spec(1)));
+}
+
+TEST(BestModelTest, SaysWhyNoneWasChosen) {
+  struct Host : ObserverHost {
+    void Say(LogLevel level, std::string text) override {
+      if (level == LogLevel::kWarning) warnings += text;
+    }
+    void Compute(Closure, Closure) override {}
+    void Write(std::function<absl::Status()>, OnDone) override { ++writes; }
+    const ParameterVector& model() const override { return zeros; }
+
+    ParameterVector zeros{DType::kFloat32, 1};
+    std::string warnings;
+    int writes = 0;
+  } host;
+  v1::RunConfig config;
+  config.mutable_checkpoints()->set_best(true);
+  const auto spec = ParameterSpec::Create(DType::kFloat32, {{"w", {1}}});
+  RoundReport report = Report(1, std::nullopt, std::nullopt);
+  report.held_out.measures["dice"] = 0.9;
+  for (const auto& observer :
+       MakeObservers({config, *spec, TestFolder(), {}, 0, {}, {}}, &host)) {
+    observer->OnCommit({}, report);
+    observer->OnEnd();
+  }
+  EXPECT_EQ(host.writes, 0);
+  EXPECT_THAT(host.warnings, ::testing::HasSubstr("best_by_metric"));
 }
 
 // Evaluated on data.test by the coordinator.
