@@ -88,10 +88,12 @@ void EvaluateOnAllRows(v1::RunConfig* config) {
 // With one seed, SplitStably would hold out the same kinds of rows at all
 // sites. A private run uses the seed for nothing else at a client.
 void SplitRowsByClient(absl::string_view client, v1::RunConfig* config) {
-  if (!ProtectsRows(*config) || !config->privacy().dp().unit_column().empty() ||
-      client.empty()) {
+  const v1::Dp& dp = config->privacy().dp();
+  if (!ProtectsRows(*config) || !dp.unit_column().empty() || client.empty()) {
     return;
   }
+  // Such a run may have begun with Parley 0.3, and must keep its held-out rows.
+  if (dp.survey_share() > 0 && !dp.compose_survey()) return;
   config->set_seed(config->seed() + KeyOfId(client));
 }
 

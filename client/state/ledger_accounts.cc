@@ -323,7 +323,8 @@ absl::StatusOr<v1::LedgerAdmission> LedgerAccounts::Admit(
     return absl::FailedPreconditionError(absl::StrCat(
         "this site's privacy ledger was kept for unit_column \"",
         budget_.unit_column(), "\", but its --site file now has \"",
-        budget.unit_column(), "\"; change it back, or name another ledger"));
+        budget.unit_column(),
+        "\"; change it back, or move the ledger away to forget its runs"));
   }
   v1::LedgerAdmission admission;
   *admission.mutable_plan() = request.plan;
