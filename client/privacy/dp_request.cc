@@ -5,7 +5,6 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
-#include "common/base/flags.h"
 #include "common/base/status_macros.h"
 #include "common/config/build.h"
 #include "common/config/dp_plan.h"
@@ -184,8 +183,11 @@ std::string SettingsDigest(const PrivacySetup& setup, v1::RunConfig config,
     coded.SetSerializationDeterministic(true);
     config.SerializeToCodedStream(&coded);
   }
+  // Later releases keep this text, so that an upgraded client can repeat an
+  // answer for free. An answer that comes out otherwise is drawn anew.
+  constexpr char kFirstRelease[] = "0.3.0";
   return Transcript("parley dp settings")
-      .Add(kVersion)
+      .Add(kFirstRelease)
       .Add(setup.client)
       .Add(setup.run)
       .Add(setup.run_id)

@@ -116,6 +116,9 @@ class Asked:
         elif asked.cohort.min > clients:
             raise ValueError(f"cohort.min is {asked.cohort.min}, but there are {clients} clients; "
                              "lower cohort.min or add clients")
+        elif asked.cohort.min < clients and not (asked.cohort.expected or asked.cohort.clients
+                                                 or asked.cohort.label):
+            sets["cohort.expected"] = clients  # The result must not depend on who connects first.
         judged = asked.evaluation
         if evaluates and not (judged.HasField("held_out") or judged.HasField("federated")):
             sets["evaluation.held_out"] = True

@@ -22,6 +22,7 @@ const std::set<std::string>& MayBeNegative() {
                                  "faults.scale.factor",
                                  "stop.loss",
                                  "stop.r2",
+                                 "privacy.dp.target.mean",
                                  "round_values[0].initial",
                                  "round_values[0].factor",
                                  "data.prepare.column[0].number.constant",
