@@ -420,7 +420,19 @@ absl::Status RunGossipPeer(GossipPart part, const TrainerFactory& factory,
   // back, as a peer may: it is tried again.
   run.node.machine.epoch_wait = 2 * run.node.machine.edge_timeout;
   GossipDriver* running = nullptr;
+  // These algorithms keep a sum over all peers at zero. Only a coordinator's
+  // new peer list restores it once a peer has lost its part.
+  bool warns_of_loss = part.config.gossip().has_gradient_tracking() ||
+                       part.config.gossip().has_d2();
   run.node.on_round = [&](const GossipRound& round, const PeerState& state) {
+    if (round.lost_edges > 0 && std::exchange(warns_of_loss, false)) {
+      LogWarning(
+          "an exchange with a neighbour failed; if that peer has died or "
+          "restarted, "
+          "gradient_tracking and d2 converge to a wrong model without a "
+          "coordinator: "
+          "start all peers again, or use a coordinator or d_sgd");
+    }
     reporter.OnRound(round, state,
                      running->machine().committed_average() > rounds);
   };
