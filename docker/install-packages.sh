@@ -2,12 +2,16 @@
 # Installs the Debian packages of docker/packages.txt that are not there yet.
 # Says what it installs before it does; does nothing where all is there.
 #
-#   install-packages.sh                   all of them
+#   install-packages.sh                   those before the heading "# Servers"
+#   install-packages.sh --with-servers    all; the web servers are not left running
 #   install-packages.sh --without-tests   those before the heading "# Tests"
 set -eu
 list=$(dirname "$0")/packages.txt
-until=
-[ "${1-}" = --without-tests ] && until='/^# Tests/,$d'
+case "${1-}" in
+  --with-servers) until= ;;
+  --without-tests) until='/^# Tests/,$d' ;;
+  *) until='/^# Servers/,$d' ;;
+esac
 wanted=$(sed "$until; s/#.*//" "$list" | tr -s ' \n' ' ')
 
 missing=

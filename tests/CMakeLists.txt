@@ -40,8 +40,9 @@ endfunction()
 # each test_... of these files of unittest, called FOLDER.FILE.TEST, so that they
 # run side by side: what takes long in them is waiting. WITH: what the files are
 # started with beside the folder of the programs.
+# With SERVERS, they get the label `servers`, which ./check leaves out.
 function(parley_process_tests)
-  cmake_parse_arguments(arg "ONNXRUNTIME" "TIMEOUT" "WITH;BUT" ${ARGN})
+  cmake_parse_arguments(arg "ONNXRUNTIME;SERVERS" "TIMEOUT" "WITH;BUT" ${ARGN})
   if(NOT arg_TIMEOUT)
     set(arg_TIMEOUT 600)
   endif()
@@ -59,6 +60,9 @@ function(parley_process_tests)
       add_test(NAME ${name} COMMAND /usr/bin/python3 ${path} ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}
         ${arg_WITH} -k *.${test} WORKING_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR})
       set_tests_properties(${name} PROPERTIES TIMEOUT ${arg_TIMEOUT} SKIP_REGULAR_EXPRESSION "OK \\(skipped=")
+      if(arg_SERVERS)
+        set_property(TEST ${name} APPEND PROPERTY LABELS servers)
+      endif()
       if(arg_ONNXRUNTIME)
         parley_needs_onnxruntime(${name})
       endif()

@@ -14,9 +14,16 @@ parley_process_tests(slow_links)
 parley_process_tests(strategies)
 parley_process_tests(personal ONNXRUNTIME)
 parley_process_tests(prepare)
-parley_process_tests(proxy)
+parley_process_tests(proxy slurm SERVERS)
 parley_process_tests(check ONNXRUNTIME)
 parley_process_tests(sites)
+set_property(TEST
+  integration.check.test_http_proxy
+  integration.check.test_reverse_proxies
+  integration.check.test_an_older_coordinator
+  integration.sites.test_notices_reach_the_table_the_log_and_the_metrics
+  integration.sites.test_alert_rules_use_real_metrics_and_fire
+  APPEND PROPERTY LABELS servers)
 parley_process_tests(approval roles)
 parley_process_tests(upkeep run_resume status)
 parley_process_tests(gossip_diagnostics gossip_nat direct)
@@ -46,7 +53,7 @@ set_tests_properties(site_results_test PROPERTIES TIMEOUT 600)
 parley_process_tests(secure_sum ONNXRUNTIME)
 parley_process_tests(gossip_run BUT test_64_peers_on_an_exponential_graph)
 parley_process_tests(direction WITH ${PROJECT_SOURCE_DIR}/examples)
-parley_process_tests(service slurm decentralization peer_starts)
+parley_process_tests(service decentralization peer_starts)
 parley_process_tests(decentralization_exported ONNXRUNTIME)
 # The manual's commands on five machines. A link that is cut for a minute takes longer.
 set(minutes test_training_goes_on_after_a_minute test_gossip_goes_on_after_a_minute)
