@@ -40,7 +40,7 @@ parley_process_tests(tables private_survey)
 parley_process_tests(table_checks)
 parley_process_tests(epsilon)
 parley_process_tests(pictures ONNXRUNTIME)
-parley_process_tests(memory)
+parley_process_tests(memory_limit)
 # As one test: importing pandas takes longer than any of its cases.
 add_test(NAME describe_test
   COMMAND /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/describe_test.py

@@ -84,7 +84,7 @@ class PrivateSurveyTest(unittest.TestCase):
                               "max_epsilon: 4")
         self.assertIn("renyi_orders", run)
         self.assertNotIn("does not show", log)
-        printed = subprocess.run([BIN / "parley", "evaluate", "age", "north.csv", "--target", "age"],
+        printed = subprocess.run([BIN / "parley", *"evaluate age north.csv --target age".split()],
                                  cwd=self.folder, capture_output=True, text=True, check=True)
         self.assertLess(float(re.search(r"rmse +(\S+)", printed.stdout)[1]), 8.5)
 

@@ -111,10 +111,13 @@ class Released03Test(unittest.TestCase):
         self.assertEqual(self.charges(now), self.charges(then))
         self.assertAlmostEqual(now["used_epsilon"], then["used_epsilon"], delta=1e-6)
 
-    def test_private_run_resumes_with_its_noise_and_its_ledger(self):
-        # The noise comes from the ledgers' secrets, so the same plan gives the same model.
+    def test_private_run_resumes_with_its_plan_and_its_ledger(self):
+        # The sites have a few equal rows, which 0.3 held out together. So the rounds that are
+        # repeated have other rows and are charged again, but under the same plan.
         before = self.charges(self.receipt())
-        rounds = self.check_model("private", "budget.site")
+        rounds = self.finish("private", "budget.site")
+        self.assertGreaterEqual(len(rounds), 28)
+        self.assertGreater(rounds[-1]["held_out"]["accuracy"], 0.6)
         self.assertTrue(3.9 < rounds[-1]["epsilon"] <= 4, rounds[-1])
         self.assertEqual(self.charges(self.receipt()), [before[0], ("private", 0, 30), *before[2:]])
 

@@ -289,12 +289,16 @@ class RunTest(unittest.TestCase):
                              "--set", "limits.lease_seconds=1")
         wait_until(lambda: "client-0003" in self.metrics("run")[-1]["counted"], "client-0003")
         victim = next(pid for pid, command in processes_of(self.cwd) if "client-0003" in command)
+        # Otherwise it could restart the client before the round has given up on it.
+        process.send_signal(signal.SIGSTOP)
+        self.addCleanup(process.send_signal, signal.SIGCONT)
         os.kill(victim, signal.SIGKILL)
         # A slow machine may cost another client a lease of 1 s, too, but not for long.
         others = ["client-0001", "client-0002", "client-0004"]
         wait_until(lambda: any(r["counted"] == others for r in self.metrics("run")),
                    "a round of the other three")
         killed = len(self.metrics("run"))
+        process.send_signal(signal.SIGCONT)
         wait_until(lambda: any("client-0003" in r["counted"] for r in self.metrics("run")[killed:]),
                    "client-0003 to be back")
         process.send_signal(signal.SIGINT)

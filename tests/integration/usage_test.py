@@ -124,7 +124,8 @@ SAYS = [
      "[,dates=day_first|month_first][,rename=OLD=NEW]...[,replace=COLUMN:OLD=NEW]..."
      "[,scale=COLUMN:FACTOR]..., "
      "cifar10:PATH[,PATH]..., "
-     "text:PATH, arrays:PATH[,target=NAME], images:FOLDER, or part:auto, part:NUMBER\n"
+     "text:PATH, arrays:PATH[,target=NAME], images:FOLDER[,skip_damaged=yes], "
+     "or part:auto, part:NUMBER\n"
      "See parley-client --help."),
     ("parley-client --server a:1 --max-offline -1", 2,
      "parley-client: --max-offline must be > 0\nSee parley-client --help."),

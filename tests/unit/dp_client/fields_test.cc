@@ -99,8 +99,9 @@ std::map<std::string, FieldClass> FieldClasses() {
       {"DataSummary", "column", kInside},
       {"DataSummary", "features image_channels image_height image_width",
        kOpen},
-      {"DataSummary", "rows label label_text classes", kNever},
-      {"ColumnSummary", "name", kOpen},
+      {"DataSummary", "rows label label_text label_written classes", kNever},
+      // With `privacy`, as_written is always false.
+      {"ColumnSummary", "name as_written", kOpen},
       {"ColumnSummary",
        "numbers texts missing sum square_sum low high quantiles text "
        "other_texts",

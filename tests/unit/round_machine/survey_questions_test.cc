@@ -126,7 +126,11 @@ class PrivateSurveyTest : public SurveyedSites {
     const auto answer = AnswerSurvey(survey, site.options, site.privacy);
     ASSERT_OK(answer);
     if (answer->has_summary()) {
-      EXPECT_EQ(answer->summary().ShortDebugString(), "column { name: \"x\" }");
+      // These two only announce what the client supports.
+      v1::DataSummary names = answer->summary();
+      names.clear_renyi_order();
+      names.mutable_column(0)->clear_as_written();
+      EXPECT_EQ(names.ShortDebugString(), "column { name: \"x\" }");
     }
     v1::ClientMessage message;
     message.set_run(config_.name());
