@@ -19,6 +19,7 @@ FileNotes PrivacyNotes(const v1::RunConfig& config) {
   FileNotes notes = {
       {kEpsilonNote, Json(dp.start().epsilon() + dp.epsilon()).ToString()},
       {kDeltaNote, Json(ModelDelta(dp)).ToString()},
+      {kStartEpsilonNote, Json(dp.start().epsilon()).ToString()},
       {kUnitNote, ProtectedUnit(dp)}};
   if (dp.target().has_deviation()) {
     notes[kTargetNote] =
@@ -27,6 +28,20 @@ FileNotes PrivacyNotes(const v1::RunConfig& config) {
   }
   if (std::string left_out = NotCovered(config); !left_out.empty()) {
     notes[kNotCoveredNote] = std::move(left_out);
+  }
+  return notes;
+}
+
+FileNotes PrivacyNotesIn(const FileNotes& file) {
+  FileNotes notes;
+  for (const char* const key : {kEpsilonNote, kDeltaNote, kStartEpsilonNote,
+                                kUnitNote, kNotCoveredNote, kTargetNote}) {
+    if (file.contains(key)) notes[key] = file.at(key);
+  }
+  if (notes.contains(kEpsilonNote) && !notes.contains(kStartEpsilonNote)) {
+    notes.emplace(kNotCoveredNote,
+                  "any model that the run of Parley 0.3 started from, which "
+                  "its file does not record");
   }
   return notes;
 }

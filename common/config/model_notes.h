@@ -17,11 +17,17 @@ inline constexpr char kEpsilonNote[] = "dp_epsilon";
 inline constexpr char kDeltaNote[] = "dp_delta";
 inline constexpr char kUnitNote[] = "dp_unit";
 inline constexpr char kNotCoveredNote[] = "dp_not_covered";
+// The part of the bound that the initial model has contributed.
+inline constexpr char kStartEpsilonNote[] = "dp_start_epsilon";
 // privacy.dp.target as text, for runs that start from the model.
 inline constexpr char kTargetNote[] = "dp_target";
 
 // Returns those notes, with the whole budget as the bound, or none.
 FileNotes PrivacyNotes(const v1::RunConfig& config);
+
+// Returns those among a file's notes. If Parley 0.3 wrote them, they also say
+// that the bound leaves out where the run started.
+FileNotes PrivacyNotesIn(const FileNotes& file);
 
 // Returns PrivacyNotes, "columns" and "class_names" as JSON lists, unless they
 // are empty, and "model", which is ModelPart as text, unless the model is

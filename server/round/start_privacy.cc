@@ -36,7 +36,7 @@ FileNotes LabelOfFile(const std::string& path) {
     return LabelOfCheckpoint(path).value_or(FileNotes());
   const absl::StatusOr<DataPath> file = DataPath::Find(path);
   if (!file.ok()) return {};
-  return ReadFileNotes(file->place()).value_or(FileNotes());
+  return PrivacyNotesIn(ReadFileNotes(file->place()).value_or(FileNotes()));
 }
 
 // Looks in the same order as LoadRunModel.
@@ -97,7 +97,8 @@ void StateStartPrivacy(v1::RunConfig* config) {
     *dp.mutable_start() = StartWithLabel(label, *config);
     InheritTarget(label[kTargetNote], config);
   } else if (!config->data().prepare().prepared().empty() &&
-             !dp.has_compose_survey()) {  // The run's own survey would set it.
+             // Only data.train has been surveyed by now, which sets that field.
+             !(config->data().has_train() && dp.has_compose_survey())) {
     dp.mutable_start()->set_not_covered(
         "the column statistics in the run file's data.prepare.prepared");
   }

@@ -93,6 +93,23 @@ class EpsilonTest(unittest.TestCase):
                                  "data.held_out=0")):
             self.assertIn("initial model", label(name, *settings)["dp_not_covered"])
         self.assertIn("does not cover", self.parley("model", "show", "again"))
+        # Parley 0.3 wrote an epsilon without saying where its run had started.
+        old = (self.folder / "first.safetensors").read_bytes().replace(b"dp_start_", b"no_start_")
+        (self.folder / "old.safetensors").write_bytes(old)
+        self.assertIn("Parley 0.3", self.parley("model", "show", "old.safetensors"))
+        after = label("after", "start.file=old.safetensors", "privacy.dp.epsilon=1")
+        self.assertTrue(3.9 < after["dp_epsilon"] <= 4, after)
+        self.assertIn("Parley 0.3", after["dp_not_covered"])
+
+    def test_the_statistics_in_a_copy_of_a_surveyed_run_file_are_not_covered(self):
+        (self.folder / "copy.textproto").write_text("""
+            model { logistic {} features: 1 } cohort { min: 1 } stop { rounds: 1 }
+            data { by_name: true columns: "age" prepare { auto {} prepared { name: "age"
+                number { offset: 57 scale: 16 } } } }
+            local { gd {} step_size { initial: 1 } }
+            privacy { dp { epsilon: 0.1 rows: 900 survey_share: 0.25 compose_survey: true } }""")
+        self.assertRegex(self.parley("explain", "copy.textproto"),
+                         "not covered +the column statistics")
 
     def test_a_regression_passes_the_scale_of_its_target_on(self):
         text = RUN.replace("softmax", "linear_regression").replace("mixture", "regression")

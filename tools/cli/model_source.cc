@@ -70,10 +70,7 @@ absl::StatusOr<SourcedModel> ReadFile(const std::string& path) {
   } else if (!absl::IsNotFound(part.status())) {
     return part.status();
   }
-  for (const char* const key :
-       {kEpsilonNote, kDeltaNote, kUnitNote, kNotCoveredNote, kTargetNote}) {
-    if (notes->contains(key)) model.privacy[key] = notes->at(key);
-  }
+  model.privacy = PrivacyNotesIn(*notes);
   const auto round = notes->find(kRoundNote);
   int64_t number;
   if (round != notes->end() && absl::SimpleAtoi(round->second, &number)) {
