@@ -5,6 +5,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
 #include "common/config/aggregation_traits.h"
 #include "common/config/build.h"
 #include "common/config/dp_target.h"
@@ -366,12 +367,23 @@ void WarnOfDp(const v1::RunConfig& config, std::vector<std::string>& warnings) {
   // An initial model that has not been read yet may supply the target's scale.
   const bool unread = !dp.has_start() &&
                       (config.start().has_run() || config.start().has_file());
+  // Another clipping norm may suit the target, which an evaluation would show.
+  const bool evaluates =
+      config.evaluation().federated() || config.data().has_test();
   if (HasSquaredLoss(config.model()) && !dp.has_target() && !unread &&
-      dp.clip_norm() == 1) {
+      (dp.clip_norm() == 1 || !evaluates)) {
     warnings.push_back(absl::StrCat(
-        "steps that are clipped to privacy.dp.clip_norm 1 cannot reach large "
-        "targets; ",
-        kStateTarget));
+        "steps that are clipped to privacy.dp.clip_norm ", dp.clip_norm(),
+        " cannot reach large targets; ", kStateTarget));
+  }
+  // The steps follow the target's scale, but the hidden layers' weights do not.
+  const double deviation = std::sqrt(TargetVariance(dp));
+  if (config.model().has_mlp() && (deviation < 0.5 || deviation > 50)) {
+    warnings.push_back(absl::StrFormat(
+        "with privacy.dp, model.mlp may not learn a target whose deviation is "
+        "%.3g; express the target in units that bring this between 0.5 and 50, "
+        "or use model.linear_regression",
+        deviation));
   }
   // A custom model nearly always starts from a file of untrained weights.
   if (!dp.start().not_covered().empty() &&

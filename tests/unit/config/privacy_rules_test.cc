@@ -243,6 +243,24 @@ TEST(PrivacyRulesTest, WarnsOfWhatPrivacyOverrides) {
               ElementsAre(HasSubstr("120000 rows")));
 }
 
+TEST(PrivacyRulesTest, WarnsOfTargetsThatARegressionMayNotReach) {
+  const auto warnings = [](const Settings& settings) {
+    return PrivacyWarnings(LoadPrivate(kOwnData, settings));
+  };
+  const Settings clipped = {kDp, "model={linear_regression {}}",
+                            "privacy.dp.clip_norm=2"};
+  EXPECT_THAT(warnings(clipped), IsEmpty());  // The held-out loss will tell.
+  EXPECT_THAT(warnings(With(clipped, "data.held_out=0")),
+              ElementsAre(HasSubstr("clip_norm 2 cannot reach")));
+  const Settings mlp = {kDp, "model={mlp { hidden: 4 loss: SQUARED }}",
+                        "privacy.dp.target.mean=135"};
+  EXPECT_THAT(warnings(With(mlp, "privacy.dp.target.deviation=12")), IsEmpty());
+  EXPECT_THAT(warnings(With(mlp, "privacy.dp.target.deviation=0.01")),
+              ElementsAre(HasSubstr("deviation is 0.01")));
+  EXPECT_THAT(warnings(With(mlp, "privacy.dp.target.deviation=1e6")),
+              ElementsAre(HasSubstr("may not learn")));
+}
+
 TEST(PrivacyRulesTest, ClientsWithoutTheFeaturesAreToldTheWayOut) {
   const auto check = [](const Settings& settings,
                         const std::vector<std::string>& features) {
