@@ -11,6 +11,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/config/field_path.h"
 #include "common/config/renamed.h"
@@ -184,6 +185,11 @@ class Override {
     PARLEY_ASSIGN_OR_RETURN(const std::unique_ptr<Message> parsed,
                             ParseValue(*message, field, path_, value_));
     if (segment.index < 0) {
+      if (field.full_name() == "parley.v1.Cohort.clients" &&
+          reflection.FieldSize(*parsed, &field) == 0) {
+        LogWarning("--set ", path_,
+                   "=[] removes the list, so clients of any name are admitted");
+      }
       reflection.ClearField(message, &field);
       if (const std::string other = OtherName(path_); !other.empty()) {
         reflection.ClearField(message,
