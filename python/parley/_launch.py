@@ -63,9 +63,11 @@ class Launch:
                   clients: int | None, evaluates: bool,
                   client: Client | None = None) -> dict[str, object]:
         """Saves `start`, and returns the settings that clients like `client` need."""
-        file = None if start is None else folder / "start.npz"
+        # An .npz has no room for a privacy label. A resumed run keeps the file that it has.
+        notes = {} if (folder / "start.npz").exists() else self.asked.start_privacy
+        file = None if start is None else folder / ("start.safetensors" if notes else "start.npz")
         if file is not None and start is not None and not (folder / "journal").exists():
-            write_start(file, start)
+            write_start(file, start, notes)
         sets = self.asked.sets(file, clients, self.gossips, evaluates)
         if isinstance(client, Adapter):
             sets.update(self.asked.sgd_sets(client.sgd, self._sets))

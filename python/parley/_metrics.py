@@ -41,6 +41,19 @@ class Metrics(list[Record]):
                     return float(value)
         return None
 
+    def _quality(self) -> list[str]:
+        """Returns the latest loss and accuracy as text, each with two standard deviations of
+        its noise if privacy.dp has added any."""
+        words = []
+        for what, value, form in (("loss", self.loss, ".4g"), ("accuracy", self.accuracy, ".1%")):
+            if value is None:
+                continue
+            noise = next((record.get(f"held_out.{what}_dp_noise") for record in reversed(self)
+                          if record.get(f"held_out.{what}") == value
+                          and record.get(f"test_set.{what}") is None), None)
+            words.append(f"{what} {value:{form}}" + (f" ± {2 * noise:{form}}" if noise else ""))
+        return words
+
     def lines(self, what: str) -> Lines:
         """Return the (round, value) points of a measure, such as "loss", by metric name."""
         lines: Lines = {}

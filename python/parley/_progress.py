@@ -57,11 +57,7 @@ class Progress:
         done = int(self._metrics[-1]["round"]) if self._metrics else 0
         filled = WIDTH * done // max(self._rounds, 1)
         words = [f"{self._name} [{'#' * filled}{'.' * (WIDTH - filled)}]",
-                 f"round {done}/{self._rounds}"]
-        if self._metrics.loss is not None:
-            words.append(f"loss {self._metrics.loss:.4g}")
-        if self._metrics.accuracy is not None:
-            words.append(f"accuracy {self._metrics.accuracy:.1%}")
+                 f"round {done}/{self._rounds}", *self._metrics._quality()]
         return "  ".join((*words, f"{seconds // 60}:{seconds % 60:02}"))
 
     def __enter__(self) -> Progress:

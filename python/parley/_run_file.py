@@ -14,12 +14,14 @@ from google.protobuf import text_format
 from . import _proto, config
 from ._dial import Path
 from ._runs import load_run
+from ._tensors import read_privacy_notes
 from .config import Message, text_of
 
 RunFile = Union[Path, Message, Mapping[str, Any], Any]
 
 # Fields with paths, which start at the run file's folder; as common/config/load.cc.
 _PATHS = ("path", "paths", "images", "labels", "file", "run")
+_NO_CLIENTS = re.compile(r"\bclients\s*:\s*\[\s*\]")
 
 
 def run_text(run: RunFile) -> tuple[str, pathlib.Path | None]:
@@ -44,13 +46,15 @@ class Asked:
         self._text, self._path = run_text({} if run is None else run)
         self.name = "run" if self._path is None else self._path.stem
         self.config = _proto.RunConfig()
+        self.start_privacy: dict[str, str] = {}  # The label of what start() took from a run.
         try:
             text_format.Parse(self._text, self.config)
         except text_format.ParseError:
             return
         name = self.config.name or self.name
         self.name = self.config.name = re.sub(r"[^\w.-]|^\.+", "-", name, flags=re.A)[:64]
-        if self._path is None:
+        # Rewriting the text would drop an empty list of clients, which the programs refuse.
+        if self._path is None and not _NO_CLIENTS.search(re.sub("#.*", "", self._text)):
             _make_absolute(self.config, pathlib.Path.cwd())
             self._text = text_of(self.config)
 
@@ -81,6 +85,7 @@ class Asked:
             if missing := sorted(set(parameters) - local - set(last)):
                 raise ValueError(f"start.run: the model in {earlier.folder} is missing the "
                                  f"tensors {missing}")
+            self.start_privacy = read_privacy_notes(earlier.folder / "model.safetensors")
             return {**parameters, **last}
         return None
 

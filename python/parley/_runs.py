@@ -127,11 +127,7 @@ class Run:
     def _summary(self) -> str:
         words = [f"{self.state.name.lower()} after {self.rounds} of "
                  f"{self.config.stop.rounds} rounds"]
-        if self.loss is not None:
-            words.append(f"loss {self.loss:.4g}")
-        if self.accuracy is not None:
-            words.append(f"accuracy {self.accuracy:.1%}")
-        return ", ".join(words)
+        return ", ".join(words + self.metrics._quality())
 
     def __repr__(self) -> str:
         return f"<parley.Run {self.name}: {self._summary()}>"

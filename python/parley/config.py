@@ -116,6 +116,9 @@ def _set(message: Message, name: str, value: Any) -> None:
         many = (value if isinstance(value, Iterable) and not isinstance(
             value, (str, bytes, Mapping)) else [value])
         made = [_made(field, element, where) for element in many]
+        if not made and where == "Cohort.clients":
+            raise ValueError(f"{where} is an empty list, so nothing would be admitted; add an "
+                             "entry, or pass None for no restriction")
         proto.ClearField(name)
         getattr(proto, name).extend(made)
     elif field.kind == "message":

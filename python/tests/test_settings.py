@@ -191,6 +191,30 @@ def test_the_run_files_start_comes_before_the_clients_parameters():
         assert run.parameters["w"] == end
 
 
+def test_a_private_run_includes_the_epsilon_of_the_run_that_it_starts_from():
+    client = parley.Client(add_one, parameters={"w": np.zeros(2, "f4"), "steps": np.int64(0)})
+    private = "privacy { dp { epsilon: %d unit: CLIENT } }"
+    parley.run(client, clients=1, rounds=1, run=private % 3, folder="first", simulate=True)
+    second = parley.run(client, clients=1, rounds=1, run=private % 1 + 'start { run: "first" }',
+                        simulate=True)
+    assert second.metrics[-1]["epsilon"] == pytest.approx(4, abs=0.05)
+    assert second.parameters["steps"].dtype == np.int64
+
+
+def test_a_noised_result_is_shown_with_its_margin():
+    run = parley.run(simulate=True, run="""model { softmax {} } stop { rounds: 1 }
+        data { train { mixture { rows: 600 features: 2 } } partition { parts: 2 } held_out: 0.5 }
+        local { gd {} step_size { initial: 1 } } privacy { dp { epsilon: 3 } }""")
+    margin = 2 * run.metrics[-1]["held_out.accuracy_dp_noise"]
+    assert repr(run).endswith(f"accuracy {run.accuracy:.1%} ± {margin:.1%}>")
+
+
+@pytest.mark.parametrize("run", [{"cohort": {"clients": []}}, "cohort { clients: [ # all\n ] }"])
+def test_an_empty_list_of_clients_is_refused(run):
+    with pytest.raises(ValueError, match="is an empty list"):
+        parley.run(add_one, start={"w": np.float64(0)}, clients=1, rounds=1, run=run)
+
+
 def test_the_best_model_may_be_chosen_by_a_measure_other_than_loss_and_accuracy():
     run = parley.run(add_one, lambda _, task: parley.Evaluation(1, {"auc": 1 / task.round}),
                      start={"w": np.float64(0)}, clients=1, rounds=3, simulate=True,
