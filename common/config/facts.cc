@@ -249,6 +249,13 @@ bool GoesByName(const v1::Data& data) {
   return !data.has_by_name() || data.by_name();
 }
 
+void LogTestNotes(const SourceTargets& test,
+                  const std::vector<std::string>& class_names) {
+  LogNotes("data.test", test);
+  const std::string doubt = DoubtClassNames(test, class_names);
+  if (!doubt.empty()) LogWarning("data.test: ", doubt);
+}
+
 // What data.test tells where clients bring all other data.
 void TakeNamesOfTest(const v1::RunConfig& config, DataFacts* facts) {
   const v1::Data& data = config.data();
@@ -258,7 +265,7 @@ void TakeNamesOfTest(const v1::RunConfig& config, DataFacts* facts) {
   const absl::StatusOr<SourceTargets> test =
       LoadTargets(SourceOf(config, data.test(), "test"));
   if (!test.ok()) return;  // whoever evaluates says why
-  LogNotes("data.test", *test);
+  LogTestNotes(*test, ClassNamesOf(config.model()));
   if (data.columns().empty() && Fit(test->columns)) {
     facts->columns = test->columns;
     std::erase(facts->columns, IdColumnOf(config));
@@ -348,12 +355,6 @@ absl::StatusOr<DataFacts> ProbeData(const v1::RunConfig& given) {
   PARLEY_ASSIGN_OR_RETURN(const SourceTargets targets, LoadTargets(train));
   LogNotes("data.train", targets);
   for (const std::string& warning : TrainWarnings(config)) LogWarning(warning);
-  if (config.data().test().has_image_folder()) {
-    // Whoever evaluates reports an error.
-    const auto test =
-        LoadTargets(SourceOf(config, config.data().test(), "test"));
-    if (test.ok()) LogNotes("data.test", *test);
-  }
   // An exported model gets numbers unchanged, but text labels need names.
   const TargetKind kind =
       targets.labels.empty() ? LabelKindOf(model, train) : TargetKindOf(model);
@@ -383,6 +384,13 @@ absl::StatusOr<DataFacts> ProbeData(const v1::RunConfig& given) {
                           TargetMap::CreateFor(kind, targets, names));
   if (const std::string doubt = DoubtClassNames(targets, names); !doubt.empty())
     LogWarning("data.train: ", doubt);
+  if (const v1::Source& source = config.data().test();
+      source.has_image_folder() ||
+      (source.has_csv() && kind != TargetKind::kReal)) {
+    // Whoever evaluates reports an error.
+    const auto test = LoadTargets(SourceOf(config, source, "test"));
+    if (test.ok()) LogTestNotes(*test, names);
+  }
   PARLEY_RETURN_IF_ERROR(CheckFacts(config, targets.features, map.classes()));
   if (model.has_exported()) {
     PARLEY_RETURN_IF_ERROR(CheckExportedTargets(model, names, targets.values));

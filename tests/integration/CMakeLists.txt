@@ -3,7 +3,7 @@ parley_process_tests(run recovery queue cohort remote released conversation stud
   pairwise data certs access site)
 parley_process_tests(faulty released_03)
 parley_process_tests(newton)
-parley_process_tests(divergence expected_clients)
+parley_process_tests(divergence expected_clients data_doubts)
 # Random combinations of features: a few seeds always, and many among the slow tests.
 set(combinations ${CMAKE_CURRENT_SOURCE_DIR}/combinations_test.py ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 add_test(NAME combinations_test COMMAND /usr/bin/python3 ${combinations} 0 3)

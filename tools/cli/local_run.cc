@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <chrono>
+#include <fstream>
 #include <utility>
 
 #include "absl/cleanup/cleanup.h"
@@ -68,6 +69,7 @@ absl::Status LocalRun::Run() {
   PARLEY_RETURN_IF_ERROR(ChooseClients());
   PARLEY_ASSIGN_OR_RETURN(children_, Supervisor::Create());
   PARLEY_ASSIGN_OR_RETURN(address_, StartServer());
+  TellDataWarnings();
   if (!options_.live_run.empty()) TellLivePage();
   PARLEY_RETURN_IF_ERROR(StartClients());
   int server_status = 0;
@@ -177,6 +179,18 @@ absl::StatusOr<std::string> LocalRun::StartServer() {
   }
   line.pop_back();
   return line;
+}
+
+void LocalRun::TellDataWarnings() {
+  std::set<std::string> told = options_.warned;
+  std::ifstream log(LogOf(kServerName));
+  for (std::string line; std::getline(log, line);) {
+    const size_t at =
+        std::min(line.find(" W data.train: "), line.find(" W data.test: "));
+    if (at == std::string::npos) continue;
+    const auto [warning, is_new] = told.insert(line.substr(at + 3));
+    if (is_new) absl::FPrintF(stderr, "warning: %s\n", *warning);
+  }
 }
 
 // The coordinator has written where before it said that it listens.

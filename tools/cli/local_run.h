@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -43,6 +44,7 @@ class LocalRun {
     bool resume = false;            // goes on with the run that is there
     bool client_state = false;      // Gives each client a --state folder.
     bool save_personal = false;     // Has each client save its personal model.
+    std::set<std::string> warned;   // Warnings that the user has already seen.
     int clients = 0;
     int port = 0;  // of the coordinator; 0: any free one
     // The run's name: says where it is shown live over HTTP, at a free port of
@@ -78,6 +80,8 @@ class LocalRun {
   // The coordinator's address. Aborted: a signal came first.
   absl::StatusOr<std::string> StartServer();
   void TellLivePage();
+  // Repeats what the coordinator has logged about data.train and data.test.
+  void TellDataWarnings();
   // Those that the run asks for.
   absl::Status ChooseClients();
   absl::Status StartClients();

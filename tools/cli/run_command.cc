@@ -208,6 +208,7 @@ absl::StatusOr<v1::RunConfig> Configure(std::optional<int64_t> clients,
   // The coordinator finds these too, but writes them only to its log.
   for (const std::string& warning : TrainWarnings(config)) {
     absl::FPrintF(stderr, "warning: %s\n", warning);
+    options->warned.insert(warning);
   }
   return config;
 }
