@@ -38,6 +38,13 @@ class DivergenceTest(PeersTest):
         self.check_warned(self.simulate())
         self.assertNotIn("diverg", self.simulate("gossip.d_sgd.order=ADAPT_THEN_COMBINE"))
 
+    def test_report_of_simulated_gossip(self):
+        self.write_run(RING)
+        self.parley("simulate", "run.textproto", "--dir", "runs/ring")
+        self.parley("report", "runs/ring", "--out", "again.html")
+        self.assertIn(AT_THE_END, (self.folder / "again.html").read_text())
+        self.assertRegex(self.parley("ls", "runs"), "ring +finished +60/60")
+
     def test_gossip_with_a_coordinator(self):
         self.write_run(RING)
         self.assertIn(AT_THE_END, self.parley("run", "run.textproto", "--dir", "run"))

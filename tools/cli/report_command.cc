@@ -30,7 +30,7 @@ namespace {
 
 absl::StatusOr<ReportRun> ReadRun(const std::string& folder, bool alone) {
   PARLEY_ASSIGN_OR_RETURN(const RunSummary summary, ReadRunSummary(folder));
-  PARLEY_ASSIGN_OR_RETURN(const RecordedRun recorded, ReadRecordedRun(folder));
+  PARLEY_ASSIGN_OR_RETURN(const RecordedRun recorded, ReadRunInFolder(folder));
   PARLEY_ASSIGN_OR_RETURN(ReportRun run,
                           ReadReportRun(folder, recorded.opened.config()));
   // The journal has it as Parley 0.1 needs it.

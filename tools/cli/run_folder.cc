@@ -15,7 +15,9 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
+#include "common/config/defaults.h"
 #include "common/config/goals.h"
+#include "common/config/load.h"
 #include "common/config/privacy_text.h"
 #include "common/files/file_io.h"
 #include "common/files/output.h"
@@ -111,8 +113,24 @@ bool IsRunning(const std::string& folder) {
   return access(address.c_str(), F_OK) == 0 && IsLocked(folder);
 }
 
+absl::StatusOr<RecordedRun> ReadRunInFolder(const std::string& folder) {
+  absl::StatusOr<RecordedRun> recorded = ReadRecordedRun(folder);
+  if (!absl::IsNotFound(recorded.status())) return recorded;
+  const auto status = ReadFinalStatus(folder);
+  if (!status.ok() || status->state() != v1::FINISHED) return recorded;
+  const auto file = ReadWrittenRun(absl::StrCat(folder, "/", kRunFile));
+  if (!file.ok() || !file->written.has_gossip()) return recorded;
+  RecordedRun run;
+  run.opened.set_run(status->run());
+  *run.opened.mutable_config() = file->written;
+  FillDefaults(run.opened.mutable_config());
+  run.ended.emplace().set_state(v1::RunState_Name(status->state()));
+  run.ended->set_reason(status->detail());
+  return run;
+}
+
 absl::StatusOr<RunSummary> ReadRunSummary(const std::string& folder) {
-  PARLEY_ASSIGN_OR_RETURN(const RecordedRun recorded, ReadRecordedRun(folder));
+  PARLEY_ASSIGN_OR_RETURN(const RecordedRun recorded, ReadRunInFolder(folder));
   RunSummary run;
   run.folder = folder;
   run.run = recorded.opened.run();

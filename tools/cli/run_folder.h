@@ -13,6 +13,7 @@
 #include "common/base/json.h"
 #include "common/report/round_report.h"
 #include "parley/v1/admin.pb.h"
+#include "server/store/recorded_run.h"
 
 namespace parley {
 
@@ -45,7 +46,11 @@ struct RunSummary {
   uint64_t size = 0;  // of the folder's files, in bytes
 };
 
-// NotFound: the folder has no journal. InvalidArgument: a file in it is
+// Like ReadRecordedRun, but also reads a finished simulation of gossip, which
+// has no journal.
+absl::StatusOr<RecordedRun> ReadRunInFolder(const std::string& folder);
+
+// NotFound: the folder has no run. InvalidArgument: a file in it is
 // damaged.
 absl::StatusOr<RunSummary> ReadRunSummary(const std::string& folder);
 
