@@ -30,8 +30,8 @@ int32_t LeastClients(const v1::RunConfig& config) {
                    config.privacy().has_secure_sum() ? kMinSumClients : 1});
 }
 
-// Returns the wait for cohort.expected clients, if it applies. It ends early if
-// a client has left, since that one may never return.
+}  // namespace
+
 std::optional<step::Wait> AwaitExpected(RoundContext& context, int64_t round) {
   const v1::Cohort& cohort = context.options.config.cohort();
   const auto have = static_cast<int32_t>(context.registry.size());
@@ -52,8 +52,6 @@ std::optional<step::Wait> AwaitExpected(RoundContext& context, int64_t round) {
       have >= cohort.min() ? ContinuesIn(until - context.out.now) : "");
   return wait;
 }
-
-}  // namespace
 
 const v1::RoundOpened* CohortSelector::Earlier(int64_t round) const {
   const auto it = context_.options.opened.find(round);

@@ -12,6 +12,10 @@
 
 namespace parley {
 
+// Returns the wait for cohort.expected clients, if it applies. It ends early if
+// a client has left, since that one may never return.
+std::optional<step::Wait> AwaitExpected(RoundContext& context, int64_t round);
+
 // Not thread-safe.
 class CohortSelector {
  public:

@@ -16,6 +16,7 @@
 #include "common/config/survey.h"
 #include "common/config/wanted_clients.h"
 #include "common/wire/protocol.h"
+#include "server/programs/cohort_selector.h"
 #include "server/programs/survey_questions.h"
 #include "server/round/survey_machine.h"
 
@@ -104,6 +105,9 @@ class SurveyProgram final : public RoundProgram {
           return answer.second.summary.column().empty();
         });
     if (!answers_.empty() && (missing <= 0 || unnamed)) {
+      if (auto wait = AwaitExpected(context_, 1); wait && !unnamed) {
+        return *std::move(wait);
+      }
       return Conclude(round, /*started=*/missing <= 0);
     }
     conflict_since_ = absl::InfiniteFuture();

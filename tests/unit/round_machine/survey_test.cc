@@ -93,6 +93,25 @@ TEST_F(SurveyTest, WaitsForEveryConnectedSiteAndKeepsThemWaiting) {
   EXPECT_EQ(results_[0].config.model().features(), 1);
 }
 
+TEST_F(SurveyTest, WaitsForExpectedSites) {
+  Begin("cohort { min: 1 expected: 2 }");
+  Join(1);
+  Answer(1);
+  Pass(30);
+  EXPECT_TRUE(results_.empty());
+  Join(2);
+  Answer(2);
+  EXPECT_EQ(results_.size(), 1);
+}
+
+TEST_F(SurveyTest, WaitsOnlyAMinuteForExpectedSites) {
+  Begin("cohort { min: 1 expected: 2 }");
+  Join(1);
+  Answer(1);
+  Pass(61);
+  EXPECT_EQ(results_.size(), 1);
+}
+
 TEST_F(SurveyTest, HonoursDeadlineAndQuorum) {
   Begin("cohort { min: 2 deadline_seconds: 5 quorum: 0.5 }");
   Join(1);
