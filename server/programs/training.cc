@@ -168,9 +168,9 @@ ProgramStep TrainingProgram::AfterTraining(Round& round,
     if (config_.cohort().too_few() == v1::Cohort::FAIL) {
       return step::End{
           v1::FAILED,
-          absl::StrCat(what,
-                       outcome.last_failure.empty() ? "" : "; last error: ",
-                       outcome.last_failure)};
+          absl::StrCat(
+              what, outcome.last_failure.empty() ? "" : "; last error: ",
+              outcome.last_failure, HowToResume(context_, round.number))};
     }
     context_.out.Warn(absl::StrCat(what, "; skipping the round"));
   }

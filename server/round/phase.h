@@ -28,6 +28,7 @@ class Phase : protected TaskTable::Listener {
   static constexpr absl::Duration kPatience = absl::Minutes(1);
 
   TaskTable& tasks() { return tasks_; }
+  const TaskTable& tasks() const { return tasks_; }
   const step::RunPhase& spec() const { return tasks_.spec(); }
 
   virtual void Pump() = 0;
@@ -78,7 +79,6 @@ class Phase : protected TaskTable::Listener {
       : context_(*context), tasks_(std::move(spec), context, this) {}
 
   RoundContext& context() const { return context_; }
-  const TaskTable& tasks() const { return tasks_; }
   const PhasePolicy& policy() const { return spec().policy; }
   std::string Describe(const Slot& slot) const;
   void RefuseForSpace(size_t i);

@@ -7,6 +7,7 @@
 #include "common/base/shell_word.h"
 #include "common/config/compression.h"
 #include "common/config/run_text.h"
+#include "common/config/strategy_rules.h"
 #include "common/privacy/sum_graph.h"
 #include "server/round/round_program.h"
 
@@ -60,14 +61,20 @@ std::string HowToStartAnew(const RoundContext& context, int64_t round) {
   if (folder.empty()) return "";
   const bool from_model =
       round > 1 && !context.options.config.local().has_newton();
-  const size_t least =
-      context.options.config.privacy().has_secure_sum() ? kMinSumClients : 1;
+  const v1::RunConfig& config = context.options.config;
+  const int32_t min = std::max(
+      {static_cast<int32_t>(context.registry.size()),
+       config.aggregation().fed_buff().size(), MinUpdates(config.aggregation()),
+       config.privacy().has_secure_sum() ? kMinSumClients : 1});
   return absl::StrCat(
       ". To start a new run with other clients",
       from_model ? " from the latest model" : "",
       ", add this coordinator's other flags to: parley-server --run ",
       ShellWord(absl::StrCat(folder, "/", kWrittenFile)),
-      " --set cohort.min=", std::max(context.registry.size(), least),
+      " --set cohort.min=", min,
+      config.cohort().min_to_continue() > min
+          ? absl::StrCat(" --set cohort.min_to_continue=", min)
+          : "",
       from_model ? " --set " + ShellWord("start.run=" + folder) : "");
 }
 

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 
 namespace parley {
@@ -9,6 +10,9 @@ namespace {
 
 // A refusing client that is restarted interrupts a stall for less than this.
 constexpr absl::Duration kLongestBreak = absl::Minutes(10);
+
+// Longer than a round takes to continue without its failing clients.
+constexpr absl::Duration kDivergedPatience = absl::Minutes(2);
 
 }  // namespace
 
@@ -32,6 +36,19 @@ bool StallWatch::Stalled() const {
           (phase != nullptr && !phase->Failing().empty()));
 }
 
+bool StallWatch::Diverged() const {
+  const Phase* const phase = flow_.running();
+  if (phase == nullptr ||
+      !absl::StrContains(phase->tasks().last_failure(), "training diverged")) {
+    return false;
+  }
+  // If only a few sites diverge, they may yet correct their own data.
+  const size_t failing = phase->Failing().size();
+  return context_.options.config.data().has_train()
+             ? failing > 0
+             : 2 * failing > phase->spec().members.size();
+}
+
 std::optional<std::string> StallWatch::Look() {
   if (flow_.ending() || !Stalled()) return std::nullopt;
   const absl::Time now = context_.out.now;
@@ -40,6 +57,12 @@ std::optional<std::string> StallWatch::Look() {
     since_ = now;
   }
   const Misfits& misfits = context_.registry.misfits();
+  if (now >= since_ + kDivergedPatience && Diverged()) {
+    return absl::StrCat("round ", flow_.round(),
+                        ": too many clients failed repeatedly; last error: ",
+                        flow_.running()->tasks().last_failure(),
+                        HowToResume(context_, flow_.round()));
+  }
   if (now < since_ + misfits.patience()) return std::nullopt;
   return absl::StrCat(
       "no progress for ", absl::FormatDuration(misfits.patience()),

@@ -22,11 +22,15 @@ class StallWatch {
       : context_(*context), flow_(*flow) {}
 
   // Returns why the run fails, once one round has been stalled for
-  // limits.unfit_seconds. Call it after every event.
+  // limits.unfit_seconds, or for minutes if training has diverged. Call it
+  // after every event.
   std::optional<std::string> Look();
 
  private:
   bool Stalled() const;
+  // Returns whether the clients fail because of the model, which will not
+  // change.
+  bool Diverged() const;
 
   RoundContext& context_;
   const RoundFlow& flow_;

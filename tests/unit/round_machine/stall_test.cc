@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "server/round/round_context.h"
 #include "tests/unit/round_machine/round_world.h"
 
 namespace parley::stall_test {
@@ -31,6 +32,30 @@ TEST(Stall, ClientsThatKeepFailingEndTheRun) {
   EXPECT_EQ(end->state, v1::FAILED);
   EXPECT_THAT(end->reason, HasSubstr("no such file"));
   EXPECT_FALSE(EndWithFailingClients(v1::Cohort::WAIT));
+}
+
+TEST(Stall, DivergenceAtMostClientsEndsTheRunWithinMinutes) {
+  v1::RunConfig config = SmallRun(3);
+  config.mutable_cohort()->clear_too_few();
+  RoundWorld world(config);
+  for (const char* name : {"a", "b", "c"}) world.Join(name);
+  world.Answer("a");
+  for (int seconds = 0; seconds < 300 && !world.end; seconds += 5) {
+    for (const char* name : {"b", "c"}) world.Fail(name, "training diverged");
+    world.Advance(absl::Seconds(5), {"a", "b", "c"});
+  }
+  ASSERT_TRUE(world.end);
+  EXPECT_THAT(world.end->reason, HasSubstr("training diverged"));
+}
+
+TEST(Stall, TheCommandForANewRunGivesAValidCohort) {
+  RoundMachineOptions options;
+  options.folder = "out";
+  options.config = SmallRun(5);
+  options.config.mutable_cohort()->set_min_to_continue(5);
+  options.config.mutable_aggregation()->mutable_fed_buff()->set_size(2);
+  EXPECT_THAT(HowToStartAnew(RoundContext(options, {}), 2),
+              HasSubstr("--set cohort.min=2 --set cohort.min_to_continue=2 "));
 }
 
 TEST(Stall, AnUpdateThatNeverFitsEndsTheRun) {
