@@ -39,6 +39,8 @@ endif()
 
 # -pthread everywhere: a precompiled header serves only sources with its flags.
 add_compile_options(-Wall -Wextra -Werror=return-type -Werror=switch -pthread)
+# Designated initializers omit members on purpose, which get their defaults.
+add_compile_options(-Wno-missing-field-initializers)
 # No fused multiply-adds but those that a kernel asks for: the same numbers
 # whatever the compiler finds.
 add_compile_options(-ffp-contract=off)

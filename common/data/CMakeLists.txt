@@ -46,3 +46,5 @@ target_link_libraries(parley_data
 # The headers of libjpeg and libpng define macros with common names.
 set_source_files_properties(picture_jpeg.cc picture_png.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 target_precompile_headers(parley_data REUSE_FROM parley_precompiled_common)
+# GCC takes a file in a unity build for a header, and warns of its local types.
+set_source_files_properties(generators.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
