@@ -243,7 +243,9 @@ def test_a_layer_that_was_switched_off_stays_off(caplog):
     lambda z, y: -((-(-functional.softplus(z)).expm1()).log() * y).mean(),
     lambda z, y: functional.mse_loss(z.relu().sqrt() + functional.hardsigmoid(z) ** 0.5, y),
     lambda z, y: (z.relu().square().sum(1, keepdim=True).sqrt() * y).mean(),
-], ids=["sigmoid", "tanh", "log of sigmoid", "softmax", "expm1", "root of ReLU", "length"])
+    lambda z, y: (z * y * z.detach().sigmoid().log()).mean(),
+], ids=["sigmoid", "tanh", "log of sigmoid", "softmax", "expm1", "root of ReLU", "length",
+        "detached weight"])
 def test_values_beyond_the_example_batch(loss):
     model = nn.Linear(1, 1, bias=False)
     nn.init.ones_(model.weight)
@@ -344,6 +346,13 @@ def branching_hook():
     return model
 
 
+def late_hook():
+    model = Net(lambda self, h: h + 0 * self.steps.add_(1))
+    model.register_buffer("steps", torch.tensor(0))
+    model.last.bias.register_hook(lambda g: 0 * g if model.steps > 100 else g)
+    return model
+
+
 class DoubledLstm(nn.LSTM):
     def forward(self, x):
         return 2 * super().forward(x.unsqueeze(0))[0][0]
@@ -391,6 +400,9 @@ REFUSED = {
     "shared memory": (shared_memory, "sharing their memory"),
     "optimizer in a hook": (stepping_hook, "last.bias"),
     "branch in a hook": (branching_hook, "gradient hook of last.bias"),
+    "late hook": (late_hook, "gradient hook of last.bias"),
+    "capped size": (lambda: Net(lambda self, h: h / min(8, h.shape[0])), "batch size"),
+    "large batch": (lambda: Net(lambda self, h: 2 * h if h.shape[0] > 500 else h), "batch size"),
     "cumulative BatchNorm": (lambda: Net(lambda self, h: self.norm(h),
                                          norm=nn.BatchNorm1d(4, momentum=None)), "module norm"),
 }

@@ -26,9 +26,9 @@ def shape_of(tensor: Tensor) -> tuple[Size, ...]:
     return tuple(size_of(n) for n in tensor.shape)
 
 
-def example_size(size: Size) -> int:
+def example_size(size: Size, rows: int = 6) -> int:
     """Returns the size for some batch."""
-    return int(size if is_static(size) else size.xreplace(dict.fromkeys(size.free_symbols, 6)))
+    return int(size if is_static(size) else size.xreplace(dict.fromkeys(size.free_symbols, rows)))
 
 
 @dataclass

@@ -24,7 +24,7 @@ from torch.utils._python_dispatch import TorchDispatchMode, _disable_current_mod
 from torch.utils._pytree import tree_leaves, tree_map
 
 from . import _convolution, _gradients, _onnx_arithmetic, _onnx_indexing, _pooling
-from ._fake_memory import Memory, key_of, shape_of, size_of
+from ._fake_memory import Memory, example_size, key_of, shape_of, size_of
 from ._onnx_fallback import Fallback
 from ._onnx_graph import TYPES, Call, Graph, Unsupported, Value, is_static, product
 from ._resizing import Resizing
@@ -32,7 +32,9 @@ from ._resizing import Resizing
 aten: Any = torch.ops.aten
 _RULES = {**_onnx_arithmetic.RULES, **_onnx_indexing.RULES, **_gradients.RULES,
           **_convolution.RULES, **_pooling.RULES}
-_MOST_ROWS = 128  # Larger batches would take too long to check.
+_ROWS = range(2, 129)  # The batch sizes that are checked.
+_MORE_ROWS = (256, 512, 1024, 2048, 4096)  # These too, if the step is small enough.
+_SMALL_STEP = 2 ** 27  # The number of values that it computes.
 
 
 class _NoRule(Exception):
@@ -59,6 +61,7 @@ class Tracer(TorchDispatchMode):  # type: ignore[misc]
         self._fallback = Fallback(self._graph)
         self._rows: Any = None
         self._guard_places: list[str] = []  # Where each assumption about the sizes was made.
+        self._shapes: list[Any] = []  # Of all results.
         self._changing: dict[int, str] = {}  # The real parameters and buffers, by their memory.
 
     @contextlib.contextmanager
@@ -126,10 +129,16 @@ class Tracer(TorchDispatchMode):  # type: ignore[misc]
     def other_branches(self) -> dict[int, str]:
         """Returns batch sizes at which a condition turns out differently, each with its place."""
         rows, found = size_of(self._rows), {}
+        counts = [count for count in map(product, self._shapes) if not is_static(count)]
+        sizes = [*_ROWS, *[n for n in _MORE_ROWS if _SMALL_STEP >= sum(
+            example_size(count, n) for count in counts)]]
         for guard, place in zip(self._fake.shape_env.guards, self._guard_places):
             if guard.expr.free_symbols == {rows}:
-                failing = (n for n in range(2, _MOST_ROWS + 1) if not guard.expr.subs(rows, n))
-                found.update(dict.fromkeys(itertools.islice(failing, 1), place))
+                failing = (n for n in sizes if not guard.expr.subs(rows, n))
+                for first in itertools.islice(failing, 1):
+                    # The branches may agree where they meet, as those of min(8, rows) do.
+                    further = (n for n in failing if n > 1.25 * first)
+                    found.update(dict.fromkeys([first, *itertools.islice(further, 1)], place))
         return found
 
     def check_rows(self) -> None:
@@ -206,6 +215,7 @@ class Tracer(TorchDispatchMode):  # type: ignore[misc]
         if not isinstance(tensor, FakeTensor):
             raise Unsupported("changes a tensor that is not a registered buffer")
         value = value.cast(tensor.dtype).with_shape(shape_of(tensor))
+        self._shapes.append(value.shape)
         for dim, size in enumerate(value.shape):  # A size may depend on the data.
             if getattr(size, "is_Symbol", False) and size not in self._graph.symbols:
                 self._define_symbol(size, value.op("Shape").take(0, dim))

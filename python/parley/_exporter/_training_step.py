@@ -244,11 +244,27 @@ def portable() -> Iterator[None]:
                 torch.backends.mha.set_fastpath_enabled(fast_path)
 
 
+def _is_whole(x: Any) -> bool:
+    return isinstance(x, (int, float)) and x >= 1 and x % 1 == 0
+
+
+class _Poles(TorchDispatchMode):  # type: ignore[misc]
+    """Finds the poles that autograd does not record, as in a detached weight of a focal loss."""
+
+    found = False
+
+    def __torch_dispatch__(self, op: Any, types: Any, args: Any = (), kwargs: Any = None) -> Any:
+        name = op.overloadpacket.__name__.replace("_", "")
+        if _POLES.fullmatch(f"{name}Backward0"):
+            self.found |= not (name in ("pow", "div") and _is_whole(args[1]))
+        return op(*args, **(kwargs or {}))
+
+
 def _has_pole(node: Any) -> bool:
     """Returns whether the derivative of a node of autograd may be unbounded."""
     name = type(node).__name__
     if name == "PowBackward0":  # Its exponent is a number.
-        return bool(node._saved_exponent < 1)
+        return not _is_whole(node._saved_exponent)
     if name.startswith("DivBackward") and not any(n for n, _ in node.next_functions[1:]):
         return False  # Its divisor is constant.
     return bool(_POLES.fullmatch(name)) or isinstance(node, torch.autograd.function.FunctionCtx)
@@ -277,14 +293,16 @@ class Recorder:
         self._parts.restart()
         with torch.set_grad_enabled(training):
             output = batch.call(self._parts.in_mode(training))
-            error = self._loss(output, batch.targets.clone())
+            with _Poles() as poles:
+                error = self._loss(output, batch.targets.clone())
         if training and isinstance(error, Tensor):
-            self._has_poles = any(map(_has_pole, nodes_of(error)))
+            self._has_poles = poles.found or any(map(_has_pole, nodes_of(error)))
         return output
 
     def training_step(self) -> onnx.GraphProto:
         self.output(training=True)  # Modules that cache a tensor at first use get a real one.
-        hooks = {name: Hooks(parameter) for name, parameter in self._parts.learned.items()}
+        buffers = set(map(id, self._parts.model.buffers()))
+        hooks = {name: Hooks(p, buffers) for name, p in self._parts.learned.items()}
         return self._trace("tracing the training step", functools.partial(self._step, hooks),
                            training=True)
 
