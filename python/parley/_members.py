@@ -77,7 +77,7 @@ def members_of(train: Learner | Sequence[Learner] | None, evaluate: Evaluate | N
         part, parts = client._bench.part
         secret = (not reproducible if reproducible is not None
                   else client.adds_noise if isinstance(client, Adapter)
-                  else adds_noise(*functions[i].values()))
+                  else adds_noise(*functions[i].values(), entries=100))
         members.append(Member(
             name, {kind: partial(_call_seeded, f, kind, common, secret)
                    for kind, f in functions[i].items()},

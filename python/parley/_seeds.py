@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import hashlib
+import itertools
 import os
 import pickle
 import random
@@ -110,8 +111,9 @@ def streams_in(*roots: Any) -> dict[int, Stream]:
             if (stream := stream_of(value)) is not None}
 
 
-def adds_noise(*roots: Any) -> bool:
-    """Returns whether `roots` refer to Opacus, in the ways that streams_in() searches."""
+def adds_noise(*roots: Any, entries: int = 0) -> bool:
+    """Returns whether `roots` refer to Opacus, in the ways that streams_in() searches, or through
+    the first `entries` of a list, tuple or dict."""
     def modules(value: Any) -> list[Any]:
         if isinstance(value, types.ModuleType):
             return [value.__name__]
@@ -119,10 +121,10 @@ def adds_noise(*roots: Any) -> bool:
         return [kind.__module__ for kind in kinds]
     return "opacus" in sys.modules and any(
         str(name).partition(".")[0] == "opacus"
-        for value in _reachable(roots) for name in modules(value))
+        for value in _reachable(roots, entries) for name in modules(value))
 
 
-def _reachable(roots: Iterable[Any]) -> Iterator[Any]:
+def _reachable(roots: Iterable[Any], entries: int = 0) -> Iterator[Any]:
     global_ones = (getattr(random.seed, "__self__", None),
                    getattr(np.random.rand, "__self__", None),
                    getattr(sys.modules.get("torch"), "default_generator", None))
@@ -136,6 +138,9 @@ def _reachable(roots: Iterable[Any]) -> Iterator[Any]:
             seen[id(value)] = value
             yield value
             below += _referents(value)
+            if entries and isinstance(value, (list, tuple, dict)):
+                below += itertools.islice(value.values() if isinstance(value, dict) else value,
+                                          entries)
         level = below
 
 

@@ -73,11 +73,16 @@ def check_fed_nova(model: torch.nn.Module, make: MakeOptimizer, config: Any) -> 
                          "optimizer")
 
 
-def check_opacus(config: Any) -> None:
-    """Raises ValueError for the settings that Opacus would not honour."""
+def check_opacus(model: torch.nn.Module, make: MakeOptimizer, config: Any) -> None:
+    """Raises ValueError if Opacus would add no noise, or would not honour a setting."""
+    if any(hasattr(p, "grad_sample") for p in model.parameters()) and type(
+            _optimizer(model, make, config)).__module__.startswith("torch.optim."):
+        raise ValueError("the model is prepared for Opacus, but the optimizer is a plain one that "
+                         "neither clips nor adds noise; pass the optimizer that make_private "
+                         "returned as the argument optimizer")
     if config.local.HasField("gd"):
         raise ValueError("local.gd joins all batches into one, but Opacus accounts for the "
-                         "loader's batches; use local.sgd")
+                         "loader's batches; remove the section local from the run file")
     for name in ("proximal", "clip_norm"):
         if getattr(config.local, name):
             raise ValueError(f"local.{name} would have no effect, because Opacus replaces the "
@@ -143,6 +148,10 @@ class Stepper:
         """Raises ValueError if the run file contradicts the optimizer."""
         self._local = task.config.local
         self._optimizer = _optimizer(model, make, task.config)
+        if hasattr(self._optimizer, "_step_skip_queue"):
+            # Opacus's BatchMemoryManager notes where batches end whenever its loader is read. Notes
+            # from a cancelled task or a measurement would let a row count twice in one step.
+            vars(self._optimizer).update(_step_skip_queue=[], _is_last_step_skipped=False)
         groups = self._optimizer.param_groups
         if (rate := _step_size(task, steps)) is not None:
             # Groups with a step size of their own keep its ratio to the run's.

@@ -99,7 +99,7 @@ def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[An
         if config.aggregation.HasField("fed_nova"):
             check_fed_nova(model, optimizer, config)
         if private:
-            check_opacus(config)
+            check_opacus(model, optimizer, config)
         shared.check(config)
 
     @contextlib.contextmanager

@@ -114,6 +114,37 @@ def test_settings_that_opacus_would_not_honour_are_refused(torch, setting):
                 f"local {{ {setting}: {'{}' if setting == 'gd' else 1} }}")
 
 
+def made_private(torch):
+    opacus = pytest.importorskip("opacus", reason="Opacus is not installed")
+    model, rows = torch.nn.Linear(4, 2), [(torch.randn(4), i % 2) for i in range(32)]
+    return opacus.PrivacyEngine().make_private(
+        module=model, optimizer=torch.optim.SGD(model.parameters(), 0.1), max_grad_norm=1,
+        data_loader=torch.utils.data.DataLoader(rows, 8), noise_multiplier=1,
+        poisson_sampling=False)
+
+
+def test_opacus_without_its_optimizer_is_refused(torch):
+    model, optimizer, loader = made_private(torch)
+    for plain in (None, optimizer.original_optimizer, torch.optim.Adam):
+        with pytest.raises(ValueError, match="neither clips nor adds noise"):
+            trained(parley.torch.client(model, torch.nn.CrossEntropyLoss(), loader,
+                                        optimizer=plain))
+
+
+def test_opacus_keeps_its_batches_after_an_unfinished_epoch(torch):
+    model, optimizer, loader = made_private(torch)
+    from opacus.utils.batch_memory_manager import wrap_data_loader
+    loader, rows = wrap_data_loader(data_loader=loader, max_batch_size=4, optimizer=optimizer), [0]
+    next(iter(loader))
+
+    def loss(output, y):
+        rows[-1] += len(y)
+        return torch.nn.functional.cross_entropy(output, y)
+    optimizer.attach_step_hook(lambda _: rows.append(0))
+    trained(parley.torch.client(model, loss, loader, optimizer=optimizer))
+    assert rows == [8, 8, 8, 8, 0]
+
+
 def repeats(make, **options):
     models = [parley.run(make(), clients=2, rounds=1, simulate=True, **options).parameters
               for _ in range(2)]
@@ -132,6 +163,15 @@ def test_a_local_run_finds_opacus_in_a_function(torch):
     def train(parameters, task):
         opacus.PrivacyEngine()
         return parley.Update({"w": torch.randn(4).numpy()}, 1)
+    assert not repeats(lambda: train, start={"w": np.zeros(4)})
+
+
+def test_a_local_run_finds_opacus_in_a_list(torch):
+    sites = [made_private(torch) for _ in range(2)]
+
+    def train(parameters, task):
+        optimizer = sites[task.part][1]
+        return parley.Update({"w": optimizer.noise_multiplier * torch.randn(4).numpy()}, 1)
     assert not repeats(lambda: train, start={"w": np.zeros(4)})
 
 
