@@ -137,7 +137,7 @@ double SampledDelta(double q, double z, double epsilon) {
 TEST(AccountantTest, GaussianMuIsTheLeastThatBoundsEveryDelta) {
   constexpr double kSlack = 2.5e-6;
   for (const auto& [q, z] : {std::pair{0.01, 0.6}, {0.2, 1.0}, {0.9, 3.0}}) {
-    const auto excess = [&](double mu) {
+    const auto excess = [q = q, z = z](double mu) {
       double most = -1;
       for (int i = 0; i < 1500; ++i) {
         most = std::max(most, SampledDelta(q, z, i / 100.0) -
