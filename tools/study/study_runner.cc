@@ -59,6 +59,10 @@ CellState EndState(const v1::RunStatus& status) {
       state.kind = CellState::kFailed;
   }
   if (state.kind != CellState::kFinished) state.reason = status.detail();
+  // The study resumes its cells itself, and groups those with equal reasons.
+  for (const char* advice : {". The run folder has", ". To continue once"}) {
+    state.reason = state.reason.substr(0, state.reason.find(advice));
+  }
   return state;
 }
 
