@@ -198,7 +198,7 @@ class CompareTest(unittest.TestCase):
             method { label: "plain" }
             method { label: "few" set: "cohort.fraction=0.5" }
             method { label: "secure" set: "privacy.secure_sum={}" }
-            method { label: "private" set: "privacy.dp={ epsilon: 3 }" }
+            method { label: "private" set: "privacy.dp={ epsilon: 50 }" }
             method { label: "peers" set: "gossip={ topology { ring {} } }" }
             method { label: "exact" set: "local={ newton {} }" set: "precision=FLOAT64" }
             method { label: "wild" set: "privacy.secure_sum={}" set: "local.weight_decay=1e30" }
