@@ -12,7 +12,7 @@
 #include "common/base/status_macros.h"
 #include "common/config/fault_rules.h"
 #include "common/config/run_gossip.h"
-#include "common/config/start.h"
+#include "common/setup/start.h"
 #include "common/wire/checksum.h"
 #include "common/wire/protocol.h"
 #include "common/wire/spec.h"

@@ -35,13 +35,13 @@
 #include "common/base/status_macros.h"
 #include "common/base/stop_signals.h"
 #include "common/bridge/bridge.h"
-#include "common/config/own_data_form.h"
 #include "common/data/source.h"
 #include "common/files/output.h"
 #include "common/onnx/onnx_session.h"
 #include "common/rpc/certificate_watch.h"
 #include "common/rpc/process.h"
 #include "common/rpc/tls_identity.h"
+#include "common/setup/own_data_form.h"
 
 namespace parley {
 namespace {

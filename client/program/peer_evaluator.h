@@ -16,8 +16,8 @@
 #include "client/sdk/trainer.h"
 #include "common/base/executor.h"
 #include "common/base/mutex.h"
-#include "common/config/central_evaluator.h"
 #include "common/model/parameters.h"
+#include "common/setup/central_evaluator.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {

@@ -4,8 +4,8 @@
 #include <utility>
 
 #include "common/base/status_macros.h"
-#include "common/config/personal.h"
 #include "common/config/round_values.h"
+#include "common/setup/personal.h"
 #include "common/wire/spec.h"
 
 namespace parley {

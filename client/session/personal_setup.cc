@@ -8,12 +8,12 @@
 #include "client/session/model_file.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
-#include "common/config/model_notes.h"
-#include "common/config/personal.h"
-#include "common/config/start.h"
 #include "common/files/file_io.h"
 #include "common/files/parameter_file.h"
 #include "common/files/safetensors.h"
+#include "common/setup/model_notes.h"
+#include "common/setup/personal.h"
+#include "common/setup/start.h"
 
 namespace parley {
 namespace {

@@ -7,11 +7,11 @@
 #include <utility>
 #include <variant>
 
-#include "common/config/facts.h"
-#include "common/config/own_data_form.h"
-#include "common/config/survey.h"
 #include "common/data/csv_rows.h"
 #include "common/data/spelling.h"
+#include "common/setup/facts.h"
+#include "common/setup/own_data_form.h"
+#include "common/survey/survey.h"
 
 namespace parley {
 

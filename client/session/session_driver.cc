@@ -23,7 +23,7 @@
 #include "common/base/random.h"
 #include "common/base/status_macros.h"
 #include "common/base/wake_timer.h"
-#include "common/config/client_features.h"
+#include "common/features/client_features.h"
 
 namespace parley {
 // All but Start, Stop, Leave and the destructor runs on the sequence, or on

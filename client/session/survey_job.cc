@@ -7,11 +7,11 @@
 #include "client/session/site.h"
 #include "client/tasks/failure_marks.h"
 #include "common/base/status_macros.h"
-#include "common/config/client_features.h"
-#include "common/config/describe_data.h"
 #include "common/config/describe_rules.h"
-#include "common/config/secure_survey.h"
-#include "common/config/survey.h"
+#include "common/features/client_features.h"
+#include "common/setup/describe_data.h"
+#include "common/survey/secure_survey.h"
+#include "common/survey/survey.h"
 
 namespace parley {
 namespace {

@@ -1,39 +1,39 @@
 add_library(parley_config STATIC
-  build.cc
-  central_evaluator.cc
+  ../setup/build.cc
+  ../setup/central_evaluator.cc
   compression.cc
-  compression_costs.cc
+  ../costs/compression_costs.cc
   config_errors.cc
   config_text.cc
   data_rules.cc
-  data_warnings.cc
+  ../survey/data_warnings.cc
   defaults.cc
-  describe_data.cc
+  ../setup/describe_data.cc
   describe_rules.cc
   diagnostics_rules.cc
-  dp_counts.cc
+  ../survey/dp_counts.cc
   dp_plan.cc
-  dp_survey.cc
+  ../survey/dp_survey.cc
   earlier_defaults.cc
-  explain.cc
-  explain_privacy.cc
-  facts.cc
+  ../costs/explain.cc
+  ../costs/explain_privacy.cc
+  ../setup/facts.cc
   fault_rules.cc
   field_notes.cc
   field_path.cc
   goals.cc
   gossip_algorithm.cc
-  gossip_costs.cc
+  ../costs/gossip_costs.cc
   load.cc
   local_rules.cc
   measured_rounds.cc
-  model_notes.cc
-  own_data.cc
-  own_data_form.cc
+  ../setup/model_notes.cc
+  ../setup/own_data.cc
+  ../setup/own_data_form.cc
   newton_rules.cc
   overlap_rules.cc
   overrides.cc
-  personal.cc
+  ../setup/personal.cc
   personal_rules.cc
   ranges.cc
   renamed.cc
@@ -41,25 +41,25 @@ add_library(parley_config STATIC
   run_gossip.cc
   run_text.cc
   run_topology.cc
-  start.cc
+  ../setup/start.cc
   strategy_rules.cc
   suggest.cc
-  secure_survey.cc
-  survey.cc
-  survey_result.cc
-  pooled_answer.cc
-  positive_class.cc
+  ../survey/secure_survey.cc
+  ../survey/survey.cc
+  ../survey/survey_result.cc
+  ../survey/pooled_answer.cc
+  ../setup/positive_class.cc
   privacy_rules.cc
   privacy_text.cc
   program_rules.cc
   validate.cc
   wanted_clients.cc
-  client_features.cc
-  ineffective_settings.cc
-  exported_rules.cc
+  ../features/client_features.cc
+  ../features/ineffective_settings.cc
+  ../setup/exported_rules.cc
   image_rules.cc
-  layout_check.cc
-  earlier_model.cc
+  ../setup/layout_check.cc
+  ../setup/earlier_model.cc
 )
 target_link_libraries(parley_config
   PUBLIC parley_base parley_data parley_prepare parley_analysis parley_files parley_measures parley_model parley_onnx parley_privacy parley_statistics parley_topology parley_wire parley_proto

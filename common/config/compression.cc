@@ -4,7 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
-#include "common/config/client_state.h"
+#include "common/features/client_state.h"
 #include "common/wire/spec.h"
 
 namespace parley {

@@ -7,12 +7,12 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
 #include "common/config/diagnostics_rules.h"
-#include "common/config/facts.h"
 #include "common/config/image_rules.h"
 #include "common/data/cifar10.h"
 #include "common/data/codes.h"
 #include "common/prepare/declared.h"
 #include "common/prepare/fit.h"
+#include "common/setup/facts.h"
 
 namespace parley {
 namespace {

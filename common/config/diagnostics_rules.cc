@@ -1,9 +1,9 @@
 #include "common/config/diagnostics_rules.h"
 
 #include "absl/strings/str_cat.h"
-#include "common/config/build.h"
 #include "common/config/gossip_algorithm.h"
 #include "common/config/saturating.h"
+#include "common/setup/build.h"
 
 namespace parley {
 namespace {

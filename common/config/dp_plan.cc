@@ -5,10 +5,10 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "common/config/build.h"
 #include "common/config/dp_target.h"
 #include "common/config/saturating.h"
 #include "common/privacy/accountant.h"
+#include "common/setup/build.h"
 
 namespace parley {
 namespace {

@@ -4,8 +4,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/config/describe_rules.h"
-#include "common/config/facts.h"
 #include "common/config/run_gossip.h"
+#include "common/setup/facts.h"
 #include "common/topology/schedule.h"
 
 namespace parley {

@@ -7,8 +7,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "common/config/facts.h"
 #include "common/data/picture_files.h"
+#include "common/setup/facts.h"
 
 namespace parley {
 namespace {

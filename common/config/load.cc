@@ -20,11 +20,7 @@
 #include "common/config/config_errors.h"
 #include "common/config/config_text.h"
 #include "common/config/defaults.h"
-#include "common/config/earlier_model.h"
-#include "common/config/exported_rules.h"
-#include "common/config/facts.h"
 #include "common/config/image_rules.h"
-#include "common/config/personal.h"
 #include "common/config/privacy_rules.h"
 #include "common/config/run_gossip.h"
 #include "common/config/validate.h"
@@ -33,6 +29,10 @@
 #include "common/files/file_io.h"
 #include "common/files/parameter_file.h"
 #include "common/onnx/exported_file.h"
+#include "common/setup/earlier_model.h"
+#include "common/setup/exported_rules.h"
+#include "common/setup/facts.h"
+#include "common/setup/personal.h"
 
 namespace parley {
 namespace {

@@ -3,9 +3,9 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
-#include "common/config/aggregation_traits.h"
-#include "common/config/build.h"
-#include "common/config/facts.h"
+#include "common/features/aggregation_traits.h"
+#include "common/setup/build.h"
+#include "common/setup/facts.h"
 
 namespace parley {
 namespace {

@@ -4,9 +4,9 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
-#include "common/config/build.h"
-#include "common/config/facts.h"
 #include "common/config/goals.h"
+#include "common/setup/build.h"
+#include "common/setup/facts.h"
 #include "common/statistics/derivatives.h"
 
 namespace parley {

@@ -4,8 +4,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/string_view.h"
-#include "common/config/build.h"
-#include "common/config/client_state.h"
+#include "common/features/client_state.h"
+#include "common/setup/build.h"
 
 namespace parley {
 namespace {

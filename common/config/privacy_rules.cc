@@ -6,14 +6,14 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "common/config/aggregation_traits.h"
-#include "common/config/build.h"
 #include "common/config/dp_target.h"
 #include "common/config/goals.h"
 #include "common/config/privacy_text.h"
 #include "common/config/ranges.h"
 #include "common/config/strategy_rules.h"
+#include "common/features/aggregation_traits.h"
 #include "common/privacy/sum_graph.h"
+#include "common/setup/build.h"
 
 namespace parley {
 namespace {

@@ -6,15 +6,12 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
-#include "common/config/central_evaluator.h"
-#include "common/config/client_state.h"
 #include "common/config/complaints.h"
 #include "common/config/compression.h"
 #include "common/config/data_rules.h"
 #include "common/config/defaults.h"
 #include "common/config/describe_rules.h"
 #include "common/config/diagnostics_rules.h"
-#include "common/config/facts.h"
 #include "common/config/fault_rules.h"
 #include "common/config/goals.h"
 #include "common/config/local_rules.h"
@@ -28,6 +25,9 @@
 #include "common/config/run_topology.h"
 #include "common/config/strategy_rules.h"
 #include "common/config/wanted_clients.h"
+#include "common/features/client_state.h"
+#include "common/setup/central_evaluator.h"
+#include "common/setup/facts.h"
 
 namespace parley {
 namespace {

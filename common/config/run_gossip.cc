@@ -9,9 +9,9 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "common/config/build.h"
 #include "common/config/goals.h"
 #include "common/config/run_topology.h"
+#include "common/setup/build.h"
 
 namespace parley {
 namespace {

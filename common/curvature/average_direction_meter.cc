@@ -4,12 +4,12 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
-#include "common/config/build.h"
-#include "common/config/facts.h"
 #include "common/config/measured_rounds.h"
 #include "common/curvature/batch_norm.h"
 #include "common/curvature/probe_rows.h"
 #include "common/curvature/training_loss.h"
+#include "common/setup/build.h"
+#include "common/setup/facts.h"
 
 namespace parley {
 namespace {

@@ -7,8 +7,8 @@
 
 #include "common/base/random.h"
 #include "common/base/status_macros.h"
-#include "common/config/build.h"
 #include "common/config/diagnostics_rules.h"
+#include "common/setup/build.h"
 
 namespace parley {
 namespace {

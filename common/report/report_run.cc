@@ -5,10 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
-#include "common/config/build.h"
-#include "common/config/data_warnings.h"
 #include "common/config/describe_rules.h"
-#include "common/config/facts.h"
 #include "common/config/load.h"
 #include "common/config/privacy_text.h"
 #include "common/measures/class_measures.h"
@@ -17,8 +14,11 @@
 #include "common/report/fit_report.h"
 #include "common/report/metrics_log.h"
 #include "common/report/run_warnings.h"
+#include "common/setup/build.h"
+#include "common/setup/facts.h"
 #include "common/statistics/fit_file.h"
 #include "common/statistics/fit_summary.h"
+#include "common/survey/data_warnings.h"
 
 namespace parley {
 namespace {

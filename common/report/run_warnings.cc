@@ -6,11 +6,11 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "common/config/build.h"
 #include "common/config/dp_target.h"
-#include "common/config/facts.h"
 #include "common/config/goals.h"
 #include "common/report/evaluations.h"
+#include "common/setup/build.h"
+#include "common/setup/facts.h"
 
 namespace parley {
 namespace {

@@ -35,7 +35,7 @@ inline constexpr char kInlineFeature[] = "inline";  // reads Task.chunks
 inline constexpr char kQuietFeature[] = "quiet";    // may say nothing for long
 inline constexpr char kNamesFeature[] = "names";    // knows data.by_name
 inline constexpr char kSurveyFeature[] = "survey";  // answers Survey
-// Parley 0.2's bundle of run-file options; see common/config/client_features.h.
+// Parley 0.2's bundle of run-file options; see common/features/client_features.h.
 inline constexpr char kMeasuresFeature[] = "measures";
 
 // The same for diagnostics.average_direction and gossip.keep_ensemble.

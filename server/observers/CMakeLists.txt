@@ -5,5 +5,5 @@ add_library(parley_server_observers STATIC
   direction_meter.cc
   observers.cc
 )
-target_link_libraries(parley_server_observers PUBLIC parley_data parley_server_programs)
+target_link_libraries(parley_server_observers PUBLIC parley_data parley_server_algorithms)
 target_precompile_headers(parley_server_observers REUSE_FROM parley_precompiled_messages)

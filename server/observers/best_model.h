@@ -8,10 +8,10 @@
 
 #include "absl/status/status.h"
 #include "common/config/goals.h"
-#include "common/config/model_notes.h"
 #include "common/files/safetensors.h"
 #include "common/model/parameters.h"
 #include "common/report/round_report.h"
+#include "common/setup/model_notes.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {

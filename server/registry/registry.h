@@ -18,7 +18,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
-#include "common/config/client_features.h"
+#include "common/features/client_features.h"
 #include "parley/v1/admin.pb.h"
 #include "parley/v1/coordinator.pb.h"
 #include "parley/v1/run.pb.h"

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "common/config/client_features.h"
 #include "common/config/goals.h"
+#include "common/features/client_features.h"
 #include "common/wire/protocol.h"
 #include "common/wire/spec.h"
 

@@ -6,10 +6,10 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
-#include "common/config/start.h"
 #include "common/files/file_io.h"
 #include "common/files/peer_models.h"
 #include "common/report/gossip_facts.h"
+#include "common/setup/start.h"
 #include "common/wire/spec.h"
 #include "server/registry/registry.h"
 #include "server/rendezvous/start_file.h"

@@ -8,9 +8,9 @@
 #include "common/base/data_root.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
-#include "common/config/start.h"
 #include "common/files/safetensors.h"
 #include "common/onnx/exported_file.h"
+#include "common/setup/start.h"
 
 namespace parley {
 

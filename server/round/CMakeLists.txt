@@ -32,6 +32,6 @@ add_library(parley_server_round STATIC
   survey_driver.cc
 )
 target_link_libraries(parley_server_round PUBLIC
-  parley_server_aggregators parley_server_observers parley_server_programs)
+  parley_server_aggregators parley_server_observers parley_server_algorithms)
 target_precompile_headers(parley_server_round_machine REUSE_FROM parley_precompiled_messages)
 target_precompile_headers(parley_server_round REUSE_FROM parley_precompiled_messages)

@@ -7,10 +7,10 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/data_root.h"
 #include "common/base/status_macros.h"
-#include "common/config/personal.h"
-#include "common/config/start.h"
 #include "common/files/safetensors.h"
 #include "common/onnx/exported_file.h"
+#include "common/setup/personal.h"
+#include "common/setup/start.h"
 #include "server/round/run_model.h"
 
 namespace parley {

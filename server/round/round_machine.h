@@ -14,7 +14,7 @@
 #include <vector>
 
 #include "absl/time/time.h"
-#include "common/config/client_features.h"
+#include "common/features/client_features.h"
 #include "common/model/parameters.h"
 #include "parley/v1/journal.pb.h"
 #include "parley/v1/run.pb.h"

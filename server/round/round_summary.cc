@@ -9,8 +9,8 @@
 #include <vector>
 
 #include "common/report/evaluations.h"
-#include "server/programs/next_values.h"
-#include "server/programs/totals.h"
+#include "server/algorithms/next_values.h"
+#include "server/algorithms/totals.h"
 
 namespace parley {
 namespace {

@@ -8,8 +8,8 @@
 
 #include "absl/status/statusor.h"
 #include "common/base/executor.h"
-#include "common/config/central_evaluator.h"
 #include "common/model/parameters.h"
+#include "common/setup/central_evaluator.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {

@@ -11,10 +11,10 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/data_root.h"
 #include "common/base/printable.h"
-#include "common/config/model_notes.h"
 #include "common/config/privacy_text.h"
 #include "common/config/validate.h"
 #include "common/files/parameter_file.h"
+#include "common/setup/model_notes.h"
 #include "server/store/checkpoint.h"
 #include "server/store/run_store.h"
 

@@ -9,9 +9,9 @@
 #include "common/statistics/description_counts.h"
 #include "common/wire/checksum.h"
 #include "server/aggregators/masked_sum.h"
-#include "server/programs/description.h"
-#include "server/programs/secure/secure_program.h"
-#include "server/programs/survey.h"
+#include "server/algorithms/description.h"
+#include "server/algorithms/secure/secure_program.h"
+#include "server/algorithms/survey.h"
 #include "server/store/sealed_sum_file.h"
 
 namespace parley {

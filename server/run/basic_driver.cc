@@ -8,12 +8,12 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/data_root.h"
 #include "common/base/status_macros.h"
-#include "common/config/describe_data.h"
-#include "common/config/ineffective_settings.h"
 #include "common/config/load.h"
+#include "common/features/ineffective_settings.h"
 #include "common/files/file_io.h"
 #include "common/report/html_report.h"
 #include "common/report/run_status.h"
+#include "common/setup/describe_data.h"
 #include "server/run/run_files.h"
 
 namespace parley {

@@ -8,7 +8,7 @@
 #include <memory>
 
 #include "absl/strings/str_cat.h"
-#include "common/config/build.h"
+#include "common/setup/build.h"
 #include "server/strategies/builtin_strategies.h"
 
 namespace parley {

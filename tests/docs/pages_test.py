@@ -31,14 +31,14 @@ USERS = {"[Aa]nchored": {"common/config/diagnostics_rules.cc", "common/config/lo
          "train_loss": {"server/rendezvous/gossip_progress.cc", "common/report/divergence_watch.cc",
                         "tools/cli/simulate_command.cc", "common/report/run_warnings.cc",
                         "common/report/run_warnings.h"},
-         "EmbeddingMlp|embedding_mlp": {"common/config/earlier_model.cc",
+         "EmbeddingMlp|embedding_mlp": {"common/setup/earlier_model.cc",
                                         "common/config/image_rules.cc"},
          "AdamW|adam_w": {"client/sdk/trainer.h", "common/config/personal_rules.cc",
-                          "common/config/ineffective_settings.cc"},
+                          "common/features/ineffective_settings.cc"},
          "GeometricMedian|geometric_median": {"common/config/compression.cc"},
          "[Ss]caffold": {"common/config/personal_rules.cc",
                          "common/config/strategy_rules.cc",
-                         "common/config/ineffective_settings.cc",
+                         "common/features/ineffective_settings.cc",
                          "client/sdk/dp_sgd.cc"},
          # privacy.dp has a clip_norm of its own.
          "clip_norm": {str(path.relative_to(TOP)) for pattern in (

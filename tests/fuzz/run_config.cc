@@ -3,7 +3,7 @@
 
 #include "common/base/log.h"
 #include "common/config/load.h"
-#include "common/config/start.h"
+#include "common/setup/start.h"
 #include "tests/fuzz/tape.h"
 #include "tests/fuzz/target.h"
 

@@ -1,5 +1,5 @@
 // What clients tell of their data before a run begins.
-#include "common/config/survey.h"
+#include "common/survey/survey.h"
 
 #include <google/protobuf/text_format.h>
 

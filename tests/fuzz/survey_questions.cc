@@ -1,10 +1,10 @@
 // The questions of a survey with `privacy`, and the sums of their answers.
 #include <vector>
 
-#include "common/config/dp_counts.h"
 #include "common/config/load.h"
-#include "common/config/secure_survey.h"
-#include "common/config/survey.h"
+#include "common/survey/dp_counts.h"
+#include "common/survey/secure_survey.h"
+#include "common/survey/survey.h"
 #include "tests/fuzz/memory_file.h"
 #include "tests/fuzz/tape.h"
 #include "tests/fuzz/target.h"

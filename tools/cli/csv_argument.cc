@@ -5,9 +5,9 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "common/config/facts.h"
-#include "common/config/own_data_form.h"
 #include "common/config/ranges.h"
+#include "common/setup/facts.h"
+#include "common/setup/own_data_form.h"
 
 namespace parley {
 

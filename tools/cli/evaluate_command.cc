@@ -8,7 +8,7 @@
 #include "common/base/flags.h"
 #include "common/base/json.h"
 #include "common/base/printable.h"
-#include "common/config/positive_class.h"
+#include "common/setup/positive_class.h"
 #include "tools/cli/admin_target.h"
 #include "tools/cli/command.h"
 #include "tools/cli/ensemble_source.h"

@@ -19,10 +19,10 @@
 #include "common/base/machine.h"
 #include "common/base/random.h"
 #include "common/base/status_macros.h"
-#include "common/config/build.h"
 #include "common/config/defaults.h"
-#include "common/config/start.h"
 #include "common/config/validate.h"
+#include "common/setup/build.h"
+#include "common/setup/start.h"
 #include "common/wire/codec.h"
 #include "server/round/run_model.h"
 

@@ -7,7 +7,7 @@
 
 #include "absl/status/statusor.h"
 #include "common/base/json.h"
-#include "common/config/explain.h"
+#include "common/costs/explain.h"
 #include "parley/v1/run.pb.h"
 #include "tools/cli/round_time.h"
 

@@ -4,7 +4,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
-#include "common/config/explain.h"
+#include "common/costs/explain.h"
 #include "common/model/parameters.h"
 #include "parley/v1/run.pb.h"
 

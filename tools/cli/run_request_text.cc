@@ -11,11 +11,11 @@
 #include "client/session/requested_files.h"
 #include "common/base/printable.h"
 #include "common/base/visible_text.h"
-#include "common/config/client_state.h"
 #include "common/config/complaints.h"
 #include "common/config/describe_rules.h"
-#include "common/config/own_data_form.h"
 #include "common/config/privacy_text.h"
+#include "common/features/client_state.h"
+#include "common/setup/own_data_form.h"
 
 namespace parley {
 namespace {

@@ -11,11 +11,11 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
-#include "common/config/positive_class.h"
 #include "common/data/spelling.h"
 #include "common/prepare/fit.h"
 #include "common/prepare/preparer.h"
 #include "common/prepare/reference.h"
+#include "common/setup/positive_class.h"
 #include "tools/cli/trial_fit.h"
 
 namespace parley {

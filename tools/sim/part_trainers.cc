@@ -4,8 +4,8 @@
 
 #include "client/session/config_trainer.h"
 #include "common/base/status_macros.h"
-#include "common/config/build.h"
 #include "common/config/fault_rules.h"
+#include "common/setup/build.h"
 #include "tools/sim/faulty_trainer.h"
 
 namespace parley {

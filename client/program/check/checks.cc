@@ -12,12 +12,12 @@
 #include "client/state/identity.h"
 #include "client/state/ledger.h"
 #include "common/base/status_macros.h"
-#include "common/config/own_data_form.h"
 #include "common/data/source.h"
 #include "common/files/output.h"
 #include "common/onnx/onnx_session.h"
 #include "common/rpc/key_material.h"
 #include "common/rpc/openssl_ptr.h"
+#include "common/setup/own_data_form.h"
 
 namespace parley {
 namespace {

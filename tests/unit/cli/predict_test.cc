@@ -4,7 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/config/load.h"
-#include "common/config/model_notes.h"
+#include "common/setup/model_notes.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/cli/temp_folder.h"
 #include "tools/cli/csv_writer.h"

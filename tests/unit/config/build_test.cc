@@ -1,4 +1,4 @@
-#include "common/config/build.h"
+#include "common/setup/build.h"
 
 #include <cmath>
 #include <fstream>
@@ -8,9 +8,9 @@
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "common/config/defaults.h"
-#include "common/config/explain.h"
 #include "common/config/load.h"
-#include "common/config/own_data.h"
+#include "common/costs/explain.h"
+#include "common/setup/own_data.h"
 #include "tests/support/status_matchers.h"
 
 namespace parley {

@@ -1,4 +1,4 @@
-#include "common/config/central_evaluator.h"
+#include "common/setup/central_evaluator.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,4 +1,4 @@
-#include "common/config/client_features.h"
+#include "common/features/client_features.h"
 
 #include <google/protobuf/text_format.h>
 #include <google/protobuf/unknown_field_set.h>

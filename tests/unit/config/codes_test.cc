@@ -1,12 +1,12 @@
 // Different codes stay different, and one value in two spellings is one.
 #include "common/data/codes.h"
 
-#include "common/config/data_warnings.h"
-#include "common/config/describe_data.h"
-#include "common/config/facts.h"
-#include "common/config/own_data.h"
 #include "common/data/spelling.h"
 #include "common/prepare/preparer.h"
+#include "common/setup/describe_data.h"
+#include "common/setup/facts.h"
+#include "common/setup/own_data.h"
+#include "common/survey/data_warnings.h"
 #include "tests/unit/config/surveyed_sites.h"
 
 namespace parley {

@@ -5,8 +5,8 @@
 #include <cmath>
 #include <string>
 
-#include "common/config/explain_privacy.h"
-#include "common/config/model_notes.h"
+#include "common/costs/explain_privacy.h"
+#include "common/setup/model_notes.h"
 #include "tests/unit/config/privacy_runs.h"
 
 namespace parley {

@@ -1,11 +1,11 @@
-#include "common/config/dp_survey.h"
+#include "common/survey/dp_survey.h"
 
 #include <random>
 
-#include "common/config/facts.h"
 #include "common/config/goals.h"
-#include "common/config/own_data.h"
-#include "common/config/start.h"
+#include "common/setup/facts.h"
+#include "common/setup/own_data.h"
+#include "common/setup/start.h"
 #include "tests/unit/config/surveyed_sites.h"
 
 namespace parley {

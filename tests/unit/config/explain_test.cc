@@ -1,4 +1,4 @@
-#include "common/config/explain.h"
+#include "common/costs/explain.h"
 
 #include <google/protobuf/util/message_differencer.h>
 

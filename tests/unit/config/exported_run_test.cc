@@ -5,11 +5,11 @@
 #include <fstream>
 
 #include "absl/strings/str_cat.h"
-#include "common/config/build.h"
 #include "common/config/earlier_defaults.h"
-#include "common/config/layout_check.h"
 #include "common/config/load.h"
-#include "common/config/start.h"
+#include "common/setup/build.h"
+#include "common/setup/layout_check.h"
+#include "common/setup/start.h"
 #include "tests/support/status_matchers.h"
 
 namespace parley {

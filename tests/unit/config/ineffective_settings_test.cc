@@ -1,4 +1,4 @@
-#include "common/config/ineffective_settings.h"
+#include "common/features/ineffective_settings.h"
 
 #include <string>
 #include <vector>

@@ -1,4 +1,4 @@
-#include "common/config/model_notes.h"
+#include "common/setup/model_notes.h"
 
 #include <gmock/gmock.h>
 

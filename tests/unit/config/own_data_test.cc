@@ -1,11 +1,11 @@
-#include "common/config/own_data.h"
+#include "common/setup/own_data.h"
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
-#include "common/config/build.h"
-#include "common/config/facts.h"
 #include "common/config/load.h"
+#include "common/setup/build.h"
+#include "common/setup/facts.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/data/temp_files.h"
 
@@ -185,7 +185,7 @@ TEST_F(OwnDataTest, ClientsMayBringEveryKindOfFile) {
     EXPECT_EQ(absl::StrContains(forms, form),
               IsOfFiles(*kinds.field(i)->message_type()))
         << kinds.field(i)->name()
-        << ": see the forms in common/config/own_data.cc";
+        << ": see the forms in common/setup/own_data.cc";
   }
 }
 

@@ -7,10 +7,10 @@
 #include <utility>
 #include <vector>
 
-#include "common/config/client_features.h"
-#include "common/config/facts.h"
-#include "common/config/model_notes.h"
+#include "common/features/client_features.h"
 #include "common/files/safetensors.h"
+#include "common/setup/facts.h"
+#include "common/setup/model_notes.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/config/privacy_runs.h"
 #include "tests/unit/files/files_testing.h"

@@ -6,8 +6,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
-#include "common/config/build.h"
 #include "common/files/parameter_file.h"
+#include "common/setup/build.h"
 #include "common/wire/spec.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/config/run_errors.h"

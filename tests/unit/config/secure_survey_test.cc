@@ -1,4 +1,4 @@
-#include "common/config/secure_survey.h"
+#include "common/survey/secure_survey.h"
 
 #include "common/base/random.h"
 #include "common/prepare/preparer.h"

@@ -1,4 +1,4 @@
-#include "common/config/survey.h"
+#include "common/survey/survey.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -6,9 +6,9 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
-#include "common/config/facts.h"
 #include "common/config/load.h"
-#include "common/config/own_data.h"
+#include "common/setup/facts.h"
+#include "common/setup/own_data.h"
 #include "google/protobuf/util/message_differencer.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/data/temp_files.h"

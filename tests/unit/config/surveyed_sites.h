@@ -12,12 +12,12 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
-#include "common/config/dp_counts.h"
 #include "common/config/dp_plan.h"
 #include "common/config/load.h"
-#include "common/config/secure_survey.h"
-#include "common/config/survey.h"
 #include "common/privacy/noise.h"
+#include "common/survey/dp_counts.h"
+#include "common/survey/secure_survey.h"
+#include "common/survey/survey.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/data/temp_files.h"
 

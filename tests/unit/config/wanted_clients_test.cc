@@ -8,7 +8,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
-#include "common/config/explain.h"
+#include "common/costs/explain.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/config/run_errors.h"
 

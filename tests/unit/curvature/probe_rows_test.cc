@@ -6,8 +6,8 @@
 #include <string>
 #include <vector>
 
-#include "common/config/build.h"
 #include "common/config/load.h"
+#include "common/setup/build.h"
 
 namespace parley {
 namespace {

@@ -5,9 +5,9 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "common/config/facts.h"
 #include "common/config/load.h"
-#include "common/config/start.h"
+#include "common/setup/facts.h"
+#include "common/setup/start.h"
 #include "tests/support/status_matchers.h"
 #include "tools/sim/simulator.h"
 #include "tools/study/decentralization/lockstep_peers.h"

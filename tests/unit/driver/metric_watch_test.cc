@@ -6,11 +6,11 @@
 #include <optional>
 #include <string>
 
-#include "common/config/explain.h"
 #include "common/config/goals.h"
-#include "common/config/ineffective_settings.h"
 #include "common/config/load.h"
 #include "common/config/validate.h"
+#include "common/costs/explain.h"
+#include "common/features/ineffective_settings.h"
 #include "tests/support/status_matchers.h"
 
 namespace parley {

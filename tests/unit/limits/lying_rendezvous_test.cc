@@ -13,7 +13,7 @@
 #include "client/session/message_check.h"
 #include "common/base/clock.h"
 #include "common/config/load.h"
-#include "common/config/start.h"
+#include "common/setup/start.h"
 #include "common/wire/spec.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/files/files_testing.h"

@@ -2,12 +2,12 @@ parley_test(round_machine_test MACHINES
   SOURCES direction_test.cc discretion_test.cc end_test.cc faults_test.cc happy_path_test.cc inline_test.cc join_test.cc lost_test.cc
     min_updates_test.cc next_values_test.cc permits_test.cc
     policies_test.cc programs_test.cc random_test.cc reception_test.cc round_world.cc stall_test.cc survey_test.cc update_check_test.cc
-  LIBS parley_server_programs parley_test_support)
+  LIBS parley_server_algorithms parley_test_support)
 
 parley_test(privacy_budget_test MACHINES
   SOURCES privacy_budget_test.cc round_world.cc
-  LIBS parley_server_programs parley_test_support)
+  LIBS parley_server_algorithms parley_test_support)
 
 parley_test(survey_questions_test MACHINES
   SOURCES survey_questions_test.cc
-  LIBS parley_server_programs parley_client_session parley_test_support)
+  LIBS parley_server_algorithms parley_client_session parley_test_support)

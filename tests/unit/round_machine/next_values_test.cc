@@ -1,5 +1,5 @@
 // The loss that the clients' steps are divided by: made from what they told.
-#include "server/programs/next_values.h"
+#include "server/algorithms/next_values.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,6 +1,6 @@
 // The coordinator's side of privacy.dp: the account, and the rounds that it
 // allows.
-#include "server/programs/privacy_budget.h"
+#include "server/algorithms/privacy_budget.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -11,8 +11,8 @@
 #include <vector>
 
 #include "client/sdk/private_trainer.h"
-#include "common/config/client_features.h"
 #include "common/config/defaults.h"
+#include "common/features/client_features.h"
 #include "common/privacy/noise.h"
 #include "common/privacy/tally.h"
 #include "server/aggregators/variances.h"

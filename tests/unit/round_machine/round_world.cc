@@ -9,7 +9,7 @@
 #include "absl/strings/str_join.h"
 #include "common/wire/protocol.h"
 #include "common/wire/spec.h"
-#include "server/programs/programs.h"
+#include "server/algorithms/programs.h"
 
 namespace parley {
 namespace {

@@ -7,8 +7,8 @@
 #include "client/session/survey_job.h"
 #include "common/wire/protocol.h"
 #include "server/aggregators/masked_sum.h"
-#include "server/programs/secure/secure_program.h"
-#include "server/programs/survey.h"
+#include "server/algorithms/secure/secure_program.h"
+#include "server/algorithms/survey.h"
 #include "server/round/survey_machine.h"
 #include "tests/unit/config/surveyed_sites.h"
 

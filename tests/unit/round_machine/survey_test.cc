@@ -1,5 +1,5 @@
 // The survey, as its clients see it on the wire.
-#include "server/programs/survey.h"
+#include "server/algorithms/survey.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

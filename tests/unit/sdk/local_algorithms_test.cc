@@ -9,9 +9,9 @@
 #include "absl/strings/str_cat.h"
 #include "client/session/config_trainer.h"
 #include "common/analysis/direction.h"
-#include "common/config/build.h"
 #include "common/config/defaults.h"
 #include "common/config/load.h"
+#include "common/setup/build.h"
 #include "parley/v1/run.pb.h"
 #include "tests/support/status_matchers.h"
 

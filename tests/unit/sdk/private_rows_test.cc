@@ -7,9 +7,9 @@
 #include "absl/strings/str_cat.h"
 #include "client/sdk/private_trainer.h"
 #include "client/session/config_trainer.h"
-#include "common/config/build.h"
 #include "common/config/load.h"
-#include "common/config/own_data.h"
+#include "common/setup/build.h"
+#include "common/setup/own_data.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/data/temp_files.h"
 

@@ -1,6 +1,6 @@
 #include "tools/sim/part_trainers.h"
 
-#include "common/config/facts.h"
+#include "common/setup/facts.h"
 #include "tests/unit/sim/runs.h"
 
 namespace parley {

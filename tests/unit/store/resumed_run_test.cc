@@ -9,8 +9,8 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "common/config/facts.h"
 #include "common/config/run_text.h"
+#include "common/setup/facts.h"
 #include "server/store/run_store.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/store/folder.h"

@@ -6,7 +6,7 @@
 
 #include <cmath>
 
-#include "common/config/aggregation_traits.h"
+#include "common/features/aggregation_traits.h"
 #include "tests/unit/strategies/aggregations.h"
 #include "tests/unit/strategies/updates.h"
 

@@ -5,7 +5,7 @@
 
 #include <algorithm>
 
-#include "common/config/aggregation_traits.h"
+#include "common/features/aggregation_traits.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/strategies/aggregations.h"
 #include "tests/unit/strategies/updates.h"

@@ -12,13 +12,13 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
-#include "common/config/central_evaluator.h"
 #include "common/config/complaints.h"
-#include "common/config/facts.h"
 #include "common/config/field_notes.h"
 #include "common/config/field_path.h"
 #include "common/config/load.h"
 #include "common/config/overrides.h"
+#include "common/setup/central_evaluator.h"
+#include "common/setup/facts.h"
 #include "tools/study/study_file.h"
 
 namespace parley::compare {

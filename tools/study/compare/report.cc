@@ -12,8 +12,8 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
-#include "common/config/explain.h"
 #include "common/config/load.h"
+#include "common/costs/explain.h"
 #include "common/files/file_io.h"
 #include "tools/study/study_file.h"
 

@@ -7,7 +7,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
-#include "common/config/explain.h"
+#include "common/costs/explain.h"
 #include "common/report/metrics_log.h"
 #include "tools/study/cell_folder.h"
 

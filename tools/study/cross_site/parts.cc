@@ -9,14 +9,14 @@
 
 #include "absl/strings/numbers.h"
 #include "common/base/status_macros.h"
-#include "common/config/build.h"
-#include "common/config/exported_rules.h"
-#include "common/config/facts.h"
-#include "common/config/survey_result.h"
 #include "common/data/csv_rows.h"
 #include "common/data/encoding.h"
 #include "common/data/spelling.h"
 #include "common/prepare/column_summarizer.h"
+#include "common/setup/build.h"
+#include "common/setup/exported_rules.h"
+#include "common/setup/facts.h"
+#include "common/survey/survey_result.h"
 #include "tools/sim/client_name.h"
 
 namespace parley {

@@ -10,11 +10,11 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
-#include "common/config/build.h"
 #include "common/config/complaints.h"
 #include "common/config/field_path.h"
 #include "common/config/load.h"
 #include "common/onnx/exported_file.h"
+#include "common/setup/build.h"
 #include "tools/study/decentralization/plan.h"
 #include "tools/study/study_file.h"
 

@@ -7,7 +7,7 @@
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/config/run_gossip.h"
-#include "common/config/start.h"
+#include "common/setup/start.h"
 #include "tools/sim/client_name.h"
 
 namespace parley::decentralization {

@@ -1,0 +1,52 @@
+#include "common/costs/compression_costs.h"
+
+#include <algorithm>
+
+#include "common/base/status_macros.h"
+#include "common/config/compression.h"
+#include "common/config/saturating.h"
+#include "common/setup/start.h"
+#include "common/wire/coded_payload.h"
+#include "common/wire/spec.h"
+
+namespace parley {
+
+absl::Status CountCompression(const v1::RunConfig& config, int64_t evaluations,
+                              RunCosts& costs) {
+  PARLEY_ASSIGN_OR_RETURN(const ParameterSpec spec, ModelSpecOf(config));
+  const int64_t whole = costs.uncompressed_bytes = TravellingSpec(spec).bytes();
+  const int64_t rounds = config.stop().rounds();
+  int64_t extra = 0;  // Traffic besides that of the training tasks.
+  if (const auto codec = DownloadCodec(config, spec)) {
+    const auto step =
+        static_cast<int64_t>(codec->max_bytes() + kStepHeaderBytes);
+    // A client gets a step for each round since it was last selected.
+    costs.bytes_down_per_client =
+        std::min(whole, Times(step, costs.clients) / costs.asked);
+    // An evaluation only brings the next step forward.
+    costs.evaluation_bytes_down = 0;
+    if (!ClientsDeriveStart(config)) {
+      extra = Times(std::min(costs.clients, Times(rounds, costs.asked)),
+                    whole - costs.bytes_down_per_client);
+    }
+    // The previous model, the residual, and two copies of the latest steps.
+    costs.coordinator_memory = Plus(costs.coordinator_memory, Times(3, whole));
+    costs.client_memory = Plus(costs.client_memory, whole);
+  } else {
+    extra = Times(evaluations, costs.evaluation_bytes_down);
+  }
+  if (const auto codec = UploadCodec(config, spec)) {
+    costs.bytes_up_per_client = static_cast<int64_t>(codec->max_bytes());
+    costs.coordinator_memory = Plus(costs.coordinator_memory, whole);
+    // Without --state, four versions of the residual may be in memory.
+    costs.client_memory = Plus(costs.client_memory, Times(4, whole));
+  }
+  costs.bytes_down_per_round = Times(costs.asked, costs.bytes_down_per_client);
+  costs.bytes_up_per_round = Times(costs.asked, costs.bytes_up_per_client);
+  costs.bytes_in_all = Plus(
+      extra, Times(rounds,
+                   Plus(costs.bytes_down_per_round, costs.bytes_up_per_round)));
+  return absl::OkStatus();
+}
+
+}  // namespace parley

@@ -1,0 +1,45 @@
+// Which settings of a federated run keep state from round to round. Inline to
+// avoid a link dependency.
+#ifndef PARLEY_COMMON_FEATURES_CLIENT_STATE_H_
+#define PARLEY_COMMON_FEATURES_CLIENT_STATE_H_
+
+#include "parley/v1/run.pb.h"
+
+namespace parley {
+
+inline bool CompressesUploads(const v1::RunConfig& config) {
+  return config.wire().has_compress() &&
+         config.wire().compress().direction() != v1::Compress::DOWN;
+}
+
+inline bool CompressesDownloads(const v1::RunConfig& config) {
+  return config.wire().has_compress() &&
+         config.wire().compress().direction() != v1::Compress::UP;
+}
+
+inline bool HasPersonalLayers(const v1::RunConfig& config) {
+  return !config.personal().tensors().empty() || config.personal().batch_norm();
+}
+
+inline bool HasPersonalModels(const v1::RunConfig& config) {
+  return HasPersonalLayers(config) || config.personal().has_ditto();
+}
+
+// With privacy.dp, personal layers advance in every round as other LOCAL
+// tensors do: the coordinator must not choose what a noised update starts from.
+inline bool VersionsPersonalLayers(const v1::RunConfig& config) {
+  return HasPersonalLayers(config) && !config.privacy().has_dp();
+}
+
+// Returns whether clients keep state that advances only if their update counts
+// (Task.state_round).
+inline bool KeepsClientState(const v1::RunConfig& config) {
+  return config.aggregation().has_scaffold() || CompressesUploads(config) ||
+         config.wire().overlap() || config.personal().has_ditto() ||
+         VersionsPersonalLayers(config) ||
+         config.local().keep_optimizer_state();
+}
+
+}  // namespace parley
+
+#endif  // PARLEY_COMMON_FEATURES_CLIENT_STATE_H_

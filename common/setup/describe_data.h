@@ -1,0 +1,35 @@
+// Reads the CSV data that a run's `describe` is about.
+#ifndef PARLEY_COMMON_SETUP_DESCRIBE_DATA_H_
+#define PARLEY_COMMON_SETUP_DESCRIBE_DATA_H_
+
+#include <cstdint>
+#include <string>
+
+#include "absl/status/statusor.h"
+#include "common/base/json.h"
+#include "common/statistics/description_counts.h"
+#include "common/statistics/site_table.h"
+#include "parley/v1/run.pb.h"
+
+namespace parley {
+
+DescriptionOptions DescriptionOptionsOf(const v1::RunConfig& config);
+
+// Reads the run's columns and the target from all rows of the data that `spec`
+// names (own_data_form.h), except for those that its skip_missing drops.
+// Returns InvalidArgument if it is not CSV data, and the errors of CsvRows.
+absl::StatusOr<SiteTable> ReadOwnTable(const std::string& spec,
+                                       const v1::RunConfig& config);
+
+// Returns a client's answer to a question of the run's description. The site's
+// limit `min_rows` applies if it is larger than the run's.
+absl::StatusOr<v1::UpdateReady> DescribeOwn(
+    const std::string& spec, const v1::RunConfig& config, int64_t min_rows,
+    const v1::DescribeQuestion& question);
+
+// Returns the description of data.train, with its partitions as the sites.
+absl::StatusOr<Json> DescribeTrain(const v1::RunConfig& config);
+
+}  // namespace parley
+
+#endif  // PARLEY_COMMON_SETUP_DESCRIBE_DATA_H_

@@ -1,0 +1,309 @@
+#include "common/survey/secure_survey.h"
+
+#include <algorithm>
+#include <cmath>
+#include <cstring>
+#include <map>
+#include <string>
+#include <utility>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/numbers.h"
+#include "absl/strings/str_cat.h"
+#include "common/base/status_macros.h"
+#include "common/base/utf8.h"
+#include "common/data/codes.h"
+#include "common/prepare/column_summarizer.h"
+#include "common/privacy/set_sketch.h"
+#include "common/setup/facts.h"
+
+namespace parley {
+namespace {
+
+enum ColumnCount {
+  kNumbers,
+  kTexts,
+  kMissing,
+  kSummed,
+  kChunks,
+  kColumnCounts
+};
+
+// A string of the sketch is a tag of this many bytes and a value. The tag is
+// one of these, or a column's place in the question.
+constexpr size_t kTagBytes = 4;
+constexpr char kNumberLabelTag[] = "numb";  // The bytes of a double.
+constexpr char kTextLabelTag[] = "text";
+constexpr char kClassesTag[] = "clas";  // DataSummary.classes, in decimal.
+
+void AddValues(const v1::ColumnSummary& column, int place, bool as_written,
+               StringCounts& out) {
+  for (const v1::TextCount& value : column.text()) {
+    out[absl::StrCat(absl::Dec(place, absl::kZeroPad4),
+                     TextOf(value, as_written))] += value.rows();
+  }
+}
+
+void AddLabels(const v1::DataSummary& summary, StringCounts& out) {
+  for (const double label : summary.label()) {
+    std::string bytes(sizeof label, 0);
+    std::memcpy(bytes.data(), &label, sizeof label);
+    out[kNumberLabelTag + bytes] = 1;
+  }
+  for (const std::string& label : summary.label_text()) {
+    out[kTextLabelTag + label] = 1;
+  }
+  if (summary.classes() > 0) {
+    out[absl::StrCat(kClassesTag, summary.classes())] = 1;
+  }
+}
+
+int64_t ChunksOf(const StringCounts& strings) {
+  int64_t chunks = 0;
+  for (const auto& [text, count] : strings) chunks += SketchChunks(text.size());
+  return chunks;
+}
+
+absl::StatusOr<Tally> TallyTotals(
+    bool as_written, const std::vector<const v1::ColumnSummary*>& columns,
+    const v1::DataSummary& summary) {
+  std::vector<int64_t> counts;
+  std::vector<ExactSum> sums;
+  for (const v1::ColumnSummary* column : columns) {
+    StringCounts values;
+    AddValues(*column, 0, as_written, values);
+    counts.insert(
+        counts.end(),
+        {column->numbers(), column->texts(), column->missing(),
+         column->has_sum() ? column->numbers() : 0, ChunksOf(values)});
+    for (const v1::ExactSum* sum : {&column->sum(), &column->square_sum()}) {
+      PARLEY_ASSIGN_OR_RETURN(sums.emplace_back(), ExactSum::FromProto(*sum));
+    }
+  }
+  StringCounts labels;
+  AddLabels(summary, labels);
+  Tally tally;
+  tally.SetCounts("rows", {summary.rows()});
+  tally.SetCounts("counts", counts);
+  tally.SetReals("sums", sums);
+  tally.SetCounts("label_chunks", {ChunksOf(labels)});
+  return tally;
+}
+
+Tally TallyValues(const v1::SurveyQuestion& question,
+                  const std::vector<const v1::ColumnSummary*>& columns,
+                  const v1::DataSummary& summary) {
+  StringCounts strings;
+  std::vector<int64_t> others;
+  for (const v1::ColumnSummary* column : columns) {
+    AddValues(*column, static_cast<int>(others.size()), question.as_written(),
+              strings);
+    others.push_back(column->other_texts());
+  }
+  if (question.values().labels()) AddLabels(summary, strings);
+  Tally tally;
+  tally.SetCounts("sketch", MakeSetSketch(strings, question.values().chunks()));
+  tally.SetCounts("others", others);
+  return tally;
+}
+
+absl::Status TooManyValues() {
+  return absl::InvalidArgumentError(absl::StrCat(
+      "the clients have too many different text values and labels for "
+      "privacy.secure_sum, which takes ",
+      kMaxSketchChunks,
+      " short ones: declare the categories in data.prepare.column and the "
+      "labels in model.class_names, raise data.prepare.min_rows, or leave out "
+      "columns with data.columns"));
+}
+
+class SecureQuestionnaire final : public Questionnaire {
+ public:
+  SecureQuestionnaire(std::vector<v1::PrepareColumn> columns, bool labels,
+                      bool as_written)
+      : ways_(std::move(columns)),
+        asks_labels_(labels),
+        as_written_(as_written && !ways_.empty()) {
+    if (ways_.empty() && !labels) return;
+    question_.emplace().mutable_totals();
+    question_->set_as_written(as_written_);
+    for (const auto& way : ways_) question_->add_columns(way.name());
+  }
+
+  std::optional<v1::SurveyQuestion> Question() const override {
+    return question_;
+  }
+
+  absl::Status Take(const Tally& sum, int32_t clients) override {
+    const v1::SurveyQuestion asked = *std::exchange(question_, std::nullopt);
+    return asked.has_totals() ? TakeTotals(sum, clients)
+                              : TakeValues(asked, sum);
+  }
+
+  absl::StatusOr<FittedColumn> Fit(
+      const v1::PrepareColumn& column) const override {
+    const Pooled& pooled = columns_.at(column.name());
+    return FitColumn(column, {{"", &pooled.summed}, {"", &pooled.rest}});
+  }
+
+  const v1::DataSummary* Labels() const override {
+    return asks_labels_ ? &labels_ : nullptr;
+  }
+
+ private:
+  // A column as if two clients had it: one stands for those that have only
+  // numbers and have summed them, and the other for everything else.
+  struct Pooled {
+    v1::ColumnSummary summed, rest;
+  };
+
+  absl::Status TakeTotals(const Tally& sum, int32_t clients) {
+    const std::vector<int64_t> counts = sum.Counts("counts");
+    const std::vector<ExactSum> sums = sum.Reals("sums");
+    const std::vector<int64_t> label_chunks = sum.Counts("label_chunks");
+    const auto possible = [](int64_t count) { return count >> 40 == 0; };
+    if (counts.size() != kColumnCounts * ways_.size() ||
+        sums.size() != 2 * ways_.size() || label_chunks.size() != 1 ||
+        !absl::c_all_of(counts, possible) || !possible(label_chunks[0])) {
+      return MalformedSurveySum();
+    }
+    v1::SurveyQuestion next;
+    next.set_as_written(as_written_);
+    int64_t chunks = asks_labels_ ? label_chunks[0] : 0;
+    for (size_t i = 0; i < ways_.size(); ++i) {
+      const v1::PrepareColumn& way = ways_[i];
+      const int64_t* const count = &counts[kColumnCounts * i];
+      auto& [summed, rest] = columns_[way.name()];
+      summed.set_name(way.name());
+      summed.set_numbers(count[kSummed]);
+      if (count[kSummed] > 0) {
+        *summed.mutable_sum() = sums[2 * i].ToProto();
+        *summed.mutable_square_sum() = sums[2 * i + 1].ToProto();
+      }
+      rest.set_name(way.name());
+      rest.set_numbers(count[kNumbers] - count[kSummed]);
+      rest.set_texts(count[kTexts]);
+      rest.set_missing(count[kMissing]);
+      if (as_written_) {
+        summed.set_as_written(false);
+        rest.set_as_written(false);
+      }
+      if (way.has_text() || (!way.has_number() && count[kTexts] > 0)) {
+        next.add_columns(way.name());
+        chunks += count[kChunks];
+      }
+    }
+    if (chunks == 0) return absl::OkStatus();
+    // The union has between `chunks` / `clients` and `chunks` chunks.
+    if (chunks > kMaxSketchChunks * clients) return TooManyValues();
+    next.mutable_values()->set_chunks(std::min(chunks, kMaxSketchChunks));
+    next.mutable_values()->set_labels(asks_labels_);
+    question_ = std::move(next);
+    return absl::OkStatus();
+  }
+
+  absl::Status TakeValues(const v1::SurveyQuestion& asked, const Tally& sum) {
+    const std::vector<int64_t> others = sum.Counts("others");
+    if (std::ssize(others) != asked.columns_size()) return MalformedSurveySum();
+    const std::optional<StringCounts> strings =
+        ReadSetSketch(sum.Counts("sketch"), asked.values().chunks());
+    if (!strings) {
+      if (asked.values().chunks() == kMaxSketchChunks) return TooManyValues();
+      return absl::InvalidArgumentError(
+          "the clients' text values and labels cannot be decoded from their "
+          "secure sum. If no client's data has changed during the survey, "
+          "declare the categories in data.prepare.column and the labels in "
+          "model.class_names");
+    }
+    for (int i = 0; i < asked.columns_size(); ++i) {
+      columns_[asked.columns(i)].rest.set_other_texts(others[i]);
+    }
+    for (const auto& [text, count] : *strings) {
+      if (text.size() < kTagBytes || !TakeString(asked, text, count)) {
+        return MalformedSurveySum();
+      }
+    }
+    absl::c_sort(*labels_.mutable_label());
+    return absl::OkStatus();
+  }
+
+  // Returns false if the string is malformed.
+  bool TakeString(const v1::SurveyQuestion& asked, const std::string& text,
+                  int64_t count) {
+    const std::string tag = text.substr(0, kTagBytes);
+    const std::string value = text.substr(kTagBytes);
+    if (tag == kNumberLabelTag) {
+      double label = NAN;
+      if (value.size() == sizeof label) {
+        std::memcpy(&label, value.data(), sizeof label);
+      }
+      labels_.add_label(label);
+      return std::isfinite(label);
+    }
+    if (!IsUtf8(value)) return false;
+    if (tag == kTextLabelTag) {
+      labels_.add_label_text(value);
+      return true;
+    }
+    int number;
+    if (!absl::SimpleAtoi(tag == kClassesTag ? value : tag, &number)) {
+      return false;
+    }
+    if (tag == kClassesTag) {
+      labels_.set_classes(std::max<int64_t>(labels_.classes(), number));
+      return true;
+    }
+    if (number < 0 || number >= asked.columns_size()) return false;
+    v1::ColumnSummary& column = columns_[asked.columns(number)].rest;
+    v1::TextCount& added = *column.add_text();
+    added.set_text(as_written_ ? FieldText(value, FieldForm()) : value);
+    added.set_rows(count);
+    if (added.text() != value) added.set_written(value);
+    // A site reports a zero fraction only if it also has the number without.
+    if (as_written_ && (IsCode(value) || WithoutZeroFraction(value) != value))
+      column.set_as_written(true);
+    return true;
+  }
+
+  const std::vector<v1::PrepareColumn> ways_;
+  const bool asks_labels_;
+  const bool as_written_;
+  std::optional<v1::SurveyQuestion> question_;
+  std::map<std::string, Pooled> columns_;
+  v1::DataSummary labels_;
+};
+
+}  // namespace
+
+std::unique_ptr<Questionnaire> MakeSecureQuestionnaire(
+    const v1::RunConfig& config, std::vector<v1::PrepareColumn> columns,
+    bool as_written) {
+  const bool labels = TargetKindOf(config.model()) != TargetKind::kReal &&
+                      config.model().class_names().empty();
+  return std::make_unique<SecureQuestionnaire>(std::move(columns), labels,
+                                               as_written);
+}
+
+absl::StatusOr<Tally> TallySummary(const v1::SurveyQuestion& question,
+                                   const v1::DataSummary& summary) {
+  if (!(question.has_totals() || question.has_values()) ||
+      question.columns_size() > kMaxSurveyedColumns ||
+      question.values().chunks() > kMaxSketchChunks) {
+    return InvalidSurveyQuestion();
+  }
+  std::map<absl::string_view, const v1::ColumnSummary*> unasked;
+  for (const v1::ColumnSummary& column : summary.column()) {
+    unasked[column.name()] = &column;
+  }
+  std::vector<const v1::ColumnSummary*> columns;
+  for (const std::string& name : question.columns()) {
+    const auto column = unasked.extract(name);
+    if (column.empty()) return InvalidSurveyQuestion();
+    columns.push_back(column.mapped());
+  }
+  if (question.has_totals())
+    return TallyTotals(question.as_written(), columns, summary);
+  return TallyValues(question, columns, summary);
+}
+
+}  // namespace parley

@@ -1,0 +1,26 @@
+// The survey of a run with privacy.secure_sum and without privacy.dp. It fits
+// the same preparation as a plain survey, from sums alone.
+#ifndef PARLEY_COMMON_SURVEY_SECURE_SURVEY_H_
+#define PARLEY_COMMON_SURVEY_SECURE_SURVEY_H_
+
+#include <memory>
+#include <vector>
+
+#include "common/survey/questionnaire.h"
+
+namespace parley {
+
+// `columns` are those that need statistics.
+// `as_written` says that all clients can report codes such as 0420.
+std::unique_ptr<Questionnaire> MakeSecureQuestionnaire(
+    const v1::RunConfig& config, std::vector<v1::PrepareColumn> columns,
+    bool as_written);
+
+// Returns a client's answer, given its SummarizeOwn. Returns InvalidArgument if
+// the question is invalid.
+absl::StatusOr<Tally> TallySummary(const v1::SurveyQuestion& question,
+                                   const v1::DataSummary& summary);
+
+}  // namespace parley
+
+#endif  // PARLEY_COMMON_SURVEY_SECURE_SURVEY_H_

@@ -1,0 +1,370 @@
+#include "common/survey/survey.h"
+
+#include <algorithm>
+#include <cmath>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <utility>
+#include <variant>
+
+#include "absl/strings/str_cat.h"
+#include "common/base/status_macros.h"
+#include "common/config/dp_plan.h"
+#include "common/config/image_rules.h"
+#include "common/config/validate.h"
+#include "common/data/csv_number.h"
+#include "common/data/csv_rows.h"
+#include "common/data/spelling.h"
+#include "common/prepare/column_summarizer.h"
+#include "common/privacy/noise.h"
+#include "common/setup/build.h"
+#include "common/setup/facts.h"
+#include "common/setup/own_data.h"
+#include "common/survey/dp_counts.h"
+#include "common/wire/protocol.h"
+
+namespace parley {
+namespace {
+
+// What else stands in the message.
+constexpr size_t kEnvelope = 4096;
+// More names may not fit into a client's answer.
+constexpr int64_t kMostComparedColumns = 100'000;
+
+// Returns the one of `names` that a file's column matches, or else `column`.
+std::string SpelledAs(const std::vector<std::string>& names,
+                      const std::string& column) {
+  if (std::find(names.begin(), names.end(), column) != names.end()) {
+    return column;
+  }
+  for (const std::string& name : names) {
+    if (NameKey(name) == NameKey(column)) return name;
+  }
+  return column;
+}
+
+class Summarizer final : public CsvListener {
+ public:
+  // `asked` is CsvOptions::columns, which a file may spell in another case.
+  Summarizer(const v1::Prepare& prepare, std::vector<std::string> asked)
+      : prepare_(prepare), asked_(std::move(asked)) {}
+
+  void Begin(const std::vector<std::string>& columns, FieldForm form) override {
+    form_ = form;
+    for (const std::string& column : asked_.empty() ? columns : asked_) {
+      std::optional<v1::PrepareColumn> way = WayOf(prepare_, column);
+      columns_.push_back(way ? std::make_unique<ColumnSummarizer>(
+                                   *std::move(way), prepare_.min_rows())
+                             : nullptr);
+    }
+  }
+  void Take(absl::Span<const absl::string_view> fields) override {
+    ++rows_;
+    for (size_t i = 0; i < fields.size(); ++i) {
+      if (columns_[i]) columns_[i]->Add(fields[i], form_);
+    }
+  }
+
+  absl::StatusOr<v1::DataSummary> Finish() && {
+    std::map<std::string, v1::ColumnSummary> by_name;
+    for (const auto& column : columns_) {
+      if (column == nullptr) continue;
+      PARLEY_ASSIGN_OR_RETURN(v1::ColumnSummary summary,
+                              std::move(*column).Finish());
+      const std::string name = summary.name();
+      by_name.emplace(name, std::move(summary));
+    }
+    v1::DataSummary summary;
+    summary.set_rows(rows_);
+    for (auto& [name, column] : by_name) {
+      *summary.add_column() = std::move(column);
+    }
+    return summary;
+  }
+
+ private:
+  const v1::Prepare& prepare_;
+  const std::vector<std::string> asked_;
+  FieldForm form_;
+  std::vector<std::unique_ptr<ColumnSummarizer>> columns_;  // null: not asked
+  int64_t rows_ = 0;
+};
+
+void TellLabels(const SourceTargets& targets, v1::DataSummary* summary) {
+  if (!targets.labels.empty()) {
+    summary->mutable_label_text()->Assign(targets.labels.begin(),
+                                          targets.labels.end());
+    return;
+  }
+  const std::set<double> labels(targets.values.begin(), targets.values.end());
+  summary->mutable_label()->Assign(labels.begin(), labels.end());
+  summary->mutable_label_written()->Assign(targets.spellings.begin(),
+                                           targets.spellings.end());
+  summary->set_classes(targets.classes);
+}
+
+// The columns of a CSV file, where they are not prepared.
+v1::DataSummary Named(const std::vector<std::string>& columns) {
+  v1::DataSummary summary;
+  for (const std::string& column : columns) {
+    summary.add_column()->set_name(column);
+  }
+  return summary;
+}
+
+// Reads only the beginning of the file.
+absl::StatusOr<v1::DataSummary> NamesIn(const CsvOptions& csv) {
+  PARLEY_ASSIGN_OR_RETURN(const CsvRows rows, CsvRows::Open(csv));
+  return Named(csv.columns.empty() ? rows.FeatureColumns() : csv.columns);
+}
+
+absl::StatusOr<v1::DataSummary> SummarizeCsv(const CsvOptions& csv,
+                                             const v1::RunConfig& config) {
+  const v1::Data& data = config.data();
+  if (config.privacy().has_dp()) return NamesIn(csv);
+  SourceTargets targets;
+  std::vector<int64_t> rows;
+  if (data.held_out() > 0 || !data.has_prepare()) {
+    PARLEY_ASSIGN_OR_RETURN(targets, LoadCsvTargets(csv));
+    PARLEY_ASSIGN_OR_RETURN(RowSplit split,
+                            SplitOwn(data, targets, config.seed()));
+    rows = std::move(split.first);
+  }
+  v1::DataSummary summary;
+  if (data.has_prepare()) {
+    Summarizer summarizer(data.prepare(), csv.columns);
+    PARLEY_ASSIGN_OR_RETURN(
+        targets, ListenToCsv(csv, rows.empty() ? RowFilter() : RowFilter(rows),
+                             summarizer));
+    PARLEY_ASSIGN_OR_RETURN(summary, std::move(summarizer).Finish());
+  } else {
+    summary = Named(csv.columns.empty() ? targets.columns : csv.columns);
+    summary.set_rows(static_cast<int64_t>(rows.size()));
+  }
+  if (TargetKindOf(config.model()) != TargetKind::kReal) {
+    TellLabels(targets, &summary);
+  }
+  return summary;
+}
+
+// The answer to a run that ComparesColumns: empty unless the data is CSV.
+absl::StatusOr<v1::DataSummary> NameColumns(const DataSource& source,
+                                            const v1::RunConfig& config) {
+  if (!std::holds_alternative<CsvOptions>(source.kind)) {
+    return v1::DataSummary();
+  }
+  CsvOptions csv = std::get<CsvOptions>(source.kind);
+  // An exported model takes its inputs by position, so they are not sorted.
+  csv.by_name = !config.model().has_exported();
+  PARLEY_ASSIGN_OR_RETURN(v1::DataSummary names, NamesIn(csv));
+  PARLEY_RETURN_IF_ERROR(CheckFacts(config, names.column_size(), 0));
+  return names;
+}
+
+// Summarizes data that has no named columns.
+absl::StatusOr<v1::DataSummary> SummarizeUnnamed(const DataSource& source,
+                                                 const v1::RunConfig& config) {
+  if (config.data().has_prepare()) {
+    return absl::InvalidArgumentError(
+        "the run sets data.prepare, which requires CSV data");
+  }
+  const bool dp = config.privacy().has_dp();
+  if (std::holds_alternative<TextOptions>(source.kind)) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        "the run file must set ",
+        NeedsRowCount(config) ? "privacy.dp.rows, " : "",
+        "model.features and model.classes if clients use their own text data"));
+  }
+  v1::DataSummary summary;
+  // One row could decide the highest index.
+  if (dp && std::holds_alternative<LibsvmOptions>(source.kind)) {
+    summary.set_features(config.model().features());
+    return summary;
+  }
+  PARLEY_ASSIGN_OR_RETURN(const SourceTargets targets, LoadTargets(source));
+  summary.set_features(targets.features);
+  if (dp) return summary;
+  summary.set_rows(static_cast<int64_t>(targets.values.size()));
+  if (TargetKindOf(config.model()) != TargetKind::kReal) {
+    TellLabels(targets, &summary);
+  }
+  return summary;
+}
+
+// Runs the survey of privacy.dp as if one client had all of data.train.
+absl::StatusOr<std::vector<std::string>> PrepareTrainWithNoise(
+    const CsvOptions& csv, v1::RunConfig* config) {
+  PARLEY_ASSIGN_OR_RETURN(v1::DataSummary names, NamesIn(csv));
+  names.set_renyi_order(0);
+  const std::vector<ClientSummary> all = {{"data.train", std::move(names)}};
+  PARLEY_ASSIGN_OR_RETURN(const std::unique_ptr<Questionnaire> questionnaire,
+                          MakeQuestionnaire(all, *config));
+  KeyStream random(RandomKey(), "survey");
+  while (const auto question = questionnaire->Question()) {
+    const double multiplier = SurveyBudgetOf(*config).noise_multiplier;
+    if (!(multiplier > 0 && std::isfinite(multiplier))) {
+      return absl::InvalidArgumentError(
+          "privacy.dp.survey_share is too small to measure the columns of "
+          "data.train: raise it, or declare them in data.prepare.column");
+    }
+    PARLEY_ASSIGN_OR_RETURN(const ExactCounts exact,
+                            CountCsv(csv, *config, *question));
+    const GaussianMechanism mechanism = {
+        exact.clip_norm, multiplier / std::sqrt(question->share())};
+    Tally noised;
+    for (const auto& [name, entry] : exact.counts.entries()) {
+      std::vector<int64_t> counts = exact.counts.Counts(name);
+      NoiseCounts(mechanism, random, absl::MakeSpan(counts));
+      noised.SetCounts(name, counts);
+    }
+    PARLEY_RETURN_IF_ERROR(questionnaire->Take(noised, 1));
+  }
+  PARLEY_ASSIGN_OR_RETURN(std::vector<std::string> notes,
+                          StateColumns(all, config, questionnaire.get()));
+  const std::vector<std::string> more = questionnaire->Complete(*config);
+  notes.insert(notes.end(), more.begin(), more.end());
+  return notes;
+}
+
+}  // namespace
+
+bool NeedsSurvey(const v1::RunConfig& config) {
+  const v1::Model& model = config.model();
+  if (config.data().has_train() || model.has_custom()) return false;
+  if (NeedsRowCount(config)) return true;
+  if (config.data().has_prepare()) {
+    return config.data().prepare().prepared().empty();
+  }
+  return !model.has_features() ||
+         (!model.has_classes() && TargetKindOf(model) == TargetKind::kClass);
+}
+
+bool NeedsRowCount(const v1::RunConfig& config) {
+  return ProtectsRows(config) && !config.data().has_train() &&
+         !config.privacy().dp().has_rows();
+}
+
+bool ComparesColumns(const v1::RunConfig& config) {
+  const v1::Data& data = config.data();
+  return data.by_name() && data.columns().empty() && !data.has_train() &&
+         !data.has_prepare() && !data.test().has_text() && !data.has_images() &&
+         !config.model().has_custom() && !NeedsSurvey(config) &&
+         config.model().features() <= kMostComparedColumns;
+}
+
+std::vector<std::string> ColumnsToRead(const v1::Data& data) {
+  std::vector<std::string> columns(data.columns().begin(),
+                                   data.columns().end());
+  if (!data.has_prepare() || data.prepare().has_auto_() ||
+      !data.prepare().prepared().empty()) {
+    return columns;
+  }
+  // skip_missing must not look at columns that are no features.
+  std::vector<std::string> listed;
+  for (const v1::PrepareColumn& way : data.prepare().column()) {
+    if (columns.empty() || std::find(columns.begin(), columns.end(),
+                                     way.name()) != columns.end()) {
+      listed.push_back(way.name());
+    }
+  }
+  return listed;
+}
+
+int SurveyedClients(const v1::RunConfig& config) {
+  return config.has_gossip() ? config.data().partition().parts()
+                             : config.cohort().min();
+}
+
+absl::StatusOr<DataSource> SurveyedSource(const std::string& spec,
+                                          const v1::RunConfig& config) {
+  PARLEY_RETURN_IF_ERROR(CheckRun(config));
+  DataSource source;
+  source.seed = config.seed();
+  PARLEY_ASSIGN_OR_RETURN(source.kind, ReadOwnDataForm(spec));
+  if (auto* const folder = std::get_if<ImageFolderOptions>(&source.kind)) {
+    PARLEY_ASSIGN_OR_RETURN(*folder, OwnFolderOptions(config.data(), *folder));
+  } else if (auto* const csv = std::get_if<CsvOptions>(&source.kind)) {
+    csv->columns = ColumnsToRead(config.data());
+    csv->by_name = true;
+    csv->group = config.data().held_out_by_column();
+    csv->unit = config.privacy().dp().unit_column();
+    csv->maker = NoFeatures();
+    ReadOutcomes(config, *csv);
+  } else if (!config.privacy().dp().unit_column().empty()) {
+    return absl::InvalidArgumentError(
+        "the run sets privacy.dp.unit_column, which requires CSV data");
+  }
+  return source;
+}
+
+absl::StatusOr<v1::DataSummary> SummarizeOwn(const std::string& spec,
+                                             const v1::RunConfig& config) {
+  PARLEY_ASSIGN_OR_RETURN(const DataSource source,
+                          SurveyedSource(spec, config));
+  v1::DataSummary summary;
+  if (ComparesColumns(config)) {
+    PARLEY_ASSIGN_OR_RETURN(summary, NameColumns(source, config));
+  } else if (const auto* csv = std::get_if<CsvOptions>(&source.kind)) {
+    PARLEY_ASSIGN_OR_RETURN(summary, SummarizeCsv(*csv, config));
+  } else {
+    PARLEY_ASSIGN_OR_RETURN(summary, SummarizeUnnamed(source, config));
+  }
+  if (summary.ByteSizeLong() > kMaxControlBytes - kEnvelope) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        "the column statistics are too large to send to the coordinator: they "
+        "take ",
+        summary.ByteSizeLong(), " bytes, but the maximum is ",
+        kMaxControlBytes - kEnvelope,
+        ": exclude columns with many distinct values with --data "
+        "...,ignore=COLUMN, or list the columns to use in data.columns"));
+  }
+  return summary;
+}
+
+v1::DataSummary WithoutStatistics(const v1::DataSummary& summary) {
+  v1::DataSummary names;
+  names.set_features(summary.features());
+  names.set_image_channels(summary.image_channels());
+  names.set_image_height(summary.image_height());
+  names.set_image_width(summary.image_width());
+  for (const v1::ColumnSummary& column : summary.column()) {
+    v1::ColumnSummary& named = *names.add_column();
+    named.set_name(column.name());
+    // This says only that the client can report codes.
+    if (column.has_as_written()) named.set_as_written(false);
+  }
+  return names;
+}
+
+absl::StatusOr<std::vector<std::string>> PrepareTrain(v1::RunConfig* config) {
+  const DataSource source = SourceOf(*config, config->data().train(), "train");
+  const CsvOptions& csv = std::get<CsvOptions>(source.kind);
+  const bool dp = config->privacy().has_dp();
+  std::vector<int64_t> rows;
+  if (config->data().held_out() > 0 && !dp) {
+    PARLEY_ASSIGN_OR_RETURN(rows, TrainingRowsOf(*config));
+  }
+  // In the order of the file.
+  if (config->data().columns().empty()) {
+    CsvOptions whole = csv;
+    whole.columns.clear();
+    PARLEY_ASSIGN_OR_RETURN(const CsvRows file, CsvRows::Open(whole));
+    for (const std::string& column : file.FeatureColumns()) {
+      config->mutable_data()->add_columns(SpelledAs(csv.columns, column));
+    }
+  }
+  if (dp) return PrepareTrainWithNoise(csv, config);
+  Summarizer summarizer(config->data().prepare(), csv.columns);
+  PARLEY_RETURN_IF_ERROR(
+      ListenToCsv(csv, rows.empty() ? RowFilter() : RowFilter(rows), summarizer)
+          .status());
+  PARLEY_ASSIGN_OR_RETURN(v1::DataSummary summary,
+                          std::move(summarizer).Finish());
+  std::vector<ClientSummary> all;
+  all.push_back({"data.train", std::move(summary)});
+  return StateColumns(all, config, nullptr);
+}
+
+}  // namespace parley

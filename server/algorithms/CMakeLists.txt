@@ -1,0 +1,26 @@
+# The algorithms, as pure round programs.
+add_library(parley_server_algorithms STATIC
+  client_states.cc
+  cohort_selector.cc
+  description.cc
+  evaluation.cc
+  fed_buff.cc
+  newton.cc
+  next_values.cc
+  privacy_budget.cc
+  private_rounds.cc
+  programs.cc
+  scaffold.cc
+  secure/key_exchange.cc
+  secure/masked_answers.cc
+  secure/opening.cc
+  secure/secure_program.cc
+  secure/secure_sum.cc
+  survey.cc
+  survey_questions.cc
+  totals.cc
+  training.cc
+)
+target_link_libraries(parley_server_algorithms PUBLIC
+  parley_analysis parley_server_aggregators parley_server_round_machine)
+target_precompile_headers(parley_server_algorithms REUSE_FROM parley_precompiled_messages)

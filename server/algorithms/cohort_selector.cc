@@ -1,0 +1,234 @@
+#include "server/algorithms/cohort_selector.h"
+
+#include <algorithm>
+#include <cmath>
+#include <utility>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/str_cat.h"
+#include "common/config/round_values.h"
+#include "common/config/strategy_rules.h"
+#include "common/config/wanted_clients.h"
+#include "common/privacy/sum_graph.h"
+#include "common/wire/encoding.h"
+#include "common/wire/protocol.h"
+#include "common/wire/spec.h"
+#include "server/round/phase.h"
+
+namespace parley {
+namespace {
+
+// Clients redial a restarted coordinator within this time.
+constexpr absl::Duration kReturnTime = absl::Seconds(20);
+// The share of a cohort that suffices by default if the others never return.
+constexpr double kEnough = 0.5;
+
+// Returns the number of clients without which the algorithm completes no round.
+int32_t LeastClients(const v1::RunConfig& config) {
+  return std::max({config.aggregation().fed_buff().size(),
+                   MinUpdates(config.aggregation()),
+                   config.privacy().has_secure_sum() ? kMinSumClients : 1});
+}
+
+}  // namespace
+
+std::optional<step::Wait> AwaitExpected(RoundContext& context, int64_t round) {
+  const v1::Cohort& cohort = context.options.config.cohort();
+  const auto have = static_cast<int32_t>(context.registry.size());
+  const int64_t missing = cohort.expected() - have -
+                          std::ssize(context.registry.misfits().refusals());
+  const absl::Time until = context.begun_at + Phase::kPatience;
+  if (missing <= 0 || round != context.options.committed_rounds + 1 ||
+      context.gone_at > context.begun_at || context.out.now >= until) {
+    return std::nullopt;
+  }
+  step::Wait wait;
+  wait.started = round > 1 || context.options.started;
+  wait.awaited = wait.started ? 0 : std::max(0, cohort.min() - have);
+  wait.until = until;
+  wait.reason = absl::StrCat(
+      "waiting for ", missing, " more client", missing == 1 ? "" : "s", " (",
+      have, " of ", cohort.expected(), " registered)",
+      have >= cohort.min() ? ContinuesIn(until - context.out.now) : "");
+  return wait;
+}
+
+const v1::RoundOpened* CohortSelector::Earlier(int64_t round) const {
+  const auto it = context_.options.opened.find(round);
+  return it == context_.options.opened.end() || it->second.cohort().empty()
+             ? nullptr
+             : &it->second;
+}
+
+int64_t CohortSelector::MissingFrom(const v1::RoundOpened& earlier) const {
+  return absl::c_count_if(earlier.cohort(), [this](const auto& member) {
+    return !context_.pool.Contains(member.client());
+  });
+}
+
+int32_t CohortSelector::Floor() const {
+  if (cohort_.has_min_to_continue()) return cohort_.min_to_continue();
+  const v1::Data& data = context_.options.config.data();
+  const int32_t min = std::max(1, cohort_.min());
+  // A minimum below the number of clients is a deliberate floor.
+  if (min < (data.has_train() ? data.partition().parts() : most_registered_)) {
+    return min;
+  }
+  if (cohort_.quorum() < 1) return ShareOf(cohort_.quorum(), min);
+  // By default a run outlasts the loss of a site, but not its refusal.
+  const bool refused =
+      !data.has_train() && !context_.registry.misfits().refusals().empty();
+  return refused || cohort_.too_few() == v1::Cohort::WAIT ||
+                 cohort_.too_few() == v1::Cohort::FAIL
+             ? min
+             : ShareOf(kEnough, min);
+}
+
+std::optional<step::Wait> CohortSelector::Gate(int64_t round) {
+  const absl::Time now = context_.out.now;
+  const auto have = static_cast<int32_t>(context_.registry.size());
+  most_registered_ = std::max<int64_t>(most_registered_, have);
+  if (auto expected = AwaitExpected(context_, round)) return expected;
+  step::Wait wait;
+  if (const v1::RoundOpened* earlier = Earlier(round)) {
+    const int64_t missing = MissingFrom(*earlier);
+    if (missing == 0) return std::nullopt;
+    wait.until = context_.begun_at + kReturnTime;
+    if (now < wait.until) {
+      wait.expects_return = true;
+      wait.reason = absl::StrCat("waiting for ", missing, " of the ",
+                                 earlier->cohort_size(), " clients of round ",
+                                 round, " to reconnect");
+      return wait;
+    }
+  }
+  const int32_t min = std::max(1, cohort_.min());
+  wait.started = round > 1 || context_.options.started;
+  const int32_t floor = wait.started ? Floor() : min;
+  if (cohort_.has_min_to_continue()) {
+    // Only a coordinator that has just started waits for the others.
+    const bool first = round == context_.options.committed_rounds + 1;
+    wait.until = first ? context_.begun_at + kReturnTime : now;
+  } else {
+    const double deadline = cohort_.deadline_seconds();
+    wait.until =
+        context_.gone_at +
+        (deadline > 0 ? std::min(Phase::kPatience, absl::Seconds(deadline))
+                      : Phase::kPatience);
+  }
+  const int32_t wanted = now < wait.until ? min : floor;
+  if (have >= wanted && HasTrainers()) return std::nullopt;
+  const v1::Aggregation& aggregation = context_.options.config.aggregation();
+  const int32_t least = MinUpdates(aggregation);
+  const int32_t lacking = least - static_cast<int32_t>(context_.pool.size());
+  wait.awaited = std::max({0, lacking, floor - have});
+  if (least > 1 && lacking > 0 && (wait.started || have >= wanted)) {
+    wait.reason = absl::StrCat(
+        "waiting for ", lacking, " more client", lacking == 1 ? "" : "s",
+        " that can train: ", StrategyPath(aggregation), " needs ", least);
+    return wait;
+  }
+  wait.reason =
+      have >= wanted
+          ? "waiting for a client that can train"
+          : absl::StrCat("waiting for ", wanted - have, " more client",
+                         wanted - have == 1 ? "" : "s", WantedText(cohort_),
+                         " (", have, " of ", wanted, " registered)",
+                         wait.awaited == 0 &&
+                                 have >= LeastClients(context_.options.config)
+                             ? ContinuesIn(wait.until - now)
+                             : "");
+  return wait;
+}
+
+bool CohortSelector::HasTrainers() const {
+  return std::cmp_greater_equal(
+      context_.pool.size(), MinUpdates(context_.options.config.aggregation()));
+}
+
+bool CohortSelector::Repeats(int64_t round) const {
+  const v1::RoundOpened* earlier = Earlier(round);
+  return earlier != nullptr && MissingFrom(*earlier) == 0;
+}
+
+bool CohortSelector::SufficesWithout(int64_t retired) const {
+  const v1::RunConfig& config = context_.options.config;
+  const int64_t left = context_.pool.size();
+  const PhasePolicy policy =
+      PolicyFor(SizeCohort(cohort_, left + retired).needed);
+  return left >= std::max(policy.enough > 0 ? policy.enough : policy.quorum,
+                          LeastClients(config));
+}
+
+void CohortSelector::Select(int64_t round, step::RunPhase& phase,
+                            int64_t retired) {
+  CohortSize size = SizeCohort(cohort_, context_.pool.size() + retired);
+  const auto left = static_cast<int32_t>(context_.pool.size());
+  size = {std::min(size.needed, left), std::min(size.asked, left)};
+  const v1::RunConfig& config = context_.options.config;
+  const int32_t updates = MinUpdates(config.aggregation());
+  const int32_t least = std::min(
+      left, config.privacy().has_secure_sum() ? kMinSumClients : updates);
+  size = {std::max(size.needed, least), std::max(size.asked, least)};
+  if (Repeats(round)) {
+    const v1::RoundOpened* earlier = Earlier(round);
+    for (const v1::CohortMember& member : earlier->cohort()) {
+      phase.members.push_back(member.client());
+    }
+    size.needed = earlier->needed() > 0
+                      ? earlier->needed()
+                      : std::min(size.needed, earlier->cohort_size());
+  } else {
+    phase.members = DrawCohort(context_.pool, size.asked,
+                               context_.options.config.seed(), round);
+  }
+  phase.policy = PolicyFor(size.needed);
+  if (updates == 1) return;
+  PhasePolicy& policy = phase.policy;
+  policy.needed = std::max(policy.needed, updates);
+  policy.quorum = std::max(policy.quorum, updates);
+  if (policy.enough > 0) policy.enough = std::max(policy.enough, updates);
+}
+
+PhasePolicy CohortSelector::PolicyFor(int32_t needed) const {
+  PhasePolicy policy;
+  policy.needed = needed;
+  policy.quorum = ShareOf(cohort_.quorum(), needed);
+  if (cohort_.has_min_to_continue() && cohort_.quorum() == 1) {
+    policy.quorum = std::min(needed, cohort_.min_to_continue());
+  }
+  if (cohort_.too_few() == v1::Cohort::TOO_FEW_UNSPECIFIED) {
+    const bool stated = cohort_.quorum() < 1 || cohort_.has_min_to_continue();
+    policy.enough = stated ? policy.quorum : ShareOf(kEnough, needed);
+  }
+  if (cohort_.deadline_seconds() > 0) {
+    policy.time_limit = absl::Seconds(cohort_.deadline_seconds());
+    policy.deadline = context_.out.now + policy.time_limit;
+  }
+  policy.wait = policy.replace = cohort_.too_few() != v1::Cohort::SKIP &&
+                                 cohort_.too_few() != v1::Cohort::FAIL;
+  return policy;
+}
+
+v1::Task ModelTask(const RoundContext& context, const Round& round,
+                   v1::TaskKind kind, int64_t version) {
+  const v1::RunConfig& config = context.options.config;
+  const auto or_native = [&context](v1::Encoding encoding) {
+    return encoding == v1::ENCODING_UNSPECIFIED
+               ? NativeEncoding(context.options.spec.dtype())
+               : encoding;
+  };
+  v1::Task task;
+  task.set_kind(kind);
+  task.set_model_version(version);
+  task.set_model_hash(round.model_hash);
+  *task.add_payloads() = PayloadFor(kModelPayload, context.options.spec,
+                                    or_native(config.wire().down()));
+  task.set_update_encoding(or_native(config.wire().up()));
+  for (const v1::RoundValue& value : config.round_values()) {
+    (*task.mutable_values())[value.name()] = ValueInRound(value, round.number);
+  }
+  return task;
+}
+
+}  // namespace parley

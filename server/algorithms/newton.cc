@@ -1,0 +1,216 @@
+// local.newton: each round is one iteration of Newton's method on the sum of
+// the sites' derivatives.
+#include "common/statistics/newton.h"
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "common/base/status_macros.h"
+#include "common/statistics/fit_file.h"
+#include "common/statistics/fit_result.h"
+#include "server/aggregators/tally_sum.h"
+#include "server/algorithms/programs.h"
+#include "server/algorithms/training.h"
+
+namespace parley {
+namespace {
+
+// The sites of round 1 are those of the whole fit, and a lost one is waited
+// for. Going on without it would fit other data than the study has; and two
+// secure sums at nearly the same model would reveal that site's share.
+class NewtonProgram final : public TrainingProgram {
+ public:
+  explicit NewtonProgram(RoundContext* context)
+      : TrainingProgram(context),
+        config_(context->options.config),
+        design_(FitDesignOf(config_)),
+        state_(FirstNewtonState(design_)) {
+    if (context->options.committed_rounds == 0) return;
+    damaged_ =
+        !state_.ParseFromString(context->options.checkpoint.newton_state()) ||
+        !IsStateOf(design_, state_);
+  }
+
+  ProgramStep Begin(Round& round) override {
+    if (damaged_) {
+      return step::End{v1::FAILED,
+                       "cannot resume: the checkpoint lacks a valid state of "
+                       "local.newton"};
+    }
+    if (state_.converged()) {
+      return step::End{v1::FINISHED, "the fit has already converged"};
+    }
+    if (context().options.script.empty()) {
+      if (auto wait = AwaitSites(round)) return *std::move(wait);
+    }
+    return TrainingProgram::Begin(round);
+  }
+
+  ProgramStep AfterPhase(Round& round, const PhaseOutcome& outcome) override {
+    if (!std::exchange(fitting_, false) || outcome.hopeless) {
+      return TrainingProgram::AfterPhase(round, outcome);
+    }
+    // A failed round must leave the state as the checkpoint's model has it.
+    v1::NewtonState next = state_;
+    absl::StatusOr<std::vector<double>> values = Iterate(round, outcome, next);
+    if (!values.ok()) {
+      return step::End{v1::FAILED, absl::StrCat("round ", round.number, ": ",
+                                                values.status().message())};
+    }
+    state_ = std::move(next);
+    return step::UpdateModel{.rules = {}, .values = *std::move(values)};
+  }
+
+  void Save(v1::Checkpoint& head) override {
+    if (!damaged_) head.set_newton_state(state_.SerializeAsString());
+  }
+
+ private:
+  std::optional<step::Wait> AwaitSites(const Round& round) {
+    std::vector<std::string> missing;
+    for (const std::string& site : state_.sites()) {
+      if (!context().pool.Contains(site)) missing.push_back(site);
+    }
+    if (missing.empty()) return std::nullopt;
+    const auto awaited = static_cast<int32_t>(missing.size());
+    constexpr int32_t kMostNamed = 5;
+    missing.resize(std::min(awaited, kMostNamed));
+    return step::Wait{
+        .reason = absl::StrCat(
+            "round ", round.number, ": waiting for ",
+            absl::StrJoin(missing, ", "),
+            awaited > kMostNamed ? " and others" : "",
+            ", because local.newton needs the same sites in every round; to "
+            "fit without a site, start a new run"),
+        .awaited = awaited,
+        .started = true};
+  }
+
+  void AdaptTraining(const Round&, step::RunPhase& phase) override {
+    if (!state_.sites().empty() && recorded() == nullptr) {
+      phase.members.assign(state_.sites().begin(), state_.sites().end());
+      phase.policy.needed = phase.policy.quorum = state_.sites_size();
+      phase.policy.replace = false;
+      WarnOfLateSites();
+    }
+    v1::FitQuestion question;
+    question.set_terms(static_cast<uint32_t>(design_.shape.terms()));
+    phase.task.set_question(question.SerializeAsString());
+    phase.payloads.clear();
+    sum_ = {};
+    phase.aggregator = &sum_;
+    phase.check = [this](const v1::UpdateReady& answer) -> absl::Status {
+      PARLEY_ASSIGN_OR_RETURN(const Tally tally,
+                              Tally::FromProto(answer.tally()));
+      return DerivativesOfTally(tally, design_.shape.terms()).status();
+    };
+    fitting_ = true;
+  }
+
+  void WarnOfLateSites() {
+    if (std::cmp_less_equal(context().pool.size(), state_.sites_size()) ||
+        std::exchange(warned_of_late_sites_, true)) {
+      return;
+    }
+    std::vector<std::string> late;
+    absl::c_set_difference(context().pool.Sorted(), state_.sites(),
+                           std::back_inserter(late));
+    context().out.Warn(absl::StrCat(
+        "the fit does not use ", absl::StrJoin(late, ", "),
+        ", which joined after round 1 had begun; raise cohort.min to wait for "
+        "all sites"));
+  }
+
+  // Takes the round's sum into `state`, and returns the next model.
+  absl::StatusOr<std::vector<double>> Iterate(Round& round,
+                                              const PhaseOutcome& outcome,
+                                              v1::NewtonState& state) {
+    std::vector<std::string> sites;
+    for (const v1::TaskOutcome& task : round.record.outcomes()) {
+      if (task.counted()) sites.push_back(task.client());
+    }
+    absl::c_sort(sites);
+    if (state.sites().empty()) {
+      state.mutable_sites()->Assign(sites.begin(), sites.end());
+    }
+    if (!outcome.complete || !absl::c_equal(sites, state.sites())) {
+      return absl::FailedPreconditionError(absl::StrCat(
+          "local.newton needs every site in every round, but only ",
+          outcome.answered, " of ", outcome.asked, " responded"));
+    }
+    absl::StatusOr<Derivatives> at;
+    sum_.Report([&](const Tally& sum) {
+      at = DerivativesOfTally(sum, design_.shape.terms());
+    });
+    PARLEY_RETURN_IF_ERROR(at.status());
+    if (state.rows() == 0) WarnOfRows(*at);
+    PARLEY_ASSIGN_OR_RETURN(const std::optional<NewtonSolution> solution,
+                            TakeNewtonStep(design_, *at, state));
+    if (solution) {
+      PARLEY_ASSIGN_OR_RETURN(v1::Fit fit,
+                              FitOf(config_, state, *at, *solution));
+      fit.set_rounds(static_cast<uint32_t>(round.number));
+      context().out.Add(effect::WriteResult{kFitFile, FitToJson(fit)});
+      state.set_converged(true);
+      round.finished = absl::StrCat(
+          "the fit converged in round ", round.number, ", on ", at->rows,
+          " rows of ", sites.size(), sites.size() == 1 ? " site" : " sites");
+    } else if (round.number >= config_.stop().rounds()) {
+      return NotConverged(state);
+    }
+    std::vector<double> values(state.coefficients().begin(),
+                               state.coefficients().end());
+    if (design_.shape.intercept == FitShape::Intercept::kPerSite) {
+      const int64_t rows = std::max<int64_t>(at->intercept_rows, 1);
+      values.push_back(at->intercept_sum / static_cast<double>(rows));
+    }
+    return values;
+  }
+
+  absl::Status NotConverged(const v1::NewtonState& state) const {
+    const std::string moving = MovingTerms(design_, state);
+    return absl::FailedPreconditionError(absl::StrCat(
+        "the fit has not converged within stop.rounds",
+        moving.empty() ? "" : "; still moving: ", moving,
+        ". Raise stop.rounds if it is below 30. Otherwise, look for extreme "
+        "values and for columns that predict the outcome perfectly, or set "
+        "local.newton.ridge"));
+  }
+
+  void WarnOfRows(const Derivatives& at) {
+    if (at.imputed_rows > 0) {
+      context().out.Warn(absl::StrCat(
+          at.imputed_rows, " of the fit's ", at.rows,
+          " rows have a missing value or an unknown category; to use only "
+          "complete rows, as R does, set skip_missing on the data"));
+    }
+    if (at.uniform_sites > 0) {
+      context().out.Warn(absl::StrCat(
+          "at ", at.uniform_sites,
+          " of the sites, all rows have the same outcome; with "
+          "local.newton.intercept_per_site, they add nothing to the fit"));
+    }
+  }
+
+  const v1::RunConfig& config_;
+  const FitDesign design_;
+  v1::NewtonState state_;
+  bool damaged_ = false;
+  TallySum sum_;
+  bool fitting_ = false;  // The current phase asks for derivatives.
+  bool warned_of_late_sites_ = false;
+};
+
+}  // namespace
+
+std::unique_ptr<RoundProgram> MakeNewtonProgram(RoundContext* context) {
+  return std::make_unique<NewtonProgram>(context);
+}
+
+}  // namespace parley

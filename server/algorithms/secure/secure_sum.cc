@@ -1,0 +1,541 @@
+#include "server/algorithms/secure/secure_sum.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "common/base/status_macros.h"
+#include "common/privacy/sum_names.h"
+#include "common/survey/pooled_answer.h"
+#include "server/round/phase.h"
+
+namespace parley {
+namespace {
+
+// Only a run that has converged, or has been resumed, sees a model again.
+constexpr size_t kKeptBindings = 32;
+// A converged run waits this long for a client that may only be restarting.
+constexpr absl::Duration kConvergedPatience = absl::Seconds(3);
+
+int32_t CountOf(const std::vector<std::string>& names) {
+  return static_cast<int32_t>(names.size());
+}
+
+absl::Status MissingPart(absl::string_view part) {
+  return absl::InvalidArgumentError(
+      absl::StrCat("protocol error (a bug or a Parley version mismatch): the "
+                   "response lacks the ",
+                   part, " for the secure sum"));
+}
+
+std::string NameSome(std::vector<std::string> names) {
+  const bool more = names.size() > 5;
+  if (more) names.resize(5);
+  return absl::StrCat(absl::StrJoin(names, ", "), more ? " and others" : "");
+}
+
+bool IsAbout(const v1::SealedSum& sum, const Round& round,
+             const std::string& purpose) {
+  return sum.purpose() == purpose && sum.round() == round.number &&
+         sum.subject() == round.model_hash;
+}
+
+}  // namespace
+
+SecureSum::SecureSum(RoundContext* context)
+    : context_(*context), exchange_(context), stored_(context->options.sealed) {
+  const bool skips =
+      context->options.config.cohort().too_few() == v1::Cohort::SKIP;
+  for (const v1::SealedSum& sum : stored_) {
+    Bind(sum, !skips && sum.round() <= context->options.committed_rounds);
+  }
+}
+
+void SecureSum::Bind(const v1::SealedSum& sum, bool opened) {
+  const bool may_void = absl::c_any_of(sum.tally().entries(), [](auto& entry) {
+    return entry.name() == kVoidEntry;
+  });
+  if (bindings_.size() == kKeptBindings) bindings_.pop_back();
+  bindings_.push_front({sum.purpose(), sum.subject(), sum.round(),
+                        SurvivorsOf(sum), sum.scales(), may_void, opened});
+}
+
+SecureSum::Binding* SecureSum::FindBinding(const Round& round) {
+  const auto bound = absl::c_find_if(bindings_, [&](const Binding& binding) {
+    return binding.purpose == request_.purpose &&
+           binding.model_hash == round.model_hash;
+  });
+  return bound == bindings_.end() ? nullptr : &*bound;
+}
+
+bool SecureSum::CanVoid(const std::vector<std::string>& clients) const {
+  return absl::c_all_of(clients, [this](const std::string& name) {
+    const Client* client = context_.registry.Find(name);
+    return client == nullptr || client->voids_sums;
+  });
+}
+
+bool SecureSum::IsStored(const Round& round, const std::string& purpose) const {
+  return absl::c_any_of(stored_, [&](const v1::SealedSum& sum) {
+    return IsAbout(sum, round, purpose);
+  });
+}
+
+SecureSum::Step SecureSum::Start(Round& round, Request request) {
+  request_ = std::move(request);
+  time_limit_ = request_.phase->policy.time_limit;
+  if (std::pair now(round.number, request_.purpose); now != attempted_) {
+    attempted_ = std::move(now);
+    attempts_ = 0;
+    failing_.clear();
+    refusals_.clear();
+    awaited_since_ = absl::InfiniteFuture();
+    converged_ = false;
+  }
+  const auto stored = absl::c_find_if(stored_, [&](const v1::SealedSum& sum) {
+    return IsAbout(sum, round, request_.purpose);
+  });
+  resumed_ = stored != stored_.end();
+  if (!resumed_) return Continue(round);
+  opening_.emplace(std::move(*stored));
+  stored_.erase(stored);
+  deals_ahead_ = false;
+  return Reveal(round, Stage::kConfirm);
+}
+
+SecureSum::Step SecureSum::Continue(Round& round) {
+  if (reopens_) return Reopen(round);
+  members_ = request_.members;
+  outcomes_.Clear();
+  const Binding* const bound = FindBinding(round);
+  exact_ = bound != nullptr || round.recorded != nullptr;
+  if (bound != nullptr) {
+    members_ = bound->survivors;
+    if (bound->round == round.number) {
+      request_.scales = bound->scales;
+      request_.may_void = bound->may_void;
+    } else if (bound->opened && !request_.phase->policy.optional) {
+      converged_ = true;
+    }
+  }
+  if (exact_) {
+    if (auto step = AwaitMembers(round)) return *std::move(step);
+  } else {
+    std::erase_if(members_, [this](const std::string& name) {
+      return context_.registry.Find(name) == nullptr;
+    });
+    LeaveOutFailing();
+  }
+  if (CountOf(members_) < kMinSumClients) {
+    Failed failed = Fail(/*retry=*/false);
+    failed.awaited = kMinSumClients - CountOf(members_);
+    return failed;
+  }
+  ++attempts_;
+  // Clients may have gone since the program chose them.
+  const PhasePolicy& wanted = request_.phase->policy;
+  if (!exact_ &&
+      CountOf(members_) < (wanted.enough > 0 ? wanted.enough : wanted.quorum)) {
+    return Fail(/*retry=*/true);
+  }
+  return Collect(round, exchange_.IsDealtBy(members_)   ? Stage::kMasks
+                        : exchange_.HasKeysOf(members_) ? Stage::kShares
+                                                        : Stage::kKeys);
+}
+
+bool SecureSum::KeepsWaiting() const {
+  return context_.options.config.cohort().too_few() == v1::Cohort::WAIT ||
+         std::cmp_less(context_.registry.size(), kMinSumClients) ||
+         !context_.registry.misfits().HoldsText().empty();
+}
+
+step::End SecureSum::GiveUp(const Round& round, absl::string_view why,
+                            bool may_resume) const {
+  return {
+      converged_ ? v1::FINISHED : v1::FAILED,
+      absl::StrCat(
+          request_.phase->title, ": ",
+          converged_ ? "the model has stopped changing, and " : "",
+          "the secure sum cannot be repeated ", why,
+          may_resume && !converged_ ? HowToResume(context_, round.number) : "",
+          HowToStartAnew(context_, round.number))};
+}
+
+std::optional<SecureSum::Step> SecureSum::AwaitMembers(const Round& round) {
+  std::vector<std::string> missing;
+  for (const std::string& name : members_) {
+    if (const auto refusal = refusals_.find(name); refusal != refusals_.end()) {
+      return GiveUp(round,
+                    absl::StrCat("without ", name, ": ", refusal->second),
+                    /*may_resume=*/false);
+    }
+    if (context_.registry.Find(name) == nullptr) {
+      missing.push_back(name);
+    } else if (failing_.contains(name) && round.number > 0 && !KeepsWaiting()) {
+      return GiveUp(round,
+                    absl::StrCat("without ", name, ", which keeps failing"),
+                    /*may_resume=*/true);
+    }
+  }
+  if (missing.empty()) {
+    awaited_since_ = absl::InfiniteFuture();
+    std::vector<std::string> others = request_.members;
+    std::erase_if(others, [this](const std::string& name) {
+      return absl::c_binary_search(members_, name);
+    });
+    if (converged_ && round.recorded == nullptr && !others.empty() &&
+        !std::exchange(warned_of_others_, true)) {
+      context_.out.Warn(absl::StrCat(
+          request_.phase->title,
+          ": the model has stopped changing, and a secure sum of the same "
+          "model must have the same clients, so it leaves out ",
+          NameSome(std::move(others)), HowToStartAnew(context_, round.number)));
+    }
+    return std::nullopt;
+  }
+  if (request_.phase->policy.optional) return Fail(/*retry=*/false);
+  const absl::Time now = context_.out.now;
+  // StallWatch limits the wait of a survey.
+  const bool waits = round.recorded != nullptr || round.number == 0 ||
+                     (!converged_ && KeepsWaiting());
+  awaited_since_ =
+      waits ? absl::InfiniteFuture() : std::min(awaited_since_, now);
+  // After a restart of the coordinator, clients need longer to reconnect.
+  const bool resumed = round.number == context_.options.committed_rounds + 1;
+  const absl::Time until =
+      awaited_since_ +
+      (converged_ && !resumed ? kConvergedPatience : Phase::kPatience);
+  const int32_t awaited = CountOf(missing);
+  const std::string names = NameSome(std::move(missing));
+  if (now >= until) {
+    return GiveUp(round, absl::StrCat("without ", names), /*may_resume=*/true);
+  }
+  return step::Wait{
+      .reason = absl::StrCat(
+          request_.phase->title, ": waiting for ", names,
+          ", because the secure sum can be repeated only with the same clients",
+          ContinuesIn(until - now, /*proceeds=*/false)),
+      .awaited = awaited,
+      .started = true,
+      .until = until};
+}
+
+// A smaller roster has a lower threshold, which the other clients can meet.
+void SecureSum::LeaveOutFailing() {
+  std::vector<std::string> others = members_;
+  std::erase_if(others,
+                [this](const auto& name) { return failing_.contains(name); });
+  const int32_t enough = request_.phase->policy.enough;
+  if (enough > 0 && CountOf(others) >= std::max(enough, kMinSumClients)) {
+    members_ = std::move(others);
+  }
+}
+
+step::RunPhase SecureSum::PhaseOf(Round& round, Stage stage,
+                                  std::vector<std::string> members) {
+  stage_ = stage;
+  first_outcome_ = round.record.outcomes_size();
+  step::RunPhase phase;
+  phase.name = kSecureSumSection;
+  phase.title = absl::StrCat(request_.phase->title, ": secure sum");
+  phase.activity = stage < Stage::kMasks ? "exchanging keys" : "unmasking";
+  phase.task.set_kind(v1::SECURE_SUM);
+  phase.members = std::move(members);
+  phase.serves = request_.phase;
+  phase.is_final = [this](const v1::TaskFailed& failure) {
+    const auto& other = request_.phase->is_final;
+    return absl::StrContains(failure.reason(), kSumConflictText) ||
+           (other && other(failure));
+  };
+  return phase;
+}
+
+PhasePolicy SecureSum::CollectingPolicy(int32_t threshold, bool masks) const {
+  const PhasePolicy& wanted = request_.phase->policy;
+  const int32_t members = CountOf(members_);
+  const auto within = [&](int32_t count) {
+    return exact_ ? members : std::max(threshold, std::min(count, members));
+  };
+  return {.needed = within(masks ? wanted.needed : members),
+          .quorum = within(wanted.quorum),
+          .enough = wanted.enough > 0 ? within(wanted.enough) : 0,
+          .deadline = context_.out.now + time_limit_,
+          .wait = wanted.wait,
+          .optional = masks && wanted.optional,
+          .threshold = within(0),
+          .impatient = true,
+          .patience = converged_ ? kConvergedPatience : Phase::kPatience};
+}
+
+SecureSum::Step SecureSum::Collect(Round& round, Stage stage) {
+  // Clients may have gone since they answered the previous phase.
+  const int32_t quorum = CollectingPolicy(kMinSumClients, false).quorum;
+  std::erase_if(members_, [&](const std::string& name) {
+    return stage == Stage::kShares ? !exchange_.HasKeysOf({name})
+                                   : context_.registry.Find(name) == nullptr;
+  });
+  if (CountOf(members_) < quorum) return Fail(/*retry=*/true);
+  if (stage == Stage::kShares) exchange_.NewRoster(members_);
+  const int32_t threshold =
+      stage == Stage::kKeys ? kMinSumClients : exchange_.graph().survivors;
+  if (CountOf(members_) < threshold) return Fail(/*retry=*/true);
+
+  step::RunPhase phase = PhaseOf(round, stage, members_);
+  phase.policy = CollectingPolicy(threshold, stage == Stage::kMasks);
+  if (stage == Stage::kMasks) {
+    AskForMasks(phase);
+    return phase;
+  }
+  if (stage == Stage::kKeys) {
+    phase.task.mutable_secure()->set_wants_keys(true);
+  } else {
+    phase.customize = [this](const std::string& client, v1::Task& task) {
+      *task.mutable_secure()->mutable_deal() = exchange_.ViewOf(client);
+    };
+  }
+  phase.check = [this, stage](v1::UpdateReady& answer) {
+    const v1::SecureAnswer secure = std::move(*answer.mutable_secure());
+    if (stage == Stage::kKeys ? !secure.has_keys() : secure.dealt().empty()) {
+      return MissingPart(stage == Stage::kKeys ? "keys" : "shares");
+    }
+    return exchange_.Take(answer.task().client(), secure);
+  };
+  return phase;
+}
+
+void SecureSum::AskForMasks(step::RunPhase& phase) {
+  const step::RunPhase& wanted = *request_.phase;
+  phase.name = wanted.name;
+  phase.title = wanted.title;
+  phase.activity = wanted.activity;
+  phase.task = wanted.task;
+  phase.observe = wanted.observe;
+  if (request_.purpose != kRangePurpose) phase.payloads = wanted.payloads;
+  if (!phase.payloads.empty()) context_.out.Add(effect::DiscardAggregate{});
+
+  scales_ = request_.scales;
+  for (size_t i = scales_.size(); i < request_.limits.size(); ++i) {
+    *scales_.Add() = ScaleFor(request_.limits[i], exchange_.graph().size,
+                              context_.options.spec.dtype());
+  }
+  v1::SecureTask& secure = *phase.task.mutable_secure();
+  secure.set_wants_keys(true);
+  secure.mutable_mask()->set_purpose(request_.purpose);
+  *secure.mutable_mask()->mutable_scales() = scales_;
+  secure.mutable_mask()->set_may_void(request_.may_void && CanVoid(members_));
+  phase.customize = [this](const std::string& client, v1::Task& task) {
+    if (request_.phase->customize) request_.phase->customize(client, task);
+    exchange_.Address(client, *task.mutable_secure()->mutable_mask());
+  };
+  answers_ = {};
+  phase.check = [this](v1::UpdateReady& answer) -> absl::Status {
+    answer.mutable_secure()->clear_dealt();  // The dealers are decided.
+    PARLEY_RETURN_IF_ERROR(
+        exchange_.Take(answer.task().client(), answer.secure()));
+    PARLEY_RETURN_IF_ERROR(answers_.Take(answer));
+    answer.clear_secure();
+    answer.clear_tally();
+    return absl::OkStatus();
+  };
+}
+
+SecureSum::Step SecureSum::AfterPhase(Round& round,
+                                      const PhaseOutcome& outcome) {
+  Outcomes& recorded = *round.record.mutable_outcomes();
+  const Outcomes outcomes(recorded.begin() + first_outcome_, recorded.end());
+  recorded.DeleteSubrange(first_outcome_, outcomes.size());
+  if (stage_ > Stage::kMasks) return AfterRevealing(round, outcome);
+
+  members_.clear();
+  for (const v1::TaskOutcome& task : outcomes) {
+    if (task.counted()) members_.push_back(task.client());
+    if (task.counted() && stage_ != Stage::kMasks) continue;
+    v1::TaskOutcome& kept = *outcomes_.Add();
+    kept.set_client(task.client());
+    kept.set_kind(request_.phase->task.kind());
+    kept.set_counted(task.counted());
+    kept.set_reason(task.reason());
+  }
+  if (!outcome.complete) {
+    failing_.insert(outcome.failing.begin(), outcome.failing.end());
+    const PhasePolicy& wanted = request_.phase->policy;
+    if (!outcome.refusals.empty() && wanted.optional) {
+      return Fail(/*retry=*/false, outcome);
+    }
+    for (const auto& [name, reason] : outcome.refusals) {
+      refusals_[name] = reason;
+      if (!absl::StrContains(reason, kSumConflictText)) continue;
+      // Clients remember more of the earlier models than `bindings_` does.
+      converged_ =
+          round.number > 0 && absl::StrContains(reason, kOtherClientsText) &&
+          !absl::StrContains(reason, absl::StrCat("round ", round.number, ","));
+      return GiveUp(round,
+                    absl::StrCat("because ", name, " refuses it: ", reason),
+                    /*may_resume=*/false);
+    }
+    const bool retry = wanted.wait && !outcome.hopeless;
+    if (retry && !wanted.optional && !converged_ && outcome.refusals.empty()) {
+      context_.out.Warn(absl::StrCat(request_.phase->title,
+                                     ": the secure sum starts again with new "
+                                     "keys once there are enough clients"));
+    }
+    return Fail(retry, outcome);
+  }
+  if (stage_ != Stage::kMasks) {
+    return Collect(round,
+                   stage_ == Stage::kKeys ? Stage::kShares : Stage::kMasks);
+  }
+  if (exchange_.CanOpen(members_)) return Seal(round);
+  // Sealing would bind the others to results that they may fail to reproduce.
+  context_.out.Warn(absl::StrCat(
+      request_.phase->title,
+      ": too many clients have disconnected or restarted since they "
+      "responded; the secure sum starts again with new keys once there are "
+      "enough clients"));
+  return Fail(/*retry=*/true);
+}
+
+SecureSum::Failed SecureSum::Fail(bool retry, PhaseOutcome outcome) {
+  exchange_.DropRoster();
+  outcome.complete = false;
+  if (outcome.asked == 0) outcome.asked = CountOf(request_.members);
+  return {retry, attempts_, 0, std::move(outcome), std::move(outcomes_)};
+}
+
+SecureSum::Step SecureSum::Seal(Round& round) {
+  v1::SealedSum sum;
+  sum.set_run_id(context_.options.run_id);
+  sum.set_round(round.number);
+  sum.set_purpose(request_.purpose);
+  sum.set_subject(round.model_hash);
+  *sum.mutable_scales() = scales_;
+  if (request_.purpose != kRangePurpose) {
+    const std::vector<std::string>& payloads = request_.phase->payloads;
+    sum.mutable_payloads()->Assign(payloads.begin(), payloads.end());
+  }
+  *sum.mutable_outcomes() = std::move(outcomes_);
+  exchange_.Seal(members_, sum);
+  if (!answers_.Seal(members_, sum) &&
+      !std::exchange(warned_of_entries_, true)) {
+    context_.out.Warn(absl::StrCat(
+        request_.phase->title,
+        ": the secure sum leaves out metrics that only some clients report"));
+  }
+  Bind(sum, /*opened=*/false);
+  opening_.emplace(sum);
+  resumed_ = false;
+  // If everybody takes part, the next sum probably has the same clients.
+  deals_ahead_ = members_.size() == context_.registry.size() &&
+                 exchange_.HasKeysOf(members_);
+  if (deals_ahead_) exchange_.NewRoster(members_);
+  stage_ = Stage::kSeal;
+  return step::SealSum{std::move(sum)};
+}
+
+SecureSum::Step SecureSum::Reveal(Round& round, Stage stage) {
+  if (!opening_->needs_confirming()) stage = Stage::kUnmask;
+  step::RunPhase phase = PhaseOf(round, stage, SurvivorsOf(opening_->sum()));
+  const int32_t threshold = opening_->graph().survivors;
+  const absl::Duration lease =
+      absl::Seconds(context_.options.config.limits().lease_seconds());
+  phase.policy = {.needed = CountOf(phase.members),
+                  .quorum = threshold,
+                  .deadline = context_.out.now + std::min(lease, time_limit_),
+                  .wait = true,
+                  .threshold = threshold,
+                  .impatient = true};
+  const bool confirms = stage == Stage::kConfirm;
+  phase.customize = [this, confirms](const std::string& name, v1::Task& task) {
+    v1::SecureTask& secure = *task.mutable_secure();
+    *(confirms ? secure.mutable_confirm() : secure.mutable_unmask()) =
+        opening_->RequestFor(name);
+    if (deals_ahead_ && !confirms) {
+      *secure.mutable_deal() = exchange_.ViewOf(name);
+    }
+  };
+  phase.check = [this, confirms](v1::UpdateReady& answer) -> absl::Status {
+    const std::string& client = answer.task().client();
+    const v1::SecureAnswer secure = std::move(*answer.mutable_secure());
+    if (confirms) return opening_->TakeConfirmations(client, secure);
+    if (deals_ahead_) PARLEY_RETURN_IF_ERROR(exchange_.Take(client, secure));
+    return opening_->TakeShares(client, secure);
+  };
+  return phase;
+}
+
+SecureSum::Step SecureSum::AfterRevealing(Round& round,
+                                          const PhaseOutcome& outcome) {
+  if (outcome.hopeless) {
+    return step::End{v1::FAILED,
+                     absl::StrCat(request_.phase->title,
+                                  ": the clients do not open the secure sum: ",
+                                  outcome.last_failure)};
+  }
+  if (!outcome.complete) {
+    // Lost clients may return with their keys, which saves a repeat.
+    reopens_ =
+        outcome.timed_out && KeepsWaiting() && !request_.phase->policy.optional;
+    return reopens_ ? Reopen(round) : Repeat(round);
+  }
+  if (stage_ == Stage::kConfirm || !opening_->HasAllShares()) {
+    return Reveal(round, Stage::kUnmask);
+  }
+  stage_ = Stage::kOpen;
+  return step::OpenSum{opening_->sum(), opening_->shares(), resumed_};
+}
+
+SecureSum::Step SecureSum::Reopen(Round& round) {
+  std::vector<std::string> missing = SurvivorsOf(opening_->sum());
+  const auto present = std::erase_if(missing, [this](const std::string& name) {
+    return context_.registry.Find(name) != nullptr;
+  });
+  const int32_t awaited =
+      opening_->graph().survivors - static_cast<int32_t>(present);
+  reopens_ = awaited > 0 && KeepsWaiting();
+  if (!reopens_) return Reveal(round, stage_);
+  return step::Wait{
+      .reason = absl::StrCat(request_.phase->title, ": waiting for ",
+                             NameSome(missing), " to help open the secure sum"),
+      .awaited = awaited,
+      .started = true};
+}
+
+// The sealed sum cannot be opened. The same clients can compute it again.
+SecureSum::Step SecureSum::Repeat(Round& round) {
+  exchange_.DropRoster();
+  if (request_.phase->policy.optional) return Fail(/*retry=*/true);
+  context_.out.Warn(absl::StrCat(
+      request_.phase->title,
+      ": too few clients still have the keys of the secure sum; repeating it "
+      "with the same clients"));
+  return Continue(round);
+}
+
+SecureSum::Step SecureSum::AfterSum(Round& round,
+                                    const absl::StatusOr<Tally>& result) {
+  if (absl::IsNotFound(result.status())) {  // The stored sum is unreadable.
+    context_.out.Warn(std::string(result.status().message()));
+    return Continue(round);
+  }
+  if (!result.ok()) {
+    return step::End{v1::FAILED, absl::StrCat(request_.phase->title,
+                                              ": the secure sum failed: ",
+                                              result.status().message())};
+  }
+  if (stage_ == Stage::kSeal) return Reveal(round, Stage::kConfirm);
+  const std::vector<int64_t> voided = result->Counts(kVoidEntry);
+  const bool is_void = !voided.empty() && voided[0] != 0;
+  if (Binding* const bound = FindBinding(round)) {
+    bound->opened = !is_void;
+    if (is_void) {
+      bound->scales.Clear();
+      bound->may_void = converged_ = false;
+    }
+  }
+  return Opened{opening_->sum(), *result, is_void};
+}
+
+}  // namespace parley

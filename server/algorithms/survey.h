@@ -1,0 +1,20 @@
+// The program that asks the clients about their data before a run begins.
+#ifndef PARLEY_SERVER_ALGORITHMS_SURVEY_H_
+#define PARLEY_SERVER_ALGORITHMS_SURVEY_H_
+
+#include <memory>
+
+#include "server/round/round_context.h"
+#include "server/round/round_program.h"
+
+namespace parley {
+
+// The program asks every client that registers and can train. Once all have
+// answered and they are enough, it hands over `config`, completed from their
+// answers. It borrows both arguments.
+std::unique_ptr<RoundProgram> MakeSurveyProgram(const v1::RunConfig& config,
+                                                RoundContext* context);
+
+}  // namespace parley
+
+#endif  // PARLEY_SERVER_ALGORITHMS_SURVEY_H_
