@@ -5,13 +5,13 @@ import pathlib
 import subprocess
 import sys
 import threading
-import time
 
 import pytest
 
 TOP = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TOP / "tests" / "support"))
 from processes import Server  # noqa: E402
+from waiting import wait_until  # noqa: E402, F401
 
 BIN = os.environ["PARLEY_BIN"]
 
@@ -102,13 +102,6 @@ def native(tmp_path):
         if process.poll() is None:
             process.kill()
         process.wait()
-
-
-def wait_until(condition, what, seconds=90):
-    end = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < end, f"waited in vain for {what}"
-        time.sleep(0.02)
 
 
 def write_libsvm(path, x, t):

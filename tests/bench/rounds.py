@@ -15,7 +15,7 @@ import tempfile
 
 from tables import ROOT, Setup, head, ratio, row
 
-from peers import free_ports
+from ports import reserve_port
 from processes import Server, idle_clients, idle_run_file, rounds_of
 
 SIZES = [(100_000, 10), (1_000_000, 10), (10_000_000, 10), (100_000, 50), (1_000_000, 50),
@@ -42,7 +42,7 @@ def parley_round(bin_dir: str, parameters: int, clients: int, rounds: int) -> fl
 
 def flower_round(python: str, parameters: int, clients: int, rounds: int) -> float:
     seconds: list[float] = json.loads(subprocess.check_output(
-        [python, ROOT / "tests/bench/flower_rounds.py", f"127.0.0.1:{free_ports(1)[0]}",
+        [python, ROOT / "tests/bench/flower_rounds.py", f"127.0.0.1:{reserve_port()}",
          *map(str, (parameters, clients, rounds))],
         env=os.environ | {"FLWR_TELEMETRY_ENABLED": "0", "FLWR_DISABLE_UPDATE_CHECK": "1",
                           "FLWR_LOG_LEVEL": "ERROR"}))

@@ -17,7 +17,7 @@ import time
 
 from tables import ROOT, Setup, head, ratio, row
 
-from peers import free_ports
+from ports import reserve_port
 
 DATA = "/usr/share/datasets/fashion-mnist"  # Debian's dataset-fashion-mnist
 # The model, clients, rows of a batch, rounds.
@@ -44,7 +44,7 @@ def simulate(bin_dir: str, run: str) -> tuple[float, float, float]:
 
 
 def pfl_training(python: str, work: str) -> float:
-    addresses = ",".join([f"localhost:{free_ports(1)[0]}"] * 2)
+    addresses = ",".join([f"localhost:{reserve_port()}"] * 2)
     workers = [subprocess.Popen(
         [python, ROOT / "tests/bench/pfl_worker.py", DATA, work, *map(str, WORK[work][1:])],
         env=os.environ | {"PFL_PYTORCH_DEVICE": "cpu", "PFL_WORKER_ADDRESSES": addresses,

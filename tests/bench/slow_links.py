@@ -30,7 +30,7 @@ import numpy as np
 from tables import ROOT, head, row
 
 from network import Network, why_not
-from peers import free_ports
+from ports import reserve_port
 from processes import idle_run_file, rounds_of
 
 FASHION = pathlib.Path("/usr/share/datasets/fashion-mnist")
@@ -140,7 +140,7 @@ def parley_to_target(bin_dir: str, network: Network | None, folder: str, seed: i
 
 
 def flower_to_target(python: str, network: Network | None, folder: str, seed: int) -> list[float]:
-    address = f"{network.address(0) if network else '127.0.0.1'}:{free_ports(1)[0]}"
+    address = f"{network.address(0) if network else '127.0.0.1'}:{reserve_port()}"
     seconds: list[float] = json.loads(subprocess.check_output(
         [python, ROOT / "tests/bench/flower_quickstart.py", folder, address, str(seed), str(TARGET),
          *(network.namespace(host) for host in range(1 + SITES) if network)],

@@ -12,11 +12,11 @@ import pathlib
 import signal
 import subprocess
 import sys
-import time
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from folders import TestFolder  # noqa: E402
+from waiting import wait_until  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 PATIENCE = 120  # seconds, for what takes a few
@@ -94,12 +94,6 @@ class AccessTest(unittest.TestCase):
         return [event["name"] for event in map(json.loads, self.text(name).splitlines())
                 if event["event"] == what and event["run"] == "ours"]
 
-    def wait_until(self, holds, what: str) -> None:
-        end = time.monotonic() + PATIENCE
-        while not holds():
-            self.assertLess(time.monotonic(), end, what)
-            time.sleep(0.01)
-
     def stop_as(self, name: str) -> subprocess.CompletedProcess[str]:
         return subprocess.run([BIN / "parley", "stop", self.address, *self.tls(name)],
                               cwd=self.folder, capture_output=True, text=True, check=False)
@@ -130,7 +124,7 @@ class AccessTest(unittest.TestCase):
                             f"site-{i}", "--data", f"part:{i}", *self.tls(f"site-{i}"))
                  for i in range(2)]
         both = ["site-0", "site-1"]
-        self.wait_until(lambda: sorted(self.events("joined")) == both, "both to join")
+        wait_until(lambda: sorted(self.events("joined")) == both, "both to join")
         refused = self.stop_as("alice")
         self.assertEqual(refused.returncode, 1)
         self.assertIn("'alice' may not stop runs other than their own: this requires the role "
@@ -140,7 +134,7 @@ class AccessTest(unittest.TestCase):
         server.kill()
         server.wait()
         server = self.start_server("--resume")
-        self.wait_until(lambda: sorted(self.events("joined")) == sorted(both * 2), "their return")
+        wait_until(lambda: sorted(self.events("joined")) == sorted(both * 2), "their return")
         self.assertEqual(self.stop_as("alice").returncode, 1)
 
         self.openssl("ca", "-config", "ca.cnf", "-revoke", "site-1.pem")
@@ -154,7 +148,7 @@ class AccessTest(unittest.TestCase):
         server.send_signal(signal.SIGHUP)
         (self.folder / "policy").write_text("rule { name: 'site-?' role: CLIENT }\n"
                                             "rule { name: 'alice' role: OPERATOR }\n")
-        self.wait_until(lambda: self.stop_as("alice").returncode == 0, "the new policy")
+        wait_until(lambda: self.stop_as("alice").returncode == 0, "the new policy")
         self.assertEqual(server.wait(PATIENCE), 3)
         self.assertEqual(sites[0].wait(PATIENCE), 1)
         self.assertEqual(self.events("stopped"), ["alice"])

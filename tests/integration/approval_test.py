@@ -12,12 +12,12 @@ import pty
 import random
 import subprocess
 import sys
-import time
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from folders import TestFolder  # noqa: E402
 from processes import Server, rounds_of  # noqa: E402
+from waiting import wait_until  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 PATIENCE = 100  # seconds, for what takes one
@@ -74,19 +74,12 @@ class ApprovalTest(unittest.TestCase):
         return self.parley("submit", self.write(name, text), "--to", self.address,
                            *(flags or self.credentials)).strip()
 
-    def until(self, find):
-        end = time.monotonic() + PATIENCE
-        while not (found := find()):
-            self.assertLess(time.monotonic(), end)
-            time.sleep(0.05)
-        return found
-
     def status(self, run):
         lines = self.parley("ls", self.address, "--json", *self.credentials).splitlines()
         return next(status for status in map(json.loads, lines) if status["run"] == run)
 
     def await_detail(self, run, text):
-        self.until(lambda: text in self.status(run).get("detail", ""))
+        wait_until(lambda: text in self.status(run).get("detail", ""))
 
     def finish(self, run):
         self.parley("watch", self.address, "--run", run, *self.credentials)
@@ -99,7 +92,7 @@ class ApprovalTest(unittest.TestCase):
 
     def decide(self, site, run, flag="--yes"):
         """Returns what the command shows, on one line."""
-        self.until(lambda: run in self.requests(site, "--all").values())
+        wait_until(lambda: run in self.requests(site, "--all").values())
         return " ".join(self.parley("approve", "--state", site, run, flag).split())
 
     def test_a_held_run_sends_nothing_and_blocks_nothing(self):
@@ -121,10 +114,10 @@ class ApprovalTest(unittest.TestCase):
         self.assertIn("waiting for approval (south)", self.parley("ls", "runs"))
 
         other = self.submit("other", text.replace("min: 2", "min: 1"))
-        self.until(lambda: other in self.requests("south").values())
+        wait_until(lambda: other in self.requests("south").values())
         self.decide("north", other)
         self.finish(other)
-        self.until(lambda: list(self.requests("south").values()) == [held])
+        wait_until(lambda: list(self.requests("south").values()) == [held])
         self.assertNotIn("south.csv", (self.folder / "south.log").read_text())
 
         self.write("south.csv", rows)
@@ -149,7 +142,7 @@ class ApprovalTest(unittest.TestCase):
 
         def progresses():
             start = len(rounds_of(self.folder / "runs"))
-            self.until(lambda: len(rounds_of(self.folder / "runs")) > start + 25)
+            wait_until(lambda: len(rounds_of(self.folder / "runs")) > start + 25)
 
         progresses()
         server.__exit__()
@@ -207,7 +200,7 @@ class ApprovalTest(unittest.TestCase):
             self.decide("north", run)
             self.finish(run)
         self.decide("north", third, "--reject")
-        self.until(lambda: "rejected" in self.parley("sites", self.address))
+        wait_until(lambda: "rejected" in self.parley("sites", self.address))
         self.assertNotIn("waiting for approval", self.parley("sites", self.address))
 
     def test_gossip_waits_for_every_peer(self):
@@ -222,10 +215,10 @@ class ApprovalTest(unittest.TestCase):
     def test_a_site_that_approves_late_joins(self):
         self.serve(SURVEYED + LOCAL + "cohort { min: 1 }" + FOREVER)
         self.client("north", site=None)
-        self.until(lambda: rounds_of(self.folder / "runs"))
+        wait_until(lambda: rounds_of(self.folder / "runs"))
         self.client("south")
         self.assertNotIn("Survey", self.decide("south", "trial"))
-        self.until(lambda: "done: training" in (self.folder / "south.log").read_text())
+        wait_until(lambda: "done: training" in (self.folder / "south.log").read_text())
 
     def test_submitters(self):
         self.parley("certs", "init")
@@ -254,7 +247,7 @@ class ApprovalTest(unittest.TestCase):
         self.serve(r'model { logistic {} } data { columns: "a\033[2J\nPrivacy on" }' + LOCAL +
                    "cohort { min: 1 } stop { rounds: 1 }")
         self.client("north")
-        self.until(lambda: self.requests("north"))
+        wait_until(lambda: self.requests("north"))
         shown = self.parley("approve", "--state", "north", "trial", "--settings")
         self.assertIn("Privacy on", shown)
         self.assertNotRegex(shown, "\033|\nPrivacy on")

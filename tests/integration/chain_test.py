@@ -7,7 +7,6 @@ usage: chain_test.py BIN_DIR
 import http.client
 import itertools
 import pathlib
-import socket
 import ssl
 import subprocess
 import sys
@@ -16,6 +15,7 @@ import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from guards import ENDLESS_RUN, PATIENCE, GuardTest  # noqa: E402
+from ports import reserve_port  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 DAY = 86400
@@ -245,13 +245,8 @@ class ChainTest(GuardTest):
         self.join("trusted", f"root {issuer}", "pem")
         self.join("lists", "root", "crl")
         self.write("run.textproto", ENDLESS_RUN + "gossip { topology { ring {} } }")
-        peers = ""
-        with socket.create_server(("127.0.0.1", 0)) as a:
-            with socket.create_server(("127.0.0.1", 0)) as b:
-                for name, free in (("a", a), ("b", b)):
-                    port = free.getsockname()[1]
-                    peers += f'peers {{ name: "{name}" address: "127.0.0.1:{port}" }}\n'
-        self.write("peers", peers)
+        self.write("peers", "".join(
+            f'peers {{ name: "{name}" address: "127.0.0.1:{reserve_port()}" }}\n' for name in "ab"))
         trust = {checker: "--tls-ca trusted --tls-crl lists", other: "--tls-ca own.pem"}
         return [self.start(f"{name}.log", f"parley-client --gossip run.textproto --peers peers "
                            f"--name {name} --dir {name}{next(self.serials)} --data part:{part} "

@@ -22,6 +22,7 @@ import grpc
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from guards import tls_flags  # noqa: E402
 from manual import Page  # noqa: E402
+from ports import reserve_port  # noqa: E402
 from proxies import HOST, SiteTest  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
@@ -115,14 +116,14 @@ class CheckTest(SiteTest):
         results = self.check(f"--kit certs/north.kit --server {'x' * 64}.invalid:1")
         self.assert_fails(results, "name", r"x\.invalid.*DNS")
         self.assertRegex(results["upload"], "^not run: the name check failed")
-        self.assert_fails(self.check(site(self.unused_port())), "connection", "refused.*--listen")
+        self.assert_fails(self.check(site(reserve_port())), "connection", "refused.*--listen")
         self.assert_fails(self.check("--server unix:none"), "connection", "socket")
-        self.check(f"{site(self.unused_port())} --server {HOST}:{self.queue()}")
+        self.check(f"{site(reserve_port())} --server {HOST}:{self.queue()}")
         self.assertRegex(self.output, r"(?s)FAILED +connection.*\nCoordinator.*ok +upload")
 
     def test_http_proxy(self) -> None:
         port = self.queue()
-        down = f"http://user:secret@127.0.0.1:{self.unused_port()}"
+        down = f"http://user:secret@127.0.0.1:{reserve_port()}"
         self.assert_fails(self.check(site(port), https_proxy=down), "proxy", "refused.*https_proxy")
         self.assertNotIn("secret", self.output)
         self.assert_passes(self.check(site(port), https_proxy=down, no_proxy="example"))
@@ -132,7 +133,7 @@ class CheckTest(SiteTest):
             self.assert_fails(self.check(site(port), https_proxy=f"http://{where}"), "connection",
                               "407.*password")
             url = f"http://user:p%40ss@{where}/"
-            self.assert_fails(self.check(site(self.unused_port()), https_proxy=url), "connection",
+            self.assert_fails(self.check(site(reserve_port()), https_proxy=url), "connection",
                               "503.*running")
             self.assert_passes(self.check(site(port), https_proxy=url))
             proxy.shutdown()
@@ -224,7 +225,7 @@ class CheckTest(SiteTest):
                 (port, "client_max_body_size 10m;", "upload", "HTTP 413"),
                 (port, unlimited + "location ~ /Download { return 403; }", "download", "HTTP 403"),
                 (port, "location ~ /Session { return 404; }", "coordinator", "HTTP 404.*paths"),
-                (self.unused_port(), "", "coordinator", "HTTP 502.*running")):
+                (reserve_port(), "", "coordinator", "HTTP 502.*running")):
             self.assert_fails(self.check(f"--server 127.0.0.1:{self.plain_nginx(backend, extra)}"),
                               check, fact)
 

@@ -10,12 +10,12 @@ import json
 import pathlib
 import subprocess
 import sys
-import time
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from folders import TestFolder  # noqa: E402
 from processes import Server, rounds_of  # noqa: E402
+from waiting import wait_for_text  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 PATIENCE = 300  # seconds, for what takes a few
@@ -91,10 +91,7 @@ class CohortTest(unittest.TestCase):
                     for name in order:
                         flags = ["--save-model", str(saved)] if section and name == "a" else []
                         clients.append(self.client(server, name, *flags))
-                        deadline = time.monotonic() + PATIENCE
-                        while f" {name} joined" not in log.read_text():
-                            self.assertLess(time.monotonic(), deadline)
-                            time.sleep(0.01)
+                        wait_for_text(log, f" {name} joined", PATIENCE)
                     self.assertEqual([p.wait(PATIENCE) for p in clients], [0] * 3)
                     self.assertEqual(server.wait(), 0)
                 models.append((saved if section else folder / "model.safetensors").read_bytes())

@@ -18,12 +18,12 @@ import pathlib
 import random
 import subprocess
 import sys
-import time
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from folders import TestFolder  # noqa: E402
 from processes import Server, rounds_of  # noqa: E402
+from waiting import wait_until  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 SEEDS = range(int(sys.argv.pop(1)), int(sys.argv.pop(1)) + 1) if sys.argv[1:] else range(4)
@@ -276,13 +276,11 @@ class Combination(unittest.TestCase):
             stack.callback(processes[who].kill)
 
         def runs_until(rounds: float) -> bool:
-            end = time.monotonic() + PATIENCE
-            while not (folder / "status.json").exists():
-                if len(rounds_of(folder)) >= rounds:
-                    return True
-                self.assertLess(time.monotonic(), end, f"{victims}\n{log.read_text()[-2000:]}")
-                time.sleep(0.005)
-            return False
+            status = folder / "status.json"
+            wait_until(lambda: status.exists() or len(rounds_of(folder)) >= rounds,
+                       f"{rounds} rounds, with the victims {victims}", seconds=PATIENCE,
+                       logs=self.folder)
+            return not status.exists()
 
         with contextlib.ExitStack() as stack:
             for who in ("server", *range(CLIENTS)):

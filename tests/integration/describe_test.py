@@ -11,7 +11,6 @@ import pathlib
 import signal
 import subprocess
 import sys
-import time
 import unittest
 
 import numpy as np
@@ -20,6 +19,7 @@ import pandas as pd
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from folders import TestFolder  # noqa: E402
 from processes import Server  # noqa: E402
+from waiting import wait_for_text  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 PATIENCE = 60  # seconds
@@ -111,10 +111,7 @@ class DescribeTest(unittest.TestCase):
         return self.describe("run")
 
     def await_log(self, name, text):
-        log, end = self.folder / f"{name}.log", time.monotonic() + PATIENCE
-        while not (log.exists() and text in log.read_text()):
-            self.assertLess(time.monotonic(), end, log.exists() and log.read_text())
-            time.sleep(0.01)
+        wait_for_text(self.folder / f"{name}.log", text)
 
     def assert_as_pandas(self, description, exact=()):
         groups = {"Overall": self.table, **dict(list(self.table.groupby("site"))),

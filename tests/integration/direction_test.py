@@ -9,11 +9,11 @@ import json
 import pathlib
 import subprocess
 import sys
-import time
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from folders import TestFolder  # noqa: E402
+from waiting import wait_for_text, wait_until  # noqa: E402
 
 EXAMPLE = pathlib.Path(sys.argv.pop(2), "direction_gap.textproto").resolve()
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
@@ -57,12 +57,6 @@ class DirectionTest(unittest.TestCase):
                           "--log", self.folder / "server.log",
                           "--listen", f"unix:{self.folder}/socket", *flags)
 
-    def await_true(self, what, holds):
-        end = time.monotonic() + PATIENCE
-        while not holds():
-            self.assertLess(time.monotonic(), end, what)
-            time.sleep(0.01)
-
     def simulate(self, run_file, *words):
         self.parley("simulate", run_file, "--dir", "simulated", *words)
         return measured(self.folder / "simulated")
@@ -93,7 +87,7 @@ class DirectionTest(unittest.TestCase):
         clients = [self.start(BIN / "parley-client", "--server", f"unix:{self.folder}/socket",
                               "--name", f"client-{part}", "--data", f"part:{part}",
                               "--log", self.folder / f"client-{part}.log") for part in range(5)]
-        self.await_true("no 20 rounds", lambda: len(rounds_of(self.folder / "run")) >= 20)
+        wait_until(lambda: len(rounds_of(self.folder / "run")) >= 20, "20 rounds", seconds=PATIENCE)
         server.kill()
         server.wait()
         had = len(rounds_of(self.folder / "run"))
@@ -124,8 +118,7 @@ class DirectionTest(unittest.TestCase):
             """)
         server = self.server(run_file)
         log = self.folder / "server.log"
-        self.await_true("nothing is looked for",
-                        lambda: log.exists() and "centralized solution" in log.read_text())
+        wait_for_text(log, "centralized solution", PATIENCE)
         self.parley("stop", "run")
         self.assertEqual(server.wait(PATIENCE), 3)
         self.assertEqual(rounds_of(self.folder / "run"), [])

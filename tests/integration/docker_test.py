@@ -8,6 +8,7 @@ Exit code 77, skipped, where no Docker engine answers.
 
 from __future__ import annotations
 
+import functools
 import json
 import os
 import pathlib
@@ -20,9 +21,11 @@ TOP = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TOP / "tests/support"))
 from checklist import check_live_page, check_site_cannot_operate  # noqa: E402
 from folders import TestFolder  # noqa: E402
-from images import IMAGE, answers, await_true, make_images, output_of  # noqa: E402
+from images import IMAGE, answers, make_images, output_of  # noqa: E402
+from waiting import wait_until  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
+eventually = functools.partial(wait_until, seconds=300)
 RELEASED = TOP / "tests/released/0.2.0/docker"
 OWNER = 1234
 MIXTURE = "/usr/share/parley/examples/mixture_quick.textproto"
@@ -71,7 +74,7 @@ class Project:
 
     def await_coordinator(self) -> None:
         container = self("ps", "-q", "coordinator")
-        await_true(lambda: answers("docker", "exec", container, "test", "-S", "admin.socket"))
+        eventually(lambda: answers("docker", "exec", container, "test", "-S", "admin.socket"))
 
     def parley(self, *words: str) -> str:
         return self("exec", "-T", "coordinator", "parley", *words)
@@ -149,23 +152,23 @@ class DockerTest(unittest.TestCase):
         self.check_container(client)
         run = one_host.parley("submit", "--to", ".", "own.textproto")
         approve = ("docker", "exec", client["Id"], "parley", "approve", "--state", "/state")
-        await_true(lambda: run in output_of(*approve))
+        eventually(lambda: run in output_of(*approve))
         output_of(*approve, run, "--yes")
         self.assertIn("finished", one_host.parley("watch", ".", "--run", run))
         self.revoke(one_host, site)
-        await_true(
+        eventually(
             lambda: one_host.inspect("coordinator")["State"]["Health"]["Status"] == "healthy")
 
     def revoke(self, one_host: Project, site: Project) -> None:
         self.assertIn(("joined", "site-1"), one_host.audit())
         one_host("run", "--rm", "certs", "revoke", "site-1")
-        await_true(lambda: "was revoked" in site("logs", "client"))
-        await_true(lambda: ("refused", "site-1") in one_host.audit())
+        eventually(lambda: "was revoked" in site("logs", "client"))
+        eventually(lambda: ("refused", "site-1") in one_host.audit())
 
     def check_container(self, container: dict) -> None:
         """Items 1, 2 and 4 of the checklist, as far as they concern every program."""
         process = pathlib.Path(f"/proc/{container['State']['Pid']}")
-        await_true(lambda: (process / "comm").read_text().startswith("parley-"))
+        eventually(lambda: (process / "comm").read_text().startswith("parley-"))
         command = (process / "cmdline").read_text()
         self.assertNotIn("--insecure", command)
         for flag in ("--tls-crl", "--data-root", "--site" if "--server" in command else "--policy"):

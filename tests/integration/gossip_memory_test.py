@@ -8,16 +8,15 @@ memory of each must stay within what explain says, and what a peer of a model
 of one neuron takes, which is the program and its rows, and 8 MiB a connection.
 """
 
-import contextlib
 import json
 import pathlib
-import socket
 import subprocess
 import sys
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from folders import TestFolder  # noqa: E402
+from ports import reserve_port  # noqa: E402
 from processes import PeakAnonymous  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
@@ -54,14 +53,6 @@ ALGORITHMS = [
 ]
 
 
-def free_addresses():
-    with contextlib.ExitStack() as stack:
-        sockets = [stack.enter_context(socket.socket()) for _ in range(PEERS)]
-        for s in sockets:
-            s.bind(("127.0.0.1", 0))
-        return [f"127.0.0.1:{s.getsockname()[1]}" for s in sockets]
-
-
 class GossipMemoryTest(unittest.TestCase):
     def peak(self, gossip, local, hidden):
         """Of the peer that took most, and what explain says."""
@@ -71,8 +62,8 @@ class GossipMemoryTest(unittest.TestCase):
             run.write_text(RUN.format(hidden=hidden, peers=PEERS, local=local, gossip=gossip))
             said = json.loads(subprocess.check_output([BIN / "parley", "explain", run, "--json"]))
             (folder / "peers.textproto").write_text("".join(
-                f'peers {{ name: "peer-{i}" address: "{address}" }}\n'
-                for i, address in enumerate(free_addresses())))
+                f'peers {{ name: "peer-{i}" address: "127.0.0.1:{reserve_port()}" }}\n'
+                for i in range(PEERS)))
             peers = [subprocess.Popen(
                 [BIN / "parley-client", "--gossip", run, "--peers", folder / "peers.textproto",
                  "--index", str(i), "--dir", folder / f"{i}", "--log", folder / f"{i}.log"])

@@ -11,7 +11,6 @@ import pathlib
 import signal
 import subprocess
 import sys
-import time
 import unittest
 
 from newton_rows import SITES, patients, write
@@ -20,6 +19,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "support"))
 from folders import TestFolder  # noqa: E402
 from processes import Server, rounds_of  # noqa: E402
+from waiting import wait_until  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 PATIENCE = 120  # seconds
@@ -229,13 +229,11 @@ class NewtonTest(unittest.TestCase):
                                         "--log", self.folder / "server.log", *flags))
 
     def await_status(self, server, *parts):
-        deadline = time.monotonic() + PATIENCE
-        while True:
+        def shows_all():
             status = self.parley("ls", server.address, "--json")
-            if all(part in status for part in parts):
-                return
-            self.assertLess(time.monotonic(), deadline, status)
-            time.sleep(0.02)
+            return all(part in status for part in parts)
+
+        wait_until(shows_all, f"a status with {parts}", logs=self.folder)
 
     def check_resuming_with_a_lost_site(self, privacy):
         # The run fails at its cap, which leaves a checkpoint in the middle of the fit.

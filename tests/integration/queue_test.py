@@ -4,17 +4,19 @@
 usage: queue_test.py BIN_DIR
 """
 import contextlib
+import functools
 import json
 import pathlib
 import re
 import signal
 import subprocess
 import sys
-import time
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from folders import TestFolder  # noqa: E402
+from processes import rounds_of  # noqa: E402
+from waiting import wait_until  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 PATIENCE = 300  # seconds, for what takes a few
@@ -36,6 +38,7 @@ class QueueTest(unittest.TestCase):
         temp = TestFolder()
         self.addCleanup(temp.cleanup)
         self.folder = pathlib.Path(temp.name)
+        self.wait_until = functools.partial(wait_until, seconds=PATIENCE, logs=self.folder)
         self.runs = self.folder / "runs"
         self.address = f"unix:{self.folder}/socket"
         self.stack = contextlib.ExitStack()
@@ -76,14 +79,8 @@ class QueueTest(unittest.TestCase):
         lines = self.parley("ls", self.address, "--json", *flags).splitlines()
         return {run["run"]: run for run in map(json.loads, lines)}
 
-    def await_that(self, what, holds):
-        end = time.monotonic() + PATIENCE
-        while not holds():
-            self.assertLess(time.monotonic(), end, what)
-            time.sleep(0.01)
-
     def await_listening(self):
-        self.await_that("no server", lambda: subprocess.run(
+        self.wait_until(lambda: subprocess.run(
             [BIN / "parley", "ls", self.address], capture_output=True).returncode == 0)
 
     def log(self, name):
@@ -91,11 +88,7 @@ class QueueTest(unittest.TestCase):
         return path.read_text() if path.exists() else ""
 
     def metrics(self, run):
-        path = self.runs / run / "metrics.jsonl"
-        if not path.exists():
-            return []
-        return [json.loads(line) for line in path.read_text().splitlines(True)
-                if line.endswith("\n")]
+        return rounds_of(self.runs / run)
 
     def hashes(self, run):
         return [report["model_hash"] for report in self.metrics(run)]
@@ -127,7 +120,7 @@ class QueueTest(unittest.TestCase):
             # Neither ends without this one, whose session that waits gets a-2.
             clients[2].send_signal(signal.SIGSTOP)
             self.assertEqual([self.submit(a), self.submit(b)], ["a-2", "b-2"])
-            self.await_that("not side by side", lambda: [
+            self.wait_until(lambda: [
                 self.ls()[run]["clients"] for run in ("a-2", "b-2")] == [3, 2])
             clients[2].send_signal(signal.SIGCONT)
             self.watch("a-2")
@@ -173,7 +166,7 @@ class QueueTest(unittest.TestCase):
             watch = subprocess.Popen([BIN / "parley", "watch", f"{self.runs / 'g-1'}/", "--json"],
                                      stdout=out)
         self.stack.callback(lambda: (watch.kill(), watch.wait()))
-        self.await_that("not seen in the queue", lambda: "QUEUED" in seen.read_text().upper())
+        self.wait_until(lambda: "QUEUED" in seen.read_text().upper())
         server.send_signal(signal.SIGKILL)
         server.wait()
         watch.kill()
@@ -198,7 +191,7 @@ class QueueTest(unittest.TestCase):
         self.submit(long)
         self.submit(short)
         self.submit(short, "--name", "last")
-        self.await_that("no rounds", lambda: len(self.metrics("long-1")) >= 5)
+        self.wait_until(lambda: len(self.metrics("long-1")) >= 5)
         clients[1].send_signal(signal.SIGSTOP)  # no round ends from here on
         self.assertLess(len(self.metrics("long-1")), LONG, "too fast to be disturbed")
         self.assertEqual((self.runs / "queue").read_text(), "long-1\nshort-1\nlast-1\n")
@@ -222,7 +215,7 @@ class QueueTest(unittest.TestCase):
         server, _ = self.server(), self.clients()
         self.await_listening()
         self.submit(long)
-        self.await_that("no rounds", lambda: len(self.metrics("long-1")) >= 5)
+        self.wait_until(lambda: len(self.metrics("long-1")) >= 5)
         server.send_signal(signal.SIGTERM)
         self.assertEqual(server.wait(PATIENCE), 0)
         self.assertLess(len(self.metrics("long-1")), LONG, "the run was too fast")
@@ -239,7 +232,7 @@ class QueueTest(unittest.TestCase):
         self.await_listening()
         first, second = self.submit(file), self.submit(file)  # nobody trains
         self.assertEqual(self.ls()[second]["state"], "QUEUED")
-        self.await_that("waits", lambda: self.ls()[first]["state"] == "WAITING")
+        self.wait_until(lambda: self.ls()[first]["state"] == "WAITING")
         self.parley("stop", self.address, "--run", second, "--reason", "not wanted")
         self.assertIn("not wanted", self.watch(second, code=3))
         self.assertEqual(self.ls()[second]["state"], "STOPPED")
@@ -248,12 +241,12 @@ class QueueTest(unittest.TestCase):
         self.assertEqual((self.runs / "queue").read_text(), f"{first}\n")
         self.parley("stop", self.runs / first)  # by its folder
         self.watch(first, code=3)
-        self.await_that("empty", lambda: (self.runs / "queue").read_text() == "")
+        self.wait_until(lambda: (self.runs / "queue").read_text() == "")
         self.assertIn("nothing to stop", self.parley("stop", self.runs / first))
 
         # Those who come now are for the next run, and come to no harm.
         clients = self.clients()
-        self.await_that("waits", lambda: "waiting for a run" in self.log("client-0"))
+        self.wait_until(lambda: "waiting for a run" in self.log("client-0"))
         third = self.submit(file)
         self.watch(third)
         self.assertEqual([p.poll() for p in clients], [None] * 3)
@@ -268,7 +261,7 @@ class QueueTest(unittest.TestCase):
         clients = self.clients()
         self.await_listening()
         odd = self.submit(mine)
-        self.await_that("declined", lambda: all(
+        self.wait_until(lambda: all(
             "no longer taking part" in self.log(f"client-{i}") for i in range(3)))
         self.watch(self.submit(self.write("good", 7, 2)))
         # One that lets only two of them in.
@@ -297,7 +290,7 @@ class QueueTest(unittest.TestCase):
         first = self.submit(odd)
         self.watch(self.submit(odd, "--set", "model.features=4"))
         # One refusal is enough to let the next run go first; the other may come later.
-        self.await_that("the refusals are not shown", lambda: re.search(
+        self.wait_until(lambda: re.search(
             "site-1: .*7.*site-2: .*7", self.ls()[first]["detail"]))
         self.assertEqual(self.ls()[first]["state"], "WAITING")
         self.assertIn("site-1: ", self.watch(
@@ -328,21 +321,21 @@ class QueueTest(unittest.TestCase):
                 pass
         clients[0].send_signal(signal.SIGCONT)
         waits = f"waiting for disk space in {self.runs}/a-1"
-        self.await_that("no pause", lambda: waits in self.parley("ls", self.address))
+        self.wait_until(lambda: waits in self.parley("ls", self.address))
         self.assertIn(waits, self.log("server"))
         watched = self.folder / "watched"
         with watched.open("w") as out:
             watch = subprocess.Popen([BIN / "parley", "watch", self.address, "--run", "a-1"],
                                      stdout=out, stderr=out)
             self.stack.callback(lambda: (watch.kill(), watch.wait()))
-        self.await_that("watch is silent", lambda: waits in watched.read_text())
+        self.wait_until(lambda: waits in watched.read_text())
         self.assertIn("No space left", self.parley("submit", b, "--to", self.address, code=1))
 
         with self.subTest("nor does a coordinator fail that is started meanwhile"):
             server.send_signal(signal.SIGTERM)
             self.assertEqual(server.wait(PATIENCE), 0)
             self.server()
-            self.await_that("no pause", lambda: self.log("server").count(
+            self.wait_until(lambda: self.log("server").count(
                 "waiting for disk space") > 1)
             self.assertEqual((self.runs / "queue").read_text(), "a-1\nb-1\n")
 
@@ -352,7 +345,7 @@ class QueueTest(unittest.TestCase):
         self.watch("b-1")
         self.assertEqual(self.hashes("a-1"), want_a)
         self.assertEqual(self.hashes("b-1"), want_b)
-        self.await_that("not empty", lambda: (self.runs / "queue").read_text() == "")
+        self.wait_until(lambda: (self.runs / "queue").read_text() == "")
 
     def test_what_scripts_hear(self):
         bad = self.write("bad", 8, 3, "evaluation { every: -1 }\nwhat: 3\n")

@@ -10,11 +10,12 @@ import pathlib
 import signal
 import subprocess
 import sys
-import time
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from folders import TestFolder  # noqa: E402
+from processes import rounds_of  # noqa: E402
+from waiting import wait_for_text, wait_until  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 PATIENCE = 300  # seconds, for what takes a few
@@ -85,25 +86,15 @@ class RecoveryTest(unittest.TestCase):
                           "--log", self.folder / f"{run}-{log or f'client-{part}'}.log")
 
     def await_log(self, name, text):
-        path = self.folder / f"{name}.log"
-        end = time.monotonic() + PATIENCE
-        while not path.exists() or text not in path.read_text():
-            self.assertLess(time.monotonic(), end, f"{name} does not say: {text}")
-            time.sleep(0.01)
+        wait_for_text(self.folder / f"{name}.log", text, PATIENCE)
 
     def metrics(self, run):
-        path = self.folder / run / "metrics.jsonl"
-        if not path.exists():
-            return []
-        return [json.loads(line) for line in path.read_text().splitlines(True)
-                if line.endswith("\n")]
+        return rounds_of(self.folder / run)
 
     def await_rounds(self, run, process, rounds):
-        end = time.monotonic() + PATIENCE
-        while len(self.metrics(run)) < rounds:
-            self.assertIsNone(process.poll(), "the server ended")
-            self.assertLess(time.monotonic(), end, f"no {rounds} rounds")
-            time.sleep(0.01)
+        wait_until(lambda: process.poll() is not None or len(self.metrics(run)) >= rounds,
+                   f"{rounds} rounds", seconds=PATIENCE, logs=self.folder)
+        self.assertGreaterEqual(len(self.metrics(run)), rounds, "the server ended")
 
     def stop_in_mid_round(self, run, server, client, rounds_in_all=200):
         """Leaves a round that cannot end without the client."""

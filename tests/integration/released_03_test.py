@@ -13,12 +13,12 @@ import pathlib
 import shutil
 import subprocess
 import sys
-import time
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from folders import TestFolder  # noqa: E402
 from processes import Server, rounds_of  # noqa: E402
+from waiting import wait_until  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 RELEASED = pathlib.Path(__file__).resolve().parents[1] / "released" / "0.3.0"
@@ -65,11 +65,10 @@ class Released03Test(unittest.TestCase):
     def finish(self, run, site_file=None):
         """Returns the rounds, of which those up to the checkpoint must have been kept."""
         with self.resumed(run, site_file) as (server, _):
-            end = time.monotonic() + PATIENCE
-            while not (self.folder / run / "status.json").exists():
-                self.assertLess(time.monotonic(), end, self.logs())
-                self.assertNotIn("waiting for approval", self.logs())
-                time.sleep(0.02)
+            status = self.folder / run / "status.json"
+            wait_until(lambda: status.exists() or "waiting for approval" in self.logs(),
+                       "the end of the run", seconds=PATIENCE, logs=self.folder)
+            self.assertTrue(status.exists(), self.logs())
             self.assertEqual(server.wait(), 0, self.logs())
         self.assertNotIn("damaged", self.logs())
         saved = int(max((RELEASED / run).glob("checkpoint-????????")).name[-8:])

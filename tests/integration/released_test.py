@@ -14,11 +14,11 @@ import pathlib
 import shutil
 import subprocess
 import sys
-import time
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from folders import TestFolder  # noqa: E402
+from waiting import wait_until  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 RELEASED = pathlib.Path(__file__).resolve().parents[1] / "released"
@@ -97,10 +97,8 @@ class ReleasedTest(unittest.TestCase):
         self.start("parley-server", "server.log", "--queue", "--dir", self.folder / "queue",
                    "--listen", self.socket)
         self.clients()
-        end = time.monotonic() + PATIENCE
-        while (self.folder / "queue" / "queue").read_text():
-            self.assertLess(time.monotonic(), end)
-            time.sleep(0.01)
+        wait_until(lambda: not (self.folder / "queue" / "queue").read_text(), "an empty queue",
+                   seconds=PATIENCE)
         for run in ("queue/q-1", "queue/q-2", "queue/q-3"):
             self.assertEqual(self.model(run), self.expected[run])
 

@@ -9,6 +9,7 @@ usage: renewal_test.py BIN_DIR
 from __future__ import annotations
 
 import datetime
+import functools
 import json
 import pathlib
 import subprocess
@@ -19,7 +20,8 @@ import unittest
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from cut_line import CutLine  # noqa: E402
 from folders import TestFolder  # noqa: E402
-from processes import Server, rounds_of  # noqa: E402
+from processes import Server, metrics_size, rounds_of  # noqa: E402
+from waiting import wait_until  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 PATIENCE = 300  # seconds without a round
@@ -38,6 +40,8 @@ class RenewalTest(unittest.TestCase):
         temp = TestFolder()
         self.addCleanup(temp.cleanup)
         self.cwd = pathlib.Path(temp.name)
+        self.wait_until = functools.partial(wait_until, seconds=PATIENCE, logs=self.cwd,
+                                            progress=lambda: metrics_size(self.cwd))
         self.clients: dict[str, subprocess.Popen[bytes]] = {}
         self.addCleanup(self.kill)
         (self.cwd / "run.textproto").write_text(RUN)
@@ -67,17 +71,6 @@ class RenewalTest(unittest.TestCase):
     def wait_for_rounds(self, more: int) -> None:
         before = len(rounds_of(self.cwd / "run"))
         self.wait_until(lambda: len(rounds_of(self.cwd / "run")) >= before + more)
-
-    def wait_until(self, condition) -> None:  # type: ignore[no-untyped-def]
-        """As long as rounds go on."""
-        seen, end = -1, 0.0
-        while not condition():
-            rounds = len(rounds_of(self.cwd / "run"))
-            if rounds != seen:
-                seen, end = rounds, time.monotonic() + PATIENCE
-            self.assertLess(time.monotonic(), end, "\n".join(
-                f"== {log.name}\n{log.read_text()[-3000:]}" for log in self.cwd.glob("*.log")))
-            time.sleep(0.02)
 
     def go_through(self, renewals: int) -> float:
         """Returns when the last of the first certificates ends."""

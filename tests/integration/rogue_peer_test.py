@@ -23,7 +23,8 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE.parent / "support"), str(HERE.parent / "conformance")]
 from conformance_test import make_stubs  # noqa: E402
 from folders import TestFolder  # noqa: E402
-from peers import PATIENCE, PeersTest, free_ports, name, rounds_of  # noqa: E402
+from peers import PATIENCE, PeersTest, name, rounds_of  # noqa: E402
+from ports import reserve_port  # noqa: E402
 
 BIN, PROTO = (pathlib.Path(sys.argv.pop(1)).resolve() for _ in range(2))
 STUBS = TestFolder()
@@ -165,7 +166,7 @@ class RoguePeerTest(PeersTest):
         super().setUp()
         self.rogue = Rogue()
         self.addCleanup(lambda: self.rogue.server.stop(None).wait())
-        self.ports = [*free_ports(1), self.rogue.port]
+        self.ports = [reserve_port(), self.rogue.port]
         (self.folder / "run.textproto").write_text(RUN)
         (self.folder / "peers.textproto").write_text("".join(
             f'peers {{ name: "{name(i)}" address: "127.0.0.1:{port}" }}\n'

@@ -19,7 +19,6 @@ import struct
 import subprocess
 import sys
 import threading
-import time
 
 import grpc
 import numpy as np
@@ -30,6 +29,7 @@ sys.path[:0] = [str(HERE.parent / "support"), str(HERE.parent / "conformance")]
 from conformance_test import FEATURES, make_data, make_stubs, write_libsvm  # noqa: E402
 from folders import TestFolder  # noqa: E402
 from processes import Server  # noqa: E402
+from waiting import wait_for_text, wait_until  # noqa: E402
 
 BYTES = 4 * (FEATURES + 1)  # of the model
 PATIENCE = 60  # seconds, for what comes at once
@@ -439,10 +439,7 @@ def run(bin_dir, folder, name, clients, rogues):
 
 
 def await_rounds(server, count):
-    end = time.monotonic() + PATIENCE
-    while count > 0 and len(server.rounds()) < count:
-        assert time.monotonic() < end, f"round {count} does not end"
-        time.sleep(0.005)
+    wait_until(lambda: len(server.rounds()) >= count, f"the end of round {count}", seconds=PATIENCE)
 
 
 def do_all_deeds(server, honest):
@@ -453,10 +450,7 @@ def do_all_deeds(server, honest):
         idle.start()
         turned_away(address)
         # No round begins if a client is stopped before it has joined.
-        log, end = server.folder / "log", time.monotonic() + PATIENCE
-        while not (log.exists() and "2 registered" in log.read_text()):
-            assert time.monotonic() < end, "the honest clients do not join"
-            time.sleep(0.01)
+        wait_for_text(server.folder / "log", "2 registered", PATIENCE)
         for done, (name, deed) in enumerate(DEEDS.items()):
             print(name, flush=True)
             await_rounds(server, done)

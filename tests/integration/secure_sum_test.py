@@ -14,7 +14,6 @@ import signal
 import struct
 import subprocess
 import sys
-import time
 import unittest
 
 import numpy as np
@@ -24,6 +23,7 @@ sys.path.insert(0, str(TESTS / "support"))
 from cut_line import CutLine  # noqa: E402
 from folders import TestFolder  # noqa: E402
 from processes import Server, rounds_of  # noqa: E402
+from waiting import wait_for_text, wait_until  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 PATIENCE = 100  # seconds
@@ -80,19 +80,12 @@ class SecureSumTest(unittest.TestCase):
         self.assertEqual([client.wait(PATIENCE) for client in clients], [0] * len(clients))
         self.assertEqual(server.wait(), 0)
 
-    def wait_until(self, condition):
-        end = time.monotonic() + PATIENCE
-        while not condition():
-            self.assertLess(time.monotonic(), end, pathlib.Path("run.log").read_text()[-2000:])
-            time.sleep(0.01)
-
     def wait_for_log(self, name, text):
-        log = self.folder / f"{name}.log"
-        self.wait_until(lambda: log.exists() and text in log.read_text())
+        wait_for_text(self.folder / f"{name}.log", text)
 
     def wait_for_rounds(self, more):
         rounds = len(rounds_of("run")) + more
-        self.wait_until(lambda: len(rounds_of("run")) >= rounds)
+        wait_until(lambda: len(rounds_of("run")) >= rounds, f"{rounds} rounds", logs=self.folder)
 
     def assert_as_simulated(self, run="run", run_file="run.textproto"):
         rounds = rounds_of(run)

@@ -9,14 +9,14 @@ from __future__ import annotations
 import pathlib
 import subprocess
 import sys
-import time
 import unittest
 
 TESTS = pathlib.Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(TESTS / "support"))
 from folders import TestFolder  # noqa: E402
 from processes import rounds_of  # noqa: E402
-from service import PATIENCE, Service  # noqa: E402
+from service import Service  # noqa: E402
+from waiting import wait_until  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 UNITS = TESTS.parent / "packaging/systemd"
@@ -49,10 +49,8 @@ class ServiceTest(unittest.TestCase):
         return self.service("parley-client@.service", f"--server {self.address}", name)
 
     def wait_for_rounds(self, count: int) -> None:
-        end = time.monotonic() + PATIENCE
-        while len(rounds_of(self.root / "var/lib/parley/runs/ours")) < count:
-            self.assertLess(time.monotonic(), end)
-            time.sleep(0.02)
+        wait_until(lambda: len(rounds_of(self.root / "var/lib/parley/runs/ours")) >= count,
+                   f"{count} rounds")
 
     def serve(self, run: str) -> Service:
         (self.root / "ours.textproto").write_text(run)

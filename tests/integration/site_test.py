@@ -8,13 +8,13 @@ import json
 import pathlib
 import subprocess
 import sys
-import time
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from certificates import make_certificates  # noqa: E402
 from folders import TestFolder  # noqa: E402
 from processes import Server  # noqa: E402
+from waiting import wait_until  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 PATIENCE = 100  # seconds, for what takes one
@@ -71,10 +71,7 @@ class SiteTest(unittest.TestCase):
                         "--data-root", "data")
             for name, (text, why) in refused.items():
                 run = parley("submit", self.write(name, text), "--to", server.address).strip()
-                end = time.monotonic() + PATIENCE
-                while why not in detail(run):
-                    self.assertLess(time.monotonic(), end, detail(run))
-                    time.sleep(0.02)
+                wait_until(lambda: why in detail(run), lambda: f"{why!r} in {detail(run)!r}")
                 log = (self.folder / "runs" / run / "log").read_text()
                 self.assertIn("strict left: ", log)
                 self.assertIn(why, log)

@@ -11,7 +11,6 @@ import re
 import signal
 import subprocess
 import sys
-import time
 import unittest
 import urllib.error
 import urllib.request
@@ -20,6 +19,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE.parent / "support"), str(HERE.parent / "conformance")]
 from folders import TestFolder  # noqa: E402
 from processes import Server  # noqa: E402
+from waiting import wait_until  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 ALERTS = HERE.parents[1] / "packaging/prometheus/alerts.yml"
@@ -82,15 +82,9 @@ class SitesTest(unittest.TestCase):
     def sites(self):
         return {site["name"]: site for site in json.loads(self.get("/api/sites"))["site"]}
 
-    def wait_until(self, holds):
-        end = time.monotonic() + PATIENCE
-        while not holds():
-            self.assertLess(time.monotonic(), end, self.sites())
-            time.sleep(0.05)
-
     def wait_for_states(self, **states):
-        self.wait_until(lambda: {name: site["state"]
-                                 for name, site in self.sites().items()} == states)
+        wait_until(lambda: {name: site["state"] for name, site in self.sites().items()} == states,
+                   lambda: f"{states} in {self.sites()}")
 
     def promtool(self, *words, text=None):
         done = subprocess.run(["promtool", *words], input=text, capture_output=True, text=True,
@@ -144,7 +138,7 @@ class SitesTest(unittest.TestCase):
         south.terminate()
         self.wait_for_states(north="idle", south="left")
         saved = self.runs / "sites.jsonl"
-        self.wait_until(lambda: saved.exists() and '"left"' in saved.read_text())
+        wait_until(lambda: saved.exists() and '"left"' in saved.read_text())
         self.server.process.send_signal(signal.SIGKILL)
         self.server.wait()
         north.kill()
@@ -159,19 +153,19 @@ class SitesTest(unittest.TestCase):
     def lose_a_site(self, run):
         self.serve(run=run)
         clients = [self.client(name) for name in ("north", "south", "west")]
-        self.wait_until(lambda: re.match(r"endless: round \d+",
-                                         self.sites().get("west", {}).get("task", "")))
+        wait_until(lambda: re.match(r"endless: round \d+",
+                                    self.sites().get("west", {}).get("task", "")))
         clients[2].send_signal(signal.SIGSTOP)
         self.wait_for_states(north="active", south="active", west="lost")
         self.assertIn("heartbeat", self.sites()["west"]["last_error"])
-        self.wait_until(lambda: 'parley_lost_clients{run="endless"} 1' in self.get("/metrics"))
+        wait_until(lambda: 'parley_lost_clients{run="endless"} 1' in self.get("/metrics"))
         return clients[2]
 
     def test_a_federated_run_loses_a_site(self):
         west = self.lose_a_site(ENDLESS + "cohort { min: 3 }")
         west.send_signal(signal.SIGCONT)
         self.wait_for_states(north="active", south="active", west="active")
-        self.wait_until(lambda: json.loads(self.get("/api/runs/endless"))["lost"] == 0)
+        wait_until(lambda: json.loads(self.get("/api/runs/endless"))["lost"] == 0)
 
     def test_a_gossip_run_loses_a_site(self):
         self.lose_a_site(ENDLESS + "gossip { topology { ring {} } }")

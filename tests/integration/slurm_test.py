@@ -15,13 +15,12 @@ import re
 import signal
 import subprocess
 import sys
-import time
 import unittest
-from collections.abc import Callable
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 import slurm  # noqa: E402
 from folders import TestFolder  # noqa: E402
+from waiting import wait_until  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 PATIENCE = 250
@@ -86,15 +85,9 @@ class SlurmTest(unittest.TestCase):
     def read(self, folder: str = "studies/s") -> dict[str, object]:
         return dict(json.loads((self.folder / folder / "study.json").read_text()))
 
-    def wait_until(self, condition: Callable[[], bool], what: str) -> None:
-        end = time.monotonic() + PATIENCE
-        while not condition():
-            self.assertLess(time.monotonic(), end, f"waited in vain for {what}")
-            time.sleep(0.05)
-
     def wait_for_rounds(self, cell: str) -> None:
         metrics = self.folder / "studies/s/cells" / cell / "metrics.jsonl"
-        self.wait_until(lambda: metrics.exists() and metrics.stat().st_size > 0, cell)
+        wait_until(lambda: metrics.exists() and metrics.stat().st_size > 0, cell, seconds=PATIENCE)
 
     def jobs(self) -> str:
         return self.cluster.command("squeue", "--noheader", "--format=%F")

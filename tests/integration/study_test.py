@@ -8,11 +8,11 @@ import pathlib
 import signal
 import subprocess
 import sys
-import time
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from folders import TestFolder  # noqa: E402
+from waiting import wait_until  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 EXAMPLES = pathlib.Path(__file__).resolve().parents[2] / "examples"
@@ -92,10 +92,7 @@ class StudyTest(unittest.TestCase):
             self.assertNotEqual(line, "", said)
             said += line
         metrics = pathlib.Path(self.cwd, "studies/s/cells/ppm-lnlambda-100/metrics.jsonl")
-        end = time.monotonic() + 60
-        while not (metrics.exists() and metrics.stat().st_size > 0):
-            self.assertLess(time.monotonic(), end)
-            time.sleep(0.02)
+        wait_until(lambda: metrics.exists() and metrics.stat().st_size > 0, "the ninth cell")
         process.send_signal(signal.SIGINT)
         self.assertEqual(process.wait(timeout=60), 3)
         self.assertIn("3 of 11 runs have not finished", self.read("studies/s")["notes"][0])

@@ -9,7 +9,6 @@ import json
 import pathlib
 import subprocess
 import sys
-import time
 import unittest
 
 import numpy as np
@@ -19,8 +18,9 @@ from sklearn.linear_model import LinearRegression
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from folders import TestFolder  # noqa: E402
-from peers import free_ports  # noqa: E402
+from ports import reserve_port  # noqa: E402
 from processes import Server, rounds_of  # noqa: E402
+from waiting import wait_for_text  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 PATIENCE = 120  # seconds
@@ -90,10 +90,7 @@ class TablesTest(unittest.TestCase):
                         for i, data in enumerate(sites)]
 
     def await_log(self, name, text):
-        path, deadline = self.folder / f"{name}.log", time.monotonic() + PATIENCE
-        while not (path.exists() and text in path.read_text()):
-            self.assertLess(time.monotonic(), deadline, f"{name}.log lacks {text}")
-            time.sleep(0.02)
+        wait_for_text(self.folder / f"{name}.log", text)
 
     def test_skip_missing_drops_rows_under_prepare(self):
         table = patients(1)
@@ -244,8 +241,8 @@ class TablesTest(unittest.TestCase):
         self.write("b.csv", "p,r,y\n1,2,0\n2,1,1\n")
         self.write("x.textproto", "model { logistic {} features: 2 } gossip {} "
                    "data { partition { parts: 2 } } " + TRAIN)
-        self.write("peers", "".join(f'peers {{ name: "{name}" address: "127.0.0.1:{port}" }}\n'
-                                    for name, port in zip("ab", free_ports(2))), "utf-16-le")
+        peers = (f'peers {{ name: "{n}" address: "127.0.0.1:{reserve_port()}" }}\n' for n in "ab")
+        self.write("peers", "".join(peers), "utf-16-le")
         for name in "ab":
             self.client(name, "--gossip", "x.textproto", "--peers", "peers", "--dir", name,
                         "--data", f"csv:{name}.csv,target=y")

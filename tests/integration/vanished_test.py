@@ -11,11 +11,11 @@ import shutil
 import signal
 import subprocess
 import sys
-import time
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from folders import TestFolder  # noqa: E402
+from waiting import wait_until  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 PATIENCE = 60  # seconds, for what takes a quarter of an hour where it goes wrong
@@ -85,14 +85,11 @@ class VanishedTest(unittest.TestCase):
         with os.fdopen(ready) as pipe:
             address = pipe.readline().strip()
         self.popen(client, BIN / "parley-client", "--server", address, "--insecure")
-        while self.unsent(server) < 100000:
-            self.assertIsNone(coordinator.poll())
-            time.sleep(0.02)
+        wait_until(lambda: coordinator.poll() is not None or self.unsent(server) >= 100000,
+                   "the download")
+        self.assertIsNone(coordinator.poll())
         ip("-n", client, "link", "set", "wire", "down")
-        begin = time.monotonic()
-        while self.unsent(server) > 0:
-            self.assertLess(time.monotonic() - begin, PATIENCE, "the socket is held")
-            time.sleep(0.02)
+        wait_until(lambda: self.unsent(server) == 0, "the socket to close", seconds=PATIENCE)
         coordinator.send_signal(signal.SIGINT)
         self.assertEqual(coordinator.wait(PATIENCE), 3)
 

@@ -12,6 +12,7 @@ It needs Docker to build the images, and what cluster.sh needs in PATH:
 
 from __future__ import annotations
 
+import functools
 import os
 import pathlib
 import re
@@ -26,9 +27,11 @@ TOP = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(TOP / "tests/support"))
 from checklist import check_live_page, check_site_cannot_operate  # noqa: E402
 from folders import TestFolder  # noqa: E402
-from images import IMAGE, answers, await_true, make_images, output_of  # noqa: E402
+from images import IMAGE, answers, make_images, output_of  # noqa: E402
+from waiting import wait_until  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
+eventually = functools.partial(wait_until, seconds=300)
 RELEASED = TOP / "tests/released/0.2.0/docker"
 RUN = ("/usr/share/parley/examples/digits.textproto", "--set", "data.partition.parts=2",
        "--set", "stop.rounds=1500")
@@ -71,16 +74,16 @@ class ClusterTest(unittest.TestCase):
 
     def interrupt(self, run: str, crash: bool) -> None:
         reached = last_round(run)
-        await_true(lambda: last_round(run) > reached + 20)
+        eventually(lambda: last_round(run) > reached + 20)
         process = coordinator_process()
         start = time.monotonic()
         if crash:
             os.kill(process, signal.SIGKILL)
         else:
             output_of("kubectl", "delete", "pod", "coordinator-0", "--wait=false")
-        await_true(lambda: not os.path.exists(f"/proc/{process}"))
+        eventually(lambda: not os.path.exists(f"/proc/{process}"))
         reached = last_round(run)
-        await_true(lambda: last_round(run) > reached)
+        eventually(lambda: last_round(run) > reached)
         print(f"{'killed the process' if crash else 'deleted the pod'} in round {reached}: the next"
               f" new round ended after {time.monotonic() - start:.1f} s", flush=True)
 
@@ -107,7 +110,7 @@ class ClusterTest(unittest.TestCase):
         output_of("sh", TOP / "docker/prepare.sh", "--certs", "revoke", "client-1")
         output_of("sh", TOP / "docker/kubernetes-secrets.sh")
         start = time.monotonic()
-        await_true(lambda: "revoked" in next(HERE.glob("volume-*/audit.jsonl")).read_text())
+        eventually(lambda: "revoked" in next(HERE.glob("volume-*/audit.jsonl")).read_text())
         print(f"the revocation took effect after {time.monotonic() - start:.0f} s")
         self.assertTrue(answers(*PARLEY, "ls", "."))
 

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
+import functools
 import json
 import os
 import pathlib
 import subprocess
-import time
 import unittest
-from typing import Callable
 
 from folders import TestFolder
+from waiting import wait_until
 
 PATIENCE = 120  # seconds, for what takes a few
 # Waits for two clients, and then does not end within a test's time.
@@ -31,6 +31,7 @@ class GuardTest(unittest.TestCase):
         temp = TestFolder()
         self.addCleanup(temp.cleanup)
         self.cwd = pathlib.Path(temp.name)
+        self.wait_until = functools.partial(wait_until, logs=self.cwd)
         self.write("run.textproto", ENDLESS_RUN)
 
     def write(self, name: str, text: str) -> None:
@@ -74,14 +75,6 @@ class GuardTest(unittest.TestCase):
     def kill(process: subprocess.Popen[bytes]) -> None:
         process.kill()
         process.wait()
-
-    def wait_until(self, holds: Callable[[], object]) -> None:
-        end = time.monotonic() + PATIENCE
-        while not holds():
-            if time.monotonic() > end:
-                self.fail("\n".join(f"== {log.name}\n{log.read_text()[-2000:]}"
-                                    for log in self.cwd.glob("*.log")))
-            time.sleep(0.02)
 
     def audited(self, event: str, reason: str = "") -> list[dict[str, str]]:
         """Returns the entries of audit.log for `event` whose reason contains `reason`."""

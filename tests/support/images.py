@@ -8,8 +8,6 @@ import re
 import shutil
 import subprocess
 import tarfile
-import time
-from collections.abc import Callable
 
 TOP = pathlib.Path(__file__).resolve().parents[2]
 IMAGE = "parley-test"  # and parley-test-client, -programs
@@ -53,11 +51,3 @@ def make_images(binaries: pathlib.Path, folder: pathlib.Path) -> None:
                 for name in ("docker", "examples"):
                     archive.add(TOP / name, name)
         assert build.returncode == 0
-
-
-def await_true(condition: Callable[[], object], seconds: float = 300) -> None:
-    deadline = time.monotonic() + seconds
-    while not condition():
-        if time.monotonic() > deadline:
-            raise TimeoutError(f"the condition did not hold within {seconds} s")
-        time.sleep(0.1)

@@ -2,18 +2,19 @@
 or with a rendezvous, and what they have written so far."""
 
 import contextlib
+import functools
 import json
 import pathlib
 import random
 import shutil
 import signal
-import socket
 import subprocess
-import time
 import unittest
 
 from folders import TestFolder
-from processes import Server, rounds_of
+from ports import reserve_port
+from processes import Server, metrics_size, rounds_of
+from waiting import wait_until
 
 PATIENCE = 300  # seconds, for what takes a few
 # Rounds of a run that has to be under way still when its third was seen: they
@@ -44,15 +45,6 @@ def status_of(folder):
     return json.loads(pathlib.Path(folder, "status.json").read_text())
 
 
-def free_ports(count):
-    """Ports that are free now; another process may take one before we do."""
-    with contextlib.ExitStack() as stack:
-        sockets = [stack.enter_context(socket.socket()) for _ in range(count)]
-        for s in sockets:
-            s.bind(("127.0.0.1", 0))
-        return [s.getsockname()[1] for s in sockets]
-
-
 class PeersTest(unittest.TestCase):
     """A folder, and processes that are killed at the end. The peers of a test
     have numbers; another process of the same number takes the place of the
@@ -66,6 +58,9 @@ class PeersTest(unittest.TestCase):
         temp = TestFolder()
         self.addCleanup(temp.cleanup)
         self.folder = pathlib.Path(temp.name)
+        # It waits as long as rounds go on: how long they take depends on the machine.
+        self.wait_until = functools.partial(wait_until, seconds=self.PATIENCE, logs=self.folder,
+                                            progress=lambda: metrics_size(self.folder))
         self.peers = {}  # by number
         self._started = []
         self.addCleanup(self._kill_all)
@@ -147,8 +142,8 @@ class PeersTest(unittest.TestCase):
 
     def list_peers(self, count):
         (self.folder / "peers.textproto").write_text("".join(
-            f'peers {{ name: "{name(i)}" address: "127.0.0.1:{port}" }}\n'
-            for i, port in enumerate(free_ports(count))))
+            f'peers {{ name: "{name(i)}" address: "127.0.0.1:{reserve_port()}" }}\n'
+            for i in range(count)))
 
     def start_listed(self, i, *flags, run="run", folder=None):
         """A peer without a rendezvous."""
@@ -157,20 +152,13 @@ class PeersTest(unittest.TestCase):
                                folder or self.folder_of(i), *flags)
 
     def start_list(self, count, flags=lambda i: (), run=lambda i: "run", listed=None):
-        """The first `count` peers of a list of so many or `listed`; again, with
-        other ports, where one is taken."""
-        while True:
-            self.list_peers(listed or count)
-            for i in range(count):
-                self.start_listed(i, *flags(i), run=run(i))
-            self.wait_until(lambda: all("listening on" in self.log(i) or self.peers[i].poll()
-                                        is not None for i in range(count)), "peers that listen")
-            if not any("cannot listen on" in self.log(i) for i in range(count)):
-                return
-            for i in range(count):
-                self.peers[i].kill()
-                self.peers[i].wait()
-            self.remove_peers()
+        """Starts the first `count` peers of a list of so many or `listed`, and waits until
+        each listens or has ended."""
+        self.list_peers(listed or count)
+        for i in range(count):
+            self.start_listed(i, *flags(i), run=run(i))
+        self.wait_until(lambda: all("listening on" in self.log(i) or self.peers[i].poll()
+                                    is not None for i in range(count)), "peers that listen")
 
     def remove_peers(self):
         """What the peers of a list have left."""
@@ -200,21 +188,6 @@ class PeersTest(unittest.TestCase):
         return {(self.folder / f"{i}.safetensors").read_bytes() for i in indices}
 
     # -------------------------------------------------------------------- waiting
-
-    def wait_until(self, condition, what):
-        """As long as rounds go on: how long they take is the machine's business."""
-        seen, end = None, 0
-        while not condition():
-            rounds = sum(path.stat().st_size for path in self.folder.glob("*/metrics.jsonl"))
-            if rounds != seen:
-                seen, end = rounds, time.monotonic() + self.PATIENCE
-            elif time.monotonic() >= end:
-                self.fail(f"waited in vain for {what}\n{self._logs()}")
-            time.sleep(0.02)
-
-    def _logs(self):
-        return "\n".join(f"== {path.name}\n{path.read_text()[-3000:]}"
-                         for path in sorted(self.folder.glob("*.log")))
 
     def wait_for_rounds(self, folder, count):
         """Until so many are in its metrics; these."""

@@ -17,6 +17,11 @@ def rounds_of(folder):
             if line.endswith("\n")]
 
 
+def metrics_size(folder):
+    """Returns the bytes of metrics in the folder's runs, which grow while rounds go on."""
+    return sum(path.stat().st_size for path in folder.glob("*/metrics.jsonl"))
+
+
 class Server:
     """A parley-server, on a free port of loopback unless `listen` says where; use
     it in a with statement. Without a run file it has a queue."""

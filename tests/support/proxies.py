@@ -11,6 +11,7 @@ import textwrap
 
 from guards import PATIENCE, GuardTest, tls_flags
 from names import environment
+from ports import reserve_port
 
 HOST = "coordinator.example"
 NGINX_FOLDERS = " ".join(f"{kind}_temp_path temp;"
@@ -60,17 +61,9 @@ class SiteTest(GuardTest):
         self.assertRegex(results["upload"], "^ok: 16 MiB", self.output)
         self.assertRegex(results["download"], "^ok: 2 MiB", self.output)
 
-    def unused_port(self) -> int:
-        """Returns a port that is reserved but does not listen. A proxy can still take it."""
-        holder = socket.socket()
-        self.addCleanup(holder.close)
-        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        holder.bind(("127.0.0.1", 0))
-        return int(holder.getsockname()[1])
-
     def proxy(self, program: str, settings: str, backend: int) -> int:
         """Starts nginx or haproxy with settings in the manual's form, and returns its port."""
-        port = self.unused_port()
+        port = reserve_port()
         settings = textwrap.dedent(settings).replace(":7070", f":{backend}")
         settings = re.sub(r"(listen |bind ):?443\b", rf"\g<1>127.0.0.1:{port}", settings)
         settings = settings.replace("/etc/parley", str(self.cwd / "certs"))

@@ -7,13 +7,13 @@ import os
 import pathlib
 import re
 import signal
-import socket
 import subprocess
 import tempfile
 from typing import Any
 
 from manual import TOP, Page
 from names import environment
+from ports import reserve_port
 
 PATIENCE = 300  # seconds, for what takes a few
 
@@ -117,9 +117,5 @@ class Reader(contextlib.ExitStack):
 
     def _port_for(self, written: str) -> int:
         if written not in self._ports:
-            # Bound but not listening: our programs can take it, and nobody gets it by chance.
-            holder = self.enter_context(socket.socket())
-            holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            holder.bind(("127.0.0.1", 0))
-            self._ports[written] = holder.getsockname()[1]
+            self._ports[written] = reserve_port()
         return self._ports[written]

@@ -7,8 +7,10 @@ import pathlib
 import shutil
 import socket
 import subprocess
-import time
 from collections.abc import Callable
+
+from ports import reserve_port
+from waiting import wait_until
 
 PATIENCE = 120  # seconds, for what takes a few
 CONFIG = """
@@ -46,15 +48,6 @@ def why_not() -> str:
     return ""
 
 
-def free_ports(count: int) -> list[int]:
-    """Ports that are free now."""
-    sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
-    ports = [s.getsockname()[1] for s in sockets]
-    for s in sockets:
-        s.close()
-    return ports
-
-
 class Cluster:
     """Use it in a with statement; `environment` is for its commands."""
 
@@ -77,10 +70,9 @@ class Cluster:
         key = self.folder / "munge.key"
         key.write_bytes(os.urandom(128))
         key.chmod(0o400)
-        controller, node = free_ports(2)
         (self.folder / "slurm.conf").write_text(CONFIG.format(
             host=socket.gethostname().partition(".")[0], folder=self.folder,
-            controller=controller, node=node))
+            controller=reserve_port(), node=reserve_port()))
         # Forced: others than root cannot come to the socket, and need not.
         files = [f"--{kind}-file={self.folder}/munge.{kind}" for kind in ("pid", "log", "seed")]
         self._daemon("munged", "--foreground", "--force", f"--key-file={key}", *files,
@@ -97,13 +89,16 @@ class Cluster:
                 stdout=log, stderr=log))
 
     def _wait_for(self, what: str, condition: Callable[[], bool]) -> None:
-        end = time.monotonic() + PATIENCE
-        while not condition():
-            gone = [d.args for d in self._daemons if d.poll() is not None]
-            if gone or time.monotonic() > end:
-                said = "\n".join(f.read_text()[-2000:] for f in self.folder.glob("*.said"))
-                raise RuntimeError(f"no {what}; ended: {gone}\n{said}")
-            time.sleep(0.05)
+        def ended() -> list[object]:
+            return [daemon.args for daemon in self._daemons if daemon.poll() is not None]
+
+        def details() -> str:
+            said = "\n".join(f.read_text()[-2000:] for f in self.folder.glob("*.said"))
+            return f"{what}; ended: {ended()}\n{said}"
+
+        wait_until(lambda: condition() or ended(), details)
+        if ended():
+            raise RuntimeError(f"no {details()}")
 
     def command(self, *words: str) -> str:
         """What it prints; where it fails, nothing."""
