@@ -1,4 +1,5 @@
 find_package(GTest REQUIRED)
+include(tiers.cmake)
 
 # What runs under the thread sanitizer: gRPC itself is not instrumented.
 add_custom_target(tsan_tests)
@@ -26,6 +27,9 @@ function(parley_test name)
   set_tests_properties(${name} PROPERTIES TIMEOUT ${arg_TIMEOUT}
     ENVIRONMENT_MODIFICATION
     TSAN_OPTIONS=path_list_append:suppressions=${PROJECT_SOURCE_DIR}/tests/tsan_suppressions.txt)
+  # At the folder's end, so that the label survives if the caller sets others.
+  cmake_language(EVAL CODE
+    "cmake_language(DEFER CALL set_property TEST ${name} APPEND PROPERTY LABELS quick)")
   if(arg_TSAN)
     set_property(TEST ${name} APPEND PROPERTY LABELS tsan)
     add_dependencies(tsan_tests ${name})
@@ -70,6 +74,18 @@ function(parley_process_tests)
   endforeach()
 endfunction()
 
+# parley_script_test(NAME [FILE FILE] [WITH WORD ...] [PROPERTIES NAME VALUE ...]): one test that
+# runs a whole Python file, by default NAME.py, with the folder of the programs and these words.
+function(parley_script_test name)
+  cmake_parse_arguments(arg "" "FILE" "WITH;PROPERTIES" ${ARGN})
+  if(NOT arg_FILE)
+    set(arg_FILE ${name}.py)
+  endif()
+  add_test(NAME ${name} COMMAND /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/${arg_FILE}
+    ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${arg_WITH})
+  set_tests_properties(${name} PROPERTIES TIMEOUT 600 SKIP_RETURN_CODE 77 ${arg_PROPERTIES})
+endfunction()
+
 # Tests of exported models: ONNX Runtime is fetched for them first.
 set(PARLEY_TEST_ONNXRUNTIME ${CMAKE_CURRENT_BINARY_DIR}/onnxruntime)
 add_test(NAME install_onnxruntime
@@ -100,3 +116,4 @@ foreach(folder style support unit conformance python integration docs browser fa
     add_subdirectory(${folder})
   endif()
 endforeach()
+parley_finish_tiers()

@@ -18,3 +18,5 @@ add_test(NAME fit_browser_test
 set_tests_properties(fit_browser_test PROPERTIES TIMEOUT 600 SKIP_RETURN_CODE 77)
 set_tests_properties(report_browser_test live_browser_test study_browser_test PROPERTIES
   TIMEOUT 1200 COST 100 SKIP_RETURN_CODE 77)
+
+parley_label_quick_tests()

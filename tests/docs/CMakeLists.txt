@@ -4,3 +4,5 @@ add_test(NAME docs.pages COMMAND /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/pa
   ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 add_test(NAME docs.reference COMMAND /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/reference_test.py
   ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+
+parley_label_quick_tests()

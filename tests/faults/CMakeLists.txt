@@ -10,11 +10,17 @@ add_executable(play-schedules
   farm_trainer.cc plain_rounds.cc schedule.cc virtual_network.cc
   virtual_process.cc)
 target_link_libraries(play-schedules PRIVATE parley_sim parley_server_host)
-add_test(NAME faults.schedules COMMAND play-schedules)
-if(PARLEY_SANITIZE)
-  set(fewer --schedules 150)
-endif()
-add_test(NAME faults.private_schedules COMMAND play-schedules --private ${fewer})
+# ./check plays the first seeds, and CI continues from there.
+add_test(NAME faults.schedules COMMAND play-schedules --schedules 200)
+add_test(NAME faults.private_schedules COMMAND play-schedules --private --schedules 150)
 set_tests_properties(faults.schedules faults.private_schedules
-  PROPERTIES TIMEOUT 1200 PROCESSORS 2 LABELS machines)
+  PROPERTIES TIMEOUT 1200 PROCESSORS 2 LABELS "machines;quick")
+add_test(NAME faults.schedules.more COMMAND play-schedules --seed 201 --schedules 800)
+set_tests_properties(faults.schedules.more
+  PROPERTIES TIMEOUT 1200 PROCESSORS 2 COST 50 LABELS machines)
+if(NOT PARLEY_SANITIZE)
+  # With 1000 schedules, it also checks that faults have struck every step of a secure sum.
+  add_test(NAME faults.private_schedules.more COMMAND play-schedules --private --seed 151)
+  set_tests_properties(faults.private_schedules.more PROPERTIES TIMEOUT 1200 PROCESSORS 2 COST 50)
+endif()
 add_dependencies(machine_tests play-schedules)

@@ -5,7 +5,10 @@ set(site ${CMAKE_CURRENT_BINARY_DIR}/site)
 add_test(NAME python_install
   COMMAND sh ${CMAKE_CURRENT_SOURCE_DIR}/install.sh ${PROJECT_SOURCE_DIR} ${CMAKE_CURRENT_BINARY_DIR})
 set(pytest -B -m pytest -q -p no:cacheprovider -rs)
-add_test(NAME python_test COMMAND /usr/bin/python3 ${pytest} ${PROJECT_SOURCE_DIR}/python/tests)
+set(quick ${PROJECT_SOURCE_DIR}/python/tests/test_client.py)
+add_test(NAME python_test.quick COMMAND /usr/bin/python3 ${pytest} ${quick})
+add_test(NAME python_test
+  COMMAND /usr/bin/python3 ${pytest} ${PROJECT_SOURCE_DIR}/python/tests --ignore ${quick})
 # That skips what needs PyTorch. Each file with such tests runs again with it.
 file(GLOB files CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/python/tests/test_*.py)
 foreach(file IN LISTS files)
@@ -26,14 +29,17 @@ add_test(NAME python_typed_use
           ${PROJECT_SOURCE_DIR}/python/tests/typed_use.py)
 
 set_tests_properties(python_install PROPERTIES FIXTURES_SETUP python_package TIMEOUT 120)
-set_tests_properties(python_test ${torch_tests} PROPERTIES
+set_tests_properties(python_test python_test.quick ${torch_tests} PROPERTIES
   FIXTURES_REQUIRED python_package TIMEOUT 1200
   ENVIRONMENT "PYTHONPATH=${site};PARLEY_BIN=${CMAKE_RUNTIME_OUTPUT_DIRECTORY}")
 set_tests_properties(python_typed_use PROPERTIES
   FIXTURES_REQUIRED python_package ENVIRONMENT "MYPYPATH=${site}")
-set_tests_properties(python_install python_test python_typed_use PROPERTIES LABELS python)
+set_tests_properties(python_install python_test python_test.quick python_typed_use
+  PROPERTIES LABELS python)
 set_tests_properties(python_types PROPERTIES LABELS "python;style")
 parley_needs_pypi(${torch_tests})
 parley_needs_onnxruntime(${torch_tests})
-set_tests_properties(pytorch.test_export PROPERTIES COST 100)
+set_tests_properties(python_test pytorch.test_export PROPERTIES COST 100)
 set_property(TEST ${torch_tests} APPEND PROPERTY ENVIRONMENT OMP_NUM_THREADS=1)
+
+parley_label_quick_tests()

@@ -14,3 +14,5 @@ endforeach()
 # CI runs the first after ./check.
 set_tests_properties(clang_tidy clang_analyzer PROPERTIES
   LABELS "style;slow" TIMEOUT 5400 PROCESSORS 2)
+
+parley_label_quick_tests()

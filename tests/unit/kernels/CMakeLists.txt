@@ -8,4 +8,5 @@ if(NOT PARLEY_SANITIZE)
     COMMAND ${CMAKE_COMMAND} -DNM=${CMAKE_NM}
       "-DOBJECTS=$<TARGET_OBJECTS:parley_kernels>"
       -P ${CMAKE_CURRENT_SOURCE_DIR}/check_symbols.cmake)
+  set_tests_properties(kernels_symbols_test PROPERTIES LABELS quick)
 endif()

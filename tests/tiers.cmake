@@ -1,0 +1,79 @@
+# The tiers of the tests, by label:
+#
+#   quick            ./check: the unit tests, some fault schedules, and the tests listed here
+#   (none)           ./check --all, and CI; a new process test starts here
+#   servers, pypi    CI; they need a server such as nginx, or packages from PyPI
+#   slow             ./check --long
+
+# Each line has a capability, and a quick test that represents it.
+set(PARLEY_QUICK_TESTS
+  "style: includes"
+  "style: clang_format"
+  "style: flake8"
+  "links and flags in the manual: docs.pages"
+  "the README's commands: docs.walkthrough.test_the_readme_trains_on_both_sites"
+  "federated training: integration.run.test_processes_and_simulator_make_the_same_model_and_replay_proves_it"
+  "resuming: integration.run_resume.test_with_state_at_the_clients"
+  "queues: integration.queue.test_runs_share_the_clients_and_come_to_the_same_models"
+  "round programs: integration.programs.test_fed_buff_replays_bit_for_bit"
+  "compression: integration.compression.test_messages_and_transfers_give_the_simulator_s_model"
+  "direct transfers: integration.direct.test_clients_on_either_path_make_the_simulators_model"
+  "personal models: integration.personal.test_ditto_follows_the_paper"
+  "gossip with a coordinator: integration.peer_starts.test_all_ways_to_run_make_the_same_model"
+  "gossip with a list: integration.gossip.test_mutual_tls"
+  "pairwise gossip: integration.pairwise.test_a_run_learns_and_ends_with_one_model"
+  "secure sums: integration.secure_sum.test_run_equals_its_simulation_and_replays"
+  "differential privacy: integration.private_survey.test_one_run_with_its_survey_may_use_a_whole_budget"
+  "certificates: integration.certs.test_a_sites_key_never_leaves_it"
+  "roles and the audit log: integration.access.test_roles_revocations_and_audit"
+  "approvals: integration.approval.test_one_approval_covers_each_kind_of_run"
+  "limits of a site: integration.site.test_runs_go_on_without_a_site_that_refuses_them"
+  "connection checks: integration.check.test_the_manuals_command_passes_and_leaves_no_trace"
+  "monitoring of sites: integration.sites.test_roles_refusals_and_a_retired_site"
+  "services: integration.service.test_clients_of_a_stopped_run_wait_for_the_next"
+  "tables: integration.table_checks.test_positive_class"
+  "pictures: integration.pictures.test_the_suggested_run_file_trains"
+  "exported models: integration.exported.test_a_client_gets_the_file_once_and_says_what_it_lacks"
+  "exact fits: integration.newton.test_fits_equal_the_pooled_ones"
+  "descriptions and summaries: docs.walkthrough.test_the_study_across_hospitals_finds_the_true_hazard_ratios"
+  "ensembles: docs.walkthrough.test_the_mean_of_the_last_ensemble_is_the_model_of_the_run"
+  "studies: integration.compare.test_tunes_on_held_out_rows_and_pairs_seeds"
+  "TensorBoard's files: event_file_test"
+  "reports in a browser: fit_browser_test"
+  "the protocol: conformance_test"
+  "the Python package: python_test.quick"
+  "files of each release: integration.released.test_a_run_goes_on"
+  "files of 0.2: integration.released_02.test_prepared_run_predicts_and_resumes"
+  "files of 0.3: integration.released_03.test_private_run_resumes_with_its_plan_and_its_ledger"
+  "released clients: integration.conversation.test_released_clients_with_our_coordinator")
+list(TRANSFORM PARLEY_QUICK_TESTS REPLACE "^.*: " "")
+
+# Labels those tests of the current folder that are listed above. CMake 3.25 cannot set the
+# properties of another folder's tests, so each folder calls this at its end.
+function(parley_label_quick_tests)
+  get_directory_property(tests TESTS)
+  foreach(test IN LISTS tests)
+    if(test IN_LIST PARLEY_QUICK_TESTS)
+      set_property(TEST ${test} APPEND PROPERTY LABELS quick)
+      set_property(GLOBAL APPEND PROPERTY PARLEY_LABELLED_TESTS ${test})
+    endif()
+  endforeach()
+endfunction()
+
+# Call this after all folders have been added.
+function(parley_finish_tiers)
+  get_property(labelled GLOBAL PROPERTY PARLEY_LABELLED_TESTS)
+  list(REMOVE_ITEM PARLEY_QUICK_TESTS ${labelled})
+  if(PARLEY_QUICK_TESTS)
+    message(FATAL_ERROR "tests/tiers.cmake lists tests that do not exist, or whose folder does "
+      "not call parley_label_quick_tests: ${PARLEY_QUICK_TESTS}")
+  endif()
+  # No quick test needs these, so only the target `test_programs` builds them.
+  add_custom_target(test_programs)
+  foreach(target fuzz_test parley_fuzz_support idle-clients idle-peer packet-relay rows-client)
+    if(TARGET ${target})
+      set_target_properties(${target} PROPERTIES EXCLUDE_FROM_ALL ON)
+      add_dependencies(test_programs ${target})
+    endif()
+  endforeach()
+endfunction()
