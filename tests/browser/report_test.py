@@ -24,6 +24,7 @@ import zlib
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from chromium import Chromium  # noqa: E402
 from folders import TestFolder  # noqa: E402
+from processes import rounds_of  # noqa: E402
 
 EXAMPLES = pathlib.Path(__file__).resolve().parents[2] / "examples"
 QUICK = str(EXAMPLES / "mixture_quick.textproto")
@@ -36,7 +37,7 @@ data {
   held_out: 0.3
 }
 local { sgd { batch_size: 32 steps: 1 } step_size { initial: 0.01 } }
-stop { rounds: 1000 }
+stop { rounds: 20 }
 """
 STRANGE = {
     "client-0001": "</script><b>bold</b><script>x(",
@@ -167,8 +168,13 @@ def renamed(value):
 
 
 def make_big(folder):
+    """Returns a report of 1,000 rounds. It repeats 20, because simulating all takes long."""
     pathlib.Path(folder, "big.textproto").write_text(BIG)
     parley("simulate", "big.textproto", "--dir", "big", cwd=folder)
+    rounds = rounds_of(f"{folder}/big") * 50
+    pathlib.Path(folder, "big/metrics.jsonl").write_text("".join(
+        json.dumps({**one, "round": number}) + "\n" for number, one in enumerate(rounds, 1)))
+    parley("report", "big", cwd=folder)
     return f"{folder}/big/report.html"
 
 
@@ -195,11 +201,15 @@ BLIND = ("ccuracy", "Brier", "Confusion")  # in the titles of what an evaluation
 
 
 class ReportTest(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        home = cls.enterClassContext(TestFolder())
+        cls.browser = cls.enterClassContext(Browser(CHROMIUM, home))
+
     def setUp(self):
         temp = TestFolder()
         self.addCleanup(temp.cleanup)
         self.cwd = temp.name
-        self.browser = self.enterContext(Browser(CHROMIUM, f"{temp.name}/browser"))
 
     def simulate(self, name, *sets, code=0):
         words = [word for one in sets for word in ("--set", one)]

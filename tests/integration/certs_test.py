@@ -100,7 +100,7 @@ class CertsTest(unittest.TestCase):
     def test_what_openssl_made_is_taken_over(self) -> None:
         folder = self.cwd / "certs"
         folder.mkdir()
-        make_certificates(folder)
+        make_certificates(folder, rsa=True)
         self.assertIn("--role", self.parley("certs renew localhost", code=1))
         self.parley("certs renew localhost --role coordinator")
         self.parley("certs add ann --role researcher")
