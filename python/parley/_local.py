@@ -166,7 +166,8 @@ def _run_built_in(launch: Launch, folder: pathlib.Path, clients: int | None,
         while coordinator.step():
             shown.update()
             for log, program in programs.items():
-                if program.process.poll():
+                # Clients also fail if the run does. Then status.json has the reason.
+                if program.process.poll() and not (folder / "status.json").exists():
                     raise RuntimeError(f"a client failed: {log.read_text().splitlines()[-1]}")
 
 

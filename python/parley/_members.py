@@ -123,7 +123,9 @@ def run_members(members: Sequence[Member], coordinator: CoordinatorProcess, fold
             if all([worker.poll() for worker in workers]) and (folder / "status.json").exists():
                 coordinator.interrupt()  # It would wait for further clients to tell of the end.
     except Refused as refused:
-        refusal = refused
+        # If the client only repeats that the run has ended, status.json has the full reason.
+        if not ((folder / "status.json").exists() and " says: " in str(refused)):
+            refusal = refused
     finally:
         coordinator.interrupt()  # First, so that the run ends as a stopped one.
         for worker in workers:

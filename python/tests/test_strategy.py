@@ -15,6 +15,7 @@ import pytest
 
 import parley
 from conftest import BIN, TOP, wait_until
+from parley._coordinator_process import CoordinatorProcess
 from parley._strategy_state import read_state, write_state
 
 BUILT_IN = """model { softmax {} }
@@ -202,6 +203,21 @@ def test_a_metric_that_is_not_reported_fails_the_first_evaluation(tmp_path):
     with pytest.raises(RuntimeError, match='best_by_metric.*"scor".*score, w'):
         run(tmp_path, evaluate_central=score, best_by="scor")
     assert len(parley.load_run(tmp_path).metrics) == 1
+
+
+@pytest.mark.parametrize("built_in", [False, True])
+def test_a_failure_keeps_its_reason_if_the_clients_end_first(tmp_path, monkeypatch, built_in):
+    step = CoordinatorProcess.step
+    late = iter(range(20))  # steps for which the coordinator seems to outlive its run
+    monkeypatch.setattr(CoordinatorProcess, "step",
+                        lambda self: step(self) or next(late, None) is not None)
+    wrong = {"evaluate_central": lambda *_: {"score": 1.0}, "best_by": "scor"}
+    with pytest.raises(RuntimeError, match='best_by_metric.*"scor"'):
+        if built_in:
+            parley.run(run=TOP / "examples/mixture_quick.textproto", folder=tmp_path,
+                       progress=False, **wrong)
+        else:
+            run(tmp_path, **wrong)
 
 
 def spoil_state(parameters, updates, round):
