@@ -6,9 +6,9 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
+#include "common/config/local_options.h"
 #include "common/files/file_io.h"
 #include "common/files/peer_models.h"
-#include "common/setup/build.h"
 #include "common/setup/model_notes.h"
 
 namespace parley {

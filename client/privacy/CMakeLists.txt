@@ -8,5 +8,5 @@ add_library(parley_client_privacy STATIC
   run_privacy.cc
   secure_client.cc
 )
-target_link_libraries(parley_client_privacy PUBLIC parley_client_tasks parley_config parley_privacy)
+target_link_libraries(parley_client_privacy PUBLIC parley_client_tasks parley_features parley_privacy)
 target_precompile_headers(parley_client_privacy REUSE_FROM parley_precompiled_messages)

@@ -15,7 +15,7 @@
 #include "client/state/budget_hold.h"
 #include "client/state/ledger.h"
 #include "client/tasks/task_handler.h"
-#include "common/config/dp_plan.h"
+#include "common/features/dp_plan.h"
 #include "common/privacy/crypto.h"
 #include "common/privacy/noise.h"
 #include "common/privacy/tally.h"

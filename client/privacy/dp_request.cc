@@ -6,10 +6,10 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
-#include "common/config/dp_plan.h"
+#include "common/config/run_queries.h"
+#include "common/features/dp_plan.h"
 #include "common/privacy/accountant.h"
 #include "common/privacy/crypto.h"
-#include "common/setup/build.h"
 #include "google/protobuf/io/coded_stream.h"
 #include "google/protobuf/io/zero_copy_stream_impl_lite.h"
 

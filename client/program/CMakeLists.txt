@@ -5,5 +5,5 @@ set_source_files_properties(rendezvous_peer.cc PROPERTIES SKIP_UNITY_BUILD_INCLU
 target_link_libraries(parley_client_program
   PUBLIC parley_client_sdk absl::statusor
   PRIVATE parley_client_gossip parley_client_rpc parley_client_session parley_client_state
-          parley_bridge parley_report parley_config parley_files parley_measures parley_model parley_rpc parley_base)
+          parley_bridge parley_report parley_survey parley_files parley_measures parley_model parley_rpc parley_base)
 target_precompile_headers(parley_client_program REUSE_FROM parley_precompiled_rpc)

@@ -6,7 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/tasks/failure_marks.h"
 #include "common/base/printable.h"
-#include "common/setup/build.h"
+#include "common/config/run_queries.h"
 
 namespace parley {
 namespace {

@@ -10,7 +10,7 @@
 #include "absl/strings/string_view.h"
 #include "client/state/identity.h"
 #include "common/base/printable.h"
-#include "common/config/rules.h"
+#include "common/features/rules/rules.h"
 #include "common/topology/topology.h"
 
 namespace parley {

@@ -16,8 +16,8 @@
 #include "client/session/site.h"
 #include "client/tasks/failure_marks.h"
 #include "common/base/status_macros.h"
+#include "common/config/survey_needs.h"
 #include "common/features/client_features.h"
-#include "common/survey/survey.h"
 
 namespace parley {
 namespace {

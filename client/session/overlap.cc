@@ -5,7 +5,7 @@
 
 #include "common/base/status_macros.h"
 #include "common/config/round_values.h"
-#include "common/setup/personal.h"
+#include "common/features/personal.h"
 #include "common/wire/spec.h"
 
 namespace parley {

@@ -19,8 +19,8 @@
 
 #include "absl/status/statusor.h"
 #include "client/tasks/task_handler.h"
+#include "common/config/model_options.h"
 #include "common/model/parameters.h"
-#include "common/setup/build.h"
 #include "parley/v1/coordinator.pb.h"
 #include "parley/v1/run.pb.h"
 

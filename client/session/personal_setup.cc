@@ -8,11 +8,14 @@
 #include "client/session/model_file.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
+#include "common/config/local_options.h"
+#include "common/config/run_queries.h"
+#include "common/features/client_state.h"
+#include "common/features/personal.h"
 #include "common/files/file_io.h"
 #include "common/files/parameter_file.h"
 #include "common/files/safetensors.h"
 #include "common/setup/model_notes.h"
-#include "common/setup/personal.h"
 #include "common/setup/start.h"
 
 namespace parley {

@@ -7,11 +7,11 @@
 #include <utility>
 #include <variant>
 
+#include "common/config/survey_needs.h"
 #include "common/data/csv_rows.h"
 #include "common/data/spelling.h"
-#include "common/setup/facts.h"
 #include "common/setup/own_data_form.h"
-#include "common/survey/survey.h"
+#include "common/setup/sources.h"
 
 namespace parley {
 

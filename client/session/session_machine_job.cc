@@ -10,7 +10,7 @@
 #include "client/session/session_machine.h"
 #include "client/session/site.h"
 #include "client/tasks/failure_marks.h"
-#include "common/survey/pooled_answer.h"
+#include "common/features/pooled_answer.h"
 
 namespace parley {
 namespace {

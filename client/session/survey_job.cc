@@ -7,7 +7,7 @@
 #include "client/session/site.h"
 #include "client/tasks/failure_marks.h"
 #include "common/base/status_macros.h"
-#include "common/config/describe_rules.h"
+#include "common/config/run_queries.h"
 #include "common/features/client_features.h"
 #include "common/setup/describe_data.h"
 #include "common/survey/secure_survey.h"

@@ -1,67 +1,24 @@
 add_library(parley_config STATIC
-  ../setup/build.cc
-  ../setup/central_evaluator.cc
-  compression.cc
-  ../costs/compression_costs.cc
   config_errors.cc
   config_text.cc
-  data_rules.cc
-  ../survey/data_warnings.cc
   defaults.cc
-  ../setup/describe_data.cc
-  describe_rules.cc
-  diagnostics_rules.cc
-  ../survey/dp_counts.cc
-  dp_plan.cc
-  ../survey/dp_survey.cc
-  earlier_defaults.cc
-  ../costs/explain.cc
-  ../costs/explain_privacy.cc
-  ../setup/facts.cc
-  fault_rules.cc
   field_notes.cc
   field_path.cc
   goals.cc
-  gossip_algorithm.cc
-  ../costs/gossip_costs.cc
-  load.cc
-  local_rules.cc
+  local_options.cc
   measured_rounds.cc
-  ../setup/model_notes.cc
-  ../setup/own_data.cc
-  ../setup/own_data_form.cc
-  newton_rules.cc
-  overlap_rules.cc
+  model_options.cc
   overrides.cc
-  ../setup/personal.cc
-  personal_rules.cc
+  privacy_text.cc
   ranges.cc
   renamed.cc
-  rules.cc
-  run_gossip.cc
+  run_queries.cc
   run_text.cc
-  run_topology.cc
-  ../setup/start.cc
-  strategy_rules.cc
   suggest.cc
-  ../survey/secure_survey.cc
-  ../survey/survey.cc
-  ../survey/survey_result.cc
-  ../survey/pooled_answer.cc
-  ../setup/positive_class.cc
-  privacy_rules.cc
-  privacy_text.cc
-  program_rules.cc
-  validate.cc
-  wanted_clients.cc
-  ../features/client_features.cc
-  ../features/ineffective_settings.cc
-  ../setup/exported_rules.cc
-  image_rules.cc
-  ../setup/layout_check.cc
-  ../setup/earlier_model.cc
+  survey_needs.cc
 )
 target_link_libraries(parley_config
-  PUBLIC parley_base parley_data parley_prepare parley_analysis parley_files parley_measures parley_model parley_onnx parley_privacy parley_statistics parley_topology parley_wire parley_proto
-         absl::span absl::status absl::statusor absl::str_format absl::strings)
+  PUBLIC parley_base parley_model parley_proto
+         absl::span absl::status absl::statusor absl::str_format absl::strings
+  PRIVATE parley_data)
 target_precompile_headers(parley_config REUSE_FROM parley_precompiled_messages)

@@ -10,9 +10,19 @@
 #include <vector>
 
 #include "absl/strings/str_join.h"
-#include "common/config/validate.h"
 
 namespace parley {
+
+struct Problem {
+  enum class Kind {
+    kValue,    // of one field by itself
+    kMissing,  // a field that has to be there
+    kConflict  // between fields
+  };
+  Kind kind;
+  std::string path;  // "cohort.quorum", "round_values[1].name"
+  std::string text;  // "is 1.5: must be > 0 and <= 1"
+};
 
 // The arm of the oneof `kind` that a message has, as a run file names it:
 // "logistic". One must be set.

@@ -12,8 +12,8 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "absl/types/span.h"
+#include "common/config/complaints.h"
 #include "common/config/config_text.h"
-#include "common/config/validate.h"
 
 namespace parley {
 

@@ -8,11 +8,11 @@
 #include <vector>
 
 #include "absl/strings/match.h"
-#include "common/config/diagnostics_rules.h"
 #include "common/config/field_notes.h"
-#include "common/config/privacy_rules.h"
+#include "common/config/local_options.h"
 #include "common/config/renamed.h"
-#include "common/features/client_state.h"
+#include "common/config/run_queries.h"
+#include "common/config/survey_needs.h"
 
 // Sets an optional field of *message unless it has a value.
 #define DEFAULT(message, field, value) \

@@ -25,7 +25,7 @@ using google::protobuf::Message;
 using google::protobuf::Reflection;
 using google::protobuf::TextFormat;
 
-constexpr int kMaxDepth = 64;
+constexpr int kMaxValueDepth = 64;
 
 // Keeps the first complaint.
 class FirstError final : public google::protobuf::io::ErrorCollector {
@@ -97,7 +97,7 @@ absl::StatusOr<std::unique_ptr<Message>> ParseValue(
   FirstError error;
   TextFormat::Parser parser;
   parser.RecordErrorsTo(&error);
-  parser.SetRecursionLimit(kMaxDepth);
+  parser.SetRecursionLimit(kMaxValueDepth);
   if (!parser.ParseFromString(
           absl::StrCat(field.name(), ": ", AsText(field, value)),
           parsed.get())) {

@@ -4,9 +4,13 @@
 #define PARLEY_COMMON_CONFIG_RANGES_H_
 
 #include <google/protobuf/descriptor.h>
+#include <google/protobuf/message.h>
 
 #include <limits>
 #include <string>
+#include <vector>
+
+#include "common/config/complaints.h"
 
 namespace parley {
 
@@ -26,6 +30,11 @@ const Range* FindRange(const google::protobuf::FieldDescriptor& field);
 
 // A number as people write it: 1.5, 20000, 1e+09.
 std::string FormatNumber(double x);
+
+// Adds to *problems the numbers and enum values in `message`, a run or a study,
+// that are out of range or missing. Their paths begin with `prefix`.
+void CheckRanges(const google::protobuf::Message& message,
+                 const std::string& prefix, std::vector<Problem>* problems);
 
 }  // namespace parley
 

@@ -163,6 +163,14 @@ bool Parse(const std::string& text, TextFormat::ParseInfoTree* tree,
 
 }  // namespace
 
+std::string PrintRun(const v1::RunConfig& config) {
+  google::protobuf::TextFormat::Printer printer;
+  printer.SetUseUtf8StringEscaping(true);
+  std::string text;
+  printer.PrintToString(config, &text);
+  return text;
+}
+
 std::string ChangeRunText(absl::string_view text, const v1::RunConfig& config) {
   std::string whole(text);
   if (!whole.empty() && whole.back() != '\n') whole += '\n';

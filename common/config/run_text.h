@@ -1,14 +1,26 @@
-// Edits run files while preserving their layout and comments.
+// Prints run files, and edits them while preserving their layout and comments.
 #ifndef PARLEY_COMMON_CONFIG_RUN_TEXT_H_
 #define PARLEY_COMMON_CONFIG_RUN_TEXT_H_
 
 #include <string>
 
 #include "absl/strings/string_view.h"
-#include "common/config/load.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {
+
+// A run file with what it leaves to defaults told apart.
+struct WrittenRun {
+  std::string text;  // of the file, without the overrides
+  // What it says with them, and the run's name; paths are absolute.
+  v1::RunConfig written;
+  v1::RunConfig config;  // as LoadRunText returns it
+};
+
+// The run file that LoadRunText reads back as `config`. Fields that got another
+// name stand there by their old one (renamed.h): programs of Parley 0.1 read
+// it, and a study knows by it what its folder has.
+std::string PrintRun(const v1::RunConfig& config);
 
 // Returns the run file `text`, minimally edited so that it parses as `config`.
 // Falls back to PrintRun(config) if it cannot be edited in place.

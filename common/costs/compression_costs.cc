@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "common/base/status_macros.h"
-#include "common/config/compression.h"
 #include "common/config/saturating.h"
+#include "common/features/compression.h"
 #include "common/setup/start.h"
 #include "common/wire/coded_payload.h"
 #include "common/wire/spec.h"

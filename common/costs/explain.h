@@ -7,7 +7,7 @@
 
 #include "absl/status/statusor.h"
 #include "common/base/json.h"
-#include "common/setup/facts.h"
+#include "common/config/model_options.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {

@@ -10,13 +10,13 @@
 #include "absl/strings/str_join.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
-#include "common/config/dp_plan.h"
-#include "common/config/privacy_rules.h"
+#include "common/config/local_options.h"
 #include "common/config/privacy_text.h"
+#include "common/config/run_queries.h"
+#include "common/config/survey_needs.h"
 #include "common/costs/explain.h"
+#include "common/features/dp_plan.h"
 #include "common/privacy/sum_member.h"
-#include "common/setup/build.h"
-#include "common/survey/survey.h"
 
 namespace parley {
 namespace {

@@ -6,10 +6,10 @@
 #include <memory>
 
 #include "common/base/status_macros.h"
-#include "common/config/diagnostics_rules.h"
-#include "common/config/run_gossip.h"
+#include "common/config/local_options.h"
 #include "common/config/saturating.h"
-#include "common/setup/build.h"
+#include "common/features/rules/diagnostics_rules.h"
+#include "common/features/run_gossip.h"
 #include "common/topology/schedule.h"
 
 namespace parley {

@@ -10,5 +10,5 @@ add_library(parley_curvature STATIC
   training_loss.cc
 )
 target_link_libraries(parley_curvature PUBLIC
-  parley_config parley_data parley_model parley_kernels parley_base parley_proto)
+  parley_setup parley_data parley_model parley_kernels parley_base parley_proto)
 target_precompile_headers(parley_curvature REUSE_FROM parley_precompiled_messages)

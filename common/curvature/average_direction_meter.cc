@@ -5,11 +5,11 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/config/measured_rounds.h"
+#include "common/config/model_options.h"
 #include "common/curvature/batch_norm.h"
 #include "common/curvature/probe_rows.h"
 #include "common/curvature/training_loss.h"
 #include "common/setup/build.h"
-#include "common/setup/facts.h"
 
 namespace parley {
 namespace {

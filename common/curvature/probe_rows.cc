@@ -7,7 +7,8 @@
 
 #include "common/base/random.h"
 #include "common/base/status_macros.h"
-#include "common/config/diagnostics_rules.h"
+#include "common/config/model_options.h"
+#include "common/config/run_queries.h"
 #include "common/setup/build.h"
 
 namespace parley {

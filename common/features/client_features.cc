@@ -11,10 +11,9 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
-#include "common/config/describe_rules.h"
 #include "common/config/goals.h"
+#include "common/config/run_queries.h"
 #include "common/onnx/exported_file.h"
-#include "common/setup/build.h"
 #include "common/wire/protocol.h"
 
 namespace parley {

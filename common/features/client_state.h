@@ -1,8 +1,8 @@
-// Which settings of a federated run keep state from round to round. Inline to
-// avoid a link dependency.
+// Which settings of a federated run keep state from round to round.
 #ifndef PARLEY_COMMON_FEATURES_CLIENT_STATE_H_
 #define PARLEY_COMMON_FEATURES_CLIENT_STATE_H_
 
+#include "common/config/run_queries.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {
@@ -15,10 +15,6 @@ inline bool CompressesUploads(const v1::RunConfig& config) {
 inline bool CompressesDownloads(const v1::RunConfig& config) {
   return config.wire().has_compress() &&
          config.wire().compress().direction() != v1::Compress::UP;
-}
-
-inline bool HasPersonalLayers(const v1::RunConfig& config) {
-  return !config.personal().tensors().empty() || config.personal().batch_norm();
 }
 
 inline bool HasPersonalModels(const v1::RunConfig& config) {

@@ -43,7 +43,7 @@ add_library(parley_report STATIC
   ${page_source}
 )
 target_link_libraries(parley_report PUBLIC
-  absl::flat_hash_map absl::str_format parley_metrics parley_config parley_data parley_measures
+  absl::flat_hash_map absl::str_format parley_metrics parley_survey parley_data parley_measures
   parley_files parley_topology parley_proto parley_base)
 set_source_files_properties(${page_source} PROPERTIES SKIP_PRECOMPILE_HEADERS ON)
 target_precompile_headers(parley_report REUSE_FROM parley_precompiled_messages)

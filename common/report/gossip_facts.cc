@@ -5,8 +5,8 @@
 
 #include "common/base/json.h"
 #include "common/base/status_macros.h"
-#include "common/config/gossip_algorithm.h"
-#include "common/config/run_gossip.h"
+#include "common/features/gossip_algorithm.h"
+#include "common/features/run_gossip.h"
 #include "common/topology/drawing.h"
 #include "common/topology/schedule.h"
 #include "common/topology/spectrum.h"

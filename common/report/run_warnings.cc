@@ -8,9 +8,9 @@
 #include "absl/strings/str_format.h"
 #include "common/config/dp_target.h"
 #include "common/config/goals.h"
+#include "common/config/local_options.h"
+#include "common/config/model_options.h"
 #include "common/report/evaluations.h"
-#include "common/setup/build.h"
-#include "common/setup/facts.h"
 
 namespace parley {
 namespace {

@@ -5,14 +5,15 @@
 #include <utility>
 #include <vector>
 
-#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
-#include "common/config/step_schedule.h"
+#include "common/config/run_queries.h"
 #include "common/onnx/exported_model.h"
 #include "common/setup/exported_rules.h"
+#include "common/setup/facts.h"
 #include "common/setup/layout_check.h"
 #include "common/setup/own_data.h"
+#include "common/setup/sources.h"
 
 namespace parley {
 namespace {
@@ -83,111 +84,7 @@ absl::StatusOr<Dataset<T>> LoadTestByName(const v1::RunConfig& config,
   return LoadTestSet<T>(std::move(test), targets, map);
 }
 
-// The model refuses a name that it does not know.
-std::string ActivationName(v1::Mlp::Activation activation) {
-  return absl::AsciiStrToLower(v1::Mlp::Activation_Name(activation));
-}
-
 }  // namespace
-
-DType DTypeOf(const v1::RunConfig& config) {
-  return config.precision() == v1::FLOAT64 ? DType::kFloat64 : DType::kFloat32;
-}
-
-absl::StatusOr<ModelOptions> ModelOptionsOf(const v1::RunConfig& config,
-                                            const DataFacts& facts) {
-  const v1::Model& model = config.model();
-  ModelOptions options;
-  options.features = facts.features;
-  switch (model.kind_case()) {
-    case v1::Model::kLinearRegression:
-      options.kind = "linear_regression";
-      options.bias = model.linear_regression().bias();
-      break;
-    case v1::Model::kPoisson:
-      options.kind = "poisson";
-      options.bias = model.poisson().bias();
-      options.exposure = !model.poisson().exposure().empty();
-      break;
-    case v1::Model::kCox:
-      options.kind = "cox";
-      break;
-    case v1::Model::kLogistic:
-      options.kind = "logistic";
-      options.bias = model.logistic().bias();
-      options.loss = model.logistic().loss() == v1::Logistic::EXPONENTIAL
-                         ? "exponential"
-                         : "logistic";
-      break;
-    case v1::Model::kSoftmax:
-      options.kind = "softmax";
-      options.bias = model.softmax().bias();
-      options.classes = facts.classes;
-      break;
-    case v1::Model::kMlp:
-      options.kind = "mlp";
-      options.hidden = {model.mlp().hidden().begin(),
-                        model.mlp().hidden().end()};
-      options.activation = ActivationName(model.mlp().activation());
-      if (model.mlp().loss() == v1::Mlp::SQUARED) {
-        options.loss = "squared";
-      } else {
-        options.loss = "cross_entropy";
-        options.classes = facts.classes;
-      }
-      break;
-    case v1::Model::kCnn:
-      if (facts.image.height == 0) {
-        return absl::InvalidArgumentError(
-            "the image shape for model.cnn is unknown: set model.cnn.channels, "
-            "height and width, or use image data in data.train");
-      }
-      options.kind = "cnn";
-      options.classes = facts.classes;
-      options.hidden = {model.cnn().hidden().begin(),
-                        model.cnn().hidden().end()};
-      options.image_channels = facts.image.channels;
-      options.image_height = facts.image.height;
-      options.image_width = facts.image.width;
-      for (const v1::Convolution& convolution : model.cnn().conv()) {
-        options.convolutions.push_back({.channels = convolution.channels(),
-                                        .kernel = convolution.kernel(),
-                                        .padding = convolution.padding(),
-                                        .pool = convolution.pool()});
-      }
-      break;
-    case v1::Model::kEmbeddingMlp: {
-      const v1::EmbeddingMlp& embedding = model.embedding_mlp();
-      options.kind = "embedding_mlp";
-      options.classes = facts.classes;
-      options.hidden = {embedding.hidden().begin(), embedding.hidden().end()};
-      options.activation = ActivationName(embedding.activation());
-      options.vocabulary =
-          embedding.has_vocabulary() ? embedding.vocabulary() : facts.classes;
-      options.dimension = embedding.dimension();
-      break;
-    }
-    case v1::Model::kExported:
-      return absl::InvalidArgumentError(
-          "expected a built-in model, got an exported model");
-    case v1::Model::kCustom:
-    case v1::Model::KIND_NOT_SET:
-      return absl::InvalidArgumentError(
-          "model.custom can only be run by your own training code, such as a "
-          "Python client");
-  }
-  if (options.features < 1) {
-    return absl::InvalidArgumentError(
-        "the number of features is unknown: set model.features or data.train");
-  }
-  if (!DurationColumnOf(model).empty()) ++options.features;
-  if (TargetKindOf(model) == TargetKind::kClass && options.classes < 2) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("the model needs at least 2 classes, but data.train has ",
-                     options.classes, ": set model.classes or use other data"));
-  }
-  return options;
-}
 
 template <typename T>
 absl::StatusOr<std::unique_ptr<Model<T>>> MakeModelOf(
@@ -208,24 +105,6 @@ template absl::StatusOr<std::unique_ptr<Model<float>>> MakeModelOf(
 template absl::StatusOr<std::unique_ptr<Model<double>>> MakeModelOf(
     const v1::RunConfig&, const DataFacts&);
 
-std::vector<ElementRange> BuffersOf(const v1::RunConfig& config,
-                                    int64_t elements) {
-  if (config.model().has_exported()) {
-    return {{config.model().exported().learned(), elements}};
-  }
-  std::vector<ElementRange> buffers;
-  int64_t next = 0;
-  for (const v1::TensorSpec& tensor :
-       config.model().custom().spec().tensors()) {
-    if (tensor.merge() == v1::LOCAL) continue;
-    const int64_t begin = next;
-    next += TensorSpec{"", {tensor.shape().begin(), tensor.shape().end()}}
-                .elements();
-    if (tensor.merge() == v1::BUFFER) buffers.push_back({begin, next});
-  }
-  return buffers;
-}
-
 std::optional<ExactProxOptions> ExactProxOptionsOf(
     const v1::LocalAlgorithm& local) {
   if (!local.has_exact_prox()) return std::nullopt;
@@ -241,79 +120,6 @@ std::optional<MarginLoss> MarginLossOf(const v1::RunConfig& config) {
   return model.logistic().loss() == v1::Logistic::EXPONENTIAL
              ? MarginLoss::kExponential
              : MarginLoss::kLogistic;
-}
-
-LocalSolverOptions SolverOptionsOf(const v1::LocalAlgorithm& local) {
-  LocalSolverOptions options;
-  options.momentum = local.momentum();
-  options.weight_decay = local.weight_decay();
-  options.proximal = local.proximal();
-  options.clip_norm = local.clip_norm();
-  if (local.has_adam_w()) {
-    options.adam_w = AdamWOptions{.beta1 = local.adam_w().beta1(),
-                                  .beta2 = local.adam_w().beta2(),
-                                  .epsilon = local.adam_w().epsilon()};
-  }
-  switch (local.kind_case()) {
-    case v1::LocalAlgorithm::kGd:
-      options.full_batch = true;
-      options.steps = local.gd().steps();
-      break;
-    case v1::LocalAlgorithm::kSgd:
-      options.batch_size = local.sgd().batch_size();
-      options.steps = local.sgd().steps();
-      options.epochs = local.sgd().epochs();
-      break;
-    case v1::LocalAlgorithm::kNewton:
-    case v1::LocalAlgorithm::kExactProx:
-    case v1::LocalAlgorithm::KIND_NOT_SET:
-      break;
-  }
-  return options;
-}
-
-bool HasClassWeights(const v1::LocalAlgorithm& local) {
-  return local.class_weight() != v1::LocalAlgorithm::CLASS_WEIGHT_UNSPECIFIED ||
-         local.class_weights_size() > 0;
-}
-
-absl::StatusOr<std::vector<double>> ClassWeightsOf(
-    const v1::RunConfig& config, std::vector<int64_t> class_rows) {
-  const v1::LocalAlgorithm& local = config.local();
-  const int64_t classes = StatedFacts(config.model()).classes;
-  if (local.class_weights_size() > 0) {
-    if (local.class_weights_size() != classes) {
-      return absl::InvalidArgumentError(absl::StrCat(
-          "local.class_weights has ", local.class_weights_size(),
-          " entries: must have one for each of the ", classes, " classes"));
-    }
-    return std::vector<double>(local.class_weights().begin(),
-                               local.class_weights().end());
-  }
-  if (local.class_weight() != v1::LocalAlgorithm::BALANCED) {
-    return std::vector<double>();
-  }
-  class_rows.resize(classes);
-  double rows = 0, with_rows = 0;
-  for (const int64_t count : class_rows) {
-    rows += static_cast<double>(count);
-    with_rows += count > 0 ? 1 : 0;
-  }
-  std::vector<double> weights;
-  for (const int64_t count : class_rows) {
-    weights.push_back(
-        count == 0 ? 1 : rows / (with_rows * static_cast<double>(count)));
-  }
-  return weights;
-}
-
-double StepSizeOf(const v1::StepSize& step_size, int64_t round,
-                  int64_t local_steps) {
-  double eta = step_size.initial();
-  if (step_size.has_over_steps() || step_size.has_loss_normalised()) {
-    eta /= static_cast<double>(local_steps);
-  }
-  return ScheduledStepSize(eta, step_size, round);
 }
 
 absl::StatusOr<DataPlan> DataPlanOf(const v1::RunConfig& config) {
@@ -340,11 +146,6 @@ absl::StatusOr<DataPlan> DataPlanOf(const v1::RunConfig& config) {
   }
   csv->unit = plan.held_out_column = unit;
   return plan;
-}
-
-bool ProtectsRows(const v1::RunConfig& config) {
-  return config.privacy().has_dp() &&
-         config.privacy().dp().unit() != v1::Dp::CLIENT;
 }
 
 absl::StatusOr<std::vector<int64_t>> TrainingRowsOf(

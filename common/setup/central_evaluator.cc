@@ -8,9 +8,10 @@
 #include "common/base/log.h"
 #include "common/base/mutex.h"
 #include "common/base/status_macros.h"
+#include "common/config/model_options.h"
+#include "common/config/run_queries.h"
 #include "common/measures/model_measures.h"
 #include "common/setup/build.h"
-#include "common/setup/facts.h"
 
 namespace parley {
 namespace {
@@ -134,10 +135,6 @@ absl::StatusOr<std::unique_ptr<CentralEvaluator>> Make(
 }
 
 }  // namespace
-
-bool Measures(const v1::RunConfig& config) {
-  return !config.evaluation().has_measures() || config.evaluation().measures();
-}
 
 absl::StatusOr<std::unique_ptr<CentralEvaluator>> MakeTestEvaluator(
     const v1::RunConfig& config, Executor* executor) {

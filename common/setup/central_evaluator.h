@@ -44,10 +44,6 @@ std::unique_ptr<CentralEvaluator> MakeCentralEvaluator(
 absl::StatusOr<std::unique_ptr<CentralEvaluator>> MakeTestEvaluator(
     const v1::RunConfig& config, Executor* executor);
 
-// Whether more is measured than loss and accuracy. Not filled in with the other
-// defaults: the run files in folders are read by Parley 0.1 too.
-bool Measures(const v1::RunConfig& config);
-
 }  // namespace parley
 
 #endif  // PARLEY_COMMON_SETUP_CENTRAL_EVALUATOR_H_

@@ -10,16 +10,16 @@
 #include "absl/functional/function_ref.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
-#include "common/config/describe_rules.h"
-#include "common/config/validate.h"
+#include "common/config/model_options.h"
+#include "common/config/run_queries.h"
+#include "common/config/survey_needs.h"
 #include "common/data/csv_rows.h"
 #include "common/data/spelling.h"
+#include "common/features/rules/validate.h"
 #include "common/setup/build.h"
-#include "common/setup/facts.h"
 #include "common/setup/own_data_form.h"
 #include "common/statistics/describer.h"
 #include "common/statistics/site_description.h"
-#include "common/survey/survey.h"
 
 namespace parley {
 namespace {

@@ -17,12 +17,13 @@
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/config/dp_target.h"
-#include "common/config/load.h"
-#include "common/config/validate.h"
+#include "common/config/model_options.h"
 #include "common/data/csv_number.h"
-#include "common/setup/facts.h"
+#include "common/features/rules/validate.h"
+#include "common/setup/load.h"
 #include "common/setup/model_notes.h"
 #include "common/setup/positive_class.h"
+#include "common/setup/sources.h"
 
 namespace parley {
 namespace {

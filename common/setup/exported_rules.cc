@@ -9,9 +9,9 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/config/goals.h"
-#include "common/config/image_rules.h"
+#include "common/config/model_options.h"
+#include "common/features/rules/image_rules.h"
 #include "common/onnx/row_check.h"
-#include "common/setup/facts.h"
 
 namespace parley {
 namespace {

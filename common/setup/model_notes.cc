@@ -9,7 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/json.h"
 #include "common/config/privacy_text.h"
-#include "common/features/client_state.h"
+#include "common/config/run_queries.h"
 
 namespace parley {
 

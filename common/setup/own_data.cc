@@ -11,16 +11,18 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
-#include "common/config/image_rules.h"
+#include "common/config/model_options.h"
 #include "common/config/ranges.h"
+#include "common/config/run_queries.h"
 #include "common/data/csv_number.h"
 #include "common/data/index_base.h"
 #include "common/data/stable_split.h"
-#include "common/setup/build.h"
+#include "common/features/rules/image_rules.h"
 #include "common/setup/exported_rules.h"
 #include "common/setup/facts.h"
 #include "common/setup/own_data_form.h"
 #include "common/setup/positive_class.h"
+#include "common/setup/sources.h"
 
 namespace parley {
 namespace {

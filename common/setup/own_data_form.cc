@@ -15,7 +15,7 @@
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "common/data/csv_number.h"
-#include "common/setup/facts.h"
+#include "common/setup/sources.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {

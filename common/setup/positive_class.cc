@@ -3,9 +3,9 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/printable.h"
+#include "common/config/model_options.h"
 #include "common/data/csv_number.h"
 #include "common/data/spelling.h"
-#include "common/setup/facts.h"
 
 namespace parley {
 namespace {

@@ -3,11 +3,11 @@
 #include "common/base/random.h"
 #include "common/base/status_macros.h"
 #include "common/config/dp_target.h"
+#include "common/config/model_options.h"
+#include "common/features/personal.h"
 #include "common/files/parameter_file.h"
 #include "common/model/model.h"
 #include "common/setup/build.h"
-#include "common/setup/facts.h"
-#include "common/setup/personal.h"
 #include "common/wire/spec.h"
 
 namespace parley {

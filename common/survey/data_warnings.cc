@@ -17,9 +17,8 @@
 #include "common/prepare/column_summarizer.h"
 #include "common/prepare/foreign_values.h"
 #include "common/prepare/site_checks.h"
-#include "common/setup/facts.h"
 #include "common/setup/own_data_form.h"
-#include "common/survey/survey.h"
+#include "common/setup/sources.h"
 
 namespace parley {
 namespace {

@@ -8,13 +8,13 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "common/config/dp_plan.h"
 #include "common/config/dp_target.h"
+#include "common/config/run_queries.h"
+#include "common/config/survey_needs.h"
+#include "common/features/dp_plan.h"
 #include "common/prepare/noisy_scale.h"
 #include "common/privacy/noise.h"
-#include "common/setup/build.h"
 #include "common/survey/dp_counts.h"
-#include "common/survey/survey.h"
 
 namespace parley {
 namespace {

@@ -12,10 +12,10 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/base/utf8.h"
+#include "common/config/model_options.h"
 #include "common/data/codes.h"
 #include "common/prepare/column_summarizer.h"
 #include "common/privacy/set_sketch.h"
-#include "common/setup/facts.h"
 
 namespace parley {
 namespace {

@@ -11,17 +11,20 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
-#include "common/config/dp_plan.h"
-#include "common/config/image_rules.h"
-#include "common/config/validate.h"
+#include "common/config/model_options.h"
+#include "common/config/survey_needs.h"
 #include "common/data/csv_number.h"
 #include "common/data/csv_rows.h"
 #include "common/data/spelling.h"
+#include "common/features/dp_plan.h"
+#include "common/features/rules/image_rules.h"
+#include "common/features/rules/validate.h"
 #include "common/prepare/column_summarizer.h"
 #include "common/privacy/noise.h"
 #include "common/setup/build.h"
 #include "common/setup/facts.h"
 #include "common/setup/own_data.h"
+#include "common/setup/sources.h"
 #include "common/survey/dp_counts.h"
 #include "common/wire/protocol.h"
 
@@ -230,46 +233,12 @@ absl::StatusOr<std::vector<std::string>> PrepareTrainWithNoise(
 
 }  // namespace
 
-bool NeedsSurvey(const v1::RunConfig& config) {
-  const v1::Model& model = config.model();
-  if (config.data().has_train() || model.has_custom()) return false;
-  if (NeedsRowCount(config)) return true;
-  if (config.data().has_prepare()) {
-    return config.data().prepare().prepared().empty();
-  }
-  return !model.has_features() ||
-         (!model.has_classes() && TargetKindOf(model) == TargetKind::kClass);
-}
-
-bool NeedsRowCount(const v1::RunConfig& config) {
-  return ProtectsRows(config) && !config.data().has_train() &&
-         !config.privacy().dp().has_rows();
-}
-
 bool ComparesColumns(const v1::RunConfig& config) {
   const v1::Data& data = config.data();
   return data.by_name() && data.columns().empty() && !data.has_train() &&
          !data.has_prepare() && !data.test().has_text() && !data.has_images() &&
          !config.model().has_custom() && !NeedsSurvey(config) &&
          config.model().features() <= kMostComparedColumns;
-}
-
-std::vector<std::string> ColumnsToRead(const v1::Data& data) {
-  std::vector<std::string> columns(data.columns().begin(),
-                                   data.columns().end());
-  if (!data.has_prepare() || data.prepare().has_auto_() ||
-      !data.prepare().prepared().empty()) {
-    return columns;
-  }
-  // skip_missing must not look at columns that are no features.
-  std::vector<std::string> listed;
-  for (const v1::PrepareColumn& way : data.prepare().column()) {
-    if (columns.empty() || std::find(columns.begin(), columns.end(),
-                                     way.name()) != columns.end()) {
-      listed.push_back(way.name());
-    }
-  }
-  return listed;
 }
 
 int SurveyedClients(const v1::RunConfig& config) {

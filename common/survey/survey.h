@@ -14,17 +14,10 @@
 
 namespace parley {
 
-// Returns whether clients use their own data and `config`, which must be filled
-// and validated, omits a model size, the fitted preparation or the row count.
-bool NeedsSurvey(const v1::RunConfig& config);
-// Returns whether the survey has to find privacy.dp.rows.
-bool NeedsRowCount(const v1::RunConfig& config);
 // Returns whether clients use their own data in a run that knows its model size
 // but not its column names. The coordinator then surveys only the names.
 // StateFacts must have been applied to `config`.
 bool ComparesColumns(const v1::RunConfig& config);
-// Returns the CSV columns that the run reads. An empty list means all of them.
-std::vector<std::string> ColumnsToRead(const v1::Data& data);
 // Returns the number of clients that the survey waits for.
 int SurveyedClients(const v1::RunConfig& config);
 

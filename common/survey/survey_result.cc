@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
+#include "common/config/model_options.h"
 #include "common/config/ranges.h"
 #include "common/data/codes.h"
 #include "common/data/csv_number.h"

@@ -19,7 +19,7 @@ from .config import Message, text_of
 
 RunFile = Union[Path, Message, Mapping[str, Any], Any]
 
-# Fields with paths, which start at the run file's folder; as common/config/load.cc.
+# Fields with paths, which start at the run file's folder; as common/setup/load.cc.
 _PATHS = ("path", "paths", "images", "labels", "file", "run")
 _NO_CLIENTS = re.compile(r"\bclients\s*:\s*\[\s*\]")
 

@@ -7,5 +7,5 @@ add_library(parley_server_aggregators STATIC
   variances.cc
 )
 target_link_libraries(parley_server_aggregators PUBLIC
-  parley_bridge parley_config parley_measures parley_server_strategies)
+  parley_bridge parley_features parley_measures parley_server_strategies)
 target_precompile_headers(parley_server_aggregators REUSE_FROM parley_precompiled_messages)

@@ -2,7 +2,7 @@
 
 #include "absl/strings/match.h"
 #include "common/base/status_macros.h"
-#include "common/setup/facts.h"
+#include "common/config/model_options.h"
 
 namespace parley {
 

@@ -4,8 +4,8 @@
 #include <cstring>
 
 #include "common/base/status_macros.h"
+#include "common/features/pooled_answer.h"
 #include "common/privacy/masks.h"
-#include "common/survey/pooled_answer.h"
 
 namespace parley {
 

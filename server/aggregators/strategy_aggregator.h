@@ -12,8 +12,8 @@
 #include "absl/functional/function_ref.h"
 #include "absl/types/span.h"
 #include "common/base/executor.h"
+#include "common/config/model_options.h"
 #include "common/model/parameters.h"
-#include "common/setup/build.h"
 #include "server/aggregators/aggregator.h"
 #include "server/strategies/strategy.h"
 

@@ -4,7 +4,7 @@
 
 #include <optional>
 
-#include "common/config/dp_plan.h"
+#include "common/features/dp_plan.h"
 #include "server/aggregators/held_out_measures.h"
 #include "server/aggregators/tally_sum.h"
 #include "server/round/round_context.h"

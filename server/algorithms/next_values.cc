@@ -32,7 +32,7 @@ NextValues NextValuesOf(const v1::RunConfig& config,
                         const v1::RoundCommitted& round,
                         const NextValues& before) {
   if (!config.local().step_size().has_loss_normalised()) return {};
-  // It goes with weighted means alone (common/config/local_rules.cc).
+  // It goes with weighted means alone (common/features/rules/local_rules.cc).
   const std::optional<double> log_loss =
       LogLossOf(round, TraitsOf(config.aggregation()).clients_alike);
   if (!log_loss) return before;

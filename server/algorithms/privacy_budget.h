@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "common/config/dp_plan.h"
+#include "common/features/dp_plan.h"
 #include "parley/v1/journal.pb.h"
 #include "parley/v1/privacy.pb.h"
 

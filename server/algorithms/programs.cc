@@ -1,6 +1,6 @@
 #include "server/algorithms/programs.h"
 
-#include "common/config/newton_rules.h"
+#include "common/config/run_queries.h"
 #include "common/wire/protocol.h"
 #include "server/algorithms/secure/secure_program.h"
 #include "server/algorithms/training.h"

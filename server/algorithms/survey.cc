@@ -12,7 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
-#include "common/config/wanted_clients.h"
+#include "common/features/rules/wanted_clients.h"
 #include "common/survey/data_warnings.h"
 #include "common/survey/survey.h"
 #include "common/wire/protocol.h"

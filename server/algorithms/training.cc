@@ -5,9 +5,9 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
-#include "common/config/privacy_rules.h"
-#include "common/config/strategy_rules.h"
+#include "common/config/run_queries.h"
 #include "common/features/client_state.h"
+#include "common/features/rules/strategy_rules.h"
 #include "common/wire/protocol.h"
 #include "server/strategies/builtin_strategies.h"
 

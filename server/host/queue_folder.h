@@ -10,7 +10,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "common/config/load.h"
+#include "common/config/run_text.h"
 #include "common/files/file_io.h"
 #include "parley/v1/admin.pb.h"
 #include "parley/v1/run.pb.h"

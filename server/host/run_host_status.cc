@@ -5,7 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
-#include "common/config/rules.h"
+#include "common/features/rules/rules.h"
 #include "common/report/run_status.h"
 #include "server/host/run_host.h"
 

@@ -19,7 +19,7 @@
 #include "absl/strings/str_split.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
-#include "common/config/rules.h"
+#include "common/features/rules/rules.h"
 #include "common/files/file_io.h"
 #include "server/host/queue_folder.h"
 #include "server/host/run_names.h"

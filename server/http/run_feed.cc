@@ -4,9 +4,9 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
-#include "common/config/load.h"
 #include "common/report/direction_facts.h"
 #include "common/report/html_report.h"
+#include "common/setup/load.h"
 #include "server/store/run_store.h"
 
 namespace parley {

@@ -10,6 +10,7 @@
 #include "common/analysis/reference.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
+#include "common/config/local_options.h"
 #include "common/config/measured_rounds.h"
 #include "common/features/aggregation_traits.h"
 #include "common/files/file_io.h"

@@ -14,7 +14,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
-#include "common/config/wanted_clients.h"
+#include "common/features/rules/wanted_clients.h"
 #include "common/privacy/sum_names.h"
 #include "common/wire/protocol.h"
 

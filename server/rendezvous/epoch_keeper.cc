@@ -6,7 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
-#include "common/config/run_gossip.h"
+#include "common/features/run_gossip.h"
 #include "common/topology/schedule.h"
 
 namespace parley {

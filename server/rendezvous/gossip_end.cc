@@ -7,7 +7,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/printable.h"
-#include "common/config/gossip_algorithm.h"
+#include "common/features/gossip_algorithm.h"
 #include "common/report/evaluations.h"
 #include "server/rendezvous/peer_evaluations.h"
 

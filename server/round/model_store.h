@@ -15,7 +15,6 @@
 #include "absl/status/statusor.h"
 #include "common/base/executor.h"
 #include "common/model/parameters.h"
-#include "common/setup/build.h"
 #include "parley/v1/run.pb.h"
 #include "server/aggregators/masked_sum.h"
 #include "server/aggregators/script_functions.h"

@@ -7,9 +7,10 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/data_root.h"
 #include "common/base/status_macros.h"
+#include "common/config/run_queries.h"
+#include "common/features/personal.h"
 #include "common/files/safetensors.h"
 #include "common/onnx/exported_file.h"
-#include "common/setup/personal.h"
 #include "common/setup/start.h"
 #include "server/round/run_model.h"
 

@@ -9,7 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/printable.h"
-#include "common/config/wanted_clients.h"
+#include "common/features/rules/wanted_clients.h"
 
 namespace parley {
 namespace {

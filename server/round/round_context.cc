@@ -5,9 +5,9 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/shell_word.h"
-#include "common/config/compression.h"
 #include "common/config/run_text.h"
-#include "common/config/strategy_rules.h"
+#include "common/features/compression.h"
+#include "common/features/rules/strategy_rules.h"
 #include "common/privacy/sum_graph.h"
 #include "server/round/round_program.h"
 

@@ -12,7 +12,7 @@
 #include "common/base/data_root.h"
 #include "common/base/printable.h"
 #include "common/config/privacy_text.h"
-#include "common/config/validate.h"
+#include "common/features/rules/validate.h"
 #include "common/files/parameter_file.h"
 #include "common/setup/model_notes.h"
 #include "server/store/checkpoint.h"

@@ -4,8 +4,8 @@
 #include <utility>
 
 #include "common/base/status_macros.h"
-#include "common/config/describe_rules.h"
-#include "common/config/load.h"
+#include "common/config/run_queries.h"
+#include "common/config/run_text.h"
 #include "common/statistics/description_counts.h"
 #include "common/wire/checksum.h"
 #include "server/aggregators/masked_sum.h"

@@ -12,6 +12,6 @@ add_library(parley_server_run STATIC
 )
 target_link_libraries(parley_server_run PUBLIC
   absl::any_invocable absl::flat_hash_map absl::statusor absl::strings
-  absl::time parley_base parley_config parley_files parley_proto parley_report
+  absl::time parley_base parley_setup parley_files parley_proto parley_report
   parley_server_registry parley_server_store parley_wire)
 target_precompile_headers(parley_server_run REUSE_FROM parley_precompiled_messages)

@@ -9,5 +9,5 @@ add_library(parley_server_store STATIC
 set_source_files_properties(journal.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 target_link_libraries(parley_server_store PUBLIC
   absl::span absl::status absl::statusor absl::str_format absl::strings
-  parley_base parley_config parley_files parley_metrics parley_model parley_proto parley_wire)
+  parley_base parley_setup parley_files parley_metrics parley_model parley_proto parley_wire)
 target_precompile_headers(parley_server_store REUSE_FROM parley_precompiled_messages)

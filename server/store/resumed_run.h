@@ -6,7 +6,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/types/span.h"
-#include "common/config/load.h"
+#include "common/config/run_text.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {

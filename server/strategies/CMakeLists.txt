@@ -16,7 +16,7 @@ add_library(parley_server_strategies STATIC
   update_view.cc
 )
 target_link_libraries(parley_server_strategies PUBLIC
-  parley_base parley_config parley_kernels parley_model parley_proto parley_wire
+  parley_base parley_features parley_kernels parley_model parley_proto parley_wire
   absl::function_ref
   absl::statusor)
 target_precompile_headers(parley_server_strategies REUSE_FROM parley_precompiled_messages)

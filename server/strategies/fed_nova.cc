@@ -8,7 +8,7 @@
 #include <memory>
 
 #include "absl/strings/str_cat.h"
-#include "common/setup/build.h"
+#include "common/config/local_options.h"
 #include "server/strategies/builtin_strategies.h"
 
 namespace parley {

@@ -27,23 +27,26 @@ PAGES = pages()
 SOURCES = ("proto/parley/v1/run.proto", "common/**/*", "server/**/*", "client/**/*",
            "tools/cli/*", "tools/sim/*")
 # Files that use a checklist's example, and need not know of another one like it.
-USERS = {"[Aa]nchored": {"common/config/diagnostics_rules.cc", "common/config/local_rules.cc"},
+USERS = {"[Aa]nchored": {"common/features/rules/diagnostics_rules.cc",
+                         "common/features/rules/local_rules.cc"},
          "train_loss": {"server/rendezvous/gossip_progress.cc", "common/report/divergence_watch.cc",
                         "tools/cli/simulate_command.cc", "common/report/run_warnings.cc",
                         "common/report/run_warnings.h"},
          "EmbeddingMlp|embedding_mlp": {"common/setup/earlier_model.cc",
-                                        "common/config/image_rules.cc"},
-         "AdamW|adam_w": {"client/sdk/trainer.h", "common/config/personal_rules.cc",
-                          "common/features/ineffective_settings.cc"},
-         "GeometricMedian|geometric_median": {"common/config/compression.cc"},
-         "[Ss]caffold": {"common/config/personal_rules.cc",
-                         "common/config/strategy_rules.cc",
-                         "common/features/ineffective_settings.cc",
+                                        "common/survey/probe_data.cc",
+                                        "common/features/rules/image_rules.cc"},
+         "[Cc]ifar10": {"common/setup/facts.cc"},
+         "AdamW|adam_w": {"client/sdk/trainer.h", "common/features/rules/personal_rules.cc",
+                          "common/features/rules/ineffective_settings.cc"},
+         "GeometricMedian|geometric_median": {"common/features/compression.cc"},
+         "[Ss]caffold": {"common/features/rules/personal_rules.cc",
+                         "common/features/rules/strategy_rules.cc",
+                         "common/features/rules/ineffective_settings.cc",
                          "client/sdk/dp_sgd.cc"},
          # privacy.dp has a clip_norm of its own.
          "clip_norm": {str(path.relative_to(TOP)) for pattern in (
              "*/privacy/*", "*/*/dp_*", "*/*/clipped_sum.*", "*/*/survey*", "*/*/*_privacy.cc",
-             "*/*/privacy_rules.cc", "common/config/load.cc")
+             "common/features/rules/privacy_rules.cc", "common/setup/load.cc")
              for path in TOP.glob(pattern)},
          "brier": {"common/report/run_warnings.cc", "server/observers/best_model.cc"}}
 

@@ -8,7 +8,7 @@
 #include "client/state/ledger.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
-#include "common/config/dp_plan.h"
+#include "common/features/dp_plan.h"
 
 namespace parley {
 namespace {

@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "common/base/random.h"
-#include "common/config/load.h"
+#include "common/setup/load.h"
 #include "tests/support/status_matchers.h"
 #include "tools/sim/simulator.h"
 

@@ -2,7 +2,8 @@
 #include <google/protobuf/text_format.h>
 
 #include "common/base/log.h"
-#include "common/config/load.h"
+#include "common/config/run_text.h"
+#include "common/setup/load.h"
 #include "common/setup/start.h"
 #include "tests/fuzz/tape.h"
 #include "tests/fuzz/target.h"

@@ -1,7 +1,7 @@
 // A run file, up to what is printed of it for programs and people.
 #include "common/base/log.h"
-#include "common/config/load.h"
 #include "common/config/run_text.h"
+#include "common/setup/load.h"
 #include "tests/fuzz/target.h"
 
 namespace parley {

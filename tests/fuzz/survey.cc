@@ -1,11 +1,11 @@
 // What clients tell of their data before a run begins.
-#include "common/survey/survey.h"
 
 #include <google/protobuf/text_format.h>
 
 #include <vector>
 
 #include "common/base/log.h"
+#include "common/survey/survey_result.h"
 #include "tests/fuzz/tape.h"
 #include "tests/fuzz/target.h"
 

@@ -1,7 +1,7 @@
 // The questions of a survey with `privacy`, and the sums of their answers.
 #include <vector>
 
-#include "common/config/load.h"
+#include "common/setup/load.h"
 #include "common/survey/dp_counts.h"
 #include "common/survey/secure_survey.h"
 #include "common/survey/survey.h"

@@ -1,13 +1,15 @@
 #!/usr/bin/python3
 """Fails on an include that points against the arrows of the architecture.
 
-    base <- {kernels <- model <- {files <- data <- analysis, onnx, wire}, topology} <- config <- report
-         <- curvature <- {server, client} <- tools <- tests
+    base <- {kernels <- model <- {files <- data <- analysis, onnx, wire, config}, topology}
+         <- features <- setup <- survey <- {costs, report <- curvature}
+         <- {server, client} <- tools <- tests
 
 server and client never include each other; gRPC stays in */rpc and the mains;
 protobuf stays out of what users link against.
 """
 
+import graphlib
 import pathlib
 import re
 import sys
@@ -32,11 +34,21 @@ COMMON = {
     "bridge": {"base", "model", "wire"},
     "rpc": {"base", "privacy", "wire"},
     "certs": {"base", "files", "privacy", "rpc"},
-    "config": {"base", "kernels", "model", "data", "analysis", "topology", "files", "wire",
-               "measures", "onnx", "prepare", "privacy", "statistics"},
-    "report": {"statistics", "base", "model", "measures", "data", "topology", "files", "wire", "config"},
-    "curvature": {"base", "kernels", "model", "data", "config", "report"},
+    "config": {"base", "model"},
+    "features": {"base", "config", "data", "measures", "model", "onnx", "prepare", "privacy",
+                 "statistics", "topology", "wire"},
+    "setup": {"analysis", "base", "config", "data", "features", "files", "measures", "model",
+              "onnx", "prepare", "statistics", "wire"},
+    "survey": {"base", "config", "data", "features", "files", "prepare", "privacy", "setup",
+               "wire"},
+    "costs": {"base", "config", "features", "privacy", "setup", "statistics", "survey",
+              "topology", "wire"},
+    "report": {"statistics", "base", "model", "measures", "data", "topology", "files", "wire",
+               "config", "features", "setup", "survey"},
+    "curvature": {"base", "kernels", "model", "data", "config", "features", "setup", "report"},
 }
+# Single headers that a folder may include besides. These two read no data.
+HEADERS = {"config": {"common/data/encoding.h", "common/data/image_shape.h"}}
 NO_PROTO = {"common/analysis", "common/base", "common/kernels", "common/model", "common/data", "common/files", "common/topology"}
 NO_PROTO_FILES = {"client/sdk/trainer.h", "client/program/client_program.h"}
 MAY_INCLUDE_GRPC = re.compile(r"^(common/rpc|server/rpc|client/rpc|tests)/|/main\.cc$")
@@ -59,6 +71,8 @@ def wrong(path: str, include: str) -> str:
     if parts[0] == "common":
         if top != "common":
             return "common includes nothing above it"
+        if include in HEADERS.get(parts[1], set()):
+            return ""
         other = include.split("/")[1]
         if other != parts[1] and other not in COMMON.get(parts[1], set()):
             return f"common/{parts[1]} stands below common/{other}, or beside it"
@@ -81,8 +95,10 @@ def main() -> int:
                 if reason:
                     line = text.count("\n", 0, match.start()) + 1
                     errors.append(f"{path}:{line}: includes {match[1]}: {reason}")
+    graphlib.TopologicalSorter(COMMON).prepare()  # Raises CycleError if the table has a cycle.
     # The rules must be able to fail.
     assert wrong("common/base/x.h", "common/model/model.h")
+    assert wrong("common/config/x.h", "common/data/source.h")
     assert wrong("server/round/x.h", "client/session/y.h")
     assert wrong("server/round/x.cc", "grpcpp/grpcpp.h")
     assert wrong("common/model/x.h", "parley/v1/run.pb.h")

@@ -21,7 +21,7 @@
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/base/visible_text.h"
-#include "common/config/load.h"
+#include "common/config/run_text.h"
 #include "tools/cli/command.h"
 #include "tools/cli/progress.h"
 #include "tools/cli/run_request_text.h"

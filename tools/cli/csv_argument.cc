@@ -6,8 +6,8 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "common/config/ranges.h"
-#include "common/setup/facts.h"
 #include "common/setup/own_data_form.h"
+#include "common/setup/sources.h"
 
 namespace parley {
 

@@ -12,7 +12,7 @@
 #include "absl/strings/str_split.h"
 #include "common/base/status_macros.h"
 #include "common/base/visible_text.h"
-#include "common/config/load.h"
+#include "common/config/run_text.h"
 #include "common/report/metrics_log.h"
 #include "common/report/run_status.h"
 #include "tools/cli/admin_target.h"

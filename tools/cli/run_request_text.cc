@@ -12,8 +12,8 @@
 #include "common/base/printable.h"
 #include "common/base/visible_text.h"
 #include "common/config/complaints.h"
-#include "common/config/describe_rules.h"
 #include "common/config/privacy_text.h"
+#include "common/config/run_queries.h"
 #include "common/features/client_state.h"
 #include "common/setup/own_data_form.h"
 

@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
 #include "common/base/status_macros.h"
+#include "common/config/run_queries.h"
 #include "common/features/client_state.h"
 #include "server/host/queue_folder.h"
 #include "server/host/run_names.h"

@@ -16,7 +16,7 @@
 #include "common/base/shell_word.h"
 #include "common/base/status_macros.h"
 #include "common/base/visible_text.h"
-#include "common/setup/facts.h"
+#include "common/setup/sources.h"
 #include "tools/cli/csv_argument.h"
 #include "tools/cli/starter_plan.h"
 

@@ -12,7 +12,7 @@
 #include "common/base/flags.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
-#include "common/config/load.h"
+#include "common/setup/load.h"
 #include "tools/cli/admin_target.h"
 #include "tools/cli/command.h"
 #include "tools/cli/csv_argument.h"

@@ -9,15 +9,15 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
-#include "common/config/image_rules.h"
-#include "common/config/validate.h"
+#include "common/config/model_options.h"
 #include "common/data/csv_rows.h"
 #include "common/data/encoding.h"
 #include "common/data/picture_files.h"
+#include "common/features/rules/image_rules.h"
 #include "common/prepare/foreign_values.h"
-#include "common/setup/build.h"
 #include "common/setup/facts.h"
 #include "common/setup/own_data.h"
+#include "common/setup/sources.h"
 #include "tools/cli/csv_argument.h"
 
 namespace parley {

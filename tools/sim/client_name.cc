@@ -4,7 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "common/config/wanted_clients.h"
+#include "common/features/rules/wanted_clients.h"
 
 namespace parley {
 

@@ -4,7 +4,9 @@
 
 #include "client/session/config_trainer.h"
 #include "common/base/status_macros.h"
-#include "common/config/fault_rules.h"
+#include "common/config/local_options.h"
+#include "common/config/model_options.h"
+#include "common/config/run_queries.h"
 #include "common/setup/build.h"
 #include "tools/sim/faulty_trainer.h"
 

@@ -8,9 +8,9 @@
 #include "absl/strings/str_join.h"
 #include "common/config/complaints.h"
 #include "common/config/field_path.h"
-#include "common/config/load.h"
 #include "common/config/ranges.h"
-#include "common/config/rules.h"
+#include "common/features/rules/rules.h"
+#include "common/setup/load.h"
 #include "tools/study/implicit_bias/variants.h"
 
 namespace parley {

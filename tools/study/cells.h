@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "common/config/validate.h"
+#include "common/config/complaints.h"
 #include "parley/v1/run.pb.h"
 #include "parley/v1/study.pb.h"
 

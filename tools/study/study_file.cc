@@ -9,7 +9,7 @@
 #include "common/base/status_macros.h"
 #include "common/config/config_errors.h"
 #include "common/config/config_text.h"
-#include "common/config/load.h"
+#include "common/setup/load.h"
 
 namespace parley {
 

@@ -28,7 +28,7 @@ absl::StatusOr<v1::StudyConfig> LoadStudyConfig(
     absl::Span<const std::string> overrides,
     absl::FunctionRef<std::vector<Problem>(v1::StudyConfig*)> complete);
 
-// As LoadRunFile (common/config/load.h): defaults, paths, overrides, and all
+// As LoadRunFile (common/setup/load.h): defaults, paths, overrides, and all
 // errors at once, those of the cells put down to what the file says.
 absl::StatusOr<Study> LoadStudyFile(
     const std::string& path, absl::Span<const std::string> overrides = {});

@@ -7,7 +7,7 @@
 #include <memory>
 
 #include "client/gossip/payload_sink.h"
-#include "common/config/gossip_algorithm.h"
+#include "common/features/gossip_algorithm.h"
 #include "common/model/parameters.h"
 #include "common/wire/chunk.h"
 

@@ -12,7 +12,7 @@
 #include <string>
 
 #include "absl/status/status.h"
-#include "common/config/gossip_algorithm.h"
+#include "common/features/gossip_algorithm.h"
 #include "common/model/parameters.h"
 
 namespace parley {

@@ -7,7 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/printable.h"
-#include "common/config/diagnostics_rules.h"
+#include "common/features/rules/diagnostics_rules.h"
 
 namespace parley {
 namespace {

@@ -4,8 +4,8 @@
 #include <utility>
 
 #include "common/base/status_macros.h"
+#include "common/features/pooled_answer.h"
 #include "common/privacy/crypto.h"
-#include "common/survey/pooled_answer.h"
 
 namespace parley {
 

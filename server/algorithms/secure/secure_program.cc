@@ -9,9 +9,9 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
-#include "common/config/dp_plan.h"
 #include "common/features/aggregation_traits.h"
-#include "common/survey/pooled_answer.h"
+#include "common/features/dp_plan.h"
+#include "common/features/pooled_answer.h"
 #include "server/algorithms/secure/secure_sum.h"
 
 namespace parley {

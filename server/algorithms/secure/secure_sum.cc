@@ -8,8 +8,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
+#include "common/features/pooled_answer.h"
 #include "common/privacy/sum_names.h"
-#include "common/survey/pooled_answer.h"
 #include "server/round/phase.h"
 
 namespace parley {

@@ -3,7 +3,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "common/config/load.h"
+#include "common/setup/load.h"
 #include "common/setup/model_notes.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/cli/temp_folder.h"

@@ -13,9 +13,9 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/random.h"
-#include "common/config/compression.h"
-#include "common/config/load.h"
 #include "common/costs/explain.h"
+#include "common/features/compression.h"
+#include "common/setup/load.h"
 #include "common/setup/start.h"
 #include "common/wire/coded_payload.h"
 #include "server/store/recorded_run.h"

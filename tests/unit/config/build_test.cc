@@ -8,9 +8,13 @@
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "common/config/defaults.h"
-#include "common/config/load.h"
+#include "common/config/local_options.h"
+#include "common/config/model_options.h"
 #include "common/costs/explain.h"
+#include "common/setup/facts.h"
+#include "common/setup/load.h"
 #include "common/setup/own_data.h"
+#include "common/survey/probe_data.h"
 #include "tests/support/status_matchers.h"
 
 namespace parley {

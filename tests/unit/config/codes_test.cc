@@ -4,7 +4,6 @@
 #include "common/data/spelling.h"
 #include "common/prepare/preparer.h"
 #include "common/setup/describe_data.h"
-#include "common/setup/facts.h"
 #include "common/setup/own_data.h"
 #include "common/survey/data_warnings.h"
 #include "tests/unit/config/surveyed_sites.h"

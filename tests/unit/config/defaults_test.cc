@@ -6,7 +6,6 @@
 #include <string>
 
 #include "common/config/ranges.h"
-#include "common/config/validate.h"
 #include "parley/v1/run.pb.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/config/run_fields.h"

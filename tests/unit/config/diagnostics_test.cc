@@ -4,7 +4,7 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
-#include "common/config/load.h"
+#include "common/setup/load.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/config/run_errors.h"
 

@@ -1,4 +1,4 @@
-#include "common/config/dp_plan.h"
+#include "common/features/dp_plan.h"
 
 #include <gmock/gmock.h>
 

@@ -3,9 +3,12 @@
 #include <random>
 
 #include "common/config/goals.h"
+#include "common/config/run_text.h"
+#include "common/config/survey_needs.h"
 #include "common/setup/facts.h"
 #include "common/setup/own_data.h"
 #include "common/setup/start.h"
+#include "common/survey/probe_data.h"
 #include "tests/unit/config/surveyed_sites.h"
 
 namespace parley {

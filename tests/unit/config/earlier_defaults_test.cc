@@ -1,4 +1,4 @@
-#include "common/config/earlier_defaults.h"
+#include "common/setup/earlier_defaults.h"
 
 #include <google/protobuf/text_format.h>
 
@@ -8,7 +8,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/config/defaults.h"
-#include "common/config/load.h"
+#include "common/config/run_text.h"
+#include "common/setup/load.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/config/run_fields.h"
 

@@ -7,7 +7,8 @@
 #include <vector>
 
 #include "common/base/random.h"
-#include "common/config/load.h"
+#include "common/config/run_text.h"
+#include "common/setup/load.h"
 #include "tests/support/status_matchers.h"
 
 namespace parley {

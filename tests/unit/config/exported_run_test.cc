@@ -5,10 +5,10 @@
 #include <fstream>
 
 #include "absl/strings/str_cat.h"
-#include "common/config/earlier_defaults.h"
-#include "common/config/load.h"
-#include "common/setup/build.h"
+#include "common/config/model_options.h"
+#include "common/setup/earlier_defaults.h"
 #include "common/setup/layout_check.h"
+#include "common/setup/load.h"
 #include "common/setup/start.h"
 #include "tests/support/status_matchers.h"
 

@@ -5,7 +5,7 @@
 #include <string>
 
 #include "common/config/defaults.h"
-#include "common/config/privacy_rules.h"
+#include "common/features/rules/privacy_rules.h"
 #include "common/prepare/fit.h"
 #include "common/topology/topology.h"
 #include "common/wire/protocol.h"

@@ -10,7 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/config/defaults.h"
 #include "common/config/field_path.h"
-#include "common/config/validate.h"
+#include "common/features/rules/validate.h"
 #include "parley/v1/run.pb.h"
 #include "tests/support/status_matchers.h"
 

@@ -1,9 +1,9 @@
-#include "common/features/ineffective_settings.h"
+#include "common/features/rules/ineffective_settings.h"
 
 #include <string>
 #include <vector>
 
-#include "common/config/load.h"
+#include "common/setup/load.h"
 #include "tests/support/status_matchers.h"
 
 namespace parley {

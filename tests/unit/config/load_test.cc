@@ -1,4 +1,4 @@
-#include "common/config/load.h"
+#include "common/setup/load.h"
 
 #include <google/protobuf/util/message_differencer.h>
 
@@ -11,7 +11,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "common/config/defaults.h"
-#include "common/config/validate.h"
+#include "common/config/run_text.h"
+#include "common/features/rules/validate.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/config/run_errors.h"
 #include "tests/unit/config/run_fields.h"
@@ -405,7 +406,7 @@ TEST(LoadTest, EveryTextIsAPathOrKnownNotToBe) {
                    : r.GetString(*message, field),
               no_path ? "a" : "/runs/a")
         << NameOf(path)
-        << ": add it to the paths of common/config/load.cc, or to those here "
+        << ": add it to the paths of common/setup/load.cc, or to those here "
            "that are none";
   }
 }

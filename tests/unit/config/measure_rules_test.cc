@@ -6,7 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
-#include "common/setup/build.h"
+#include "common/config/local_options.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/config/run_errors.h"
 

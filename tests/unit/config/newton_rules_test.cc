@@ -1,4 +1,3 @@
-#include "common/config/newton_rules.h"
 
 #include <google/protobuf/text_format.h>
 
@@ -6,7 +5,7 @@
 #include <vector>
 
 #include "common/config/defaults.h"
-#include "common/config/rules.h"
+#include "common/features/rules/rules.h"
 #include "tests/support/status_matchers.h"
 
 namespace parley::newton_rules_test {

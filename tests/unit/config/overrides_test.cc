@@ -1,6 +1,5 @@
 #include "common/config/overrides.h"
 
-#include "common/config/load.h"
 #include "parley/v1/run.pb.h"
 #include "tests/support/status_matchers.h"
 

@@ -3,9 +3,11 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
-#include "common/config/load.h"
+#include "common/config/model_options.h"
 #include "common/setup/build.h"
 #include "common/setup/facts.h"
+#include "common/setup/load.h"
+#include "common/survey/probe_data.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/data/temp_files.h"
 

@@ -1,4 +1,4 @@
-#include "common/config/privacy_rules.h"
+#include "common/features/rules/privacy_rules.h"
 
 #include <gmock/gmock.h>
 
@@ -7,10 +7,13 @@
 #include <utility>
 #include <vector>
 
+#include "common/config/model_options.h"
+#include "common/config/run_text.h"
 #include "common/features/client_features.h"
 #include "common/files/safetensors.h"
 #include "common/setup/facts.h"
 #include "common/setup/model_notes.h"
+#include "common/survey/probe_data.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/config/privacy_runs.h"
 #include "tests/unit/files/files_testing.h"

@@ -6,7 +6,7 @@
 #include <set>
 
 #include "common/config/defaults.h"
-#include "common/config/validate.h"
+#include "common/features/rules/validate.h"
 #include "parley/v1/run.pb.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/config/run_fields.h"

@@ -5,7 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/config/defaults.h"
-#include "common/config/validate.h"
+#include "common/config/run_text.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/config/run_errors.h"
 

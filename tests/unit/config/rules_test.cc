@@ -1,4 +1,4 @@
-#include "common/config/rules.h"
+#include "common/features/rules/rules.h"
 
 #include <gmock/gmock.h>
 
@@ -6,8 +6,9 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
+#include "common/config/model_options.h"
+#include "common/config/run_text.h"
 #include "common/files/parameter_file.h"
-#include "common/setup/build.h"
 #include "common/wire/spec.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/config/run_errors.h"
@@ -151,7 +152,7 @@ TEST(RulesTest, EverySourceSaysWhatItLacks) {
     const std::string& kind = kinds.field(i)->name();
     EXPECT_THAT(ErrorsWith("mixture { rows: 100 features: 5 }", kind + " {}"),
                 HasSubstr(absl::StrCat("data.train.", kind, ".")))
-        << "see common/config/data_rules.cc";
+        << "see common/features/rules/data_rules.cc";
   }
 }
 

@@ -9,7 +9,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
-#include "common/config/load.h"
+#include "common/setup/load.h"
 
 namespace parley {
 

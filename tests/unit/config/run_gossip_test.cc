@@ -1,4 +1,4 @@
-#include "common/config/run_gossip.h"
+#include "common/features/run_gossip.h"
 
 #include <gtest/gtest.h>
 

@@ -6,6 +6,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
+#include "common/setup/load.h"
 #include "tests/support/status_matchers.h"
 
 namespace parley {

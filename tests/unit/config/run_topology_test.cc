@@ -1,4 +1,4 @@
-#include "common/config/run_topology.h"
+#include "common/features/run_topology.h"
 
 #include <gtest/gtest.h>
 

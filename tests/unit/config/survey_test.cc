@@ -6,9 +6,11 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
-#include "common/config/load.h"
+#include "common/config/survey_needs.h"
 #include "common/setup/facts.h"
+#include "common/setup/load.h"
 #include "common/setup/own_data.h"
+#include "common/survey/probe_data.h"
 #include "google/protobuf/util/message_differencer.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/data/temp_files.h"

@@ -12,9 +12,9 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
-#include "common/config/dp_plan.h"
-#include "common/config/load.h"
+#include "common/features/dp_plan.h"
 #include "common/privacy/noise.h"
+#include "common/setup/load.h"
 #include "common/survey/dp_counts.h"
 #include "common/survey/secure_survey.h"
 #include "common/survey/survey.h"

@@ -1,4 +1,4 @@
-#include "common/config/wanted_clients.h"
+#include "common/features/rules/wanted_clients.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

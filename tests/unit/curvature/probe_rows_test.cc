@@ -6,8 +6,8 @@
 #include <string>
 #include <vector>
 
-#include "common/config/load.h"
 #include "common/setup/build.h"
+#include "common/setup/load.h"
 
 namespace parley {
 namespace {

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "common/features/rules/validate.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/decentralization/small_study.h"
 #include "tools/study/decentralization/plan.h"

@@ -5,9 +5,11 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "common/config/load.h"
+#include "common/features/rules/validate.h"
 #include "common/setup/facts.h"
+#include "common/setup/load.h"
 #include "common/setup/start.h"
+#include "common/survey/probe_data.h"
 #include "tests/support/status_matchers.h"
 #include "tools/sim/simulator.h"
 #include "tools/study/decentralization/lockstep_peers.h"

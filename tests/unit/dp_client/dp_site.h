@@ -14,7 +14,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/privacy/dp_client.h"
 #include "client/session/config_trainer.h"
-#include "common/config/load.h"
+#include "common/setup/load.h"
 #include "common/wire/checksum.h"
 #include "common/wire/protocol.h"
 #include "common/wire/spec.h"

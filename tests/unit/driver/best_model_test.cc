@@ -6,10 +6,11 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "common/config/load.h"
 #include "common/files/parameter_file.h"
 #include "common/files/safetensors.h"
 #include "common/setup/facts.h"
+#include "common/setup/load.h"
+#include "common/survey/probe_data.h"
 #include "server/observers/round_observer.h"
 #include "tests/support/faulty_disk.h"
 #include "tests/unit/driver/driver_bench.h"

@@ -11,7 +11,7 @@
 
 #include "common/base/random.h"
 #include "common/config/defaults.h"
-#include "common/config/validate.h"
+#include "common/features/rules/validate.h"
 #include "server/round/round_driver.h"
 #include "tests/support/status_matchers.h"
 #include "tests/support/virtual_clock.h"

@@ -7,10 +7,10 @@
 #include <string>
 
 #include "common/config/goals.h"
-#include "common/config/load.h"
-#include "common/config/validate.h"
 #include "common/costs/explain.h"
-#include "common/features/ineffective_settings.h"
+#include "common/features/rules/ineffective_settings.h"
+#include "common/features/rules/validate.h"
+#include "common/setup/load.h"
 #include "tests/support/status_matchers.h"
 
 namespace parley {

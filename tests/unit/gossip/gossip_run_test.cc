@@ -7,8 +7,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/gossip/membership.h"
-#include "common/config/load.h"
-#include "common/setup/facts.h"
+#include "common/setup/load.h"
 #include "tests/support/status_matchers.h"
 
 namespace parley::gossip_run_test {

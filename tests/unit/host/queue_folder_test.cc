@@ -7,7 +7,8 @@
 #include <fstream>
 
 #include "absl/strings/str_cat.h"
-#include "common/config/load.h"
+#include "common/config/run_text.h"
+#include "common/setup/load.h"
 #include "server/run/run_files.h"
 #include "server/store/run_store.h"
 #include "tests/support/faulty_disk.h"

@@ -12,7 +12,7 @@
 #include "absl/strings/match.h"
 #include "client/session/config_trainer.h"
 #include "client/session/session_driver.h"
-#include "common/config/load.h"
+#include "common/setup/load.h"
 #include "common/setup/start.h"
 #include "common/survey/survey.h"
 #include "common/wire/checksum.h"

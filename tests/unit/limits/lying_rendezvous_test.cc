@@ -12,7 +12,7 @@
 #include "client/session/config_trainer.h"
 #include "client/session/message_check.h"
 #include "common/base/clock.h"
-#include "common/config/load.h"
+#include "common/setup/load.h"
 #include "common/setup/start.h"
 #include "common/wire/spec.h"
 #include "tests/support/status_matchers.h"

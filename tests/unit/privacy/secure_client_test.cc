@@ -7,7 +7,7 @@
 
 #include "client/privacy/run_privacy.h"
 #include "client/tasks/failure_marks.h"
-#include "common/survey/pooled_answer.h"
+#include "common/features/pooled_answer.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/privacy/scripted_sum.h"
 

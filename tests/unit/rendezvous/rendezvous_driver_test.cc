@@ -11,7 +11,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/json.h"
-#include "common/config/load.h"
+#include "common/setup/load.h"
 #include "common/wire/protocol.h"
 #include "server/store/recorded_run.h"
 #include "tests/support/faulty_disk.h"

@@ -8,10 +8,10 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "common/base/json.h"
-#include "common/config/load.h"
 #include "common/report/conservation.h"
 #include "common/report/metrics_log.h"
 #include "common/report/page.h"
+#include "common/setup/load.h"
 #include "tests/support/status_matchers.h"
 
 namespace parley {

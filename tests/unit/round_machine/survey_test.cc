@@ -5,7 +5,7 @@
 #include <gtest/gtest.h>
 
 #include "absl/strings/str_cat.h"
-#include "common/config/load.h"
+#include "common/setup/load.h"
 #include "common/wire/protocol.h"
 #include "server/round/survey_machine.h"
 

@@ -10,8 +10,8 @@
 #include "client/session/config_trainer.h"
 #include "common/analysis/direction.h"
 #include "common/config/defaults.h"
-#include "common/config/load.h"
-#include "common/setup/build.h"
+#include "common/config/local_options.h"
+#include "common/setup/load.h"
 #include "parley/v1/run.pb.h"
 #include "tests/support/status_matchers.h"
 

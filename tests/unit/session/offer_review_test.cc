@@ -17,7 +17,7 @@
 #include "client/session/requested_files.h"
 #include "client/session/site.h"
 #include "client/session/site_hours.h"
-#include "common/config/load.h"
+#include "common/setup/load.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/store/folder.h"
 

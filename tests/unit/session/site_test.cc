@@ -6,7 +6,7 @@
 #include <string>
 
 #include "common/base/data_root.h"
-#include "common/config/load.h"
+#include "common/setup/load.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/session/session_driver_fixture.h"
 #include "tests/unit/store/folder.h"

@@ -7,8 +7,8 @@
 #include <cstring>
 #include <filesystem>
 
+#include "common/features/personal.h"
 #include "common/files/file_io.h"
-#include "common/setup/personal.h"
 #include "server/store/recorded_run.h"
 #include "tests/unit/sim/runs.h"
 

@@ -8,7 +8,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/random.h"
-#include "common/config/load.h"
+#include "common/setup/load.h"
 #include "tests/support/status_matchers.h"
 #include "tools/sim/simulator.h"
 

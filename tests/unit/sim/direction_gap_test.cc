@@ -12,10 +12,10 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/analysis/direction.h"
-#include "common/config/load.h"
 #include "common/report/direction_facts.h"
 #include "common/report/round_report.h"
 #include "common/setup/build.h"
+#include "common/setup/load.h"
 #include "tests/support/status_matchers.h"
 #include "tools/sim/simulator.h"
 

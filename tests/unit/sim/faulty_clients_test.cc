@@ -12,9 +12,10 @@
 
 #include "client/gossip/peer_report.h"
 #include "common/base/random.h"
-#include "common/config/run_gossip.h"
+#include "common/features/run_gossip.h"
 #include "common/report/conservation.h"
 #include "common/setup/facts.h"
+#include "common/survey/probe_data.h"
 #include "server/store/recorded_run.h"
 #include "tests/support/inline_executor.h"
 #include "tests/unit/sim/runs.h"

@@ -9,11 +9,12 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
-#include "common/config/load.h"
 #include "common/files/parameter_file.h"
 #include "common/report/conservation.h"
 #include "common/report/metrics_log.h"
 #include "common/setup/facts.h"
+#include "common/setup/load.h"
+#include "common/survey/probe_data.h"
 #include "tests/support/status_matchers.h"
 #include "tools/sim/consensus_meter.h"
 #include "tools/sim/part_trainers.h"

@@ -12,8 +12,8 @@
 #include "absl/strings/str_cat.h"
 #include "common/analysis/max_margin.h"
 #include "common/analysis/signed_rows.h"
-#include "common/config/load.h"
 #include "common/setup/build.h"
+#include "common/setup/load.h"
 #include "tests/support/status_matchers.h"
 #include "tools/sim/simulator.h"
 

@@ -11,6 +11,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/config/run_text.h"
 #include "common/setup/facts.h"
+#include "common/setup/load.h"
 #include "server/store/run_store.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/store/folder.h"

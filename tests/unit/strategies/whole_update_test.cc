@@ -8,7 +8,8 @@
 #include <deque>
 #include <numeric>
 
-#include "common/config/strategy_rules.h"
+#include "common/config/local_options.h"
+#include "common/features/rules/strategy_rules.h"
 #include "common/model/local_solver.h"
 #include "common/model/start_loss.h"
 #include "server/strategies/builtin_strategies.h"

@@ -9,8 +9,9 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/random.h"
 #include "common/config/config_errors.h"
-#include "common/config/load.h"
 #include "common/config/ranges.h"
+#include "common/config/run_text.h"
+#include "common/setup/load.h"
 #include "tests/support/status_matchers.h"
 #include "tools/study/study_file.h"
 

@@ -15,10 +15,11 @@
 #include "common/config/complaints.h"
 #include "common/config/field_notes.h"
 #include "common/config/field_path.h"
-#include "common/config/load.h"
+#include "common/config/model_options.h"
 #include "common/config/overrides.h"
-#include "common/setup/central_evaluator.h"
-#include "common/setup/facts.h"
+#include "common/config/ranges.h"
+#include "common/config/run_queries.h"
+#include "common/setup/load.h"
 #include "tools/study/study_file.h"
 
 namespace parley::compare {

@@ -11,8 +11,8 @@
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "common/base/status_macros.h"
-#include "common/config/load.h"
 #include "common/config/overrides.h"
+#include "common/setup/load.h"
 
 namespace parley::compare {
 

@@ -12,7 +12,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
-#include "common/config/load.h"
+#include "common/config/run_text.h"
 #include "common/costs/explain.h"
 #include "common/files/file_io.h"
 #include "tools/study/study_file.h"

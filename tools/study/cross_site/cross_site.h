@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "common/config/load.h"
+#include "common/config/run_text.h"
 #include "tools/study/cross_site/site_runner.h"
 
 namespace parley {

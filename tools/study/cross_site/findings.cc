@@ -7,8 +7,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "common/config/model_options.h"
 #include "common/measures/row_shares.h"
-#include "common/setup/facts.h"
 #include "common/statistics/score_intervals.h"
 
 namespace parley {

@@ -15,7 +15,7 @@
 #include "common/prepare/column_summarizer.h"
 #include "common/setup/build.h"
 #include "common/setup/exported_rules.h"
-#include "common/setup/facts.h"
+#include "common/setup/sources.h"
 #include "common/survey/survey_result.h"
 #include "tools/sim/client_name.h"
 

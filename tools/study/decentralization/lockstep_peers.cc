@@ -6,7 +6,7 @@
 #include "client/gossip/vectors.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
-#include "common/config/run_gossip.h"
+#include "common/features/run_gossip.h"
 #include "common/setup/start.h"
 #include "tools/sim/client_name.h"
 

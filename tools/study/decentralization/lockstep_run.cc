@@ -7,6 +7,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
+#include "common/config/model_options.h"
 #include "common/curvature/average_direction_meter.h"
 #include "common/curvature/batch_norm.h"
 #include "common/files/safetensors.h"
@@ -14,7 +15,6 @@
 #include "common/report/metrics_log.h"
 #include "common/report/run_status.h"
 #include "common/setup/build.h"
-#include "common/setup/facts.h"
 #include "server/round/run_model.h"
 #include "server/run/run_files.h"
 #include "server/store/run_store.h"

@@ -11,7 +11,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "common/config/defaults.h"
-#include "common/config/load.h"
+#include "common/setup/load.h"
 
 namespace parley::decentralization {
 namespace {

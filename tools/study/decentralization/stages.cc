@@ -9,7 +9,6 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/report/metrics_log.h"
-#include "common/setup/build.h"
 #include "common/setup/start.h"
 #include "server/round/run_model.h"
 #include "tools/sim/part_trainers.h"

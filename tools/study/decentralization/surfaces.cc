@@ -7,9 +7,9 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/random.h"
 #include "common/base/status_macros.h"
+#include "common/config/model_options.h"
 #include "common/curvature/loss_surface.h"
 #include "common/setup/build.h"
-#include "common/setup/facts.h"
 #include "server/round/run_model.h"
 #include "tools/study/cell_folder.h"
 

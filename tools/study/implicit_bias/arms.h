@@ -8,6 +8,7 @@
 
 #include "absl/types/span.h"
 #include "common/analysis/interval.h"
+#include "common/config/ranges.h"
 #include "tools/study/cells.h"
 
 namespace parley {

@@ -9,11 +9,11 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/substitute.h"
 #include "common/base/status_macros.h"
-#include "common/config/load.h"
 #include "common/files/file_io.h"
 #include "common/files/parameter_file.h"
 #include "common/kernels/kernels.h"
 #include "common/setup/build.h"
+#include "common/setup/load.h"
 #include "tools/sim/simulator.h"
 
 namespace parley::implicit_bias {

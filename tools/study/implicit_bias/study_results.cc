@@ -8,6 +8,7 @@
 #include "common/analysis/direction.h"
 #include "common/analysis/reference.h"
 #include "common/base/status_macros.h"
+#include "common/config/local_options.h"
 #include "common/features/aggregation_traits.h"
 #include "common/files/file_io.h"
 #include "common/files/parameter_file.h"

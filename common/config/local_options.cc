@@ -1,0 +1,102 @@
+#include "common/config/local_options.h"
+
+#include "absl/strings/str_cat.h"
+#include "common/config/model_options.h"
+#include "common/config/step_schedule.h"
+
+namespace parley {
+
+LocalSolverOptions SolverOptionsOf(const v1::LocalAlgorithm& local) {
+  LocalSolverOptions options;
+  options.momentum = local.momentum();
+  options.weight_decay = local.weight_decay();
+  options.proximal = local.proximal();
+  options.clip_norm = local.clip_norm();
+  if (local.has_adam_w()) {
+    options.adam_w = AdamWOptions{.beta1 = local.adam_w().beta1(),
+                                  .beta2 = local.adam_w().beta2(),
+                                  .epsilon = local.adam_w().epsilon()};
+  }
+  switch (local.kind_case()) {
+    case v1::LocalAlgorithm::kGd:
+      options.full_batch = true;
+      options.steps = local.gd().steps();
+      break;
+    case v1::LocalAlgorithm::kSgd:
+      options.batch_size = local.sgd().batch_size();
+      options.steps = local.sgd().steps();
+      options.epochs = local.sgd().epochs();
+      break;
+    case v1::LocalAlgorithm::kNewton:
+    case v1::LocalAlgorithm::kExactProx:
+    case v1::LocalAlgorithm::KIND_NOT_SET:
+      break;
+  }
+  return options;
+}
+
+bool HasClassWeights(const v1::LocalAlgorithm& local) {
+  return local.class_weight() != v1::LocalAlgorithm::CLASS_WEIGHT_UNSPECIFIED ||
+         local.class_weights_size() > 0;
+}
+
+absl::StatusOr<std::vector<double>> ClassWeightsOf(
+    const v1::RunConfig& config, std::vector<int64_t> class_rows) {
+  const v1::LocalAlgorithm& local = config.local();
+  const int64_t classes = StatedFacts(config.model()).classes;
+  if (local.class_weights_size() > 0) {
+    if (local.class_weights_size() != classes) {
+      return absl::InvalidArgumentError(absl::StrCat(
+          "local.class_weights has ", local.class_weights_size(),
+          " entries: must have one for each of the ", classes, " classes"));
+    }
+    return std::vector<double>(local.class_weights().begin(),
+                               local.class_weights().end());
+  }
+  if (local.class_weight() != v1::LocalAlgorithm::BALANCED) {
+    return std::vector<double>();
+  }
+  class_rows.resize(classes);
+  double rows = 0, with_rows = 0;
+  for (const int64_t count : class_rows) {
+    rows += static_cast<double>(count);
+    with_rows += count > 0 ? 1 : 0;
+  }
+  std::vector<double> weights;
+  for (const int64_t count : class_rows) {
+    weights.push_back(
+        count == 0 ? 1 : rows / (with_rows * static_cast<double>(count)));
+  }
+  return weights;
+}
+
+double StepSizeOf(const v1::StepSize& step_size, int64_t round,
+                  int64_t local_steps) {
+  double eta = step_size.initial();
+  if (step_size.has_over_steps() || step_size.has_loss_normalised()) {
+    eta /= static_cast<double>(local_steps);
+  }
+  return ScheduledStepSize(eta, step_size, round);
+}
+
+std::string WhyNotCentralized(const v1::LocalAlgorithm& local) {
+  if (local.has_exact_prox()) {
+    return "must be false with local.exact_prox, which takes no gradient steps";
+  }
+  LocalSolverOptions solver = SolverOptionsOf(local);
+  if (!solver.full_batch && solver.steps == 0 &&
+      local.kind_case() != v1::LocalAlgorithm::KIND_NOT_SET) {
+    return "the centralized baseline needs the same number of steps on every "
+           "client: set "
+           "local.sgd.steps, or set centralized: false";
+  }
+  // It holds clients together; centralized descent is alone.
+  solver.proximal = 0;
+  if (!TakesPlainSteps(solver)) {
+    return "must be false with momentum, weight_decay, clip_norm or adam_w: "
+           "the centralized baseline uses plain gradient descent";
+  }
+  return "";
+}
+
+}  // namespace parley

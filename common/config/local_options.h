@@ -1,0 +1,41 @@
+// Converts a run's `local` section to what the local solver takes.
+#ifndef PARLEY_COMMON_CONFIG_LOCAL_OPTIONS_H_
+#define PARLEY_COMMON_CONFIG_LOCAL_OPTIONS_H_
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "common/model/local_solver.h"
+#include "parley/v1/run.pb.h"
+
+namespace parley {
+
+// All functions take settings that have their defaults filled in.
+
+// Returns the options of the gradient steps. exact_prox and newton take none.
+LocalSolverOptions SolverOptionsOf(const v1::LocalAlgorithm& local);
+
+bool HasClassWeights(const v1::LocalAlgorithm& local);
+
+// Returns each class's weight in the loss, or an empty list if all are 1.
+// `class_rows` is the number of rows of each class, which BALANCED needs.
+// StateFacts must have been applied to `config`. Returns InvalidArgument if
+// local.class_weights does not have one entry for each class.
+absl::StatusOr<std::vector<double>> ClassWeightsOf(
+    const v1::RunConfig& config, std::vector<int64_t> class_rows);
+
+// Returns the local step size η in `round`, from 1, of a client that takes
+// `local_steps` steps (PlannedSteps): the formulas of run.proto with
+// t = round − 1, but without the f of loss_normalised.
+double StepSizeOf(const v1::StepSize& step_size, int64_t round,
+                  int64_t local_steps);
+
+// Returns why centralized descent cannot take the clients' steps, or an empty
+// string if it can.
+std::string WhyNotCentralized(const v1::LocalAlgorithm& local);
+
+}  // namespace parley
+
+#endif  // PARLEY_COMMON_CONFIG_LOCAL_OPTIONS_H_

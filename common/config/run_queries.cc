@@ -1,0 +1,64 @@
+#include "common/config/run_queries.h"
+
+#include <algorithm>
+#include <cmath>
+
+namespace parley {
+
+bool DescribesOnly(const v1::RunConfig& config) {
+  return config.has_describe() && !config.has_model();
+}
+
+bool ClientsDescribe(const v1::RunConfig& config) {
+  return config.has_describe() && !config.data().has_train();
+}
+
+bool FitsExactly(const v1::RunConfig& config) {
+  return config.local().has_newton() && !config.evaluation().only();
+}
+
+bool Measures(const v1::RunConfig& config) {
+  return !config.evaluation().has_measures() || config.evaluation().measures();
+}
+
+bool HasPersonalLayers(const v1::RunConfig& config) {
+  return !config.personal().tensors().empty() || config.personal().batch_norm();
+}
+
+bool ProtectsRows(const v1::RunConfig& config) {
+  return config.privacy().has_dp() &&
+         config.privacy().dp().unit() != v1::Dp::CLIENT;
+}
+
+bool IsFaulty(const v1::RunConfig& config, int64_t part) {
+  return config.faults().clients() > 0 &&
+         part >= config.data().partition().parts() - config.faults().clients();
+}
+
+bool ProbesTrainingRows(const v1::RunConfig& config) {
+  return config.data().has_train() &&
+         config.diagnostics().average_direction().probe().SerializeAsString() ==
+             config.data().train().SerializeAsString();
+}
+
+PlannedCohort PlanCohort(const v1::RunConfig& config) {
+  const v1::Cohort& cohort = config.cohort();
+  PlannedCohort planned;
+  planned.registered =
+      std::max(1, config.data().has_train() ? config.data().partition().parts()
+                                            : cohort.min());
+  // Rounds as SizeCohort in server/selection does.
+  const auto share_of = [&planned](double share, int64_t count) {
+    const double wanted = std::ceil(share * static_cast<double>(count) - 1e-9);
+    return static_cast<int64_t>(std::fmin(
+        std::fmax(wanted, 1), static_cast<double>(planned.registered)));
+  };
+  planned.needed = share_of(cohort.fraction(), planned.registered);
+  if (cohort.max() > 0) {
+    planned.needed = std::min<int64_t>(planned.needed, cohort.max());
+  }
+  planned.asked = share_of(1 + cohort.over_selection(), planned.needed);
+  return planned;
+}
+
+}  // namespace parley

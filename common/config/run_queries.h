@@ -1,0 +1,50 @@
+// Simple questions about a run that its configuration alone answers.
+#ifndef PARLEY_COMMON_CONFIG_RUN_QUERIES_H_
+#define PARLEY_COMMON_CONFIG_RUN_QUERIES_H_
+
+#include <cstdint>
+
+#include "parley/v1/run.pb.h"
+
+namespace parley {
+
+// Returns whether the run has `describe` and no model.
+bool DescribesOnly(const v1::RunConfig& config);
+
+// Returns whether the clients describe their own data. The coordinator
+// describes data.train by itself.
+bool ClientsDescribe(const v1::RunConfig& config);
+
+// Returns whether the run trains, and does so with local.newton.
+bool FitsExactly(const v1::RunConfig& config);
+
+// Returns whether the run measures more than loss and accuracy. FillDefaults
+// leaves this field unset, because Parley 0.1 also reads the run folder's file.
+bool Measures(const v1::RunConfig& config);
+
+// Returns whether each client keeps some of the model's tensors for itself.
+bool HasPersonalLayers(const v1::RunConfig& config);
+
+// Returns whether the run has differential privacy for rows or persons.
+bool ProtectsRows(const v1::RunConfig& config);
+
+// Returns whether the client with partition `part`, from 0, is faulty.
+bool IsFaulty(const v1::RunConfig& config, int64_t part);
+
+// Returns whether the probe of diagnostics.average_direction is data.train.
+bool ProbesTrainingRows(const v1::RunConfig& config);
+
+// The clients of a round if all partitions, or else cohort.min clients, are
+// registered.
+struct PlannedCohort {
+  int64_t registered = 0;
+  int64_t needed = 0;  // The answers that complete a round.
+  int64_t asked = 0;   // With cohort.over_selection.
+};
+
+// `config` must have its defaults filled in.
+PlannedCohort PlanCohort(const v1::RunConfig& config);
+
+}  // namespace parley
+
+#endif  // PARLEY_COMMON_CONFIG_RUN_QUERIES_H_

@@ -1,0 +1,90 @@
+#include "common/config/survey_needs.h"
+
+#include <algorithm>
+
+#include "absl/algorithm/container.h"
+#include "common/config/dp_target.h"
+#include "common/config/model_options.h"
+#include "common/config/run_queries.h"
+
+namespace parley {
+namespace {
+
+bool HasUndeclaredColumns(const v1::Data& data) {
+  const auto& columns = data.prepare().column();
+  const auto declared = [](const v1::PrepareColumn& column) {
+    return DeclaresRange(column.number()) ||
+           !column.text().categories().empty();
+  };
+  if (!absl::c_all_of(columns, declared)) return true;
+  if (!data.prepare().has_auto_()) return false;
+  const auto listed = [&columns](const std::string& name) {
+    return absl::c_any_of(
+        columns, [&name](const auto& column) { return column.name() == name; });
+  };
+  return data.columns().empty() || !absl::c_all_of(data.columns(), listed);
+}
+
+}  // namespace
+
+bool NeedsSurvey(const v1::RunConfig& config) {
+  const v1::Model& model = config.model();
+  if (config.data().has_train() || model.has_custom()) return false;
+  if (NeedsRowCount(config)) return true;
+  if (config.data().has_prepare()) {
+    return config.data().prepare().prepared().empty();
+  }
+  return !model.has_features() ||
+         (!model.has_classes() && TargetKindOf(model) == TargetKind::kClass);
+}
+
+bool NeedsRowCount(const v1::RunConfig& config) {
+  return ProtectsRows(config) && !config.data().has_train() &&
+         !config.privacy().dp().has_rows();
+}
+
+std::vector<std::string> ColumnsToRead(const v1::Data& data) {
+  std::vector<std::string> columns(data.columns().begin(),
+                                   data.columns().end());
+  if (!data.has_prepare() || data.prepare().has_auto_() ||
+      !data.prepare().prepared().empty()) {
+    return columns;
+  }
+  // skip_missing must not look at columns that are no features.
+  std::vector<std::string> listed;
+  for (const v1::PrepareColumn& way : data.prepare().column()) {
+    if (columns.empty() || std::find(columns.begin(), columns.end(),
+                                     way.name()) != columns.end()) {
+      listed.push_back(way.name());
+    }
+  }
+  return listed;
+}
+
+bool DeclaresRange(const v1::PrepareNumber& number) {
+  return number.has_low() && number.has_high();
+}
+
+bool FitsToSums(const v1::RunConfig& config) {
+  const v1::Data& data = config.data();
+  return data.has_prepare() && data.prepare().prepared().empty() &&
+         (!data.has_train() || config.privacy().has_dp());
+}
+
+bool NeedsColumnStatistics(const v1::RunConfig& config) {
+  return FitsToSums(config) && HasUndeclaredColumns(config.data());
+}
+
+double DefaultSurveyShare(const v1::RunConfig& config) {
+  if (NeedsColumnStatistics(config)) return 0.25;
+  const bool counts = ProtectsRows(config) && !config.data().has_train() &&
+                      !config.privacy().dp().has_rows();
+  return counts ? 0.05 : 0;
+}
+
+bool CanMeasureTarget(const v1::RunConfig& config) {
+  return ProtectsRows(config) && HasSquaredLoss(config.model()) &&
+         NeedsColumnStatistics(config);
+}
+
+}  // namespace parley

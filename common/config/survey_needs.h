@@ -1,0 +1,42 @@
+// What a run file leaves open, so that the survey (common/survey) must find it.
+#ifndef PARLEY_COMMON_CONFIG_SURVEY_NEEDS_H_
+#define PARLEY_COMMON_CONFIG_SURVEY_NEEDS_H_
+
+#include <string>
+#include <vector>
+
+#include "parley/v1/run.pb.h"
+
+namespace parley {
+
+// Returns whether clients use their own data and `config`, which must be filled
+// and validated, omits a model size, the fitted preparation or the row count.
+bool NeedsSurvey(const v1::RunConfig& config);
+
+// Returns whether the survey has to find privacy.dp.rows.
+bool NeedsRowCount(const v1::RunConfig& config);
+
+// Returns the CSV columns that the run reads. An empty list means all of them.
+std::vector<std::string> ColumnsToRead(const v1::Data& data);
+
+// Returns whether the run file gives both bounds of a numeric column.
+bool DeclaresRange(const v1::PrepareNumber& number);
+
+// Returns whether the preparation is yet to be fitted, from sums alone.
+bool FitsToSums(const v1::RunConfig& config);
+
+// Returns whether FitsToSums holds and a column may lack a declared range or
+// list of categories.
+bool NeedsColumnStatistics(const v1::RunConfig& config);
+
+// Returns the default of privacy.dp.survey_share, which is 0 if the run's
+// survey has nothing to measure.
+double DefaultSurveyShare(const v1::RunConfig& config);
+
+// Returns whether the run is a regression whose survey will measure columns
+// with privacy.dp, and so can measure the target as well.
+bool CanMeasureTarget(const v1::RunConfig& config);
+
+}  // namespace parley
+
+#endif  // PARLEY_COMMON_CONFIG_SURVEY_NEEDS_H_

@@ -1,0 +1,222 @@
+#include "common/features/gossip_algorithm.h"
+
+#include <google/protobuf/descriptor.h>
+
+#include <algorithm>
+#include <cmath>
+#include <string>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "common/base/log.h"
+
+namespace parley {
+namespace {
+
+using google::protobuf::Descriptor;
+using google::protobuf::FieldDescriptor;
+
+// Of a message with one oneof, the number of the field in it that is so named.
+int ChoiceOf(const Descriptor& message, absl::string_view name) {
+  const FieldDescriptor* field = message.FindFieldByName(std::string(name));
+  if (field == nullptr || field->real_containing_oneof() == nullptr) {
+    Fatal(__FILE__, __LINE__,
+          absl::StrCat(message.name(), " has no kind ", name));
+  }
+  return field->number();
+}
+
+absl::string_view NameOf(const Descriptor& message, int number) {
+  return message.FindFieldByNumber(number)->name();
+}
+
+void SetCompressor(const v1::Choco& choco, AlgorithmOptions* options) {
+  options->consensus_step = choco.consensus_step();
+  options->compressor =
+      choco.compressor_case() == v1::Choco::COMPRESSOR_NOT_SET
+          ? "bfloat16"
+          : NameOf(*v1::Choco::descriptor(), choco.compressor_case());
+  switch (choco.compressor_case()) {
+    case v1::Choco::kTop:
+      options->share = choco.top().share();
+      break;
+    case v1::Choco::kRandom:
+      options->share = choco.random().share();
+      break;
+    case v1::Choco::kCompress:
+      options->ratio = choco.compress().ratio();
+      break;
+    case v1::Choco::kInt8:
+    case v1::Choco::kBfloat16:
+    case v1::Choco::COMPRESSOR_NOT_SET:
+      break;
+  }
+}
+
+}  // namespace
+
+AlgorithmOptions AlgorithmOptionsOf(const v1::RunConfig& config) {
+  const v1::Gossip& gossip = config.gossip();
+  AlgorithmOptions options;
+  options.seed = config.seed();
+  if (gossip.algorithm_case() != v1::Gossip::ALGORITHM_NOT_SET) {
+    options.kind = NameOf(*v1::Gossip::descriptor(), gossip.algorithm_case());
+  }
+  switch (gossip.algorithm_case()) {
+    case v1::Gossip::kDSgd:
+    case v1::Gossip::ALGORITHM_NOT_SET:
+      options.combine = gossip.d_sgd().order() == v1::DSgd::ADAPT_THEN_COMBINE;
+      options.momentum = gossip.d_sgd().momentum();
+      break;
+    case v1::Gossip::kDecentLam:
+      options.momentum = gossip.decent_lam().momentum();
+      break;
+    case v1::Gossip::kChoco:
+      SetCompressor(gossip.choco(), &options);
+      break;
+    case v1::Gossip::kClippedGossip:
+      options.combine = true;
+      options.momentum = gossip.clipped_gossip().momentum();
+      options.radius = gossip.clipped_gossip().radius();
+      options.faulty = gossip.clipped_gossip().faulty();
+      break;
+    case v1::Gossip::kGradientTracking:
+    case v1::Gossip::kD2:
+    case v1::Gossip::kPushSum:
+    case v1::Gossip::kAdPsgd:
+    case v1::Gossip::kExactAverage:
+      break;  // without numbers
+  }
+  return options;
+}
+
+v1::Gossip::AlgorithmCase AlgorithmOf(const AlgorithmOptions& options) {
+  return static_cast<v1::Gossip::AlgorithmCase>(
+      ChoiceOf(*v1::Gossip::descriptor(), options.kind));
+}
+
+v1::Choco::CompressorCase CompressorOf(const AlgorithmOptions& options) {
+  return static_cast<v1::Choco::CompressorCase>(
+      ChoiceOf(*v1::Choco::descriptor(), options.compressor));
+}
+
+// So that a row says all that has no default.
+#pragma GCC diagnostic push
+#pragma GCC diagnostic error "-Wmissing-field-initializers"
+
+AlgorithmTraits TraitsOf(const AlgorithmOptions& options) {
+  switch (AlgorithmOf(options)) {
+    case v1::Gossip::kDSgd:
+      return {.trains_first = options.combine,
+              .symmetric = false,
+              .fixed = false,
+              .states = options.momentum > 0 ? 1 : 0};  // velocity
+    case v1::Gossip::kDecentLam:
+      return {.trains_first = true,
+              .symmetric = true,
+              .fixed = false,
+              .states = 1};  // momentum
+    case v1::Gossip::kGradientTracking:
+      return {.trains_first = true,
+              .symmetric = true,
+              .fixed = false,
+              .states = 2,  // tracker, last change
+              .sent_models = 2};
+    case v1::Gossip::kD2:
+      return {.trains_first = true,
+              .symmetric = true,
+              .fixed = true,
+              .states = 1,  // last model and change
+              .lazy = true};
+    case v1::Gossip::kPushSum:
+      return {.trains_first = true,
+              .symmetric = false,
+              .fixed = false,
+              .flows = true,
+              .states = 0};
+    case v1::Gossip::kChoco:
+      return {.trains_first = true,
+              .symmetric = true,
+              .fixed = true,
+              .no_averages =
+                  "whose peers track their neighbours' models through "
+                  "compressed updates",
+              .states = 1,  // public copy
+              .edge_states = true};
+    case v1::Gossip::kAdPsgd:
+      return {.trains_first = false,
+              .symmetric = true,
+              .fixed = true,
+              .pairs = true,
+              .no_averages = "whose peers run asynchronously",
+              .states = 1};  // x where Δ began
+    case v1::Gossip::kExactAverage:
+      return {.trains_first = true,
+              .symmetric = false,
+              .fixed = false,
+              .averages = true,
+              .no_averages = "which already averages in every round",
+              .states = 0};
+    case v1::Gossip::kClippedGossip:
+      return {.trains_first = true,
+              .symmetric = true,
+              .fixed = true,
+              .no_averages = "because one faulty peer can ruin an average",
+              .states = options.momentum > 0 ? 2 : 1,  // sent model, velocity
+              .edge_states = true,
+              .robust = true};
+    case v1::Gossip::ALGORITHM_NOT_SET:
+      break;
+  }
+  Fatal(__FILE__, __LINE__, "no algorithm");
+}
+
+#pragma GCC diagnostic pop
+
+int64_t PeerVectors(const AlgorithmTraits& traits, int64_t neighbours) {
+  return 2 + traits.states + (traits.edge_states ? neighbours : 0) +
+         3 * traits.sent_models;
+}
+
+int64_t SentNumbers(const AlgorithmOptions& options, int64_t elements) {
+  const double count = std::ceil(options.share * static_cast<double>(elements));
+  return std::clamp<int64_t>(static_cast<int64_t>(count),
+                             std::min<int64_t>(1, elements), elements);
+}
+
+int64_t CompressedBytes(const AlgorithmOptions& options, int64_t size,
+                        int64_t elements) {
+  switch (CompressorOf(options)) {
+    case v1::Choco::kTop:  // and places
+      return SentNumbers(options, elements) * (size + 4);
+    case v1::Choco::kRandom:
+      return SentNumbers(options, elements) * size;
+    case v1::Choco::kInt8:
+      return elements + 4 * ((elements + kInt8Block - 1) / kInt8Block);
+    case v1::Choco::kBfloat16:
+      return 2 * elements;
+    case v1::Choco::kCompress:
+      return static_cast<int64_t>(
+          CodecOf(options, size == 8 ? DType::kFloat64 : DType::kFloat32,
+                  elements)
+              .max_bytes());
+    case v1::Choco::COMPRESSOR_NOT_SET:
+      break;
+  }
+  Fatal(__FILE__, __LINE__, "no compressor");
+}
+
+Codec CodecOf(const AlgorithmOptions& options, DType dtype, int64_t elements) {
+  std::vector<TensorSpec> tensors = options.tensors;
+  if (tensors.empty()) {
+    elements = std::min(elements, int64_t{1} << 40);  // the limit of a spec
+    tensors.push_back({"model", {elements}});
+  }
+  absl::StatusOr<ParameterSpec> spec =
+      ParameterSpec::Create(dtype, std::move(tensors));
+  PARLEY_CHECK(spec.ok() && spec->elements() == elements);
+  // A peer does not validate the run that its coordinator sends.
+  return Codec(*std::move(spec), options.ratio >= 2 ? options.ratio : 2);
+}
+
+}  // namespace parley

@@ -1,0 +1,165 @@
+#include "common/features/rules/local_rules.h"
+
+#include <string>
+
+#include "absl/strings/str_cat.h"
+#include "common/config/local_options.h"
+#include "common/config/model_options.h"
+#include "common/features/aggregation_traits.h"
+
+namespace parley {
+namespace {
+
+void CheckLossNormalised(const v1::RunConfig& config, Complaints& complaints) {
+  const std::string path = "local.step_size.loss_normalised";
+  const v1::Model& model = config.model();
+  if (!model.has_logistic() || model.logistic().bias()) {
+    complaints.Conflict(path, "requires model { logistic { bias: false } }");
+  }
+  if (config.precision() != v1::FLOAT64) {
+    complaints.Conflict(path, "requires precision: FLOAT64");
+  }
+  if (!IsPlainDescent(SolverOptionsOf(config.local()))) {
+    complaints.Conflict(path,
+                        "requires local.gd without momentum, weight_decay, "
+                        "proximal, clip_norm or adam_w");
+  }
+  if (!TraitsOf(config.aggregation()).weighted_mean) {
+    complaints.Conflict(path,
+                        "requires aggregation fed_avg or uniform, whose "
+                        "weights are used to average the clients' losses");
+  }
+}
+
+void CheckExactProx(const v1::RunConfig& config, Complaints& complaints) {
+  const std::string path = "local.exact_prox";
+  const v1::Model& model = config.model();
+  if (!model.has_logistic() ||
+      model.logistic().loss() != v1::Logistic::EXPONENTIAL ||
+      model.logistic().bias()) {
+    complaints.Conflict(
+        path, "requires model { logistic { loss: EXPONENTIAL bias: false } }");
+  }
+  if (config.precision() != v1::FLOAT64) {
+    complaints.Conflict(path, "requires precision: FLOAT64");
+  }
+  if (config.local().has_step_size() ||
+      !TakesPlainSteps(SolverOptionsOf(config.local()))) {
+    complaints.Conflict(
+        path,
+        "cannot be combined with step_size, momentum, weight_decay, proximal, "
+        "clip_norm or adam_w: it takes no gradient steps");
+  }
+}
+
+void CheckClassWeights(const v1::RunConfig& config, Complaints& complaints) {
+  const v1::LocalAlgorithm& local = config.local();
+  const bool listed = local.class_weights_size() > 0;
+  const std::string path =
+      listed ? "local.class_weights" : "local.class_weight";
+  if (listed && local.class_weight() != 0) {
+    complaints.Conflict(path, "must not be set with local.class_weight");
+  }
+  if (!HasClassWeights(local)) return;
+  const v1::Model& model = config.model();
+  if (model.has_custom()) {
+    complaints.Conflict(path,
+                        "must not be set with a custom model, whose clients "
+                        "compute their own loss");
+  } else if (model.has_exported()) {
+    complaints.Conflict(
+        path,
+        "must not be set with an exported model, which includes its loss: add "
+        "the weights to the loss before exporting");
+  } else if (TargetKindOf(model) == TargetKind::kReal) {
+    complaints.Conflict(path, "must not be set for a regression model");
+  } else if (const int64_t classes = StatedFacts(model).classes;
+             listed && classes > 0 && local.class_weights_size() != classes) {
+    complaints.Conflict(
+        path, absl::StrCat("has ", local.class_weights_size(),
+                           " entries: must have one for each of the ", classes,
+                           " classes"));
+  }
+  if (local.has_exact_prox()) {
+    complaints.Conflict(path, "must not be set with local.exact_prox");
+  }
+  if (local.step_size().has_loss_normalised()) {
+    complaints.Conflict(path,
+                        "must not be set with local.step_size.loss_normalised");
+  }
+}
+
+void CheckRising(const std::string& path, Complaints& complaints,
+                 const v1::StepSize::StepDecay& decay) {
+  if (decay.at_rounds().empty()) {
+    complaints.Missing(path, "must list at least one round");
+  }
+  for (int i = 1; i < decay.at_rounds_size(); ++i) {
+    const std::string here = absl::StrCat(path, "[", i, "]");
+    if (decay.at_rounds(i) > decay.at_rounds(i - 1) ||
+        !complaints.InRange(here) ||
+        !complaints.InRange(absl::StrCat(path, "[", i - 1, "]"))) {
+      continue;
+    }
+    complaints.Conflict(
+        here, absl::StrCat("is ", decay.at_rounds(i),
+                           ": must be > the previous entry, which is ",
+                           decay.at_rounds(i - 1)));
+  }
+}
+
+void CheckServerSchedule(const v1::Aggregation& aggregation,
+                         Complaints& complaints) {
+  const std::string path = "aggregation.schedule";
+  const v1::ServerSchedule& schedule = aggregation.schedule();
+  if (aggregation.has_anchored()) {
+    complaints.Conflict(
+        path, "cannot be combined with anchored, which has no step size");
+  }
+  if (schedule.has_step_decay()) {
+    CheckRising(path + ".step_decay.at_rounds", complaints,
+                schedule.step_decay());
+  } else if (!schedule.has_over_rounds() && schedule.warmup_rounds() == 0) {
+    complaints.Conflict(
+        path, "has no effect: set over_rounds, step_decay or warmup_rounds");
+  }
+}
+
+}  // namespace
+
+void CheckLocalRules(const v1::RunConfig& config, Complaints& complaints) {
+  if (config.aggregation().has_schedule()) {
+    CheckServerSchedule(config.aggregation(), complaints);
+  }
+  if (!config.has_local()) {
+    if (!config.model().has_custom() && !config.evaluation().only()) {
+      complaints.Missing("local", config.model().has_cox()
+                                      ? "must have newton {}"
+                                      : "must have gd or sgd, and step_size");
+    }
+    return;
+  }
+  const v1::LocalAlgorithm& local = config.local();
+  if (local.has_newton()) return;  // See newton_rules.cc.
+  CheckClassWeights(config, complaints);
+  if (local.has_adam_w() && local.momentum() != 0) {
+    complaints.Conflict(
+        "local.momentum",
+        "must not be set with adam_w: use adam_w.beta1 instead");
+  }
+  if (local.kind_case() == v1::LocalAlgorithm::KIND_NOT_SET) {
+    complaints.MissingKind("local", *v1::LocalAlgorithm::descriptor());
+  }
+  if (local.has_exact_prox()) return CheckExactProx(config, complaints);
+  if (!local.has_step_size()) {
+    complaints.Missing("local.step_size", "set local.step_size.initial");
+  }
+  if (local.step_size().has_step_decay()) {
+    CheckRising("local.step_size.step_decay.at_rounds", complaints,
+                local.step_size().step_decay());
+  }
+  if (local.step_size().has_loss_normalised())
+    CheckLossNormalised(config, complaints);
+}
+
+}  // namespace parley

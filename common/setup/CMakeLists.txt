@@ -1,0 +1,20 @@
+add_library(parley_setup STATIC
+  build.cc
+  central_evaluator.cc
+  describe_data.cc
+  earlier_defaults.cc
+  earlier_model.cc
+  exported_rules.cc
+  facts.cc
+  layout_check.cc
+  load.cc
+  model_notes.cc
+  own_data.cc
+  own_data_form.cc
+  positive_class.cc
+  sources.cc
+  start.cc
+)
+target_link_libraries(parley_setup
+  PUBLIC parley_features parley_analysis parley_files)
+target_precompile_headers(parley_setup REUSE_FROM parley_precompiled_messages)

@@ -1,0 +1,12 @@
+add_library(parley_survey STATIC
+  data_warnings.cc
+  dp_counts.cc
+  dp_survey.cc
+  probe_data.cc
+  secure_survey.cc
+  survey.cc
+  survey_result.cc
+)
+target_link_libraries(parley_survey
+  PUBLIC parley_setup)
+target_precompile_headers(parley_survey REUSE_FROM parley_precompiled_messages)
