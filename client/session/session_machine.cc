@@ -463,7 +463,7 @@ void SessionMachine::SetWakeAt() {
     wake_at_ = std::min(
         wake_at_, peer_ == PeerStage::kDone
                       ? std::max(offline_since_, peer_done_at_) + kLastWord
-                  : peer_ == PeerStage::kRunning
+                  : peer_ >= PeerStage::kRunning
                       ? absl::InfiniteFuture()
                       : offline_since_ + MaxOffline());
   }

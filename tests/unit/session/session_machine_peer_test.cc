@@ -262,6 +262,16 @@ TEST_F(SessionMachinePeerTest, WhileItLeavesItsPeerHearsOfEpochs) {
               ElementsAre("leave"));
 }
 
+TEST_F(SessionMachinePeerTest, SleepsWhileLeavingPastTheOfflineLimit) {
+  options_.max_offline = absl::Seconds(30);
+  Begin();
+  Lose();
+  Pass(absl::Minutes(1));
+  EXPECT_THAT(Step(session_event::LeaveRequested{"enough"}),
+              ElementsAre("leave peers"));
+  EXPECT_GT(machine().wake_at(), now_);
+}
+
 TEST_F(SessionMachinePeerTest, AskedTwiceItLeavesAtOnce) {
   Begin();
   Step(session_event::LeaveRequested{"enough"});
