@@ -103,6 +103,8 @@ void SessionMachine::RetryRuns() {
                    excepted.end());
   }
   survey_run_.clear();
+  survey_request_.Clear();
+  surveyed_.reset();
   offline_since_ = now_;
   effects_.push_back(session_effect::HangUp{});
   Dial();

@@ -124,6 +124,7 @@ void SessionMachine::Hold(v1::SiteNotice::Kind kind, const std::string& reason,
   CancelAhead();
   round_ends_by_ = absl::InfinitePast();
   survey_run_.clear();
+  survey_request_.Clear();
   surveyed_.reset();
   membership_.Clear();
   const bool offered =

@@ -351,5 +351,17 @@ TEST_F(SurveyTest, SaysWhyItsDataDoesNotDo) {
               ElementsAre("no answer: no such file"));
 }
 
+TEST_F(SurveyTest, ForgetsItsAnswerWhenItRetriesTheRun) {
+  Start();
+  Survey("run");
+  Step(session_event::Surveyed{1, absl::NotFoundError("no such file")});
+  ASSERT_THAT(Pass(absl::Seconds(16)),
+              ElementsAre("hang up", "dial a:1", "register"));
+  v1::ServerMessage unnamed;
+  unnamed.mutable_survey()->mutable_config()->mutable_model()->set_features(0);
+  EXPECT_THAT(Step(session_event::Received{connection_, unnamed}),
+              ElementsAre("survey 2"));
+}
+
 }  // namespace
 }  // namespace parley
