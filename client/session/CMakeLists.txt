@@ -4,22 +4,26 @@ add_library(parley_client_session STATIC
   config_trainer.cc
   discretion.cc
   load_site.cc
-  message_check.cc
+  machine/coordinator_link.cc
+  machine/join_request.cc
+  machine/joined_run.cc
+  machine/message_check.cc
+  machine/notice_outbox.cc
+  machine/peer_outbox.cc
+  machine/peer_relay.cc
+  machine/run_offer.cc
+  machine/same_work.cc
+  machine/session_machine.cc
+  machine/survey_responder.cc
+  machine/task_runner.cc
+  machine/task_transfers.cc
+  machine/wait_reporter.cc
   model_file.cc
-  notice_outbox.cc
   offer_review.cc
   overlap.cc
   personal_setup.cc
   session_driver.cc
-  peer_outbox.cc
   requested_files.cc
-  same_work.cc
-  session_machine.cc
-  session_machine_job.cc
-  session_machine_link.cc
-  session_machine_offer.cc
-  session_machine_peer.cc
-  session_machine_survey.cc
   session_setup.cc
   site.cc
   site_hours.cc

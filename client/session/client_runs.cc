@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "client/session/session_machine.h"
+#include "client/session/machine/session_machine.h"
 #include "common/base/lifetime.h"
 #include "common/base/mutex.h"
 #include "common/base/status_macros.h"

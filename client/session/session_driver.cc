@@ -8,10 +8,10 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/session/counted_chunks.h"
+#include "client/session/machine/session_machine.h"
 #include "client/session/model_file.h"
 #include "client/session/offer_review.h"
 #include "client/session/overlap.h"
-#include "client/session/session_machine.h"
 #include "client/session/session_setup.h"
 #include "client/session/site.h"
 #include "client/session/survey_job.h"

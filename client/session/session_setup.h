@@ -12,8 +12,8 @@
 
 #include "absl/status/statusor.h"
 #include "client/privacy/run_privacy.h"
+#include "client/session/machine/session_machine.h"
 #include "client/session/session_driver.h"
-#include "client/session/session_machine.h"
 #include "client/session/task_job.h"
 #include "common/base/log.h"
 #include "common/model/parameters.h"

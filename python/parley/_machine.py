@@ -1,5 +1,6 @@
-"""What a client decides, as client/session/session_machine.h does: whom to dial
-and when, what to say, what to do with a task and how long to keep the result.
+"""What a client decides, as client/session/machine/session_machine.h does:
+whom to dial and when, what to say, what to do with a task and how long to keep
+the result.
 
 No I/O, no threads, no clock: the driver hands in events with the time (seconds
 of a clock that never goes back) and does what it is asked for.

@@ -10,7 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/program/rendezvous_peer.h"
 #include "client/session/config_trainer.h"
-#include "client/session/message_check.h"
+#include "client/session/machine/message_check.h"
 #include "common/base/clock.h"
 #include "common/setup/load.h"
 #include "common/setup/start.h"

@@ -1,4 +1,4 @@
-#include "client/session/peer_outbox.h"
+#include "client/session/machine/peer_outbox.h"
 
 #include <gtest/gtest.h>
 

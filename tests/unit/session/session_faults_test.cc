@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-#include "client/session/session_machine.h"
+#include "client/session/machine/session_machine.h"
 #include "common/wire/protocol.h"
 #include "tests/support/status_matchers.h"
 

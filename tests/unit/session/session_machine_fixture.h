@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "client/session/session_machine.h"
+#include "client/session/machine/session_machine.h"
 #include "common/wire/protocol.h"
 #include "tests/support/status_matchers.h"
 

@@ -1,5 +1,5 @@
 // What a session machine does where connections and transfers break.
-#include "client/session/session_machine.h"
+#include "client/session/machine/session_machine.h"
 #include "tests/unit/session/session_machine_fixture.h"
 
 namespace parley {

@@ -1,5 +1,5 @@
 // What a session machine does in a gossip run.
-#include "client/session/session_machine.h"
+#include "client/session/machine/session_machine.h"
 #include "tests/unit/session/session_machine_fixture.h"
 
 namespace parley {
@@ -125,7 +125,7 @@ TEST_F(SessionMachinePeerTest, ItsLastWordIsWaitedForALittle) {
   Pass(absl::Minutes(1));
   End();
   EXPECT_FALSE(exit_);
-  Pass(SessionMachine::kLastWord + absl::Seconds(1));
+  Pass(session_internal::PeerRelay::kFinalReportTimeout + absl::Seconds(1));
   ASSERT_TRUE(exit_);
   EXPECT_OK(*exit_);
   EXPECT_THAT(said_, Contains(HasSubstr("1 rounds could not be sent")));
@@ -136,7 +136,7 @@ TEST_F(SessionMachinePeerTest, WithAModelOfItsOwnItDoesNotEndWell) {
   Begin();
   Lose();
   End(/*averaged=*/false);
-  Pass(SessionMachine::kLastWord + absl::Seconds(1));
+  Pass(session_internal::PeerRelay::kFinalReportTimeout + absl::Seconds(1));
   ASSERT_TRUE(exit_);
   EXPECT_EQ(exit_->code(), absl::StatusCode::kUnavailable);
 }

@@ -57,7 +57,7 @@ TEST_F(RefusedTransferTest, ReportsResetsOnlyIfTheyRepeat) {
 
 TEST_F(RefusedTransferTest, ReportsCutUploadsButKeepsTheResult) {
   Train();
-  for (int i = 0; i + 1 < SessionMachine::kMaxRefusals; ++i) {
+  for (int i = 0; i + 1 < session_internal::TaskTransfers::kMaxRefusals; ++i) {
     Grant(1, 0);
     Reconnect();
   }
@@ -71,7 +71,7 @@ TEST_F(RefusedTransferTest, ReportsCutUploadsButKeepsTheResult) {
 TEST_F(RefusedTransferTest, FailsARefusedDownload) {
   Join();
   Task(1);
-  for (int i = 0; i < SessionMachine::kMaxRefusals; ++i) {
+  for (int i = 0; i < session_internal::TaskTransfers::kMaxRefusals; ++i) {
     Pass(absl::Seconds(1));
     Transferred(Http(403));
   }

@@ -1,4 +1,4 @@
-#include "client/session/session_machine.h"
+#include "client/session/machine/session_machine.h"
 
 #include <functional>
 #include <string>
@@ -268,7 +268,7 @@ TEST_F(SessionMachineTest, ACoordinatorOfAnEarlierTermIsTakenWhereItStays) {
   Lose();
   v1::ServerMessage old = Registered();
   old.set_term(4);
-  const absl::Time end = now_ + SessionMachine::kDeposedTime;
+  const absl::Time end = now_ + session_internal::JoinedRun::kStaleTimeout;
   int tries = 0;
   for (; now_ < end; ++tries) {
     while (Wake() != Words{"dial a:1", "register"}) {
@@ -447,7 +447,8 @@ TEST_F(SessionMachineTest, WaitsForARunWhileItIsToldSo) {
 TEST_F(SessionMachineTest, ACoordinatorThatFallsSilentIsDialledAgain) {
   Start();
   Receive(Notice());
-  EXPECT_THAT(Pass(SessionMachine::kDialTimeout - absl::Milliseconds(1)),
+  EXPECT_THAT(Pass(session_internal::CoordinatorLink::kDialTimeout -
+                   absl::Milliseconds(1)),
               IsEmpty());
   EXPECT_THAT(Wake(), ElementsAre("hang up"));
   EXPECT_THAT(Wake(), ElementsAre("dial a:1", "register"));

@@ -1,4 +1,4 @@
-#include "client/session/message_check.h"
+#include "client/session/machine/message_check.h"
 
 #include <algorithm>
 #include <cstddef>

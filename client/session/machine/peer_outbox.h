@@ -1,6 +1,6 @@
 // What a peer has to tell its rendezvous, kept until that has taken it.
-#ifndef PARLEY_CLIENT_SESSION_PEER_OUTBOX_H_
-#define PARLEY_CLIENT_SESSION_PEER_OUTBOX_H_
+#ifndef PARLEY_CLIENT_SESSION_MACHINE_PEER_OUTBOX_H_
+#define PARLEY_CLIENT_SESSION_MACHINE_PEER_OUTBOX_H_
 
 #include <cstddef>
 #include <cstdint>
@@ -54,4 +54,4 @@ class PeerOutbox {
 
 }  // namespace parley
 
-#endif  // PARLEY_CLIENT_SESSION_PEER_OUTBOX_H_
+#endif  // PARLEY_CLIENT_SESSION_MACHINE_PEER_OUTBOX_H_

@@ -1,6 +1,6 @@
 // Keeps the notices with which a session explains why it makes no progress.
-#ifndef PARLEY_CLIENT_SESSION_NOTICE_OUTBOX_H_
-#define PARLEY_CLIENT_SESSION_NOTICE_OUTBOX_H_
+#ifndef PARLEY_CLIENT_SESSION_MACHINE_NOTICE_OUTBOX_H_
+#define PARLEY_CLIENT_SESSION_MACHINE_NOTICE_OUTBOX_H_
 
 #include <cstdint>
 #include <map>
@@ -39,4 +39,4 @@ class NoticeOutbox {
 
 }  // namespace parley
 
-#endif  // PARLEY_CLIENT_SESSION_NOTICE_OUTBOX_H_
+#endif  // PARLEY_CLIENT_SESSION_MACHINE_NOTICE_OUTBOX_H_

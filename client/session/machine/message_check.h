@@ -1,6 +1,6 @@
 // Validates messages from the coordinator.
-#ifndef PARLEY_CLIENT_SESSION_MESSAGE_CHECK_H_
-#define PARLEY_CLIENT_SESSION_MESSAGE_CHECK_H_
+#ifndef PARLEY_CLIENT_SESSION_MACHINE_MESSAGE_CHECK_H_
+#define PARLEY_CLIENT_SESSION_MACHINE_MESSAGE_CHECK_H_
 
 #include <string>
 
@@ -15,4 +15,4 @@ std::string WhyNotTaken(v1::ServerMessage* message);
 
 }  // namespace parley
 
-#endif  // PARLEY_CLIENT_SESSION_MESSAGE_CHECK_H_
+#endif  // PARLEY_CLIENT_SESSION_MACHINE_MESSAGE_CHECK_H_

@@ -1,4 +1,4 @@
-#include "client/session/same_work.h"
+#include "client/session/machine/same_work.h"
 
 #include <utility>
 

@@ -1,7 +1,7 @@
-// What the session machine hears and what it wants done. Tensors stay with the
-// driver: jobs, transfers, trainers and connections are numbers here.
-#ifndef PARLEY_CLIENT_SESSION_SESSION_EVENTS_H_
-#define PARLEY_CLIENT_SESSION_SESSION_EVENTS_H_
+// The session machine's events and effects. Tensors stay with the driver. Jobs,
+// transfers, trainers and connections are identified by numbers, from 1.
+#ifndef PARLEY_CLIENT_SESSION_MACHINE_SESSION_EVENTS_H_
+#define PARLEY_CLIENT_SESSION_MACHINE_SESSION_EVENTS_H_
 
 #include <cstdint>
 #include <optional>
@@ -43,7 +43,7 @@ struct Surveyed {
   uint64_t survey;
   absl::StatusOr<v1::Surveyed> answer;
 };
-// Answers StartDownload or StartUpload: all bytes moved, or why not.
+// Answers StartDownload or StartUpload. It is OK if all bytes were moved.
 struct TransferEnded {
   uint64_t transfer;
   absl::Status status;
@@ -51,19 +51,19 @@ struct TransferEnded {
 // Answers LookAtTransfer.
 struct TransferMoved {
   uint64_t transfer;
-  uint64_t chunks;  // so far
+  uint64_t chunks;  // The total so far.
 };
-// Answers Work, with the result but for what the machine knows itself (task,
-// base_version); or why the trainer failed.
+// Answers Work with the result or the trainer's error. The machine fills in the
+// result's task and base_version.
 struct Worked {
   uint64_t job;
   absl::StatusOr<v1::UpdateReady> result;
 };
-// Answers ListenForPeers: where other peers are to dial, or why nowhere.
+// Answers ListenForPeers with the address that other peers should dial.
 struct PeerListens {
   absl::StatusOr<std::string> address;
 };
-// Of the peer that StartPeer started.
+// These two come from the peer that StartPeer started.
 struct PeerReported {
   v1::PeerReport report;
 };
@@ -76,14 +76,14 @@ struct NoticeChanged {
   std::string text;
 };
 struct TimerFired {
-  // How much of the job's work is done, 0..1, where the trainer says so.
+  // How much of the job's work is done, 0..1, if the trainer reports it.
   std::optional<double> fraction = {};
 };
-// The runs that this client is in, other than by this session.
+// The runs that the client's other sessions have joined.
 struct InRuns {
   std::vector<std::string> runs;
 };
-// As StopRequested, but a peer at work hands over first.
+// As StopRequested, but a running peer hands over first.
 struct LeaveRequested {
   std::string reason;
 };
@@ -114,10 +114,10 @@ struct Dial {
 struct HangUp {};
 struct Send {
   v1::ClientMessage message;
-  bool without_chunks = false;  // of an UpdateReady: they go by upload
+  bool without_chunks = false;  // An UpdateReady's chunks must be uploaded.
 };
-// Makes a trainer for what the coordinator said, in place of an earlier one;
-// FailedPrecondition where its model is not the coordinator's.
+// Makes a trainer for the run, replacing any earlier one. It fails with
+// FailedPrecondition if the trainer's model differs from the coordinator's.
 struct MakeTrainer {
   uint64_t trainer;
   v1::Registered registered;
@@ -130,18 +130,18 @@ struct Review {
 };
 // The run of the latest offer needs no approval any more.
 struct CancelReview {};
-// Finds out what a run wants to know of this client's data.
+// Computes what a run asks about this client's data.
 struct Survey {
   uint64_t survey;
   v1::Survey request;
 };
-// A new task; there is one at a time.
+// Opens a job for a new task. There is one job at a time.
 struct OpenJob {
   uint64_t job;
   v1::Task task;
 };
-// Takes in the job's payloads, from where an earlier download of the same job
-// stopped. There is one transfer at a time.
+// Downloads the job's payloads, resuming any earlier download of the same job.
+// There is one transfer at a time.
 struct StartDownload {
   uint64_t transfer;
   std::string token;
@@ -161,39 +161,40 @@ struct StartUpload {
   uint64_t transfer;
   std::string token;
   uint64_t offset;
-  v1::TaskId task;  // as it is known now
+  v1::TaskId task;  // It differs from OpenJob's if the job was reused.
 };
 struct StopTransfer {};
-// How far is it? Without an answer where it has not begun yet.
+// Asks for the transfer's progress. There is no answer if it has not begun.
 struct LookAtTransfer {};
-// Nobody wants the job's result: cancels its work and frees its numbers.
+// Cancels the job's work and frees its tensors.
 struct DropJob {};
-// Of a gossip run, once the trainer is there: begins to listen for other peers;
-// `server` is the coordinator's address.
+// Starts listening for the other peers of a gossip run, once the trainer is
+// made. `server` is the coordinator's address.
 struct ListenForPeers {
   std::string server;
 };
-// Runs this client's peer, with the trainer. One that ends without being
-// stopped is answered by PeerEnded; Exit stops it.
+// Runs this client's peer with the trainer. PeerEnded follows when it ends,
+// unless EndPeer or Exit has stopped it.
 struct StartPeer {
   v1::Registered registered;
   v1::Membership membership;
 };
-// Some peers are elsewhere now, or a new epoch begins.
+// Gives the peer new addresses or a new epoch.
 struct UpdatePeer {
   v1::Membership membership;
 };
-// The peer hands over what it has and ends: PeerEnded, with an error.
+// Makes the peer hand over and end. PeerEnded follows, with an error.
 struct LeavePeer {
   std::string reason;
 };
-// Ends the peer: nothing is heard of it any more. Another StartPeer may follow.
+// Stops the peer, which sends no more events. Another StartPeer may follow.
 struct EndPeer {};
+// Writes a line to the log.
 struct Say {
   LogLevel level;
   std::string text;
 };
-// The last effect ever.
+// The session's last effect.
 struct Exit {
   absl::Status status;
 };
@@ -216,4 +217,4 @@ using SessionEffect =
 
 }  // namespace parley
 
-#endif  // PARLEY_CLIENT_SESSION_SESSION_EVENTS_H_
+#endif  // PARLEY_CLIENT_SESSION_MACHINE_SESSION_EVENTS_H_

@@ -1,6 +1,6 @@
 // Decides whether one result can answer two tasks.
-#ifndef PARLEY_CLIENT_SESSION_SAME_WORK_H_
-#define PARLEY_CLIENT_SESSION_SAME_WORK_H_
+#ifndef PARLEY_CLIENT_SESSION_MACHINE_SAME_WORK_H_
+#define PARLEY_CLIENT_SESSION_MACHINE_SAME_WORK_H_
 
 #include "parley/v1/coordinator.pb.h"
 
@@ -16,4 +16,4 @@ bool IsSameWork(const v1::Task& a, const v1::Task& b, bool same_term);
 
 }  // namespace parley
 
-#endif  // PARLEY_CLIENT_SESSION_SAME_WORK_H_
+#endif  // PARLEY_CLIENT_SESSION_MACHINE_SAME_WORK_H_

@@ -1,4 +1,4 @@
-#include "client/session/notice_outbox.h"
+#include "client/session/machine/notice_outbox.h"
 
 #include "common/base/printable.h"
 
