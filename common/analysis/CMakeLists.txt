@@ -4,7 +4,6 @@ add_library(parley_analysis STATIC
   direction_spread.cc
   exact_prox.cc
   implicit_bias_theory.cc
-  interval.cc
   least_norm.cc
   least_squares.cc
   logistic_minimum.cc

@@ -1,4 +1,4 @@
-// A straight line through points, and the quantiles of Student's t.
+// A straight line through points.
 #ifndef PARLEY_COMMON_ANALYSIS_LEAST_SQUARES_H_
 #define PARLEY_COMMON_ANALYSIS_LEAST_SQUARES_H_
 
@@ -20,10 +20,6 @@ struct LineFit {
 // as x are needed, at least 3, finite, and not all x the same.
 absl::StatusOr<LineFit> FitLine(absl::Span<const double> x,
                                 absl::Span<const double> y);
-
-// t such that |T| <= t with the given probability, 0 < p < 1, for Student's t
-// distribution with `freedom` >= 1 degrees of freedom.
-double StudentTwoSided(double p, double freedom);
 
 }  // namespace parley
 

@@ -28,8 +28,8 @@ struct LogisticMinimum {
   Outcome outcome = Outcome::kUndecided;
   std::vector<double> w = {};  // the last iterate
   double loss = 0;
-  // No unit vector has a larger margin on all rows: the slopes at w are an α
-  // >= 0 of MarginBound (max_margin.h).
+  // No unit vector has a larger margin on all rows: any α >= 0 proves the
+  // bound ‖Σ αz‖ / Σ α, and this one takes the slopes at w as α.
   double margin_bound = 0;
 };
 

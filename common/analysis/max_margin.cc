@@ -150,9 +150,4 @@ absl::StatusOr<MaxMargin> FindMaxMargin(const SignedRows& rows,
   return Solver(rows, options).Solve(keep_going);
 }
 
-double MarginBound(const SignedRows& rows, absl::Span<const double> alpha) {
-  return Norm(CombineRows(rows, alpha)) /
-         std::accumulate(alpha.begin(), alpha.end(), 0.0);
-}
-
 }  // namespace parley

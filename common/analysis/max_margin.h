@@ -51,10 +51,6 @@ absl::StatusOr<MaxMargin> FindMaxMargin(
     const SignedRows& rows, const MaxMarginOptions& options = {},
     absl::FunctionRef<bool()> keep_going = [] { return true; });
 
-// The bound on any margin that some α >= 0 proves: ‖Σ αz‖ / Σ α. One number a
-// row, not all zero.
-double MarginBound(const SignedRows& rows, absl::Span<const double> alpha);
-
 }  // namespace parley
 
 #endif  // PARLEY_COMMON_ANALYSIS_MAX_MARGIN_H_

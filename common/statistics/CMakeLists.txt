@@ -8,6 +8,7 @@ add_library(parley_statistics STATIC
   derivatives.cc
   fit_design.cc
   fit_result.cc
+  interval.cc
   likelihood.cc
   newton.cc
   site_description.cc

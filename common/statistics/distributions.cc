@@ -82,12 +82,13 @@ double TwoSidedTail(double t, double degrees) {
                                  : 1 - IncompleteBeta(0.5, a, 1 / odds));
 }
 
-double CriticalValue(double probability, double degrees) {
+double CriticalValue(double probability, double degrees, double tolerance) {
   double low = 0;
   double high = 1;
   while (TwoSidedTail(high, degrees) > probability) high *= 2;
   for (int i = 0; i < 60; ++i) {
     const double middle = (low + high) / 2;
+    if (high - low <= tolerance * high) return middle;
     (TwoSidedTail(middle, degrees) > probability ? low : high) = middle;
   }
   return high;

@@ -12,8 +12,9 @@ double ChiSquaredTail(double x, double degrees);
 // infinite degrees of freedom, it is a standard normal variable.
 double TwoSidedTail(double t, double degrees);
 
-// Returns the t > 0 whose TwoSidedTail is `probability`.
-double CriticalValue(double probability, double degrees);
+// Returns the t > 0 whose TwoSidedTail is `probability`. The search stops early
+// if it has reached the relative `tolerance`.
+double CriticalValue(double probability, double degrees, double tolerance = 0);
 
 }  // namespace parley
 

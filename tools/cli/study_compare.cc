@@ -1,11 +1,11 @@
 #include <cstdio>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "absl/strings/str_split.h"
 #include "common/base/status_macros.h"
 #include "common/config/config_errors.h"
 #include "common/files/file_io.h"
@@ -39,12 +39,8 @@ absl::StatusOr<Plan> LoadAsked(const std::string& path,
   return plan;
 }
 
-// Returns the exit code.
-absl::StatusOr<int> Conduct(const StudyFlags& asked, const Plan& plan) {
-  StudySession session({"compare", plan.config, asked, Rules()});
-  if (!asked.cells.empty()) {
-    return session.RunNamed(CellsNamed(plan, absl::StrSplit(asked.cells, ',')));
-  }
+absl::StatusOr<StudySummary> RunAndReport(const Plan& plan,
+                                          StudySession& session) {
   for (const Candidate& candidate : plan.candidates) {
     if (candidate.refusal.empty()) continue;
     absl::FPrintF(stderr, "%s", VisibleLines({RefusalOf(candidate)}));
@@ -52,10 +48,9 @@ absl::StatusOr<int> Conduct(const StudyFlags& asked, const Plan& plan) {
   const std::string& folder = session.folder();
   const auto run = [&](std::vector<Cell>* cells) { return session.Run(cells); };
   std::vector<Comparison> comparisons;
-  PARLEY_ASSIGN_OR_RETURN(const CellsEnd end,
-                          RunStages(plan, folder, run, &comparisons));
-
-  const ReportPage page = PageOf(plan, comparisons, end.interrupted);
+  PARLEY_RETURN_IF_ERROR(RunStages(plan, folder, run, &comparisons));
+  const bool interrupted = session.interrupted();
+  const ReportPage page = PageOf(plan, comparisons, interrupted);
   std::string text, markdown;
   for (const ReportPage::Section& section : page.sections) {
     if (section.folded) continue;
@@ -67,29 +62,19 @@ absl::StatusOr<int> Conduct(const StudyFlags& asked, const Plan& plan) {
     absl::StrAppend(&text, "\n", VisibleLines({title}),
                     AlignColumns(table.rows));
   }
-  const Json records = RecordsOf(plan, comparisons, end.interrupted);
+  const Json records = RecordsOf(plan, comparisons, interrupted);
   Json summary = Json::Object();
   summary.Set("name", plan.config.name())
-      .Set("interrupted", end.interrupted)
+      .Set("interrupted", interrupted)
       .Set("methods", records);
   PARLEY_RETURN_IF_ERROR(
       WriteReportFiles(page, summary, CsvOfRecords(records), folder));
   PARLEY_RETURN_IF_ERROR(
       ReplaceFile(absl::StrCat(folder, "/", kMarkdownFile), markdown));
-  PARLEY_RETURN_IF_ERROR(
-      WriteWinners(plan, comparisons, end.interrupted, folder));
-  if (asked.json) {
-    absl::PrintF("%s\n", summary.ToString());
-  } else {
-    absl::PrintF("%s\n%s%s", text, VisibleLines(page.notes),
-                 VisibleLines(page.lead));
-    absl::PrintF(
-        "  report  %1$s/%2$s\n  figures %1$s/%3$s\n"
-        "  numbers %1$s/%4$s, %5$s, %6$s\n",
-        folder, kStudyReportFile, kStudyFiguresFolder, kStudyJsonFile,
-        kStudyCsvFile, kMarkdownFile);
-  }
-  return session.ExitCode(end);
+  PARLEY_RETURN_IF_ERROR(WriteWinners(plan, comparisons, interrupted, folder));
+  absl::StrAppend(&text, "\n", VisibleLines(page.notes),
+                  VisibleLines(page.lead));
+  return StudySummary{std::move(summary), std::move(text), kMarkdownFile};
 }
 
 }  // namespace
@@ -119,8 +104,12 @@ int CompareCommand(int argc, const char* const* argv) {
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   const auto plan = compare::LoadAsked(flags.arguments()[0], asked);
   if (!plan.ok()) return Complain(plan.status(), kExitUsage);
-  const absl::StatusOr<int> code = compare::Conduct(asked, *plan);
-  return code.ok() ? *code : Complain(code.status());
+  CellRules rules;
+  rules.accepts_divergence = rules.records_cpu_time = true;
+  StudySession session({"compare", plan->config, asked, rules});
+  return session.Conduct(
+      [&](const auto& names) { return compare::CellsNamed(*plan, names); },
+      [&] { return compare::RunAndReport(*plan, session); });
 }
 
 }  // namespace parley

@@ -4,8 +4,6 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_format.h"
-#include "absl/strings/str_split.h"
 #include "common/base/status_macros.h"
 #include "common/config/config_errors.h"
 #include "tools/cli/command.h"
@@ -17,7 +15,6 @@
 #include "tools/study/decentralization/report.h"
 #include "tools/study/decentralization/stages.h"
 #include "tools/study/decentralization/surfaces.h"
-#include "tools/study/report_page.h"
 
 namespace parley {
 namespace decentralization {
@@ -34,37 +31,21 @@ absl::StatusOr<Results> LoadAsked(const std::string& path,
   return Results{std::move(study), quick};
 }
 
-void PrintAnswers(const Results& results, const std::string& folder) {
-  for (const Answer& answer : AnswersOf(results)) {
-    if (answer.leads) absl::PrintF("%s\n", answer.sentence.words);
-  }
-  for (const std::string& caveat : CaveatsOf(results))
-    absl::PrintF("%s\n", caveat);
-  absl::PrintF(
-      "  report  %1$s/%2$s\n  figures %1$s/%3$s\n  numbers %1$s/%4$s, %5$s\n",
-      folder, kStudyReportFile, kStudyFiguresFolder, kStudyJsonFile,
-      kStudyCsvFile);
-}
-
-// Returns the exit code.
-absl::StatusOr<int> Conduct(const StudyFlags& asked, Results results) {
-  StudySession session({"decentralization", results.study, asked, Rules()});
-  if (!asked.cells.empty()) {
-    return session.RunNamed(
-        CellsNamed(results.study, absl::StrSplit(asked.cells, ',')));
-  }
+absl::StatusOr<StudySummary> RunAndReport(Results& results,
+                                          StudySession& session) {
+  const std::string& folder = session.folder();
   const auto run = [&](std::vector<Cell>* cells) { return session.Run(cells); };
-  PARLEY_ASSIGN_OR_RETURN(const CellsEnd end,
-                          RunStages(session.folder(), run, &results));
-  if (!end.interrupted)
-    PARLEY_RETURN_IF_ERROR(MeasureSurfaces(session.folder(), &results));
-  PARLEY_RETURN_IF_ERROR(WriteResults(results, session.folder()));
-  if (asked.json) {
-    absl::PrintF("%s\n", SummaryOf(results).ToString());
-  } else {
-    PrintAnswers(results, session.folder());
+  PARLEY_RETURN_IF_ERROR(RunStages(folder, run, &results));
+  if (!session.interrupted()) {
+    PARLEY_RETURN_IF_ERROR(MeasureSurfaces(folder, &results));
   }
-  return session.ExitCode(end);
+  PARLEY_RETURN_IF_ERROR(WriteResults(results, folder));
+  std::string text;
+  for (const Answer& answer : AnswersOf(results)) {
+    if (answer.leads) absl::StrAppend(&text, answer.sentence.words, "\n");
+  }
+  for (const std::string& caveat : CaveatsOf(results)) text += caveat + "\n";
+  return StudySummary{SummaryOf(results), std::move(text)};
 }
 
 }  // namespace
@@ -99,9 +80,13 @@ int DecentralizationCommand(int argc, const char* const* argv) {
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   auto loaded = decentralization::LoadAsked(flags.arguments()[0], asked, quick);
   if (!loaded.ok()) return Complain(loaded.status(), kExitUsage);
-  const absl::StatusOr<int> code =
-      decentralization::Conduct(asked, *std::move(loaded));
-  return code.ok() ? *code : Complain(code.status());
+  StudySession session(
+      {"decentralization", loaded->study, asked, decentralization::Rules()});
+  return session.Conduct(
+      [&](const auto& names) {
+        return decentralization::CellsNamed(loaded->study, names);
+      },
+      [&] { return decentralization::RunAndReport(*loaded, session); });
 }
 
 }  // namespace parley

@@ -18,49 +18,31 @@ namespace {
 
 constexpr char kImplicitBias[] = "implicit-bias";
 
-struct StudyOutcome {
-  StudyResults results;
-  int exit_code;
-};
-
-// Runs what is not done, and writes the report.
-absl::StatusOr<StudyOutcome> RunAndReport(Study* study,
-                                          const StudyFlags& asked) {
-  StudySession session({kImplicitBias, study->config, asked});
+// Runs the unfinished cells and writes the report.
+absl::StatusOr<StudyResults> RunImplicitBias(Study* study,
+                                             StudySession& session) {
   PARLEY_ASSIGN_OR_RETURN(const CellsEnd end, session.Run(&study->cells.cells));
-  // Who pressed Ctrl-C does not wait for theory.
+  // The slow theoretical analysis is skipped after Ctrl-C.
   PARLEY_ASSIGN_OR_RETURN(
       StudyResults results,
       ReadStudyResults(*study, session.folder(), end.states, !end.interrupted));
   PARLEY_RETURN_IF_ERROR(WriteStudyReport(results, session.folder()));
-  return StudyOutcome{std::move(results), session.ExitCode(end)};
+  return results;
 }
 
-void PrintVerdict(const std::vector<std::string>& verdict, const Json& summary,
-                  const StudyFlags& asked) {
-  if (asked.json) {
-    absl::PrintF("%s\n", summary.ToString());
-    return;
-  }
-  for (const std::string& line : verdict) absl::PrintF("%s\n", line);
-  absl::PrintF(
-      "  report  %1$s/%2$s\n  figures %1$s/%3$s\n  numbers %1$s/%4$s, %5$s\n",
-      asked.folder, kStudyReportFile, kStudyFiguresFolder, kStudyJsonFile,
-      kStudyCsvFile);
-}
-
-int StudyOfFile(const std::string& path, StudyFlags asked) {
+int StudyOfFile(const std::string& path, const StudyFlags& asked) {
   absl::StatusOr<Study> study = LoadStudyFile(path, asked.sets);
   if (!study.ok()) return Complain(study.status(), kExitUsage);
-  asked.folder = asked.FolderOf(study->config.name());
-  if (!asked.cells.empty()) {
-    return StudySession({kImplicitBias, study->config, asked})
-        .RunNamed(study->cells.cells);
-  }
-  const absl::StatusOr<StudyOutcome> ran = RunAndReport(&*study, asked);
-  if (!ran.ok()) return Complain(ran.status());
-  PrintVerdict(ran->results.verdict, StudySummaryJson(ran->results), asked);
-  return ran->exit_code;
+  StudySession session({kImplicitBias, study->config, asked});
+  return session.Conduct(
+      [&](const auto&) { return study->cells.cells; },
+      [&]() -> absl::StatusOr<StudySummary> {
+        PARLEY_ASSIGN_OR_RETURN(const StudyResults results,
+                                RunImplicitBias(&*study, session));
+        std::string text;
+        for (const std::string& line : results.verdict) text += line + "\n";
+        return StudySummary{StudySummaryJson(results), std::move(text)};
+      });
 }
 
 int StudiesOfPaper(const std::string& data, StudyFlags asked) {
@@ -81,24 +63,24 @@ int StudiesOfPaper(const std::string& data, StudyFlags asked) {
     own.folder = absl::StrCat(asked.folder, "/", part.name);
     const absl::Status ready = PreparePaperPart(part, own.folder);
     if (!ready.ok()) return Complain(ready);
-    absl::StatusOr<StudyOutcome> ran = RunAndReport(&part.study, own);
+    StudySession session({kImplicitBias, part.study.config, own});
+    absl::StatusOr<StudyResults> ran = RunImplicitBias(&part.study, session);
     if (!ran.ok()) return Complain(ran.status());
-    results.emplace(part.name, std::move(ran->results));
-    if (ran->exit_code != kExitOk) exit_code = ran->exit_code;
+    results.emplace(part.name, *std::move(ran));
+    if (session.ExitCode() != kExitOk) exit_code = session.ExitCode();
     if (exit_code == kExitStopped) break;
   }
   const auto report = implicit_bias::PaperReportOf(*parts, results);
   const absl::Status written =
       WriteReportFiles(report.page, report.json, report.csv, asked.folder);
   if (!written.ok()) return Complain(written);
-  std::vector<std::string> lines;
-  lines.reserve(report.page.claims.size());
+  std::string text;
   for (const Claim& claim : report.page.claims) {
-    lines.push_back(
-        absl::StrFormat("%-13s %s", NameOf(claim.verdict), claim.claim));
+    absl::StrAppendFormat(&text, "%-13s %s\n", NameOf(claim.verdict),
+                          claim.claim);
   }
-  lines.insert(lines.end(), report.page.lead.begin(), report.page.lead.end());
-  PrintVerdict(lines, report.json, asked);
+  for (const std::string& line : report.page.lead) text += line + "\n";
+  StudySummary{report.json, text}.Print(asked.folder, asked.json);
   return exit_code;
 }
 

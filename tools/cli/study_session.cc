@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
 #include "absl/strings/str_split.h"
 #include "common/base/executor.h"
 #include "common/base/status_macros.h"
@@ -28,6 +29,7 @@
 #include "tools/cli/local_run.h"
 #include "tools/cli/run_folder.h"
 #include "tools/study/cell_folder.h"
+#include "tools/study/report_page.h"
 #include "tools/study/slurm_study.h"
 #include "tools/study/study_file.h"
 #include "tools/study/study_progress.h"
@@ -178,6 +180,17 @@ std::string StudyFlags::FolderOf(const std::string& name) const {
   return folder.empty() ? absl::StrCat("studies/", name) : folder;
 }
 
+void StudySummary::Print(const std::string& folder, bool as_json) const {
+  if (as_json) {
+    absl::PrintF("%s\n", json.ToString());
+    return;
+  }
+  absl::PrintF("%s  report  %s/%s\n", text, folder, kStudyReportFile);
+  absl::PrintF("  figures %s/%s\n", folder, kStudyFiguresFolder);
+  absl::PrintF("  numbers %s/%s, %s%s%s\n", folder, kStudyJsonFile,
+               kStudyCsvFile, extra_file.empty() ? "" : ", ", extra_file);
+}
+
 StudySession::StudySession(Options options)
     : options_(std::move(options)),
       folder_(options_.flags.FolderOf(options_.config.name())) {}
@@ -207,9 +220,16 @@ absl::StatusOr<CellsEnd> StudySession::Run(std::vector<Cell>* cells) {
   PARLEY_RETURN_IF_ERROR(CheckOutputFolder(folder_));
   PARLEY_RETURN_IF_ERROR(StateDataFacts(absl::MakeSpan(*cells)));
   PARLEY_RETURN_IF_ERROR(TakeFolder());
+  PARLEY_ASSIGN_OR_RETURN(CellsEnd end, RunHereOrOnSlurm(*cells));
+  Record(end);
+  return end;
+}
+
+absl::StatusOr<CellsEnd> StudySession::RunHereOrOnSlurm(
+    const std::vector<Cell>& cells) {
   const StudyFlags& flags = options_.flags;
   StudyProgress progress(flags.json ? stderr : stdout);
-  if (!flags.slurm) return RunCellsHere(*cells, folder_, options_, &progress);
+  if (!flags.slurm) return RunCellsHere(cells, folder_, options_, &progress);
   SlurmStudyOptions slurm;
   std::error_code error;
   slurm.folder = std::filesystem::absolute(folder_, error).string();
@@ -220,13 +240,28 @@ absl::StatusOr<CellsEnd> StudySession::Run(std::vector<Cell>* cells) {
   slurm.processes = flags.processes;
   slurm.sbatch = flags.sbatch;
   StopSignals signals;
-  return RunOnSlurm(*cells, slurm, &signals, &progress);
+  return RunOnSlurm(cells, slurm, &signals, &progress);
 }
 
-int StudySession::RunNamed(const std::vector<Cell>& all) {
+int StudySession::Conduct(
+    absl::FunctionRef<std::vector<Cell>(const std::vector<std::string>&)>
+        find_cells,
+    absl::FunctionRef<absl::StatusOr<StudySummary>()> study) {
+  const StudyFlags& flags = options_.flags;
+  if (!flags.cells.empty()) {
+    const std::vector<std::string> names = absl::StrSplit(flags.cells, ',');
+    return RunNamed(names, find_cells(names));
+  }
+  const absl::StatusOr<StudySummary> summary = study();
+  if (!summary.ok()) return Complain(summary.status());
+  summary->Print(folder_, flags.json);
+  return ExitCode();
+}
+
+int StudySession::RunNamed(const std::vector<std::string>& names,
+                           const std::vector<Cell>& all) {
   std::vector<Cell> cells;
-  for (const absl::string_view name :
-       absl::StrSplit(options_.flags.cells, ',')) {
+  for (const std::string& name : names) {
     const auto it = std::find_if(all.begin(), all.end(), [&](const Cell& cell) {
       return cell.name == name;
     });
@@ -242,15 +277,20 @@ int StudySession::RunNamed(const std::vector<Cell>& all) {
   if (ready.ok()) ready = StateDataFacts(absl::MakeSpan(cells));
   if (!ready.ok()) return Complain(ready);
   StudyProgress progress(stdout);
-  return ExitCode(RunCellsHere(cells, folder_, options_, &progress));
+  Record(RunCellsHere(cells, folder_, options_, &progress));
+  return ExitCode();
 }
 
-int StudySession::ExitCode(const CellsEnd& end) const {
-  if (end.interrupted) return kExitStopped;
+void StudySession::Record(const CellsEnd& end) {
+  interrupted_ |= end.interrupted;
   for (const CellState& state : end.states) {
-    if (!options_.rules.IsDone(state)) return kExitFailed;
+    failed_ |= !options_.rules.IsDone(state);
   }
-  return kExitOk;
+}
+
+int StudySession::ExitCode() const {
+  if (interrupted_) return kExitStopped;
+  return failed_ ? kExitFailed : kExitOk;
 }
 
 }  // namespace parley

@@ -1,5 +1,5 @@
-// The flags, folder handling and cell execution that all `parley study`
-// commands share.
+// The flags, folder handling, cell execution and final output that all `parley
+// study` commands share.
 #ifndef PARLEY_TOOLS_CLI_STUDY_SESSION_H_
 #define PARLEY_TOOLS_CLI_STUDY_SESSION_H_
 
@@ -9,9 +9,11 @@
 #include <utility>
 #include <vector>
 
+#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "common/base/flags.h"
+#include "common/base/json.h"
 #include "common/base/machine.h"
 #include "parley/v1/study.pb.h"
 #include "tools/study/study_runner.h"
@@ -43,6 +45,16 @@ struct StudyFlags {
   bool json = false;
 };
 
+// What a study prints after it has written its report.
+struct StudySummary {
+  // Prints `json` if `as_json`, and otherwise `text` and the files in `folder`.
+  void Print(const std::string& folder, bool as_json) const;
+
+  Json json;
+  std::string text;
+  std::string extra_file = "";  // A file that only this kind of study writes.
+};
+
 // Runs a study in its folder, which it locks from the first Run until it is
 // destroyed. Use it on the main thread, while no other threads exist.
 class StudySession {
@@ -68,19 +80,31 @@ class StudySession {
   // running in the folder, or an error from the data, the folder or Slurm.
   absl::StatusOr<CellsEnd> Run(std::vector<Cell>* cells);
 
-  // Runs the cells of `all` that --cells names, without locking the folder,
-  // because the parent study may hold the lock. Prints any error and returns
-  // the exit code.
-  int RunNamed(const std::vector<Cell>& all);
+  // Carries out the command, prints any error and returns the exit code. With
+  // --cells, it runs only those cells, which `find_cells` must include in its
+  // result. Otherwise it calls `study`, which calls Run and writes the report,
+  // and prints the summary.
+  int Conduct(
+      absl::FunctionRef<std::vector<Cell>(const std::vector<std::string>&)>
+          find_cells,
+      absl::FunctionRef<absl::StatusOr<StudySummary>()> study);
 
-  int ExitCode(const CellsEnd& end) const;
+  // Both describe all cells that have been run so far.
+  bool interrupted() const { return interrupted_; }
+  int ExitCode() const;
 
  private:
   absl::Status TakeFolder();
+  absl::StatusOr<CellsEnd> RunHereOrOnSlurm(const std::vector<Cell>& cells);
+  // Does not lock the folder, because the parent study may hold the lock.
+  int RunNamed(const std::vector<std::string>& names,
+               const std::vector<Cell>& all);
+  void Record(const CellsEnd& end);
 
   const Options options_;
   const std::string folder_;
   int lock_ = -1;  // the descriptor of the locked folder
+  bool interrupted_ = false, failed_ = false;
 };
 
 }  // namespace parley

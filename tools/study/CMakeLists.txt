@@ -26,5 +26,5 @@ add_library(parley_study STATIC
   study_runner.cc
 )
 target_link_libraries(parley_study PUBLIC
-  parley_sim parley_server_round parley_server_store parley_survey parley_report parley_analysis parley_proto)
+  parley_sim parley_server_round parley_server_store parley_survey parley_report parley_analysis parley_statistics parley_proto)
 target_precompile_headers(parley_study REUSE_FROM parley_precompiled_messages)

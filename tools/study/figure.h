@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "absl/strings/string_view.h"
-#include "common/analysis/interval.h"
+#include "common/statistics/interval.h"
 
 namespace parley {
 

@@ -7,8 +7,8 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "common/analysis/interval.h"
 #include "common/base/json.h"
+#include "common/statistics/interval.h"
 #include "tools/study/figure.h"
 
 namespace parley {

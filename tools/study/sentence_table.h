@@ -9,8 +9,8 @@
 
 #include "absl/strings/string_view.h"
 #include "absl/types/span.h"
-#include "common/analysis/interval.h"
 #include "common/base/json.h"
+#include "common/statistics/interval.h"
 
 namespace parley {
 

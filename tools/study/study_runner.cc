@@ -11,13 +11,13 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
-#include "common/analysis/interval.h"
 #include "common/base/executor.h"
 #include "common/base/log.h"
 #include "common/config/local_options.h"
 #include "common/features/rules/ineffective_settings.h"
 #include "common/files/file_io.h"
 #include "common/report/round_report.h"
+#include "common/statistics/interval.h"
 #include "server/store/resumed_run.h"
 #include "tools/sim/simulator.h"
 #include "tools/study/cell_folder.h"
@@ -85,6 +85,12 @@ const char* NameOf(CellState::Kind kind) {
 
 bool SaysDiverged(absl::string_view reason) {
   return absl::StrContains(reason, " diverged");
+}
+
+bool HasDivergedPeer(const RoundReport& report) {
+  return absl::c_any_of(report.refused, [](const Refusal& lost) {
+    return SaysDiverged(lost.reason);
+  });
 }
 
 double CpuSecondsOfCell(const std::string& folder) {

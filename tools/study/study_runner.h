@@ -50,22 +50,27 @@ using RunCells =
 // Returns true if a run's, trainer's or peer's failure reports divergence.
 bool SaysDiverged(absl::string_view reason);
 
-// What a study may have its own way. Each may be null, and is called by several
-// threads at once.
+// Returns true if a round has lost a gossip peer because it diverged. Real
+// peers continue without it, so the run itself does not fail.
+bool HasDivergedPeer(const RoundReport& report);
+
+// What a study may have its own way. Each function may be null, and is called
+// by several threads at once.
 struct CellRules {
   // In place of Simulate; leaves in options.folder what that does.
   std::function<absl::Status(SimulatorOptions options)> simulate;
   // Whether the cell is simulated even where the others are run by processes.
   std::function<bool(const Cell&)> only_simulated;
-  // Whether a cell that has failed so, as by diverging, is a result: it is not
-  // run again, and no failure of the study.
-  std::function<bool(const CellState&)> is_result;
+  // Whether a run that has diverged is a result: it is not run again, and is no
+  // failure of the study.
+  bool accepts_divergence = false;
   // Whether each cell's CPU time is saved for CpuSecondsOfCell.
   bool records_cpu_time = false;
 
   bool IsDone(const CellState& state) const {
     return state.kind == CellState::kFinished ||
-           (state.kind == CellState::kFailed && is_result && is_result(state));
+           (state.kind == CellState::kFailed && accepts_divergence &&
+            SaysDiverged(state.reason));
   }
 };
 

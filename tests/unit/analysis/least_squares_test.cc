@@ -30,17 +30,6 @@ TEST(LeastSquaresTest, AgreesWithTheCertifiedValuesOfNistsNorris) {
   EXPECT_NEAR(fit.r_squared, 0.999993745883712, 1e-13);
 }
 
-TEST(LeastSquaresTest, StudentsQuantilesAreThoseOfTheTables) {
-  // Abramowitz and Stegun, table 26.10.
-  EXPECT_NEAR(StudentTwoSided(0.95, 1), 12.706, 5e-4);
-  EXPECT_NEAR(StudentTwoSided(0.95, 2), 4.303, 5e-4);
-  EXPECT_NEAR(StudentTwoSided(0.95, 10), 2.228, 5e-4);
-  EXPECT_NEAR(StudentTwoSided(0.95, 120), 1.980, 5e-4);
-  EXPECT_NEAR(StudentTwoSided(0.99, 5), 4.032, 5e-4);
-  // With two degrees of freedom there is a closed form: t = p·√(2/(1 − p²)).
-  EXPECT_NEAR(StudentTwoSided(0.8, 2), 0.8 * std::sqrt(2 / (1 - 0.64)), 1e-12);
-}
-
 TEST(LeastSquaresTest, ALineIsFoundExactlyAndNothingElseIsFitted) {
   ASSERT_OK_AND_ASSIGN(const LineFit fit,
                        FitLine(std::vector<double>{1, 2, 3, 4},

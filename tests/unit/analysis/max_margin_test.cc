@@ -5,8 +5,10 @@
 
 #include <Eigen/Dense>
 #include <cmath>
+#include <numeric>
 
 #include "common/analysis/direction.h"
+#include "common/analysis/row_products.h"
 #include "common/data/generators.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/analysis/rows.h"
@@ -31,7 +33,11 @@ void ExpectProven(const SignedRows& rows, const MaxMargin& found,
   EXPECT_NEAR(*std::min_element(margins.begin(), margins.end()), 1, 1e-12);
   EXPECT_NEAR(found.margin * Norm(found.w), 1, 1e-12);
   EXPECT_THAT(found.alpha, Each(Ge(0)));
-  EXPECT_NEAR(MarginBound(rows, found.alpha) / found.margin, 1, 10 * tolerance);
+  // Any α >= 0 proves that no margin exceeds ‖Σ αz‖ / Σ α.
+  const double bound =
+      Norm(CombineRows(rows, found.alpha)) /
+      std::accumulate(found.alpha.begin(), found.alpha.end(), 0.0);
+  EXPECT_NEAR(bound / found.margin, 1, 10 * tolerance);
   // Where z·w > 1 the dual is 0.
   for (int64_t n = 0; n < rows.rows(); ++n) {
     if (margins[n] > 1 + 1e-3) {

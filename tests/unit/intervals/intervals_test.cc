@@ -46,6 +46,18 @@ TEST(DistributionsTest, CriticalValuesMatchScipy) {
   }
 }
 
+TEST(DistributionsTest, CriticalValuesMatchTablesAndClosedForms) {
+  // Abramowitz and Stegun, table 26.10.
+  EXPECT_NEAR(CriticalValue(0.05, 10), 2.228, 5e-4);
+  EXPECT_NEAR(CriticalValue(0.05, 120), 1.980, 5e-4);
+  EXPECT_NEAR(CriticalValue(0.01, 5), 4.032, 5e-4);
+  // One and two degrees of freedom have closed forms.
+  for (const double p : {0.8, 0.95}) {
+    EXPECT_NEAR(CriticalValue(1 - p, 1), std::tan(p * M_PI / 2), 1e-12);
+    EXPECT_NEAR(CriticalValue(1 - p, 2), p * std::sqrt(2 / (1 - p * p)), 1e-12);
+  }
+}
+
 TEST(DistributionsTest, ChiSquaredTailsMatchScipy) {
   for (const auto& [x, degrees, tail] : kChiSquaredTails) {
     EXPECT_NEAR(ChiSquaredTail(x, degrees) / tail, 1, 1e-7)

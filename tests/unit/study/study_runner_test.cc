@@ -9,6 +9,8 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "common/files/file_io.h"
+#include "server/run/run_files.h"
 #include "tests/support/status_matchers.h"
 #include "tools/study/cell_folder.h"
 #include "tools/study/implicit_bias/study_report.h"
@@ -201,10 +203,17 @@ TEST_F(StudyRunnerTest, ACellThatFailsIsToldAndRunAgain) {
     EXPECT_THAT(results->verdict[0],
                 HasSubstr("Failed runs: local_gd-L5-fixed0.1 ("));
   }
-  // Unless the study takes that for a result.
+  // A study can accept divergence as a result, but no other failure.
   StudyRunner::Options options = OptionsOf();
-  options.rules.is_result = [](const CellState&) { return true; };
+  options.rules.accepts_divergence = true;
+  EXPECT_FALSE(StudyRunner(study_.cells.cells, options).states()[2].reused);
+  const Cell& cell = study_.cells.cells[2];
+  const std::string folder = CellFolder(folder_, cell);
+  ASSERT_OK_AND_ASSIGN(v1::RunStatus status, EndOfCell(folder, cell));
+  status.set_detail("training diverged");
+  ASSERT_OK(ReplaceFile(folder + "/status.json", StatusJson(status)));
   EXPECT_TRUE(StudyRunner(study_.cells.cells, options).states()[2].reused);
+  EXPECT_FALSE(StudyRunner(study_.cells.cells, OptionsOf()).states()[2].reused);
 }
 
 TEST_F(StudyRunnerTest, CostGrowsWithStepsAndRounds) {

@@ -1,6 +1,5 @@
 #include "tools/study/compare/stages.h"
 
-#include <algorithm>
 #include <cmath>
 #include <utility>
 
@@ -9,7 +8,7 @@
 #include "common/base/status_macros.h"
 #include "common/costs/explain.h"
 #include "common/report/metrics_log.h"
-#include "tools/study/cell_folder.h"
+#include "tools/study/stage_runner.h"
 
 namespace parley::compare {
 namespace {
@@ -35,10 +34,7 @@ absl::StatusOr<Outcome> ReadOutcome(const std::string& folder,
   PARLEY_RETURN_IF_ERROR(ForEachRound(
       absl::StrCat(folder, "/", kMetricsFile), [&](RoundReport report) {
         bytes += static_cast<double>(report.bytes_up + report.bytes_down);
-        // Real gossip peers continue without one that has diverged.
-        for (const Refusal& lost : report.refused) {
-          peer_diverged |= gossips && SaysDiverged(lost.reason);
-        }
+        peer_diverged |= gossips && HasDivergedPeer(report);
         last = std::move(report);
       }));
   if (peer_diverged) return Outcome{.state = Outcome::kDiverged};
@@ -105,11 +101,10 @@ class Stages {
          std::vector<Comparison>* comparisons)
       : plan_(plan),
         compare_(plan.config.compare()),
-        folder_(folder),
-        run_(run),
+        runner_(folder, run),
         comparisons_(*comparisons) {}
 
-  absl::StatusOr<CellsEnd> Run() {
+  absl::Status Run() {
     for (Comparison& comparison : comparisons_) {
       for (Result& result : comparison.results) {
         if (!result.candidate->refusal.empty()) continue;
@@ -119,8 +114,7 @@ class Stages {
       }
     }
     PARLEY_RETURN_IF_ERROR(Tune());
-    PARLEY_RETURN_IF_ERROR(Repeat());
-    return std::move(end_);
+    return Repeat();
   }
 
  private:
@@ -145,30 +139,18 @@ class Stages {
   void Add(const Result& result, const Point& point, int repeat,
            Outcome* outcome) {
     if (std::optional<Cell> cell = CellAt(*result.candidate, point, repeat)) {
-      cells_.push_back(*std::move(cell));
-      outcomes_.push_back(outcome);
+      runner_.Add(*std::move(cell), outcome);
     }
   }
 
   absl::Status RunStage() {
-    std::vector<Cell> cells = std::exchange(cells_, {});
-    const std::vector<Outcome*> outcomes = std::exchange(outcomes_, {});
-    if (cells.empty()) return absl::OkStatus();
-    PARLEY_ASSIGN_OR_RETURN(const CellsEnd ran, run_(&cells));
-    end_.interrupted = ran.interrupted;
-    for (size_t i = 0; i < cells.size(); ++i) {
-      const CellState& state = end_.states.emplace_back(ran.states[i]);
-      if (state.kind == CellState::kFinished) {
-        PARLEY_ASSIGN_OR_RETURN(
-            *outcomes[i],
-            ReadOutcome(CellFolder(folder_, cells[i]), plan_.measure,
-                        cells[i].config.has_gossip()));
-      } else if (state.kind == CellState::kFailed) {
-        outcomes[i]->state =
-            Rules().IsDone(state) ? Outcome::kDiverged : Outcome::kFailed;
-      }
-    }
-    return absl::OkStatus();
+    return runner_.RunStage([this](const std::string& folder,
+                                   const v1::RunConfig& config,
+                                   Outcome* outcome) -> absl::Status {
+      PARLEY_ASSIGN_OR_RETURN(
+          *outcome, ReadOutcome(folder, plan_.measure, config.has_gossip()));
+      return absl::OkStatus();
+    });
   }
 
   absl::Status Tune() {
@@ -187,7 +169,7 @@ class Stages {
         }
       }
       PARLEY_RETURN_IF_ERROR(RunStage());
-      if (end_.interrupted) return absl::OkStatus();
+      if (runner_.interrupted()) return absl::OkStatus();
     }
     for (Result* result : results_) {
       const Point* best = BestTrial(*result, plan_.measure);
@@ -211,7 +193,7 @@ class Stages {
   absl::Status Repeat() {
     const int repeats = compare_.repeats();
     for (Result* result : results_) result->seeds.resize(repeats);
-    for (int seed = 1; seed <= repeats && !end_.interrupted; ++seed) {
+    for (int seed = 1; seed <= repeats && !runner_.interrupted(); ++seed) {
       for (Result* result : results_) {
         if (!result->tuned || result->dropped) continue;
         Add(*result, *result->tuned, seed, &result->seeds[seed - 1]);
@@ -219,7 +201,7 @@ class Stages {
       const bool drops =
           compare_.drop_losers() && seed >= kFewestToDrop && seed < repeats;
       if (drops || seed == repeats) PARLEY_RETURN_IF_ERROR(RunStage());
-      if (!drops || end_.interrupted) continue;
+      if (!drops || runner_.interrupted()) continue;
       for (Comparison& comparison : comparisons_) DropLosers(seed, &comparison);
     }
     return absl::OkStatus();
@@ -239,13 +221,9 @@ class Stages {
 
   const Plan& plan_;
   const v1::Compare& compare_;
-  const std::string& folder_;
-  const RunCells run_;
+  StageRunner<Outcome> runner_;
   std::vector<Comparison>& comparisons_;
-  std::vector<Result*> results_;    // of the candidates that are not refused
-  std::vector<Cell> cells_;         // of the next stage
-  std::vector<Outcome*> outcomes_;  // where their results go
-  CellsEnd end_;
+  std::vector<Result*> results_;  // of the candidates that are not refused
 };
 
 }  // namespace
@@ -262,17 +240,12 @@ bool Result::AtEdge(size_t grid) const {
 }
 
 Interval Result::Mean(double Outcome::*number) const {
-  std::vector<double> values(seeds.size());
-  for (size_t i = 0; i < values.size(); ++i) values[i] = seeds[i].*number;
-  return MeanInterval(values);
+  return MeanInterval(FieldOfRuns(seeds, number));
 }
 
 Interval Result::Minus(const Result& other, double Outcome::*number) const {
-  std::vector<double> values(std::min(seeds.size(), other.seeds.size()));
-  for (size_t i = 0; i < values.size(); ++i) {
-    values[i] = seeds[i].*number - other.seeds[i].*number;
-  }
-  return MeanInterval(values);
+  return MeanInterval(Differences(FieldOfRuns(seeds, number),
+                                  FieldOfRuns(other.seeds, number)));
 }
 
 const Result& Comparison::Baseline() const {
@@ -297,18 +270,8 @@ const Result* Comparison::Leader(const MeasureKind& measure,
   return leader;
 }
 
-CellRules Rules() {
-  CellRules rules;
-  rules.is_result = [](const CellState& state) {
-    return SaysDiverged(state.reason);
-  };
-  rules.records_cpu_time = true;
-  return rules;
-}
-
-absl::StatusOr<CellsEnd> RunStages(const Plan& plan, const std::string& folder,
-                                   RunCells run,
-                                   std::vector<Comparison>* comparisons) {
+absl::Status RunStages(const Plan& plan, const std::string& folder,
+                       RunCells run, std::vector<Comparison>* comparisons) {
   for (const Candidate& candidate : plan.candidates) {
     if (comparisons->empty() ||
         comparisons->back().scenario != candidate.scenario) {

@@ -8,8 +8,8 @@
 #include <string>
 #include <vector>
 
-#include "absl/status/statusor.h"
-#include "common/analysis/interval.h"
+#include "absl/status/status.h"
+#include "common/statistics/interval.h"
 #include "tools/study/compare/plan.h"
 #include "tools/study/study_runner.h"
 
@@ -62,15 +62,11 @@ struct Comparison {
                        int seeds) const;
 };
 
-// Returns rules that accept divergence as a result and record CPU time.
-CellRules Rules();
-
 // Runs the plan's cells in `folder`, and stores the available results, which
-// point into `plan`. Returns the final states of all cells. Fails if `run`
-// fails or a finished cell's output cannot be used.
-absl::StatusOr<CellsEnd> RunStages(const Plan& plan, const std::string& folder,
-                                   RunCells run,
-                                   std::vector<Comparison>* comparisons);
+// point into `plan`. Fails if `run` fails or a finished cell's output cannot be
+// used.
+absl::Status RunStages(const Plan& plan, const std::string& folder,
+                       RunCells run, std::vector<Comparison>* comparisons);
 
 }  // namespace parley::compare
 

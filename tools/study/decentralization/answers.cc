@@ -303,7 +303,7 @@ Evidence OfAmount(const SettingResult& setting) {
   std::vector<std::pair<double, const ArmResult*>> order;
   for (const ArmResult& arm : setting.arms) {
     const double trace =
-        MeanInterval(Column(arm.Tuned(), &RunResult::consensus)).mean;
+        MeanInterval(FieldOfRuns(arm.Tuned(), &RunResult::consensus)).mean;
     if (IsGossip(arm.arm)) order.emplace_back(std::fmax(trace, 0), &arm);
   }
   absl::c_sort(order);

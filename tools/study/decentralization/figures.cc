@@ -49,9 +49,9 @@ Figure AccuracyByBatch(const Results& results) {
          {results.LeadingArm(), std::string(kCentralized)}) {
       Points points;
       for (const SettingResult* setting : settings) {
-        points.emplace_back(points.size(),
-                            MeanInterval(Column(setting->Find(label)->Tuned(),
-                                                &RunResult::accuracy)));
+        points.emplace_back(points.size(), MeanInterval(FieldOfRuns(
+                                               setting->Find(label)->Tuned(),
+                                               &RunResult::accuracy)));
       }
       panel.series.push_back({label, Figure::Style::kJoined, points});
     }
@@ -77,7 +77,7 @@ Points AlongPath(const Runs& runs, double Measured::*x, double Measured::*y) {
 
 Points AdvantagePoint(const SettingResult& setting, const ArmResult& arm) {
   if (!arm.arm.has_topology()) return {};
-  return {{MeanInterval(Column(arm.Tuned(), &RunResult::consensus)).mean,
+  return {{MeanInterval(FieldOfRuns(arm.Tuned(), &RunResult::consensus)).mean,
            MeanInterval(Gains(arm.Tuned(), setting.centralized().Tuned()))}};
 }
 

@@ -168,14 +168,12 @@ absl::Status RunInLockstep(const SimulatorOptions& options) {
 }
 
 CellRules Rules() {
-  return {
-      .simulate = RunInLockstep,
-      .only_simulated =
-          [](const Cell& cell) {
-            return NoiseOf(cell.config) != Arm::NOISE_UNSPECIFIED;
-          },
-      .is_result =
-          [](const CellState& state) { return SaysDiverged(state.reason); }};
+  return {.simulate = RunInLockstep,
+          .only_simulated =
+              [](const Cell& cell) {
+                return NoiseOf(cell.config) != Arm::NOISE_UNSPECIFIED;
+              },
+          .accepts_divergence = true};
 }
 
 }  // namespace parley::decentralization

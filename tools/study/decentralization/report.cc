@@ -35,7 +35,7 @@ ReportPage::Table TableOf(const SettingResult& setting) {
         fitted.push_back(run.path.back().accuracy);
       }
       const Interval accuracy =
-          MeanInterval(Column(runs, &RunResult::accuracy));
+          MeanInterval(FieldOfRuns(runs, &RunResult::accuracy));
       const bool compared = &runs != &baseline;
       table.rows.push_back(
           {arm.arm.label(),
@@ -43,10 +43,10 @@ ReportPage::Table TableOf(const SettingResult& setting) {
                         step_size == arm.best ? "" : " (best for gossip)"),
            absl::StrCat(accuracy.count), InWords(accuracy),
            compared ? PointsInWords(MeanInterval(Gains(runs, baseline))) : "",
-           InWords(MeanInterval(Column(runs, &RunResult::loss))),
+           InWords(MeanInterval(FieldOfRuns(runs, &RunResult::loss))),
            InWords(MeanInterval(trained).mean),
            InWords(MeanInterval(fitted).mean),
-           InWords(MeanInterval(Column(runs, &RunResult::consensus)).mean),
+           InWords(MeanInterval(FieldOfRuns(runs, &RunResult::consensus)).mean),
            compared ? InWords(RatioAtEqualLoss(runs, baseline,
                                                &Measured::scale_free_sharpness))
                     : ""});

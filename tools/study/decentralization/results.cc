@@ -64,22 +64,9 @@ std::vector<const SettingResult*> Results::ByBatch(bool scaled) const {
   return found;
 }
 
-std::vector<double> Column(const Runs& runs, double RunResult::*number) {
-  std::vector<double> column;
-  for (const RunResult& run : runs) column.push_back(run.*number);
-  return column;
-}
-
-std::vector<double> Differences(const std::vector<double>& a,
-                                const std::vector<double>& b) {
-  std::vector<double> differences(std::min(a.size(), b.size()));
-  for (size_t i = 0; i < differences.size(); ++i) differences[i] = a[i] - b[i];
-  return differences;
-}
-
 std::vector<double> Gains(const Runs& a, const Runs& b) {
-  return Differences(Column(a, &RunResult::accuracy),
-                     Column(b, &RunResult::accuracy));
+  return Differences(FieldOfRuns(a, &RunResult::accuracy),
+                     FieldOfRuns(b, &RunResult::accuracy));
 }
 
 Interval RatioAtEqualLoss(const Runs& a, const Runs& b,

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "common/analysis/interval.h"
+#include "common/statistics/interval.h"
 #include "tools/study/decentralization/plan.h"
 #include "tools/study/figure.h"
 
@@ -27,7 +27,8 @@ struct Measured {
 
 // Numbers are NaN unless the run has finished.
 struct RunResult {
-  enum State { kOpen, kFinished, kDiverged };
+  // A failed run counts as open, because resuming the study repeats it.
+  enum State { kOpen, kFinished, kDiverged, kFailed = kOpen };
 
   std::string cell = {};
   State state = kOpen;
@@ -80,11 +81,6 @@ struct Results {
   std::vector<const SettingResult*> ByBatch(bool scaled) const;
 };
 
-// Returns one field of each run.
-std::vector<double> Column(const Runs& runs, double RunResult::*number);
-// Returns a − b for each seed; empty if either input is empty.
-std::vector<double> Differences(const std::vector<double>& a,
-                                const std::vector<double>& b);
 // Returns the Differences in accuracy, in percentage points.
 std::vector<double> Gains(const Runs& a, const Runs& b);
 

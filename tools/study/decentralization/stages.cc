@@ -12,8 +12,7 @@
 #include "common/setup/start.h"
 #include "server/round/run_model.h"
 #include "tools/sim/part_trainers.h"
-#include "tools/study/cell_folder.h"
-#include "tools/study/decentralization/lockstep_run.h"
+#include "tools/study/stage_runner.h"
 
 namespace parley::decentralization {
 namespace {
@@ -47,106 +46,83 @@ void TakeRound(const v1::RunConfig& config, const RoundReport& report,
        .accuracy = 100 * NumberOf(numbers, "accuracy")});
 }
 
-// Cells, and where what comes of each is to go.
-class Stage {
- public:
-  void Add(v1::RunConfig run, RunResult* result) {
-    result->cell = run.name();
-    const auto [first, is_new] = by_name_.emplace(run.name(), result);
-    if (!is_new) {
-      shared_.emplace_back(first->second, result);
-      return;
-    }
-    cells_.push_back(CellOf(std::move(run)));
-    results_.push_back(result);
+// Evaluates a tuning run's model on the held-out rows. They are the same in all
+// tuning runs, so `trainers` is created once.
+absl::Status Validate(const std::string& folder, const v1::RunConfig& config,
+                      MakeTrainer& trainers, RunResult* run) {
+  if (!trainers) {
+    PARLEY_ASSIGN_OR_RETURN(trainers, PartTrainers(config, nullptr));
   }
+  PARLEY_ASSIGN_OR_RETURN(const ParameterSpec spec, ModelSpecOf(config));
+  PARLEY_ASSIGN_OR_RETURN(const ParameterVector model,
+                          LoadRunModel(folder, spec));
+  EvalSums sums;
+  for (int part = 0; part < config.data().partition().parts(); ++part) {
+    PARLEY_ASSIGN_OR_RETURN(const std::unique_ptr<Trainer> trainer,
+                            trainers(part));
+    PARLEY_ASSIGN_OR_RETURN(TrainResult found, trainer->Evaluate({}, model));
+    sums.Add({found.examples, found.examples * found.metrics["loss"],
+              std::round(found.examples * found.metrics["accuracy"])});
+  }
+  run->accuracy = 100 * sums.correct / sums.examples;
+  run->loss = sums.loss / sums.examples;
+  return absl::OkStatus();
+}
 
-  absl::Status Run(const std::string& folder, RunCells run, CellsEnd* end) {
-    if (cells_.empty() || end->interrupted) return absl::OkStatus();
-    PARLEY_ASSIGN_OR_RETURN(const CellsEnd ran, run(&cells_));
-    end->interrupted = ran.interrupted;
-    for (size_t i = 0; i < cells_.size(); ++i) {
-      end->states.push_back(ran.states[i]);
-      if (ran.states[i].kind != CellState::kFinished) {
-        if (Rules().IsDone(ran.states[i]))
-          results_[i]->state = RunResult::kDiverged;
-        continue;
-      }
-      const std::string path = CellFolder(folder, cells_[i]);
-      if (const absl::Status read = Read(path, cells_[i].config, results_[i]);
-          !read.ok()) {
-        return {read.code(), absl::StrCat(read.message(), "; remove ", path,
-                                          " to repeat this run")};
-      }
-    }
-    for (const auto& [from, to] : shared_) *to = *from;
+absl::Status ReadRunResult(const std::string& folder,
+                           const v1::RunConfig& config, MakeTrainer& trainers,
+                           RunResult* run) {
+  // Processes go on without a peer or an edge, to another model.
+  bool diverged = false, disturbed = false;
+  const auto take = [&](const RoundReport& report) {
+    TakeRound(config, report, run);
+    disturbed |= NumberOf(report.metrics, kLostEdges) > 0;
+    diverged |= HasDivergedPeer(report);
+  };
+  PARLEY_RETURN_IF_ERROR(
+      ForEachRound(absl::StrCat(folder, "/", kMetricsFile), take));
+  if (diverged) {
+    *run = {run->cell, RunResult::kDiverged};
     return absl::OkStatus();
   }
-
- private:
-  absl::Status Read(const std::string& folder, const v1::RunConfig& config,
-                    RunResult* run) {
-    // Processes go on without a peer or an edge, to another model.
-    bool diverged = false, disturbed = false;
-    const auto take = [&](const RoundReport& report) {
-      TakeRound(config, report, run);
-      disturbed |= NumberOf(report.metrics, kLostEdges) > 0;
-      for (const Refusal& lost : report.refused)
-        diverged |= SaysDiverged(lost.reason);
-    };
-    PARLEY_RETURN_IF_ERROR(
-        ForEachRound(absl::StrCat(folder, "/", kMetricsFile), take));
-    if (diverged) {
-      *run = {run->cell, RunResult::kDiverged};
-      return absl::OkStatus();
-    }
-    if (disturbed)
-      return absl::AbortedError(
-          "the study cannot use a run in which model exchanges between peers "
-          "failed");
-    if (!run->consensus_curve.contains(config.stop().rounds())) {
-      return absl::DataLossError(absl::StrCat(
-          kMetricsFile, " is incomplete: it has no record of the last round"));
-    }
-    std::vector<double> curve;
-    curve.reserve(run->consensus_curve.size());
-    for (const auto& [round, trace] : run->consensus_curve)
-      curve.push_back(trace);
-    run->consensus = MeanInterval(curve).mean;
-    run->state = RunResult::kFinished;
-    return config.data().has_test() ? absl::OkStatus()
-                                    : Validate(folder, config, run);
+  if (disturbed)
+    return absl::AbortedError(
+        "the study cannot use a run in which model exchanges between peers "
+        "failed");
+  if (!run->consensus_curve.contains(config.stop().rounds())) {
+    return absl::DataLossError(absl::StrCat(
+        kMetricsFile, " is incomplete: it has no record of the last round"));
   }
+  std::vector<double> curve;
+  curve.reserve(run->consensus_curve.size());
+  for (const auto& [round, trace] : run->consensus_curve)
+    curve.push_back(trace);
+  run->consensus = MeanInterval(curve).mean;
+  run->state = RunResult::kFinished;
+  return config.data().has_test() ? absl::OkStatus()
+                                  : Validate(folder, config, trainers, run);
+}
 
-  // The average on all rows that were kept apart: the same in all of the grid.
-  absl::Status Validate(const std::string& folder, const v1::RunConfig& config,
-                        RunResult* run) {
-    if (!trainers_) {
-      PARLEY_ASSIGN_OR_RETURN(trainers_, PartTrainers(config, nullptr));
-    }
-    PARLEY_ASSIGN_OR_RETURN(const ParameterSpec spec, ModelSpecOf(config));
-    PARLEY_ASSIGN_OR_RETURN(const ParameterVector model,
-                            LoadRunModel(folder, spec));
-    EvalSums sums;
-    for (int part = 0; part < config.data().partition().parts(); ++part) {
-      PARLEY_ASSIGN_OR_RETURN(const std::unique_ptr<Trainer> trainer,
-                              trainers_(part));
-      PARLEY_ASSIGN_OR_RETURN(TrainResult found, trainer->Evaluate({}, model));
-      sums.Add({found.examples, found.examples * found.metrics["loss"],
-                std::round(found.examples * found.metrics["accuracy"])});
-    }
-    run->accuracy = 100 * sums.correct / sums.examples;
-    run->loss = sums.loss / sums.examples;
-    return absl::OkStatus();
-  }
+using Runner = StageRunner<RunResult>;
 
-  std::vector<Cell> cells_;
-  std::vector<RunResult*> results_;
-  std::map<std::string, RunResult*> by_name_;
-  // Both protocols share a run if they arrive at the same step size.
-  std::vector<std::pair<const RunResult*, RunResult*>> shared_;
-  MakeTrainer trainers_;
-};
+// Both protocols share a run if they arrive at the same step size.
+void AddRun(v1::RunConfig run, RunResult* result, Runner& runner) {
+  result->cell = run.name();
+  runner.Add(CellOf(std::move(run)), result);
+}
+
+absl::Status RunStage(Runner& runner) {
+  MakeTrainer trainers;
+  return runner.RunStage([&trainers](const std::string& folder,
+                                     const v1::RunConfig& config,
+                                     RunResult* run) {
+    const absl::Status read = ReadRunResult(folder, config, trainers, run);
+    if (read.ok()) return absl::OkStatus();
+    return absl::Status(read.code(),
+                        absl::StrCat(read.message(), "; remove ", folder,
+                                     " to repeat this run"));
+  });
+}
 
 // By accuracy, and of equals by loss.
 std::optional<double> BestOf(const v1::Decentralization& sweep,
@@ -180,7 +156,7 @@ void ChooseSeeds(const v1::Decentralization& sweep, const Setting& setting,
   }
 }
 
-Stage GridStage(Results* results) {
+absl::Status RunGrid(Runner& runner, Results* results) {
   const v1::StudyConfig& study = results->study;
   const auto& grid = study.decentralization().step_size();
   for (const Setting& setting : SettingsOf(study)) {
@@ -190,41 +166,40 @@ Stage GridStage(Results* results) {
           {arm, Runs(setting.scaled ? 0 : grid.size())});
     }
   }
-  Stage stage;
   for (auto& [setting, arms] : results->settings) {
     for (ArmResult& arm : arms) {
       for (int i = 0; i < std::ssize(arm.grid); ++i)
-        stage.Add(RunOf(study, setting, arm.arm, grid[i], 0), &arm.grid[i]);
+        AddRun(RunOf(study, setting, arm.arm, grid[i], 0), &arm.grid[i],
+               runner);
     }
   }
-  return stage;
+  return RunStage(runner);
 }
 
 // Seed by seed, so that a study that is interrupted has pairs.
-Stage SeedStage(Results* results) {
+absl::Status RunSeeds(Runner& runner, Results* results) {
   const v1::StudyConfig& study = results->study;
   for (SettingResult& setting : results->settings)
     ChooseSeeds(study.decentralization(), setting.setting, &setting.arms);
-  Stage stage;
   for (int i = 0; i < study.decentralization().repeats(); ++i) {
     for (auto& [setting, arms] : results->settings) {
       for (ArmResult& arm : arms) {
         for (auto& [step_size, runs] : arm.seeds)
-          stage.Add(RunOf(study, setting, arm.arm, step_size, i + 1), &runs[i]);
+          AddRun(RunOf(study, setting, arm.arm, step_size, i + 1), &runs[i],
+                 runner);
       }
     }
   }
-  return stage;
+  return RunStage(runner);
 }
 
 }  // namespace
 
-absl::StatusOr<CellsEnd> RunStages(const std::string& folder, RunCells run,
-                                   Results* results) {
-  CellsEnd end;
-  PARLEY_RETURN_IF_ERROR(GridStage(results).Run(folder, run, &end));
-  PARLEY_RETURN_IF_ERROR(SeedStage(results).Run(folder, run, &end));
-  return end;
+absl::Status RunStages(const std::string& folder, RunCells run,
+                       Results* results) {
+  Runner runner(folder, run);
+  PARLEY_RETURN_IF_ERROR(RunGrid(runner, results));
+  return RunSeeds(runner, results);
 }
 
 std::vector<Cell> CellsNamed(const v1::StudyConfig& study,

@@ -5,17 +5,17 @@
 #include <string>
 #include <vector>
 
-#include "absl/status/statusor.h"
+#include "absl/status/status.h"
 #include "tools/study/decentralization/results.h"
 #include "tools/study/study_runner.h"
 
 namespace parley::decentralization {
 
 // Runs results->study in `folder` and stores the available results in
-// results->settings. Returns the final states of both stages' cells. Fails if
-// `run` fails or a finished cell's output cannot be read.
-absl::StatusOr<CellsEnd> RunStages(const std::string& folder, RunCells run,
-                                   Results* results);
+// results->settings. Fails if `run` fails or a finished cell's output cannot be
+// read.
+absl::Status RunStages(const std::string& folder, RunCells run,
+                       Results* results);
 
 // Returns the cells with these names, among all that either stage could run.
 std::vector<Cell> CellsNamed(const v1::StudyConfig& study,

@@ -7,8 +7,8 @@
 #include <vector>
 
 #include "absl/types/span.h"
-#include "common/analysis/interval.h"
 #include "common/config/ranges.h"
+#include "common/statistics/interval.h"
 #include "tools/study/cells.h"
 
 namespace parley {

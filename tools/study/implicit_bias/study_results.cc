@@ -10,7 +10,6 @@
 #include "common/base/status_macros.h"
 #include "common/config/local_options.h"
 #include "common/features/aggregation_traits.h"
-#include "common/files/file_io.h"
 #include "common/files/parameter_file.h"
 #include "common/report/metrics_log.h"
 #include "common/setup/build.h"
@@ -349,15 +348,13 @@ absl::StatusOr<StudyResults> ReadStudyResults(
     }
     StudySet& set = results.sets[result.set];
     if (set.facts.has_value() && set.facts->reference != "none") continue;
-    const auto file = FileReader::Open(absl::StrCat(own, "/", kDirectionFile));
-    if (!file.ok()) continue;
-    PARLEY_ASSIGN_OR_RETURN(const std::string text,
-                            (*file)->Read(0, (*file)->size()));
-    PARLEY_ASSIGN_OR_RETURN(DirectionFacts facts, DirectionFactsFromJson(text));
+    auto facts = ReadDirection(absl::StrCat(own, "/", kDirectionFile));
+    if (absl::IsNotFound(facts.status())) continue;
+    PARLEY_RETURN_IF_ERROR(facts.status());
     // Exact solutions are of the exponential loss, of which no minimum is
     // computed; a cell with the logistic one may follow.
-    if (set.facts.has_value() && facts.reference == "none") continue;
-    set.facts = std::move(facts);
+    if (set.facts.has_value() && facts->reference == "none") continue;
+    set.facts = *std::move(facts);
     PARLEY_RETURN_IF_ERROR(Analyse(cell.config, in_full, &set));
   }
   for (size_t i = 0; i < results.cells.size(); ++i) {

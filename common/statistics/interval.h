@@ -1,9 +1,10 @@
 // Confidence intervals for a mean over independent repetitions, such as seeds.
-#ifndef PARLEY_COMMON_ANALYSIS_INTERVAL_H_
-#define PARLEY_COMMON_ANALYSIS_INTERVAL_H_
+#ifndef PARLEY_COMMON_STATISTICS_INTERVAL_H_
+#define PARLEY_COMMON_STATISTICS_INTERVAL_H_
 
 #include <cstdint>
 #include <limits>
+#include <vector>
 
 #include "absl/types/span.h"
 
@@ -34,6 +35,20 @@ Interval MeanInterval(absl::Span<const double> values);
 // logarithms. Values <= 0 are also skipped.
 Interval GeometricInterval(absl::Span<const double> values);
 
+// Returns one field of each run.
+template <typename Run>
+std::vector<double> FieldOfRuns(const std::vector<Run>& runs,
+                                double Run::*field) {
+  std::vector<double> values;
+  values.reserve(runs.size());
+  for (const Run& run : runs) values.push_back(run.*field);
+  return values;
+}
+
+// Returns a − b for each repetition that both have.
+std::vector<double> Differences(const std::vector<double>& a,
+                                const std::vector<double>& b);
+
 }  // namespace parley
 
-#endif  // PARLEY_COMMON_ANALYSIS_INTERVAL_H_
+#endif  // PARLEY_COMMON_STATISTICS_INTERVAL_H_

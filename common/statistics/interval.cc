@@ -1,17 +1,21 @@
-#include "common/analysis/interval.h"
+#include "common/statistics/interval.h"
 
+#include <algorithm>
 #include <cmath>
 #include <vector>
 
-#include "common/analysis/least_squares.h"
+#include "common/statistics/distributions.h"
 
 namespace parley {
 namespace {
 
 // It is found by bisection, and a band asks for the same at every point.
 double Student95(double freedom) {
+  // Another tolerance would change the last digits in a finished study's files.
+  constexpr double kTolerance = 1e-14;
   thread_local double last_freedom = 0, last = 0;
-  if (freedom != last_freedom) last = StudentTwoSided(0.95, freedom);
+  if (freedom != last_freedom)
+    last = CriticalValue(1 - 0.95, freedom, kTolerance);
   last_freedom = freedom;
   return last;
 }
@@ -41,6 +45,13 @@ Interval GeometricInterval(absl::Span<const double> values) {
   for (const double x : values) logarithms.push_back(std::log(x));
   const Interval of = MeanInterval(logarithms);
   return {of.count, std::exp(of.mean), std::exp(of.low), std::exp(of.high)};
+}
+
+std::vector<double> Differences(const std::vector<double>& a,
+                                const std::vector<double>& b) {
+  std::vector<double> differences(std::min(a.size(), b.size()));
+  for (size_t i = 0; i < differences.size(); ++i) differences[i] = a[i] - b[i];
+  return differences;
 }
 
 }  // namespace parley

@@ -1,5 +1,3 @@
-#include "common/analysis/interval.h"
-
 #include <gtest/gtest.h>
 
 #include <cmath>
@@ -8,6 +6,7 @@
 #include "absl/functional/function_ref.h"
 #include "common/analysis/centralized_descent.h"
 #include "common/analysis/implicit_bias_theory.h"
+#include "common/statistics/interval.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/analysis/rows.h"
 
