@@ -40,6 +40,13 @@ class Json {
       : Json(value.has_value() ? Json(*value) : Json()) {}
 
   static Json Array();
+  // Returns an array of the values in a container.
+  template <typename Values>
+  static Json Array(const Values& values) {
+    Json array = Array();
+    for (const auto& value : values) array.Add(value);
+    return array;
+  }
   static Json Object();
 
   // Takes one whole document: no comments, no key twice in an object, valid

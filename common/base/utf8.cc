@@ -32,6 +32,18 @@ bool IsUtf8(absl::string_view text) {
   return true;
 }
 
+size_t CountCharacters(absl::string_view text) {
+  size_t count = 0;
+  for (const char c : text) count += (c & 0xC0) != 0x80;
+  return count;
+}
+
+absl::string_view Utf8Prefix(absl::string_view text, size_t bytes) {
+  if (text.size() <= bytes) return text;
+  while (bytes > 0 && (text[bytes] & 0xC0) == 0x80) --bytes;
+  return text.substr(0, bytes);
+}
+
 std::string ToUtf8(absl::string_view text) {
   std::string valid;
   valid.reserve(text.size());

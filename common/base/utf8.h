@@ -18,6 +18,13 @@ size_t Utf8Length(absl::string_view text);
 
 bool IsUtf8(absl::string_view text);
 
+// Returns the number of characters in `text`.
+size_t CountCharacters(absl::string_view text);
+
+// Returns the first `bytes` bytes of `text`, or fewer if that would split a
+// character.
+absl::string_view Utf8Prefix(absl::string_view text, size_t bytes);
+
 // Returns `text` with each invalid byte replaced by U+FFFD.
 std::string ToUtf8(absl::string_view text);
 

@@ -227,14 +227,12 @@ absl::StatusOr<std::string> SafetensorsHead(const ParameterSpec& spec,
           absl::StrCat("a tensor named ", kMetadata,
                        " cannot be written as safetensors; use .npz instead"));
     }
-    Json shape = Json::Array();
-    for (const int64_t extent : tensor.shape) shape.Add(extent);
     Json place = Json::Array();
     place.Add(spec.offset(i) * size);
     place.Add((spec.offset(i) + tensor.elements()) * size);
     Json entry = Json::Object();
     entry.Set("dtype", spec.dtype() == DType::kFloat32 ? "F32" : "F64")
-        .Set("shape", std::move(shape))
+        .Set("shape", Json::Array(tensor.shape))
         .Set("data_offsets", std::move(place));
     entries.Set(tensor.name, std::move(entry));
   }

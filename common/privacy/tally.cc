@@ -12,14 +12,6 @@ namespace {
 // as many bits as an ExactSum, whose digits are half words.
 constexpr uint32_t kRealWidth = 35;
 
-void Negate(absl::Span<uint64_t> number) {
-  bool carry = true;
-  for (uint64_t& word : number) {
-    word = ~word + carry;
-    carry = carry && word == 0;
-  }
-}
-
 // Adds `other` to each number, or its complement plus 1 to subtract it.
 void AddNumbers(absl::Span<const uint64_t> other, bool subtract,
                 Tally::Entry& entry) {
@@ -36,6 +28,14 @@ void AddNumbers(absl::Span<const uint64_t> other, bool subtract,
 }
 
 }  // namespace
+
+void NegateWords(absl::Span<uint64_t> number) {
+  bool carry = true;
+  for (uint64_t& word : number) {
+    word = ~word + carry;
+    carry = carry && word == 0;
+  }
+}
 
 void Tally::Entry::Add(absl::Span<const uint64_t> other) {
   AddNumbers(other, /*subtract=*/false, *this);
@@ -96,7 +96,7 @@ void Tally::SetReals(absl::string_view name, absl::Span<const ExactSum> reals) {
       number[place / 2] |= digit << (32 * (place % 2));
       ++place;
     }
-    if (real.negative()) Negate(number);
+    if (real.negative()) NegateWords(number);
   }
   entries_[std::string(name)] = std::move(entry);
 }
@@ -110,7 +110,7 @@ std::vector<ExactSum> Tally::Reals(absl::string_view name) const {
     auto number = absl::MakeSpan(words).subspan(first, kRealWidth);
     v1::ExactSum real;
     real.set_negative(number.back() >> 63 != 0);
-    if (real.negative()) Negate(number);
+    if (real.negative()) NegateWords(number);
     for (const uint64_t word : number) {
       real.add_digit(static_cast<uint32_t>(word));
       real.add_digit(static_cast<uint32_t>(word >> 32));

@@ -18,6 +18,9 @@ namespace parley {
 // SCAFFOLD's entry: the weight of a client that has no control variate yet.
 inline constexpr char kNewWeightEntry[] = "new_weight";
 
+// Negates a two's complement number whose lowest word comes first.
+void NegateWords(absl::Span<uint64_t> number);
+
 // The names and sizes of the entries are public even in a secure sum, so they
 // must not depend on a client's data. A sum keeps only the entries that all its
 // terms have. Thread-compatible.

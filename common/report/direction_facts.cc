@@ -101,12 +101,6 @@ std::vector<std::string> SentencesOf(const DirectionFacts& facts) {
   return words;
 }
 
-Json Sentences(const std::vector<std::string>& words) {
-  Json list = Json::Array();
-  for (const std::string& sentence : words) list.Add(sentence);
-  return list;
-}
-
 std::string ToJsonText(const DirectionFacts& facts) {
   Json json = Json::Object();
   json.Set("rows", facts.rows)
@@ -127,7 +121,7 @@ std::string ToJsonText(const DirectionFacts& facts) {
       .Set("centralized", facts.centralized)
       .Set("local_steps", facts.local_steps)
       .Set("start_hash", absl::StrFormat("%016x", facts.start_hash))
-      .Set("words", Sentences(SentencesOf(facts)));
+      .Set("words", Json::Array(SentencesOf(facts)));
   return json.ToString() + "\n";
 }
 

@@ -62,7 +62,6 @@ std::vector<std::string> SentencesOf(const DirectionFacts& facts);
 // InvalidArgument: direction.json is damaged.
 absl::StatusOr<std::vector<std::string>> ReadDirectionWords(
     const std::string& folder);
-Json Sentences(const std::vector<std::string>& words);  // a list
 
 }  // namespace parley
 

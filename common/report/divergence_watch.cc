@@ -7,6 +7,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "common/base/map_lookup.h"
 #include "common/measures/personal_measures.h"
 
 namespace parley {
@@ -45,12 +46,6 @@ std::string DivergenceAdvice(const v1::RunConfig& config) {
   return absl::StrCat(". Try a smaller step size", other);
 }
 
-std::optional<double> ValueNamed(const std::map<std::string, double>& values,
-                                 const char* name) {
-  const auto found = values.find(name);
-  return found == values.end() ? std::nullopt : std::optional(found->second);
-}
-
 void KeepLatest(double value, size_t most, std::deque<double>& values) {
   values.push_back(std::isnan(value) ? std::numeric_limits<double>::infinity()
                                      : value);
@@ -74,12 +69,12 @@ std::optional<std::string> DivergenceWatch::Add(const RoundReport& report) {
   if (!report.epsilon) {  // Otherwise the clients' evaluations are noised.
     AddLoss("held-out loss", report.held_out.loss, report.round);
     AddLoss("personal models' loss",
-            ValueNamed(report.held_out.measures, kPersonalLoss), report.round);
+            FindValue(report.held_out.measures, kPersonalLoss), report.round);
   }
   // A peer without a coordinator knows only its neighbours.
   std::optional<double> distance =
-      ValueNamed(report.metrics, kConsensusDistance);
-  if (!distance) distance = ValueNamed(report.metrics, kNeighbourDistance);
+      FindValue(report.metrics, kConsensusDistance);
+  if (!distance) distance = FindValue(report.metrics, kNeighbourDistance);
   if (distance && gossips_) {
     KeepLatest(*distance, size_t{kBlocks} * kBlockRounds, distances_);
     drifting_rounds_ = PeersDriftApart() ? drifting_rounds_ + 1 : 0;

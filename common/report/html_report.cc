@@ -14,16 +14,12 @@ namespace parley {
 namespace {
 
 Json LabelsOf(const ReportRun& run) {
-  Json names = Json::Array();
-  for (const double label : run.labels.labels) names.Add(label);
   Json counts = Json::Array();
   for (const std::vector<int64_t>& part : run.labels.counts) {
-    Json row = Json::Array();
-    for (const int64_t count : part) row.Add(count);
-    counts.Add(std::move(row));
+    counts.Add(Json::Array(part));
   }
   Json json = Json::Object();
-  json.Set("names", std::move(names))
+  json.Set("names", Json::Array(run.labels.labels))
       .Set("counts", std::move(counts))
       .Set("parts", run.parts)
       .Set("why", run.labels_why);
@@ -37,21 +33,20 @@ std::string ReportJson(absl::Span<const ReportRun> runs) {
       absl::StrCat("{\"version\":", Json(kVersion).ToString(), ",\"runs\":[");
   const char* separator = "";
   for (const ReportRun& run : runs) {
-    absl::StrAppend(
-        &json, separator, "{\"name\":", Json(run.name).ToString(),
-        ",\"state\":", Json(run.state).ToString(),
-        ",\"reason\":", Json(run.reason).ToString(),
-        ",\"planned\":", run.planned_rounds,
-        ",\"run_file\":", Json(run.run_file).ToString(),
-        ",\"classes\":", Sentences(run.classes).ToString(),
-        ",\"labels\":", LabelsOf(run).ToString(),
-        ",\"direction\":", Sentences(run.direction).ToString(),
-        ",\"privacy\":", Sentences(run.privacy).ToString(),
-        ",\"warnings\":", Sentences(run.warnings).ToString(),
-        ",\"description\":", run.description.ToString(),
-        ",\"fit\":", run.fit.ToString(),
-        ",\"gossip\":", run.gossip ? ToJsonText(*run.gossip) : "null", ",",
-        run.history.ToJsonMembers(), "}");
+    absl::StrAppend(&json, separator, "{\"name\":", Json(run.name).ToString(),
+                    ",\"state\":", Json(run.state).ToString(),
+                    ",\"reason\":", Json(run.reason).ToString(),
+                    ",\"planned\":", run.planned_rounds,
+                    ",\"run_file\":", Json(run.run_file).ToString(),
+                    ",\"classes\":", Json::Array(run.classes).ToString(),
+                    ",\"labels\":", LabelsOf(run).ToString(),
+                    ",\"direction\":", Json::Array(run.direction).ToString(),
+                    ",\"privacy\":", Json::Array(run.privacy).ToString(),
+                    ",\"warnings\":", Json::Array(run.warnings).ToString(),
+                    ",\"description\":", run.description.ToString(),
+                    ",\"fit\":", run.fit.ToString(), ",\"gossip\":",
+                    run.gossip ? ToJsonText(*run.gossip) : "null", ",",
+                    run.history.ToJsonMembers(), "}");
     separator = ",";
   }
   json += "]}";

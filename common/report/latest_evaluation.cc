@@ -30,10 +30,9 @@ std::string LatestEvaluation::ToJsonMembers() const {
   Json confusion = Json::Object();
   for (size_t i = 0; i < kEvaluationKinds.size(); ++i) {
     if (confusion_[i].counts.empty()) continue;
-    Json counts = Json::Array();
-    for (const int64_t count : confusion_[i].counts) counts.Add(count);
     Json latest = Json::Object();
-    latest.Set("round", confusion_[i].round).Set("counts", std::move(counts));
+    latest.Set("round", confusion_[i].round)
+        .Set("counts", Json::Array(confusion_[i].counts));
     confusion.Set(kEvaluationKinds[i].name, std::move(latest));
   }
   std::set<std::string> names;

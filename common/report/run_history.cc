@@ -99,12 +99,6 @@ void AppendList(const List& items, Append append, std::string* out) {
   out->push_back(']');
 }
 
-Json NameList(const std::vector<std::string>& names) {
-  Json list = Json::Array();
-  for (const std::string& name : names) list.Add(name);
-  return list;
-}
-
 }  // namespace
 
 size_t RunHistory::Names::Find(const std::string& name, size_t limit) {
@@ -456,7 +450,7 @@ std::string RunHistory::ToJsonMembers(Seen since) const {
             .Set("times", reason.times)
             .Set("first", reason.first)
             .Set("last", reason.last)
-            .Set("clients", NameList(reason.clients))
+            .Set("clients", Json::Array(reason.clients))
             .Set("more_clients", reason.more_clients);
         out += json.ToString();
       },

@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "common/base/map_lookup.h"
 #include "common/config/dp_target.h"
 #include "common/config/goals.h"
 #include "common/config/local_options.h"
@@ -17,13 +18,6 @@ namespace {
 
 // Differences below this are rounding errors.
 constexpr double kRoundingError = 1e-6;
-
-std::optional<double> MeasureNamed(const EvaluationReport& report,
-                                   const char* name) {
-  const auto found = report.measures.find(name);
-  if (found == report.measures.end()) return std::nullopt;
-  return found->second;
-}
 
 // Returns each class's share of the rows of a confusion matrix.
 std::vector<double> ClassShares(const std::vector<int64_t>& confusion) {
@@ -51,7 +45,7 @@ std::string CompareWithShares(const EvaluationReport& found, double accuracy,
       "its accuracy is %.1f %%, but always predicting the most frequent class "
       "gives %.1f %%",
       100 * accuracy, 100 * majority);
-  const std::optional<double> brier = MeasureNamed(found, "brier");
+  const std::optional<double> brier = FindValue(found.measures, "brier");
   if (!brier) return accuracy < majority - kRoundingError ? text : "";
   double constant = 0;
   for (const double p : shares) constant += p * (1 - p);
@@ -101,7 +95,7 @@ std::optional<std::string> RunWarnings::Add(const RoundReport& report) {
 }
 
 std::string RunWarnings::CompareWithConstant() const {
-  if (const std::optional<double> r2 = MeasureNamed(last_, "r2")) {
+  if (const std::optional<double> r2 = FindValue(last_.measures, "r2")) {
     if (*r2 >= -kRoundingError) return "";
     return absl::StrFormat("its R² is %.3g, but predicting the mean gives 0",
                            *r2);
@@ -110,7 +104,7 @@ std::string RunWarnings::CompareWithConstant() const {
   const auto classes = static_cast<double>(classes_);
   if (weighs_classes_) {  // such a run gives up accuracy on purpose
     const std::optional<double> balanced =
-        MeasureNamed(last_, "balanced_accuracy");
+        FindValue(last_.measures, "balanced_accuracy");
     if (!balanced || classes_ < 2 || *balanced >= 1 / classes) return "";
     return absl::StrFormat(
         "its balanced accuracy is %.1f %%, but always predicting one class "

@@ -50,9 +50,7 @@ FileNotes ModelNotes(const v1::RunConfig& config) {
   FileNotes notes = PrivacyNotes(config);
   const auto add = [&notes](const char* name, const auto& texts) {
     if (texts.empty()) return;
-    Json list = Json::Array();
-    for (const std::string& text : texts) list.Add(text);
-    notes[name] = list.ToString();
+    notes[name] = Json::Array(texts).ToString();
   };
   add("columns", config.data().columns());
   add("class_names", config.model().class_names());

@@ -5,6 +5,8 @@
 #include <cmath>
 #include <limits>
 
+#include "common/privacy/tally.h"
+
 namespace parley {
 namespace {
 
@@ -22,14 +24,6 @@ constexpr double kFixedBound = 0x1p107;
 
 int ExponentOfWord(uint32_t word) { return 64 * static_cast<int>(word) - 128; }
 
-void NegateFixed(FixedWords& words) {
-  bool carry = true;
-  for (uint64_t& word : words) {
-    word = ~word + carry;
-    carry = carry && word == 0;
-  }
-}
-
 FixedWords ToFixed(double x) {
   FixedWords words;
   double rest = std::abs(x);
@@ -38,7 +32,7 @@ FixedWords ToFixed(double x) {
     words[i] = static_cast<uint64_t>(digit);
     rest -= std::ldexp(digit, ExponentOfWord(i));
   }
-  if (x < 0) NegateFixed(words);
+  if (x < 0) NegateWords(absl::MakeSpan(words));
   return words;
 }
 
@@ -46,7 +40,7 @@ double FromFixed(const uint64_t* first) {
   FixedWords words;
   std::copy_n(first, kFixedWidth, words.begin());
   const bool negative = words.back() >> 63 != 0;
-  if (negative) NegateFixed(words);
+  if (negative) NegateWords(absl::MakeSpan(words));
   double x = 0;
   for (uint32_t i = 0; i < kFixedWidth; ++i) {
     x += std::ldexp(static_cast<double>(words[i]), ExponentOfWord(i));

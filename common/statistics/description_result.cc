@@ -19,13 +19,6 @@ constexpr char kNoCell[] = "-";
 
 using TableLine = std::vector<std::string>;
 
-template <typename T>
-Json JsonListOf(const std::vector<T>& items) {
-  Json list = Json::Array();
-  for (const T& item : items) list.Add(item);
-  return list;
-}
-
 // Two decimals, as in R's tableone, unless that says too little or too much.
 std::string TableNumber(double x) {
   const bool plain = x == 0 || (std::abs(x) >= 0.1 && std::abs(x) < 1e12);
@@ -74,7 +67,7 @@ class TableOne {
       const int64_t count = stratum.Get(Counted::kRows);
       rows.push_back(count == 0 ? kNoCell : absl::StrCat(count));
     }
-    table_.Add(JsonListOf(head)).Add(JsonListOf(rows));
+    table_.Add(Json::Array(head)).Add(Json::Array(rows));
     AddVariable(question.columns_size(), target);
     for (int i = 0; i < question.columns_size(); ++i) {
       AddVariable(i, question.columns(i));
@@ -143,7 +136,7 @@ class TableOne {
     }
     if (!any_withheld) lines.erase(lines.end() - 2);
     if (!any_missing) lines.pop_back();
-    for (const TableLine& line : lines) table_.Add(JsonListOf(line));
+    for (const TableLine& line : lines) table_.Add(Json::Array(line));
     withheld_ = withheld_ || any_withheld;
     Json variable = Json::Object();
     variable.Set("name", name)
@@ -267,8 +260,8 @@ std::string AddLogRank(const v1::DescribeQuestion& question,
   json.Set("chi_squared", test->chi_squared)
       .Set("degrees_of_freedom", test->degrees)
       .Set("p_value", test->p_value)
-      .Set("observed", JsonListOf(test->observed))
-      .Set("expected", JsonListOf(test->expected));
+      .Set("observed", Json::Array(test->observed))
+      .Set("expected", Json::Array(test->expected));
   survival.Set("log_rank", std::move(json));
   return absl::StrFormat(
       "Log-rank test, stratified by site: chi-squared = %.2f on %d df, p = "
@@ -280,7 +273,7 @@ Json SurvivalResult(const DescriptionOptions& options,
                     const v1::DescribeQuestion& question,
                     const DescriptionCounts& sum) {
   Json curves = Json::Array(), table = Json::Array();
-  table.Add(JsonListOf<std::string>(
+  table.Add(Json::Array<std::vector<std::string>>(
       {options.by.empty() ? "group" : options.by, options.time, "at risk",
        "events", "censored", "survival", "lower 95%", "upper 95%"}));
   int64_t cut_short = 0;
@@ -306,7 +299,7 @@ Json SurvivalResult(const DescriptionOptions& options,
       for (const double x : {step.survival, step.low, step.high}) {
         line.push_back(std::isnan(x) ? kNoCell : absl::StrFormat("%.4f", x));
       }
-      table.Add(JsonListOf(line));
+      table.Add(Json::Array(line));
       cut_short += step.cut_short;
     }
     Json curve = Json::Object();
@@ -334,7 +327,7 @@ Json SurvivalResult(const DescriptionOptions& options,
   note("cut_short", cut_short,
        "Rows censored early because fewer than min_rows of their group "
        "remained at risk at their site");
-  survival.Set("notes", JsonListOf(notes));
+  survival.Set("notes", Json::Array(notes));
   return survival;
 }
 
@@ -402,7 +395,7 @@ Json DescriptionResult(const DescriptionOptions& options,
   result.Set("version", 1)
       .Set("target", target)
       .Set("min_rows", options.min_rows)
-      .Set("sites", JsonListOf(sites));
+      .Set("sites", Json::Array(sites));
   TableOne(question, target, std::move(strata)).WriteTo(result, notes);
   if (!options.times.empty()) {
     result.Set("survival", SurvivalResult(options, question, sum));

@@ -115,13 +115,6 @@ std::vector<std::string> FitNotes(const v1::Fit& fit) {
   return notes;
 }
 
-template <typename Texts>
-Json JsonOfTexts(const Texts& texts) {
-  Json list = Json::Array();
-  for (const std::string& text : texts) list.Add(text);
-  return list;
-}
-
 Json FitFacts(const v1::Fit& fit) {
   const auto known = [](bool has, double x) { return has ? Json(x) : Json(); };
   Json json = Json::Object();
@@ -134,7 +127,7 @@ Json FitFacts(const v1::Fit& fit) {
       .Set("rows", fit.rows())
       .Set("events", known(fit.has_events(), fit.events()))
       .Set("imputed_rows", fit.imputed_rows())
-      .Set("sites", JsonOfTexts(fit.sites()))
+      .Set("sites", Json::Array(fit.sites()))
       .Set("log_likelihood",
            known(fit.has_log_likelihood(), fit.log_likelihood()))
       .Set("null_log_likelihood",
@@ -199,13 +192,13 @@ FitSummary SummarizeFit(const v1::Fit& fit, double level) {
               PValueText(p)});
   }
   Json table = Json::Array();
-  for (const auto& line : summary.table) table.Add(JsonOfTexts(line));
+  for (const auto& line : summary.table) table.Add(Json::Array(line));
   summary.json.Set("level", level)
       .Set("ratio_name", ratio.empty() ? Json() : Json(ratio))
       .Set("terms", std::move(terms))
-      .Set("heading", JsonOfTexts(summary.heading))
+      .Set("heading", Json::Array(summary.heading))
       .Set("table", std::move(table))
-      .Set("notes", JsonOfTexts(summary.notes));
+      .Set("notes", Json::Array(summary.notes));
   return summary;
 }
 

@@ -64,7 +64,7 @@ absl::StatusOr<std::string> RunFeed::Since(RunHistory::Seen* seen) {
   const std::string members = run_.history.ToJsonMembers(*seen);
   *seen = now;
   return absl::StrCat("{", members,
-                      ",\"direction\":", Sentences(run_.direction).ToString(),
+                      ",\"direction\":", Json::Array(run_.direction).ToString(),
                       "}");
 }
 

@@ -54,12 +54,10 @@ Json TimeJson(absl::Time time) {
 
 Json ToJson(const Listed& row) {
   const CertificateEntry& entry = row.entry;
-  Json hosts = Json::Array();
-  for (const std::string& host : entry.subject.hosts) hosts.Add(host);
   Json json = Json::Object();
   json.Set("name", entry.subject.name)
       .Set("role", entry.subject.role)
-      .Set("hosts", std::move(hosts))
+      .Set("hosts", Json::Array(entry.subject.hosts))
       .Set("state", row.state)
       .Set("begin", TimeJson(entry.period.begin))
       .Set("end", TimeJson(entry.period.end))

@@ -14,6 +14,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/time/time.h"
 #include "common/base/status_macros.h"
+#include "common/base/utf8.h"
 #include "common/base/visible_text.h"
 #include "common/config/ranges.h"
 #include "common/data/csv_rows.h"
@@ -32,11 +33,7 @@ constexpr size_t kMostClasses = 20;
 
 // At most kLongestText bytes of `text`, without splitting a UTF-8 character.
 std::string BeginningOf(const std::string& text) {
-  size_t end = std::min(text.size(), kLongestText);
-  while (end > 0 && (static_cast<unsigned char>(text[end]) & 0xC0) == 0x80) {
-    --end;
-  }
-  return text.substr(0, end);
+  return std::string(Utf8Prefix(text, kLongestText));
 }
 
 // Whether it is a date with the month's name, which the reader takes for text.

@@ -106,13 +106,8 @@ absl::StatusOr<Json> DescribeCsvFiles(const std::vector<std::string>& files,
 absl::StatusOr<Json> FetchDescription(const std::string& target,
                                       const Security& security,
                                       const std::string& run) {
-  PARLEY_ASSIGN_OR_RETURN(RunFiles files, RunFiles::Of(target, security, run));
-  std::string page;
-  PARLEY_RETURN_IF_ERROR(
-      files.Read(v1::RUN_FILE_REPORT, 0, [&page](absl::string_view piece) {
-        absl::StrAppend(&page, piece);
-        return absl::OkStatus();
-      }));
+  PARLEY_ASSIGN_OR_RETURN(const std::string page,
+                          FetchReportPage(target, security, run));
   return DescriptionInReport(page);
 }
 

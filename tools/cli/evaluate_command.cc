@@ -38,11 +38,9 @@ std::string PositiveClassFor(const SourcedModel& model,
 
 Json EnsembleJson(const SourcedEnsemble& ensemble,
                   const EvaluatedEnsemble& result) {
-  Json rounds = Json::Array();
-  for (const int64_t round : ensemble.rounds) rounds.Add(round);
   Json object = Json::Object();
   object.Set("moment", ensemble.moment);
-  object.Set("rounds", rounds);
+  object.Set("rounds", Json::Array(ensemble.rounds));
   object.Set("peers", ensemble.members.size());
   object.Set("rows", result.rows);
   object.Set("unfamiliar_rows", result.unfamiliar_rows);

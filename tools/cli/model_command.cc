@@ -71,11 +71,9 @@ Json ToJson(const SourcedModel& model) {
   Json tensors = Json::Array();
   for (size_t i = 0; i < spec.tensors().size(); ++i) {
     const TensorSpec& tensor = spec.tensors()[i];
-    Json shape = Json::Array();
-    for (const int64_t extent : tensor.shape) shape.Add(extent);
     Json one = Json::Object();
     one.Set("name", tensor.name)
-        .Set("shape", std::move(shape))
+        .Set("shape", Json::Array(tensor.shape))
         .Set("norm", NormOf(values, spec.offset(i), tensor.elements()));
     tensors.Add(std::move(one));
   }

@@ -11,6 +11,8 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "absl/time/clock.h"
+#include "common/base/map_lookup.h"
+#include "common/base/utf8.h"
 #include "common/base/visible_text.h"
 #include "common/config/goals.h"
 #include "common/measures/personal_measures.h"
@@ -53,16 +55,10 @@ std::string Quality(const v1::RunStatus& status) {
 }
 
 template <typename Map>
-std::optional<double> MeasureIn(const Map& measures, const char* name) {
-  const auto it = measures.find(name);
-  return it == measures.end() ? std::nullopt : std::optional(it->second);
-}
-
-template <typename Map>
 std::string PersonalQuality(const Map& measures) {
   const std::string quality =
-      FormatQuality(MeasureIn(measures, kPersonalLoss),
-                    MeasureIn(measures, kPersonalAccuracy));
+      FormatQuality(FindValue(measures, kPersonalLoss),
+                    FindValue(measures, kPersonalAccuracy));
   return quality.empty() ? "" : absl::StrCat("personal ", quality);
 }
 
@@ -110,8 +106,7 @@ bool Continues(char c) {
 }
 
 int Characters(const std::string& text) {
-  return static_cast<int>(text.size() -
-                          std::count_if(text.begin(), text.end(), Continues));
+  return static_cast<int>(CountCharacters(text));
 }
 
 // The first `width` characters, and no part of one.
@@ -143,9 +138,9 @@ std::string Compose(const v1::RunStatus& status, int cells, bool with_phase) {
     parts.push_back("acc " +
                     FormatAccuracy(status.accuracy(), MeasuresOf(status)));
   }
-  if (const auto own = MeasureIn(status.measures(), kPersonalAccuracy)) {
+  if (const auto own = FindValue(status.measures(), kPersonalAccuracy)) {
     parts.push_back(absl::StrFormat("personal %.1f %%", 100 * *own));
-  } else if (const auto loss = MeasureIn(status.measures(), kPersonalLoss)) {
+  } else if (const auto loss = FindValue(status.measures(), kPersonalLoss)) {
     parts.push_back(absl::StrFormat("personal %.4f", *loss));
   }
   for (std::string text : {PrivacyLoss(status), Spread(status),

@@ -61,13 +61,8 @@ absl::Status WriteReport(const std::vector<std::string>& folders,
 absl::Status FetchReport(const std::string& target, const Security& security,
                          const std::string& run, const std::string& out) {
   PARLEY_RETURN_IF_ERROR(CheckOutputFile(out));
-  PARLEY_ASSIGN_OR_RETURN(RunFiles files, RunFiles::Of(target, security, run));
-  std::string page;
-  PARLEY_RETURN_IF_ERROR(
-      files.Read(v1::RUN_FILE_REPORT, 0, [&page](absl::string_view piece) {
-        absl::StrAppend(&page, piece);
-        return absl::OkStatus();
-      }));
+  PARLEY_ASSIGN_OR_RETURN(const std::string page,
+                          FetchReportPage(target, security, run));
   return ReplaceFile(out, page);
 }
 

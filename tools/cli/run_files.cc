@@ -49,4 +49,17 @@ absl::Status RunFiles::Read(
   }
 }
 
+absl::StatusOr<std::string> FetchReportPage(const std::string& target,
+                                            const Security& security,
+                                            const std::string& run) {
+  PARLEY_ASSIGN_OR_RETURN(RunFiles files, RunFiles::Of(target, security, run));
+  std::string page;
+  PARLEY_RETURN_IF_ERROR(
+      files.Read(v1::RUN_FILE_REPORT, 0, [&page](absl::string_view piece) {
+        absl::StrAppend(&page, piece);
+        return absl::OkStatus();
+      }));
+  return page;
+}
+
 }  // namespace parley

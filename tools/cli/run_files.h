@@ -34,6 +34,12 @@ class RunFiles {
   std::string run_;  // the run's name on the coordinator
 };
 
+// Returns the report page of a run, which also holds its description and exact
+// fit. Takes the arguments of RunFiles::Of, and fails as it and Read do.
+absl::StatusOr<std::string> FetchReportPage(const std::string& target,
+                                            const Security& security,
+                                            const std::string& run);
+
 }  // namespace parley
 
 #endif  // PARLEY_TOOLS_CLI_RUN_FILES_H_

@@ -218,12 +218,10 @@ absl::StatusOr<std::vector<RunSummary>> ListRuns(const std::string& parent) {
 }
 
 Json ToJson(const RunSummary& run) {
-  Json tags = Json::Array();
-  for (const std::string& tag : run.tags) tags.Add(tag);
   Json json = Json::Object();
   json.Set("folder", run.folder)
       .Set("run", run.run)
-      .Set("tags", std::move(tags))
+      .Set("tags", Json::Array(run.tags))
       .Set("state", run.state)
       .Set("reason", run.reason)
       .Set("rounds", run.rounds)
@@ -241,9 +239,7 @@ Json ToJson(const RunSummary& run) {
     if (name.ends_with(kNoiseSuffix)) json.Set(name, value);
   }
   if (!run.warnings.empty()) {
-    Json warnings = Json::Array();
-    for (const std::string& warning : run.warnings) warnings.Add(warning);
-    json.Set("warnings", std::move(warnings));
+    json.Set("warnings", Json::Array(run.warnings));
   }
   return json;
 }

@@ -12,6 +12,7 @@
 #include "common/base/flags.h"
 #include "common/base/json.h"
 #include "common/base/machine.h"
+#include "common/base/map_lookup.h"
 #include "common/base/status_macros.h"
 #include "common/config/run_queries.h"
 #include "common/config/run_text.h"
@@ -30,21 +31,14 @@
 namespace parley {
 namespace {
 
-std::optional<double> ReportedNumber(
-    const std::map<std::string, double>& numbers, const char* name) {
-  const auto it = numbers.find(name);
-  return it == numbers.end() ? std::nullopt : std::optional(it->second);
-}
-
 std::string RoundLine(const RoundReport& round, int64_t rounds) {
   const EvaluationReport& quality = round.quality();
   const std::string direction =
-      FormatDirection(ReportedNumber(round.direction, "gap"),
-                      ReportedNumber(round.direction, "log_loss"));
-  const std::string mixing =
-      FormatMixing(ReportedNumber(round.metrics, kConsensusDistance),
-                   ReportedNumber(round.metrics, kContraction),
-                   ReportedNumber(round.metrics, kRho));
+      FormatDirection(FindValue(round.direction, "gap"),
+                      FindValue(round.direction, "log_loss"));
+  const std::string mixing = FormatMixing(
+      FindValue(round.metrics, kConsensusDistance),
+      FindValue(round.metrics, kContraction), FindValue(round.metrics, kRho));
   std::string line = absl::StrCat("round ", round.round, "/", rounds);
   for (const std::string& part :
        {FormatQuality(quality.loss ? quality.loss : round.train_loss,

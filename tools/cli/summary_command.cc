@@ -48,13 +48,8 @@ absl::StatusOr<v1::Fit> FindFit(const std::string& source,
                              end->reason, ")"));
   }
   // A coordinator serves the fit as a part of the run's report.
-  PARLEY_ASSIGN_OR_RETURN(RunFiles files, RunFiles::Of(source, security, run));
-  std::string page;
-  PARLEY_RETURN_IF_ERROR(
-      files.Read(v1::RUN_FILE_REPORT, 0, [&page](absl::string_view piece) {
-        absl::StrAppend(&page, piece);
-        return absl::OkStatus();
-      }));
+  PARLEY_ASSIGN_OR_RETURN(const std::string page,
+                          FetchReportPage(source, security, run));
   absl::StatusOr<v1::Fit> fit = FitInReport(page);
   if (!absl::IsNotFound(fit.status())) return fit;
   return NoExactFit(run.empty() ? "the coordinator's run" : run, "");

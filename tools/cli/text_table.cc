@@ -4,6 +4,7 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
+#include "common/base/utf8.h"
 #include "common/base/visible_text.h"
 
 namespace parley {
@@ -14,8 +15,7 @@ std::string AlignColumns(std::vector<std::vector<std::string>> table) {
     if (i > 0 && i + 1 == line.size() && line.size() < widths.size()) {
       return widths[i];
     }
-    return std::ranges::count_if(line[i],
-                                 [](char c) { return (c & 0xc0) != 0x80; });
+    return CountCharacters(line[i]);
   };
   for (auto& line : table) {
     for (size_t i = 0; i < line.size(); ++i) {

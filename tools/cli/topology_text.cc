@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "common/base/json.h"
+#include "common/base/utf8.h"
 #include "tools/cli/progress.h"
 
 namespace parley {
@@ -37,8 +38,7 @@ double ExactAverageSeconds(const TopologyFacts& facts) {
 
 std::string Line(absl::string_view name, absl::string_view value) {
   // Names may hold letters of two bytes: pad by what is seen.
-  size_t seen = 0;
-  for (char c : name) seen += (c & 0xC0) != 0x80;
+  const size_t seen = CountCharacters(name);
   return absl::StrCat("  ", name, std::string(seen < 22 ? 22 - seen : 1, ' '),
                       value, "\n");
 }

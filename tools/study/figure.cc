@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_replace.h"
+#include "common/base/utf8.h"
 #include "tools/study/figure_scale.h"
 #include "tools/study/figure_surface.h"
 
@@ -28,9 +29,7 @@ constexpr const char* kSeriesMarkers[] = {
 
 // A guess: the reader's font is not known.
 double TextWidth(absl::string_view text) {
-  return 6.0 * static_cast<double>(
-                   std::count_if(text.begin(), text.end(),
-                                 [](char c) { return (c & 0xc0) != 0x80; }));
+  return 6.0 * static_cast<double>(CountCharacters(text));
 }
 
 // What the names of categories need below the plot where they are too wide to

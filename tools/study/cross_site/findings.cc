@@ -179,12 +179,11 @@ CrossSiteFindings FindingsOfMatrix(const CrossSiteMatrix& matrix,
                                  : "not available");
     }
   }
-  Json sites = Json::Array(), verdicts = Json::Array(), notes = Json::Array();
+  Json verdicts = Json::Array();
   for (size_t i = 0; i < matrix.sites.size(); ++i) {
     const SiteVerdict one = VerdictAt(matrix.models[i], federated, measures);
     findings.verdicts.push_back(
         absl::StrCat(matrix.sites[i], ": ", one.text, "."));
-    sites.Add(matrix.sites[i]);
     verdicts.Add(Json::Object()
                      .Set("site", matrix.sites[i])
                      .Set("verdict", one.verdict)
@@ -192,14 +191,13 @@ CrossSiteFindings FindingsOfMatrix(const CrossSiteMatrix& matrix,
                      .Set("text", one.text));
   }
   findings.notes = CrossSiteNotes(config, measures);
-  for (const std::string& note : findings.notes) notes.Add(note);
   (findings.json = Json::Object())
-      .Set("sites", std::move(sites))
+      .Set("sites", Json::Array(matrix.sites))
       .Set("held_out", config.data().held_out())
       .Set("level", 0.95)
       .Set("scores", std::move(scores))
       .Set("verdicts", std::move(verdicts))
-      .Set("notes", std::move(notes));
+      .Set("notes", Json::Array(findings.notes));
   return findings;
 }
 

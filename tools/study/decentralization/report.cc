@@ -230,7 +230,7 @@ Json SummaryOf(const Results& results) {
       .Set("name", results.study.name())
       .Set("claims", ClaimsJson(ClaimsOf(results)))
       .Set("answers", std::move(answers))
-      .Set("caveats", Sentences(CaveatsOf(results)));
+      .Set("caveats", Json::Array(CaveatsOf(results)));
 }
 
 absl::Status WriteResults(const Results& results, const std::string& folder) {

@@ -168,7 +168,7 @@ PaperReport PaperReportOf(absl::Span<const PaperPart> parts,
       if (!told) real.emplace_back(arm).sweep.insert(0, part.name + ": ");
     }
     of_parts.Set(part.name, Json::Object()
-                                .Set("verdict", Sentences(own->verdict))
+                                .Set("verdict", Json::Array(own->verdict))
                                 .Set("arms", ArmsJson(own->arms)));
   }
   page.sections.push_back(
@@ -181,8 +181,8 @@ PaperReport PaperReportOf(absl::Span<const PaperPart> parts,
   Json json = Json::Object();
   json.Set("version", kVersion)
       .Set("claims", ClaimsJson(page.claims))
-      .Set("verdict", Sentences(page.lead))
-      .Set("notes", Sentences(page.notes))
+      .Set("verdict", Json::Array(page.lead))
+      .Set("notes", Json::Array(page.notes))
       .Set("parts", std::move(of_parts));
   return {std::move(page), std::move(json), std::move(csv)};
 }

@@ -13,12 +13,6 @@
 namespace parley {
 namespace {
 
-Json NumbersOf(const std::vector<double>& values) {
-  Json array = Json::Array();
-  for (const double value : values) array.Add(value);
-  return array;
-}
-
 Json JsonOf(const DecadeSlope& slope) {
   const LineFit& fit = slope.line;
   Json json = Json::Object();
@@ -71,7 +65,7 @@ Json CellJson(const Cell& cell, const CellResult& result, bool curves) {
       .Set("bias", JsonOf(result.bias));
   Json columns = Json::Object();
   for (const auto& [name, column] : result.columns) {
-    columns.Set(name, curves ? NumbersOf(column) : Json(column.back()));
+    columns.Set(name, curves ? Json::Array(column) : Json(column.back()));
   }
   json.Set(curves ? "columns" : "last", std::move(columns));
   return json;
@@ -81,11 +75,11 @@ Json SetJson(const StudySet& set) {
   Json rows, limit;
   if (!set.plane.empty()) {
     rows = Json::Array();
-    for (const auto& row : set.plane) rows.Add(NumbersOf(row));
-    if (!set.limit.empty()) limit = NumbersOf(set.limit);
+    for (const auto& row : set.plane) rows.Add(Json::Array(row));
+    if (!set.limit.empty()) limit = Json::Array(set.limit);
   }
   Json json = Json::Object();
-  json.Set("words", set.facts.has_value() ? Sentences(SentencesOf(*set.facts))
+  json.Set("words", set.facts.has_value() ? Json::Array(SentencesOf(*set.facts))
                                           : Json::Array())
       .Set("rows", std::move(rows))
       .Set("limit", std::move(limit))
@@ -126,15 +120,15 @@ Json ToJson(const StudyResults& results, bool curves) {
   for (const LambdaFloor& floor : results.floors) {
     Json one = Json::Object();
     one.Set("algorithm", floor.algorithm)
-        .Set("x", NumbersOf(floor.x))
-        .Set("gap", NumbersOf(floor.gap));
+        .Set("x", Json::Array(floor.x))
+        .Set("gap", Json::Array(floor.gap));
     floors.Add(std::move(one));
   }
   Json json = Json::Object();
   json.Set("version", kVersion)
       .Set("name", study.config.name())
-      .Set("verdict", Sentences(results.verdict))
-      .Set("notes", Sentences(results.notes))
+      .Set("verdict", Json::Array(results.verdict))
+      .Set("notes", Json::Array(results.notes))
       .Set("cells", std::move(cells))
       .Set("points", std::move(points))
       .Set("arms", ArmsJson(results.arms))
@@ -150,9 +144,8 @@ Json ToJson(const StudyResults& results, bool curves) {
 Json ArmsJson(absl::Span<const implicit_bias::Arm> arms) {
   Json all = Json::Array();
   for (const implicit_bias::Arm& arm : arms) {
-    Json cells = Json::Array(), findings = Json::Array();
+    Json findings = Json::Array();
     Json numbers = Json::Object();
-    for (const int cell : arm.cells) cells.Add(cell);
     for (const auto& [name, values] : arm.numbers) {
       numbers.Set(name, ToJson(arm.Of(name)));
     }
@@ -161,7 +154,7 @@ Json ArmsJson(absl::Span<const implicit_bias::Arm> arms) {
     }
     all.Add(Json::Object()
                 .Set("name", arm.name())
-                .Set("cells", std::move(cells))
+                .Set("cells", Json::Array(arm.cells))
                 .Set("numbers", std::move(numbers))
                 .Set("findings", std::move(findings)));
   }
