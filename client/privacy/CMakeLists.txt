@@ -1,4 +1,4 @@
-# The stages between a task's handler and its upload: noise and masks.
+# A client's side of differential privacy and of secure sums.
 add_library(parley_client_privacy STATIC
   dp_client.cc
   dp_request.cc

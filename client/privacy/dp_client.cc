@@ -64,9 +64,10 @@ std::string UpdateDigest(const TaskOutput& output) {
 // on the data, so a trainer that fails gives zeros.
 absl::StatusOr<ParameterVector> UpdateOrZeros(const v1::Site& site,
                                               const ParameterSpec& sent,
-                                              TaskInput& input) {
+                                              TaskInput& input,
+                                              TaskStage::Earlier earlier) {
   ParameterVector update(sent.dtype(), sent.elements());
-  absl::StatusOr<TaskOutput> exact = HandleTraining(input);
+  absl::StatusOr<TaskOutput> exact = earlier();
   if (exact.ok()) {
     // The answer will state no steps, so the session cannot check them.
     if (site.has_max_local_steps() &&
@@ -178,18 +179,19 @@ int32_t DpClient::RenyiOrder() const {
   return admission->order() * (same_unit ? 1 : 2);
 }
 
-absl::StatusOr<TaskOutput> DpClient::Answer(TaskHandler handler,
-                                            TaskInput& input,
-                                            const NoiseSharing& sharing) {
+absl::StatusOr<TaskOutput> DpClient::Run(TaskInput& input, Earlier earlier) {
   if (!request_ || plan_.updates == 0) return Unplanned("tasks at this point");
-  const NoiseSharing shared = plan_.shares_noise ? sharing : NoiseSharing();
+  input.noised = true;
+  const NoiseSharing shared =
+      plan_.shares_noise ? input.sharing : NoiseSharing();
+  const TaskHandler::Result result = input.handler.result;
   absl::StatusOr<TaskOutput> output = Unplanned("this kind of task");
-  if (handler == HandleEvaluation && plan_.evaluations > 0 &&
+  if (result == TaskHandler::Result::kEvaluation && plan_.evaluations > 0 &&
       !plan_.per_client) {
-    output = Evaluate(input, sharing);
-  } else if (handler == HandleTraining) {
+    output = Evaluate(input, input.sharing);
+  } else if (result == TaskHandler::Result::kUpdate) {
     PARLEY_RETURN_IF_ERROR(CheckEncoding(input.task.update_encoding()));
-    output = plan_.per_client ? TrainClient(input, shared)
+    output = plan_.per_client ? TrainClient(input, earlier, shared)
                               : TrainRows(input, shared);
   }
   if (!output.ok()) return output;
@@ -249,6 +251,7 @@ absl::StatusOr<TaskOutput> DpClient::TrainRows(TaskInput& input,
 }
 
 absl::StatusOr<TaskOutput> DpClient::TrainClient(TaskInput& input,
+                                                 Earlier earlier,
                                                  const NoiseSharing& sharing) {
   const ParameterSpec spec = TravellingSpec(input.bench.spec);
   const GaussianMechanism mechanism = {plan_.clip_norm, plan_.noise_multiplier,
@@ -257,7 +260,7 @@ absl::StatusOr<TaskOutput> DpClient::TrainClient(TaskInput& input,
       const std::string noise,
       StartClientUpdate(DescribeTask(mechanism, input).Digest()));
   PARLEY_ASSIGN_OR_RETURN(ParameterVector exact,
-                          UpdateOrZeros(setup_.site, spec, input));
+                          UpdateOrZeros(setup_.site, spec, input, earlier));
   SetCopyTensors(spec, nullptr, exact);
   ClipUpdate(plan_.clip_norm, exact);
   TaskOutput output;

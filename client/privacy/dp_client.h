@@ -14,7 +14,7 @@
 #include "client/privacy/privacy_setup.h"
 #include "client/state/budget_hold.h"
 #include "client/state/ledger.h"
-#include "client/tasks/task_handler.h"
+#include "client/tasks/task_stage.h"
 #include "common/features/dp_plan.h"
 #include "common/privacy/crypto.h"
 #include "common/privacy/noise.h"
@@ -33,10 +33,10 @@ struct SurveyCounts {
   double share = 1;  // Of the survey's budget (see SurveyBudget).
 };
 
-// It outlives changes of the run's configuration and restarts of the
-// coordinator. Refusals by the site's budget have kOverLimitMark.
+// The noise stage. It outlives changes of the run's configuration and restarts
+// of the coordinator. Refusals by the site's budget have kOverLimitMark.
 // Thread-compatible.
-class DpClient {
+class DpClient final : public TaskStage {
  public:
   // Opens the site's ledger, and returns its errors.
   static absl::StatusOr<std::unique_ptr<DpClient>> Create(PrivacySetup setup);
@@ -56,9 +56,11 @@ class DpClient {
   // Stops setting the rest of the run's plan aside, until the next Configure.
   void ReleaseBudget() { hold_.reset(); }
 
-  // Answers a task in place of `handler`, which it may call.
-  absl::StatusOr<TaskOutput> Answer(TaskHandler handler, TaskInput& input,
-                                    const NoiseSharing& sharing);
+  // Returns a noised answer that the ledger has recorded, and refuses the tasks
+  // that the run's plan does not have. It runs the earlier stages only if it
+  // protects whole clients; to protect rows, it calls the trainer itself.
+  absl::StatusOr<TaskOutput> Run(TaskInput& input, Earlier earlier) override;
+  bool IsPrivate() const override { return true; }
 
   // Returns the counts with noise.
   absl::StatusOr<Tally> Release(SurveyCounts exact,
@@ -77,7 +79,7 @@ class DpClient {
 
   absl::StatusOr<TaskOutput> TrainRows(TaskInput& input,
                                        const NoiseSharing& sharing);
-  absl::StatusOr<TaskOutput> TrainClient(TaskInput& input,
+  absl::StatusOr<TaskOutput> TrainClient(TaskInput& input, Earlier earlier,
                                          const NoiseSharing& sharing);
   absl::StatusOr<TaskOutput> Evaluate(TaskInput& input,
                                       const NoiseSharing& sharing);

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <memory>
 #include <string>
 
 #include "absl/status/statusor.h"
@@ -11,6 +12,12 @@
 #include "client/privacy/secure_client.h"
 
 namespace parley {
+
+// Each is null unless the run uses it.
+struct PrivacyStages {
+  std::shared_ptr<DpClient> dp = {};
+  std::shared_ptr<SecureClient> secure = {};
+};
 
 // Keeps the stages of the last few runs, so that a client still has its keys
 // and counts if a coordinator restarts. Thread-compatible.

@@ -13,7 +13,7 @@
 #include "absl/types/span.h"
 #include "client/privacy/opened_sums.h"
 #include "client/privacy/privacy_setup.h"
-#include "client/tasks/task_handler.h"
+#include "client/tasks/task_output.h"
 #include "common/privacy/fixed_point.h"
 #include "common/privacy/noise.h"
 #include "common/privacy/sum_member.h"

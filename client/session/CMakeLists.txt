@@ -20,7 +20,6 @@ add_library(parley_client_session STATIC
   machine/wait_reporter.cc
   model_file.cc
   offer_review.cc
-  overlap.cc
   personal_setup.cc
   session_driver.cc
   requested_files.cc
@@ -31,5 +30,5 @@ add_library(parley_client_session STATIC
   task_job.cc
 )
 target_link_libraries(parley_client_session PUBLIC
-  parley_client_sdk parley_client_privacy parley_costs parley_wire parley_model parley_base parley_proto)
+  parley_client_sdk parley_client_stages parley_costs parley_wire parley_model parley_base parley_proto)
 target_precompile_headers(parley_client_session REUSE_FROM parley_precompiled_messages)

@@ -7,11 +7,11 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/session/model_file.h"
-#include "client/session/overlap.h"
 #include "client/session/personal_setup.h"
 #include "client/session/site.h"
+#include "client/stages/stage_table.h"
 #include "client/state/local_tensors.h"
-#include "client/tasks/compression_stages.h"
+#include "client/tasks/held_model.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/config/run_queries.h"
@@ -61,8 +61,9 @@ absl::Status BeginTrainer(const v1::RunConfig& config, Workbench& bench,
   return absl::OkStatus();
 }
 
-absl::Status ConfigurePrivacy(const v1::RunConfig& config, Workbench& bench) {
-  const auto& [dp, secure] = bench.privacy;
+absl::Status ConfigurePrivacy(const v1::RunConfig& config,
+                              const PrivacyStages& stages, Workbench& bench) {
+  const auto& [dp, secure] = stages;
   if (dp == nullptr && secure == nullptr) return absl::OkStatus();
   // The run file's hash of the model could be forged.
   std::string model_file;
@@ -194,12 +195,6 @@ absl::StatusOr<std::shared_ptr<Workbench>> MakeBench(
     bench->held_model = std::make_shared<HeldModel>(
         *std::move(codec), StartDeriver(config, *bench));
   }
-  if (auto codec = UploadCodec(config, spec)) {
-    bench->upload_codec = std::make_shared<Codec>(*std::move(codec));
-  }
-  if (config.wire().overlap()) {
-    bench->overlap = std::make_shared<Overlap>(config, spec);
-  }
   std::string personal_file = options.save_model;
   if (personal_file.empty() && IsKept(registered, options)) {
     personal_file = state_path("personal") + ".safetensors";
@@ -213,11 +208,12 @@ absl::StatusOr<std::shared_ptr<Workbench>> MakeBench(
     PARLEY_RETURN_IF_ERROR(AllowsFit(options.site, *bench->trainer));
   }
   PARLEY_ASSIGN_OR_RETURN(
-      bench->privacy,
+      const PrivacyStages stages,
       privacy.StagesFor(config,
                         PrivacySetupOf(options, config, registered.run_id(),
                                        registered.submitted_by())));
-  PARLEY_RETURN_IF_ERROR(ConfigurePrivacy(registered.config(), *bench));
+  PARLEY_RETURN_IF_ERROR(ConfigurePrivacy(registered.config(), stages, *bench));
+  SetUpStages({config, stages, *bench});
   return bench;
 }
 

@@ -305,7 +305,7 @@ absl::StatusOr<v1::UpdateReady> WorkWithin(const v1::Site& site, Clock* clock,
                                            TaskJob& job, Workbench& bench) {
   const v1::Task& task = job.task();
   // AllowsRun has checked the size of compressed updates.
-  if (task.kind() == v1::TRAIN && bench.upload_codec == nullptr &&
+  if (task.kind() == v1::TRAIN && !bench.compresses_uploads &&
       CheckEncoding(task.update_encoding()).ok()) {
     PARLEY_RETURN_IF_ERROR(AllowsUpdate(
         site, task.payloads_size() *
@@ -323,7 +323,7 @@ absl::StatusOr<v1::UpdateReady> WorkWithin(const v1::Site& site, Clock* clock,
 void TrainAheadWithin(const v1::Site& site, Clock* clock, AheadJob& job,
                       Workbench& bench) {
   const TimeLimit time(site, clock, [&job] { job.cancelled = true; });
-  bench.overlap->TrainAhead(job, bench);
+  if (bench.overlap) bench.overlap->TrainAhead(job, bench);
 }
 
 std::unique_ptr<Trainer> TrainWithin(v1::Site site, Clock* clock,

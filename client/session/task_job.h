@@ -7,17 +7,14 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
-#include <string>
-#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "client/tasks/task_download.h"
 #include "client/tasks/task_handler.h"
 #include "common/model/parameters.h"
 #include "common/wire/chunk.h"
-#include "common/wire/coded_payload.h"
 #include "common/wire/inline_chunks.h"
-#include "common/wire/parameter_sink.h"
 #include "parley/v1/coordinator.pb.h"
 
 namespace parley {
@@ -37,15 +34,15 @@ class TaskJob {
   // know or that do not fit the spec.
   absl::StatusOr<ChunkSink*> Sink(const ParameterSpec& spec);
   // Returns the offset at which a download continues. Call Sink first.
-  uint64_t received() const;
+  uint64_t received() const { return download_.received(); }
 
   // Takes in the chunks that came with the task, once. NotFound: a download
   // is needed; else errors as Sink's and the sink's own.
   absl::Status TakeChunks(const ParameterSpec& spec);
 
-  // Trains or evaluates. The result lacks what is not known here: task,
-  // base_version, contributors and seconds. Cancelled; what the trainer said;
-  // Internal: the trainer gave numbers that are none; as LocalTensors::Keep.
+  // Runs the bench's stages, and passes on their errors. The result lacks the
+  // fields that are not known here: task, base_version, contributors and
+  // seconds. Returns Cancelled if the job was cancelled.
   absl::StatusOr<v1::UpdateReady> Work(Workbench& bench);
 
   // The result's payloads, from byte `offset` on; lives at most as long as the
@@ -67,13 +64,7 @@ class TaskJob {
   std::optional<double> Fraction() const;
 
  private:
-  bool HasCodedModel() const;
-  // Applies a coded model to the held one, or holds a whole model.
-  absl::Status UpdateHeldModel(Workbench& bench);
-  // Passes the task through its handler, the privacy stages and compression.
   absl::StatusOr<TaskOutput> Compute(Workbench& bench);
-  // Moves the output's update into coded_update_.
-  absl::StatusOr<TaskOutput> Compress(TaskOutput output, TaskInput& input);
   TrainTask ForTrainer();
 
   const uint64_t number_;
@@ -83,16 +74,12 @@ class TaskJob {
   bool gave_chunks_ = false;
   std::atomic<bool> cancelled_ = false;
   std::atomic<double> fraction_ = -1;  // below 0: not known
-  std::atomic<bool> discreet_ = false;  // The run has privacy settings.
+  std::atomic<bool> discreet_ = false;  // The run has a private stage.
   int64_t local_steps_ = 0;
 
-  TaskHandler handler_ = nullptr;          // set by Sink
-  int64_t elements_ = 0;                   // of each payload
-  std::vector<ParameterVector> received_;  // given up by Work
-  std::optional<ParameterSink> sink_;
-  std::optional<CodedSink> chain_;  // In place of sink_, for a coded model.
-  std::vector<NamedPayload> update_;
-  std::shared_ptr<const std::string> coded_update_;  // In place of its values.
+  TaskHandler handler_;  // Set by Sink.
+  TaskDownload download_{&task_, spares_.get()};
+  TaskOutput output_;  // Set by Work, which returns its answer.
 };
 
 }  // namespace parley

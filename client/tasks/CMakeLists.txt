@@ -1,11 +1,14 @@
 add_library(parley_client_tasks STATIC
-  compression_stages.cc
   ditto.cc
+  held_model.cc
   newton.cc
   personal_state.cc
   scaffold.cc
   spare_vectors.cc
+  task_download.cc
   task_handler.cc
+  task_output.cc
+  task_stage.cc
   trainer_tasks.cc
 )
 target_link_libraries(parley_client_tasks PUBLIC parley_client_state parley_kernels parley_privacy parley_statistics parley_wire parley_proto)

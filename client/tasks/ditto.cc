@@ -51,7 +51,7 @@ absl::Status TrainDitto(TaskInput& input) {
         trained.code(), absl::StrCat("the personal model of personal.ditto: ",
                                      trained.message(),
                                      "; a lower personal.ditto.pull may help"));
-    if (input.bench.privacy.dp == nullptr) return trained;
+    if (!input.noised) return trained;
     // The failure depends on the data, so it must not show as a lost state.
     LogError("round ", input.for_trainer.round, ": ", trained.message());
     PARLEY_ASSIGN_OR_RETURN(own, ReadDittoModel(input));

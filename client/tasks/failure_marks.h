@@ -28,6 +28,11 @@ inline bool HasMark(const absl::Status& status, const char* mark) {
   return status.GetPayload(mark).has_value();
 }
 
+// Returns the error for a request that does not fit the run.
+inline absl::Status InvalidRequest(absl::string_view message) {
+  return Marked(absl::InvalidArgumentError(message), kPublicMark);
+}
+
 }  // namespace parley
 
 #endif  // PARLEY_CLIENT_TASKS_FAILURE_MARKS_H_

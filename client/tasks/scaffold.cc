@@ -79,7 +79,7 @@ absl::StatusOr<TaskOutput> HandleScaffold(TaskInput& input) {
   Combine(1, own, 1, change, own);
   PARLEY_RETURN_IF_ERROR(input.WriteState(kControlPayload, std::move(own)));
   output.payloads.push_back({kControlPayload, std::move(change)});
-  if (bench.privacy.secure != nullptr) {
+  if (input.masked) {
     PARLEY_RETURN_IF_ERROR(TrackWeight(input, output.answer));
   }
   return output;

@@ -49,11 +49,17 @@ absl::StatusOr<TaskHandler> FindTaskHandler(const v1::Task& task) {
     TaskHandler handler;
     bool question = false;
   };
+  using Result = TaskHandler::Result;
   static const auto& table = *new std::vector<Row>{
-      {v1::TRAIN, {kModelPayload}, HandleTraining},
-      {v1::TRAIN, {kModelPayload}, HandleNewton, /*question=*/true},
-      {v1::TRAIN, {kModelPayload, kControlPayload}, HandleScaffold},
-      {v1::EVALUATE, {kModelPayload}, HandleEvaluation}};
+      {v1::TRAIN, {kModelPayload}, {Result::kUpdate, HandleTraining}},
+      {v1::TRAIN,
+       {kModelPayload},
+       {Result::kOther, HandleNewton},
+       /*question=*/true},
+      {v1::TRAIN,
+       {kModelPayload, kControlPayload},
+       {Result::kOther, HandleScaffold}},
+      {v1::EVALUATE, {kModelPayload}, {Result::kEvaluation, HandleEvaluation}}};
   std::vector<std::string> names;
   for (const v1::Payload& payload : task.payloads()) {
     names.push_back(payload.name());

@@ -14,24 +14,18 @@
 #include "client/state/local_tensors.h"
 #include "client/state/versioned_state.h"
 #include "client/tasks/spare_vectors.h"
+#include "client/tasks/task_output.h"
 #include "common/model/parameters.h"
+#include "common/privacy/noise.h"
 #include "parley/v1/coordinator.pb.h"
 
 namespace parley {
 
-class Codec;
-class DpClient;
 class HeldModel;
 class ModelFile;
 class Overlap;
-class SecureClient;
-
-// What a result passes through after its handler. Each is null unless the run
-// uses it.
-struct PrivacyStages {
-  std::shared_ptr<DpClient> dp = {};
-  std::shared_ptr<SecureClient> secure = {};
-};
+class TaskStage;
+struct TaskInput;
 
 // What a client trains for itself alone; see personal_state.h.
 struct PersonalSettings {
@@ -53,12 +47,28 @@ struct Workbench {
   VersionedState state = VersionedState();
   std::shared_ptr<const ModelFile> model_file = {};  // Of an exported model.
   std::shared_ptr<const ModelFile> start_file = {};  // Registered.start_file.
-  PrivacyStages privacy = {};
-  // These are null unless wire.compress applies to their direction.
-  std::shared_ptr<HeldModel> held_model = {};
-  std::shared_ptr<const Codec> upload_codec = {};
-  std::shared_ptr<Overlap> overlap = {};  // With wire.overlap.
+  std::vector<std::shared_ptr<TaskStage>> stages = {};
+  std::shared_ptr<HeldModel> held_model = {};  // If downloads are compressed.
+  bool compresses_uploads = false;
+  std::shared_ptr<Overlap> overlap =
+      {};  // The stage that trains ahead, if any.
   PersonalSettings personal = {};
+};
+
+struct TaskHandler {
+  // What the handler computes. A stage that must understand the result refuses
+  // the kinds that it does not know.
+  enum class Result {
+    kUpdate,      // The trainer's change of the model, as the only payload.
+    kEvaluation,  // The trainer's evaluation of the model.
+    kOther,
+  };
+
+  Result result = Result::kOther;
+  // Returns Cancelled if the task was cancelled, and Internal if the trainer's
+  // result is not valid. Passes on the errors of the trainer and of the disk.
+  // It is null for a task that computes nothing.
+  absl::StatusOr<TaskOutput> (*run)(TaskInput& input) = nullptr;
 };
 
 struct TaskInput {
@@ -67,7 +77,15 @@ struct TaskInput {
   TrainTask for_trainer;
   Workbench& bench;
   SpareVectors& spares;
+  TaskHandler handler = {};
   bool state_lost = false;  // Set by ReadState.
+  // Set by RunStages, even if the last stage's answer does not state them.
+  int64_t local_steps = 0;
+
+  // A later stage sets these to tell the earlier ones what it will do.
+  bool noised = false;  // The result gets noise, and no failure may show in it.
+  bool masked = false;  // The coordinator sees the result only in a sum.
+  NoiseSharing sharing = {};  // Among the clients of that sum.
 
   // Sleeps for a second, and returns whether the task is still wanted.
   bool WaitForDiskSpace() const;
@@ -82,26 +100,6 @@ struct TaskInput {
   // Deletes the versions of all states that no task can ask for any more.
   void DropOldStates();
 };
-
-// A payload of the answer. It has the model's tensors without the LOCAL ones,
-// at the front of `values`.
-struct NamedPayload {
-  std::string name;
-  ParameterVector values;
-};
-
-struct TaskOutput {
-  v1::UpdateReady answer;  // The weight, steps, scalars and blobs.
-  std::vector<NamedPayload> payloads = {};
-  double step_size = 0;  // As in TrainResult.
-  // If it is not 0, the payloads hold integers for a secure sum, each of which
-  // stands for this much.
-  double unit = 0;
-};
-
-// Returns Cancelled if the task was cancelled, and Internal if the trainer's
-// result is not valid. Passes on the errors of the trainer and of the disk.
-using TaskHandler = absl::StatusOr<TaskOutput> (*)(TaskInput& input);
 
 // Returns the handler for the task's kind and payloads, or InvalidArgument.
 absl::StatusOr<TaskHandler> FindTaskHandler(const v1::Task& task);

@@ -4,8 +4,8 @@
 #include <string>
 #include <vector>
 
-#include "client/tasks/compression_stages.h"
 #include "client/tasks/failure_marks.h"
+#include "client/tasks/held_model.h"
 #include "common/wire/coded_payload.h"
 #include "common/wire/inline_chunks.h"
 #include "server/round/model_history.h"

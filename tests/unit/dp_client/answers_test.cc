@@ -158,8 +158,7 @@ TEST_F(DpAnswers, EvaluationWithoutRowsIsNoiseOfThePlannedSize) {
   ASSERT_OK(site_.Start(config));
   std::vector<int64_t> counts;
   for (int round = 1; round <= 300; ++round) {
-    ASSERT_OK_AND_ASSIGN(const auto output,
-                         site_.Answer(HandleEvaluation, round));
+    ASSERT_OK_AND_ASSIGN(const auto output, site_.Answer(v1::EVALUATE, round));
     EXPECT_EQ(output.answer.privacy_use().evaluations(), round);
     for (const int64_t count :
          Tally::FromProto(output.answer.tally())->Counts("evaluation")) {
@@ -170,7 +169,7 @@ TEST_F(DpAnswers, EvaluationWithoutRowsIsNoiseOfThePlannedSize) {
   const double planned = PlanDp(config)->evaluation_noise_multiplier *
                          std::sqrt(2) / 2 * kCountScale;
   EXPECT_NEAR(RootMeanSquare(counts), planned, 0.1 * planned);
-  EXPECT_THAT(site_.Answer(HandleEvaluation, 301),
+  EXPECT_THAT(site_.Answer(v1::EVALUATE, 301),
               StatusIs(kRefused, "all the evaluations (300)"));
 }
 
@@ -195,8 +194,9 @@ TEST_F(DpAnswers, SurveyNoiseFollowsItsShareAndTheSharesAddUpToOne) {
 TEST_F(DpAnswers, RefusesWhatThePlanDoesNotHave) {
   site_.UseRows(DpRun(kRowDp), SomeRows());
   ASSERT_OK(site_.Start(DpRun(kRowDp)));
-  EXPECT_THAT(site_.Answer(HandleScaffold, 1), StatusIs(kRefused, "kind"));
-  EXPECT_THAT(site_.Answer(HandleEvaluation, 1), StatusIs(kRefused, "kind"));
+  EXPECT_THAT(site_.Answer(v1::TRAIN, 1, 0, {kModelPayload, kControlPayload}),
+              StatusIs(kRefused, "kind"));
+  EXPECT_THAT(site_.Answer(v1::EVALUATE, 1), StatusIs(kRefused, "kind"));
   EXPECT_THAT(site_.Count("a", 0.5), StatusIs(kRefused, "question"));
   for (int round = 1; round <= 4; ++round) ASSERT_OK(site_.Train(round));
   for (int round = 5; round < 50; ++round) {

@@ -39,9 +39,8 @@ class DpBudget : public testing::Test {
   // as that coordinator would.
   absl::Status ComposedSurvey(v1::RunConfig& config, int64_t rows) {
     ++site_.setup.run_id;
-    PARLEY_ASSIGN_OR_RETURN(site_.bench.privacy.dp,
-                            DpClient::Create(site_.setup));
-    DpClient& client = *site_.bench.privacy.dp;
+    PARLEY_ASSIGN_OR_RETURN(site_.privacy.dp, DpClient::Create(site_.setup));
+    DpClient& client = *site_.privacy.dp;
     PARLEY_RETURN_IF_ERROR(client.ConfigureComposedSurvey(config));
     v1::Dp& dp = *config.mutable_privacy()->mutable_dp();
     dp.set_rows(rows);
@@ -207,7 +206,7 @@ TEST_F(DpBudget, SetsAPlanAsideWhileItsRunIsInProgress) {
   ASSERT_OK(Begin(DpRun(kRowDp)));
   ASSERT_OK(site_.Train(1));
   EXPECT_THAT(other.Start(DpRun(kRowDp)), IsRefusedWith("in progress"));
-  site_.bench.privacy.dp.reset();
+  site_.privacy.dp.reset();
   EXPECT_OK(other.Start(DpRun(kRowDp)));
 }
 
@@ -218,7 +217,7 @@ TEST_F(DpBudget, ChecksEachChargeOfConcurrentRuns) {
   other.setup.run = "other";
   other.UseRows(DpRun(kRowDp), SomeRows());
   ASSERT_OK(Begin(DpRun(kRowDp)));
-  site_.bench.privacy.dp->ReleaseBudget();  // As a client of Parley 0.3.
+  site_.privacy.dp->ReleaseBudget();  // As a client of Parley 0.3.
   ASSERT_OK(other.Start(DpRun(kRowDp)));
   ASSERT_OK(site_.Train(1));
   for (int round = 1; round <= 4; ++round) ASSERT_OK(other.Train(round));

@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "client/privacy/dp_client.h"
+#include "client/privacy/run_privacy.h"
 #include "client/session/config_trainer.h"
 #include "common/setup/load.h"
 #include "common/wire/checksum.h"
@@ -121,18 +121,21 @@ class DpSite {
 
   // As a new process does. Without a trainer, it is for the survey.
   absl::Status Start(const v1::RunConfig& config) {
-    PARLEY_ASSIGN_OR_RETURN(bench.privacy.dp, DpClient::Create(setup));
+    PARLEY_ASSIGN_OR_RETURN(privacy.dp, DpClient::Create(setup));
     return Configure(config);
   }
   absl::Status Configure(const v1::RunConfig& config) {
-    return bench.privacy.dp->Configure(config, bench.trainer.get());
+    return privacy.dp->Configure(config, bench.trainer.get());
   }
 
   // `last` is the model's last number; the others are 0.
-  absl::StatusOr<TaskOutput> Answer(TaskHandler handler, int64_t round,
-                                    float last = 0) {
+  absl::StatusOr<TaskOutput> Answer(v1::TaskKind kind, int64_t round,
+                                    float last = 0,
+                                    const std::vector<std::string>& names = {
+                                        kModelPayload}) {
     v1::Task task;
-    task.set_kind(handler == HandleEvaluation ? v1::EVALUATE : v1::TRAIN);
+    task.set_kind(kind);
+    for (const std::string& name : names) task.add_payloads()->set_name(name);
     task.mutable_task()->set_round(round);
     task.set_update_encoding(v1::ENCODING_FLOAT32);
     std::vector<ParameterVector> payloads;
@@ -145,16 +148,18 @@ class DpSite {
                     {round, setup.client, values, &cancelled},
                     bench,
                     spares_};
-    return bench.privacy.dp->Answer(handler, input, sharing);
+    PARLEY_ASSIGN_OR_RETURN(input.handler, FindTaskHandler(task));
+    input.sharing = sharing;
+    return privacy.dp->Run(input, [&] { return input.handler.run(input); });
   }
   absl::StatusOr<TaskOutput> Train(int64_t round, float last = 0) {
-    return Answer(HandleTraining, round, last);
+    return Answer(v1::TRAIN, round, last);
   }
   absl::StatusOr<Tally> Count(const std::string& question, double share,
                               std::vector<int64_t> counts = {kCountScale}) {
     SurveyCounts exact = {.question = question, .share = share};
     exact.counts.SetCounts("n", counts);
-    return bench.privacy.dp->Release(std::move(exact), sharing);
+    return privacy.dp->Release(std::move(exact), sharing);
   }
 
   // In all runs.
@@ -168,6 +173,7 @@ class DpSite {
   PrivacySetup setup;
   std::string ledger;
   Workbench bench;
+  PrivacyStages privacy;
   NoiseSharing sharing;
   std::map<std::string, double> values;
   std::atomic<bool> cancelled = false;

@@ -7,6 +7,7 @@
 #include "client/session/site.h"
 #include "client/session/survey_job.h"
 #include "client/session/task_job.h"
+#include "client/stages/stage_table.h"
 #include "client/tasks/failure_marks.h"
 #include "common/wire/payload_source.h"
 #include "tests/unit/dp_client/dp_site.h"
@@ -189,7 +190,9 @@ class DpMessages : public SessionMachineTest {
   int64_t round_ = 0;
 };
 
-absl::StatusOr<v1::UpdateReady> WorkOn(v1::Task task, Workbench& bench) {
+absl::StatusOr<v1::UpdateReady> WorkOn(v1::Task task, DpSite& site) {
+  Workbench& bench = site.bench;
+  SetUpStages({v1::RunConfig(), site.privacy, bench});
   task.set_update_encoding(v1::ENCODING_FLOAT32);
   task.mutable_task()->set_round(1);
   const bool computes = task.kind() != v1::SECURE_SUM;
@@ -213,13 +216,13 @@ v1::SecureTask SetUpSum(const v1::RunConfig& config,
   task.mutable_secure()->set_wants_keys(true);
   v1::Roster roster;
   for (const auto& site : sites) {
-    auto& secure = site->bench.privacy.secure;
+    auto& secure = site->privacy.secure;
     secure = SecureClient::Create(site->setup).value();
     secure->Configure(config, site->bench.spec);
     v1::Roster::Member& member = *roster.add_members();
     member.set_index(roster.size());
     member.set_name(site->setup.client);
-    *member.mutable_keys() = WorkOn(task, site->bench).value().secure().keys();
+    *member.mutable_keys() = WorkOn(task, *site).value().secure().keys();
     roster.set_size(roster.size() + 1);
   }
   roster.set_id(RosterId(roster));
@@ -228,7 +231,7 @@ v1::SecureTask SetUpSum(const v1::RunConfig& config,
   v1::SecureTask secure;
   secure.mutable_mask()->set_roster(roster.id());
   for (uint32_t i = 0; i < sites.size(); ++i) {
-    const v1::UpdateReady answer = WorkOn(task, sites[i]->bench).value();
+    const v1::UpdateReady answer = WorkOn(task, *sites[i]).value();
     for (v1::Sealed sealed : answer.secure().dealt()) {
       if (sealed.peer() != 0) continue;
       sealed.set_peer(i);
@@ -275,7 +278,7 @@ TEST_P(DpSentFields, AnswersHaveNoWithheldFields) {
             ScaleFor(8, 3, DType::kFloat32);
       }
     }
-    const v1::ClientMessage sent = Report(WorkOn(task, sites[0]->bench), kind);
+    const v1::ClientMessage sent = Report(WorkOn(task, *sites[0]), kind);
     ASSERT_TRUE(sent.has_update_ready()) << sent.DebugString();
     EXPECT_THAT(WithheldFieldsIn(sent, privacy), testing::IsEmpty());
     EXPECT_EQ(sent.update_ready().weight(), 1);
@@ -285,8 +288,8 @@ TEST_P(DpSentFields, AnswersHaveNoWithheldFields) {
   v1::Task task;
   task.set_kind(v1::TRAIN);
   sites[0]->UseTrainer([](auto) { return absl::OkStatus(); });
-  sites[0]->bench.privacy = {};
-  EXPECT_THAT(WithheldFieldsIn(*WorkOn(task, sites[0]->bench), privacy),
+  sites[0]->privacy = {};
+  EXPECT_THAT(WithheldFieldsIn(*WorkOn(task, *sites[0]), privacy),
               testing::ElementsAre("local_steps", "scalars", "blobs"));
 }
 
@@ -345,11 +348,11 @@ TEST_F(DpMessages, ErrorsOfTheSecureSumAreReported) {
   TempFolder folder;
   DpSite site(folder);
   site.UseRows(config, SomeRows());
-  site.bench.privacy.secure = SecureClient::Create(site.setup).value();
+  site.privacy.secure = SecureClient::Create(site.setup).value();
   v1::Task task;
   task.set_kind(v1::TRAIN);
   JoinRun(config);
-  EXPECT_THAT(Report(WorkOn(task, site.bench)).task_failed().reason(),
+  EXPECT_THAT(Report(WorkOn(task, site)).task_failed().reason(),
               testing::HasSubstr("is not part of a secure sum"));
 }
 

@@ -1,16 +1,15 @@
-// A client's side of wire.compress.
-#ifndef PARLEY_CLIENT_TASKS_COMPRESSION_STAGES_H_
-#define PARLEY_CLIENT_TASKS_COMPRESSION_STAGES_H_
+// Decodes the models that a client downloads with wire.compress.
+#ifndef PARLEY_CLIENT_TASKS_HELD_MODEL_H_
+#define PARLEY_CLIENT_TASKS_HELD_MODEL_H_
 
 #include <cstdint>
 #include <functional>
-#include <string>
 #include <utility>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
-#include "client/tasks/task_handler.h"
+#include "client/tasks/spare_vectors.h"
 #include "common/model/parameters.h"
 #include "common/wire/codec.h"
 #include "parley/v1/coordinator.pb.h"
@@ -48,13 +47,6 @@ class HeldModel {
   int64_t version_ = kNoVersion;
 };
 
-// Returns the coded sum of `update` and the residual from which the task
-// starts, and stores the new residual as the task's state (error feedback;
-// Seide et al. 2014). `update` may have more elements than the codec's spec.
-absl::StatusOr<std::string> CompressUpdate(const Codec& codec,
-                                           const ParameterVector& update,
-                                           TaskInput& input);
-
 }  // namespace parley
 
-#endif  // PARLEY_CLIENT_TASKS_COMPRESSION_STAGES_H_
+#endif  // PARLEY_CLIENT_TASKS_HELD_MODEL_H_

@@ -1,4 +1,4 @@
-#include "client/tasks/compression_stages.h"
+#include "client/tasks/held_model.h"
 
 #include <algorithm>
 #include <vector>
@@ -10,8 +10,6 @@
 
 namespace parley {
 namespace {
-
-constexpr char kResidualState[] = "residual";
 
 absl::Status ModelMissing(absl::string_view why) {
   return Marked(Marked(absl::FailedPreconditionError(why), kModelMissingMark),
@@ -56,25 +54,6 @@ absl::StatusOr<ParameterVector> HeldModel::Advance(const v1::Task& task,
   ParameterVector copy = spares.Take(model_.dtype(), model_.elements());
   std::copy_n(model_.data(), model_.bytes(), copy.data());
   return copy;
-}
-
-absl::StatusOr<std::string> CompressUpdate(const Codec& codec,
-                                           const ParameterVector& update,
-                                           TaskInput& input) {
-  const ParameterSpec& spec = codec.spec();
-  auto residual = ParameterVector::Uninitialized(spec.dtype(), spec.elements());
-  PARLEY_ASSIGN_OR_RETURN(const bool found,
-                          input.ReadState(kResidualState, residual));
-  if (!found) std::fill_n(residual.data(), residual.bytes(), '\0');
-  absl::StatusOr<std::string> coded =
-      codec.EncodeWithFeedback(update, &residual);
-  if (!coded.ok()) {
-    return absl::InternalError(
-        "training diverged: the update is too large to compress; a smaller "
-        "step size may help");
-  }
-  PARLEY_RETURN_IF_ERROR(input.WriteState(kResidualState, std::move(residual)));
-  return coded;
 }
 
 }  // namespace parley

@@ -7,8 +7,8 @@
 //
 // The share 1/2 damps both errors of a late start. With all of u, the clients'
 // differences from each other oscillate; with none of it, the model does.
-#ifndef PARLEY_CLIENT_SESSION_OVERLAP_H_
-#define PARLEY_CLIENT_SESSION_OVERLAP_H_
+#ifndef PARLEY_CLIENT_STAGES_OVERLAP_H_
+#define PARLEY_CLIENT_STAGES_OVERLAP_H_
 
 #include <atomic>
 #include <cstdint>
@@ -18,7 +18,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "client/tasks/task_handler.h"
+#include "client/tasks/task_stage.h"
 #include "common/config/model_options.h"
 #include "common/model/parameters.h"
 #include "parley/v1/coordinator.pb.h"
@@ -38,19 +38,17 @@ struct AheadJob {
   std::optional<double> FractionOf(const v1::Task& task) const;
 };
 
-// Belongs to the Workbench of one run, and is used by one task at a time.
-class Overlap {
+class Overlap final : public TaskStage {
  public:
   Overlap(const v1::RunConfig& config, const ParameterSpec& spec);
 
-  // Answers a TRAIN task through `handler`, from the client's own starting
-  // point if it counted in the previous round, and stores the next one. Uses
-  // the result of TrainAhead if that was for the same work. Passes on the
-  // errors of the handler and of the disk.
-  absl::StatusOr<TaskOutput> Answer(TaskHandler handler, TaskInput& input);
+  // Trains from the client's own starting point if it counted in the previous
+  // round, and stores the next one. Uses the result of TrainAhead if that was
+  // for the same work. Tasks that do not train pass unchanged.
+  absl::StatusOr<TaskOutput> Run(TaskInput& input, Earlier earlier) override;
 
   // Computes the answer that the next round needs if the last one counts. If it
-  // fails or is cancelled, Answer does the work itself and reports any error.
+  // fails or is cancelled, Run does the work itself and reports any error.
   void TrainAhead(AheadJob& job, Workbench& bench);
 
  private:
@@ -71,8 +69,8 @@ class Overlap {
   };
 
   // Trains from `start`, which it leaves unchanged.
-  absl::StatusOr<TaskOutput> TrainFrom(ParameterVector& start,
-                                       TaskHandler handler, TaskInput& input);
+  absl::StatusOr<TaskOutput> TrainFrom(ParameterVector& start, TaskInput& input,
+                                       Earlier earlier);
   // Turns `start` into the next starting point, and makes the buffers in
   // `update` relative to `model`.
   template <typename T>
@@ -87,4 +85,4 @@ class Overlap {
 
 }  // namespace parley
 
-#endif  // PARLEY_CLIENT_SESSION_OVERLAP_H_
+#endif  // PARLEY_CLIENT_STAGES_OVERLAP_H_

@@ -1,8 +1,10 @@
-#include "client/session/overlap.h"
+#include "client/stages/overlap.h"
 
 #include <algorithm>
 #include <utility>
 
+#include "client/stages/stage_table.h"
+#include "client/tasks/failure_marks.h"
 #include "common/base/status_macros.h"
 #include "common/config/round_values.h"
 #include "common/features/personal.h"
@@ -59,8 +61,8 @@ void Overlap::Advance(const ParameterVector& model, ParameterVector& update,
 }
 
 absl::StatusOr<TaskOutput> Overlap::TrainFrom(ParameterVector& start,
-                                              TaskHandler handler,
-                                              TaskInput& input) {
+                                              TaskInput& input,
+                                              Earlier earlier) {
   std::optional<Prepared> prepared = std::exchange(prepared_, std::nullopt);
   const int64_t round = input.task.task().round();
   if (prepared &&
@@ -78,13 +80,17 @@ absl::StatusOr<TaskOutput> Overlap::TrainFrom(ParameterVector& start,
   }
   prepared.reset();
   std::swap(input.payloads[0], start);
-  absl::StatusOr<TaskOutput> output = handler(input);
+  absl::StatusOr<TaskOutput> output = earlier();
   std::swap(input.payloads[0], start);
   return output;
 }
 
-absl::StatusOr<TaskOutput> Overlap::Answer(TaskHandler handler,
-                                           TaskInput& input) {
+absl::StatusOr<TaskOutput> Overlap::Run(TaskInput& input, Earlier earlier) {
+  if (input.task.kind() != v1::TRAIN) return earlier();
+  if (input.handler.result != TaskHandler::Result::kUpdate) {
+    return InvalidRequest(
+        "the coordinator requests training that wire.overlap does not support");
+  }
   const ParameterVector& model = input.payloads[0];
   ParameterVector start = model.Clone();
   const int64_t last = input.task.state_round();
@@ -95,7 +101,7 @@ absl::StatusOr<TaskOutput> Overlap::Answer(TaskHandler handler,
   } else {
     prepared_.reset();
   }
-  PARLEY_ASSIGN_OR_RETURN(TaskOutput output, TrainFrom(start, handler, input));
+  PARLEY_ASSIGN_OR_RETURN(TaskOutput output, TrainFrom(start, input, earlier));
   if (model.dtype() == DType::kFloat32) {
     Advance<float>(model, output.payloads[0].values, start);
   } else {
@@ -139,7 +145,7 @@ void Overlap::TrainAhead(AheadJob& job, Workbench& bench) {
     };
   }
   TaskInput input{task, start, std::move(for_trainer), bench, *spares};
-  absl::StatusOr<TaskOutput> output = (*handler)(input);
+  absl::StatusOr<TaskOutput> output = handler->run(input);
   job.fraction = -1;
   if (bench.local.round() == round) {
     prepared.local = bench.local.latest().Clone();
@@ -152,6 +158,15 @@ void Overlap::TrainAhead(AheadJob& job, Workbench& bench) {
     prepared_ = std::move(prepared);
   }
   spares->Keep(std::move(start[0]));
+}
+
+std::shared_ptr<TaskStage> MakeOverlapStage(const StageSetup& setup) {
+  // A valid run never has both. Training ahead would bypass the noise stage,
+  // which must control every call of the trainer.
+  if (!setup.config.wire().overlap() || setup.privacy.dp) return nullptr;
+  setup.bench.overlap =
+      std::make_shared<Overlap>(setup.config, setup.bench.spec);
+  return setup.bench.overlap;
 }
 
 }  // namespace parley

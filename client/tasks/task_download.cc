@@ -1,0 +1,73 @@
+#include "client/tasks/task_download.h"
+
+#include <utility>
+
+#include "client/tasks/failure_marks.h"
+#include "client/tasks/held_model.h"
+#include "common/base/status_macros.h"
+#include "common/wire/spec.h"
+
+namespace parley {
+
+bool TaskDownload::IsCoded() const {
+  return task_.payloads_size() == 1 && task_.payloads(0).coded();
+}
+
+bool TaskDownload::IsEmpty() const {
+  return IsCoded() && task_.payloads(0).bytes() == 0;
+}
+
+absl::StatusOr<ChunkSink*> TaskDownload::Sink(const ParameterSpec& spec) {
+  if (sink_) return &*sink_;
+  if (chain_) return &*chain_;
+  elements_ = TravellingSpec(spec).elements();
+  if (IsCoded()) {
+    const v1::Payload& payload = task_.payloads(0);
+    PARLEY_RETURN_IF_ERROR(
+        CheckCodedPayload(payload, spec, elements_ * SizeOf(spec.dtype())));
+    return &chain_.emplace(payload.bytes());
+  }
+  for (const v1::Payload& payload : task_.payloads()) {
+    PARLEY_RETURN_IF_ERROR(CheckPayload(payload, spec));
+  }
+  payloads_.resize(task_.payloads_size());
+  std::vector<PayloadTarget> targets;
+  for (int i = 0; i < task_.payloads_size(); ++i) {
+    payloads_[i] = spares_.Take(spec.dtype(), elements_);
+    targets.push_back({task_.payloads(i).encoding(), &payloads_[i]});
+  }
+  return &sink_.emplace(std::move(targets));
+}
+
+uint64_t TaskDownload::received() const {
+  if (chain_) return chain_->bytes().size();
+  return sink_ ? sink_->received() : 0;
+}
+
+absl::Status TaskDownload::Finish(Workbench& bench) {
+  if (!chain_) {
+    if (bench.held_model && !payloads_.empty()) {
+      bench.held_model->Replace(task_, payloads_[0]);
+    }
+    return absl::OkStatus();
+  }
+  if (bench.held_model == nullptr) {
+    return InvalidRequest(
+        "the coordinator sent a compressed model, but the run does not "
+        "compress downloads");
+  }
+  absl::StatusOr<ParameterVector> model =
+      bench.held_model->Advance(task_, chain_->bytes(), spares_);
+  chain_.reset();
+  if (!model.ok()) return Marked(model.status(), kPublicMark);
+  payloads_.push_back(*std::move(model));
+  return absl::OkStatus();
+}
+
+void TaskDownload::Release() {
+  for (ParameterVector& values : std::exchange(payloads_, {})) {
+    spares_.Keep(std::move(values));
+  }
+}
+
+}  // namespace parley
