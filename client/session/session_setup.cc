@@ -18,6 +18,7 @@
 #include "common/features/client_features.h"
 #include "common/features/client_state.h"
 #include "common/features/compression.h"
+#include "common/features/descriptors/feature.h"
 #include "common/features/personal.h"
 #include "common/files/file_io.h"
 #include "common/privacy/sum_names.h"
@@ -202,7 +203,7 @@ absl::StatusOr<std::shared_ptr<Workbench>> MakeBench(
   PARLEY_RETURN_IF_ERROR(SetUpPersonal(config, options, personal_file, *bench));
   PARLEY_RETURN_IF_ERROR(BeginTrainer(config, *bench, state_path("trainer")));
   if (!options.evaluate_only) {
-    const int64_t models = config.personal().has_ditto() ? 2 : 1;
+    const int64_t models = 1 + features::CostOf(config).trained_models;
     PARLEY_RETURN_IF_ERROR(
         AllowsSteps(options.site, models * bench->trainer->PlannedSteps()));
     PARLEY_RETURN_IF_ERROR(AllowsFit(options.site, *bench->trainer));

@@ -9,7 +9,9 @@
 #include <utility>
 #include <vector>
 
+#include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "absl/strings/string_view.h"
 
 namespace parley {
 
@@ -70,6 +72,15 @@ class Complaints {
   void Conflict(std::string path, std::string text) {
     problems_.push_back(
         {Problem::Kind::kConflict, std::move(path), std::move(text)});
+  }
+  // Reports that the field, or those of its values that `qualifier` names, does
+  // not work with the setting `other`, unless the field is out of range. `why`
+  // gives the reason and what to do.
+  void Incompatible(const std::string& path, absl::string_view other,
+                    absl::string_view why, absl::string_view qualifier = "") {
+    if (!InRange(path)) return;
+    Conflict(path, absl::StrCat(qualifier, qualifier.empty() ? "" : " ",
+                                "cannot be combined with ", other, ": ", why));
   }
 
  private:

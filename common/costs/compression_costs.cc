@@ -29,17 +29,11 @@ absl::Status CountCompression(const v1::RunConfig& config, int64_t evaluations,
       extra = Times(std::min(costs.clients, Times(rounds, costs.asked)),
                     whole - costs.bytes_down_per_client);
     }
-    // The previous model, the residual, and two copies of the latest steps.
-    costs.coordinator_memory = Plus(costs.coordinator_memory, Times(3, whole));
-    costs.client_memory = Plus(costs.client_memory, whole);
   } else {
     extra = Times(evaluations, costs.evaluation_bytes_down);
   }
   if (const auto codec = UploadCodec(config, spec)) {
     costs.bytes_up_per_client = static_cast<int64_t>(codec->max_bytes());
-    costs.coordinator_memory = Plus(costs.coordinator_memory, whole);
-    // Without --state, four versions of the residual may be in memory.
-    costs.client_memory = Plus(costs.client_memory, Times(4, whole));
   }
   costs.bytes_down_per_round = Times(costs.asked, costs.bytes_down_per_client);
   costs.bytes_up_per_round = Times(costs.asked, costs.bytes_up_per_client);

@@ -1,4 +1,4 @@
-// What wire.compress changes in a federated run's traffic and memory.
+// What wire.compress changes in a federated run's traffic.
 #ifndef PARLEY_COMMON_COSTS_COMPRESSION_COSTS_H_
 #define PARLEY_COMMON_COSTS_COMPRESSION_COSTS_H_
 

@@ -11,7 +11,6 @@
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/config/goals.h"
-#include "common/config/local_options.h"
 #include "common/config/run_queries.h"
 #include "common/config/run_text.h"
 #include "common/config/saturating.h"
@@ -20,6 +19,7 @@
 #include "common/features/aggregation_traits.h"
 #include "common/features/client_state.h"
 #include "common/features/compression.h"
+#include "common/features/descriptors/feature.h"
 #include "common/features/rules/strategy_rules.h"
 #include "common/features/rules/wanted_clients.h"
 #include "common/setup/facts.h"
@@ -158,8 +158,8 @@ absl::StatusOr<RunCosts> ComputeCosts(const v1::RunConfig& given) {
   }
   CountClients(config, &costs);
 
-  const AggregationTraits traits = TraitsOf(config.aggregation());
-  const int64_t payloads = config.evaluation().only() ? 0 : traits.payloads;
+  const features::Cost cost = features::CostOf(config);
+  const int64_t payloads = config.evaluation().only() ? 0 : 1 + cost.payloads;
   const int64_t model_down =
       Times(count.travelling, EncodedSize(config.wire().down()));
   costs.bytes_down_per_client = Times(payloads, model_down);
@@ -182,50 +182,37 @@ absl::StatusOr<RunCosts> ComputeCosts(const v1::RunConfig& given) {
   }
 
   const v1::Limits& limits = config.limits();
-  const int64_t models = traits.payloads + traits.optimizer_vectors;
-  costs.coordinator_memory =
-      Plus(Times(count.travelling, size * models + 8 * traits.payloads),
-           limits.staging_bytes() + costs.clients * 128 * kKiB +
-               2 * limits.transfers() * 4 * kMiB + 64 * kMiB);
+  const int64_t copies = cost.copies_per_payload * payloads;
+  // Each payload has a model and a sum in float64.
+  const int64_t vectors = 1 + cost.payloads + cost.coordinator_vectors +
+                          copies +
+                          cost.coordinator_vectors_per_update * costs.needed;
+  const int64_t sums = 1 + cost.payloads + cost.coordinator_float64_vectors;
+  costs.coordinator_memory = Plus(
+      Plus(Times(count.travelling, size * vectors + 8 * sums),
+           Times(costs.needed, cost.coordinator_bytes_per_pair * costs.needed)),
+      limits.staging_bytes() + costs.clients * 128 * kKiB +
+          2 * limits.transfers() * 4 * kMiB + 64 * kMiB);
   if (config.evaluation().central()) {
     PARLEY_ASSIGN_OR_RETURN(const int64_t test, TestBytes(config));
     costs.coordinator_memory = Plus(costs.coordinator_memory, test);
   }
-  if (config.aggregation().has_krum() || config.aggregation().has_bulyan()) {
-    // The matrix of distances between the updates.
-    costs.coordinator_memory =
-        Plus(costs.coordinator_memory, Times(costs.needed, 8 * costs.needed));
-  }
-  // In the memory that it shares with a script.
-  const int64_t shared_models =
-      (config.aggregation().custom().name() == kScriptStrategy
-           ? costs.needed + 2
-           : 0) +
-      (config.evaluation().custom() ? 1 : 0);
-  costs.coordinator_memory = Plus(
-      costs.coordinator_memory, Times(count.travelling, size * shared_models));
   if (config.diagnostics().has_direction_gap()) {
     PARLEY_ASSIGN_OR_RETURN(
         const int64_t train,
         SourceBytes(config, SourceOf(config, config.data().train(), "train")));
-    // All parts; the reference, drift and centralized descent, in models; and
-    // Gram matrices, where rows are few.
+    // All parts, and Gram matrices if there are few rows.
     const int64_t few = std::min<int64_t>(costs.facts.rows, 2048);
-    costs.coordinator_memory =
-        Plus(costs.coordinator_memory,
-             Plus(train, Plus(Times(count.travelling, 8 * 8),
-                              Times(2 * 8, Times(few, few)))));
+    costs.coordinator_memory = Plus(costs.coordinator_memory,
+                                    Plus(train, Times(2 * 8, Times(few, few))));
   }
-  // The parameters, and the update that is kept until the round is over.
-  const int64_t masked = config.privacy().has_secure_sum() ? payloads : 0;
-  // Two stored starting points, the one in use, and the update trained ahead.
-  const int64_t ahead = config.wire().overlap() ? 4 : 0;
-  const int64_t vectors = 2 + masked + ahead +
-                          (config.personal().has_ditto() ? 1 : 0) +
-                          SolverVectors(SolverOptionsOf(config.local()));
-  costs.coordinator_memory =
-      Plus(costs.coordinator_memory, Times(count.travelling, size * masked));
-  costs.client_memory = Plus(Times(count.all, vectors * size), part);
+  // The parameters, the gradient, and the update that is kept until the round
+  // is over.
+  const int64_t models = 3 + cost.client_models + copies;
+  costs.client_memory =
+      Plus(Plus(Times(count.all, models * size),
+                Times(count.travelling, cost.client_vectors * size)),
+           part);
   if (config.wire().has_compress()) {
     PARLEY_RETURN_IF_ERROR(CountCompression(
         config, CountEvaluations(rounds, config.evaluation().every()), costs));
@@ -265,7 +252,7 @@ std::string Remarks(const v1::RunConfig& config) {
         config.stop().patience(),
         config.stop().patience() == 1 ? " evaluation.\n" : " evaluations.\n");
   }
-  if (config.personal().has_ditto()) {
+  if (features::CostOf(config).trained_models > 0) {
     absl::StrAppend(&text,
                     "# Each client also trains a personal model, which doubles "
                     "its computation.\n");

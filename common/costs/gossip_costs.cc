@@ -6,8 +6,8 @@
 #include <memory>
 
 #include "common/base/status_macros.h"
-#include "common/config/local_options.h"
 #include "common/config/saturating.h"
+#include "common/features/descriptors/feature.h"
 #include "common/features/rules/diagnostics_rules.h"
 #include "common/features/run_gossip.h"
 #include "common/topology/schedule.h"
@@ -120,8 +120,9 @@ absl::Status CountGossip(const v1::RunConfig& config, int64_t model_bytes,
              Times(exchanges,
                    std::max<int64_t>(model_bytes - costs->payload_bytes, 0)));
   }
-  costs->peer_vectors = PeerVectors(traits, MostNeighbours(*schedule)) +
-                        SolverVectors(SolverOptionsOf(config.local())) +
+  // Local steps hold the gradient, and what their options add.
+  costs->peer_vectors = PeerVectors(traits, MostNeighbours(*schedule)) + 1 +
+                        features::CostOf(config).client_models +
                         (config.evaluation().central() ? 1 : 0);
   costs->client_memory = Plus(
       Times(model_bytes, costs->peer_vectors),

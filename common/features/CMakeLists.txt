@@ -1,5 +1,8 @@
 add_library(parley_features STATIC
+  aggregation_traits.cc
   client_features.cc
+  client_state.cc
+  combinations.cc
   compression.cc
   dp_plan.cc
   gossip_algorithm.cc
@@ -7,6 +10,14 @@ add_library(parley_features STATIC
   pooled_answer.cc
   run_gossip.cc
   run_topology.cc
+  descriptors/aggregation_features.cc
+  descriptors/data_features.cc
+  descriptors/feature.cc
+  descriptors/gossip_features.cc
+  descriptors/local_features.cc
+  descriptors/privacy_features.cc
+  descriptors/round_features.cc
+  descriptors/wire_features.cc
   rules/data_rules.cc
   rules/describe_rules.cc
   rules/diagnostics_rules.cc
@@ -15,7 +26,6 @@ add_library(parley_features STATIC
   rules/ineffective_settings.cc
   rules/local_rules.cc
   rules/newton_rules.cc
-  rules/overlap_rules.cc
   rules/personal_rules.cc
   rules/privacy_rules.cc
   rules/program_rules.cc

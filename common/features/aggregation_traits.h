@@ -1,5 +1,5 @@
-// Properties of an aggregation that code outside server/strategies needs. The
-// tests of server/strategies check them. Inline to avoid a link dependency.
+// What a strategy's descriptor says to code outside server/strategies. The
+// tests of server/strategies check it against the implementations.
 #ifndef PARLEY_COMMON_FEATURES_AGGREGATION_TRAITS_H_
 #define PARLEY_COMMON_FEATURES_AGGREGATION_TRAITS_H_
 
@@ -19,56 +19,12 @@ struct AggregationTraits {
   bool keeps_updates = false;
   // Model-sized payloads in each training task, and in each update.
   int64_t payloads = 1;
-  // Model-sized vectors that the server optimizer keeps between rounds.
-  int64_t optimizer_vectors = 0;
 };
 
-inline AggregationTraits TraitsOf(const v1::Aggregation& aggregation) {
-  AggregationTraits traits;
-  switch (aggregation.strategy_case()) {
-    case v1::Aggregation::kFedAvg:
-      traits.weighted_mean = true;
-      break;
-    case v1::Aggregation::kUniform:
-      traits.clients_alike = true;
-      traits.weighted_mean = true;
-      break;
-    case v1::Aggregation::kMedian:
-    case v1::Aggregation::kTrimmedMean:
-    case v1::Aggregation::kKrum:
-    case v1::Aggregation::kBulyan:
-    case v1::Aggregation::kGeometricMedian:
-      traits.clients_alike = true;
-      traits.keeps_updates = true;
-      break;
-    case v1::Aggregation::kQFedAvg:
-      traits.clients_alike = true;
-      break;
-    case v1::Aggregation::kScaffold:
-      traits.payloads = 2;
-      break;
-    case v1::Aggregation::kFedBuff:
-    case v1::Aggregation::kFedNova:
-    case v1::Aggregation::kCustom:
-    case v1::Aggregation::STRATEGY_NOT_SET:
-      break;
-  }
-  switch (aggregation.optimizer_case()) {
-    case v1::Aggregation::kMomentum:
-    case v1::Aggregation::kAnchored:
-      traits.optimizer_vectors = 1;
-      break;
-    case v1::Aggregation::kAdam:
-    case v1::Aggregation::kYogi:
-    case v1::Aggregation::kAdagrad:
-      traits.optimizer_vectors = 2;
-      break;
-    case v1::Aggregation::kPlain:
-    case v1::Aggregation::OPTIMIZER_NOT_SET:
-      break;
-  }
-  return traits;
-}
+AggregationTraits TraitsOf(const v1::Aggregation& aggregation);
+
+// Returns how many values `trimmed_mean` drops at each end. It leaves one.
+int64_t TrimmedAtEachEnd(double trim, int64_t updates);
 
 }  // namespace parley
 

@@ -23,6 +23,8 @@ struct ClientFeature {
   std::vector<std::string> bundles = {};
   // True if only clients that read a partition of data.train need it.
   bool only_with_part = false;
+  // What else the user of a client that lacks it needs to know.
+  const char* advice = "";
 };
 
 // Returns the names of all features, which a client of this release announces.

@@ -29,12 +29,7 @@ inline bool VersionsPersonalLayers(const v1::RunConfig& config) {
 
 // Returns whether clients keep state that advances only if their update counts
 // (Task.state_round).
-inline bool KeepsClientState(const v1::RunConfig& config) {
-  return config.aggregation().has_scaffold() || CompressesUploads(config) ||
-         config.wire().overlap() || config.personal().has_ditto() ||
-         VersionsPersonalLayers(config) ||
-         config.local().keep_optimizer_state();
-}
+bool KeepsClientState(const v1::RunConfig& config);
 
 }  // namespace parley
 

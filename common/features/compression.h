@@ -1,10 +1,9 @@
-// The setting wire.compress of a federated run: its codecs and its rules.
+// The codecs of a federated run with wire.compress.
 #ifndef PARLEY_COMMON_FEATURES_COMPRESSION_H_
 #define PARLEY_COMMON_FEATURES_COMPRESSION_H_
 
 #include <optional>
 
-#include "common/config/complaints.h"
 #include "common/model/parameters.h"
 #include "common/wire/codec.h"
 #include "parley/v1/run.pb.h"
@@ -21,9 +20,6 @@ std::optional<Codec> DownloadCodec(const v1::RunConfig& config,
 // Returns whether clients compute the initial model from the run file, instead
 // of downloading it.
 bool ClientsDeriveStart(const v1::RunConfig& config);
-
-// Reports the settings that cannot be combined with wire.compress.
-void CheckCompressionRules(const v1::RunConfig& config, Complaints& complaints);
 
 }  // namespace parley
 

@@ -138,9 +138,6 @@ AlgorithmTraits TraitsOf(const AlgorithmOptions& options) {
       return {.trains_first = true,
               .symmetric = true,
               .fixed = true,
-              .no_averages =
-                  "whose peers track their neighbours' models through "
-                  "compressed updates",
               .states = 1,  // public copy
               .edge_states = true};
     case v1::Gossip::kAdPsgd:
@@ -148,20 +145,17 @@ AlgorithmTraits TraitsOf(const AlgorithmOptions& options) {
               .symmetric = true,
               .fixed = true,
               .pairs = true,
-              .no_averages = "whose peers run asynchronously",
               .states = 1};  // x where Δ began
     case v1::Gossip::kExactAverage:
       return {.trains_first = true,
               .symmetric = false,
               .fixed = false,
               .averages = true,
-              .no_averages = "which already averages in every round",
               .states = 0};
     case v1::Gossip::kClippedGossip:
       return {.trains_first = true,
               .symmetric = true,
               .fixed = true,
-              .no_averages = "because one faulty peer can ruin an average",
               .states = options.momentum > 0 ? 2 : 1,  // sent model, velocity
               .edge_states = true,
               .robust = true};

@@ -45,8 +45,6 @@ struct AlgorithmTraits {
   bool averages = false;  // true if every round computes the exact average
   // True if peers run asynchronously and average in pairs.
   bool pairs = false;
-  // The reason why gossip.average_every is refused, or empty if it is allowed.
-  absl::string_view no_averages = "";
   // Model-sized state vectors, besides x, the gradient and per-round buffers.
   int states;
   // True if it also keeps one model-sized vector per neighbour.

@@ -1,27 +1,15 @@
 #include "common/features/run_gossip.h"
 
-#include <google/protobuf/descriptor.h>
-#include <google/protobuf/message.h>
-
 #include <algorithm>
 #include <cmath>
 #include <string>
-#include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "common/config/goals.h"
 #include "common/config/local_options.h"
 #include "common/features/run_topology.h"
 
 namespace parley {
 namespace {
-
-void Refuse(bool there, const std::string& path, const char* why,
-            Complaints& complaints) {
-  if (there) {
-    complaints.Conflict(path, absl::StrCat("must not be set with gossip", why));
-  }
-}
 
 void CheckAlgorithm(const v1::Gossip& gossip, const AlgorithmOptions& algorithm,
                     Complaints& complaints) {
@@ -30,11 +18,6 @@ void CheckAlgorithm(const v1::Gossip& gossip, const AlgorithmOptions& algorithm,
     complaints.Conflict("gossip.topology",
                         absl::StrCat("must not be set with ", algorithm.kind,
                                      ", which always averages all peers"));
-  }
-  if (!traits.no_averages.empty() && gossip.average_every() > 0) {
-    complaints.Conflict("gossip.average_every",
-                        absl::StrCat("must not be set with ", algorithm.kind,
-                                     ", ", traits.no_averages));
   }
   if (gossip.choco().compress().direction() !=
       v1::Compress::DIRECTION_UNSPECIFIED) {
@@ -55,20 +38,6 @@ void CheckAlgorithm(const v1::Gossip& gossip, const AlgorithmOptions& algorithm,
                         absl::StrCat("is ", topology.kind,
                                      ": must be the same in all rounds with ",
                                      algorithm.kind, " (for example, ring)"));
-  }
-}
-
-// Whom it asks for is all that there is to choose.
-void CheckCohort(const v1::Cohort& cohort, Complaints& complaints) {
-  std::vector<const google::protobuf::FieldDescriptor*> fields;
-  cohort.GetReflection()->ListFields(cohort, &fields);
-  for (const google::protobuf::FieldDescriptor* const field : fields) {
-    if (field->number() == v1::Cohort::kClientsFieldNumber ||
-        field->number() == v1::Cohort::kLabelFieldNumber) {
-      continue;
-    }
-    Refuse(true, absl::StrCat("cohort.", field->name()),
-           ": all peers take part in every round", complaints);
   }
 }
 
@@ -119,55 +88,11 @@ double ContractionInRound(const v1::RunConfig& config, int64_t round,
   return 1 - step + step * rho;
 }
 
-bool StepsBuffers(const v1::RunConfig& config) {
-  if (!config.has_gossip()) return false;
-  switch (config.gossip().algorithm_case()) {
-    case v1::Gossip::kDSgd:
-      return config.gossip().d_sgd().momentum() != 0;
-    // A faulty neighbour can push a variance below 0 within the radius.
-    case v1::Gossip::kClippedGossip:
-    case v1::Gossip::kDecentLam:
-    case v1::Gossip::kGradientTracking:
-    case v1::Gossip::kD2:
-      return true;
-    case v1::Gossip::kPushSum:
-    case v1::Gossip::kChoco:
-    case v1::Gossip::kAdPsgd:
-    case v1::Gossip::kExactAverage:
-    case v1::Gossip::ALGORITHM_NOT_SET:
-      return false;
-  }
-  return false;
-}
-
 void CheckGossipRules(const v1::RunConfig& config, Complaints& complaints) {
   if (!config.has_gossip()) return;
   const v1::Gossip& gossip = config.gossip();
   CheckAlgorithm(gossip, AlgorithmOptionsOf(config), complaints);
   CheckAdaptiveConsensus(config, complaints);
-
-  Refuse(config.has_aggregation(), "aggregation",
-         ": peers average their models without the coordinator", complaints);
-  CheckCohort(config.cohort(), complaints);
-  Refuse(
-      config.has_wire(), "wire",
-      ": peers always encode their models as the precision setting specifies",
-      complaints);
-  Refuse(config.has_checkpoints(), "checkpoints", "", complaints);
-  Refuse(!config.round_values().empty(), "round_values",
-         ": peers train on their own, so the coordinator cannot send them "
-         "values in each round",
-         complaints);
-  Refuse(config.local().step_size().has_loss_normalised(),
-         "local.step_size.loss_normalised", ": no peer knows the global loss",
-         complaints);
-  Refuse(config.stop().wall_seconds() > 0, "stop.wall_seconds",
-         ": peers run their rounds without a shared clock", complaints);
-  Refuse(config.stop().has_patience(), "stop.patience",
-         ": peers run their rounds without waiting for evaluations",
-         complaints);
-  Refuse(config.evaluation().custom(), "evaluation.custom",
-         ": the coordinator does not have the peers' models", complaints);
   if (const int32_t peers = config.data().partition().parts();
       peers > config.limits().clients() &&
       complaints.InRange("limits.clients") &&
@@ -177,13 +102,6 @@ void CheckGossipRules(const v1::RunConfig& config, Complaints& complaints) {
         absl::StrCat("is ", config.limits().clients(),
                      ": must be >= the number of peers (", peers, ")"));
   }
-  const AlgorithmOptions algorithm = AlgorithmOptionsOf(config);
-  for (const MeasureKind* const goal : GoalsOf(config.stop())) {
-    if (!TraitsOf(algorithm).pairs) break;
-    complaints.Conflict(absl::StrCat("stop.", goal->name),
-                        absl::StrCat("must not be set with ", algorithm.kind,
-                                     ", ", TraitsOf(algorithm).no_averages));
-  }
   for (const v1::TensorSpec& tensor :
        config.model().custom().spec().tensors()) {
     if (tensor.merge() != v1::LOCAL) continue;
@@ -191,17 +109,6 @@ void CheckGossipRules(const v1::RunConfig& config, Complaints& complaints) {
         "model.custom.spec",
         absl::StrCat("has the tensor ", tensor.name(),
                      " with merge: LOCAL, but gossip averages all tensors"));
-    break;
-  }
-  for (const v1::TensorSpec& tensor :
-       config.model().custom().spec().tensors()) {
-    if (tensor.merge() != v1::BUFFER || !StepsBuffers(config)) continue;
-    complaints.Conflict(
-        "model.custom.spec",
-        absl::StrCat("has running statistics, such as ", tensor.name(),
-                     ", which this gossip algorithm would corrupt: use "
-                     "push_sum, choco, ad_psgd, exact_average, or d_sgd "
-                     "without momentum"));
     break;
   }
 }

@@ -17,14 +17,8 @@ TopologyOptions GossipTopologyOf(const v1::RunConfig& config);
 double ContractionInRound(const v1::RunConfig& config, int64_t round,
                           double rho);
 
-// A part of CheckRules (rules.h). What there is no use for with gossip is
-// refused, but for a few fields that are without effect:
-// tests/unit/config/gossip_fields_test.cc has them all.
+// A part of CheckRules (rules.h): the rules on the values of `gossip`.
 void CheckGossipRules(const v1::RunConfig& config, Complaints& complaints);
-
-// Whether the algorithm makes more of a peer's change than to add and to mix
-// it: a running variance could end below 0.
-bool StepsBuffers(const v1::RunConfig& config);
 
 }  // namespace parley
 

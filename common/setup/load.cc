@@ -22,10 +22,10 @@
 #include "common/config/survey_needs.h"
 #include "common/data/encoding.h"
 #include "common/data/line_reader.h"
+#include "common/features/combinations.h"
 #include "common/features/personal.h"
 #include "common/features/rules/image_rules.h"
 #include "common/features/rules/validate.h"
-#include "common/features/run_gossip.h"
 #include "common/files/file_io.h"
 #include "common/files/parameter_file.h"
 #include "common/onnx/exported_file.h"
@@ -229,21 +229,16 @@ absl::Status TakeExported(v1::RunConfig* config) {
   for (const OnnxValue& input : file->inputs()) {
     exported->add_inputs(input.name);
   }
-  if (config->aggregation().has_fed_buff() && SharesBuffers(*config, *file)) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("aggregation.fed_buff cannot be combined with running "
-                     "statistics such as ",
-                     file->state().back().name, " in ", exported->path(),
-                     ": its delayed updates can make a running variance "
-                     "negative; set personal.batch_norm, or use another "
-                     "aggregation, such as fed_avg"));
-  }
-  if (StepsBuffers(*config) && file->learned() < file->spec().elements()) {
+  // Gossip peers mix all tensors, whereas clients may keep some.
+  if (const auto remover =
+          WhatRemoves(*config, features::Property::kRunningStatistics);
+      remover.has_value() &&
+      (config->has_gossip() ? file->learned() < file->spec().elements()
+                            : SharesBuffers(*config, *file))) {
     return absl::InvalidArgumentError(absl::StrCat(
         exported->path(), " has running statistics, such as ",
-        file->state().back().name,
-        ", which this gossip algorithm would corrupt: use push_sum, choco, "
-        "ad_psgd, exact_average, or d_sgd without momentum"));
+        file->state().back().name, ", which cannot be combined with ", *remover,
+        config->has_gossip() ? "" : ", or set personal.batch_norm"));
   }
   if (!model->has_features()) model->set_features(file->features());
   if (!model->has_classes() && file->classes() > 0) {

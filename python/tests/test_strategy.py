@@ -195,7 +195,7 @@ def test_patience_in_the_simulator(tmp_path, more):
 def test_gossip_refuses_the_functions_and_the_settings(tmp_path):
     for given in ({"aggregate": mean}, {"evaluate_central": score}, {"patience": 2},
                   {"best_by": "score"}):
-        with pytest.raises(ValueError, match="must not be set with gossip"):
+        with pytest.raises(ValueError, match="cannot be combined with gossip"):
             run(tmp_path / "run", gossip="ring", **given)
 
 

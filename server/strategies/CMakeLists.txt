@@ -1,20 +1,6 @@
-add_library(parley_server_strategies STATIC
-  bulyan.cc
-  coordinate_median.cc
-  fed_avg.cc
-  fed_nova.cc
-  geometric_median.cc
-  krum.cc
-  order_statistics.cc
-  q_fed_avg.cc
-  selecting_mean.cc
-  server_optimizer.cc
-  strategy_table.cc
-  trimmed_mean.cc
-  uniform.cc
-  update_geometry.cc
-  update_view.cc
-)
+# strategy_table.cc is the list of strategies, so a new one needs no line here.
+file(GLOB sources CONFIGURE_DEPENDS *.cc)
+add_library(parley_server_strategies STATIC ${sources})
 target_link_libraries(parley_server_strategies PUBLIC
   parley_base parley_features parley_kernels parley_model parley_proto parley_wire
   absl::function_ref

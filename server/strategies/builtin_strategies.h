@@ -7,7 +7,7 @@
 
 namespace parley {
 
-// The scalar in which FedNova's ‖a‖₁ is recorded.
+// The scalar with the total weight ‖a‖₁ of the gradients in an update.
 inline constexpr char kEffectiveSteps[] = "effective_steps";
 
 // Checks that the answer to a training task has what the run's strategy reads,
@@ -16,16 +16,11 @@ inline constexpr char kEffectiveSteps[] = "effective_steps";
 absl::Status PrepareForStrategy(const v1::RunConfig& config,
                                 const v1::Task& task, v1::UpdateReady& answer);
 
-// Each is in its strategy's file; strategy_table.cc chooses.
+// The parts of PrepareForStrategy, each in its strategy's file.
 absl::Status PrepareFedNovaAnswer(const v1::RunConfig& config,
                                   const v1::Task& task,
                                   v1::UpdateReady& answer);
 absl::Status CheckQFedAvgAnswer(const v1::UpdateReady& answer);
-StrategyOr MakeFedNova(const v1::Aggregation& config);
-StrategyOr MakeQFedAvg(const v1::Aggregation& config);
-StrategyOr MakeKrum(const v1::Aggregation& config);
-StrategyOr MakeBulyan(const v1::Aggregation& config);
-StrategyOr MakeGeometricMedian(const v1::Aggregation& config);
 
 }  // namespace parley
 

@@ -8,7 +8,6 @@
 #include <vector>
 
 #include "common/base/log.h"
-#include "server/strategies/builtin_strategies.h"
 #include "server/strategies/order_statistics.h"
 #include "server/strategies/selecting_mean.h"
 

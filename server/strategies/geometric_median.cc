@@ -12,7 +12,6 @@
 #include <utility>
 #include <vector>
 
-#include "server/strategies/builtin_strategies.h"
 #include "server/strategies/selecting_mean.h"
 
 namespace parley {

@@ -9,6 +9,14 @@
 
 namespace parley {
 
+// Each factory is in its strategy's file, and only this table calls it. Those
+// of Parley 0.1 are declared in strategy.h.
+StrategyOr MakeBulyan(const v1::Aggregation& config);
+StrategyOr MakeFedNova(const v1::Aggregation& config);
+StrategyOr MakeGeometricMedian(const v1::Aggregation& config);
+StrategyOr MakeKrum(const v1::Aggregation& config);
+StrategyOr MakeQFedAvg(const v1::Aggregation& config);
+
 std::vector<std::string> StrategyNames() {
   const google::protobuf::OneofDescriptor& fields =
       *v1::Aggregation::descriptor()->FindOneofByName("strategy");

@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <numeric>
 
-#include "common/features/rules/strategy_rules.h"
+#include "common/features/aggregation_traits.h"
 #include "server/strategies/order_statistics.h"
 #include "server/strategies/strategy.h"
 

@@ -27,8 +27,7 @@ PAGES = pages()
 SOURCES = ("proto/parley/v1/run.proto", "common/**/*", "server/**/*", "client/**/*",
            "tools/cli/*", "tools/sim/*")
 # Files that use a checklist's example, and need not know of another one like it.
-USERS = {"[Aa]nchored": {"common/features/rules/diagnostics_rules.cc",
-                         "common/features/rules/local_rules.cc"},
+USERS = {"[Aa]nchored": {"common/features/rules/diagnostics_rules.cc"},
          "train_loss": {"server/rendezvous/gossip_progress.cc", "common/report/divergence_watch.cc",
                         "tools/cli/simulate_command.cc", "common/report/run_warnings.cc",
                         "common/report/run_warnings.h"},
@@ -37,10 +36,9 @@ USERS = {"[Aa]nchored": {"common/features/rules/diagnostics_rules.cc",
                                         "common/features/rules/image_rules.cc"},
          "[Cc]ifar10": {"common/setup/facts.cc"},
          "AdamW|adam_w": {"client/sdk/trainer.h", "common/features/rules/personal_rules.cc",
-                          "common/features/rules/ineffective_settings.cc"},
-         "GeometricMedian|geometric_median": {"common/features/compression.cc"},
-         "[Ss]caffold": {"common/features/rules/personal_rules.cc",
-                         "common/features/rules/strategy_rules.cc",
+                          "common/features/rules/ineffective_settings.cc",
+                          "common/costs/explain_privacy.cc", "client/sdk/dp_sgd.cc"},
+         "[Ss]caffold": {"common/features/descriptors/local_features.cc",
                          "common/features/rules/ineffective_settings.cc",
                          "client/sdk/dp_sgd.cc"},
          # privacy.dp has a clip_norm of its own.

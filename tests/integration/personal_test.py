@@ -250,7 +250,7 @@ class PersonalTest(GuardTest):
                 ("", DITTO, "--set privacy.dp.epsilon=3", "never trains without noise"),
                 ("", LAYERS, "--set privacy.dp.epsilon=3", "never trains without noise"),
                 ("", DITTO, "--set privacy.dp={epsilon:3,unit:CLIENT}", "drown its evaluation"),
-                ("", DITTO, "--set gossip={}", "must not be set with gossip"),
+                ("", DITTO, "--set gossip={}", "cannot be combined with gossip"),
                 ("keep_optimizer_state: true", "", "", "requires local.momentum or local.adam_w"),
                 (KEPT, "", "--set privacy.dp.epsilon=3", "repeating a round")):
             with self.subTest(message):

@@ -21,6 +21,7 @@
 #include "common/base/status_macros.h"
 #include "common/config/defaults.h"
 #include "common/config/run_queries.h"
+#include "common/features/descriptors/feature.h"
 #include "common/features/rules/validate.h"
 #include "common/setup/build.h"
 #include "common/setup/start.h"
@@ -85,7 +86,8 @@ absl::Status TimeClient(const v1::RunConfig& config, const RunModel& model,
       ParameterVector(model.spec.dtype(),
                       model.spec.elements() - model.shared.elements()),
       spares);
-  const double models = config.personal().has_ditto() ? 2 : 1;
+  const double models =
+      static_cast<double>(1 + features::CostOf(config).trained_models);
   if (config.evaluation().federated()) {
     PARLEY_ASSIGN_OR_RETURN(
         work.held_out, TrialSeconds([&](const auto& task) {

@@ -1,6 +1,5 @@
 #include "tools/cli/run_request_text.h"
 
-#include <algorithm>
 #include <variant>
 #include <vector>
 
@@ -14,7 +13,7 @@
 #include "common/config/complaints.h"
 #include "common/config/privacy_text.h"
 #include "common/config/run_queries.h"
-#include "common/features/client_state.h"
+#include "common/features/descriptors/feature.h"
 #include "common/setup/own_data_form.h"
 
 namespace parley {
@@ -120,92 +119,25 @@ void AddRequestedData(const v1::RunRequest& request, RequestPage& page) {
   if (!others.empty()) page.Add("Also reads", absl::StrJoin(others, ", "));
 }
 
-// See "What leaves a site" in docs/data.md.
-void AddSurveyDisclosure(const v1::RunRequest& request, RequestPage& page) {
-  const v1::RunConfig& config = request.config();
-  const bool noised = config.privacy().has_dp();
-  if (!DescribesOnly(config)) {
-    page.Add("  Survey",
-             noised ? "The column names, and a noisy number of rows."
-                    : "The column names, the number of rows and, for a "
-                      "classifier, every distinct label.");
+const char* LabelOfTopic(features::Topic topic) {
+  using enum features::Topic;
+  switch (topic) {
+    case kSurvey:
+      return "  Survey";
+    case kStatistics:
+      return "  Statistics";
+    case kDescription:
+      return "  Description";
+    case kEachRound:
+      return "  Each round";
+    case kEvaluation:
+      return "  Evaluation";
+    case kPersonal:
+      return "  Personal";
+    case kMetrics:
+      return "  Metrics";
   }
-  if (config.data().has_prepare() && !DescribesOnly(config)) {
-    const int64_t rows =
-        std::max(config.data().prepare().min_rows(), request.site_min_rows());
-    page.Add("  Statistics",
-             noised ? "A noisy histogram of each numeric column."
-                    : absl::StrCat(
-                          "For each column: how many values are missing; the "
-                          "sum, sum of squares, trimmed range and histogram of "
-                          "its numbers; and its frequent values, with their "
-                          "counts. Each of these but the first covers at "
-                          "least ",
-                          rows, " rows."));
-  }
-  if (ClientsDescribe(config)) {
-    const int64_t rows =
-        std::max(config.describe().min_rows(), request.site_min_rows());
-    page.Add("  Description",
-             absl::StrCat("The column names, the numbers of rows and of "
-                          "missing values, and category counts, means and "
-                          "quantiles that cover at least ",
-                          rows, " rows.",
-                          config.describe().has_survival()
-                              ? " Events and censorings by time interval."
-                              : ""));
-  }
-}
-
-void AddRoundDisclosure(const v1::RunRequest& request, RequestPage& page) {
-  const v1::RunConfig& config = request.config();
-  const bool noised = config.privacy().has_dp();
-  const bool only_evaluates =
-      config.evaluation().only() || request.evaluate_only();
-  if (config.has_gossip()) {
-    page.Add("  Each round",
-             absl::StrCat("This site's whole model, to its neighbours",
-                          config.diagnostics().has_average_direction()
-                              ? " and, in measured rounds, to the first peer"
-                              : "",
-                          ". In exact averages, a part of it to every peer. "
-                          "The number of rows, losses and sketches of the "
-                          "model, which can reveal a small model, to the "
-                          "coordinator."));
-  } else if (!only_evaluates) {
-    page.Add(
-        "  Each round",
-        absl::StrCat(config.local().has_newton()
-                         ? "The gradient and the Hessian of the log-likelihood"
-                         : "The change to the model's parameters",
-                     noised ? ", with noise."
-                            : ", the number of rows and the training loss."));
-  }
-  const v1::Evaluation& evaluation = config.evaluation();
-  // A client answers any request to evaluate, if it has the rows.
-  if (only_evaluates || config.data().held_out() > 0 ||
-      config.model().has_custom() || evaluation.federated()) {
-    page.Add("  Evaluation",
-             absl::StrCat("The loss and the accuracy",
-                          !evaluation.has_measures() || evaluation.measures()
-                              ? ", and counts by class and by predicted "
-                                "probability, or sums of errors"
-                              : "",
-                          noised ? ", with noise." : "."));
-  }
-  if (HasPersonalModels(config) && !only_evaluates) {
-    page.Add(
-        "  Personal",
-        absl::StrCat(config.personal().has_ditto()
-                         ? "The personal model stays here"
-                         : "The personal layers stay here",
-                     config.data().held_out() > 0
-                         ? ". Evaluations include the personal model's results."
-                         : "."));
-  }
-  if (config.model().has_custom() && !noised) {
-    page.Add("  Metrics", "Those that your own code returns.");
-  }
+  return "";
 }
 
 }  // namespace
@@ -227,8 +159,14 @@ std::string ExplainRequest(const v1::RunRequest& request) {
   page.Add("Work", WorkOfRequest(request));
   AddRequestedData(request, page);
   page.Heading("What would leave this site:");
-  if (request.survey()) AddSurveyDisclosure(request, page);
-  if (!DescribesOnly(config)) AddRoundDisclosure(request, page);
+  for (const features::Paragraph& paragraph :
+       features::WhatLeavesASite({.run = config,
+       .surveys = request.survey(),
+       .trains = !config.evaluation().only() && !request.evaluate_only(),
+       .noised = config.privacy().has_dp(),
+       .min_rows = request.site_min_rows()})) {
+    page.Add(LabelOfTopic(paragraph.topic), paragraph.text);
+  }
   const std::vector<std::string> privacy = PrivacySentences(config);
   page.Add("  Privacy",
            privacy.empty() || config.has_gossip()

@@ -281,12 +281,10 @@ class DataRules {
       }
     }
     if (config_.model().has_custom()) {
-      constexpr char kWhy[] =
-          "must not be set with a custom model, whose clients choose their own "
-          "held-out rows";
-      if (!column.empty()) complaints_.Conflict(path, kWhy);
-      if (data.held_out_by_class()) {
-        complaints_.Conflict("data.held_out_by_class", kWhy);
+      if (!column.empty()) {
+        complaints_.Conflict(path,
+                             "must not be set with a custom model, whose "
+                             "clients choose their own held-out rows");
       }
       return;
     }

@@ -42,6 +42,8 @@ void CheckNothingTrains(const v1::RunConfig& config, Complaints& complaints) {
        {std::pair("local", config.has_local()),
         std::pair("stop", config.has_stop()),
         std::pair("diagnostics", config.has_diagnostics()),
+        std::pair("personal", config.has_personal()),
+        std::pair("faults", config.has_faults()),
         std::pair("round_values", !config.round_values().empty()),
         std::pair("start", !config.start().has_random()),
         std::pair("data.test", data.has_test()),
@@ -58,22 +60,6 @@ void CheckDescribeRules(const v1::RunConfig& config, Complaints& complaints) {
   if (!config.has_describe()) return;
   const v1::Describe& describe = config.describe();
   const v1::Data& data = config.data();
-  if (config.privacy().has_dp()) {
-    complaints.Conflict("describe",
-                        "must not be set with privacy.dp, because its counts "
-                        "and means are exact, and not differentially private");
-  }
-  if (config.has_gossip()) {
-    complaints.Conflict("describe",
-                        "must not be set with gossip: describe the data in a "
-                        "separate run with a coordinator");
-  }
-  if (config.model().has_custom()) {
-    complaints.Conflict("describe",
-                        "must not be set with a custom model, whose clients "
-                        "read their data themselves: describe their CSV files "
-                        "in a separate run");
-  }
   if ((data.has_train() && !data.train().has_csv()) || data.has_images()) {
     complaints.Conflict("describe", "requires CSV data");
   }

@@ -3,7 +3,6 @@
 #include "absl/strings/str_cat.h"
 #include "common/config/local_options.h"
 #include "common/config/saturating.h"
-#include "common/features/gossip_algorithm.h"
 
 namespace parley {
 namespace {
@@ -16,18 +15,6 @@ void CheckAverageDirection(const v1::RunConfig& config,
   if (!config.has_gossip()) {
     complaints.Conflict(
         path, "requires gossip: it measures how the peers' models differ");
-  } else if (const AlgorithmOptions algorithm = AlgorithmOptionsOf(config);
-             TraitsOf(algorithm).pairs) {
-    complaints.Conflict(path,
-                        absl::StrCat("must not be set with ", algorithm.kind,
-                                     ", whose peers run asynchronously"));
-  }
-  if (config.model().has_custom()) {
-    complaints.Conflict(path,
-                        "must not be set with model.custom: it needs the loss "
-                        "and its gradient at other parameters, which only "
-                        "built-in and exported "
-                        "models provide");
   }
   if (!asked.has_probe() && !config.data().has_test()) {
     complaints.Conflict(
@@ -78,16 +65,6 @@ void CheckDiagnosticsRules(const v1::RunConfig& config,
                         "Set data.train, or remove the diagnostic and compare "
                         "the model yourself: a run with local.gd.steps 1 gives "
                         "the centralized baseline (see docs/local-gd.md)");
-  }
-  if (config.has_gossip()) {
-    complaints.Conflict(
-        path,
-        "must not be set with gossip, which has no global model to measure");
-  }
-  if (HasClassWeights(config.local())) {
-    complaints.Conflict(path,
-                        "must not be set with class weights: it assumes that "
-                        "all rows have equal weight");
   }
   if (!config.diagnostics().direction_gap().centralized()) return;
   const std::string why = WhyNotCentralized(config.local());

@@ -4,7 +4,6 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/config/model_options.h"
-#include "common/config/run_queries.h"
 #include "common/features/run_gossip.h"
 #include "common/topology/schedule.h"
 
@@ -17,32 +16,15 @@ void CheckFaults(const v1::RunConfig& config, Complaints& complaints) {
     return complaints.MissingKind("faults", *v1::Faults::descriptor());
   }
   const std::string path = absl::StrCat("faults.", KindOf(faults));
-  const auto refuse = [&](bool condition, const char* why) {
-    if (condition) complaints.Conflict(path, why);
-  };
-  const v1::Model& model = config.model();
-  if (DescribesOnly(config) || config.evaluation().only()) {
-    return refuse(true, "must not be set in a run that does not train");
+  if (!config.data().has_train()) {
+    return complaints.Conflict(
+        path,
+        "needs data.train, because only simulated clients can be made faulty");
   }
-  if (!config.data().has_train() || model.has_custom()) {
-    return refuse(true,
-                  "needs data.train and a built-in or exported model, because "
-                  "only simulated clients can be made faulty");
-  }
-  if (faults.has_flip_labels()) {
-    // An exported model's file tells whether it has classes.
-    refuse(!model.has_exported() && TargetKindOf(model) == TargetKind::kReal,
-           "needs a model that predicts classes");
-  } else {
-    refuse(config.local().has_newton(),
-           "cannot be combined with local.newton, whose clients send "
-           "derivatives instead of updates");
-    refuse(config.privacy().has_dp(),
-           "cannot be combined with privacy.dp, whose clipping a faulty client "
-           "would not apply; flip_labels can");
-    refuse(config.wire().overlap(),
-           "cannot be combined with wire.overlap, with which a client would "
-           "train on from its own corrupted update; flip_labels can");
+  // An exported model's file tells whether it has classes.
+  if (faults.has_flip_labels() && !config.model().has_exported() &&
+      TargetKindOf(config.model()) == TargetKind::kReal) {
+    complaints.Conflict(path, "needs a model that predicts classes");
   }
   const int32_t parts = config.data().partition().parts();
   if (parts > 0 && faults.clients() >= parts &&
@@ -83,16 +65,6 @@ void CheckClippedGossip(const v1::RunConfig& config, Complaints& complaints) {
                         "must not be set with radius, which it would choose");
   } else if (!clipped.has_radius() && complaints.empty()) {
     CheckNeighbourCounts(config, complaints);
-  }
-  if (config.gossip().keep_ensemble()) {
-    complaints.Conflict("gossip.keep_ensemble",
-                        "must not be set with clipped_gossip, whose peers end "
-                        "with their own models anyway");
-  }
-  if (config.diagnostics().has_average_direction()) {
-    complaints.Conflict("diagnostics.average_direction",
-                        "must not be set with clipped_gossip, which never "
-                        "averages all peers' models");
   }
 }
 

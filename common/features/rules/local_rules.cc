@@ -5,7 +5,6 @@
 #include "absl/strings/str_cat.h"
 #include "common/config/local_options.h"
 #include "common/config/model_options.h"
-#include "common/features/aggregation_traits.h"
 
 namespace parley {
 namespace {
@@ -18,16 +17,6 @@ void CheckLossNormalised(const v1::RunConfig& config, Complaints& complaints) {
   }
   if (config.precision() != v1::FLOAT64) {
     complaints.Conflict(path, "requires precision: FLOAT64");
-  }
-  if (!IsPlainDescent(SolverOptionsOf(config.local()))) {
-    complaints.Conflict(path,
-                        "requires local.gd without momentum, weight_decay, "
-                        "proximal, clip_norm or adam_w");
-  }
-  if (!TraitsOf(config.aggregation()).weighted_mean) {
-    complaints.Conflict(path,
-                        "requires aggregation fed_avg or uniform, whose "
-                        "weights are used to average the clients' losses");
   }
 }
 
@@ -43,13 +32,6 @@ void CheckExactProx(const v1::RunConfig& config, Complaints& complaints) {
   if (config.precision() != v1::FLOAT64) {
     complaints.Conflict(path, "requires precision: FLOAT64");
   }
-  if (config.local().has_step_size() ||
-      !TakesPlainSteps(SolverOptionsOf(config.local()))) {
-    complaints.Conflict(
-        path,
-        "cannot be combined with step_size, momentum, weight_decay, proximal, "
-        "clip_norm or adam_w: it takes no gradient steps");
-  }
 }
 
 void CheckClassWeights(const v1::RunConfig& config, Complaints& complaints) {
@@ -62,16 +44,9 @@ void CheckClassWeights(const v1::RunConfig& config, Complaints& complaints) {
   }
   if (!HasClassWeights(local)) return;
   const v1::Model& model = config.model();
-  if (model.has_custom()) {
-    complaints.Conflict(path,
-                        "must not be set with a custom model, whose clients "
-                        "compute their own loss");
-  } else if (model.has_exported()) {
-    complaints.Conflict(
-        path,
-        "must not be set with an exported model, which includes its loss: add "
-        "the weights to the loss before exporting");
-  } else if (TargetKindOf(model) == TargetKind::kReal) {
+  // CheckCombinations refuses class weights for these.
+  if (model.has_custom() || model.has_exported()) return;
+  if (TargetKindOf(model) == TargetKind::kReal) {
     complaints.Conflict(path, "must not be set for a regression model");
   } else if (const int64_t classes = StatedFacts(model).classes;
              listed && classes > 0 && local.class_weights_size() != classes) {
@@ -79,13 +54,6 @@ void CheckClassWeights(const v1::RunConfig& config, Complaints& complaints) {
         path, absl::StrCat("has ", local.class_weights_size(),
                            " entries: must have one for each of the ", classes,
                            " classes"));
-  }
-  if (local.has_exact_prox()) {
-    complaints.Conflict(path, "must not be set with local.exact_prox");
-  }
-  if (local.step_size().has_loss_normalised()) {
-    complaints.Conflict(path,
-                        "must not be set with local.step_size.loss_normalised");
   }
 }
 
@@ -112,10 +80,6 @@ void CheckServerSchedule(const v1::Aggregation& aggregation,
                          Complaints& complaints) {
   const std::string path = "aggregation.schedule";
   const v1::ServerSchedule& schedule = aggregation.schedule();
-  if (aggregation.has_anchored()) {
-    complaints.Conflict(
-        path, "cannot be combined with anchored, which has no step size");
-  }
   if (schedule.has_step_decay()) {
     CheckRising(path + ".step_decay.at_rounds", complaints,
                 schedule.step_decay());
@@ -142,11 +106,6 @@ void CheckLocalRules(const v1::RunConfig& config, Complaints& complaints) {
   const v1::LocalAlgorithm& local = config.local();
   if (local.has_newton()) return;  // See newton_rules.cc.
   CheckClassWeights(config, complaints);
-  if (local.has_adam_w() && local.momentum() != 0) {
-    complaints.Conflict(
-        "local.momentum",
-        "must not be set with adam_w: use adam_w.beta1 instead");
-  }
   if (local.kind_case() == v1::LocalAlgorithm::KIND_NOT_SET) {
     complaints.MissingKind("local", *v1::LocalAlgorithm::descriptor());
   }

@@ -12,8 +12,6 @@
 #include "common/config/ranges.h"
 #include "common/config/run_queries.h"
 #include "common/config/survey_needs.h"
-#include "common/features/aggregation_traits.h"
-#include "common/features/rules/strategy_rules.h"
 #include "common/privacy/sum_graph.h"
 
 namespace parley {
@@ -27,18 +25,13 @@ class PrivacyRules {
   void Check() {
     const v1::Privacy& privacy = config_.privacy();
     if (!privacy.has_secure_sum() && !privacy.has_dp()) {
-      complaints_.Conflict("privacy", "must have secure_sum, dp or both");
+      return complaints_.Conflict("privacy",
+                                  "must have secure_sum, dp or both");
     }
-    if (config_.has_gossip()) {
-      return complaints_.Conflict(
-          "privacy",
-          "must not be set with gossip, whose peers send their models to each "
-          "other in the clear: remove gossip to train through a coordinator");
-    }
-    if (!privacy.has_secure_sum() && !privacy.has_dp()) return;
+    if (config_.has_gossip()) return;  // CheckCombinations refuses it.
     feature_ = privacy.has_secure_sum() ? "privacy.secure_sum" : "privacy.dp";
     CheckBoth();
-    if (privacy.has_secure_sum()) CheckSecureSum();
+    if (privacy.has_secure_sum()) CheckClients();
     feature_ = "privacy.dp";
     if (privacy.has_dp()) CheckDp();
   }
@@ -46,9 +39,7 @@ class PrivacyRules {
  private:
   // `why` gives the reason and the way out.
   void Refuse(bool present, const std::string& path, absl::string_view why) {
-    if (!present || !complaints_.InRange(path)) return;
-    complaints_.Conflict(
-        path, absl::StrCat("cannot be combined with ", feature_, ": ", why));
+    if (present) complaints_.Incompatible(path, feature_, why);
   }
 
   void CheckBoth() {
@@ -63,13 +54,6 @@ class PrivacyRules {
                            : ", because a resumed run must know how much of "
                              "the budget its clients have used"));
     }
-    Refuse(config_.diagnostics().has_direction_gap(),
-           "diagnostics.direction_gap",
-           "it reads all rows and each client's own update; remove it");
-    Refuse(config_.local().step_size().has_loss_normalised(),
-           "local.step_size.loss_normalised",
-           "it needs each client's own loss; use another schedule, such as "
-           "over_steps");
     if (!FitsToSums(config_)) return;
     const auto& columns = config_.data().prepare().column();
     for (int i = 0; i < columns.size(); ++i) {
@@ -86,29 +70,6 @@ class PrivacyRules {
              "a median is not a sum; declare the column's low and high, or use "
              "MEAN or CONSTANT");
     }
-  }
-
-  void CheckSecureSum() {
-    CheckClients();
-    const v1::Aggregation& aggregation = config_.aggregation();
-    constexpr char kReadsEach[] =
-        "it reads each client's update, and the coordinator learns only their "
-        "sum; use fed_avg, uniform or scaffold";
-    if (TraitsOf(aggregation).keeps_updates || aggregation.has_fed_nova() ||
-        aggregation.has_q_fed_avg()) {
-      Refuse(true, StrategyPath(aggregation), kReadsEach);
-    }
-    Refuse(aggregation.has_custom(), "aggregation.custom",
-           absl::StrCat(kReadsEach, " (in Python, do not pass aggregate)"));
-    Refuse(aggregation.has_fed_buff(), "aggregation.fed_buff",
-           "masks cancel only among the clients of one round; use fed_avg, "
-           "with cohort.deadline_seconds and cohort.quorum for slow clients");
-    const v1::Encoding own = config_.precision() == v1::FLOAT64
-                                 ? v1::ENCODING_FLOAT64
-                                 : v1::ENCODING_FLOAT32;
-    Refuse(config_.wire().up() != own, "wire.up",
-           "masked updates are integers as wide as the model's precision; "
-           "remove wire.up");
   }
 
   // Reports the first setting that leaves a round with too few clients.
@@ -144,13 +105,6 @@ class PrivacyRules {
   }
 
   void CheckDp() {
-    Refuse(config_.aggregation().has_scaffold(), "aggregation.scaffold",
-           "its control variates would be sent without noise; use fed_avg");
-    Refuse(config_.evaluation().only(), "evaluation.only",
-           "the budget is planned for a run that trains; evaluate on data.test "
-           "or remove privacy.dp");
-    Refuse(config_.local().has_exact_prox(), "local.exact_prox",
-           "it takes no gradient steps; use gd or sgd");
     CheckSurvey();
     CheckMeasures();
     if (dp_.has_target()) CheckTarget();
@@ -229,22 +183,7 @@ class PrivacyRules {
   }
 
   void CheckRowLevel() {
-    const v1::Model& model = config_.model();
     const v1::Data& data = config_.data();
-    if (model.has_custom() || model.has_exported()) {
-      Refuse(true, "model." + KindOf(model),
-             "Parley can clip each row's gradient only in its built-in models; "
-             "use one of those, or protect whole clients with privacy.dp.unit: "
-             "CLIENT");
-    }
-    // Even with data.train, a client that has its own data counts its own rows.
-    Refuse(config_.local().class_weight() == v1::LocalAlgorithm::BALANCED,
-           "local.class_weight",
-           "one row would change the weights of all others; list the weights "
-           "in local.class_weights");
-    Refuse(data.held_out_by_class(), "data.held_out_by_class",
-           "one row could move others between training and evaluation; remove "
-           "it");
     const std::string& column = dp_.unit_column();
     if (!data.held_out_by_column().empty() &&
         data.held_out_by_column() != column) {
@@ -290,12 +229,6 @@ class PrivacyRules {
            "data.prepare",
            "the columns of data.train are not measured by partition; declare "
            "each column's low and high, or its categories");
-    Refuse(
-        config_.evaluation().federated(),
-        config_.data().held_out() > 0 ? "data.held_out" : "evaluation.held_out",
-        "noise that hides a whole client would drown its evaluation; remove "
-        "it, and evaluate on data.test (in Python, pass evaluate_central "
-        "instead of evaluate)");
   }
 
   const v1::RunConfig& config_;

@@ -1,5 +1,5 @@
-// Rules for the settings that choose or shape a round program: SCAFFOLD,
-// FedBuff, runs that only evaluate, and cohort.min_to_continue.
+// Rules for the values that shape a round program: those of FedBuff, of runs
+// that only evaluate, and cohort.min_to_continue.
 #ifndef PARLEY_COMMON_FEATURES_RULES_PROGRAM_RULES_H_
 #define PARLEY_COMMON_FEATURES_RULES_PROGRAM_RULES_H_
 

@@ -4,6 +4,7 @@
 #include <set>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "common/config/complaints.h"
@@ -12,14 +13,13 @@
 #include "common/config/model_options.h"
 #include "common/config/renamed.h"
 #include "common/config/run_queries.h"
-#include "common/features/compression.h"
+#include "common/features/combinations.h"
 #include "common/features/rules/data_rules.h"
 #include "common/features/rules/describe_rules.h"
 #include "common/features/rules/diagnostics_rules.h"
 #include "common/features/rules/fault_rules.h"
 #include "common/features/rules/local_rules.h"
 #include "common/features/rules/newton_rules.h"
-#include "common/features/rules/overlap_rules.h"
 #include "common/features/rules/personal_rules.h"
 #include "common/features/rules/privacy_rules.h"
 #include "common/features/rules/program_rules.h"
@@ -66,11 +66,11 @@ class Rules : private Complaints {
     CheckDataRules(config_, *this);
     CheckDescribeRules(config_, *this);
     if (trains) CheckLocalRules(config_, *this);
+    CheckCombinations(config_, *this);
     CheckNewtonRules(config_, *this);
     CheckAggregation();
     CheckStrategyRules(config_, *this);
     CheckProgramRules(config_, *this);
-    CheckOverlapRules(config_, *this);
     CheckPersonalRules(config_, *this);
     CheckTopologyRules(config_, *this);
     CheckGossipRules(config_, *this);
@@ -84,7 +84,6 @@ class Rules : private Complaints {
     CheckTags();
     CheckDiagnosticsRules(config_, *this);
     CheckPrivacyRules(config_, *this);
-    CheckCompressionRules(config_, *this);
     CheckWire("wire.down", config_.wire().down());
     CheckWire("wire.up", config_.wire().up());
     CheckFaultRules(config_, *this);
@@ -125,6 +124,19 @@ class Rules : private Complaints {
                                           "\": must match a tensor's name"));
   }
 
+  void CheckRunningStatistics(const v1::ParameterSpec& spec) {
+    const auto buffer = absl::c_find_if(spec.tensors(), [](const auto& tensor) {
+      return tensor.merge() == v1::BUFFER;
+    });
+    if (buffer == spec.tensors().end()) return;
+    const auto remover =
+        WhatRemoves(config_, features::Property::kRunningStatistics);
+    if (!remover.has_value()) return;
+    Conflict("model.custom.spec",
+             absl::StrCat("has running statistics, such as ", buffer->name(),
+                          ", which cannot be combined with ", *remover));
+  }
+
   void CheckModel() {
     const v1::Model& model = config_.model();
     if (model.kind_case() == v1::Model::KIND_NOT_SET) {
@@ -148,7 +160,7 @@ class Rules : private Complaints {
         CheckMerge(custom.spec(), custom.merge(i),
                    absl::StrCat("model.custom.merge[", i, "]"));
       }
-      return;
+      return CheckRunningStatistics(custom.spec());
     }
     if (model.has_exported()) return CheckExported(model.exported());
     const TargetKind kind = TargetKindOf(model);

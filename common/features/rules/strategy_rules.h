@@ -25,9 +25,6 @@ int32_t MinUpdates(const v1::Aggregation& aggregation);
 std::optional<int64_t> ToleratedFaults(const v1::Aggregation& aggregation,
                                        int64_t updates);
 
-// Returns how many values `trimmed_mean` drops at each end. It leaves one.
-int64_t TrimmedAtEachEnd(double trim, int64_t updates);
-
 void CheckStrategyRules(const v1::RunConfig& config, Complaints& complaints);
 
 // Returns a sentence for each valid setting that defeats the strategy.

@@ -422,7 +422,8 @@ TEST(CompressedRun, CompressesNoisedUpdatesAtNoCostInPrivacy) {
 TEST(CompressionRules, RefuseWhatCannotBeCompressed) {
   const std::map<std::string, std::string> reasons = {
       {"privacy.secure_sum={}", "set wire.compress.direction: DOWN"},
-      {"aggregation.scaffold={}", "combined with aggregation.scaffold"},
+      {"aggregation.scaffold={}",
+       "scaffold cannot be combined with wire.compress"},
       {"aggregation.median={}", "ratio to at most 10"},
       {"aggregation.trimmed_mean={}", "ratio to at most 10"},
       {"aggregation.bulyan.faulty=0", "ratio to at most 10"},

@@ -216,7 +216,7 @@ TEST(ClientFeaturesTest, EveryFieldAddedSince01HasAFeatureOrNeedsNone) {
     };
     EXPECT_TRUE(absl::c_any_of(covered, encloses) ||
                 absl::c_any_of(features, gates))
-        << name << " needs a feature in client_features.cc";
+        << name << " needs a capability in common/features/descriptors";
   }
 }
 

@@ -70,7 +70,7 @@ TEST(DiagnosticsRulesTest, SaysWhyItIsRefusedAndWhatToDo) {
                   diagnostics { direction_gap {} })"),
               HasSubstr("requires model { logistic"));
   EXPECT_THAT(ErrorsOf(std::string(kMeasured) + "gossip {}"),
-              HasSubstr("direction_gap must not be set with gossip"));
+              HasSubstr("direction_gap cannot be combined with gossip"));
   EXPECT_THAT(ErrorsSetting({"diagnostics.direction_gap.per_decade=0"}),
               HasSubstr("per_decade is 0: must be >= 1 and <= 10000"));
 }
@@ -119,9 +119,10 @@ diagnostics { average_direction {} }
   EXPECT_THAT(errors(at + "probe.mixture.features=4"),
               HasSubstr("probe has 4 features"));
   EXPECT_THAT(errors("model.custom.name=x"),
-              HasSubstr("must not be set with model.custom"));
-  EXPECT_THAT(ErrorsOf(run + "gossip { topology { ring {} } ad_psgd {} }"),
-              HasSubstr("average_direction must not be set with ad_psgd"));
+              HasSubstr("cannot be combined with model.custom"));
+  EXPECT_THAT(
+      ErrorsOf(run + "gossip { topology { ring {} } ad_psgd {} }"),
+      HasSubstr("average_direction cannot be combined with gossip.ad_psgd"));
 }
 
 }  // namespace

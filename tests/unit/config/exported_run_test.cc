@@ -74,9 +74,9 @@ TEST(ExportedRunTest, WhatDoesNotGoWithItIsSaid) {
   EXPECT_THAT(errors("picture.onnx", {"precision=FLOAT64"}),
               HasSubstr("requires precision: FLOAT32"));
   EXPECT_THAT(errors("picture.onnx", {"local.class_weight=BALANCED"}),
-              HasSubstr("must not be set with an exported model"));
+              HasSubstr("cannot be combined with model.exported"));
   EXPECT_THAT(errors("picture.onnx", {"local.adam_w={}", "local.momentum=0.9"}),
-              HasSubstr("must not be set with adam_w"));
+              HasSubstr("cannot be combined with local.adam_w"));
 }
 
 TEST(ExportedRunTest, ASitesColumnsAreNotSortedSilently) {

@@ -175,7 +175,7 @@ bool Refused(v1::RunConfig config, const std::string& path) {
   FillDefaults(&config);
   for (const Problem& problem : ValidateRun(config)) {
     if (IsWithin(path, problem.path) &&
-        absl::StartsWith(problem.text, "must not be set with gossip")) {
+        absl::StartsWith(problem.text, "cannot be combined with gossip:")) {
       return true;
     }
   }

@@ -12,9 +12,10 @@ namespace parley::newton_rules_test {
 namespace {
 
 using ::testing::Contains;
+using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 
-// Returns the paths that break a rule, once `text` is merged into a valid run.
+// Returns the errors, once `text` is merged into a valid run.
 std::vector<std::string> Refused(const std::string& text) {
   v1::RunConfig config;
   for (const std::string& part :
@@ -28,9 +29,11 @@ std::vector<std::string> Refused(const std::string& text) {
   FillDefaults(&config);
   std::vector<Problem> problems;
   CheckRules(config, &problems);
-  std::vector<std::string> paths;
-  for (const Problem& problem : problems) paths.push_back(problem.path);
-  return paths;
+  std::vector<std::string> errors;
+  for (const Problem& problem : problems) {
+    errors.push_back(problem.path + " " + problem.text);
+  }
+  return errors;
 }
 
 TEST(NewtonRules, AllowWhatLeavesTheFitExact) {
@@ -66,8 +69,8 @@ TEST(NewtonRules, RefuseTheRest) {
       {"local { step_size { initial: 1 } }", "local.step_size"},
       {"local { weight_decay: 1 }", "local.weight_decay"},
       {"local { class_weight: BALANCED }", "local.class_weight"},
-      {"aggregation { median {} }", "aggregation"},
-      {"aggregation { adam {} }", "aggregation"},
+      {"aggregation { median {} }", "aggregation.median"},
+      {"aggregation { adam {} }", "aggregation.adam"},
       {"cohort { fraction: 0.5 }", "cohort.fraction"},
       {"cohort { min_to_continue: 3 }", "cohort.min_to_continue"},
       {"cohort { too_few: SKIP }", "cohort.too_few"},
@@ -81,7 +84,7 @@ TEST(NewtonRules, RefuseTheRest) {
       {"gossip {}", "local.newton"},
       {"privacy { dp { epsilon: 1 } }", "privacy.dp"}};
   for (const auto& [text, path] : cases) {
-    EXPECT_THAT(Refused(text), Contains(path)) << text;
+    EXPECT_THAT(Refused(text), Contains(HasSubstr(path))) << text;
   }
 }
 

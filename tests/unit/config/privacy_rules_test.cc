@@ -22,12 +22,13 @@ namespace parley {
 namespace {
 
 using ::testing::AllOf;
+using ::testing::AnyOf;
 using ::testing::ElementsAre;
 using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 using ::testing::Not;
 
-// Settings, and the path that the only error must name.
+// Settings, and the setting that the only error must name.
 using Refusals = std::vector<std::pair<Settings, std::string>>;
 
 void ExpectRefused(const char* run, const std::string& privacy,
@@ -37,7 +38,9 @@ void ExpectRefused(const char* run, const std::string& privacy,
     settings.insert(settings.begin(), privacy);
     EXPECT_THAT(
         ErrorsOf(run, settings),
-        AllOf(HasSubstr(absl::StrCat(": ", path, " ")), Not(HasSubstr("\n"))));
+        AllOf(AnyOf(HasSubstr(absl::StrCat(": ", path, " ")),
+                    HasSubstr(absl::StrCat("combined with ", path, ":"))),
+              Not(HasSubstr("\n"))));
   }
 }
 

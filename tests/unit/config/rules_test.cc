@@ -364,17 +364,19 @@ stop { rounds: 3 }
             here + "requires model { logistic { bias: false } }");
   EXPECT_EQ(errors("precision: FLOAT64", ""),
             here + "requires precision: FLOAT64");
-  for (const char* local : {"gd {} momentum: 0.5", "gd {} weight_decay: 0.1",
-                            "gd {} proximal: 0.1", "sgd {}"}) {
-    EXPECT_EQ(errors("gd { steps: 3 }", local),
-              here +
-                  "requires local.gd without momentum, weight_decay, proximal, "
-                  "clip_norm or adam_w");
+  for (const auto& [local, other] :
+       {std::pair("gd {} momentum: 0.5", "local.momentum"),
+        std::pair("gd {} weight_decay: 0.1", "local.weight_decay"),
+        std::pair("gd {} proximal: 0.1", "local.proximal"),
+        std::pair("sgd {}", "local.sgd")}) {
+    EXPECT_THAT(errors("gd { steps: 3 }", local),
+                HasSubstr(here + "cannot be combined with " + other));
   }
-  EXPECT_EQ(errors("uniform", "median"),
-            here +
-                "requires aggregation fed_avg or uniform, whose weights are "
-                "used to average the clients' losses");
+  EXPECT_THAT(
+      errors("uniform", "median"),
+      testing::AllOf(
+          HasSubstr(here + "cannot be combined with aggregation.median"),
+          HasSubstr("use fed_avg or uniform")));
   EXPECT_EQ(errors("precision",
                    "round_values { name: \"step_size\" initial: 1 } precision"),
             "x.textproto:5: round_values[0].name is \"step_size\": must not be "
@@ -421,10 +423,9 @@ stop { rounds: 3 }
             "EXPONENTIAL bias: false } }");
   EXPECT_EQ(errors("precision: FLOAT64", ""),
             "x.textproto:4: local.exact_prox requires precision: FLOAT64");
-  EXPECT_EQ(errors("exact_prox {}", "exact_prox {} momentum: 0.5"),
-            "x.textproto:4: local.exact_prox cannot be combined with "
-            "step_size, momentum, weight_decay, proximal, clip_norm or adam_w: "
-            "it takes no gradient steps");
+  EXPECT_THAT(errors("exact_prox {}", "exact_prox {} momentum: 0.5"),
+              HasSubstr("x.textproto:4: local.momentum cannot be combined with "
+                        "local.exact_prox"));
   EXPECT_EQ(errors("exact_prox {}", "exact_prox { log_lambda: 0 }"),
             "x.textproto:4: local.exact_prox.log_lambda is 0: must be >= "
             "-1000000000000 and < 0");

@@ -105,15 +105,16 @@ TEST(RunGossipTest, CombinationsThatDoNotGo) {
               HasSubstr("must be the same in all rounds with d2"));
   EXPECT_THAT(ErrorsOfGossip("exact_average {} topology { ring {} }"),
               HasSubstr("gossip.topology must not be set with exact_average"));
-  EXPECT_THAT(ErrorsOfGossip("exact_average {} average_every: 2"),
-              HasSubstr("gossip.average_every must not be set"));
+  EXPECT_THAT(
+      ErrorsOfGossip("exact_average {} average_every: 2"),
+      HasSubstr("exact_average cannot be combined with gossip.average_every"));
   EXPECT_THAT(ErrorsOfGossip(
                   "choco { compress { direction: UP } } topology { ring {} }"),
               HasSubstr("gossip.choco.compress.direction must not be set"));
   EXPECT_THAT(ErrorsOfGossip("choco {} topology { base {} }"),
               HasSubstr("must be the same in all rounds with choco"));
   EXPECT_THAT(ErrorsOfGossip("choco {} average_every: 3 topology { ring {} }"),
-              HasSubstr("gossip.average_every must not be set with choco"));
+              HasSubstr("choco cannot be combined with gossip.average_every"));
   EXPECT_THAT(ErrorsOfGossip("choco { top { share: 0 } } topology { ring {} }"),
               HasSubstr("gossip.choco.top.share is 0: must be > 0 and <= 1"));
   EXPECT_THAT(ErrorsOfGossip("ad_psgd {}"),
@@ -123,7 +124,7 @@ TEST(RunGossipTest, CombinationsThatDoNotGo) {
               HasSubstr("must be the same in all rounds with ad_psgd"));
   EXPECT_THAT(
       ErrorsOfGossip("ad_psgd {} average_every: 3 topology { ring {} }"),
-      HasSubstr("gossip.average_every must not be set with ad_psgd"));
+      HasSubstr("average_every cannot be combined with gossip.ad_psgd"));
   EXPECT_THAT(ErrorsOfGossip("d_sgd { momentum: 1 }"),
               HasSubstr("gossip.d_sgd.momentum is 1: must be >= 0 and < 1"));
 }
@@ -135,18 +136,19 @@ TEST(RunGossipTest, WhatOnlyAServerDoes) {
         "round_values { name: \"x\" }"}) {
     EXPECT_EQ(ErrorsAdding(more).find("gossip"), std::string::npos) << more;
     EXPECT_THAT(ErrorsOfGossip("", more),
-                HasSubstr("must not be set with gossip"))
+                HasSubstr("cannot be combined with gossip"))
         << more;
   }
   EXPECT_THAT(ErrorsOf(absl::StrCat(kGood, "gossip {}"),
                        {"stop.accuracy=0.9", "data.held_out=0.1",
                         "stop.wall_seconds=5"}),
-              testing::AllOf(HasSubstr("stop.wall_seconds must not"),
+              testing::AllOf(HasSubstr("stop.wall_seconds cannot"),
                              testing::Not(HasSubstr("stop.accuracy"))));
-  EXPECT_THAT(ErrorsOf(absl::StrCat(
-                           kGood, "gossip { ad_psgd {} topology { ring {} } }"),
-                       {"stop.accuracy=0.9", "data.held_out=0.1"}),
-              HasSubstr("stop.accuracy must not be set with ad_psgd"));
+  EXPECT_THAT(
+      ErrorsOf(
+          absl::StrCat(kGood, "gossip { ad_psgd {} topology { ring {} } }"),
+          {"stop.accuracy=0.9", "data.held_out=0.1"}),
+      HasSubstr("stop.accuracy cannot be combined with gossip.ad_psgd"));
 }
 
 TEST(RunGossipTest, AllTensorsAreAveraged) {

@@ -104,9 +104,11 @@ TEST(WantedClientsTest, GossipAsksForItsPeersLikewise) {
             "");
   EXPECT_THAT(ErrorsOf(gossip + "cohort { clients: ['a', 'b'] }"),
               HasSubstr("as many as data.partition.parts, which is 4"));
-  EXPECT_EQ(ErrorsOf(gossip + "cohort { clients: 'n*' max: 3 }"),
-            "x.textproto:9: cohort.max must not be set with gossip: all peers "
-            "take part in every round");
+  EXPECT_EQ(
+      ErrorsOf(gossip + "cohort { clients: 'n*' max: 3 }"),
+      "x.textproto:9: cohort.max cannot be combined with gossip: it says "
+      "how a coordinator fills its rounds, but gossip peers run their rounds "
+      "and exchange their models on their own; remove one of them");
 }
 
 }  // namespace

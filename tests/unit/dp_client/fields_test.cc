@@ -317,7 +317,7 @@ TEST_P(DpSentFields, SummariesHaveNoWithheldFields) {
   survey.mutable_config()->mutable_describe();
   EXPECT_THAT(
       std::string(AnswerSurvey(survey, options, stages).status().message()),
-      testing::HasSubstr("describe must not be set with privacy.dp"));
+      testing::HasSubstr("describe cannot be combined with privacy.dp"));
 }
 
 INSTANTIATE_TEST_SUITE_P(, DpSentFields,

@@ -75,9 +75,9 @@ TEST(MetricWatchTest, NamesTheMissingMetricAndTheReportedOnes) {
 TEST(MetricWatchTest, IsRefusedWhereItCannotWork) {
   for (const auto& [more, error] :
        {std::pair("stop { rounds: 9 patience: 2 } gossip {}",
-                  "stop.patience must not be set with gossip"),
+                  "stop.patience cannot be combined with gossip"),
         std::pair("stop { rounds: 9 } gossip {} evaluation { custom: true }",
-                  "evaluation.custom must not be set with gossip"),
+                  "evaluation.custom cannot be combined with gossip"),
         std::pair(
             "stop { rounds: 9 patience: 2 } evaluation { held_out: false }",
             "stop.patience needs an evaluation"),
@@ -85,7 +85,7 @@ TEST(MetricWatchTest, IsRefusedWhereItCannotWork) {
                   "stop.patience needs evaluation.every"),
         std::pair(
             "stop { patience: 2 } evaluation { only: true } start { run: 'r' }",
-            "combined with stop.patience"),
+            "stop.patience cannot be combined with evaluation.only"),
         std::pair(
             "stop { rounds: 9 } evaluation { custom: true test_set: true }",
             "false with evaluation.custom"),

@@ -179,14 +179,14 @@ TEST(Overlap, SettlesIfLocalStepsConverge) {
 
 TEST(Overlap, IsRefusedWithAReason) {
   for (const auto& [set, error] : std::vector<std::array<std::string, 2>>{
-           {"aggregation.scaffold={}", "aggregation.scaffold: its next round"},
-           {"aggregation.fed_buff.size=2", "aggregation.fed_buff: its clients"},
-           {"aggregation.momentum={}", "a server optimizer with momentum"},
-           {"aggregation.adam={}", "a server optimizer with momentum"},
-           {"aggregation.yogi={}", "a server optimizer with momentum"},
+           {"aggregation.scaffold={}", "needs the result of the previous one"},
+           {"aggregation.fed_buff.size=2", "aggregation.fed_buff"},
+           {"aggregation.momentum={}", "can make training diverge"},
+           {"aggregation.adam={}", "can make training diverge"},
+           {"aggregation.yogi={}", "can make training diverge"},
            {"aggregation.plain.step_size=2", "a server step size above 1"},
            {"cohort.fraction=0.5", "cohort.fraction below 1"},
-           {"cohort.max=3", "cohort.max: clients"},
+           {"cohort.max=3", "cohort.max"},
            {"evaluation.only=true", "evaluation.only"},
            {"local.newton={}", "local.newton"},
            {"local.step_size.loss_normalised={}", "local.step_size.loss_norm"},
@@ -194,11 +194,15 @@ TEST(Overlap, IsRefusedWithAReason) {
            {"privacy.secure_sum={}", "privacy.secure_sum"},
            {"privacy.dp.epsilon=1", "privacy.dp"},
        }) {
-    EXPECT_THAT(ErrorsOf(kGood, {"wire.overlap=true", set}),
-                HasSubstr("wire.overlap cannot be combined with " + error));
+    EXPECT_THAT(
+        ErrorsOf(kGood, {"wire.overlap=true", set}),
+        testing::AllOf(
+            testing::ContainsRegex(
+                "wire.overlap cannot be combined|combined with wire.overlap"),
+            HasSubstr(error)));
   }
   EXPECT_THAT(ErrorsAdding("wire { overlap: true } gossip {}"),
-              HasSubstr("wire must not be set"));
+              HasSubstr("wire cannot be combined with gossip"));
   EXPECT_EQ(ErrorsOf(kGood, {"wire.overlap=true", "aggregation.adagrad={}"}),
             "");
 }

@@ -6,7 +6,7 @@
 
 #include <cmath>
 
-#include "common/features/aggregation_traits.h"
+#include "common/features/descriptors/feature.h"
 #include "tests/unit/strategies/aggregations.h"
 #include "tests/unit/strategies/updates.h"
 
@@ -150,8 +150,10 @@ TEST(ServerOptimizer, EachMovesTheModelAndGoesOnAlikeFromItsState) {
     EXPECT_TRUE(x.AllFinite());
     ParameterVector y = x.Clone();
     const auto from = a->state(), to = b->state();
+    v1::RunConfig run;
+    *run.mutable_aggregation() = config;
     EXPECT_EQ(static_cast<int64_t>(from.size()),
-              TraitsOf(config).optimizer_vectors);
+              features::CostOf(run).coordinator_vectors);
     ASSERT_EQ(from.size(), to.size());
     for (size_t i = 0; i < from.size(); ++i) {
       EXPECT_EQ(from[i].name, to[i].name);

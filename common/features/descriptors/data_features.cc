@@ -1,0 +1,271 @@
+// Models, the description of the data, and the options for reading data.
+#include <algorithm>
+
+#include "absl/algorithm/container.h"
+#include "absl/strings/str_cat.h"
+#include "common/config/run_queries.h"
+#include "common/features/descriptors/tables.h"
+#include "common/wire/protocol.h"
+
+namespace parley::features {
+namespace {
+
+static_assert(ReviewedForProperties(31));
+
+// These texts must agree with "What leaves a site" in docs/data.md.
+
+std::string SurveyAnswer(const Request& request) {
+  if (!request.surveys) return "";
+  return request.noised ? "The column names, and a noisy number of rows."
+                        : "The column names, the number of rows and, for a "
+                          "classifier, every distinct label.";
+}
+
+std::string ColumnStatistics(const Request& request) {
+  if (!request.surveys || DescribesOnly(request.run)) return "";
+  if (request.noised) return "A noisy histogram of each numeric column.";
+  return absl::StrCat(
+      "For each column: how many values are missing; the sum, sum of squares, "
+      "trimmed range and histogram of its numbers; and its frequent values, "
+      "with their counts. Each of these but the first covers at least ",
+      std::max(request.run.data().prepare().min_rows(), request.min_rows),
+      " rows.");
+}
+
+std::string DataDescription(const Request& request) {
+  if (!request.surveys || !ClientsDescribe(request.run)) return "";
+  const v1::Describe& describe = request.run.describe();
+  return absl::StrCat(
+      "The column names, the numbers of rows and of missing values, and "
+      "category counts, means and quantiles that cover at least ",
+      std::max(describe.min_rows(), request.min_rows), " rows.",
+      describe.has_survival() ? " Events and censorings by time interval."
+                              : "");
+}
+
+std::string ModelUpdate(const Request& request) {
+  if (!request.trains) return "";
+  return absl::StrCat("The change to the model's parameters",
+                      UpdateDetails(request));
+}
+
+std::string EvaluationResults(const Request& request) {
+  Run r = request.run;
+  // A client answers any request to evaluate, if it has the rows.
+  const bool evaluates = !request.trains || r.data().held_out() > 0 ||
+                         r.model().has_custom() || r.evaluation().federated();
+  if (!evaluates) return "";
+  return absl::StrCat(
+      "The loss and the accuracy",
+      !r.evaluation().has_measures() || r.evaluation().measures()
+          ? ", and counts by class and by predicted probability, or sums of "
+            "errors"
+          : "",
+      request.noised ? ", with noise." : ".");
+}
+
+std::string OwnMetrics(const Request& request) {
+  return request.noised ? "" : "Those that your own code returns.";
+}
+
+using Source = const v1::Source&;
+
+// Adds an option of a data source. Clients read data.train if they take a part
+// of it, and data.test if they are gossip peers. An option of Parley 0.2 is in
+// that release's bundle; a later one also has a name for the diagnostics'
+// probe.
+void AddSourceOption(const char* path, bool of_02, bool (*used)(Source),
+                     std::vector<Feature>& table) {
+  std::vector<std::string> bundles;
+  if (of_02) bundles = {kMeasuresFeature};
+  table.push_back(ClientOption(
+      {absl::StrCat("data.train.", path),
+       [used](Run r) { return used(r.data().train()); }},
+      {.by = By::kTrainer, .bundles = bundles, .only_with_part = true}));
+  table.push_back(ClientOption(
+      {absl::StrCat("data.test.", path),
+       [used](Run r) { return r.has_gossip() && used(r.data().test()); }},
+      {By::kProgram, bundles}));
+  if (of_02) return;
+  table.push_back(
+      ClientOption({absl::StrCat("diagnostics.average_direction.probe.", path),
+                    [used](Run r) {
+                      return used(r.diagnostics().average_direction().probe());
+                    }},
+                   {By::kTrainer}));
+}
+
+void AddSourceOptions(std::vector<Feature>& table) {
+  const struct {
+    const char* path;
+    bool of_02;
+    bool (*used)(Source);
+  } options[] = {
+      {"image_folder", false, [](Source s) { return s.has_image_folder(); }},
+      {"image_folder.skip_damaged", false,
+       [](Source s) { return s.image_folder().skip_damaged(); }},
+      {"regression.true_models", false,
+       [](Source s) { return s.regression().true_models() > 1; }},
+      {"arrays", true, [](Source s) { return s.has_arrays(); }},
+      {"libsvm.zero_based", true,
+       [](Source s) { return s.libsvm().zero_based(); }},
+      {"csv.separator", true,
+       [](Source s) { return s.csv().separator() > v1::Csv::COMMA; }},
+      {"csv.decimal_comma", true,
+       [](Source s) { return s.csv().decimal_comma(); }},
+      {"csv.header", true,
+       [](Source s) { return s.csv().has_header() && !s.csv().header(); }},
+      {"csv.skip_missing", true,
+       [](Source s) { return s.csv().skip_missing(); }},
+      {"csv.dates", true, [](Source s) { return s.csv().dates() != 0; }}};
+  for (const auto& option : options) {
+    AddSourceOption(option.path, option.of_02, option.used, table);
+  }
+}
+
+bool DeclaresARange(Run r) {
+  return absl::c_any_of(r.data().prepare().column(),
+                        [](const auto& x) { return x.number().has_low(); });
+}
+
+bool DeclaresCategories(Run r) {
+  return absl::c_any_of(r.data().prepare().column(), [](const auto& x) {
+    return !x.text().categories().empty();
+  });
+}
+
+bool HasReferenceCategories(Run r) {
+  return absl::c_any_of(r.data().prepare().prepared(), [](const auto& x) {
+    return !x.text().reference().empty();
+  });
+}
+
+bool HasCodeColumns(Run r) {
+  return absl::c_any_of(r.data().prepare().prepared(),
+                        [](const auto& x) { return x.text().as_written(); });
+}
+
+}  // namespace
+
+std::vector<Feature> DataFeatures() {
+  static constexpr Claim kOpaqueRows = {
+      kRowGradients, "Parley can do that only in its built-in models"};
+  std::vector<Feature> table = {
+      {.setting = {"describe", [](Run r) { return r.has_describe(); }},
+       .needs = Claims{{kNoiselessReports, "its counts and means are exact"},
+                       {kCoordinator, "a coordinator pools the descriptions",
+                        "describe the data in a separate run"},
+                       {kBuiltinTrainer, "it reads the clients' CSV files",
+                        "describe them in a separate run"}},
+       .removes = kNone,
+       .capability =
+           Capability{.by = By::kProgram,
+                      .advice = ", with --data csv:FILE,target=COLUMN",
+                      .when = ClientsDescribe},
+       .sends = Disclosures{{Topic::kDescription, DataDescription}},
+       .keeps_state = kNone,
+       .cost = kNone},
+
+      {.setting = {"model", [](Run r) { return !DescribesOnly(r); }},
+       .needs = kNone,
+       .removes = kNone,
+       .capability = kNone,
+       .sends = Disclosures{{Topic::kSurvey, SurveyAnswer},
+                            {Topic::kEachRound, ModelUpdate},
+                            {Topic::kEvaluation, EvaluationResults}},
+       .keeps_state = kNone,
+       .cost = kNone},
+
+      {.setting = {"model.custom",
+                   [](Run r) { return r.model().has_custom(); }},
+       .needs = kNone,
+       .removes =
+           Claims{{kBuiltinTrainer,
+                   "a custom model's clients read their data and train with "
+                   "your own code"},
+                  {kBuiltinLoss, "a custom model's clients compute their own"},
+                  kOpaqueRows},
+       .capability = kNone,
+       .sends = Disclosures{{Topic::kMetrics, OwnMetrics}},
+       .keeps_state = kNone,
+       .cost = kNone},
+
+      {.setting = {"model.exported",
+                   [](Run r) { return r.model().has_exported(); }},
+       .needs = kNone,
+       .removes = Claims{{kBuiltinLoss, "an exported model includes its loss",
+                          "add the weights to the loss before exporting"},
+                         kOpaqueRows},
+       .capability = Capability{By::kTrainer, {kMeasuresFeature}},
+       .sends = kNone,
+       .keeps_state = kNone,
+       .cost = kNone},
+
+      {.setting = {"model.poisson",
+                   [](Run r) { return r.model().has_poisson(); }},
+       .needs = kNone,
+       .removes = Claims{{kRowGradients, "this model cannot clip single rows"}},
+       .capability = Capability{By::kTrainer},
+       .sends = kNone,
+       .keeps_state = kNone,
+       .cost = kNone},
+
+      ClientOption({"model.cox", [](Run r) { return r.model().has_cox(); }},
+                   {By::kTrainer}),
+      // Clients of 0.1 ignore the order of model.class_names.
+      ClientOption({"model.positive_class",
+                    [](Run r) { return !r.model().positive_class().empty(); }},
+                   {By::kTrainer}),
+
+      {.setting = {"data.prepare",
+                   [](Run r) { return r.data().has_prepare(); }},
+       .needs = kNone,
+       .removes = kNone,
+       .capability =
+           Capability{By::kTrainer, {kMeasuresFeature, kSurveyFeature}},
+       .sends = Disclosures{{Topic::kStatistics, ColumnStatistics}},
+       .keeps_state = kNone,
+       .cost = kNone},
+
+      ClientOption({"data.prepare.range", DeclaresARange}, {By::kTrainer}),
+      ClientOption({"data.prepare.categories", DeclaresCategories},
+                   {By::kTrainer}),
+      // A run that starts from an exact fit keeps its references.
+      ClientOption({"data.prepare.reference", HasReferenceCategories},
+                   {By::kTrainer}),
+      ClientOption({"data.prepare.codes", HasCodeColumns}, {By::kTrainer}),
+      // Clients of 0.2 keep the incomplete rows, and so divide other rows.
+      ClientOption({"data.prepare.skip_missing",
+                    [](Run r) {
+                      return r.data().has_prepare() &&
+                             r.data().train().csv().skip_missing();
+                    }},
+                   {.by = By::kTrainer, .only_with_part = true}),
+      ClientOption({"data.images", [](Run r) { return r.data().has_images(); }},
+                   {By::kTrainer}),
+      ClientOption(
+          {"data.partition.consecutive",
+           [](Run r) { return r.data().partition().has_consecutive(); }},
+          {.by = By::kTrainer, .only_with_part = true}),
+      ClientOption(
+          {"data.held_out_by_column",
+           [](Run r) { return !r.data().held_out_by_column().empty(); }},
+          {By::kTrainer, {kMeasuresFeature}}),
+
+      {.setting = {"data.held_out_by_class",
+                   [](Run r) { return r.data().held_out_by_class(); }},
+       .needs = Claims{{kRawRows,
+                        "one row could move others between training and "
+                        "evaluation",
+                        "remove it"},
+                       {kBuiltinTrainer, "it chooses the held-out rows"}},
+       .removes = kNone,
+       .capability = Capability{By::kTrainer, {kMeasuresFeature}},
+       .sends = kNone,
+       .keeps_state = kNone,
+       .cost = kNone}};
+  AddSourceOptions(table);
+  return table;
+}
+
+}  // namespace parley::features

@@ -1,0 +1,58 @@
+#include "common/features/descriptors/feature.h"
+
+#include <map>
+
+#include "common/features/descriptors/tables.h"
+
+namespace parley::features {
+
+const std::vector<Feature>& AllFeatures() {
+  static const auto& all = *[] {
+    auto* const features = new std::vector<Feature>;
+    for (const auto table :
+         {PrivacyFeatures, GossipFeatures, LocalFeatures, AggregationFeatures,
+          WireFeatures, RoundFeatures, DataFeatures}) {
+      for (Feature& feature : table()) features->push_back(std::move(feature));
+    }
+    return features;
+  }();
+  return all;
+}
+
+Cost CostOf(Run run) {
+  static constexpr int64_t Cost::*kMembers[] = {
+      &Cost::payloads,
+      &Cost::coordinator_vectors,
+      &Cost::coordinator_float64_vectors,
+      &Cost::coordinator_vectors_per_update,
+      &Cost::coordinator_bytes_per_pair,
+      &Cost::client_vectors,
+      &Cost::client_models,
+      &Cost::copies_per_payload,
+      &Cost::trained_models};
+  static_assert(std::size(kMembers) * sizeof(int64_t) == sizeof(Cost));
+  Cost sum;
+  for (const Feature& feature : AllFeatures()) {
+    if (!feature.setting.used(run)) continue;
+    for (const auto member : kMembers) sum.*member += (*feature.cost).*member;
+  }
+  return sum;
+}
+
+std::vector<Paragraph> WhatLeavesASite(const Request& request) {
+  std::map<Topic, std::string> texts;
+  for (const Feature& feature : AllFeatures()) {
+    if (!feature.setting.used(request.run)) continue;
+    for (const Disclosure& disclosure : *feature.sends) {
+      std::string& text = texts[disclosure.topic];
+      if (text.empty()) text = disclosure.text(request);
+    }
+  }
+  std::vector<Paragraph> paragraphs;
+  for (auto& [topic, text] : texts) {
+    if (!text.empty()) paragraphs.push_back({topic, std::move(text)});
+  }
+  return paragraphs;
+}
+
+}  // namespace parley::features

@@ -1,0 +1,179 @@
+// Gossip and its algorithms, and the diagnostics. What an algorithm requires of
+// the graph, and the state that it keeps, are in its AlgorithmTraits.
+#include "absl/strings/str_cat.h"
+#include "common/config/run_queries.h"
+#include "common/features/descriptors/tables.h"
+#include "common/wire/protocol.h"
+
+namespace parley::features {
+namespace {
+
+static_assert(ReviewedForProperties(31));
+
+std::string ModelsToPeers(const Request& request) {
+  if (DescribesOnly(request.run)) return "";
+  return absl::StrCat(
+      "This site's whole model, to its neighbours",
+      request.run.diagnostics().has_average_direction()
+          ? " and, in measured rounds, to the first peer"
+          : "",
+      ". In exact averages, a part of it to every peer. The number of rows, "
+      "losses and sketches of the model, which can reveal a small model, to "
+      "the coordinator.");
+}
+
+struct AlgorithmDescriptor {
+  Declared<Claims> removes;
+  Declared<Capability> capability;
+  std::vector<Exclusion> excludes = {};
+};
+
+AlgorithmDescriptor DescribeAlgorithm(v1::Gossip::AlgorithmCase algorithm) {
+  // For an algorithm that does more with a peer's change than add and mix it.
+  Claim steps_buffers = {
+      kRunningStatistics, "this gossip algorithm would corrupt them",
+      "use push_sum, choco, ad_psgd, exact_average, or d_sgd without momentum"};
+  switch (algorithm) {
+    case v1::Gossip::kDSgd:
+      steps_buffers.when = [](Run r) {
+        return r.gossip().d_sgd().momentum() != 0;
+      };
+      return {.removes = Claims{steps_buffers}, .capability = kNone};
+    case v1::Gossip::kDecentLam:
+    case v1::Gossip::kGradientTracking:
+    case v1::Gossip::kD2:
+      return {.removes = Claims{steps_buffers}, .capability = kNone};
+    case v1::Gossip::kChoco:
+      return {.removes = kNone,
+              .capability = kNone,
+              .excludes = {{"gossip.average_every",
+                            "its peers track their neighbours' models through "
+                            "compressed updates"}}};
+    case v1::Gossip::kAdPsgd:
+      return {
+          .removes = Claims{{kPeersInStep, "these peers run asynchronously"}},
+          .capability = kNone};
+    case v1::Gossip::kExactAverage:
+      return {.removes = kNone,
+              .capability = kNone,
+              .excludes = {{"gossip.average_every",
+                            "it already averages in every round"}}};
+    case v1::Gossip::kClippedGossip:
+      // A faulty neighbour can push a variance below 0 within the radius.
+      return {.removes = Claims{steps_buffers,
+                                {kGlobalAverage,
+                                 "clipped gossip never averages all peers, "
+                                 "because one faulty peer can ruin an average, "
+                                 "so they end with their own models"}},
+              .capability = Capability{By::kProgram}};
+    case v1::Gossip::kPushSum:
+    case v1::Gossip::ALGORITHM_NOT_SET:
+      break;
+  }
+  return {.removes = kNone, .capability = kNone};
+}
+
+Feature AlgorithmFeature(const google::protobuf::FieldDescriptor& field) {
+  const auto kind = static_cast<v1::Gossip::AlgorithmCase>(field.number());
+  const AlgorithmDescriptor descriptor = DescribeAlgorithm(kind);
+  Feature feature = ClientOption(
+      {"gossip." + field.name(),
+       [kind](Run r) { return r.gossip().algorithm_case() == kind; }},
+      *descriptor.capability);
+  feature.removes = descriptor.removes;
+  feature.excludes = descriptor.excludes;
+  return feature;
+}
+
+}  // namespace
+
+std::vector<Feature> GossipFeatures() {
+  static constexpr char kAverages[] =
+      "it averages all peers' models of a round";
+  static constexpr char kReadsAll[] =
+      "it reads all rows and each client's own update";
+  static constexpr char kSameStart[] =
+      "it assumes that all updates start from the same model";
+  std::vector<Feature> table = {
+      {.setting = {"gossip", [](Run r) { return r.has_gossip(); }},
+       .needs = kNone,
+       .removes = Claims{{kCoordinator,
+                          "gossip peers run their rounds and exchange their "
+                          "models on their own"}},
+       .capability = kNone,
+       .sends = Disclosures{{Topic::kEachRound, ModelsToPeers}},
+       .keeps_state = kNone,
+       .cost = kNone},
+
+      Constraint({"gossip.average_every",
+                  [](Run r) { return r.gossip().average_every() > 0; }},
+                 {{kPeersInStep, kAverages}, {kGlobalAverage, kAverages}}),
+
+      {.setting = {"gossip.keep_ensemble",
+                   [](Run r) { return r.gossip().keep_ensemble(); }},
+       .needs = Claims{{kGlobalAverage,
+                        "it saves the models before the final average"}},
+       .removes = kNone,
+       .capability = Capability{By::kProgram, {kPeerModelsFeature}},
+       .sends = kNone,
+       .keeps_state = kNone,
+       .cost = kNone},
+
+      ClientOption({"start.random.per_peer",
+                    [](Run r) { return r.start().random().per_peer(); }},
+                   {By::kProgram}),
+
+      // MeasuringBytes gives the memory of the one peer that measures.
+      {.setting = {"diagnostics.average_direction",
+                   [](Run r) {
+                     return r.diagnostics().has_average_direction();
+                   }},
+       .needs = Claims{{kPeersInStep, kAverages},
+                       {kGlobalAverage, kAverages},
+                       {kBuiltinTrainer,
+                        "it needs the loss and its gradient at other "
+                        "parameters",
+                        "use a built-in or exported model"}},
+       .removes = kNone,
+       .capability = Capability{By::kTrainer, {kPeerModelsFeature}},
+       .sends = kNone,
+       .keeps_state = kNone,
+       .cost = kNone},
+      // Clients of 0.2 measure only built-in models.
+      ClientOption({"diagnostics.average_direction.exported",
+                    [](Run r) {
+                      return r.diagnostics().has_average_direction() &&
+                             r.model().has_exported();
+                    }},
+                   {By::kTrainer}),
+
+      {.setting = {"diagnostics.direction_gap",
+                   [](Run r) { return r.diagnostics().has_direction_gap(); }},
+       .needs = Claims{{kCoordinator, "it measures the global model"},
+                       {kModelUpdates, "it measures updates"},
+                       {kIndividualUpdates, kReadsAll},
+                       {kNoiselessReports, kReadsAll},
+                       {kSynchronousRounds, kSameStart},
+                       {kCurrentModel, kSameStart},
+                       {kEqualRows, "it assumes that all rows count equally"}},
+       .removes = kNone,
+       .capability = kNone,
+       .sends = kNone,
+       .keeps_state = kNone,
+       // The reference, the drift and centralized descent.
+       .cost = Cost{.coordinator_float64_vectors = 8}}};
+  for (const auto* field : ChoicesOf<v1::Gossip>("algorithm")) {
+    table.push_back(AlgorithmFeature(*field));
+  }
+  table.push_back(
+      ClientOption({"gossip.choco.compress",
+                    [](Run r) { return r.gossip().choco().has_compress(); }},
+                   {By::kProgram}));
+  table.push_back(ClientOption(
+      {"gossip.d_sgd.adaptive_consensus",
+       [](Run r) { return r.gossip().d_sgd().has_adaptive_consensus(); }},
+      {By::kProgram, {kMeasuresFeature}}));
+  return table;
+}
+
+}  // namespace parley::features

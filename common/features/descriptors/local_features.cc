@@ -1,0 +1,250 @@
+// Local methods and optimizers, and personal models.
+#include "absl/strings/str_cat.h"
+#include "common/config/run_queries.h"
+#include "common/features/client_state.h"
+#include "common/features/descriptors/tables.h"
+#include "common/wire/protocol.h"
+
+namespace parley::features {
+namespace {
+
+// With local.newton, the other fields of `local` are either refused for that
+// reason or, in a run that only evaluates, never read.
+bool WithoutNewton(Run r) { return !r.local().has_newton(); }
+
+constexpr Claim kChangesSteps = {kGradientSteps, "it modifies gradient steps"};
+
+std::string Derivatives(const Request& request) {
+  if (!request.trains) return "";
+  return absl::StrCat("The gradient and the Hessian of the log-likelihood",
+                      UpdateDetails(request));
+}
+
+std::string PersonalModel(const Request& request) {
+  if (!request.trains || DescribesOnly(request.run)) return "";
+  return absl::StrCat(
+      request.run.personal().has_ditto() ? "The personal model stays here"
+                                         : "The personal layers stay here",
+      request.run.data().held_out() > 0
+          ? ". Evaluations include the personal model's results."
+          : ".");
+}
+
+Feature ClassWeights(Setting setting, Claims needs) {
+  needs.push_back({kBuiltinLoss, "it changes the loss", "", WithoutNewton});
+  return {.setting = std::move(setting),
+          .needs = std::move(needs),
+          .removes = Claims{{kEqualRows, "class weights make rows unequal"}},
+          .capability = Capability{By::kTrainer, {kMeasuresFeature}},
+          .sends = kNone,
+          .keeps_state = kNone,
+          .cost = kNone};
+}
+
+Feature PersonalLayers(Setting setting) {
+  return {
+      .setting = std::move(setting),
+      .needs = Claims{{kBuiltinTrainer, "it marks tensors of Parley's models",
+                       "give those tensors the rule LOCAL in "
+                       "model.custom.merge instead"}},
+      .removes = Claims{{kWholeModel,
+                         "with personal layers the coordinator has no "
+                         "whole model"}},
+      .capability = Capability{By::kTrainer},
+      .sends = Disclosures{{Topic::kPersonal, PersonalModel}},
+      .keeps_state = VersionsPersonalLayers,
+      .cost = kNone};
+}
+
+}  // namespace
+
+static_assert(ReviewedForProperties(31));
+
+std::vector<Feature> LocalFeatures() {
+  static constexpr char kNoSteps[] = "an exact fit chooses its own steps";
+  static constexpr char kDoubles[] = "an exact fit needs FLOAT64";
+  static constexpr char kEverySite[] = "it needs every site in every round";
+  static constexpr char kOwnLoss[] = "it needs each client's own loss";
+  static constexpr char kOtherSchedule[] =
+      "use another schedule, such as over_steps";
+  static constexpr char kPlainDescent[] =
+      "it is defined only for plain gradient descent";
+  return {
+      Constraint({"local.sgd", [](Run r) { return r.local().has_sgd(); }}, {},
+                 {{kFullGradient, "sgd steps on batches", "use local.gd"}}),
+
+      Constraint({"local.exact_prox",
+                  [](Run r) { return r.local().has_exact_prox(); }},
+                 {{kEqualRows, "it solves the unweighted problem"}},
+                 {{kGradientSteps, "exact_prox takes no gradient steps",
+                   "use gd or sgd"}}),
+
+      {.setting = {"local.newton", FitsExactly},
+       .needs = Claims{{kCoordinator, "a coordinator must sum the Hessians"},
+                       {kNoiselessReports, "it needs exact derivatives",
+                        "use privacy.secure_sum instead"},
+                       {kEqualRows, "its standard errors assume equal weights"},
+                       {kCurrentModel, kNeedsPreviousRound},
+                       {kAllSelected, kEverySite},
+                       {kAllAnswers, kEverySite}},
+       .removes = Claims{{kGradientSteps, kNoSteps},
+                         {kAdjustableSteps, kNoSteps},
+                         {kModelUpdates,
+                          "an exact fit's clients send derivatives instead"},
+                         {kUploadEncoding, kDoubles},
+                         {kDownloadEncoding, kDoubles},
+                         {kUsableRounds,
+                          "an exact fit's only result is the model that has "
+                          "converged"}},
+       .capability =
+           Capability{.by = By::kTrainer,
+                      .when = [](Run r) { return r.local().has_newton(); }},
+       .sends = Disclosures{{Topic::kEachRound, Derivatives}},
+       .keeps_state = kNone,
+       .cost = kNone},
+
+      Constraint(
+          {"local.step_size", [](Run r) { return r.local().has_step_size(); }},
+          {{kGradientSteps, "it scales gradient steps"}}),
+
+      Constraint({"local.step_size.over_steps",
+                  [](Run r) { return r.local().step_size().has_over_steps(); }},
+                 {}),
+
+      Constraint(
+          {"local.step_size.loss_normalised",
+           [](Run r) { return r.local().step_size().has_loss_normalised(); }},
+          {{kCoordinator, "it needs the global loss", kOtherSchedule},
+           {kIndividualUpdates, kOwnLoss, kOtherSchedule},
+           {kNoiselessReports, kOwnLoss, kOtherSchedule},
+           {kCurrentModel, kNeedsPreviousRound},
+           {kWeightedMean,
+            "it averages the clients' losses with the weights of their updates",
+            "use fed_avg or uniform"},
+           {kPlainSteps, kPlainDescent, "", WithoutNewton},
+           {kFullGradient, kPlainDescent, "", WithoutNewton},
+           {kEqualRows, "it is defined only for the unweighted loss", "",
+            WithoutNewton}}),
+
+      {.setting = {"local.momentum",
+                   [](Run r) { return r.local().momentum() != 0; }},
+       .needs = Claims{kChangesSteps},
+       .removes =
+           Claims{{kPlainSteps, "momentum adds earlier gradients to a step"},
+                  {kLinearSteps,
+                   "this run has both local.momentum and local.proximal",
+                   "remove one of these two",
+                   [](Run r) { return r.local().proximal() != 0; }}},
+       .capability = kNone,
+       .sends = kNone,
+       .keeps_state = kNone,
+       .cost = Cost{.client_models = 1},
+       .excludes = {{"local.adam_w",
+                     "AdamW has its own momentum; use adam_w.beta1 instead",
+                     WithoutNewton}}},
+
+      {.setting = {"local.adam_w",
+                   [](Run r) { return r.local().has_adam_w(); }},
+       .needs = Claims{kChangesSteps},
+       .removes = Claims{{kPlainSteps, "AdamW rescales each coordinate"},
+                         {kLinearSteps, "AdamW rescales each coordinate"}},
+       .capability = Capability{By::kTrainer, {kMeasuresFeature}},
+       .sends = kNone,
+       .keeps_state = kNone,
+       .cost = Cost{.client_models = 2}},
+
+      {.setting = {"local.proximal",
+                   [](Run r) { return r.local().proximal() != 0; }},
+       .needs = Claims{kChangesSteps},
+       .removes = Claims{{kPlainSteps, "a proximal term pulls each step back"}},
+       .capability = kNone,
+       .sends = kNone,
+       .keeps_state = kNone,
+       .cost = Cost{.client_models = 1}},
+
+      {.setting = {"local.clip_norm",
+                   [](Run r) { return r.local().has_clip_norm(); }},
+       .needs = Claims{kChangesSteps},
+       .removes = Claims{{kPlainSteps, "clipping shortens some steps"}},
+       .capability = Capability{By::kTrainer, {kMeasuresFeature}},
+       .sends = kNone,
+       .keeps_state = kNone,
+       .cost = kNone},
+
+      Constraint({"local.weight_decay",
+                  [](Run r) { return r.local().weight_decay() != 0; }},
+                 {{kGradientSteps, "it modifies gradient steps",
+                   "remove it (an exact fit has local.newton.ridge instead)"}},
+                 {{kFullGradient, "weight decay adds to the gradient"}}),
+
+      ClassWeights({"local.class_weight",
+                    [](Run r) { return r.local().class_weight() != 0; }},
+                   // Even with data.train, a client that has its own data
+                   // counts its own rows.
+                   {{kRawRows, "one row would change the weights of all others",
+                     "list the weights in local.class_weights"}}),
+      ClassWeights({"local.class_weights",
+                    [](Run r) { return r.local().class_weights_size() > 0; }},
+                   {}),
+
+      {.setting = {"local.keep_optimizer_state",
+                   [](Run r) { return r.local().keep_optimizer_state(); }},
+       .needs =
+           Claims{{kCoordinator, "a coordinator must name the state to keep",
+                   "use the momentum of the gossip algorithm, which lasts "
+                   "across rounds"},
+                  {kBuiltinTrainer, "it keeps the state of Parley's optimizer",
+                   "in Python, keep yours in task.state"},
+                  {kCarriedState, "a round starts from an earlier state"}},
+       .removes = Claims{{kLinearSteps,
+                          "a kept state carries gradients into later rounds"}},
+       .capability = Capability{By::kTrainer},
+       .sends = kNone,
+       .keeps_state = Always,
+       .cost = kNone},
+
+      {.setting = {"personal", [](Run r) { return r.has_personal(); }},
+       .needs =
+           Claims{
+               {kCoordinator,
+                "it adds personal models to a coordinator's shared one"},
+               {kTraining, "personal models belong to the run that trains them",
+                "use `parley evaluate` on a saved one"},
+               {kGradientSteps, "clients train their personal models",
+                "set local.newton.intercept_per_site to give each site "
+                "its own intercept",
+                FitsExactly},
+               {kRawRows, "it trains personal models without noise"}},
+       .removes = kNone,
+       .capability = kNone,
+       .sends = kNone,
+       .keeps_state = kNone,
+       .cost = kNone,
+       .excludes = {{"aggregation.scaffold",
+                     "if one client loses its state, SCAFFOLD resets the state "
+                     "of all, which would discard their personal models"}}},
+
+      PersonalLayers({"personal.tensors",
+                      [](Run r) { return !r.personal().tensors().empty(); }}),
+      PersonalLayers({"personal.batch_norm",
+                      [](Run r) { return r.personal().batch_norm(); }}),
+
+      {.setting = {"personal.ditto",
+                   [](Run r) { return r.personal().has_ditto(); }},
+       .needs =
+           Claims{{kWholeModel,
+                   "its personal model is a whole one, pulled towards the "
+                   "shared model"},
+                  {kBuiltinTrainer, "it adds a pull to each step",
+                   "in Python, train a second model and keep it in task.state"},
+                  {kGradientSteps, "the personal model needs gradient steps"}},
+       .removes = kNone,
+       .capability = Capability{By::kTrainer},
+       .sends = Disclosures{{Topic::kPersonal, PersonalModel}},
+       .keeps_state = Always,
+       .cost = Cost{.client_models = 1, .trained_models = 1},
+       .excludes = {{"local.step_size.loss_normalised",
+                     "that step size suits only the shared model"}}}};
+}
+
+}  // namespace parley::features
