@@ -8,22 +8,26 @@ add_library(parley_client_gossip STATIC
   algorithms/d_sgd.cc
   algorithms/decent_lam.cc
   algorithms/gradient_tracking.cc
-  all_to_all.cc
   byte_chunks.cc
   edge_plan.cc
   ensemble.cc
   exact_average.cc
-  gossip_machine.cc
-  gossip_machine_average.cc
-  gossip_machine_edges.cc
-  gossip_machine_epochs.cc
-  gossip_machine_leave.cc
-  gossip_machine_links.cc
-  gossip_machine_state.cc
-  gossip_machine_time.cc
   gossip_driver.cc
   gossip_run.cc
   hello_check.cc
+  machine/all_to_all.cc
+  machine/average_ledger.cc
+  machine/average_round.cc
+  machine/edge_ledger.cc
+  machine/edge_round.cc
+  machine/epoch.cc
+  machine/gossip_machine.cc
+  machine/model_copier.cc
+  machine/neighbour_links.cc
+  machine/ring_all_reduce.cc
+  machine/shutdown.cc
+  machine/staging_buffer.cc
+  machine/start_barrier.cc
   meeting/meeting_driver.cc
   meeting/meeting_machine.cc
   membership.cc

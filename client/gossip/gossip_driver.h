@@ -17,7 +17,7 @@
 #include "absl/strings/string_view.h"
 #include "client/gossip/algorithms/algorithm.h"
 #include "client/gossip/edge_plan.h"
-#include "client/gossip/gossip_machine.h"
+#include "client/gossip/machine/gossip_machine.h"
 #include "client/gossip/pairwise/pairwise_machine.h"
 #include "client/gossip/peer_link.h"
 #include "client/gossip/peer_state.h"

@@ -1,15 +1,13 @@
-// What the gossip machine is made with, and what it remembers of its neighbours
-// and of a round.
+// What GossipMachine and PairwiseMachine share: their options, the messages
+// that both send, and what they remember about a neighbour.
 #ifndef PARLEY_CLIENT_GOSSIP_GOSSIP_PARTS_H_
 #define PARLEY_CLIENT_GOSSIP_GOSSIP_PARTS_H_
 
 #include <cstdint>
 #include <optional>
-#include <string>
-#include <vector>
 
 #include "absl/time/time.h"
-#include "client/gossip/edge_plan.h"
+#include "client/gossip/gossip_events.h"
 #include "client/gossip/peer_dialer.h"
 #include "client/gossip/shared_strings.h"
 #include "parley/v1/peer.pb.h"
@@ -30,7 +28,7 @@ struct GossipMachineOptions {
   bool final_average = true;
   absl::Duration edge_timeout = absl::Seconds(15);
   // Begins without peers that were never met for so long. For one that was and
-  // is gone it waits for GossipMachine::kAloneAfter edge timeouts at most.
+  // is gone it waits for kAbsenceTimeouts edge timeouts at most.
   absl::Duration start_wait = absl::InfiniteDuration();
   // A peer that joins a run that goes on begins with this round: with nothing
   // (flows), or with the model of a neighbour.
@@ -48,6 +46,18 @@ inline bool SameStep(const v1::PeerStep& a, const v1::PeerStep& b) {
          a.use() == b.use() && a.step() == b.step();
 }
 
+inline v1::PeerMessage ReadyMessage(const v1::PeerStep& step) {
+  v1::PeerMessage message;
+  *message.mutable_ready()->mutable_step() = step;
+  return message;
+}
+
+inline v1::PeerMessage ReceivedMessage(const v1::PeerStep& step) {
+  v1::PeerMessage message;
+  *message.mutable_received()->mutable_step() = step;
+  return message;
+}
+
 inline v1::PeerMessage SettleMessage(v1::PeerUse use, int64_t committed,
                                      int64_t decided) {
   v1::PeerMessage message;
@@ -57,91 +67,40 @@ inline v1::PeerMessage SettleMessage(v1::PeerUse use, int64_t committed,
   return message;
 }
 
-// Of the machine alone.
 namespace gossip_parts {
 
-// Of an edge: one direction of it in a round.
-enum class Part { kNone, kWaiting, kUnderway, kWhole, kDone, kFailed };
-inline bool IsOpen(Part part) {
-  return part != Part::kNone && part != Part::kDone && part != Part::kFailed;
-}
+// A peer that has disappeared is awaited for this many edge timeouts.
+inline constexpr int kAbsenceTimeouts = 4;
 
-// What the other end decides and has not told, for good or by a broken link.
+// A step that another peer decides, and whose outcome did not arrive in time.
 struct Doubt {
   v1::PeerStep step;
-  std::optional<bool> outcome = {};  // known, not yet performed
+  std::optional<bool> outcome = {};  // set once it is known
+
+  // Returns the effect that applies the outcome in `round`.
+  gossip_effect::Settle Settlement(int peer, int64_t round) const {
+    return {peer, step, *outcome, round - step.round()};
+  }
 };
-// Another peer, over rounds and links.
+
+// What another peer has reported to a GossipMachine.
 struct Neighbour : PeerContact {
   uint64_t incarnation = 0;
-  uint64_t earlier = 0;  // incarnation, until this one is in a round
-  int64_t round = 0;     // that it was in, as it has said over this link
-  uint64_t chunks = 0;
-  std::optional<v1::PeerStep> ready;     // the latest
-  std::optional<v1::PeerStep> declined;  // the latest: it does not take that
-  int64_t committed = 0;                 // where this peer decides
-  int64_t decided = 0;
-  std::optional<Doubt> doubt;  // where the other one does
-  // Doubts that are over, until the next round begins: of this round, too, as
-  // the edge goes on at once.
-  std::vector<Doubt> settled;
-  bool all_to_all = false;  // as its last hello said
+  uint64_t earlier = 0;  // its previous incarnation, until it is in a round
+  int64_t round = 0;     // the latest that it has stated over this link
+  uint64_t chunks = 0;   // moved by this link, as of the last poll
+  std::optional<v1::PeerStep> ready;  // its unanswered request for a payload
+  bool all_to_all = false;            // whether it supports that plan
 
-  // Whether it is ready for a payload of a round after `current`.
+  bool IsReadyFor(const v1::PeerStep& step) const {
+    return up && ready && SameStep(*ready, step);
+  }
+  bool WaitsForModel() const { return ready && ready->use() == v1::COPY_MODEL; }
+  bool WaitsInRound() const { return ready && ready->use() != v1::COPY_MODEL; }
+  // Returns whether it is ready for a payload of a round after `current`.
   bool IsPast(int64_t current) const {
-    return up && ready && ready->use() != v1::COPY_MODEL &&
-           ready->round() > current;
+    return up && WaitsInRound() && ready->round() > current;
   }
-};
-struct Edge {  // of a round
-  PlannedEdge plan;
-  int position = 0;  // in its order
-  Part in = Part::kNone;
-  Part out = Part::kNone;
-  bool received = false;  // the other one has our payload, as it says
-  bool lost = false;      // in one direction at least, or given up
-  double omega = 1;
-  double scale_in = 1;  // of the share that comes: PeerBegin.scale
-  absl::Time moved;
-
-  bool open() const { return IsOpen(in) || IsOpen(out); }
-  bool under_way() const {
-    return in == Part::kUnderway || in == Part::kWhole ||
-           out == Part::kUnderway;
-  }
-};
-struct Average {  // of a round
-  // Why it follows the ring; empty if it is all-to-all or has no plan yet.
-  std::string ring_reason;
-  absl::Time plan_by = absl::InfiniteFuture();  // while it waits for links
-  absl::Time polled;  // when the links' progress was last checked
-  // The ring's progress.
-  int in_step = 0;   // that comes next
-  int out_step = 0;  // that goes next
-  Part in = Part::kWaiting;
-  bool token = false;  // all before this peer hold the average
-  // This peer has said that it holds the average, by passing the token on or
-  // by voting. From then on, others may commit it.
-  bool forwarded = false;
-  bool over = false;
-  absl::Time moved;
-};
-struct Averages {         // over rounds
-  int64_t committed = 0;  // the last one that this peer takes
-  int64_t heard = 0;      // that any peer is known to take
-  // Of the epoch: what became of all up to here is known, if the peer was there
-  // from the epoch's start, so that it may speak.
-  int64_t decided = 0;
-  bool speaks = true;
-  std::optional<Doubt> doubt = {};
-  bool failed = false;  // whether the last one ended without a commit
-  std::string logged_plan = {};
-};
-struct Leaving {  // before the run is over
-  std::string reason;
-  bool now = false;  // this round is to be the last one
-  int tries = 0;     // such rounds before
-  double scale = 1;  // of what the round gives away
 };
 
 }  // namespace gossip_parts

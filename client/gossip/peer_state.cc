@@ -5,7 +5,7 @@
 #include <cmath>
 #include <cstring>
 
-#include "client/gossip/all_to_all.h"
+#include "client/gossip/machine/all_to_all.h"
 #include "client/gossip/number_chunks.h"
 #include "client/gossip/vectors.h"
 #include "common/base/status_macros.h"

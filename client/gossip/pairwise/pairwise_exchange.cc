@@ -138,9 +138,7 @@ void PairwiseMachine::On(const gossip_event::PayloadEnded& event) {
   exchange_->whole = true;
   exchange_->moved = now_;
   if (IsLower(peer)) return Commit();
-  v1::PeerMessage message;
-  *message.mutable_received()->mutable_step() = StepOf(exchange_->number);
-  Send(peer, std::move(message));
+  Send(peer, ReceivedMessage(StepOf(exchange_->number)));
 }
 
 void PairwiseMachine::OnDecision(int peer, const v1::PeerDecision& decision) {
@@ -296,9 +294,7 @@ void PairwiseMachine::StartExchange() {
                .moved = now_};
   const v1::PeerStep step = StepOf(exchange_->number);
   Do(gossip_effect::Arm{n.link, peer, step});
-  v1::PeerMessage message;
-  *message.mutable_ready()->mutable_step() = step;
-  Send(peer, std::move(message));
+  Send(peer, ReadyMessage(step));
   if (lower) return;
   preparing_ = true;
   Do(gossip_effect::Prepare{std::min(step_, options_.rounds)});

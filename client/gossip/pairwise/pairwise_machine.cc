@@ -5,7 +5,6 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
-#include "client/gossip/gossip_machine.h"
 #include "common/base/log.h"
 
 namespace parley {
@@ -166,7 +165,7 @@ void PairwiseMachine::On(const gossip_event::StopRequested& event) {
 // the dead, nor for those that are done.
 absl::Time PairwiseMachine::BeginsBy() const {
   const absl::Duration gone =
-      GossipMachine::kAloneAfter * options_.edge_timeout;
+      gossip_parts::kAbsenceTimeouts * options_.edge_timeout;
   const absl::Duration wait =
       anew_ ? std::min(options_.start_wait, gone) : options_.start_wait;
   return dialer_.BeginsBy(std::min(phase_since_ + wait, others_began_ + gone),

@@ -14,8 +14,13 @@
 namespace parley {
 namespace pairwise_parts {
 
-// `committed` and `decided` are the edge's exchanges, at both ends.
-struct Neighbour : gossip_parts::Neighbour {
+struct Neighbour : PeerContact {
+  uint64_t incarnation = 0;
+  uint64_t chunks = 0;
+  // These number the edge's exchanges, at both ends.
+  int64_t committed = 0;
+  int64_t decided = 0;
+  std::optional<gossip_parts::Doubt> doubt;
   bool drawn = false;   // of the graph; else only of the ring at the end
   bool done = false;    // with its steps
   int64_t offered = 0;  // by a lower index, not yet taken; 0: nothing

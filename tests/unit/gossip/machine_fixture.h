@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-#include "client/gossip/gossip_machine.h"
+#include "client/gossip/machine/gossip_machine.h"
 #include "tests/unit/gossip/machine_steps.h"
 
 namespace parley {

@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-#include "client/gossip/gossip_machine.h"
+#include "client/gossip/machine/gossip_machine.h"
 #include "client/gossip/pairwise/pairwise_machine.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/gossip/machine_steps.h"

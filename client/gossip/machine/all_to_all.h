@@ -1,7 +1,7 @@
 // The all-to-all plan of an exact average: a reduce-scatter and an all-gather
 // between all pairs of peers (common/wire/FORMAT.md, "Exact averages").
-#ifndef PARLEY_CLIENT_GOSSIP_ALL_TO_ALL_H_
-#define PARLEY_CLIENT_GOSSIP_ALL_TO_ALL_H_
+#ifndef PARLEY_CLIENT_GOSSIP_MACHINE_ALL_TO_ALL_H_
+#define PARLEY_CLIENT_GOSSIP_MACHINE_ALL_TO_ALL_H_
 
 #include <cstdint>
 #include <map>
@@ -37,8 +37,8 @@ inline int AllToAllPieces(int64_t model_bytes, int peers) {
 }
 
 // Moves the segments of one average and collects the votes on it. Failure,
-// doubt and the outcome are left to the GossipMachine, as they are for the
-// ring. The machine creates one object per average and destroys it when the
+// doubt and the outcome are left to AverageRound, as they are for the
+// ring. AverageRound creates one object per average and destroys it when the
 // average ends or falls back to the ring. Pure and single-threaded.
 //
 // No payload moves until every peer has proposed the plan. Therefore, if one
@@ -109,4 +109,4 @@ class AllToAll {
 
 }  // namespace parley
 
-#endif  // PARLEY_CLIENT_GOSSIP_ALL_TO_ALL_H_
+#endif  // PARLEY_CLIENT_GOSSIP_MACHINE_ALL_TO_ALL_H_

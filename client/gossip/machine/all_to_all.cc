@@ -1,4 +1,4 @@
-#include "client/gossip/all_to_all.h"
+#include "client/gossip/machine/all_to_all.h"
 
 #include <algorithm>
 #include <utility>
@@ -60,7 +60,7 @@ bool AllToAll::Advance(bool prepared) {
     for (const int peer : others_) {
       const gossip_parts::Neighbour& n = neighbours_->at(peer);
       if (n.up && !partners_[peer].proposed) Propose(peer);
-      agreed &= n.up && n.ready && SameStep(*n.ready, step_);
+      agreed &= n.IsReadyFor(step_);
     }
     if (!agreed || !prepared) return false;
     agreed_ = true;
@@ -76,9 +76,7 @@ void AllToAll::Propose(int peer) {
   partners_[peer].proposed = true;
   const uint64_t link = neighbours_->at(peer).link;
   effects_->emplace_back(gossip_effect::Arm{link, peer, step_});
-  v1::PeerMessage message;
-  *message.mutable_ready()->mutable_step() = step_;
-  effects_->emplace_back(gossip_effect::Send{link, std::move(message)});
+  effects_->emplace_back(gossip_effect::Send{link, ReadyMessage(step_)});
 }
 
 void AllToAll::SendToAll(int step) {
@@ -117,8 +115,7 @@ bool AllToAll::OnLinkLost(int peer) {
 }
 
 void AllToAll::Vote() {
-  v1::PeerMessage message;
-  *message.mutable_received()->mutable_step() = step_;
+  const v1::PeerMessage message = ReceivedMessage(step_);
   for (const int peer : others_) {
     const gossip_parts::Neighbour& n = neighbours_->at(peer);
     if (n.up) effects_->emplace_back(gossip_effect::Send{n.link, message});
