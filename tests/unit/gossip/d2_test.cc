@@ -55,13 +55,12 @@ class D2Test : public testing::TestWithParam<const char*> {};
 TEST_P(D2Test, PeersMixWithTheLazyMatrixAndReachTheMinimum) {
   D2 d2;
   Matrix end;
+  const Matrix half = (Matrix::Identity(kPeers) + Plain(GetParam())) / 2;
   Compare({.topology = {.kind = GetParam(), .lazy = true},
            .algorithm = {.kind = "d2"},
            .rounds = 400,
            .peers = kPeers},
           [&](const Matrix& w, Matrix* x) {
-            const Matrix half =
-                (Matrix::Identity(kPeers) + Plain(GetParam())) / 2;
             EXPECT_LT(Norm(w - half), 1e-14);
             d2.Step(half, x);
             end = *x;

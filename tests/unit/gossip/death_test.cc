@@ -16,8 +16,8 @@ namespace {
 
 constexpr int kPeers = 4;
 constexpr int64_t kRounds = 6;
-constexpr absl::Duration kEdgeTimeout = absl::Minutes(10);
-constexpr absl::Duration kEpochWait = absl::Minutes(30);
+constexpr absl::Duration kEdgeTimeout = absl::Seconds(30);
+constexpr absl::Duration kEpochWait = absl::Seconds(90);
 constexpr absl::Duration kEpochAfter = absl::Seconds(2);
 // To train, to hear of the epoch and to dial anew, with pauses between tries.
 constexpr absl::Duration kMost = absl::Seconds(12);

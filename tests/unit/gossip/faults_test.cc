@@ -87,7 +87,7 @@ TEST_P(FaultsTest, APeerMayDieAtAnyStep) {
 
 // Two peers are cut off for a while and come back with what they have.
 TEST_P(FaultsTest, PeersMayBeCutOffAndComeBack) {
-  ThreadPool pool(2);
+  InlineExecutor pool;
   RandomLoss faults(6, 0.02);
   GossipWorldOptions options = OptionsOf(GetParam(), &pool, 8, 300, &faults);
   options.step_time = [](int peer) {
