@@ -33,7 +33,7 @@ set(libraries
   parley_server_strategies parley_server_selection parley_server_registry
   parley_server_store parley_server_round_machine parley_server_rendezvous parley_server_run parley_server_round
   parley_server_aggregators parley_server_transfer parley_server_algorithms parley_server_observers
-  parley_server_host parley_server_access parley_server_rpc parley_server_http parley_server_program)
+  parley_server_assembly parley_server_host parley_server_access parley_server_rpc parley_server_http parley_server_program)
 # Two names are for users, the others are what those stand on.
 set_target_properties(parley_client_program PROPERTIES EXPORT_NAME client)
 set_target_properties(parley_server_program PROPERTIES EXPORT_NAME server)

@@ -1,6 +1,6 @@
 # One target a folder; each names what it stands on.
 foreach(folder strategies aggregators selection registry store run transfer round algorithms observers
-    rendezvous host access rpc http program)
+    assembly rendezvous host access rpc http program)
   add_subdirectory(${folder})
 endforeach()
 

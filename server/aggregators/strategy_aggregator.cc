@@ -76,14 +76,6 @@ double StrategyAggregator::BoundingScale(const UpdateView& update) const {
   return norm > max_norm_ ? max_norm_ / norm : 1;
 }
 
-UpdateView StrategyAggregator::View(const Contribution& contribution) const {
-  const v1::UpdateReady& answer = contribution.answer;
-  return {.encoding = contribution.encoding,
-          .data = contribution.data,
-          .weight = strategy_->Weight(answer),
-          .divisor = answer.already_weighted() ? answer.weight() : 1};
-}
-
 double* StrategyAggregator::sum() {
   if (!sum_) sum_.emplace(DType::kFloat64, elements_);
   return sum_->As<double>().data();
@@ -134,8 +126,8 @@ UpdateView StrategyAggregator::Weigh(const v1::UpdateReady& answer,
   return update;
 }
 
-absl::Status StrategyAggregator::Accumulate(const Contribution& contribution) {
-  UpdateView update = View(contribution);
+void StrategyAggregator::Accumulate(const Contribution& contribution) {
+  UpdateView update = ViewOf(contribution, *strategy_);
   if (count_ == 0) first_ = update;
   const double scale = BoundingScale(update);
   update.divisor = scale > 0 ? update.divisor / scale : INFINITY;
@@ -146,7 +138,6 @@ absl::Status StrategyAggregator::Accumulate(const Contribution& contribution) {
   weight_ += update.weight;
   pending_.emplace_back(update).weight *= contribution.scale;
   ++count_;
-  return absl::OkStatus();
 }
 
 void StrategyAggregator::Settle() {
@@ -162,30 +153,7 @@ void StrategyAggregator::Settle() {
   weighted_.clear();
 }
 
-void StrategyAggregator::Merge(Aggregator& aggregator) {
-  auto& other = static_cast<StrategyAggregator&>(aggregator);
-  PARLEY_CHECK(other.elements_ == elements_ && weighting_ == nullptr);
-  if (count_ == 0) first_ = other.first_;
-  if (settles()) {
-    Settle();
-    other.Settle();
-    if (other.count_ > 0) {
-      double* const mine = sum();
-      const double* const theirs = other.sum();
-      for (const Segment& s : segments_) {
-        if (s.rule == MergeRule::kCopy && count_ > 0) continue;
-        for (int64_t i = s.begin; i < s.end; ++i) mine[i] += theirs[i];
-      }
-    }
-  }
-  weight_ += other.weight_;
-  count_ += other.count_;
-  pending_.insert(pending_.end(), other.pending_.begin(), other.pending_.end());
-  other.Reset();
-}
-
-void StrategyAggregator::Report(
-    absl::FunctionRef<void(MergeRule, int64_t, absl::Span<double>)> take) {
+absl::Status StrategyAggregator::Report(const Context&, Sink sink) {
   PARLEY_CHECK(count_ > 0);
   const bool whole = settled() || !settles();  // needs the array of all
   double* const sums = whole ? sum() : nullptr;
@@ -212,11 +180,12 @@ void StrategyAggregator::Report(
       if (!whole) std::fill(x, x + n, 0.0);
       if (!combine) Fold(s, begin, end, x);
       if (mean && !combine) KernelsFor<double>().divide(n, divisor, x);
-      take(s.rule, begin, absl::MakeSpan(x, static_cast<size_t>(n)));
+      sink(s.rule, begin, absl::MakeConstSpan(x, static_cast<size_t>(n)));
       if (whole) std::fill(x, x + n, 0.0);
     });
   }
   Restart();
+  return absl::OkStatus();
 }
 
 void StrategyAggregator::Reset() {

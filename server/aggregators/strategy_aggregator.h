@@ -2,11 +2,9 @@
 #ifndef PARLEY_SERVER_AGGREGATORS_STRATEGY_AGGREGATOR_H_
 #define PARLEY_SERVER_AGGREGATORS_STRATEGY_AGGREGATOR_H_
 
-#include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <optional>
-#include <utility>
 #include <vector>
 
 #include "absl/functional/function_ref.h"
@@ -19,22 +17,13 @@
 
 namespace parley {
 
-// Pending updates per pass over the float64 sum, which dominates memory
-// traffic.
-inline constexpr size_t kFoldAtOnce = 4;
-
-// Accumulate each counted update in cohort order, and then call Report. An
-// update's data must stay valid until the next Settle, Report or Reset. Holds
-// at most one float64 array of the model's size, which it keeps between rounds.
-// Thread-compatible; borrows the strategy and the executor.
-//
-// The result does not depend on when Settle is called: each element's terms are
-// added in the order accumulated.
+// Holds at most one float64 array of the model's size, which it keeps between
+// rounds. Each element's terms are added in the order accumulated. It borrows
+// the strategy and the executor.
 //
 // Tensors of rule COPY take the value of the first update, whatever the
 // strategy. They count for no norm or distance, and are never scaled.
-class StrategyAggregator final
-    : public Aggregator<MergeRule, int64_t, absl::Span<double>> {
+class StrategyAggregator final : public Aggregator {
  public:
   // `spec` has no LOCAL tensors. If `executor` is null, no threads are used.
   // `buffers` are as BuffersOf returns them. If `max_norm` is not 0, longer
@@ -44,38 +33,17 @@ class StrategyAggregator final
                      absl::Span<const ElementRange> buffers = {},
                      double max_norm = 0);
 
-  // Returns the update as the strategy weighs it.
-  UpdateView View(const Contribution& contribution) const;
-
   // Returns min(1, max_norm / norm), as in Sun et al. 2019, "Can You Really
   // Backdoor Federated Learning?". The norm includes buffers. If its square
   // overflows, returns 0.
   double BoundingScale(const UpdateView& update) const;
 
-  // Never fails: staging has checked the numbers.
-  absl::Status Accumulate(const Contribution& contribution) override;
-
-  // Returns false if the strategy needs all updates at once, without Settle.
-  bool settles() const { return strategy_->combiner() == nullptr; }
-  // Folds the pending updates into the sum.
-  void Settle();
-
-  // The result is that of accumulating the other's updates next, up to
-  // rounding. The strategy must have no Weighting.
-  void Merge(Aggregator& other) override;
-
-  // Calls `take` in parallel for disjoint ranges that start at `begin`.
-  // `change` is the aggregate of MEAN tensors, or the first client's value of
-  // COPY tensors. Requires count() > 0, and leaves the aggregator empty.
-  void Report(absl::FunctionRef<void(MergeRule rule, int64_t begin,
-                                     absl::Span<double> change)>
-                  take) override;
-
-  // Forgets all updates.
-  void Reset();
-
-  int64_t count() const { return count_; }
-  double weight() const { return weight_; }
+  void Accumulate(const Contribution& contribution) override;
+  bool settles() const override { return strategy_->combiner() == nullptr; }
+  void Settle() override;
+  // Never fails, and does not use `context`.
+  absl::Status Report(const Context& context, Sink sink) override;
+  void Reset() override;
 
  private:
   // Neighbouring tensors of one rule. Kernels may round the ends of an array

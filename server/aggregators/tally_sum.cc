@@ -6,9 +6,8 @@
 
 namespace parley {
 
-absl::Status TallySum::Accumulate(const Contribution& contribution) {
-  PARLEY_ASSIGN_OR_RETURN(Tally tally,
-                          Tally::FromProto(contribution.answer.tally()));
+absl::Status TallySum::Accumulate(const v1::UpdateReady& answer) {
+  PARLEY_ASSIGN_OR_RETURN(Tally tally, Tally::FromProto(answer.tally()));
   Add(std::move(tally));
   return absl::OkStatus();
 }
@@ -21,14 +20,6 @@ void TallySum::Add(Tally tally) {
   }
 }
 
-void TallySum::Merge(Aggregator& other) {
-  if (auto theirs = std::exchange(static_cast<TallySum&>(other).sum_, {})) {
-    Add(*std::move(theirs));
-  }
-}
-
-void TallySum::Report(absl::FunctionRef<void(const Tally&)> take) {
-  take(std::exchange(sum_, {}).value_or(Tally()));
-}
+Tally TallySum::Take() { return std::exchange(sum_, {}).value_or(Tally()); }
 
 }  // namespace parley

@@ -5,18 +5,18 @@
 #include <optional>
 
 #include "common/privacy/tally.h"
-#include "server/aggregators/aggregator.h"
+#include "server/aggregators/accumulator.h"
 
 namespace parley {
 
 // The sum has the entries that all answers have, and does not depend on their
 // order. It is empty without answers.
-class TallySum final : public Aggregator<const Tally&> {
+class TallySum final : public Accumulator {
  public:
-  absl::Status Accumulate(const Contribution& contribution) override;
+  absl::Status Accumulate(const v1::UpdateReady& answer) override;
   void Add(Tally tally);
-  void Merge(Aggregator& other) override;
-  void Report(absl::FunctionRef<void(const Tally&)> take) override;
+  // Returns the sum, and starts over.
+  Tally Take();
 
  private:
   std::optional<Tally> sum_;

@@ -1,5 +1,6 @@
 # The algorithms, as pure round programs.
 add_library(parley_server_algorithms STATIC
+  attendance.cc
   client_states.cc
   cohort_selector.cc
   description.cc
@@ -18,7 +19,6 @@ add_library(parley_server_algorithms STATIC
   secure/secure_sum.cc
   survey.cc
   survey_questions.cc
-  totals.cc
   training.cc
 )
 target_link_libraries(parley_server_algorithms PUBLIC

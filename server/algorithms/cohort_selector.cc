@@ -23,14 +23,17 @@ constexpr absl::Duration kReturnTime = absl::Seconds(20);
 // The share of a cohort that suffices by default if the others never return.
 constexpr double kEnough = 0.5;
 
-// Returns the number of clients without which the algorithm completes no round.
-int32_t LeastClients(const v1::RunConfig& config) {
-  return std::max({config.aggregation().fed_buff().size(),
-                   MinUpdates(config.aggregation()),
-                   config.privacy().has_secure_sum() ? kMinSumClients : 1});
-}
-
 }  // namespace
+
+AlgorithmRequirements RequirementsOf(const v1::RunConfig& config) {
+  const bool exact_fit = config.local().has_newton();
+  return {.min_clients = std::max(
+              {config.aggregation().fed_buff().size(),
+               MinUpdates(config.aggregation()),
+               config.privacy().has_secure_sum() ? kMinSumClients : 1}),
+          .same_clients = exact_fit,
+          .accepts_start = !exact_fit};
+}
 
 std::optional<step::Wait> AwaitExpected(RoundContext& context, int64_t round) {
   const v1::Cohort& cohort = context.options.config.cohort();
@@ -131,13 +134,13 @@ std::optional<step::Wait> CohortSelector::Gate(int64_t round) {
   wait.reason =
       have >= wanted
           ? "waiting for a client that can train"
-          : absl::StrCat("waiting for ", wanted - have, " more client",
-                         wanted - have == 1 ? "" : "s", WantedText(cohort_),
-                         " (", have, " of ", wanted, " registered)",
-                         wait.awaited == 0 &&
-                                 have >= LeastClients(context_.options.config)
-                             ? ContinuesIn(wait.until - now)
-                             : "");
+          : absl::StrCat(
+                "waiting for ", wanted - have, " more client",
+                wanted - have == 1 ? "" : "s", WantedText(cohort_), " (", have,
+                " of ", wanted, " registered)",
+                wait.awaited == 0 && have >= context_.requirements.min_clients
+                    ? ContinuesIn(wait.until - now)
+                    : "");
   return wait;
 }
 
@@ -152,12 +155,11 @@ bool CohortSelector::Repeats(int64_t round) const {
 }
 
 bool CohortSelector::SufficesWithout(int64_t retired) const {
-  const v1::RunConfig& config = context_.options.config;
   const int64_t left = context_.pool.size();
   const PhasePolicy policy =
       PolicyFor(SizeCohort(cohort_, left + retired).needed);
   return left >= std::max(policy.enough > 0 ? policy.enough : policy.quorum,
-                          LeastClients(config));
+                          context_.requirements.min_clients);
 }
 
 void CohortSelector::Select(int64_t round, step::RunPhase& phase,

@@ -12,6 +12,9 @@
 
 namespace parley {
 
+// Returns what the algorithm that `config` names requires of a run.
+AlgorithmRequirements RequirementsOf(const v1::RunConfig& config);
+
 // Returns the wait for cohort.expected clients, if it applies. It ends early if
 // a client has left, since that one may never return.
 std::optional<step::Wait> AwaitExpected(RoundContext& context, int64_t round);

@@ -20,6 +20,8 @@
 #include "common/survey/survey.h"
 #include "common/wire/protocol.h"
 #include "parley/v1/survey.pb.h"
+#include "server/algorithms/attendance.h"
+#include "server/round/totals.h"
 
 namespace parley {
 namespace {
@@ -28,8 +30,7 @@ constexpr char kDescribing[] = "describing the data";
 
 // Decodes the answers to one question, by client. A secure sum is one answer.
 struct DescriptionAnswers final : Accumulator {
-  absl::Status Accumulate(const Contribution& contribution) override {
-    const v1::UpdateReady& answer = contribution.answer;
+  absl::Status Accumulate(const v1::UpdateReady& answer) override {
     const std::string& client = answer.task().client();
     if (question.step() == v1::DescribeQuestion::NAMES) {
       PARLEY_ASSIGN_OR_RETURN(auto decoded, DecodeColumnNames(answer));
@@ -77,22 +78,14 @@ class DescriptionProgram final : public RoundProgram {
     if (!ClientsDescribe(config_)) return Continue(round);
     if (!describer_) return CollectNames(round);
     if (describer_->done()) return Finish(round);
-    std::vector<std::string> present, missing;
-    for (const std::string& name : sites_) {
-      (context_.registry.Find(name) ? present : missing).push_back(name);
-    }
-    const int32_t awaited = Quorum() - static_cast<int32_t>(present.size());
-    if (awaited <= 0) return Ask(describer_->question(), std::move(present));
+    const Attendance sites(sites_, Quorum(), context_.registry);
+    if (sites.suffices()) return Ask(describer_->question(), sites.present());
     if (!opened_) {
       describer_.reset();
       return CollectNames(round);
     }
-    missing.resize(std::min<size_t>(missing.size(), 5));
-    return step::Wait{
-        .reason = absl::StrCat(kDescribing, ": waiting for the return of ",
-                               absl::StrJoin(missing, ", ")),
-        .awaited = awaited,
-        .started = true};
+    return sites.Wait(absl::StrCat(kDescribing, ": waiting for the return of ",
+                                   NameSome(sites.missing(), /*more=*/"")));
   }
 
   ProgramStep AfterPhase(Round& round, const PhaseOutcome& outcome) override {
@@ -102,17 +95,14 @@ class DescriptionProgram final : public RoundProgram {
                        absl::StrCat("the clients do not describe their data: ",
                                     outcome.last_failure)};
     }
-    std::vector<std::string> counted;
     for (const v1::TaskOutcome& task : round.record.outcomes()) {
-      if (task.counted()) {
-        counted.push_back(task.client());
-      } else if (!describer_ && context_.pool.Contains(task.client())) {
+      if (!task.counted() && !describer_ &&
+          context_.pool.Contains(task.client())) {
         late_.insert(task.client());
       }
     }
     if (describer_ && outcome.complete) {
-      absl::c_sort(counted);
-      sites_ = std::move(counted);
+      sites_ = CountedClients(round.record);
       opened_ = answers_.secure;
       const absl::Status taken = describer_->Take(answers_.counts, sites_);
       if (!taken.ok()) return Fail(taken);
@@ -187,7 +177,7 @@ class DescriptionProgram final : public RoundProgram {
     phase.task.set_kind(v1::SURVEY);
     phase.task.set_question(asked.SerializeAsString());
     phase.max_blob_bytes = kMaxControlBytes;
-    phase.aggregator = &answers_;
+    phase.accumulator = &answers_;
     phase.policy.needed = static_cast<int32_t>(members.size());
     phase.members = std::move(members);
     if (const double seconds = config_.cohort().deadline_seconds();

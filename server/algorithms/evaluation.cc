@@ -17,7 +17,7 @@
 #include "parley/v1/measures.pb.h"
 #include "server/algorithms/cohort_selector.h"
 #include "server/algorithms/programs.h"
-#include "server/algorithms/totals.h"
+#include "server/round/totals.h"
 
 namespace parley {
 namespace {
@@ -115,7 +115,7 @@ step::RunPhase Evaluation::PlanNoised(const Round& round, int64_t version,
   step::RunPhase phase = Plan(round, version);
   noise_multiplier_ = plan.evaluation_noise_multiplier;
   noised_ = {};
-  phase.aggregator = &noised_;
+  phase.accumulator = &noised_;
   phase.check = [](v1::UpdateReady& answer) -> absl::Status {
     PARLEY_ASSIGN_OR_RETURN(const Tally tally,
                             Tally::FromProto(answer.tally()));
@@ -135,8 +135,7 @@ void Evaluation::FinishNoised(Round& round, int32_t clients) {
     total.set_counted(true);
     total.set_weight(clients);
   }
-  std::vector<int64_t> counts;
-  noised_.Report([&](const Tally& sum) { counts = sum.Counts(kNoisedCounts); });
+  const std::vector<int64_t> counts = noised_.Take().Counts(kNoisedCounts);
   if (counts.empty()) return;
   // One unit changes the three counts by a norm of at most √3. The shares in a
   // secure sum add up to at most twice the variance, and otherwise each client

@@ -15,8 +15,10 @@
 #include "common/statistics/fit_file.h"
 #include "common/statistics/fit_result.h"
 #include "server/aggregators/tally_sum.h"
+#include "server/algorithms/attendance.h"
 #include "server/algorithms/programs.h"
 #include "server/algorithms/training.h"
+#include "server/round/totals.h"
 
 namespace parley {
 namespace {
@@ -73,23 +75,16 @@ class NewtonProgram final : public TrainingProgram {
 
  private:
   std::optional<step::Wait> AwaitSites(const Round& round) {
-    std::vector<std::string> missing;
-    for (const std::string& site : state_.sites()) {
-      if (!context().pool.Contains(site)) missing.push_back(site);
-    }
-    if (missing.empty()) return std::nullopt;
-    const auto awaited = static_cast<int32_t>(missing.size());
-    constexpr int32_t kMostNamed = 5;
-    missing.resize(std::min(awaited, kMostNamed));
-    return step::Wait{
-        .reason = absl::StrCat(
-            "round ", round.number, ": waiting for ",
-            absl::StrJoin(missing, ", "),
-            awaited > kMostNamed ? " and others" : "",
-            ", because local.newton needs the same sites in every round; to "
-            "fit without a site, start a new run"),
-        .awaited = awaited,
-        .started = true};
+    const Attendance sites({state_.sites().begin(), state_.sites().end()},
+                           state_.sites_size(),
+                           [this](const std::string& site) {
+                             return context().pool.Contains(site);
+                           });
+    if (sites.suffices()) return std::nullopt;
+    return sites.Wait(absl::StrCat(
+        "round ", round.number, ": waiting for ", NameSome(sites.missing()),
+        ", because local.newton needs the same sites in every round; to "
+        "fit without a site, start a new run"));
   }
 
   void AdaptTraining(const Round&, step::RunPhase& phase) override {
@@ -104,7 +99,7 @@ class NewtonProgram final : public TrainingProgram {
     phase.task.set_question(question.SerializeAsString());
     phase.payloads.clear();
     sum_ = {};
-    phase.aggregator = &sum_;
+    phase.accumulator = &sum_;
     phase.check = [this](const v1::UpdateReady& answer) -> absl::Status {
       PARLEY_ASSIGN_OR_RETURN(const Tally tally,
                               Tally::FromProto(answer.tally()));
@@ -131,11 +126,7 @@ class NewtonProgram final : public TrainingProgram {
   absl::StatusOr<std::vector<double>> Iterate(Round& round,
                                               const PhaseOutcome& outcome,
                                               v1::NewtonState& state) {
-    std::vector<std::string> sites;
-    for (const v1::TaskOutcome& task : round.record.outcomes()) {
-      if (task.counted()) sites.push_back(task.client());
-    }
-    absl::c_sort(sites);
+    const std::vector<std::string> sites = CountedClients(round.record);
     if (state.sites().empty()) {
       state.mutable_sites()->Assign(sites.begin(), sites.end());
     }
@@ -144,10 +135,8 @@ class NewtonProgram final : public TrainingProgram {
           "local.newton needs every site in every round, but only ",
           outcome.answered, " of ", outcome.asked, " responded"));
     }
-    absl::StatusOr<Derivatives> at;
-    sum_.Report([&](const Tally& sum) {
-      at = DerivativesOfTally(sum, design_.shape.terms());
-    });
+    const absl::StatusOr<Derivatives> at =
+        DerivativesOfTally(sum_.Take(), design_.shape.terms());
     PARLEY_RETURN_IF_ERROR(at.status());
     if (state.rows() == 0) WarnOfRows(*at);
     PARLEY_ASSIGN_OR_RETURN(const std::optional<NewtonSolution> solution,

@@ -3,21 +3,12 @@
 #define PARLEY_SERVER_ALGORITHMS_NEXT_VALUES_H_
 
 #include <map>
-#include <optional>
 #include <string>
 
 #include "parley/v1/journal.pb.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {
-
-// The logarithm of the training loss at a round's model. If a task has this
-// value, its update must report it as a scalar.
-inline constexpr char kLogLoss[] = "log_loss";
-
-// Returns log Σ p_i·exp(l_i) over the counted updates, or nullopt if none
-// reported kLogLoss. The p_i are the normalized weights, or equal if `uniform`.
-std::optional<double> LogLossOf(const v1::RoundCommitted& round, bool uniform);
 
 // Holds kLogLoss if local.step_size.loss_normalised is set, and otherwise
 // nothing. The functions are pure, so resumed and replayed runs agree.

@@ -22,6 +22,7 @@ std::unique_ptr<RoundProgram> MakeNamedProgram(RoundContext* context) {
 }  // namespace
 
 std::unique_ptr<RoundProgram> MakeProgram(RoundContext* context) {
+  context->requirements = RequirementsOf(context->options.config);
   return WithSecureSums(MakeNamedProgram(context), context);
 }
 

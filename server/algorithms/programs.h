@@ -15,7 +15,8 @@ namespace parley {
 std::unique_ptr<RoundProgram> MakeProgram(RoundContext* context);
 
 // Returns the names of the model-sized tensors that the program keeps at the
-// coordinator besides the model. They start as zeros and are checkpointed.
+// coordinator besides the model. They start as zeros and are checkpointed. An
+// update has their payloads in this order, after the model's.
 std::vector<std::string> StateTensorsOf(const v1::RunConfig& config);
 
 // One for each file.

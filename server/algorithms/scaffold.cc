@@ -18,8 +18,8 @@
 #include "absl/strings/str_cat.h"
 #include "common/wire/protocol.h"
 #include "server/algorithms/programs.h"
-#include "server/algorithms/totals.h"
 #include "server/algorithms/training.h"
+#include "server/round/totals.h"
 
 namespace parley {
 namespace {

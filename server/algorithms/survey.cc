@@ -25,11 +25,11 @@ namespace {
 
 // Collects the summaries by client. They are combined only when all are there,
 // because an error has to name the clients that disagree.
-class SummaryCollector final : public Aggregator<ClientSummary&> {
+class SummaryCollector final : public Accumulator {
  public:
-  absl::Status Accumulate(const Contribution& contribution) override {
-    const auto& blobs = contribution.answer.blobs();
-    ClientSummary summary{contribution.answer.task().client(), {}};
+  absl::Status Accumulate(const v1::UpdateReady& answer) override {
+    const auto& blobs = answer.blobs();
+    ClientSummary summary{answer.task().client(), {}};
     if (!blobs.contains(kSummaryBlob) ||
         !summary.summary.ParseFromString(blobs.at(kSummaryBlob))) {
       return absl::InvalidArgumentError(
@@ -39,13 +39,7 @@ class SummaryCollector final : public Aggregator<ClientSummary&> {
     summaries_.push_back(std::move(summary));
     return absl::OkStatus();
   }
-  void Merge(Aggregator& other) override {
-    other.Report(
-        [this](ClientSummary& one) { summaries_.push_back(std::move(one)); });
-  }
-  void Report(absl::FunctionRef<void(ClientSummary&)> take) override {
-    for (ClientSummary& one : std::exchange(summaries_, {})) take(one);
-  }
+  std::vector<ClientSummary> Take() { return std::exchange(summaries_, {}); }
 
  private:
   std::vector<ClientSummary> summaries_;
@@ -128,11 +122,11 @@ class SurveyProgram final : public RoundProgram {
         late_.insert(task.client());
       }
     }
-    collector_.Report([this](ClientSummary& one) {
+    for (ClientSummary& one : collector_.Take()) {
       const auto asked = asked_.find(one.client);
       answers_[one.client] = {asked->second, std::move(one.summary)};
       changed_ = true;
-    });
+    }
     // See SurveyQuestions::Next.
     if (AsksQuestions()) {
       return step::Wait{.reason = "collecting column names",
@@ -156,7 +150,7 @@ class SurveyProgram final : public RoundProgram {
       asked_[name] = context_.registry.Find(name)->incarnation;
     };
     phase.max_blob_bytes = kMaxControlBytes;
-    phase.aggregator = &collector_;
+    phase.accumulator = &collector_;
     phase.policy.needed = static_cast<int32_t>(clients.size());
     if (const double seconds = config_.cohort().deadline_seconds();
         seconds > 0) {
@@ -281,6 +275,7 @@ class SurveyProgram final : public RoundProgram {
 
 std::unique_ptr<RoundProgram> MakeSurveyProgram(const v1::RunConfig& config,
                                                 RoundContext* context) {
+  context->requirements = RequirementsOf(config);
   return std::make_unique<SurveyProgram>(config, context);
 }
 

@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_join.h"
+#include "server/algorithms/attendance.h"
+#include "server/round/totals.h"
 
 namespace parley {
 namespace {
@@ -25,33 +25,23 @@ SurveyQuestions::SurveyQuestions(std::unique_ptr<Questionnaire> questionnaire,
 std::optional<ProgramStep> SurveyQuestions::Next() {
   const std::optional<v1::SurveyQuestion> question = questionnaire_->Question();
   if (!question) return std::nullopt;
-  std::vector<std::string> present, missing;
-  for (const std::string& name : clients_) {
-    (context_.registry.Find(name) ? present : missing).push_back(name);
-  }
-  const int32_t awaited = quorum_ - static_cast<int32_t>(present.size());
-  if (awaited <= 0) return Ask(*question, std::move(present));
-  const bool more = missing.size() > 5;
-  if (more) missing.resize(5);
-  return step::Wait{.reason = absl::StrCat(
-                        kQuestionsActivity, ": waiting for ",
-                        absl::StrJoin(missing, ", "), more ? " and others" : "",
-                        ", because the survey must end with the clients "
-                        "that it began with"),
-                    .awaited = awaited,
-                    .started = true};
+  const Attendance clients(clients_, quorum_, context_.registry);
+  if (clients.suffices()) return Ask(*question, clients.present());
+  return clients.Wait(absl::StrCat(
+      kQuestionsActivity, ": waiting for ", NameSome(clients.missing()),
+      ", because the survey must end with the clients that it began with"));
 }
 
 step::RunPhase SurveyQuestions::Ask(const v1::SurveyQuestion& question,
                                     std::vector<std::string> members) {
-  sum_.Report([](const Tally&) {});  // Discards an incomplete phase's answers.
+  sum_ = {};  // Discards an incomplete phase's answers.
   step::RunPhase phase;
   phase.name = phase.title = "survey";
   phase.activity = "reading its data";
   phase.purpose = "survey" + std::string(1, static_cast<char>('a' + answered_));
   phase.task.set_kind(v1::SURVEY);
   phase.task.set_question(question.SerializeAsString());
-  phase.aggregator = &sum_;
+  phase.accumulator = &sum_;
   phase.policy = {.needed = static_cast<int32_t>(members.size()),
                   .quorum = quorum_,
                   .enough = quorum_,
@@ -78,20 +68,13 @@ ProgramStep SurveyQuestions::AfterPhase(const Round& round,
   }
   if (!outcome.complete) return begin_again;
 
-  std::vector<std::string> counted;
-  for (const v1::TaskOutcome& task : round.record.outcomes()) {
-    if (task.counted()) counted.push_back(task.client());
-  }
-  absl::c_sort(counted);
-  clients_ = std::move(counted);
+  clients_ = CountedClients(round.record);
   const auto clients = static_cast<int32_t>(clients_.size());
   quorum_ = context_.options.config.privacy().has_dp()
                 ? std::min(quorum_, clients)
                 : clients;
   ++answered_;
-  absl::Status taken;
-  sum_.Report(
-      [&](const Tally& sum) { taken = questionnaire_->Take(sum, clients); });
+  const absl::Status taken = questionnaire_->Take(sum_.Take(), clients);
   if (!taken.ok()) return step::End{v1::FAILED, std::string(taken.message())};
   return begin_again;
 }

@@ -9,6 +9,7 @@
 #include "common/features/client_state.h"
 #include "common/features/rules/strategy_rules.h"
 #include "common/wire/protocol.h"
+#include "server/round/totals.h"
 #include "server/strategies/builtin_strategies.h"
 
 namespace parley {

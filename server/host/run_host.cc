@@ -13,10 +13,10 @@
 #include "common/files/file_io.h"
 #include "common/survey/data_warnings.h"
 #include "common/survey/survey.h"
+#include "server/assembly/federated_run.h"
+#include "server/assembly/survey_run.h"
 #include "server/rendezvous/rendezvous_driver.h"
-#include "server/round/round_driver.h"
 #include "server/round/run_model.h"
-#include "server/round/survey_driver.h"
 #include "server/run/farewell.h"
 #include "server/store/resumed_run.h"
 
@@ -123,7 +123,7 @@ RunHost::~RunHost() {
 
 absl::StatusOr<std::unique_ptr<RunDriver>> RunHost::DriverFor(
     const RunPtr& run, v1::RunConfig config, const effect::HandOver* surveyed) {
-  RoundDriverOptions options;
+  FederatedRunOptions options;
   options.folder = run->folder;
   options.resume = run->resume;
   options.submitted_by = run->submitted_by;
@@ -175,7 +175,7 @@ absl::StatusOr<std::unique_ptr<RunDriver>> RunHost::DriverFor(
   BasicDriverOptions& basic = options;
   if (describes || compares || NeedsSurvey(options.config)) {
     run->surveying = true;
-    return SurveyDriver::Create(
+    return AssembleSurvey(
         std::move(basic), [this, run = run.get()](effect::HandOver result) {
           OnSetup([this, run = run->shared_from_this(),
                    result = std::move(result)] { HandOver(run, result); });
@@ -188,7 +188,7 @@ absl::StatusOr<std::unique_ptr<RunDriver>> RunHost::DriverFor(
   options.strategies = options_.strategies;
   options.bridge = options_.bridge;
   if (!has_queue()) options.linger = kLinger;
-  return RoundDriver::Create(std::move(options));
+  return AssembleFederatedRun(std::move(options));
 }
 
 void RunHost::HandOver(const RunPtr& run, const effect::HandOver& surveyed) {

@@ -41,9 +41,9 @@ struct RunHostOptions {
   // Deletes the queue's ended runs before the last so many (ExpiredRuns).
   std::optional<int64_t> keep_runs = std::nullopt;
   std::vector<CustomStrategy> strategies = {};
-  Bridge* bridge = nullptr;  // As in RoundDriverOptions; null with a queue.
+  Bridge* bridge = nullptr;  // As in FederatedRunOptions; null with a queue.
 
-  // Borrowed; must outlive the host. All but `setup` as RoundDriverOptions has
+  // Borrowed; must outlive the host. All but `setup` as FederatedRunOptions has
   // them, shared by all runs. `setup` has a thread of its own: runs are read,
   // made and destroyed there, which blocks.
   Clock* clock = nullptr;
@@ -83,7 +83,7 @@ class RunHost final : public Coordinator, public RunAdmin, public LiveSource {
   ~RunHost() override;
 
   // The run of a coordinator without a queue, its facts stated; before Start.
-  // Errors as RoundDriver::Create.
+  // Errors as AssembleFederatedRun.
   absl::Status Host(v1::RunConfig config, const std::string& folder,
                     bool resume);
 

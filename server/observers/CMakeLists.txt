@@ -5,5 +5,6 @@ add_library(parley_server_observers STATIC
   direction_meter.cc
   observers.cc
 )
-target_link_libraries(parley_server_observers PUBLIC parley_data parley_server_algorithms)
+target_link_libraries(parley_server_observers PUBLIC
+  parley_analysis parley_data parley_server_round_machine parley_server_strategies)
 target_precompile_headers(parley_server_observers REUSE_FROM parley_precompiled_messages)

@@ -15,7 +15,7 @@
 #include "common/features/aggregation_traits.h"
 #include "common/files/file_io.h"
 #include "common/setup/build.h"
-#include "server/algorithms/next_values.h"
+#include "server/round/totals.h"
 #include "server/store/journal.h"
 #include "server/store/run_store.h"
 

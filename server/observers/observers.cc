@@ -1,4 +1,5 @@
-// The observers of a run, and the table that chooses them.
+#include "server/observers/observers.h"
+
 #include <algorithm>
 #include <optional>
 #include <utility>
@@ -9,7 +10,6 @@
 #include "common/report/metrics_log.h"
 #include "server/observers/best_model.h"
 #include "server/observers/direction_meter.h"
-#include "server/observers/round_observer.h"
 
 namespace parley {
 namespace {
@@ -17,8 +17,8 @@ namespace {
 // Puts the privacy loss of the committed rounds into the status.
 class PrivacyObserver final : public RoundObserver {
  public:
-  explicit PrivacyObserver(const ObserverOptions& options)
-      : delta_(ModelDelta(options.config.privacy().dp())) {
+  PrivacyObserver(const v1::RunConfig& config, const ObserverOptions& options)
+      : delta_(ModelDelta(config.privacy().dp())) {
     if (options.committed_rounds == 0) return;
     // If the file is lost, the status has no epsilon until the next round.
     ForEachRound(absl::StrCat(options.folder, "/", kMetricsFile),
@@ -41,12 +41,13 @@ class PrivacyObserver final : public RoundObserver {
 
 class BestModelObserver final : public RoundObserver {
  public:
-  BestModelObserver(const ObserverOptions& options, ObserverHost* host)
+  BestModelObserver(const v1::RunConfig& config, const ObserverOptions& options,
+                    ObserverHost* host)
       : host_(*host),
         spec_(options.spec),
-        central_(EvaluatesCentrally(options.config)),
-        requested_(options.config.checkpoints().best()),
-        by_(RankingMeasure(options.config)),
+        central_(EvaluatesCentrally(config)),
+        requested_(config.checkpoints().best()),
+        by_(RankingMeasure(config)),
         best_(options.folder, options.committed_rounds, options.notes, &by_) {}
 
   void OnCommit(const v1::RoundCommitted&, const RoundReport& report) override {
@@ -85,11 +86,12 @@ class BestModelObserver final : public RoundObserver {
 
 class DirectionObserver final : public RoundObserver {
  public:
-  DirectionObserver(ObserverOptions options, ObserverHost* host)
+  DirectionObserver(const v1::RunConfig& config, ObserverOptions options,
+                    ObserverHost* host)
       : host_(*host),
-        config_(options.config),
+        config_(config),
         values_(std::move(options.next_values)),
-        meter_({options.config, std::move(options.start), options.folder,
+        meter_({config, std::move(options.start), options.folder,
                 options.committed_rounds, options.parallel}) {}
 
   std::string Preparation() const override {
@@ -182,18 +184,19 @@ class DirectionObserver final : public RoundObserver {
 
 }  // namespace
 
-std::vector<std::unique_ptr<RoundObserver>> MakeObservers(
-    ObserverOptions options, ObserverHost* host) {
-  std::vector<std::unique_ptr<RoundObserver>> observers;
-  if (options.config.privacy().has_dp()) {
-    observers.push_back(std::make_unique<PrivacyObserver>(options));
+Observers MakeObservers(const v1::RunConfig& config, ObserverOptions options,
+                        ObserverHost* host) {
+  Observers observers;
+  if (config.privacy().has_dp()) {
+    observers.push_back(std::make_unique<PrivacyObserver>(config, options));
   }
-  if (!options.folder.empty() && KeepsBest(options.config, options.spec)) {
-    observers.push_back(std::make_unique<BestModelObserver>(options, host));
-  }
-  if (options.config.diagnostics().has_direction_gap()) {
+  if (!options.folder.empty() && KeepsBest(config, options.spec)) {
     observers.push_back(
-        std::make_unique<DirectionObserver>(std::move(options), host));
+        std::make_unique<BestModelObserver>(config, options, host));
+  }
+  if (config.diagnostics().has_direction_gap()) {
+    observers.push_back(
+        std::make_unique<DirectionObserver>(config, std::move(options), host));
   }
   return observers;
 }

@@ -12,10 +12,11 @@ add_library(parley_server_round_machine STATIC
   status_reporter.cc
   survey_machine.cc
   task_table.cc
+  totals.cc
   update_check.cc
 )
 target_link_libraries(parley_server_round_machine PUBLIC
-  parley_privacy parley_server_selection parley_server_transfer)
+  parley_analysis parley_privacy parley_server_selection parley_server_transfer)
 
 # As which 0.1 exported it.
 set_target_properties(parley_server_round_machine PROPERTIES EXPORT_NAME parley_server_machine)
@@ -28,10 +29,9 @@ add_library(parley_server_round STATIC
   round_summary.cc
   run_model.cc
   start_privacy.cc
-  step_coder.cc
   survey_driver.cc
 )
 target_link_libraries(parley_server_round PUBLIC
-  parley_server_aggregators parley_server_observers parley_server_algorithms)
+  parley_server_round_machine parley_server_strategies)
 target_precompile_headers(parley_server_round_machine REUSE_FROM parley_precompiled_messages)
 target_precompile_headers(parley_server_round REUSE_FROM parley_precompiled_messages)

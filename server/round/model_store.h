@@ -1,141 +1,106 @@
-// The run's model, the sum of the round's updates, and how the one becomes the
-// next of the other.
+// The run's model, and the pipeline through which a round's updates change it.
 #ifndef PARLEY_SERVER_ROUND_MODEL_STORE_H_
 #define PARLEY_SERVER_ROUND_MODEL_STORE_H_
 
 #include <cstdint>
 #include <map>
 #include <memory>
-#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "common/base/executor.h"
+#include "common/config/model_options.h"
 #include "common/model/parameters.h"
-#include "parley/v1/run.pb.h"
-#include "server/aggregators/masked_sum.h"
-#include "server/aggregators/script_functions.h"
-#include "server/aggregators/strategy_aggregator.h"
+#include "server/aggregators/aggregator.h"
+#include "server/aggregators/step_filter.h"
 #include "server/round/round_events.h"
-#include "server/round/step_coder.h"
-#include "server/store/checkpoint.h"
 #include "server/strategies/server_optimizer.h"
-#include "server/strategies/strategy.h"
 #include "server/transfer/staging.h"
 #include "server/transfer/transfer_pipe.h"
 
 namespace parley {
 
-// Memory: the model and at most a float64 sum of its size, whatever the number
-// of clients, and what the optimizer keeps. Thread-compatible; model() may be
-// read by many while Aggregate does not run.
+// The stages that a staged and decoded update passes through, in their order.
+struct AggregationPipeline {
+  // Weighs the updates for ModelStore::View. The aggregators may borrow it.
+  std::unique_ptr<Strategy> strategy;
+  // There is one for kModelPayload. Each of the others has a state of its name:
+  // a tensor with the model's shape, which starts as zeros.
+  std::map<std::string, std::unique_ptr<Aggregator>> aggregators;
+  std::unique_ptr<ServerOptimizer> optimizer;
+  // These elements bypass the optimizer and are averaged, because momentum
+  // could make a running variance negative.
+  std::vector<ElementRange> buffers;
+  // Only the last one's encoding of a step is used.
+  std::vector<std::unique_ptr<StepFilter>> filters;
+};
+
+// It holds the model, the states and what the pipeline's stages keep.
+// Thread-compatible; several threads may read the tensors while neither
+// Aggregate nor Assign runs.
 class ModelStore {
  public:
-  // `spec` has no LOCAL tensors; `start` is of it. InvalidArgument: the
-  // strategy is unknown. A null executor: all on the caller's thread. `buffers`
-  // are averaged whatever the server optimizer: with momentum a running
-  // variance could end below 0. If `script` is not null, it is borrowed and
-  // takes the place of the strategy.
-  static absl::StatusOr<std::unique_ptr<ModelStore>> Create(
-      const v1::Aggregation& config, absl::Span<const CustomStrategy> custom,
-      ParameterSpec spec, ParameterVector start, Executor* executor,
-      std::vector<ElementRange> buffers = {},
-      ScriptFunctions* script = nullptr);
-
-  // Adds a tensor of zeros with the model's shape, which payloads of that name
-  // are aggregated into. Call it before anything is accumulated or restored.
-  void AddState(const std::string& name);
-  // From now on, updates are masked, and their states follow the model's change
-  // in the order of the rules. Returns their sum, which the store owns.
-  MaskedSum* ExpectMasked(SumLayout layout) {
-    return &masked_.emplace(std::move(layout));
-  }
-  // From now on, updates have noise, which can make a variance negative.
-  void ExpectNoise() { noised_ = true; }
-  // From now on, the model moves only by steps that `codec` has coded. Call it
-  // before anything is restored.
-  void CodeSteps(Codec codec) { coder_.emplace(std::move(codec)); }
-  // Returns the coded step of the latest Aggregate once, if steps are coded.
-  std::string TakeStep() { return std::exchange(step_, {}); }
-  // Returns the model, or a state, for each name.
-  SharedTensors Tensors(const std::vector<std::string>& names) const;
+  // `spec` has no LOCAL tensors, and describes `start`.
+  ModelStore(ParameterSpec spec, ParameterVector start,
+             AggregationPipeline pipeline);
 
   const ParameterSpec& spec() const { return spec_; }
-  // Shared with downloads under way, some of which may be stuck.
+  // Downloads share the model, and some of them may be stuck.
   std::shared_ptr<const ParameterVector> model() const { return model_; }
-  // False once an Aggregate has left a model that is not finite.
+  // Returns the model, or a state, for each name.
+  SharedTensors Tensors(const std::vector<std::string>& names) const;
+  // Returns false once Aggregate has left a model that is not finite.
   bool whole() const { return whole_; }
 
-  // The update as the strategy weighs it.
+  // Returns the update's change of the model, as the strategy weighs it.
   UpdateView View(const StagedUpdate& update) const;
-  // The update counts, and must stay in place until the next Settle, Aggregate
-  // or Discard.
+
+  // These call the method of Aggregator for each payload. The update must stay
+  // in place until the next Settle, Aggregate or Discard.
   void Accumulate(const StagedUpdate& update, double scale = 1);
-  // False: there is no Settle, the strategy combines all updates at once.
-  bool settles() const { return script_ == nullptr && aggregator_.settles(); }
-  // Adds what was accumulated to the sum.
+  bool settles() const;
   void Settle();
-  // Makes the model after `round`, from 1, in place, and returns its hash.
-  // FailedPrecondition: it is not finite any more. If the script fails, returns
-  // its error, and the model stays whole and unchanged. `factors` are as in
-  // effect::Aggregate.
+  void Discard();
+
+  // Computes the model after `round` in place, and returns its hash. The
+  // arguments are as in effect::Aggregate. Returns FailedPrecondition if the
+  // result is not finite. If the model's aggregator fails, returns its error
+  // and leaves the model unchanged.
   absl::StatusOr<uint64_t> Aggregate(int64_t round,
                                      const std::vector<StateRule>& rules = {},
                                      absl::Span<const double> factors = {});
+  // Returns the encoded step of the latest Aggregate once, if there is one.
+  std::string TakeStep() { return std::exchange(step_, {}); }
   // Replaces a float64 model with as many finite values, and returns its hash.
   uint64_t Assign(absl::Span<const double> values);
-  void Discard();
 
-  // Goes on in a copy: whoever reads the present one keeps it.
+  // Continues with copies of the tensors, so that their readers can keep them.
   void LeaveToReaders();
 
-  // What a checkpoint holds; borrowed, valid until the next Aggregate.
+  // Returns what a checkpoint holds. It is valid until the next Aggregate.
   std::vector<CheckpointSection> Sections();
   absl::Status Restore(const CheckpointReader& checkpoint);
 
  private:
-  struct State {
-    std::shared_ptr<ParameterVector> values;
-    std::unique_ptr<StrategyAggregator> aggregator;
-  };
-
-  ModelStore(std::unique_ptr<Strategy> strategy,
-             std::unique_ptr<ServerOptimizer> optimizer, ParameterSpec spec,
-             ParameterVector start, Executor* executor,
-             std::vector<ElementRange> buffers, double max_update_norm);
-  // Reports the aggregate of the payload of that index, as Aggregator::Report.
-  void Report(
-      size_t payload, StrategyAggregator& aggregator,
-      absl::Span<const double> factors,
-      absl::FunctionRef<void(MergeRule, int64_t, absl::Span<double>)> take);
+  // These apply an aggregator's report, and clear whole_ unless the result is
+  // finite.
   template <typename T>
-  bool Step(int64_t round, absl::Span<const double> factors);
-  // Steps towards the model that the script has returned.
+  absl::Status UpdateModel(int64_t round, absl::Span<const double> factors);
   template <typename T>
-  bool StepTo(int64_t round, const ParameterVector& next);
+  absl::Status UpdateState(int64_t round, const StateRule& rule,
+                           absl::Span<const double> factors);
+  // Applies a change through the optimizer, or directly within the buffers.
   template <typename T>
   void Move(int64_t round, int64_t begin, absl::Span<const double> change);
 
-  const std::unique_ptr<Strategy> strategy_;
-  const std::unique_ptr<ServerOptimizer> optimizer_;
   const ParameterSpec spec_;
-  Executor* const executor_;
-  StrategyAggregator aggregator_;
-  std::map<std::string, State> states_;
-  std::optional<MaskedSum> masked_;  // It takes the place of the aggregators.
+  const AggregationPipeline pipeline_;
   std::shared_ptr<ParameterVector> model_;
-  const std::vector<ElementRange> buffers_;
-  std::optional<StepCoder> coder_;
+  std::map<std::string, std::shared_ptr<ParameterVector>> states_;
   std::string step_;
-  bool noised_ = false;
   bool whole_ = true;
-
-  ScriptFunctions* script_ = nullptr;
-  std::vector<Contribution> for_script_;  // The round's updates.
-  bool full_step_ = false;  // The optimizer adds exactly the change.
 };
 
 }  // namespace parley

@@ -7,8 +7,6 @@
 #include "common/base/shell_word.h"
 #include "common/config/run_text.h"
 #include "common/features/compression.h"
-#include "common/features/rules/strategy_rules.h"
-#include "common/privacy/sum_graph.h"
 #include "server/round/round_program.h"
 
 namespace parley {
@@ -59,13 +57,10 @@ std::string HowToResume(const RoundContext& context, int64_t round) {
 std::string HowToStartAnew(const RoundContext& context, int64_t round) {
   const std::string& folder = context.options.folder;
   if (folder.empty()) return "";
-  const bool from_model =
-      round > 1 && !context.options.config.local().has_newton();
+  const bool from_model = round > 1 && context.requirements.accepts_start;
   const v1::RunConfig& config = context.options.config;
-  const int32_t min = std::max(
-      {static_cast<int32_t>(context.registry.size()),
-       config.aggregation().fed_buff().size(), MinUpdates(config.aggregation()),
-       config.privacy().has_secure_sum() ? kMinSumClients : 1});
+  const int32_t min = std::max(static_cast<int32_t>(context.registry.size()),
+                               context.requirements.min_clients);
   return absl::StrCat(
       ". To start a new run with other clients",
       from_model ? " from the latest model" : "",

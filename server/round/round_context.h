@@ -23,11 +23,19 @@ struct Round;
 
 using Outbox = EffectOutbox<RoundEffect>;
 
+// What a run's algorithm requires, as far as the machine has to know it.
+struct AlgorithmRequirements {
+  int32_t min_clients = 1;    // It completes no round with fewer.
+  bool same_clients = false;  // It cannot continue without any of its clients.
+  bool accepts_start = true;  // It can start from an earlier run's model.
+};
+
 // Owned by the machine; outlives its parts.
 struct RoundContext {
   RoundContext(RoundMachineOptions given, RegistryOptions registry_options);
 
   const RoundMachineOptions options;
+  AlgorithmRequirements requirements;  // The ProgramFactory sets them.
   Registry registry;
   // The registered clients that cohorts are drawn from, and the others, which
   // only evaluate.

@@ -1,47 +1,24 @@
 #include "server/round/round_driver.h"
 
-#include <filesystem>
-#include <system_error>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
 #include "common/base/json.h"
 #include "common/base/status_macros.h"
 #include "common/config/goals.h"
-#include "common/config/run_text.h"
-#include "common/features/aggregation_traits.h"
-#include "common/features/compression.h"
-#include "common/features/personal.h"
-#include "common/features/pooled_answer.h"
 #include "common/files/safetensors.h"
 #include "common/report/evaluations.h"
 #include "common/setup/model_notes.h"
 #include "common/wire/encoding.h"
 #include "common/wire/spec.h"
-#include "server/algorithms/programs.h"
 #include "server/registry/registry.h"
-#include "server/round/personal_start.h"
 #include "server/round/round_summary.h"
-#include "server/selection/selection.h"
-#include "server/store/sealed_sum_file.h"
 
 namespace parley {
 namespace {
 
 // A download that has stalled must not hold up the round for longer than this.
 constexpr absl::Duration kReaderPatience = absl::Seconds(5);
-
-// Of a model's file. A run that Parley 0.1 has begun, which did not keep the
-// run file as it was written, ends with the file that it would have had there.
-FileNotes NotesFor(const v1::RunConfig& config, const std::string& folder) {
-  const auto exists = [&folder](const char* file) {
-    std::error_code error;
-    return std::filesystem::exists(absl::StrCat(folder, "/", file), error);
-  };
-  FileNotes notes = ModelNotes(config);
-  if (exists(kRunFile) && !exists(kWrittenFile)) notes.erase(kModelNote);
-  return notes;
-}
 
 // Returns a watch that has seen the rounds that the store's run has committed.
 MetricWatch ResumeWatch(const v1::RunConfig& config, const RunStore* store) {
@@ -65,122 +42,21 @@ MetricWatch ResumeWatch(const v1::RunConfig& config, const RunStore* store) {
   return MetricWatch(config);
 }
 
-// Refuses a run in which no round could complete for lack of staging space.
-absl::Status CheckStagingSpace(const RoundDriverOptions& options,
-                               const ModelStore& store) {
-  const v1::RunConfig& config = options.config;
-  if (config.evaluation().only() || config.local().has_newton() ||
-      !options.script.empty()) {
-    return absl::OkStatus();
-  }
-  // A compressed update is decoded in its staging space.
-  const v1::Encoding up = config.wire().up() == v1::ENCODING_UNSPECIFIED
-                              ? NativeEncoding(store.spec().dtype())
-                              : config.wire().up();
-  const uint64_t bytes = TraitsOf(config.aggregation()).payloads *
-                         store.spec().elements() * EncodedSize(up);
-  const v1::Cohort& cohort = config.cohort();
-  int32_t kept = 1;
-  if (!store.settles()) {
-    kept = ShareOf(cohort.quorum(), SizeCohort(cohort, cohort.min()).needed);
-    if (cohort.has_min_to_continue()) {
-      kept = std::min(kept, cohort.min_to_continue());
-    }
-  }
-  const v1::Limits& limits = config.limits();
-  const uint64_t capacity = RegionPool::Capacity(
-      {static_cast<uint64_t>(limits.staging_bytes()),
-       static_cast<uint64_t>(limits.staging_disk_bytes()), options.folder},
-      bytes);
-  if (std::cmp_greater_equal(capacity, kept)) return absl::OkStatus();
-  return absl::InvalidArgumentError(absl::StrCat(
-      "the coordinator must buffer ", kept, kept == 1 ? " update" : " updates",
-      " of ", bytes, " bytes, but limits.staging_bytes (",
-      limits.staging_bytes(), ") and limits.staging_disk_bytes (",
-      limits.staging_disk_bytes(), ") have space for ", capacity,
-      "; raise limits.staging_disk_bytes to at least ",
-      kept * RegionPool::RegionSize(bytes + 64)));
-}
-
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<RoundDriver>> RoundDriver::Create(
     RoundDriverOptions options) {
-  if (options.config.has_gossip()) {
-    return absl::InvalidArgumentError(
-        "internal error (a bug in Parley): a gossip run was started as a "
-        "federated run");
-  }
-  const bool script_aggregates =
-      ScriptAggregates(options.config, options.strategies);
-  // A replay evaluates nothing.
-  const bool needs_script =
-      script_aggregates ||
-      (options.config.evaluation().custom() && options.script.empty());
-  if (needs_script && options.bridge == nullptr) {
-    PARLEY_RETURN_IF_ERROR(
-        CheckNeedsNoScript(options.config, options.strategies));
-  }
   if (options.work == nullptr) options.work = options.control;
-  std::unique_ptr<RunStore> store;
-  std::unique_ptr<CheckpointReader> checkpoint;
-  if (!options.folder.empty()) {
-    PARLEY_ASSIGN_OR_RETURN(store,
-                            RunStore::Open({.folder = options.folder,
-                                            .config = options.config,
-                                            .resume = options.resume,
-                                            .durable = options.durable}));
-    checkpoint = store->TakeCheckpoint();
-  }
-  const bool measures =  // a replay compares models alone
-      options.config.diagnostics().has_direction_gap() &&
-      options.script.empty();
-  PARLEY_ASSIGN_OR_RETURN(
-      RunModel model,
-      MakeRunModel(options.config, checkpoint == nullptr || measures,
-                   options.parallel));
-  ParameterVector start = measures ? model.start.Clone() : ParameterVector();
-  std::unique_ptr<ScriptFunctions> script;
-  if (needs_script) {
-    PARLEY_ASSIGN_OR_RETURN(
-        script, ScriptFunctions::Create(options.bridge, model.shared,
-                                        options.parallel));
-  }
-  PARLEY_ASSIGN_OR_RETURN(
-      auto model_store,
-      ModelStore::Create(options.config.aggregation(), options.strategies,
-                         model.shared, std::move(model.start), options.parallel,
-                         SharedBuffersOf(options.config, model.spec),
-                         script_aggregates ? script.get() : nullptr));
-  PARLEY_RETURN_IF_ERROR(CheckStagingSpace(options, *model_store));
-  for (const std::string& name : StateTensorsOf(options.config)) {
-    model_store->AddState(name);
-  }
-  if (options.config.privacy().has_dp()) model_store->ExpectNoise();
-  if (auto codec = DownloadCodec(options.config, model.shared)) {
-    model_store->CodeSteps(*std::move(codec));
-  }
-  RoundMachineOptions machine;
-  MaskedSum* masked = nullptr;
-  if (options.config.privacy().has_secure_sum()) {
-    masked = model_store->ExpectMasked(SumLayoutOf(options.config, model.spec));
-  }
-  if (checkpoint != nullptr) {
-    PARLEY_RETURN_IF_ERROR(model_store->Restore(*checkpoint));
-    machine.checkpoint = checkpoint->head();
-  }
+  RoundMachineOptions& machine = options.machine;
   PARLEY_ASSIGN_OR_RETURN(machine.token_key, NewTokenKey());
-  PARLEY_ASSIGN_OR_RETURN(machine.model_features,
-                          ModelFileFeatures(options.config));
-  PARLEY_ASSIGN_OR_RETURN(machine.start_file,
-                          KeepPersonalStart(options.config, model.spec,
-                                            options.folder, options.resume));
   machine.config = options.config;
   machine.run = options.config.name();
   machine.folder = options.folder;
-  machine.spec = model.spec;
-  machine.model_hash = model_store->model()->Hash();
-  if (store != nullptr) {
+  machine.submitted_by = options.submitted_by;
+  machine.model_hash = options.model->model()->Hash();
+  machine.watch = ResumeWatch(options.config, options.store.get());
+  options.is_replay = !machine.script.empty();
+  if (const RunStore* store = options.store.get()) {
     machine.term = store->term();
     machine.run_id = store->run_id();
     machine.first_run_id = store->first_run_id();
@@ -189,61 +65,42 @@ absl::StatusOr<std::unique_ptr<RoundDriver>> RoundDriver::Create(
     machine.elapsed = store->elapsed();
     machine.opened = store->opened();
     machine.next_values = store->next_values();
-    if (options.script.empty()) machine.parts = store->parts().parts();
-    if (masked != nullptr) machine.sealed = ReadSealedSums(options.folder);
-    std::erase_if(machine.sealed, [&machine](const v1::SealedSum& sum) {
-      return sum.run_id() != machine.run_id;
-    });
+    if (!options.is_replay) machine.parts = store->parts().parts();
   }
-  machine.submitted_by = options.submitted_by;
-  FileNotes notes = NotesFor(options.config, options.folder);
-  machine.watch = ResumeWatch(options.config, store.get());
-  machine.script = options.script;
-  options.is_replay = !options.script.empty();
-  machine.linger = options.linger;
-  machine.started = options.started;
-  Executor* const parallel = options.parallel;
 
-  std::unique_ptr<RoundDriver> driver(
-      new RoundDriver(std::move(options), std::move(model),
-                      std::move(model_store), std::move(store)));
-  driver->masked_ = masked;
-  driver->script_ = std::move(script);
-  driver->notes_ = std::move(notes);
-  driver->next_values_ = machine.next_values;
-  if (driver->store() != nullptr) driver->parts_ = driver->store()->parts();
-  if (machine.script.empty()) {
-    driver->observers_ =
-        MakeObservers({driver->config(), driver->spec(), driver->folder(),
-                       driver->notes_, machine.committed_rounds,
-                       machine.next_values, std::move(start), parallel},
-                      driver.get());
+  std::unique_ptr<RoundDriver> driver(new RoundDriver(options));
+  if (options.make_observers) {
+    driver->observers_ = options.make_observers(driver->config(), driver.get());
   }
   for (const auto& observer : driver->observers_) {
     machine.preparing += observer->Preparation();
   }
   machine.observed = !machine.preparing.empty();
-  driver->machine_ = std::make_unique<RoundMachine>(machine, MakeProgram);
+  driver->machine_ =
+      std::make_unique<RoundMachine>(machine, options.make_program);
   PARLEY_RETURN_IF_ERROR(driver->OpenFiles());
   return driver;
 }
 
-RoundDriver::RoundDriver(RoundDriverOptions options, RunModel model,
-                         std::unique_ptr<ModelStore> model_store,
-                         std::unique_ptr<RunStore> store)
-    : BasicDriver(std::move<BasicDriverOptions&>(options), std::move(store)),
+RoundDriver::RoundDriver(RoundDriverOptions& options)
+    : BasicDriver(std::move<BasicDriverOptions&>(options),
+                  std::move(options.store)),
       on_round_(std::move(options.on_round)),
-      evaluator_(std::move(model.evaluator)),
-      model_(std::move(model_store)),
+      prepare_(std::move(options.prepare)),
+      evaluate_(std::move(options.evaluate)),
+      notes_(std::move(options.notes)),
+      model_(std::move(options.model)),
+      sums_(std::move(options.sums)),
       down_(config().wire().down() == v1::ENCODING_UNSPECIFIED
                 ? NativeEncoding(model_->spec().dtype())
                 : config().wire().down()),
       transfers_(config(), folder(), down_, options.clock, sequence(), this),
+      next_values_(options.machine.next_values),
       compute_(sequence(), options.control, options.work),
       patience_timer_(options.clock, sequence()) {
-  if (auto codec = UploadCodec(config(), model_->spec())) {
-    transfers_.ExpectCoded(*std::move(codec));
-  }
+  if (store() != nullptr) parts_ = store()->parts();
+  if (options.upload_codec)
+    transfers_.ExpectCoded(*std::move(options.upload_codec));
 }
 
 RoundDriver::~RoundDriver() {
@@ -388,7 +245,7 @@ void RoundDriver::AggregateOnceUnread(bool patient) {
         held.clear();
         aggregate_.round = 0;
         aggregating_ = false;
-        StopWithScript(hash->status());
+        StopIfInterrupted(hash->status());
         Handle(event::Aggregated{hash->status(), hash->value_or(0),
                                  /*unchanged=*/!hash->ok() && model_->whole(),
                                  model_->TakeStep()});
@@ -405,9 +262,7 @@ void RoundDriver::Perform(effect::SealSum& e) {
   const auto write = [this, sum] {
     // A run whose journal has no round would start anew, under another ID.
     if (sum->round() == 1) PARLEY_RETURN_IF_ERROR(store()->Sync());
-    return WriteSealedSum(folder(), *sum,
-                          masked_->payloads(sum->payloads_size()),
-                          store()->durable());
+    return sums_->Seal(*sum);
   };
   // The file follows the latest checkpoint, which replaces the sum before it.
   RunFreeing([] {},
@@ -424,21 +279,11 @@ void RoundDriver::Perform(effect::SealSum& e) {
 void RoundDriver::Perform(effect::OpenSum& e) {
   const auto done = std::make_shared<event::SumDone>();  // The job fills it.
   compute_.Run(
-      [this, done, e = std::move(e)] {
-        absl::Status read;
-        if (e.stored && !e.sum.payloads().empty()) {
-          const auto file = FileReader::Open(SealedSumPath(folder(), e.sum));
-          const auto payloads = masked_->payloads(e.sum.payloads_size());
-          read = file.ok() ? ReadSealedSum(**file, payloads).status()
-                           : file.status();
-        }
-        done->result = read.ok() ? masked_->Open(e.sum, e.shares)
-                                 : absl::NotFoundError(read.message());
-      },
+      [this, done, e = std::move(e)] { done->result = sums_->Open(e); },
       [this, done] { Handle(std::move(*done)); });
 }
 
-void RoundDriver::StopWithScript(const absl::Status& status) {
+void RoundDriver::StopIfInterrupted(const absl::Status& status) {
   if (!IsInterruption(status) || run_over()) return;
   Handle(event::StopRequested{absl::StrCat("stopped: ", status.message()),
                               v1::STOPPED,
@@ -446,7 +291,7 @@ void RoundDriver::StopWithScript(const absl::Status& status) {
 }
 
 void RoundDriver::Perform(effect::EvaluateCentrally& e) {
-  if (evaluator_ == nullptr && !config().evaluation().custom()) {
+  if (!evaluate_) {
     return Handle(event::CentrallyEvaluated{
         absl::FailedPreconditionError("data.test is not set")});
   }
@@ -454,16 +299,11 @@ void RoundDriver::Perform(effect::EvaluateCentrally& e) {
   const auto found = std::make_shared<event::CentrallyEvaluated>();
   compute_.Run(
       [this, found, round = e.round] {
-        if (evaluator_ == nullptr) {
-          found->metrics = script_->Evaluate(round, *model_->model());
-          return;
-        }
-        found->metrics = evaluator_->Evaluate(*model_->model());
-        found->confusion = evaluator_->confusion();
+        *found = evaluate_(round, *model_->model());
       },
       [this, found, round = e.round] {
         const absl::Status status = found->metrics.status();
-        StopWithScript(status);
+        StopIfInterrupted(status);
         // A script stops the run after its function has raised, and the request
         // may overtake the failure.
         if (run_over() && !status.ok() && !IsInterruption(status)) {
@@ -507,11 +347,11 @@ void RoundDriver::CallObservers(size_t first, const ObserverCall& call,
 
 void RoundDriver::OnStart() {
   if (run_over()) return;
-  if (script_ == nullptr) return PrepareObservers();
+  if (!prepare_) return PrepareObservers();
   const auto begun = std::make_shared<absl::Status>();  // The job sets it.
-  compute_.Run([this, begun] { *begun = script_->Begin(config()); },
+  compute_.Run([this, begun] { *begun = prepare_(config()); },
                [this, begun] {
-                 StopWithScript(*begun);
+                 StopIfInterrupted(*begun);
                  begun->ok() && !run_over() ? PrepareObservers()
                                             : Handle(event::Ready{*begun});
                });

@@ -5,16 +5,17 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "absl/functional/any_invocable.h"
 #include "absl/status/statusor.h"
 #include "common/files/safetensors.h"
-#include "server/observers/round_observer.h"
 #include "server/round/model_store.h"
 #include "server/round/round_machine.h"
-#include "server/round/run_model.h"
+#include "server/round/round_observer.h"
+#include "server/round/sum_store.h"
 #include "server/run/basic_driver.h"
 #include "server/run/step_loop.h"
 #include "server/run/work_lane.h"
@@ -23,17 +24,31 @@
 
 namespace parley {
 
+// Evaluates the model after a round at the coordinator.
+using CentralEvaluation = absl::AnyInvocable<event::CentrallyEvaluated(
+    int64_t round, const ParameterVector& model)>;
+
+// The parts of a run, which server/assembly chooses.
 struct RoundDriverOptions : BasicDriverOptions {
-  bool durable = true;  // If it is false, a power failure may lose the run.
-  std::vector<CustomStrategy> strategies = {};
-  Bridge* bridge = nullptr;      // To the script, if there is one; borrowed.
-  Executor* parallel = nullptr;  // Splits the work by range; may be null.
+  std::unique_ptr<RunStore> store;  // Null if the run has no folder.
+  // The driver adds what follows from the other options and from the store.
+  RoundMachineOptions machine;
+  ProgramFactory make_program;
+  std::optional<Codec> upload_codec;  // If it is set, staging decodes updates.
+  std::unique_ptr<ModelStore> model;
+  std::unique_ptr<SumStore> sums;  // Null if the program seals no sums.
+  FileNotes notes;                 // For the model's file.
+
+  // All functions below may be null. The configuration that they get is the
+  // driver's, and lives as long as it does.
+  absl::AnyInvocable<Observers(const v1::RunConfig&, ObserverHost*)>
+      make_observers;
+  // These two may block; `prepare` is called before the first round. If they
+  // return Aborted or Cancelled, the run stops instead of failing.
+  absl::AnyInvocable<absl::Status(const v1::RunConfig&)> prepare;
+  CentralEvaluation evaluate;
   // Runs on the driver's sequence and must not block.
-  absl::AnyInvocable<void(const RoundReport&)> on_round = {};
-  // These are as in RoundMachineOptions.
-  std::vector<v1::RoundOpened> script = {};
-  bool started = false;
-  absl::Duration linger = {};
+  absl::AnyInvocable<void(const RoundReport&)> on_round;
 };
 
 // Create, Start, let transports bring clients, Wait. Thread-safe. Transports
@@ -46,8 +61,7 @@ class RoundDriver final : public BasicDriver,
                           private TransferDriver::Host,
                           private ObserverHost {
  public:
-  // Makes or loads the start model, locks the folder, opens its files. Errors
-  // as CheckNeedsNoScript, MakeRunModel and RunStore::Open.
+  // Opens the run's files. Returns the errors of the file system.
   static absl::StatusOr<std::unique_ptr<RoundDriver>> Create(
       RoundDriverOptions options);
   ~RoundDriver() override;
@@ -62,9 +76,8 @@ class RoundDriver final : public BasicDriver,
                   BreakOff break_off) override;
 
  private:
-  RoundDriver(RoundDriverOptions options, RunModel model,
-              std::unique_ptr<ModelStore> model_store,
-              std::unique_ptr<RunStore> store);
+  // Takes the parts that it keeps out of `options`.
+  explicit RoundDriver(RoundDriverOptions& options);
 
   void Post(Closure f) override { OnSequence(std::move(f)); }
   // All below on the sequence.
@@ -107,19 +120,19 @@ class RoundDriver final : public BasicDriver,
   void RunFreeing(Closure job, Closure done);  // gives staging room back
   void SettleUpdates();
   void AggregateOnceUnread(bool patient);
-  // Stops the run if a call's status says that the script has ended or was
-  // interrupted. In the first case, clients wait for the run to be resumed.
-  void StopWithScript(const absl::Status& status);
+  // Stops the run if `status` is an interruption. If it is Aborted, clients
+  // wait for the run to be resumed.
+  void StopIfInterrupted(const absl::Status& status);
   void PrepareObservers();
   absl::Status WriteModel();
 
   absl::AnyInvocable<void(const RoundReport&)> on_round_;
-  const std::unique_ptr<CentralEvaluator> evaluator_;  // may be null
-  std::unique_ptr<ScriptFunctions> script_;  // on compute_; may be null
-  std::vector<std::unique_ptr<RoundObserver>> observers_;
+  absl::AnyInvocable<absl::Status(const v1::RunConfig&)> prepare_;
+  CentralEvaluation evaluate_;
+  Observers observers_;
   FileNotes notes_;                          // of the model's file
   const std::unique_ptr<ModelStore> model_;  // on compute_, read by downloads
-  MaskedSum* masked_ = nullptr;              // of model_, in a secure run
+  const std::unique_ptr<SumStore> sums_;     // may be null
   const v1::Encoding down_;
 
   // On the sequence only, down to compute_.

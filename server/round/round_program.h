@@ -14,7 +14,7 @@
 #include "absl/time/time.h"
 #include "parley/v1/admin.pb.h"
 #include "parley/v1/journal.pb.h"
-#include "server/aggregators/aggregator.h"
+#include "server/aggregators/accumulator.h"
 #include "server/round/round_events.h"
 
 namespace parley {
@@ -81,7 +81,7 @@ struct RunPhase {
   std::function<bool(const v1::TaskFailed& failure)> is_final;
   // Receives the answers as they arrive, in a phase without payloads; may be
   // null.
-  Accumulator* aggregator = nullptr;
+  Accumulator* accumulator = nullptr;
   PhasePolicy policy;
   std::optional<Buffering> buffering;
 

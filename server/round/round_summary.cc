@@ -9,8 +9,7 @@
 #include <vector>
 
 #include "common/report/evaluations.h"
-#include "server/algorithms/next_values.h"
-#include "server/algorithms/totals.h"
+#include "server/round/totals.h"
 
 namespace parley {
 namespace {

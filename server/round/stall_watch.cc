@@ -24,10 +24,10 @@ bool StallWatch::Stalled() const {
   const Misfits& misfits = context_.registry.misfits();
   // A site that holds the run has announced that it will return.
   if (!waits || !misfits.HoldsText().empty()) return false;
-  const v1::RunConfig& config = context_.options.config;
-  if (config.local().has_newton() && flow_.round() > 0) return true;
-  if (config.cohort().too_few() == v1::Cohort::WAIT &&
-      !config.local().has_newton()) {
+  const bool same_clients = context_.requirements.same_clients;
+  if (same_clients && flow_.round() > 0) return true;
+  if (context_.options.config.cohort().too_few() == v1::Cohort::WAIT &&
+      !same_clients) {
     return false;
   }
   if (flow_.round() == 0 && wait != nullptr) return true;

@@ -1,28 +1,15 @@
 #include "server/round/survey_driver.h"
 
-#include <filesystem>
 #include <utility>
 
 #include "common/base/status_macros.h"
-#include "common/config/run_queries.h"
-#include "common/config/run_text.h"
-#include "common/statistics/description_counts.h"
-#include "common/wire/checksum.h"
-#include "server/aggregators/masked_sum.h"
-#include "server/algorithms/description.h"
-#include "server/algorithms/secure/secure_program.h"
-#include "server/algorithms/survey.h"
-#include "server/store/sealed_sum_file.h"
+#include "server/round/round_program.h"
 
 namespace parley {
 
 absl::StatusOr<std::unique_ptr<SurveyDriver>> SurveyDriver::Create(
-    BasicDriverOptions options, OnSurveyed on_surveyed) {
-  PARLEY_ASSIGN_OR_RETURN(std::unique_ptr<RunStore> store,
-                          RunStore::Open({.folder = options.folder,
-                                          .config = options.config,
-                                          .resume = options.resume}));
-  RoundMachineOptions machine;
+    BasicDriverOptions options, Parts parts, OnSurveyed on_surveyed) {
+  RoundMachineOptions& machine = parts.machine;
   PARLEY_ASSIGN_OR_RETURN(machine.token_key, NewTokenKey());
   machine.config = options.config;
   // These two are meant for the rounds.
@@ -32,42 +19,22 @@ absl::StatusOr<std::unique_ptr<SurveyDriver>> SurveyDriver::Create(
   machine.config.mutable_limits()->set_max_weight(1);
   machine.run = options.config.name();
   machine.folder = options.folder;
-  machine.term = store->term();
-  if (DescribesOnly(options.config)) machine.finished = store->finished();
-  // An earlier attempt may have left a description.
-  if (options.config.has_describe() && machine.finished.empty()) {
-    std::error_code ignored;
-    std::filesystem::remove(store->Path(kDescriptionFile), ignored);
-  }
   machine.submitted_by = options.submitted_by;
-  machine.first_run_id = store->first_run_id();
-  if (options.config.has_privacy()) {
-    // A survey that is repeated with the same settings keeps its id and sums.
-    machine.run_id = store->run_id();
-    machine.model_hash = Checksum(PrintRun(options.config));
-    for (v1::SealedSum& sum : ReadSealedSums(options.folder)) {
-      if (sum.round() != 0 || sum.subject() != machine.model_hash) continue;
-      machine.run_id = sum.run_id();
-      machine.sealed.push_back(std::move(sum));
-    }
-  }
+  machine.term = parts.store->term();
+  machine.first_run_id = parts.store->first_run_id();
   std::unique_ptr<SurveyDriver> driver(new SurveyDriver(
-      std::move(options), std::move(store), machine, std::move(on_surveyed)));
+      std::move(options), std::move(parts), std::move(on_surveyed)));
   PARLEY_RETURN_IF_ERROR(driver->OpenFiles());
   return driver;
 }
 
-SurveyDriver::SurveyDriver(BasicDriverOptions options,
-                           std::unique_ptr<RunStore> store,
-                           const RoundMachineOptions& machine,
+SurveyDriver::SurveyDriver(BasicDriverOptions options, Parts parts,
                            OnSurveyed on_surveyed)
-    : BasicDriver(std::move(options), std::move(store)),
+    : BasicDriver(std::move(options), std::move(parts.store)),
       on_surveyed_(std::move(on_surveyed)),
-      machine_(config(), machine, [this](RoundContext* context) {
-        return WithSecureSums(
-            WithDescription(MakeSurveyProgram(config(), context), config(),
-                            context),
-            context);
+      sums_(std::move(parts.sums)),
+      machine_(config(), parts.machine, [&](RoundContext* context) {
+        return parts.make_program(config(), context);
       }) {}
 
 SurveyDriver::~SurveyDriver() {
@@ -98,20 +65,17 @@ void SurveyDriver::Handle(RoundEvent event) {
 }
 
 void SurveyDriver::Perform(effect::SealSum& e) {
-  WriteFile(
-      [this, sum = std::move(e.sum)] {
-        return WriteSealedSum(folder(), sum, {}, store()->durable());
-      },
-      [this](const absl::Status& written) {
-        written.ok() ? Handle(event::SumDone{}) : Fail(written);
-      });
+  WriteFile([this, sum = std::move(e.sum)] { return sums_->Seal(sum); },
+            [this](const absl::Status& written) {
+              written.ok() ? Handle(event::SumDone{}) : Fail(written);
+            });
 }
 
 void SurveyDriver::Perform(effect::OpenSum& e) {
   const auto done = std::make_shared<event::SumDone>();  // The job fills it.
   WriteFile(
-      [done, e = std::move(e)] {
-        done->result = MaskedSum().Open(e.sum, e.shares);
+      [this, done, e = std::move(e)] {
+        done->result = sums_->Open(e);
         return absl::OkStatus();
       },
       [this, done](const absl::Status&) { Handle(std::move(*done)); });

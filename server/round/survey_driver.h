@@ -8,6 +8,7 @@
 #include <string>
 
 #include "absl/status/statusor.h"
+#include "server/round/sum_store.h"
 #include "server/round/survey_machine.h"
 #include "server/run/basic_driver.h"
 #include "server/run/step_loop.h"
@@ -21,9 +22,21 @@ class SurveyDriver final : public BasicDriver {
  public:
   using OnSurveyed = std::function<void(effect::HandOver)>;
 
-  // Returns the errors of RunStore::Open and of the file system.
+  // The parts of a survey, which server/assembly chooses.
+  struct Parts {
+    std::unique_ptr<RunStore> store;
+    // The driver adds what follows from its options and from the store.
+    RoundMachineOptions machine;
+    // It gets the driver's configuration, which lives as long as the driver.
+    std::function<std::unique_ptr<RoundProgram>(const v1::RunConfig&,
+                                                RoundContext*)>
+        make_program;
+    std::unique_ptr<SumStore> sums;
+  };
+
+  // Opens the run's files. Returns the errors of the file system.
   static absl::StatusOr<std::unique_ptr<SurveyDriver>> Create(
-      BasicDriverOptions options, OnSurveyed on_surveyed);
+      BasicDriverOptions options, Parts parts, OnSurveyed on_surveyed);
   ~SurveyDriver() override;
 
   // Stops using the sessions without closing them, and then calls `then`.
@@ -32,8 +45,7 @@ class SurveyDriver final : public BasicDriver {
   void Abort(const std::string& reason);
 
  private:
-  SurveyDriver(BasicDriverOptions options, std::unique_ptr<RunStore> store,
-               const RoundMachineOptions& machine, OnSurveyed on_surveyed);
+  SurveyDriver(BasicDriverOptions options, Parts parts, OnSurveyed on_surveyed);
 
   void Bring(RunEvent event) override;
   void OnStart() override { Handle(event::Ready{}); }
@@ -53,6 +65,7 @@ class SurveyDriver final : public BasicDriver {
   }
 
   const OnSurveyed on_surveyed_;
+  const std::unique_ptr<SumStore> sums_;
   SurveyMachine machine_;
   StepLoop<RoundEvent> loop_;
 };

@@ -333,8 +333,8 @@ absl::Status TaskTable::Check(const Slot& slot, v1::UpdateReady& update) const {
                   spec_.max_blob_bytes, context_.max_coded_update));
   if (spec_.check) PARLEY_RETURN_IF_ERROR(spec_.check(update));
   if (spec_.observe) spec_.observe(update);
-  if (spec_.aggregator == nullptr) return absl::OkStatus();
-  PARLEY_RETURN_IF_ERROR(spec_.aggregator->Accumulate({update}));
+  if (spec_.accumulator == nullptr) return absl::OkStatus();
+  PARLEY_RETURN_IF_ERROR(spec_.accumulator->Accumulate(update));
   update.clear_blobs();
   update.clear_tally();
   return absl::OkStatus();

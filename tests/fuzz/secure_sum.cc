@@ -16,7 +16,7 @@
 #include "common/wire/checksum.h"
 #include "common/wire/protocol.h"
 #include "common/wire/spec.h"
-#include "server/aggregators/masked_sum.h"
+#include "server/aggregators/masked_aggregator.h"
 #include "server/algorithms/programs.h"
 #include "server/algorithms/secure/opening.h"
 #include "server/store/sealed_sum_file.h"
@@ -138,7 +138,7 @@ class SecureFuzzWorld {
         payload = PayloadFor(sent.name, options_.spec, v1::ENCODING_FLOAT32);
         payload.set_masked(true);
         answer.add_chunks()->set_data(sent.values.data(), 16);
-        sum_.Add(0, sent.values.data());
+        aggregator_.Accumulate({.answer = answer, .data = sent.values.data()});
       }
     }
     events_.emplace_back(event::MessageReceived{e.session, std::move(message)});
@@ -147,7 +147,8 @@ class SecureFuzzWorld {
     events_.emplace_back(event::ChunksStaged{e.update, {}, 16, 16});
   }
   void On(effect::Aggregate& e) {
-    sum_.Report(0, e.factors, nullptr, [](int64_t, absl::Span<double>) {});
+    const auto ignore = [](MergeRule, int64_t, absl::Span<const double>) {};
+    PARLEY_CHECK(aggregator_.Report({.factors = e.factors}, ignore).ok());
     events_.emplace_back(event::Aggregated{{}, static_cast<uint64_t>(e.round)});
   }
   void On(effect::OpenSum& e) {
@@ -175,6 +176,7 @@ class SecureFuzzWorld {
   const RoundMachineOptions options_;
   RoundMachine machine_;
   MaskedSum sum_;
+  MaskedAggregator aggregator_{&sum_, 0, nullptr};
   std::vector<std::unique_ptr<SecureClient>> clients_;
   std::deque<RoundEvent> events_;
 };

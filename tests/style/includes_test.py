@@ -49,6 +49,10 @@ COMMON = {
 }
 # Single headers that a folder may include besides. These two read no data.
 HEADERS = {"config": {"common/data/encoding.h", "common/data/image_shape.h"}}
+# The round knows what server/assembly gives it only by these interfaces.
+ABOVE_ROUND = ("server/aggregators/", "server/algorithms/", "server/assembly/", "server/observers/")
+ROUND_INTERFACES = {f"server/aggregators/{name}.h"
+                    for name in ("accumulator", "aggregator", "step_filter")}
 NO_PROTO = {"common/analysis", "common/base", "common/kernels", "common/model", "common/data", "common/files", "common/topology"}
 NO_PROTO_FILES = {"client/sdk/trainer.h", "client/program/client_program.h"}
 MAY_INCLUDE_GRPC = re.compile(r"^(common/rpc|server/rpc|client/rpc|tests)/|/main\.cc$")
@@ -76,6 +80,8 @@ def wrong(path: str, include: str) -> str:
         other = include.split("/")[1]
         if other != parts[1] and other not in COMMON.get(parts[1], set()):
             return f"common/{parts[1]} stands below common/{other}, or beside it"
+    if folder == "server/round" and include.startswith(ABOVE_ROUND):
+        return "" if include in ROUND_INTERFACES else "server/assembly chooses the round's parts"
     if parts[0] in ("server", "client") and top in ({"server", "client", "tools"} - {parts[0]}):
         return f"{parts[0]} does not include {top}"
     return ""
@@ -100,6 +106,8 @@ def main() -> int:
     assert wrong("common/base/x.h", "common/model/model.h")
     assert wrong("common/config/x.h", "common/data/source.h")
     assert wrong("server/round/x.h", "client/session/y.h")
+    assert wrong("server/round/x.cc", "server/algorithms/programs.h")
+    assert wrong("server/round/x.cc", "server/aggregators/masked_sum.h")
     assert wrong("server/round/x.cc", "grpcpp/grpcpp.h")
     assert wrong("common/model/x.h", "parley/v1/run.pb.h")
     print("\n".join(errors) or f"{files} files: every include follows the arrows")

@@ -23,8 +23,8 @@
 #include "common/files/file_io.h"
 #include "common/setup/facts.h"
 #include "common/survey/probe_data.h"
+#include "server/assembly/federated_run.h"
 #include "server/round/personal_start.h"
-#include "server/round/round_driver.h"
 #include "server/round/run_model.h"
 #include "server/store/resumed_run.h"
 #include "tools/sim/client_name.h"
@@ -349,7 +349,7 @@ absl::StatusOr<SimulatorResult> Simulate(SimulatorOptions options) {
   }
 
   Watcher watcher(&options, &federation);
-  RoundDriverOptions driver;
+  FederatedRunOptions driver;
   driver.config = options.config;
   driver.folder = options.folder;
   driver.resume = options.resume;
@@ -372,7 +372,7 @@ absl::StatusOr<SimulatorResult> Simulate(SimulatorOptions options) {
     }
   };
   PARLEY_ASSIGN_OR_RETURN(federation.driver,
-                          RoundDriver::Create(std::move(driver)));
+                          AssembleFederatedRun(std::move(driver)));
   PARLEY_RETURN_IF_ERROR(KeepWritten(options));
   if (HasPersonalLayers(options.config)) {
     PARLEY_ASSIGN_OR_RETURN(ParameterVector start,

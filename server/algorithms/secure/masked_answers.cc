@@ -47,8 +47,7 @@ bool MaskedAnswers::Seal(absl::Span<const std::string> survivors,
     if (auto node = uploading_.extract(name)) Count(std::move(node.mapped()));
   }
   sum.set_binding(binding_);
-  sum_.Report(
-      [&sum](const Tally& tally) { *sum.mutable_tally() = tally.ToProto(); });
+  *sum.mutable_tally() = sum_.Take().ToProto();
   return std::cmp_equal(sum.tally().entries_size(), most_entries_);
 }
 

@@ -198,8 +198,8 @@ class SecureProgram final : public RoundProgram {
       answer.set_state_lost(true);  // Their clients' state has all of them.
     }
     if (phase_.check) PARLEY_RETURN_IF_ERROR(phase_.check(answer));
-    if (phase_.aggregator != nullptr) {
-      PARLEY_RETURN_IF_ERROR(phase_.aggregator->Accumulate({answer}));
+    if (phase_.accumulator != nullptr) {
+      PARLEY_RETURN_IF_ERROR(phase_.accumulator->Accumulate(answer));
     }
     v1::TaskOutcome& total = *round.record.add_totals();
     total.set_kind(phase_.task.kind());

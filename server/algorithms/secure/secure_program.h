@@ -11,7 +11,7 @@ namespace parley {
 
 // Returns `program` itself unless the run has privacy.secure_sum. Otherwise
 // each of its phases that has a purpose becomes a secure sum: the phase's
-// `check` and `aggregator` then get one answer for all clients together, and
+// `check` and `accumulator` then get one answer for all clients together, and
 // the round's record has that answer among its totals. It borrows `context`.
 std::unique_ptr<RoundProgram> WithSecureSums(
     std::unique_ptr<RoundProgram> program, RoundContext* context);

@@ -6,10 +6,10 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
 #include "common/features/pooled_answer.h"
 #include "common/privacy/sum_names.h"
+#include "server/algorithms/attendance.h"
 #include "server/round/phase.h"
 
 namespace parley {
@@ -29,12 +29,6 @@ absl::Status MissingPart(absl::string_view part) {
       absl::StrCat("protocol error (a bug or a Parley version mismatch): the "
                    "response lacks the ",
                    part, " for the secure sum"));
-}
-
-std::string NameSome(std::vector<std::string> names) {
-  const bool more = names.size() > 5;
-  if (more) names.resize(5);
-  return absl::StrCat(absl::StrJoin(names, ", "), more ? " and others" : "");
 }
 
 bool IsAbout(const v1::SealedSum& sum, const Round& round,
@@ -165,22 +159,21 @@ step::End SecureSum::GiveUp(const Round& round, absl::string_view why,
 }
 
 std::optional<SecureSum::Step> SecureSum::AwaitMembers(const Round& round) {
-  std::vector<std::string> missing;
   for (const std::string& name : members_) {
     if (const auto refusal = refusals_.find(name); refusal != refusals_.end()) {
       return GiveUp(round,
                     absl::StrCat("without ", name, ": ", refusal->second),
                     /*may_resume=*/false);
     }
-    if (context_.registry.Find(name) == nullptr) {
-      missing.push_back(name);
-    } else if (failing_.contains(name) && round.number > 0 && !KeepsWaiting()) {
+    if (context_.registry.Find(name) != nullptr && failing_.contains(name) &&
+        round.number > 0 && !KeepsWaiting()) {
       return GiveUp(round,
                     absl::StrCat("without ", name, ", which keeps failing"),
                     /*may_resume=*/true);
     }
   }
-  if (missing.empty()) {
+  const Attendance members(members_, CountOf(members_), context_.registry);
+  if (members.suffices()) {
     awaited_since_ = absl::InfiniteFuture();
     std::vector<std::string> others = request_.members;
     std::erase_if(others, [this](const std::string& name) {
@@ -208,19 +201,16 @@ std::optional<SecureSum::Step> SecureSum::AwaitMembers(const Round& round) {
   const absl::Time until =
       awaited_since_ +
       (converged_ && !resumed ? kConvergedPatience : Phase::kPatience);
-  const int32_t awaited = CountOf(missing);
-  const std::string names = NameSome(std::move(missing));
+  const std::string names = NameSome(members.missing());
   if (now >= until) {
     return GiveUp(round, absl::StrCat("without ", names), /*may_resume=*/true);
   }
-  return step::Wait{
-      .reason = absl::StrCat(
+  return members.Wait(
+      absl::StrCat(
           request_.phase->title, ": waiting for ", names,
           ", because the secure sum can be repeated only with the same clients",
           ContinuesIn(until - now, /*proceeds=*/false)),
-      .awaited = awaited,
-      .started = true,
-      .until = until};
+      until);
 }
 
 // A smaller roster has a lower threshold, which the other clients can meet.
@@ -488,19 +478,13 @@ SecureSum::Step SecureSum::AfterRevealing(Round& round,
 }
 
 SecureSum::Step SecureSum::Reopen(Round& round) {
-  std::vector<std::string> missing = SurvivorsOf(opening_->sum());
-  const auto present = std::erase_if(missing, [this](const std::string& name) {
-    return context_.registry.Find(name) != nullptr;
-  });
-  const int32_t awaited =
-      opening_->graph().survivors - static_cast<int32_t>(present);
-  reopens_ = awaited > 0 && KeepsWaiting();
+  const Attendance survivors(SurvivorsOf(opening_->sum()),
+                             opening_->graph().survivors, context_.registry);
+  reopens_ = !survivors.suffices() && KeepsWaiting();
   if (!reopens_) return Reveal(round, stage_);
-  return step::Wait{
-      .reason = absl::StrCat(request_.phase->title, ": waiting for ",
-                             NameSome(missing), " to help open the secure sum"),
-      .awaited = awaited,
-      .started = true};
+  return survivors.Wait(absl::StrCat(request_.phase->title, ": waiting for ",
+                                     NameSome(survivors.missing()),
+                                     " to help open the secure sum"));
 }
 
 // The sealed sum cannot be opened. The same clients can compute it again.

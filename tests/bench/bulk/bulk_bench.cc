@@ -200,10 +200,8 @@ class FoldingCoordinator final : public Coordinator {
         }));
   }
   void Fold(std::shared_ptr<StagedUpdate> update) {
-    aggregator_
-        .Accumulate(
-            {update->header(), v1::ENCODING_FLOAT32, update->payload(0)})
-        .IgnoreError();
+    aggregator_.Accumulate(
+        {update->header(), v1::ENCODING_FLOAT32, update->payload(0)});
     pending_.push_back(std::move(update));
     bool last;
     {
@@ -219,10 +217,12 @@ class FoldingCoordinator final : public Coordinator {
     }
     if (last) {
       float* const model = model_.As<float>().data();
-      aggregator_.Report([&](MergeRule, int64_t at, absl::Span<double> change) {
+      const auto apply = [&](MergeRule, int64_t at,
+                             absl::Span<const double> change) {
         KernelsFor<float>().apply(change.size(), kWeight, change.data(),
                                   model + at);
-      });
+      };
+      PARLEY_CHECK(aggregator_.Report({}, apply).ok());
     } else {
       aggregator_.Settle();
     }

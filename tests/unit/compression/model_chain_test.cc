@@ -8,8 +8,8 @@
 #include "client/tasks/held_model.h"
 #include "common/wire/coded_payload.h"
 #include "common/wire/inline_chunks.h"
+#include "server/aggregators/step_coder.h"
 #include "server/round/model_history.h"
-#include "server/round/step_coder.h"
 #include "tests/support/status_matchers.h"
 
 namespace parley {
@@ -122,10 +122,10 @@ class HeldModelTest : public ::testing::Test {
 
   // Advances the coordinator's model by one version.
   void Step() {
-    coder_.Remember(model_);
+    coder_.BeforeStep(model_);
     float change = static_cast<float>(++version_);
     for (float& x : model_.As<float>()) x += change *= -0.999F;
-    AppendStep({version_, coder_.Quantize(model_).value_or("")}, chain_);
+    AppendStep({version_, coder_.AfterStep(model_).value_or("")}, chain_);
   }
   v1::Task Task() const {
     v1::Task task;

@@ -11,7 +11,7 @@
 #include "common/setup/facts.h"
 #include "common/setup/load.h"
 #include "common/survey/probe_data.h"
-#include "server/observers/round_observer.h"
+#include "server/observers/observers.h"
 #include "tests/support/faulty_disk.h"
 #include "tests/unit/driver/driver_bench.h"
 #include "tests/unit/store/folder.h"
@@ -141,7 +141,7 @@ TEST(BestModelTest, SaysWhyNoneWasChosen) {
   RoundReport report = Report(1, std::nullopt, std::nullopt);
   report.held_out.measures["dice"] = 0.9;
   for (const auto& observer :
-       MakeObservers({config, *spec, TestFolder(), {}, 0, {}, {}}, &host)) {
+       MakeObservers(config, {*spec, TestFolder(), {}}, &host)) {
     observer->OnCommit({}, report);
     observer->OnEnd();
   }

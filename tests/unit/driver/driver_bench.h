@@ -12,7 +12,7 @@
 #include "common/base/random.h"
 #include "common/config/defaults.h"
 #include "common/features/rules/validate.h"
-#include "server/round/round_driver.h"
+#include "server/assembly/federated_run.h"
 #include "tests/support/status_matchers.h"
 #include "tests/support/virtual_clock.h"
 #include "tests/unit/driver/fake_client.h"
@@ -95,7 +95,7 @@ class Bench {
  public:
   explicit Bench(BasicDriverOptions basic,
                  std::vector<v1::RoundOpened> script = {}) {
-    RoundDriverOptions options{std::move(basic)};
+    FederatedRunOptions options{std::move(basic)};
     options.script = std::move(script);
     options.clock = &clock_;
     options.control = options.work = &executor_;
@@ -106,7 +106,7 @@ class Bench {
       said.push_back(text);
     };
     options.on_end = [this](const v1::RunStatus& status) { end = status; };
-    auto made = RoundDriver::Create(std::move(options));
+    auto made = AssembleFederatedRun(std::move(options));
     EXPECT_OK(made);
     driver = *std::move(made);
   }

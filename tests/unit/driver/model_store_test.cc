@@ -8,6 +8,7 @@
 #include "common/wire/checksum.h"
 #include "common/wire/protocol.h"
 #include "common/wire/spec.h"
+#include "server/aggregators/strategy_aggregator.h"
 #include "tests/support/status_matchers.h"
 
 namespace parley {
@@ -16,6 +17,19 @@ namespace {
 ParameterSpec Spec() {
   return *ParameterSpec::Create(DType::kFloat64,
                                 {{"w", {2}}, {"n", {}, MergeRule::kCopy}});
+}
+
+std::unique_ptr<ModelStore> PlainStore(const v1::Aggregation& config,
+                                       ParameterVector start,
+                                       std::vector<ElementRange> buffers = {}) {
+  AggregationPipeline pipeline;
+  pipeline.strategy = *MakeStrategy(config);
+  pipeline.aggregators[kModelPayload] = std::make_unique<StrategyAggregator>(
+      pipeline.strategy.get(), Spec(), nullptr, buffers);
+  pipeline.optimizer = MakeServerOptimizer(config, start);
+  pipeline.buffers = std::move(buffers);
+  return std::make_unique<ModelStore>(Spec(), std::move(start),
+                                      std::move(pipeline));
 }
 
 class ModelStoreTest : public ::testing::Test {
@@ -30,7 +44,7 @@ class ModelStoreTest : public ::testing::Test {
     config.mutable_plain()->set_step_size(1);
     ParameterVector start(DType::kFloat64, 3);
     start.As<double>()[0] = 100;
-    return *ModelStore::Create(config, {}, Spec(), std::move(start), nullptr);
+    return PlainStore(config, std::move(start));
   }
   std::shared_ptr<StagedUpdate> Stage(double weight,
                                       std::vector<double> numbers) {
@@ -70,9 +84,8 @@ TEST_F(ModelStoreTest, BuffersAreAveragedWhateverTheOptimizer) {
   config.mutable_fed_avg();
   config.mutable_momentum()->set_step_size(2);
   config.mutable_momentum()->set_momentum(0.5);
-  const auto store = *ModelStore::Create(config, {}, Spec(),
-                                         ParameterVector(DType::kFloat64, 3),
-                                         nullptr, {{1, 3}});
+  const auto store =
+      PlainStore(config, ParameterVector(DType::kFloat64, 3), {{1, 3}});
   for (const int64_t round : {1, 2}) {
     store->Accumulate(*Stage(1, {4, 8, 7}));
     ASSERT_OK(store->Aggregate(round));

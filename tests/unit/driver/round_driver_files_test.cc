@@ -11,6 +11,7 @@
 #include "common/base/json.h"
 #include "common/files/parameter_file.h"
 #include "server/round/round_driver.h"
+#include "server/round/run_model.h"
 #include "server/store/recorded_run.h"
 #include "tests/support/faulty_disk.h"
 #include "tests/unit/driver/driver_bench.h"

@@ -7,6 +7,7 @@
 #include <cmath>
 #include <map>
 
+#include "server/assembly/federated_run.h"
 #include "tests/unit/driver/driver_bench.h"
 
 namespace parley {
@@ -37,7 +38,7 @@ TEST(RoundDriver, ThreadsDoNotChangeABit) {
       const std::unique_ptr<Clock> clock = MakeRealClock();
       ThreadPool control(2), work(threads), transport(threads);
       std::vector<std::vector<std::string>> cohorts;
-      RoundDriverOptions options{{.config = Config(5)}};
+      FederatedRunOptions options{{.config = Config(5)}};
       options.clock = clock.get();
       options.control = &control;
       options.work = options.parallel = &work;
@@ -46,7 +47,7 @@ TEST(RoundDriver, ThreadsDoNotChangeABit) {
       };
       options.say = [](LogLevel, const std::string&) {};
       ASSERT_OK_AND_ASSIGN(const auto driver,
-                           RoundDriver::Create(std::move(options)));
+                           AssembleFederatedRun(std::move(options)));
       std::vector<std::string> order = {"a", "b", "c"};
       if (reverse) std::reverse(order.begin(), order.end());
       Turnstile turnstile(order);

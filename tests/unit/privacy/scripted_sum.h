@@ -14,7 +14,7 @@
 #include "client/privacy/secure_client.h"
 #include "common/base/status_macros.h"
 #include "common/privacy/sum_names.h"
-#include "server/aggregators/masked_sum.h"
+#include "server/aggregators/masked_aggregator.h"
 #include "server/aggregators/tally_sum.h"
 
 namespace parley {
@@ -181,18 +181,22 @@ class ScriptedSum {
     sealed.set_binding(masked[survivors[0]].answer.secure().binding());
     sealed.add_payloads("model");
     MaskedSum sum({DType::kFloat32, 3, 1, {{0, 3, 0}}});
+    MaskedAggregator aggregator(&sum, 0, nullptr);
     TallySum tallies;
     for (const uint32_t i : survivors) {
-      sum.Add(0, masked[i].payloads[0].values.data());
-      PARLEY_RETURN_IF_ERROR(tallies.Accumulate({masked[i].answer}));
+      aggregator.Accumulate({.answer = masked[i].answer,
+                             .data = masked[i].payloads[0].values.data()});
+      PARLEY_RETURN_IF_ERROR(tallies.Accumulate(masked[i].answer));
     }
-    tallies.Report(
-        [&](const Tally& t) { *sealed.mutable_tally() = t.ToProto(); });
+    *sealed.mutable_tally() = tallies.Take().ToProto();
     PARLEY_ASSIGN_OR_RETURN(tally, sum.Open(sealed, shares));
     std::vector<double> values;
-    sum.Report(0, {0x1p-15}, nullptr, [&](int64_t, absl::Span<double> block) {
-      values.assign(block.begin(), block.end());
-    });
+    const double factors[] = {0x1p-15};
+    PARLEY_RETURN_IF_ERROR(aggregator.Report(
+        {.factors = factors},
+        [&](MergeRule, int64_t, absl::Span<const double> block) {
+          values.assign(block.begin(), block.end());
+        }));
     return values;
   }
 

@@ -15,7 +15,7 @@
 #include "common/features/client_features.h"
 #include "common/privacy/noise.h"
 #include "common/privacy/tally.h"
-#include "server/aggregators/variances.h"
+#include "server/aggregators/variance_reflector.h"
 #include "tests/unit/round_machine/round_world.h"
 
 namespace parley::privacy_budget_test {
@@ -83,7 +83,7 @@ TEST(VariancesTest, OnlyVariancesAreReflected) {
       DType::kFloat32, {{"bn.running_mean", {1}}, {"bn.running_var", {2}}});
   ParameterVector model(DType::kFloat32, 3);
   std::ranges::copy(std::vector<float>{-1, -2, 3}, model.As<float>().begin());
-  ReflectVariances(spec, model);
+  EXPECT_TRUE(VarianceReflector(spec).AfterStep(model).ok());
   EXPECT_THAT(model.As<float>(), ElementsAre(-1, 2, 3));
 }
 

@@ -164,12 +164,12 @@ class CountingProgram final : public RoundProgram {
     phase.customize = [](const std::string& name, v1::Task& task) {
       (*task.mutable_values())[name] = 1;
     };
-    phase.aggregator = &sum_;
+    phase.accumulator = &sum_;
     phase.policy = {.needed = 2, .quorum = 2, .wait = true};
     return phase;
   }
   ProgramStep AfterPhase(Round& round, const PhaseOutcome&) override {
-    sum_.Report([&](const Tally& sum) { sums_.push_back(sum.Counts("n")[0]); });
+    sums_.push_back(sum_.Take().Counts("n")[0]);
     return sums_.size() < 2 ? Begin(round) : step::Commit{};
   }
 

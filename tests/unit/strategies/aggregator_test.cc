@@ -30,10 +30,7 @@ TEST(Aggregator, WeightsByExamplesInEveryEncoding) {
       updates.emplace_back(RandomValues(k, n), 10 * k + 3, encoding);
     }
     StrategyAggregator aggregator(strategy.get(), OneTensor(n), &pool);
-    for (const TestUpdate& u : updates)
-      aggregator.Accumulate(u.View()).IgnoreError();
-    EXPECT_EQ(aggregator.count(), 5);
-    EXPECT_EQ(aggregator.weight(), 3 + 13 + 23 + 33 + 43);
+    for (const TestUpdate& u : updates) aggregator.Accumulate(u.View());
     const std::vector<double> got = Collect(aggregator, n);
     for (int64_t i = 0; i < n; ++i) {
       double sum = 0;  // exact: sixty-fourths times small integers
@@ -64,7 +61,7 @@ TEST(Aggregator, NeitherThreadsNorSettlingChangeABit) {
     StrategyAggregator aggregator(strategy.get(), spec, pool.get());
     for (int settle_every : {100, 4, 3, 2, 1}) {
       for (int k = 0; k < 4; ++k) {
-        aggregator.Accumulate(updates[k].View()).IgnoreError();
+        aggregator.Accumulate(updates[k].View());
         if ((k + 1) % settle_every == 0) aggregator.Settle();
       }
       results.push_back(Collect(aggregator, n));
@@ -78,8 +75,8 @@ TEST(Aggregator, AlreadyWeightedCountsTheSame) {
   StrategyAggregator aggregator(strategy.get(), OneTensor(2), nullptr);
   const TestUpdate plain({1, 2}, 49);
   const TestUpdate weighted({3 * 7, -7}, 7, v1::ENCODING_FLOAT64, true);
-  aggregator.Accumulate(plain.View()).IgnoreError();
-  aggregator.Accumulate(weighted.View()).IgnoreError();
+  aggregator.Accumulate(plain.View());
+  aggregator.Accumulate(weighted.View());
   EXPECT_THAT(Collect(aggregator, 2),
               ElementsAre((49 * 1 + 7 * 3) / 56.0, (49 * 2 - 7) / 56.0));
 }
@@ -93,50 +90,18 @@ TEST(Aggregator, CopyTakesTheFirstClientsValueForEveryStrategy) {
     StrategyAggregator aggregator(strategy.get(), spec, nullptr);
     const TestUpdate a({1, 7 * 5}, 5, v1::ENCODING_FLOAT64, true);
     const TestUpdate b({3, 9}, 5);
-    aggregator.Accumulate(a.View()).IgnoreError();
-    aggregator.Accumulate(b.View()).IgnoreError();
+    aggregator.Accumulate(a.View());
+    aggregator.Accumulate(b.View());
     std::vector<MergeRule> rules;
     double copied = 0;
-    aggregator.Report([&](MergeRule rule, int64_t, absl::Span<double> change) {
-      rules.push_back(rule);
-      if (rule == MergeRule::kCopy) copied = change[0];
-    });
+    ASSERT_OK(aggregator.Report(
+        {}, [&](MergeRule rule, int64_t, absl::Span<const double> change) {
+          rules.push_back(rule);
+          if (rule == MergeRule::kCopy) copied = change[0];
+        }));
     EXPECT_THAT(rules, ElementsAre(MergeRule::kMean, MergeRule::kCopy));
     EXPECT_EQ(copied, 7) << config.ShortDebugString();
   }
-}
-
-TEST(Aggregator, MergesPartialAggregates) {
-  const auto strategy = FedAvg();
-  const int64_t n = 1000;
-  StrategyAggregator whole(strategy.get(), OneTensor(n), nullptr);
-  StrategyAggregator left(strategy.get(), OneTensor(n), nullptr);
-  StrategyAggregator right(strategy.get(), OneTensor(n), nullptr);
-  std::vector<TestUpdate> updates;
-  for (int k = 0; k < 6; ++k) updates.emplace_back(RandomValues(k, n), k + 1);
-  for (int k = 0; k < 6; ++k) {
-    whole.Accumulate(updates[k].View()).IgnoreError();
-    ASSERT_TRUE((k < 2 ? left : right).Accumulate(updates[k].View()).ok());
-  }
-  left.Merge(right);
-  EXPECT_EQ(left.weight(), whole.weight());
-  EXPECT_EQ(left.count(), 6);
-  EXPECT_EQ(Collect(left, n), Collect(whole, n));
-}
-
-TEST(Aggregator, IsEmptyAfterReportAndAfterReset) {
-  const auto strategy = FedAvg();
-  StrategyAggregator aggregator(strategy.get(), OneTensor(3), nullptr);
-  const TestUpdate big({5, 5, 5}, 9), small({1, 2, 3}, 1);
-  aggregator.Accumulate(big.View()).IgnoreError();
-  Collect(aggregator, 3);
-  EXPECT_EQ(aggregator.count(), 0);
-  aggregator.Accumulate(big.View()).IgnoreError();
-  aggregator.Settle();
-  aggregator.Accumulate(big.View()).IgnoreError();
-  aggregator.Reset();
-  aggregator.Accumulate(small.View()).IgnoreError();
-  EXPECT_THAT(Collect(aggregator, 3), ElementsAre(1, 2, 3));
 }
 
 }  // namespace

@@ -34,8 +34,7 @@ double OfScalars(const v1::Aggregation& config, std::vector<double> values) {
   for (size_t k = 0; k < values.size(); ++k) {
     updates.emplace_back(std::vector<double>{values[k]}, k + 1.0);
   }
-  for (const TestUpdate& u : updates)
-    aggregator.Accumulate(u.View()).IgnoreError();
+  for (const TestUpdate& u : updates) aggregator.Accumulate(u.View());
   return Collect(aggregator, 1)[0];
 }
 
@@ -51,8 +50,8 @@ TEST(Strategy, UniformUndoesAWeightThatIsInTheNumbers) {
   const auto strategy = *MakeStrategy(config);
   StrategyAggregator aggregator(strategy.get(), OneTensor(1), nullptr);
   const TestUpdate a({8 * 3}, 8, v1::ENCODING_FLOAT64, true), b({5}, 2);
-  aggregator.Accumulate(a.View()).IgnoreError();
-  aggregator.Accumulate(b.View()).IgnoreError();
+  aggregator.Accumulate(a.View());
+  aggregator.Accumulate(b.View());
   EXPECT_EQ(Collect(aggregator, 1)[0], 4);
 }
 
@@ -86,7 +85,7 @@ TEST(Strategy, CombinersAgreeWithANaiveCalculationOnAnyThreads) {
       ThreadPool pool(threads);
       StrategyAggregator aggregator(strategy.get(), OneTensor(n), &pool);
       for (const TestUpdate& u : updates) {
-        aggregator.Accumulate(u.View()).IgnoreError();
+        aggregator.Accumulate(u.View());
       }
       const std::vector<double> got = Collect(aggregator, n);
       for (int64_t i = 0; i < n; ++i) {

@@ -12,6 +12,7 @@
 #include "parley/v1/coordinator.pb.h"
 #include "server/aggregators/strategy_aggregator.h"
 #include "server/strategies/builtin_strategies.h"
+#include "tests/support/status_matchers.h"
 
 namespace parley {
 
@@ -66,9 +67,10 @@ inline std::vector<double> RandomValues(uint64_t seed, int64_t n) {
 // What Report hands out, as one array.
 inline std::vector<double> Collect(StrategyAggregator& aggregator, int64_t n) {
   std::vector<double> out(n);
-  aggregator.Report([&](MergeRule, int64_t begin, absl::Span<double> change) {
-    std::copy(change.begin(), change.end(), out.begin() + begin);
-  });
+  EXPECT_OK(aggregator.Report(
+      {}, [&](MergeRule, int64_t begin, absl::Span<const double> change) {
+        std::copy(change.begin(), change.end(), out.begin() + begin);
+      }));
   return out;
 }
 

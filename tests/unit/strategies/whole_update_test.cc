@@ -71,9 +71,9 @@ Numbers AggregateOf(const std::string& aggregation,
       header.set_already_weighted(all[k].already_weighted);
       (*header.mutable_scalars())[kEffectiveSteps] = all[k].steps;
       (*header.mutable_scalars())[kStartLoss] = all[k].loss;
-      EXPECT_OK(aggregator.Accumulate(
+      aggregator.Accumulate(
           {header, v1::ENCODING_FLOAT64,
-           reinterpret_cast<const char*>(all[k].change.data())}));
+           reinterpret_cast<const char*>(all[k].change.data())});
       if (aggregator.settles() && layout.settle_every > 0 &&
           (k + 1) % layout.settle_every == 0) {
         aggregator.Settle();

@@ -1,4 +1,4 @@
-#include "server/round/step_coder.h"
+#include "server/aggregators/step_coder.h"
 
 #include <algorithm>
 #include <cstdint>
@@ -7,13 +7,18 @@
 #include "common/base/status_macros.h"
 
 namespace parley {
+namespace {
+
+constexpr char kResidualSection[] = "compress.residual";
+
+}  // namespace
 
 StepCoder::StepCoder(Codec codec)
     : codec_(std::move(codec)),
       previous_(codec_.spec().dtype(), codec_.spec().elements()),
       residual_(codec_.spec().dtype(), codec_.spec().elements()) {}
 
-void StepCoder::Remember(const ParameterVector& model) {
+void StepCoder::BeforeStep(const ParameterVector& model) {
   std::copy_n(model.data(), model.bytes(), previous_.data());
 }
 
@@ -29,7 +34,7 @@ void StepCoder::SubtractPrevious(ParameterVector& model) const {
   }
 }
 
-absl::StatusOr<std::string> StepCoder::Quantize(ParameterVector& model) {
+absl::StatusOr<std::string> StepCoder::AfterStep(ParameterVector& model) {
   if (model.dtype() == DType::kFloat32) {
     SubtractPrevious<float>(model);
   } else {
@@ -41,6 +46,14 @@ absl::StatusOr<std::string> StepCoder::Quantize(ParameterVector& model) {
   if (!coded.ok()) return coded;
   PARLEY_RETURN_IF_ERROR(codec_.Apply(*coded, &model));
   return coded;
+}
+
+void StepCoder::Save(std::vector<CheckpointSection>& sections) const {
+  sections.push_back({kResidualSection, &residual_});
+}
+
+absl::Status StepCoder::Restore(const CheckpointReader& checkpoint) {
+  return checkpoint.Read(kResidualSection, residual_);
 }
 
 }  // namespace parley

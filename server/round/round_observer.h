@@ -1,10 +1,9 @@
 // Watches the rounds of a run without deciding anything about them.
-#ifndef PARLEY_SERVER_OBSERVERS_ROUND_OBSERVER_H_
-#define PARLEY_SERVER_OBSERVERS_ROUND_OBSERVER_H_
+#ifndef PARLEY_SERVER_ROUND_ROUND_OBSERVER_H_
+#define PARLEY_SERVER_ROUND_ROUND_OBSERVER_H_
 
 #include <cstdint>
 #include <functional>
-#include <map>
 #include <memory>
 #include <string>
 #include <vector>
@@ -12,7 +11,6 @@
 #include "absl/status/status.h"
 #include "common/base/executor.h"
 #include "common/base/log.h"
-#include "common/files/safetensors.h"
 #include "common/model/parameters.h"
 #include "common/report/round_report.h"
 #include "parley/v1/admin.pb.h"
@@ -65,21 +63,8 @@ class RoundObserver {
   virtual void Cancel() {}
 };
 
-struct ObserverOptions {
-  const v1::RunConfig& config;
-  const ParameterSpec& spec;
-  std::string folder;  // Empty if the run has none.
-  FileNotes notes;     // For model files.
-  int64_t committed_rounds = 0;
-  std::map<std::string, double> next_values;  // Of the last committed round.
-  ParameterVector start;  // The first model, for diagnostics.direction_gap.
-  Executor* parallel = nullptr;
-};
-
-// Returns the observers that the run's configuration asks for.
-std::vector<std::unique_ptr<RoundObserver>> MakeObservers(
-    ObserverOptions options, ObserverHost* host);
+using Observers = std::vector<std::unique_ptr<RoundObserver>>;
 
 }  // namespace parley
 
-#endif  // PARLEY_SERVER_OBSERVERS_ROUND_OBSERVER_H_
+#endif  // PARLEY_SERVER_ROUND_ROUND_OBSERVER_H_

@@ -1,7 +1,9 @@
-#include "server/algorithms/totals.h"
+#include "server/round/totals.h"
 
+#include <algorithm>
 #include <utility>
 
+#include "common/analysis/direction.h"
 #include "common/report/round_report.h"
 
 namespace parley {
@@ -31,6 +33,31 @@ std::map<std::string, double> WeightedMeans(const v1::RoundCommitted& round,
   std::map<std::string, double> means;
   for (const auto& [name, sum] : sums) means[name] = sum.first / sum.second;
   return means;
+}
+
+std::optional<double> LogLossOf(const v1::RoundCommitted& round, bool uniform) {
+  std::vector<double> negated, weights;
+  double sum = 0;
+  for (const v1::TaskOutcome& outcome : round.outcomes()) {
+    if (outcome.kind() != v1::TRAIN || !outcome.counted()) continue;
+    const auto log_loss = outcome.scalars().find(kLogLoss);
+    if (log_loss == outcome.scalars().end()) continue;
+    negated.push_back(-log_loss->second);
+    weights.push_back(uniform ? 1 : outcome.weight());
+    sum += weights.back();
+  }
+  if (negated.empty()) return std::nullopt;
+  for (double& weight : weights) weight /= sum;
+  return LogLoss(MarginLoss::kExponential, negated, weights);
+}
+
+std::vector<std::string> CountedClients(const v1::RoundCommitted& round) {
+  std::vector<std::string> clients;
+  for (const v1::TaskOutcome& outcome : round.outcomes()) {
+    if (outcome.counted()) clients.push_back(outcome.client());
+  }
+  std::ranges::sort(clients);
+  return clients;
 }
 
 }  // namespace parley

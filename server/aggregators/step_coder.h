@@ -1,33 +1,32 @@
 // Restricts the model's changes to what wire.compress can send.
-#ifndef PARLEY_SERVER_ROUND_STEP_CODER_H_
-#define PARLEY_SERVER_ROUND_STEP_CODER_H_
+#ifndef PARLEY_SERVER_AGGREGATORS_STEP_CODER_H_
+#define PARLEY_SERVER_AGGREGATORS_STEP_CODER_H_
 
 #include <string>
+#include <vector>
 
 #include "absl/status/statusor.h"
 #include "common/model/parameters.h"
 #include "common/wire/codec.h"
+#include "server/aggregators/step_filter.h"
 
 namespace parley {
 
 // If aggregation would move the model x by d, the model moves by the decoded
 // step Q(d + e) instead, and the residual e becomes d + e - Q(d + e). Clients
 // that apply the coded steps therefore hold exactly the coordinator's model.
-// It keeps two vectors of the model's size. Thread-compatible.
-class StepCoder {
+// It keeps two vectors of the model's size.
+class StepCoder final : public StepFilter {
  public:
   explicit StepCoder(Codec codec);
 
-  // Call it before the model is changed.
-  void Remember(const ParameterVector& model);
+  void BeforeStep(const ParameterVector& model) override;
+  // Replaces the change since BeforeStep with the decoded step.
+  absl::StatusOr<std::string> AfterStep(ParameterVector& model) override;
 
-  // Replaces the change since Remember with the decoded step, and returns the
-  // coded step. If the change is too large to code, returns InvalidArgument,
-  // and the model and the residual are unspecified.
-  absl::StatusOr<std::string> Quantize(ParameterVector& model);
-
-  // The state that checkpoints hold.
-  ParameterVector& residual() { return residual_; }
+  // Checkpoints hold the residual.
+  void Save(std::vector<CheckpointSection>& sections) const override;
+  absl::Status Restore(const CheckpointReader& checkpoint) override;
 
  private:
   template <typename T>
@@ -40,4 +39,4 @@ class StepCoder {
 
 }  // namespace parley
 
-#endif  // PARLEY_SERVER_ROUND_STEP_CODER_H_
+#endif  // PARLEY_SERVER_AGGREGATORS_STEP_CODER_H_

@@ -1,0 +1,22 @@
+// Collects the answers of a phase that has no tensors.
+#ifndef PARLEY_SERVER_AGGREGATORS_ACCUMULATOR_H_
+#define PARLEY_SERVER_AGGREGATORS_ACCUMULATOR_H_
+
+#include "absl/status/status.h"
+#include "parley/v1/coordinator.pb.h"
+
+namespace parley {
+
+// The round program that owns an accumulator reads the result from it.
+class Accumulator {
+ public:
+  virtual ~Accumulator() = default;
+
+  // Adds an answer. Returns InvalidArgument and changes nothing if the answer
+  // is malformed.
+  virtual absl::Status Accumulate(const v1::UpdateReady& answer) = 0;
+};
+
+}  // namespace parley
+
+#endif  // PARLEY_SERVER_AGGREGATORS_ACCUMULATOR_H_

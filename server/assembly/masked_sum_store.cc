@@ -1,0 +1,25 @@
+#include "server/assembly/masked_sum_store.h"
+
+#include "server/store/sealed_sum_file.h"
+
+namespace parley {
+
+absl::Status MaskedSumStore::Seal(const v1::SealedSum& sum) {
+  return WriteSealedSum(folder_, sum, sum_.payloads(sum.payloads_size()),
+                        durable_);
+}
+
+absl::StatusOr<Tally> MaskedSumStore::Open(const effect::OpenSum& request) {
+  const v1::SealedSum& sum = request.sum;
+  if (request.stored && !sum.payloads().empty()) {
+    const auto file = FileReader::Open(SealedSumPath(folder_, sum));
+    const absl::Status read =
+        file.ok()
+            ? ReadSealedSum(**file, sum_.payloads(sum.payloads_size())).status()
+            : file.status();
+    if (!read.ok()) return absl::NotFoundError(read.message());
+  }
+  return sum_.Open(sum, request.shares);
+}
+
+}  // namespace parley

@@ -1,0 +1,56 @@
+#include "server/assembly/survey_run.h"
+
+#include <filesystem>
+#include <system_error>
+#include <utility>
+
+#include "common/base/status_macros.h"
+#include "common/config/run_queries.h"
+#include "common/config/run_text.h"
+#include "common/statistics/description_counts.h"
+#include "common/wire/checksum.h"
+#include "server/algorithms/description.h"
+#include "server/algorithms/secure/secure_program.h"
+#include "server/algorithms/survey.h"
+#include "server/assembly/masked_sum_store.h"
+#include "server/store/sealed_sum_file.h"
+
+namespace parley {
+
+absl::StatusOr<std::unique_ptr<SurveyDriver>> AssembleSurvey(
+    BasicDriverOptions options, SurveyDriver::OnSurveyed on_surveyed) {
+  SurveyDriver::Parts parts;
+  PARLEY_ASSIGN_OR_RETURN(parts.store,
+                          RunStore::Open({.folder = options.folder,
+                                          .config = options.config,
+                                          .resume = options.resume}));
+  RunStore& store = *parts.store;
+  RoundMachineOptions& machine = parts.machine;
+  if (DescribesOnly(options.config)) machine.finished = store.finished();
+  // An earlier attempt may have left a description.
+  if (options.config.has_describe() && machine.finished.empty()) {
+    std::error_code ignored;
+    std::filesystem::remove(store.Path(kDescriptionFile), ignored);
+  }
+  if (options.config.has_privacy()) {
+    // A survey that is repeated with the same settings keeps its id and sums.
+    machine.run_id = store.run_id();
+    machine.model_hash = Checksum(PrintRun(options.config));
+    for (v1::SealedSum& sum : ReadSealedSums(options.folder)) {
+      if (sum.round() != 0 || sum.subject() != machine.model_hash) continue;
+      machine.run_id = sum.run_id();
+      machine.sealed.push_back(std::move(sum));
+    }
+  }
+  parts.make_program = [](const v1::RunConfig& config, RoundContext* context) {
+    return WithSecureSums(
+        WithDescription(MakeSurveyProgram(config, context), config, context),
+        context);
+  };
+  parts.sums =
+      std::make_unique<MaskedSumStore>(options.folder, store.durable());
+  return SurveyDriver::Create(std::move(options), std::move(parts),
+                              std::move(on_surveyed));
+}
+
+}  // namespace parley
