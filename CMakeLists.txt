@@ -18,11 +18,8 @@ if(NOT CMAKE_BUILD_TYPE)
 endif()
 # -O2 and no -DNDEBUG: assertions stay.
 set(CMAKE_CXX_FLAGS_RELEASE "-O2")
-# What tests themselves compute is little: for them compiling counts.
-set(PARLEY_TEST_OPTIONS $<$<CONFIG:Release>:-O1>)
 if(PARLEY_SANITIZE)  # Optimizing instrumented code takes longer than it saves.
   set(CMAKE_CXX_FLAGS_RELEASE "-O1")
-  set(PARLEY_TEST_OPTIONS $<$<CONFIG:Release>:-O0>)
 endif()
 
 find_program(CCACHE ccache)
@@ -49,6 +46,9 @@ add_compile_options(-ffp-contract=off)
 add_compile_options(-fmacro-prefix-map=${PROJECT_SOURCE_DIR}/=)
 if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
   add_compile_options(-Wthread-safety -Werror=thread-safety)
+elseif(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+  # GCC is a tenth faster if it collects no garbage until it has allocated 1 GB.
+  add_compile_options(--param=ggc-min-heapsize=1048576)
 endif()
 if(PARLEY_SANITIZE)
   # Undefined behaviour would be printed and passed over without -fno-...-recover.
@@ -85,6 +85,7 @@ add_subdirectory(common)
 add_subdirectory(server)
 add_subdirectory(client)
 add_subdirectory(tools)
+include(cmake/compile_time.cmake)
 include(cmake/package.cmake)
 include(cmake/debian.cmake)
 if(NOT PARLEY_SANITIZE)

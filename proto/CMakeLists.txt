@@ -53,6 +53,11 @@ target_include_directories(parley_proto SYSTEM PUBLIC $<BUILD_INTERFACE:${out}>)
 target_link_libraries(parley_proto PUBLIC protobuf::libprotobuf)
 # Generated sources have names in common.
 set_target_properties(parley_proto PROPERTIES UNITY_BUILD OFF)
+target_precompile_headers(parley_proto PRIVATE ${PROJECT_SOURCE_DIR}/common/precompiled/protobuf.h)
+# No round reads or writes these messages.
+set(cold run admin event_file study decentralization access site survey fit description)
+list(TRANSFORM cold REPLACE ".+" "${out}/parley/v1/\\0.pb.cc")
+set_source_files_properties(${cold} PROPERTIES COMPILE_OPTIONS $<$<CONFIG:Release>:-O1>)
 
 # Exported models are files of somebody else's format.
 set(onnx ${out}/onnx/onnx.pb.cc ${out}/onnx/onnx.pb.h)

@@ -1,28 +1,55 @@
 find_package(GTest REQUIRED)
 include(tiers.cmake)
 
+# Most tests compute little themselves, and compile in half the time without optimization
+# and exceptions. Each set of options needs a precompiled header of its own.
+set(PARLEY_plain_test_OPTIONS -fno-exceptions $<$<CONFIG:Release>:-O0>)
+set(PARLEY_optimized_test_OPTIONS -fno-exceptions $<$<CONFIG:Release>:-O1>)
+file(CONFIGURE OUTPUT ${CMAKE_CURRENT_BINARY_DIR}/empty.cc CONTENT "")
+foreach(kind plain optimized)
+  set(target parley_precompiled_${kind}_tests)
+  add_library(${target} OBJECT EXCLUDE_FROM_ALL ${CMAKE_CURRENT_BINARY_DIR}/empty.cc)
+  target_link_libraries(${target} PRIVATE parley_proto GTest::gmock)
+  target_compile_options(${target} PRIVATE ${PARLEY_${kind}_test_OPTIONS})
+  target_precompile_headers(${target} PRIVATE
+    ${PROJECT_SOURCE_DIR}/common/precompiled/messages.h <gmock/gmock.h> <gtest/gtest.h>)
+endforeach()
+
+# parley_compile_as_test(TARGET [OPTIMIZED]): gives a target the options above. OPTIMIZED is for
+# test code that computes for seconds, and does not apply to builds with a sanitizer.
+function(parley_compile_as_test target)
+  set(kind plain)
+  if(OPTIMIZED IN_LIST ARGN AND NOT PARLEY_SANITIZE)
+    set(kind optimized)
+  endif()
+  target_compile_options(${target} PRIVATE ${PARLEY_${kind}_test_OPTIONS})
+  target_precompile_headers(${target} REUSE_FROM parley_precompiled_${kind}_tests)
+endfunction()
+
 # What runs under the thread sanitizer: gRPC itself is not instrumented.
 add_custom_target(tsan_tests)
 # The state machines' tests and the fault schedules, which have the label
 # `machines`. CI runs them under the address and undefined-behaviour sanitizers.
 add_custom_target(machine_tests)
 
-# parley_test(NAME SOURCES ... [APART ...] LIBS ... [TIMEOUT SECONDS] [TSAN] [MACHINES]): a
+# parley_test(NAME SOURCES ... [APART ...] LIBS ... [TIMEOUT SECONDS] [TSAN] [MACHINES] [OPTIMIZED]): a
 # GoogleTest program and its tests; TSAN and MACHINES make it one of those above. APART are
 # sources whose names clash with others' and that are compiled by themselves.
 # A test that takes a minute or more has a COST, its seconds: it begins first, so
 # that nobody waits for it alone. Timeouts are for machines that do more besides.
 function(parley_test name)
-  cmake_parse_arguments(arg "TSAN;MACHINES" "TIMEOUT" "SOURCES;APART;LIBS" ${ARGN})
+  cmake_parse_arguments(arg "TSAN;MACHINES;OPTIMIZED" "TIMEOUT" "SOURCES;APART;LIBS" ${ARGN})
   set_source_files_properties(${arg_APART} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
   list(APPEND arg_SOURCES ${arg_APART})
   if(NOT arg_TIMEOUT)
     set(arg_TIMEOUT 600)
   endif()
   add_executable(${name} ${arg_SOURCES})
-  target_compile_options(${name} PRIVATE ${PARLEY_TEST_OPTIONS})
+  if(arg_OPTIMIZED)
+    set(optimized OPTIMIZED)
+  endif()
+  parley_compile_as_test(${name} ${optimized})
   target_link_libraries(${name} PRIVATE ${arg_LIBS} GTest::gmock_main)
-  target_precompile_headers(${name} REUSE_FROM parley_precompiled_tests)
   add_test(NAME ${name} COMMAND ${name})
   set_tests_properties(${name} PROPERTIES TIMEOUT ${arg_TIMEOUT}
     ENVIRONMENT_MODIFICATION

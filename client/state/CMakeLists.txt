@@ -11,3 +11,4 @@ add_library(parley_client_state STATIC
 )
 target_link_libraries(parley_client_state PUBLIC
   parley_files parley_privacy parley_wire parley_model parley_base absl::status absl::statusor absl::strings)
+target_precompile_headers(parley_client_state REUSE_FROM parley_precompiled_messages)

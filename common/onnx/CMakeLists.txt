@@ -14,3 +14,4 @@ target_link_libraries(parley_onnx PUBLIC
 target_link_libraries(parley_onnx PRIVATE
   absl::flat_hash_map absl::flat_hash_set absl::str_format absl::strings parley_onnx_proto
   PkgConfig::XXHASH ${CMAKE_DL_LIBS})
+target_precompile_headers(parley_onnx REUSE_FROM parley_precompiled_common)

@@ -10,6 +10,22 @@ add_custom_command(
   DEPENDS embed_demo.cmake ${demo_paths}
   VERBATIM)
 
+# `parley run`, and what it shares with the other commands.
+add_library(parley_cli_run STATIC
+  fellow.cc
+  local_run.cc
+  progress.cc
+  run_command.cc
+  run_folder.cc
+  run_to_resume.cc
+  supervisor.cc
+)
+target_link_libraries(parley_cli_run PUBLIC
+  parley_sim_names parley_server_host parley_server_store parley_client_rpc parley_costs parley_report)
+target_precompile_headers(parley_cli_run REUSE_FROM parley_precompiled_rpc)
+add_executable(parley-run EXCLUDE_FROM_ALL run_main.cc)
+target_link_libraries(parley-run PRIVATE parley_cli_run)
+
 # All but main, so that tests can call it.
 add_library(parley_cli STATIC
   admin_target.cc
@@ -31,8 +47,6 @@ add_library(parley_cli STATIC
   evaluate_command.cc
   explain_command.cc
   explain_link.cc
-  fellow.cc
-  local_run.cc
   logs_command.cc
   ls_command.cc
   model_command.cc
@@ -43,16 +57,12 @@ add_library(parley_cli STATIC
   predictor.cc
   privacy_command.cc
   privacy_ledger.cc
-  progress.cc
   replay_command.cc
   report_command.cc
   rm_command.cc
   round_time.cc
-  run_command.cc
   run_files.cc
-  run_folder.cc
   run_request_text.cc
-  run_to_resume.cc
   simulate_command.cc
   sites_command.cc
   stop_command.cc
@@ -62,7 +72,6 @@ add_library(parley_cli STATIC
   study_implicit_bias.cc
   study_session.cc
   submit_command.cc
-  supervisor.cc
   topology_command.cc
   topology_text.cc
   unlabelled_rows.cc
@@ -79,7 +88,7 @@ add_library(parley_cli STATIC
 )
 set_source_files_properties(topology_command.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 target_link_libraries(parley_cli PUBLIC
-  parley_study parley_study_compare parley_study_cross_site parley_study_decentralization parley_sim parley_server_host parley_server_store parley_client_rpc parley_client_session parley_client_state parley_certs parley_costs parley_measures parley_prepare parley_report parley_files parley_topology
+  parley_cli_run parley_study parley_study_compare parley_study_cross_site parley_study_decentralization parley_sim parley_server_host parley_server_store parley_client_rpc parley_client_session parley_client_state parley_certs parley_costs parley_measures parley_prepare parley_report parley_files parley_topology
   parley_rpc parley_wire parley_model parley_proto parley_base)
 
 add_executable(parley main.cc)

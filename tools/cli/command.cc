@@ -9,7 +9,6 @@
 #include "absl/strings/str_format.h"
 #include "common/base/flags.h"
 #include "common/base/nearest.h"
-#include "common/base/visible_text.h"
 
 namespace parley {
 namespace {
@@ -112,11 +111,6 @@ int Dispatch(const char* program, absl::Span<const Command> commands,
   absl::StrAppend(&page, "\n", notes);
   std::fputs(page.c_str(), asked ? stdout : stderr);
   return asked ? kExitOk : kExitUsage;
-}
-
-int Complain(const absl::Status& status, int code) {
-  absl::FPrintF(stderr, "%s\n", VisibleText(status.message(), "\n"));
-  return code;
 }
 
 }  // namespace parley

@@ -3,7 +3,9 @@
 #define PARLEY_TOOLS_CLI_COMMAND_H_
 
 #include "absl/status/status.h"
+#include "absl/strings/str_format.h"
 #include "absl/types/span.h"
+#include "common/base/visible_text.h"
 
 namespace parley {
 
@@ -62,7 +64,10 @@ int Dispatch(const char* program, absl::Span<const Command> commands,
              const char* const* argv);
 
 // Says on standard error what went wrong, and returns `code`.
-int Complain(const absl::Status& status, int code = kExitFailed);
+inline int Complain(const absl::Status& status, int code = kExitFailed) {
+  absl::FPrintF(stderr, "%s\n", VisibleText(status.message(), "\n"));
+  return code;
+}
 
 }  // namespace parley
 

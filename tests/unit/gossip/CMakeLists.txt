@@ -1,8 +1,7 @@
 add_library(parley_test_gossip STATIC fault_bench.cc gossip_bench.cc)
 target_link_libraries(parley_test_gossip
   PUBLIC parley_sim_gossip parley_test_support)
-target_compile_options(parley_test_gossip PRIVATE ${PARLEY_TEST_OPTIONS})
-target_precompile_headers(parley_test_gossip REUSE_FROM parley_precompiled_tests)
+parley_compile_as_test(parley_test_gossip OPTIMIZED)
 
 # The two state machines by themselves. Whole networks of them take much longer.
 parley_test(gossip_machines_test MACHINES
@@ -10,7 +9,7 @@ parley_test(gossip_machines_test MACHINES
           pairwise_machine_end_test.cc pairwise_machine_links_test.cc pairwise_machine_test.cc
   LIBS parley_test_gossip)
 
-parley_test(gossip_test
+parley_test(gossip_test OPTIMIZED
   SOURCES algorithms_test.cc all_to_all_test.cc choco_test.cc churn_test.cc conservation_test.cc contraction_test.cc d2_test.cc
           death_test.cc epoch_time_test.cc epochs_test.cc exact_average_test.cc fault_modes.cc faults_test.cc finite_time_test.cc
           gossip_run_test.cc
