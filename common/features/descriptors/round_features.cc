@@ -13,9 +13,10 @@ static_assert(ReviewedForProperties(31));
 
 constexpr Claim kWaitsForCohort = {
     kSynchronousRounds, "it says how a round waits for its selected clients"};
-constexpr Claim kLeavesClientsOut = {kAllAnswers,
-                                     "this lets a round do without some"};
-constexpr Claim kSelectsSome = {kAllSelected, "this selects only some clients"};
+constexpr Claim kLeavesClientsOut = {
+    kAllAnswers, "this setting lets a round end without some of them"};
+constexpr Claim kSelectsSome = {kAllSelected,
+                                "this setting selects only some clients"};
 constexpr Claim kEndsEarly = {kUsableRounds, "it can end the run at any round"};
 constexpr Claim kPicksRound = {kUsableRounds,
                                "it picks the best of all rounds"};
@@ -84,7 +85,7 @@ void AddCohortFeatures(std::vector<Feature>& table) {
            {"cohort.deadline_seconds",
             [](Run r) { return r.cohort().deadline_seconds() > 0; }, "above 0"},
            {kWaitsForCohort},
-           {{kAllAnswers, "a deadline lets a round do without some",
+           {{kAllAnswers, "a deadline lets a round end without some of them",
              "remove it, or set cohort.too_few: FAIL", [](Run r) {
                return r.cohort().too_few() != v1::Cohort::FAIL;
              }}})});
