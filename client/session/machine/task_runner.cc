@@ -105,7 +105,7 @@ void TaskRunner::StartJob(v1::Task task) {
 }
 
 void TaskRunner::OnGrant(const v1::GrantUpload& grant) {
-  if (!IsCurrent(grant.task())) return;
+  if (!IsCurrent(grant.task()) || !job_->wanted) return;
   if (job_->stage == Stage::kFailed) return MaybeSendAnswer();
   if (job_->stage < Stage::kComputed) {
     return step_->Log(

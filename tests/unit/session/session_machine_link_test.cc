@@ -233,6 +233,15 @@ TEST_F(SessionMachineTest, AsksAgainForABrokenUpload) {
   EXPECT_THAT(Grant(1, 100), ElementsAre("upload from 100"));
 }
 
+TEST_F(SessionMachineTest, IgnoresGrantForTaskOfEarlierTerm) {
+  Train();
+  v1::ServerMessage grant;
+  *grant.mutable_grant_upload()->mutable_task() = Id(1);
+  ++term_;
+  Reconnect();
+  EXPECT_THAT(Receive(grant), IsEmpty());
+}
+
 TEST_F(SessionMachineTest, TakesAnewGrantBeforeItAsksAgain) {
   Train();
   Grant(1, 0);
