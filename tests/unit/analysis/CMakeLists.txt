@@ -1,4 +1,4 @@
-parley_test(analysis_test
+parley_test(analysis_test OPTIMIZED
   SOURCES centralized_descent_test.cc direction_spread_test.cc direction_test.cc
           exact_prox_test.cc implicit_bias_theory_test.cc least_squares_test.cc
           least_norm_test.cc liblinear_test.cc signed_rows_test.cc span_steps_test.cc

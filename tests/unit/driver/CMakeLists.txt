@@ -1,4 +1,4 @@
-parley_test(driver_test TSAN MACHINES
+parley_test(driver_test TSAN MACHINES OPTIMIZED
   SOURCES aggregator_contract_test.cc best_model_test.cc client_drift_test.cc fake_client.cc metric_watch_test.cc
           model_store_test.cc round_driver_files_test.cc round_driver_test.cc round_summary_test.cc run_log_test.cc
           status_board_test.cc work_lane_test.cc

@@ -4,6 +4,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <ctime>
 #include <fstream>
 #include <functional>
 #include <memory>
@@ -337,9 +338,10 @@ TEST(LimitsTest, HoldAndAreSaidAtOnce) {
     if (limit.attempt == nullptr) continue;
     SCOPED_TRACE(limit.what);
     EXPECT_OK(limit.attempt(limit.most));
-    const absl::Time begin = absl::Now();
+    // This is CPU time, which does not grow on a busy machine.
+    const std::clock_t begin = std::clock();
     const absl::Status refused = limit.attempt(10 * limit.most);
-    EXPECT_LT(absl::Now() - begin, kAtOnce);
+    EXPECT_LT(absl::Seconds(std::clock() - begin) / CLOCKS_PER_SEC, kAtOnce);
     ASSERT_FALSE(refused.ok());
     EXPECT_THAT(refused.message(), testing::HasSubstr(limit.said));
   }

@@ -278,6 +278,8 @@ TEST(Registry, RefusesClientsThatWouldPassOverPartsOfTheRunFile) {
   EXPECT_THAT(
       status(config, false),
       StatusIs(absl::StatusCode::kFailedPrecondition, "uses stop.auc,"));
+  config.clear_stop();
+  config.clear_checkpoints();
   config.mutable_data()->set_held_out_by_class(true);
   EXPECT_OK(status(config, true));
   EXPECT_THAT(status(config, false),

@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "server/algorithms/cohort_selector.h"
 #include "server/round/round_context.h"
 #include "tests/unit/round_machine/round_world.h"
 
@@ -54,7 +55,9 @@ TEST(Stall, TheCommandForANewRunGivesAValidCohort) {
   options.config = SmallRun(5);
   options.config.mutable_cohort()->set_min_to_continue(5);
   options.config.mutable_aggregation()->mutable_fed_buff()->set_size(2);
-  EXPECT_THAT(HowToStartAnew(RoundContext(options, {}), 2),
+  RoundContext context(options, {});
+  context.requirements = RequirementsOf(options.config);
+  EXPECT_THAT(HowToStartAnew(context, 2),
               HasSubstr("--set cohort.min=2 --set cohort.min_to_continue=2 "));
 }
 
