@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "common/base/status_macros.h"
+#include "server/registry/registry.h"
 #include "server/round/round_program.h"
 
 namespace parley {

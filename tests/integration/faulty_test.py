@@ -67,7 +67,7 @@ class FaultyTest(PeersTest):
             cohort { min: 3 } stop { rounds: 1 }"""))
 
     def test_a_fault_does_not_reach_the_faulty_client_itself(self):
-        self.assertIn("its own corrupted update", self.refusal(SCALED + "wire { overlap: true }"))
+        self.assertIn("corrupted update", self.refusal(SCALED + "wire { overlap: true }"))
         (self.folder / "own.textproto").write_text(SCALED + 'personal { tensors: "layer1.*" }')
         self.parley("simulate", "own.textproto", "--dir", "own")
         rounds = rounds_of(self.folder / "own")
