@@ -9,7 +9,9 @@ add_executable(play-schedules
   play_schedules.cc charges.cc eavesdropper.cc farm.cc farm_runs.cc
   farm_trainer.cc plain_rounds.cc schedule.cc virtual_network.cc
   virtual_process.cc)
-parley_compile_as_test(play-schedules OPTIMIZED)
+if(NOT PARLEY_SANITIZE)  # It computes for minutes, so sanitizer builds optimize it too.
+  parley_compile_as_test(play-schedules OPTIMIZED)
+endif()
 target_link_libraries(play-schedules PRIVATE GTest::gmock parley_sim parley_server_host)
 # ./check plays the first seeds, and CI continues from there.
 add_test(NAME faults.schedules COMMAND play-schedules --schedules 200)
