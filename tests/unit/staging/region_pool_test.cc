@@ -33,7 +33,7 @@ TEST(RegionPool, AnonymousMemoryStaysWithinTheBudget) {
   RegionPool pool({.memory_bytes = 8 * kMiB,
                    .disk_bytes = 64 * kMiB,
                    .folder = ::testing::TempDir()});
-  const uint64_t before = AnonymousMemory();
+  [[maybe_unused]] const uint64_t before = AnonymousMemory();
   std::vector<Region> regions;
   for (int i = 0; i < 16; ++i) {
     ASSERT_OK_AND_ASSIGN(Region region, pool.Take(4 * kMiB));
