@@ -72,7 +72,7 @@ def sources_of(build: str) -> list[Source]:
     return found
 
 
-def units_of(sources: Iterable[Source], folder: str) -> list[Unit]:
+def units_of(sources: Iterable[Source], folder: str, clang: str = "clang++") -> list[Unit]:
     """To read headers is most of the time that a source takes: what the build
     compiles together stays together, and what it has precompiled is precompiled
     for clang, in `folder`. clang-tidy looks for what that includes."""
@@ -82,7 +82,7 @@ def units_of(sources: Iterable[Source], folder: str) -> list[Unit]:
     headers = {unit[0].header: unit[0].header_flags for unit in units.values() if unit[0].header}
     precompiled = {header: f"{folder}/{i}.pch" for i, header in enumerate(headers)}
     at_once(lambda header: subprocess.run(
-        ["clang++", "-w", "-fpch-instantiate-templates", "-xc++-header", header,
+        [clang, "-w", "-fpch-instantiate-templates", "-xc++-header", header,
          "-o", precompiled[header], *headers[header]], check=True), headers)
     return [Unit("".join(f'#include "{source.path}"\n' for source in unit),
                  unit[0].flags + ([*unit[0].header_flags, "-include-pch",

@@ -25,6 +25,8 @@ import tempfile
 from clang_sources import ROOT, Source, Unit, at_once, sources_of, units_of
 
 SINCE = "6d9ac993a7b401bdb2dd13b879d16cdb0ae18388"
+# Earlier versions of clang-tidy also search the system's headers, which takes most of their time.
+TOOLS = {"clang-tidy": "clang-tidy-22", "clang-analyzer": "clang-tidy"}
 
 
 def git(*words: str) -> subprocess.CompletedProcess[str]:
@@ -71,7 +73,7 @@ def header_units(known: list[Source], checked: list[Source],
             for header in headers if header not in included]
 
 
-def clang_tidy(build: str, files: list[pathlib.Path], analyzer: bool) -> str:
+def clang_tidy(tool: str, build: str, files: list[pathlib.Path], analyzer: bool) -> str:
     """Checks each source in its unit of the build, and each header where it is included."""
     names = "|".join(re.escape(str(f)) for f in files)
     checks = "-bugprone-*,-performance-*" if analyzer else "-clang-analyzer-*"
@@ -81,14 +83,14 @@ def clang_tidy(build: str, files: list[pathlib.Path], analyzer: bool) -> str:
         return f"{build} does not compile {sorted(map(str, missing))}"
     sources += header_units(known, sources, [f for f in files if f.suffix == ".h"])
     with tempfile.TemporaryDirectory() as folder:
-        units = units_of(sources, folder)
+        units = units_of(sources, folder, tool.replace("clang-tidy", "clang++"))
 
         def check(item: tuple[int, Unit]) -> str:
             number, unit = item
             # A name by which the analyzer knows that what is included counts.
             main = pathlib.Path(folder, f"UnifiedSource{number}.cc")
             main.write_text(unit.text)
-            return complaints("clang-tidy", "--quiet", "--warnings-as-errors=*",
+            return complaints(tool, "--quiet", "--warnings-as-errors=*",
                               f"--config-file={ROOT}/.clang-tidy", f"--checks={checks}",
                               f"--header-filter=^({names})$", main, "--", *unit.flags)
 
@@ -97,15 +99,15 @@ def clang_tidy(build: str, files: list[pathlib.Path], analyzer: bool) -> str:
 
 def main() -> None:
     mode, build = sys.argv[1:]
-    tool = "clang-tidy" if mode == "clang-analyzer" else mode
+    tool = TOOLS.get(mode, mode)
     if shutil.which(tool) is None:
         sys.exit(f"{tool} is not there: apt install {tool}")
     files = [f for f in new_files()
              if f.suffix in ((".py",) if tool == "flake8" else (".cc", ".h"))]
     if not files:
         said = ""
-    elif tool == "clang-tidy":
-        said = clang_tidy(build, files, analyzer=mode == "clang-analyzer")
+    elif mode in TOOLS:
+        said = clang_tidy(tool, build, files, analyzer=mode == "clang-analyzer")
     elif tool == "clang-format":
         said = complaints(tool, "--dry-run", "--Werror", *files)
     else:  # faults, and the layout that the older files have

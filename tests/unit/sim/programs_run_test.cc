@@ -82,7 +82,7 @@ TEST(FedBuff, FollowsTheFormulaAndReplaysBitForBit) {
       for (const v1::CohortMember& member : round.counted) {
         Normal own;
         own.Add(parts[member.part()]);
-        const Eigen::Vector4d start = models[number - 1 - member.staleness()];
+        const Eigen::Vector4d& start = models[number - 1 - member.staleness()];
         Eigen::Vector4d w = start;
         for (int k = 0; k < 20; ++k)
           w -= 0.01 * (own.xx * w - own.xy) / own.rows;
