@@ -20,7 +20,7 @@ set_tests_properties(faults.schedules faults.private_schedules
   PROPERTIES TIMEOUT 1200 PROCESSORS 2 LABELS "machines;quick")
 add_test(NAME faults.schedules.more COMMAND play-schedules --seed 201 --schedules 800)
 set_tests_properties(faults.schedules.more
-  PROPERTIES TIMEOUT 1200 PROCESSORS 2 COST 50 LABELS machines)
+  PROPERTIES TIMEOUT 1200 PROCESSORS 2 COST 50)
 if(NOT PARLEY_SANITIZE)
   # With 1000 schedules, it also checks that faults have struck every step of a secure sum.
   add_test(NAME faults.private_schedules.more COMMAND play-schedules --private --seed 151)
