@@ -4,7 +4,7 @@ find_program(PROTOC protoc REQUIRED)
 find_program(GRPC_CPP_PLUGIN grpc_cpp_plugin REQUIRED)
 
 set(messages model run measures summary privacy coordinator peer admin journal event_file study
-    decentralization access site bridge ledger survey fit description)
+    decentralization access site bridge ledger survey fit description provenance row_history)
 set(services coordinator peer admin)
 set(out ${CMAKE_CURRENT_BINARY_DIR})
 
@@ -55,7 +55,8 @@ target_link_libraries(parley_proto PUBLIC protobuf::libprotobuf)
 set_target_properties(parley_proto PROPERTIES UNITY_BUILD OFF)
 target_precompile_headers(parley_proto PRIVATE ${PROJECT_SOURCE_DIR}/common/precompiled/protobuf.h)
 # No round reads or writes these messages.
-set(cold run admin event_file study decentralization access site survey fit description)
+set(cold run admin event_file study decentralization access site survey fit description provenance
+    row_history)
 list(TRANSFORM cold REPLACE ".+" "${out}/parley/v1/\\0.pb.cc")
 set_source_files_properties(${cold} PROPERTIES COMPILE_OPTIONS $<$<CONFIG:Release>:-O1>)
 

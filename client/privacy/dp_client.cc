@@ -110,6 +110,18 @@ void WarnOfUnpinnedSharers(const v1::Site& site) {
 }  // namespace
 
 absl::StatusOr<std::unique_ptr<DpClient>> DpClient::Create(PrivacySetup setup) {
+  std::optional<PrivacySetup> own = DatasetSetupOf(setup);
+  if (!own) return Open(std::move(setup));
+  if (!own->state_folder.empty()) {
+    PARLEY_RETURN_IF_ERROR(OfLedger(MakeFolders(own->state_folder)));
+  }
+  PARLEY_ASSIGN_OR_RETURN(auto client, Open(*std::move(own)));
+  setup.may_restart = false;  // The data set's ledger makes repeats free.
+  PARLEY_ASSIGN_OR_RETURN(client->site_, Open(std::move(setup)));
+  return client;
+}
+
+absl::StatusOr<std::unique_ptr<DpClient>> DpClient::Open(PrivacySetup setup) {
   Ledger::Options options = LedgerOptionsOf(setup);
   if (options.path.empty() && setup.site.has_max_epsilon()) {
     return OfLedger(absl::FailedPreconditionError(
@@ -141,8 +153,29 @@ absl::Status DpClient::ConfigureComposedSurvey(const v1::RunConfig& config) {
   return Admit(config, Stage::kComposedSurvey, "");
 }
 
+void DpClient::ReleaseBudget() {
+  hold_.reset();
+  if (site_) site_->ReleaseBudget();
+}
+
 absl::Status DpClient::Admit(const v1::RunConfig& config, Stage stage,
                              absl::string_view model_file) {
+  if (!site_) return AdmitOwn(config, stage, model_file);
+  request_.reset();
+  absl::Status status = site_->AdmitOwn(config, stage, model_file);
+  if (status.ok()) {
+    status = AdmitOwn(config, stage, model_file);
+    if (status.ok()) return status;
+    status = OfLedger({status.code(), absl::StrCat("for the data set \"",
+                                                   config.data().dataset(),
+                                                   "\", ", status.message())});
+  }
+  ReleaseBudget();
+  return status;
+}
+
+absl::Status DpClient::AdmitOwn(const v1::RunConfig& config, Stage stage,
+                                absl::string_view model_file) {
   request_.reset();
   absl::StatusOr<LedgerRequest> request = RequestOf(setup_, config, stage);
   if (!request.ok()) return Marked(request.status(), kOverLimitMark);
@@ -170,7 +203,8 @@ absl::Status DpClient::Admit(const v1::RunConfig& config, Stage stage,
 }
 
 int32_t DpClient::RenyiOrder() const {
-  if (!request_ || !setup_.site.has_max_epsilon()) return 0;
+  if (!request_) return 0;
+  if (!setup_.site.has_max_epsilon()) return site_ ? site_->RenyiOrder() : 0;
   const v1::LedgerBudget budget = LedgerOptionsOf(setup_).budget;
   const auto admission = ledger_->accounts().Admit(budget, *request_);
   if (!admission.ok()) return 0;
@@ -408,15 +442,30 @@ absl::Status DpClient::DrawAndCharge(std::string noise, v1::LedgerCharge charge,
     if (input != nullptr && *input->for_trainer.cancelled) {
       return absl::CancelledError("the task was cancelled");
     }
-    absl::StatusOr<Ledger::Outcome> outcome;
-    PARLEY_RETURN_IF_ERROR(OfLedger(WriteWhenThereIsRoom(
-        [&] {
-          outcome = ledger_->Charge(*request_, charge, absl::Now());
-          return outcome.status();
-        },
-        [input] { return input != nullptr && input->WaitForDiskSpace(); })));
-    if (*outcome != Ledger::Outcome::kNoiseUsed) return absl::OkStatus();
+    PARLEY_ASSIGN_OR_RETURN(Ledger::Outcome outcome, Charge(charge, input));
+    if (outcome == Ledger::Outcome::kNoiseUsed) continue;
+    // The site's ledger may know this noise from another secret, and then
+    // records the answer further down the chain. A repeat is charged too,
+    // because the client may have died between the two charges.
+    while (site_) {
+      PARLEY_ASSIGN_OR_RETURN(outcome, site_->Charge(charge, input));
+      if (outcome != Ledger::Outcome::kNoiseUsed) break;
+      charge.set_noise(Sha256(charge.noise()));
+    }
+    return absl::OkStatus();
   }
+}
+
+absl::StatusOr<Ledger::Outcome> DpClient::Charge(const v1::LedgerCharge& charge,
+                                                 const TaskInput* input) {
+  absl::StatusOr<Ledger::Outcome> outcome;
+  PARLEY_RETURN_IF_ERROR(OfLedger(WriteWhenThereIsRoom(
+      [&] {
+        outcome = ledger_->Charge(*request_, charge, absl::Now());
+        return outcome.status();
+      },
+      [input] { return input != nullptr && input->WaitForDiskSpace(); })));
+  return outcome;
 }
 
 }  // namespace parley

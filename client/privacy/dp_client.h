@@ -38,7 +38,8 @@ struct SurveyCounts {
 // Thread-compatible.
 class DpClient final : public TaskStage {
  public:
-  // Opens the site's ledger, and returns its errors.
+  // Opens the site's ledger and that of the run's data set, and returns their
+  // errors. Every answer is charged to both.
   static absl::StatusOr<std::unique_ptr<DpClient>> Create(PrivacySetup setup);
 
   // Call it before the other methods. `trainer` is null for a survey. Returns
@@ -54,7 +55,7 @@ class DpClient final : public TaskStage {
   int32_t RenyiOrder() const;
 
   // Stops setting the rest of the run's plan aside, until the next Configure.
-  void ReleaseBudget() { hold_.reset(); }
+  void ReleaseBudget();
 
   // Returns a noised answer that the ledger has recorded, and refuses the tasks
   // that the run's plan does not have. It runs the earlier stages only if it
@@ -74,8 +75,12 @@ class DpClient final : public TaskStage {
 
   DpClient(PrivacySetup setup, std::unique_ptr<Ledger> ledger);
 
+  static absl::StatusOr<std::unique_ptr<DpClient>> Open(PrivacySetup setup);
+
   absl::Status Admit(const v1::RunConfig& config, Stage stage,
                      absl::string_view model_file);
+  absl::Status AdmitOwn(const v1::RunConfig& config, Stage stage,
+                        absl::string_view model_file);
 
   absl::StatusOr<TaskOutput> TrainRows(TaskInput& input,
                                        const NoiseSharing& sharing);
@@ -96,6 +101,8 @@ class DpClient final : public TaskStage {
   // null in a survey.
   absl::Status DrawAndCharge(std::string noise, v1::LedgerCharge charge,
                              const TaskInput* input, Draw draw);
+  absl::StatusOr<Ledger::Outcome> Charge(const v1::LedgerCharge& charge,
+                                         const TaskInput* input);
   absl::StatusOr<Tally> ReleaseCounts(Transcript work, v1::LedgerCharge charge,
                                       const TaskInput* input,
                                       const GaussianMechanism& mechanism,
@@ -103,6 +110,8 @@ class DpClient final : public TaskStage {
 
   const PrivacySetup setup_;
   const std::unique_ptr<Ledger> ledger_;
+  // If `ledger_` is a data set's, this keeps the budget of the whole site.
+  std::unique_ptr<DpClient> site_;
   std::optional<LedgerRequest> request_;  // Once Configure has succeeded.
   std::unique_ptr<BudgetHold> hold_;      // Only if the site has a limit.
   DpPlan plan_;                           // It plans nothing in a survey.

@@ -107,6 +107,26 @@ Ledger::Options LedgerOptionsOf(const PrivacySetup& setup) {
   return options;
 }
 
+std::optional<PrivacySetup> DatasetSetupOf(const PrivacySetup& setup) {
+  if (setup.site.dataset().empty()) return std::nullopt;
+  const v1::SiteDataset& dataset = setup.site.dataset(0);
+  const v1::Site& limits = dataset.limits();
+  if (limits.ledger().empty() && setup.state_folder.empty()) {
+    return std::nullopt;
+  }
+  PrivacySetup own = setup;
+  own.site = limits;
+  *own.site.mutable_secure_sum() = setup.site.secure_sum();
+  if (setup.site.has_max_local_steps()) {
+    own.site.set_max_local_steps(setup.site.max_local_steps());
+  }
+  if (!setup.state_folder.empty()) {
+    absl::StrAppend(&own.state_folder, "/", kDatasetsFolder, "/",
+                    dataset.name());
+  }
+  return own;
+}
+
 absl::StatusOr<LedgerRequest> RequestOf(const PrivacySetup& setup,
                                         const v1::RunConfig& config,
                                         Stage stage) {

@@ -2,6 +2,7 @@
 #ifndef PARLEY_CLIENT_PRIVACY_DP_REQUEST_H_
 #define PARLEY_CLIENT_PRIVACY_DP_REQUEST_H_
 
+#include <optional>
 #include <string>
 
 #include "absl/status/statusor.h"
@@ -10,6 +11,9 @@
 #include "parley/v1/run.pb.h"
 
 namespace parley {
+
+// In a client's state folder. It has a state folder for each data set's ledger.
+inline constexpr char kDatasetsFolder[] = "datasets";
 
 // Says where the client's ledger is, and what limits it.
 Ledger::Options LedgerOptionsOf(const PrivacySetup& setup);
@@ -28,6 +32,10 @@ absl::StatusOr<LedgerRequest> RequestOf(const PrivacySetup& setup,
 // file, and all settings except those that a resumed run may change.
 std::string SettingsDigest(const PrivacySetup& setup, v1::RunConfig config,
                            absl::string_view model_file);
+
+// If the run is on a data set that has a ledger, returns `setup` with the data
+// set's budget and state folder instead of the site's.
+std::optional<PrivacySetup> DatasetSetupOf(const PrivacySetup& setup);
 
 }  // namespace parley
 

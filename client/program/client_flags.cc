@@ -13,6 +13,7 @@
 #include "absl/strings/strip.h"
 #include "client/program/site_flags.h"
 #include "client/session/abandoned_ledgers.h"
+#include "client/session/load_datasets.h"
 #include "client/session/site.h"
 #include "client/state/identity.h"
 #include "common/base/machine.h"
@@ -51,6 +52,9 @@ constexpr char kNotes[] =
     "run failed or was stopped, the client cannot take part in it, no\n"
     "coordinator was reachable for --max-offline seconds, or the final\n"
     "average of a gossip run failed; 2 usage error.\n";
+
+// No argument can have this value.
+constexpr absl::string_view kNoDataFlag("\0", 1);
 
 // "part:auto", "part:3", or data of one's own.
 absl::Status ReadData(const ClientProgram& program, absl::string_view data,
@@ -150,11 +154,22 @@ absl::Status ReadSettings(const ClientProgram& program, const std::string& data,
     return absl::InvalidArgumentError("--max-model-bytes must be >= 1");
   }
   PARLEY_RETURN_IF_ERROR(ReadLabels(labels, settings));
-  // A script has its own rows, so by default it asks for no partition.
-  if (settings->bridge != nullptr && data == program.default_data) {
+  const bool has_datasets = !settings->session.site.dataset().empty();
+  if (has_datasets && (settings->bridge != nullptr || !program.survey)) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        settings->site_file,
+        " offers data sets, but only parley-client can keep runs to their "
+        "columns, and only if it trains by itself; give this program a --site "
+        "file without dataset"));
+  }
+  const std::string& value = data == kNoDataFlag ? program.default_data : data;
+  // A script has its own rows, so by default it asks for no partition. With a
+  // partition, a run could name the file of a data set.
+  if ((settings->bridge != nullptr && value == program.default_data) ||
+      (has_datasets && data == kNoDataFlag && !settings->gossip.any())) {
     return absl::OkStatus();
   }
-  return ReadData(program, data, settings);
+  return ReadData(program, value, settings);
 }
 
 // Of it a client holds up to two copies, and its trainer about as many.
@@ -193,6 +208,20 @@ struct BridgeFlags {
 
 }  // namespace
 
+std::vector<std::string> DatasetWarnings(const ClientSettings& settings) {
+  const v1::Site& site = settings.session.site;
+  std::vector<std::string> warnings = {SeparateBudgetsWarning(
+      site, settings.session.wants_part || !settings.own_data.empty())};
+  if (settings.session.wants_part && !site.dataset().empty()) {
+    warnings.emplace_back(
+        "with --data part:..., a run may name the file of a data set in "
+        "data.train, and then neither its columns nor its limits apply; omit "
+        "--data to offer only the data sets");
+  }
+  std::erase(warnings, "");
+  return warnings;
+}
+
 FlagsText ClientHelpText(const ClientProgram& program) {
   return {.program = program.name,
           .arguments = "",
@@ -203,7 +232,7 @@ FlagsText ClientHelpText(const ClientProgram& program) {
 std::optional<int> ParseClientFlags(int argc, char** argv,
                                     const ClientProgram& program, Flags* flags,
                                     ClientSettings* settings) {
-  std::string data = program.default_data;
+  std::string data(kNoDataFlag);
   std::vector<std::string> labels;
   std::optional<double> max_offline;
   int64_t lookahead = kDefaultLookaheadBytes;
@@ -319,6 +348,9 @@ std::optional<int> ParseClientFlags(int argc, char** argv,
                       &session.name, &tls, &session.site);
   if (status.ok()) {
     status = ReadSettings(program, data, labels, max_offline, settings);
+  }
+  if (status.ok() && !settings->check) {
+    status = OpenDatasets(site.site, session.site);
   }
   if (status.ok()) {
     status = site.PrepareApprovals(settings->state, session.name, &session.site,

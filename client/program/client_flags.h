@@ -6,6 +6,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
@@ -47,6 +48,9 @@ struct ClientProgram {
       survey = {};
   bool has_bridge = false;  // whether it takes --bridge-fd
 };
+
+// Returns what could defeat the limits of the site's data sets.
+std::vector<std::string> DatasetWarnings(const ClientSettings& settings);
 
 FlagsText ClientHelpText(const ClientProgram& program);
 

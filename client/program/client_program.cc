@@ -24,8 +24,11 @@
 #include "client/rpc/coordinator_client.h"
 #include "client/session/client_runs.h"
 #include "client/session/config_trainer.h"
+#include "client/session/datasets.h"
+#include "client/session/row_guard.h"
 #include "client/session/survey_job.h"
 #include "client/state/identity.h"
+#include "client/state/row_history.h"
 #include "common/base/clock.h"
 #include "common/base/data_root.h"
 #include "common/base/executor.h"
@@ -47,6 +50,12 @@ namespace parley {
 namespace {
 
 constexpr char kBuiltinName[] = "parley-client";
+
+std::shared_ptr<RowHistory> RowHistoryOf(const ClientSettings& settings) {
+  return std::make_shared<RowHistory>(
+      RowHistoryPath(settings.state, settings.site_file));
+}
+
 absl::Status Run(const ClientProgram& program, ClientSettings settings,
                  StopSignals* signals, ServiceManager* manager) {
   const std::string& state = settings.state;
@@ -58,9 +67,13 @@ absl::Status Run(const ClientProgram& program, ClientSettings settings,
   }
   PARLEY_ASSIGN_OR_RETURN(settings.session.name,
                           ClientName(settings.session.name, state));
+  for (const std::string& warning : DatasetWarnings(settings)) {
+    LogWarning(warning);
+  }
   settings.session.state_folder = state;
   settings.session.save_model = settings.peer.save_model;
   settings.session.own_data = settings.own_data;
+  settings.session.row_history = RowHistoryOf(settings);
   settings.session.identity = MakeTlsIdentity(settings.dial.security.tls);
   LastSaid said;
   settings.session.log = said.log();
@@ -131,16 +144,27 @@ int GossipMain(const ClientProgram& program, const ClientSettings& settings,
   if (!part.ok()) return flags.UsageError(part.status());
   part->dial = settings.dial;
   part->max_model_bytes = settings.session.max_model_bytes;
-  part->site = settings.session.site;
-  part->own_data = settings.own_data;
+  absl::StatusOr<RunData> data =
+      DataForRun(settings.session.site, settings.own_data, part->config);
+  if (!data.ok()) return flags.UsageError(data.status());
+  part->site = data->site;
+  part->own_data = data->spec;
+  const auto factory = [&, make = program.factory(settings)](
+                           const v1::RunConfig& config,
+                           std::optional<int32_t> data_part)
+      -> absl::StatusOr<std::unique_ptr<Trainer>> {
+    RowGuard guard(RowHistoryOf(settings));
+    PARLEY_RETURN_IF_ERROR(
+        guard.Admit(*data, config, RowReader::kTrainer, "").status());
+    return make(config, data_part);
+  };
   StopSignals signals;     // before there are threads
   ServiceManager manager;  // likewise
   absl::Status status =
       settings.log.empty() ? absl::OkStatus() : LogToFile(settings.log);
   const CertificateWatch certificates(settings.dial.security.tls);
   if (status.ok()) {
-    status = RunGossipPeer(*std::move(part), program.factory(settings),
-                           &signals, &manager);
+    status = RunGossipPeer(*std::move(part), factory, &signals, &manager);
   }
   return Finish(status, settings.bridge.get());
 }
@@ -217,9 +241,13 @@ int BuiltinClientMain(int argc, char** argv) {
                };
          }
          return [own_data = settings.own_data, name = settings.session.name,
-                 only = settings.session.evaluate_only](
-                    const v1::RunConfig& config, std::optional<int32_t> part) {
-           return MakeConfigTrainer(config, part, own_data, only, name);
+                 only = settings.session.evaluate_only,
+                 site = settings.session.site](const v1::RunConfig& config,
+                                               std::optional<int32_t> part)
+                    -> absl::StatusOr<std::unique_ptr<Trainer>> {
+           PARLEY_ASSIGN_OR_RETURN(const RunData data,
+                                   DataForRun(site, own_data, config));
+           return MakeConfigTrainer(config, part, data.spec, only, name);
          };
        },
        .survey = AnswerSurveysFrom,

@@ -336,7 +336,7 @@ absl::StatusOr<GossipPart> ReadGossipPart(const GossipFlags& flags,
   PARLEY_RETURN_IF_ERROR(
       MatchEarlierModel(ReadEarlierModel(run.config.start()), &part.config));
   part.written = PrintWritten(run);
-  if (own_data) {
+  if (own_data || !part.config.data().dataset().empty()) {
     StateFacts(StatedFacts(part.config.model()), &part.config);
     return part;
   }

@@ -2,6 +2,7 @@
 
 #include <unistd.h>
 
+#include <algorithm>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -45,7 +46,10 @@ void SiteFlags::AddLimitsTo(Flags* flags) {
              "submitters: [\"alice\", \"*.lab.example\"]\n"
              "approval {}  # see `parley approve`\n"
              "max_megabits_per_second: 20\n"
-             "hours { days: \"mon-fri\" from: \"19:00\" to: \"7:00\" }");
+             "hours { days: \"mon-fri\" from: \"19:00\" to: \"7:00\" }\n"
+             "dataset { name: \"cohort\" data: \"csv:cohort.csv\"\n"
+             "  columns: [\"age\", \"died\"] limits { min_rows: 30 } }\n"
+             "With data sets, --data has no default.");
 }
 
 void SiteFlags::AddTlsTo(Flags* flags, TlsFiles* tls) {
@@ -75,16 +79,20 @@ absl::Status SiteFlags::Apply(std::vector<std::string>* servers,
   if (servers == nullptr && ReviewsRuns(*limits)) {
     return absl::InvalidArgumentError(absl::StrCat(
         site,
-        " sets submitters, approval or hours, which cannot be combined with "
-        "--gossip: without a coordinator, a run has no submitter, and starts "
-        "when you start its peers"));
+        " sets submitters, approval, hours or similar_rows: HOLD, which cannot "
+        "be combined with --gossip: without a coordinator, a run has no "
+        "submitter, and starts when you start its peers"));
   }
   SetBandwidthCap(MaxBytesPerSecond(*limits));
   if (!tls->crl.empty() && tls->ca.empty() && kit.empty()) {
     return absl::InvalidArgumentError("--tls-crl requires --tls-ca or --kit");
   }
-  if (!limits->secure_sum().sites().empty() && tls->cert.empty() &&
-      kit.empty()) {
+  const auto pins = [](const v1::Site& of) {
+    return !of.secure_sum().sites().empty();
+  };
+  if ((pins(*limits) || std::ranges::any_of(limits->dataset(), pins,
+                                            &v1::SiteDataset::limits)) &&
+      tls->cert.empty() && kit.empty()) {
     return absl::InvalidArgumentError(absl::StrCat(
         site,
         " pins other sites' keys in secure_sum.sites, which requires a "
@@ -114,8 +122,25 @@ absl::Status SiteFlags::PrepareApprovals(const std::string& state,
                                          const std::string& name,
                                          v1::Site* limits,
                                          bool check_only) const {
-  if (!limits->has_approval()) return absl::OkStatus();
-  std::string& folder = *limits->mutable_approval()->mutable_folder();
+  if (!limits->has_approval()) {
+    for (v1::SiteDataset& dataset : *limits->mutable_dataset()) {
+      if (state.empty() && dataset.limits().has_approval()) {
+        return absl::InvalidArgumentError(absl::StrCat(
+            site, " sets approval for the data set \"", dataset.name(),
+            "\", which must outlast a restart: use --state DIR"));
+      }
+      PARLEY_RETURN_IF_ERROR(
+          PrepareApprovals(state, name, dataset.mutable_limits(), check_only));
+    }
+    if (limits->similar_rows() != v1::Site::HOLD) return absl::OkStatus();
+    if (state.empty()) {
+      return absl::InvalidArgumentError(
+          absl::StrCat(site,
+                       " sets similar_rows: HOLD, whose approvals must outlast "
+                       "a restart: use --state DIR"));
+    }
+  }
+  std::string folder = limits->approval().folder();
   if (state.empty() && (folder.empty() || name.empty())) {
     return absl::InvalidArgumentError(absl::StrCat(
         site,
@@ -123,6 +148,7 @@ absl::Status SiteFlags::PrepareApprovals(const std::string& state,
         "else set approval.folder and use --name"));
   }
   if (folder.empty()) folder = absl::StrCat(state, "/", kApprovalsFolder);
+  if (limits->has_approval()) limits->mutable_approval()->set_folder(folder);
   if (check_only) return absl::OkStatus();
   PARLEY_RETURN_IF_ERROR(MakeFolders(folder));
   if (access(folder.c_str(), R_OK | W_OK | X_OK) == 0) return absl::OkStatus();

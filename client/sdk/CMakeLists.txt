@@ -1,6 +1,7 @@
 add_library(parley_client_sdk STATIC
   builtin_trainer.cc
   dp_sgd.cc
+  exact_derivatives.cc
   local_method.cc
   units.cc
 )

@@ -139,13 +139,18 @@ absl::StatusOr<std::unique_ptr<Trainer>> MakeBuiltinTrainer(
     return absl::InvalidArgumentError("this client has no rows to train on");
   }
   if (options.evaluate_on_train) options.held_out = options.train;
+  const int64_t auxiliary = options.newton ? options.newton->auxiliary() : 0;
   for (const Dataset<T>* data : {&options.train, &options.held_out}) {
     if (data->rows() == 0) continue;
-    if (data->features() != options.model->features()) {
+    if (auxiliary > 0 && data == &options.train &&
+        data->features() == options.model->features() + auxiliary) {
+      continue;  // These rows are from a CSV file, and never reach the model.
+    }
+    if (auxiliary > 0 || data->features() != options.model->features()) {
       return absl::InvalidArgumentError(
           absl::StrCat("this client's data has ", data->features(),
                        " features, but the run's model expects ",
-                       options.model->features()));
+                       options.model->features() + auxiliary));
     }
     const absl::Status fits = options.model->CheckInputs(data->All());
     if (!fits.ok() && !absl::IsInvalidArgument(fits)) return fits;

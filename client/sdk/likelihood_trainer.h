@@ -2,10 +2,9 @@
 #ifndef PARLEY_CLIENT_SDK_LIKELIHOOD_TRAINER_H_
 #define PARLEY_CLIENT_SDK_LIKELIHOOD_TRAINER_H_
 
-#include <cstdint>
-
 #include "absl/types/span.h"
 #include "common/statistics/derivatives.h"
+#include "parley/v1/fit.pb.h"
 
 namespace parley {
 
@@ -15,10 +14,14 @@ class LikelihoodTrainer {
   virtual ~LikelihoodTrainer() = default;
 
   virtual const FitShape& shape() const = 0;
-  virtual int64_t rows() const = 0;  // For training.
+  // Returns the number of training rows. With weights w, this is their
+  // effective number (Σw)²/Σw² (Kish 1965), to which a tiny weight adds little.
+  virtual double rows() const = 0;
 
-  // `coefficients` has one number for each of the shape's terms.
-  virtual Derivatives Differentiate(absl::Span<const double> coefficients) = 0;
+  // As Likelihood::At and Likelihood::ValueAt.
+  virtual Derivatives Differentiate(absl::Span<const double> coefficients,
+                                    v1::FitRequest::Kind kind) = 0;
+  virtual Derivatives ValueAt(absl::Span<const double> coefficients) = 0;
 };
 
 }  // namespace parley

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "client/sdk/likelihood_trainer.h"
+#include "client/sdk/exact_derivatives.h"
 #include "common/analysis/direction.h"
 #include "common/analysis/margin_descent.h"
 #include "common/analysis/signed_rows.h"
@@ -17,7 +17,6 @@
 #include "common/base/random.h"
 #include "common/base/status_macros.h"
 #include "common/kernels/kernels.h"
-#include "common/statistics/likelihood.h"
 
 namespace parley {
 namespace {
@@ -209,37 +208,6 @@ class ProxSolve final : public LocalMethod<double> {
   ExactProx prox_;
 };
 
-// Takes no steps: the coordinator does, from the derivatives.
-class ExactDerivatives final : public LocalMethod<double>,
-                               private LikelihoodTrainer {
- public:
-  ExactDerivatives(const FitShape& shape, Dataset<double> rows)
-      : shape_(shape),
-        rows_(std::move(rows)),
-        likelihood_(shape, rows_.All()) {}
-
-  absl::StatusOr<TrainResult> Train(const TrainTask&,
-                                    absl::Span<double>) override {
-    return absl::FailedPreconditionError(
-        "the run sets local.newton, so this client does not train a model by "
-        "itself");
-  }
-  LikelihoodTrainer* AsLikelihood() override { return this; }
-
- private:
-  const FitShape& shape() const override { return shape_; }
-  int64_t rows() const override { return rows_.rows(); }
-  Derivatives Differentiate(absl::Span<const double> coefficients) override {
-    Derivatives derivatives = likelihood_.At(coefficients);
-    derivatives.imputed_rows = std::ranges::count(rows_.imputed(), 1);
-    return derivatives;
-  }
-
-  const FitShape shape_;
-  const Dataset<double> rows_;
-  Likelihood likelihood_;
-};
-
 }  // namespace
 
 template <typename T>
@@ -285,7 +253,7 @@ absl::StatusOr<std::unique_ptr<LocalMethod<float>>> MakeLocalMethod(
 absl::StatusOr<std::unique_ptr<LocalMethod<double>>> MakeLocalMethod(
     const BuiltinTrainerOptions<double>& options) {
   if (options.newton) {
-    return std::make_unique<ExactDerivatives>(*options.newton, options.train);
+    return MakeExactDerivatives(*options.newton, options.train);
   }
   std::optional<SignedRows> rows;
   if (options.exact_prox || options.margin_loss) {

@@ -2,7 +2,9 @@ add_library(parley_client_session STATIC
   abandoned_ledgers.cc
   client_runs.cc
   config_trainer.cc
+  datasets.cc
   discretion.cc
+  load_datasets.cc
   load_site.cc
   machine/coordinator_link.cc
   machine/join_request.cc
@@ -23,6 +25,8 @@ add_library(parley_client_session STATIC
   personal_setup.cc
   session_driver.cc
   requested_files.cc
+  row_census.cc
+  row_guard.cc
   session_setup.cc
   site.cc
   site_hours.cc

@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <system_error>
 
+#include "absl/strings/str_cat.h"
 #include "client/privacy/dp_request.h"
 #include "client/session/site.h"
 #include "client/state/ledger.h"
@@ -19,6 +20,14 @@ int64_t LastChargeTime(const LedgerAccounts& accounts) {
     last = std::max(last, account.last_seconds);
   }
   return last;
+}
+
+bool UsesLedger(const v1::Site& site, const std::string& ledger) {
+  std::error_code error;
+  return std::filesystem::equivalent(ledger, site.ledger(), error) ||
+         std::ranges::any_of(site.dataset(), [&](const auto& dataset) {
+           return UsesLedger(dataset.limits(), ledger);
+         });
 }
 
 }  // namespace
@@ -49,8 +58,7 @@ std::vector<std::string> FindAbandonedLedgers(const std::string& site_file,
     std::erase_if(ledgers, [&](const std::string& ledger) {
       return other.ok() &&
              !std::filesystem::equivalent(file, site_file, error) &&
-             (ledger == file + kLedgerSuffix ||
-              std::filesystem::equivalent(ledger, other->ledger(), error));
+             (ledger == file + kLedgerSuffix || UsesLedger(*other, ledger));
     });
   }
   const absl::StatusOr<LedgerAccounts> own = Ledger::Read(site.ledger());
@@ -73,6 +81,32 @@ absl::Status AdoptAbandonedLedgers(const std::string& site_file,
   options.earlier = FindAbandonedLedgers(site_file, site);
   return options.earlier.empty() ? absl::OkStatus()
                                  : Ledger::Open(std::move(options)).status();
+}
+
+absl::Status CheckNotRenamed(const std::string& site_file, const v1::Site& site,
+                             const v1::SiteDataset& dataset) {
+  std::error_code error;
+  if (!dataset.limits().has_max_epsilon() ||
+      std::filesystem::exists(dataset.limits().ledger(), error)) {
+    return absl::OkStatus();
+  }
+  const std::string prefix =
+      std::filesystem::path(site_file).filename().string() + ".";
+  for (const std::string& ledger :
+       FindAbandonedLedgers(site_file, dataset.limits())) {
+    const std::string name = std::filesystem::path(ledger).stem();
+    if (UsesLedger(site, ledger) ||
+        !(name.starts_with(prefix) || name.ends_with("." + dataset.name()))) {
+      continue;
+    }
+    return absl::FailedPreconditionError(absl::StrCat(
+        "its budget would start anew, although no data set uses the privacy "
+        "ledger ",
+        ledger,
+        " any more; if that ledger covers the same people, name it in "
+        "limits.ledger, or else move it to another folder"));
+  }
+  return absl::OkStatus();
 }
 
 }  // namespace parley

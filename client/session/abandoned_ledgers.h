@@ -21,6 +21,12 @@ std::vector<std::string> FindAbandonedLedgers(const std::string& site_file,
 absl::Status AdoptAbandonedLedgers(const std::string& site_file,
                                    const v1::Site& site);
 
+// Returns FailedPrecondition if the budget of a data set would start anew
+// beside a ledger that it seems to have had before it or the site's file was
+// renamed.
+absl::Status CheckNotRenamed(const std::string& site_file, const v1::Site& site,
+                             const v1::SiteDataset& dataset);
+
 }  // namespace parley
 
 #endif  // PARLEY_CLIENT_SESSION_ABANDONED_LEDGERS_H_

@@ -1,9 +1,12 @@
 #include "client/session/config_trainer.h"
 
 #include <utility>
+#include <vector>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/log.h"
+#include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/config/dp_target.h"
 #include "common/config/local_options.h"
@@ -16,11 +19,46 @@
 #include "common/setup/build.h"
 #include "common/setup/layout_check.h"
 #include "common/setup/own_data.h"
+#include "common/setup/question.h"
 #include "common/statistics/fit_design.h"
+#include "common/statistics/fit_options.h"
 #include "common/survey/data_warnings.h"
 
 namespace parley {
 namespace {
+
+// For a client that has no rows in a run that protects whole clients. Failing
+// at once would reveal that, but a failure to train yields an update of only
+// noise.
+class TrainerWithoutRows final : public Trainer {
+ public:
+  explicit TrainerWithoutRows(int64_t steps) : steps_(steps) {}
+
+  // As with rows, so that max_local_steps applies alike.
+  int64_t PlannedSteps() const override { return steps_; }
+  absl::StatusOr<TrainResult> Train(const TrainTask&,
+                                    ParameterVector&) override {
+    return absl::FailedPreconditionError("the run selects no rows");
+  }
+  absl::StatusOr<TrainResult> Evaluate(const TrainTask&,
+                                       const ParameterVector&) override {
+    return absl::UnimplementedError("the run selects no rows");
+  }
+
+ private:
+  const int64_t steps_;
+};
+
+// Returns the rows whose features the model can take, such as valid token IDs.
+template <typename T>
+Dataset<T> RowsThatFit(const Model<T>& model, Dataset<T> rows) {
+  if (rows.rows() == 0 || model.CheckInputs(rows.All()).ok()) return rows;
+  std::vector<int64_t> kept;
+  for (int64_t i = 0; i < rows.rows(); ++i) {
+    if (model.CheckInputs(rows.Slice(i, i + 1).All()).ok()) kept.push_back(i);
+  }
+  return rows.Select(kept);
+}
 
 // `own`: the client's, whose classes nobody else counts.
 template <typename T>
@@ -28,6 +66,15 @@ absl::StatusOr<std::unique_ptr<Trainer>> MakeFor(const v1::RunConfig& config,
                                                  PartData<T> data, bool own) {
   PARLEY_ASSIGN_OR_RETURN(BuiltinTrainerOptions<T> options,
                           BuiltinOptionsOf<T>(config));
+  // A failure would reveal something about the rows that the run selects.
+  if (own && config.privacy().has_dp() && HasQuestion(config.data())) {
+    data.train = RowsThatFit(*options.model, std::move(data.train));
+    data.held_out = RowsThatFit(*options.model, std::move(data.held_out));
+    if (!ProtectsRows(config) &&
+        (data.train.rows() == 0 || !options.model->HasLoss(data.train.All()))) {
+      return std::make_unique<TrainerWithoutRows>(options.solver.steps);
+    }
+  }
   options.train = std::move(data.train);
   options.held_out = std::move(data.held_out);
   if (own && HasClassWeights(config.local())) {
@@ -65,17 +112,26 @@ absl::StatusOr<std::unique_ptr<Trainer>> Make(const v1::RunConfig& config,
     PARLEY_ASSIGN_OR_RETURN(PartData<T> data, LoadPart<T>(config, *part));
     return MakeFor<T>(config, std::move(data), /*own=*/false);
   }
+  // The options may name hidden columns, so errors show only a data set's name,
+  // or quote --data, which keeps it from being sent to the coordinator.
+  const std::string& dataset = config.data().dataset();
+  const bool hides = absl::StrContains(own_data, "ignore") ||
+                     absl::StrContains(own_data, "use=");
+  const std::string label =
+      dataset.empty()
+          ? absl::StrCat("--data ", hides ? QuoteValue(own_data) : own_data,
+                         ": ")
+          : absl::StrCat("data set \"", dataset, "\": ");
   absl::StatusOr<PartData<T>> data = LoadOwn<T>(own_data, config);
   if (!data.ok()) {
-    return absl::Status(
-        data.status().code(),
-        absl::StrCat("--data ", own_data, ": ", data.status().message()));
+    return absl::Status(data.status().code(),
+                        absl::StrCat(label, data.status().message()));
   }
   const absl::Status order = CheckOwnColumnOrder(config, own_data);
   // Only a warning: a run that Parley 0.2 began must continue in this order.
-  if (!order.ok()) LogWarning("--data ", own_data, ": ", order.message());
+  if (!order.ok()) LogWarning(label, order.message());
   for (const std::string& warning : OwnDataWarnings(own_data, config)) {
-    LogWarning("--data ", own_data, ": ", warning);
+    LogWarning(label, warning);
   }
   return MakeFor<T>(config, *std::move(data), /*own=*/true);
 }
@@ -112,7 +168,11 @@ absl::StatusOr<BuiltinTrainerOptions<T>> BuiltinOptionsOf(
   }
   options.ditto = config.personal().has_ditto();
   options.exact_prox = ExactProxOptionsOf(config.local());
-  if (FitsExactly(config)) options.newton = FitShapeOf(config);
+  if (FitsExactly(config)) {
+    options.newton = FitShapeOf(config);
+  } else {
+    PARLEY_RETURN_IF_ERROR(CheckEvaluable(config));
+  }
   options.margin_loss = MarginLossOf(config);
   options.loss_normalised = config.local().step_size().has_loss_normalised();
   options.solver = SolverOptionsOf(config.local());

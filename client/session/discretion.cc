@@ -30,7 +30,10 @@ size_t FindOpening(absl::string_view text, size_t at) {
 size_t FindClosing(absl::string_view text, size_t at) {
   while ((at = text.find('\'', at)) != text.npos) {
     const bool doubled = text.substr(at, 2) == "''";
-    if (!doubled && !IsWordAt(text, at + 1)) return at;
+    // A name from the run file may have a stray quote, which must not be closed
+    // by the one that opens a value.
+    const bool opens = text[at - 1] == ' ' || text[at - 1] == '(';
+    if (!doubled && !opens && !IsWordAt(text, at + 1)) return at;
     at += doubled ? 2 : 1;
   }
   return text.size();

@@ -5,10 +5,12 @@
 #include <map>
 #include <set>
 #include <system_error>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/strip.h"
+#include "client/session/load_datasets.h"
 #include "client/session/site.h"
 #include "client/session/site_hours.h"
 #include "client/state/identity.h"
@@ -106,7 +108,7 @@ void CheckSiteBudget(const v1::Site& site, Complaints& complaints) {
   }
 }
 
-// `path` is that of the site's file.
+// `path` is that of the site's file, followed by ".NAME" for a data set.
 absl::Status ResolveBudget(const std::string& path, v1::Site* site) {
   if (site->has_max_epsilon() && !site->has_delta()) {
     site->set_delta(kDefaultSiteDelta);
@@ -183,7 +185,45 @@ std::vector<Problem> CheckSite(const v1::Site& site) {
   const TrainingHours hours(site, &complaints);
   CheckSiteSecureSum(site.secure_sum(), complaints);
   CheckSiteBudget(site, complaints);
+  CheckSiteDatasets(site, complaints);
+  for (int i = 0; i < site.dataset_size(); ++i) {
+    for (Problem problem : CheckSite(site.dataset(i).limits())) {
+      problem.path.insert(0, absl::StrCat("dataset[", i, "].limits."));
+      problems.push_back(std::move(problem));
+    }
+  }
   return problems;
+}
+
+absl::Status ResolveDatasets(const std::string& path, v1::Site& site) {
+  const auto normal = [](const std::string& file) {
+    std::error_code ignored;
+    return std::filesystem::weakly_canonical(file, ignored).string();
+  };
+  std::error_code ignored;
+  const std::string folder =
+      std::filesystem::absolute(path, ignored).parent_path().lexically_normal();
+  std::map<std::string, const v1::Site*> users;  // By their ledger.
+  if (!site.ledger().empty()) users[normal(site.ledger())] = &site;
+  for (v1::SiteDataset& dataset : *site.mutable_dataset()) {
+    dataset.set_data(SpecInFolder(dataset.data(), folder));
+    v1::Site& limits = *dataset.mutable_limits();
+    PARLEY_RETURN_IF_ERROR(ResolveBudget(path + "." + dataset.name(), &limits));
+    if (limits.ledger().empty()) continue;
+    const v1::Site& first =
+        *users.emplace(normal(limits.ledger()), &limits).first->second;
+    if (&first == &site || first.max_epsilon() != limits.max_epsilon() ||
+        first.delta() != limits.delta() ||
+        first.unit_column() != limits.unit_column()) {
+      return absl::InvalidArgumentError(absl::StrCat(
+          path, ": the data set \"", dataset.name(), "\" has the ledger ",
+          limits.ledger(),
+          " of another budget; only data sets with the same max_epsilon, delta "
+          "and unit_column may share a ledger"));
+    }
+    limits.set_ledger(first.ledger());
+  }
+  return absl::OkStatus();
 }
 
 }  // namespace
@@ -199,6 +239,7 @@ absl::StatusOr<v1::Site> LoadSite(const std::string& path) {
   for (const Problem& problem : CheckSite(site)) errors.AddProblem(problem);
   PARLEY_RETURN_IF_ERROR(errors.ToStatus());
   PARLEY_RETURN_IF_ERROR(ResolveBudget(path, &site));
+  PARLEY_RETURN_IF_ERROR(ResolveDatasets(path, site));
   if (const std::string& folder = site.approval().folder(); !folder.empty()) {
     site.mutable_approval()->set_folder(
         (std::filesystem::path(path).parent_path() / folder).string());

@@ -11,7 +11,9 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "client/session/datasets.h"
 #include "client/session/requested_files.h"
+#include "client/session/row_guard.h"
 #include "client/session/session_setup.h"
 #include "client/session/site.h"
 #include "client/tasks/failure_marks.h"
@@ -94,16 +96,15 @@ bool HasChangedSince(const std::string& path, absl::Time time) {
 }
 
 // Checks the limits first, so that nobody is asked about a run in vain.
-absl::Status AllowsOffer(const SessionDriverOptions& options,
+absl::Status AllowsOffer(const v1::Site& site, int64_t max_model_bytes,
                          const v1::Registered& offer, v1::RunRequest& request) {
-  const v1::Site& site = options.site;
   const v1::RunConfig& config = offer.config();
   PARLEY_RETURN_IF_ERROR(AllowsSubmitter(site, offer.submitted_by()));
   PARLEY_RETURN_IF_ERROR(CheckKnownFields(config));
   PARLEY_RETURN_IF_ERROR(AllowsSettings(site, config));
   if (offer.has_spec()) {
     PARLEY_ASSIGN_OR_RETURN(const ParameterSpec spec,
-                            ReadSpec(offer, options.max_model_bytes));
+                            ReadSpec(offer, max_model_bytes));
     PARLEY_RETURN_IF_ERROR(AllowsRun(site, config, spec));
     request.set_parameters(spec.elements());
     request.set_spec_hash(offer.spec_hash());
@@ -122,6 +123,10 @@ absl::Status AllowsOffer(const SessionDriverOptions& options,
 
 bool Covers(const v1::RunRequest& decided, v1::RunRequest offered) {
   if (!CoversFiles(decided, offered)) return false;
+  for (const std::string& hold : offered.holds()) {
+    if (std::ranges::count(decided.holds(), hold) == 0) return false;
+  }
+  *offered.mutable_holds() = decided.holds();
   *offered.mutable_files() = decided.files();
   offered.set_working_folder(decided.working_folder());
   if (decided.survey()) {
@@ -134,20 +139,37 @@ bool Covers(const v1::RunRequest& decided, v1::RunRequest offered) {
 }
 
 OfferReview::OfferReview(const SessionDriverOptions& options,
-                         const v1::Registered& offer)
-    : needs_approval_(options.site.has_approval()),
-      folder_(options.site.approval().folder()) {
+                         const v1::Registered& offer) {
+  const absl::StatusOr<RunData> data =
+      DataForRun(options.site, options.own_data, offer.config());
+  if (!data.ok()) {
+    allowed_ = data.status();
+    return;
+  }
+  const v1::Site& site = data->site;
+  holds_all_ = site.has_approval();
+  folder_ = ApprovalFolder(
+      holds_all_ ? site.approval().folder()
+                 : absl::StrCat(options.state_folder, "/", kApprovalsFolder));
   request_.set_run_id(offer.run_id());
   request_.set_submitted_by(offer.submitted_by());
   *request_.mutable_config() = ConfigToApprove(offer.config());
   request_.set_survey(!offer.has_spec());
   request_.set_client(options.name);
-  request_.set_data(options.own_data);
+  request_.set_data(data->spec);
+  request_.set_dataset(offer.config().data().dataset());
   request_.set_evaluate_only(options.evaluate_only);
-  request_.set_site_min_rows(options.site.min_rows());
+  request_.set_site_min_rows(site.min_rows());
   std::error_code ignored;
   request_.set_working_folder(std::filesystem::current_path(ignored).string());
-  allowed_ = AllowsOffer(options, offer, request_);
+  allowed_ = AllowsOffer(site, options.max_model_bytes, offer, request_);
+  awaits_holds_ = allowed_.ok() && site.similar_rows() == v1::Site::HOLD &&
+                  ChecksRows(*data, offer.config());
+}
+
+void OfferReview::SetHolds(const std::vector<std::string>& holds) {
+  awaits_holds_ = false;
+  request_.mutable_holds()->Assign(holds.begin(), holds.end());
 }
 
 void OfferReview::FollowFiles() {
@@ -170,21 +192,23 @@ void OfferReview::FollowFiles() {
 bool OfferReview::IsCoveredBy(v1::RunRequest filed,
                               const ApprovalFolder::Entry& entry) const {
   // Parley 0.3 recorded no files, and showed the columns that the data had at
-  // the time of the decision.
+  // the time of the decision. Its surveys and descriptions sent less.
+  const bool rejected = entry.decision == Decision::kRejected;
   if (filed.files().empty() && !request_.files().empty() &&
-      entry.decision != Decision::kPending &&
-      (entry.decision == Decision::kRejected ||
-       request_.files(0).columns().empty() ||
-       !ListedColumns(filed.config().data()).empty() ||
-       !HasChangedSince(request_.files(0).path(), entry.changed))) {
+      (rejected ||
+       (entry.decision == Decision::kApproved && !request_.survey() &&
+        (request_.files(0).columns().empty() ||
+         !ListedColumns(filed.config().data()).empty() ||
+         !HasChangedSince(request_.files(0).path(), entry.changed))))) {
     *filed.mutable_files() = request_.files();
   }
+  if (rejected) *filed.mutable_holds() = request_.holds();
   return Covers(filed, request_);
 }
 
 absl::StatusOr<std::string> OfferReview::Check() {
   if (!allowed_.ok()) return Marked(allowed_, kPublicMark);
-  if (!needs_approval_) return std::string();
+  if (!needs_approval()) return std::string();
   FollowFiles();
   const absl::StatusOr<Decision> decision = FindDecision();
   if (!decision.ok()) {
@@ -225,7 +249,7 @@ absl::StatusOr<Decision> OfferReview::FindDecision() const {
 }
 
 void OfferReview::Cancel() const {
-  if (!needs_approval_) return;
+  if (!needs_approval()) return;
   const auto entries = folder_.List(request_.run_id());
   if (!entries.ok()) return;
   for (const ApprovalFolder::Entry& entry : *entries) {

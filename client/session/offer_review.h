@@ -4,6 +4,7 @@
 #define PARLEY_CLIENT_SESSION_OFFER_REVIEW_H_
 
 #include <string>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -17,7 +18,7 @@ namespace parley {
 
 // Returns whether a decision about `decided` also applies to `offered`: they
 // are equal, except for what a survey that `decided` includes has filled in,
-// and `offered` reads only files and columns that `decided` has shown.
+// and `offered` has only files, columns and holds that `decided` has shown.
 bool Covers(const v1::RunRequest& decided, v1::RunRequest offered);
 
 // The review of one offer. Of the site's data it reads only the column names.
@@ -33,6 +34,15 @@ class OfferReview {
   // Removes the pending request, if there is one.
   void Cancel() const;
 
+  // Whether the site holds runs with similar rows, and SetHolds has yet to be
+  // called. Do not call Check until then.
+  bool awaits_holds() const { return awaits_holds_; }
+  // Sets the result of RowGuard, which the request for approval then shows.
+  void SetHolds(const std::vector<std::string>& holds);
+  bool needs_approval() const {
+    return holds_all_ || !request_.holds().empty();
+  }
+
  private:
   absl::StatusOr<Decision> FindDecision() const;
   // Reads the column names again if the data has changed.
@@ -40,8 +50,9 @@ class OfferReview {
   bool IsCoveredBy(v1::RunRequest filed,
                    const ApprovalFolder::Entry& entry) const;
 
-  const bool needs_approval_;
-  const ApprovalFolder folder_;
+  bool holds_all_ = false;  // The site sets `approval`.
+  bool awaits_holds_ = false;
+  ApprovalFolder folder_{""};
   v1::RunRequest request_;
   // When the data had last changed, as of request_.files.
   absl::Time data_changed_ = absl::InfinitePast();

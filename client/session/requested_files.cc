@@ -11,6 +11,7 @@
 #include "common/data/csv_rows.h"
 #include "common/data/spelling.h"
 #include "common/setup/own_data_form.h"
+#include "common/setup/question.h"
 #include "common/setup/sources.h"
 
 namespace parley {
@@ -52,6 +53,8 @@ void DescribeFiles(v1::RunRequest& request) {
   if (!std::filesystem::is_regular_file(file.path(), error)) return;
   csv->path = file.path();
   csv->maker = NoFeatures();
+  if (!ApplyQuestion(config, *csv).ok()) return;
+  if (csv->target.empty()) csv->without_target = csv->outcome_column.empty();
   const absl::StatusOr<CsvRows> rows = CsvRows::Open(*csv);
   if (!rows.ok()) return;
   for (std::string& name : rows->FeatureColumns()) {

@@ -8,9 +8,11 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/session/counted_chunks.h"
+#include "client/session/datasets.h"
 #include "client/session/machine/session_machine.h"
 #include "client/session/model_file.h"
 #include "client/session/offer_review.h"
+#include "client/session/row_guard.h"
 #include "client/session/session_setup.h"
 #include "client/session/site.h"
 #include "client/session/survey_job.h"
@@ -35,6 +37,7 @@ class SessionDriver::Impl {
       : options_(std::move(options)),
         seams_(seams),
         factory_(std::move(factory)),
+        guard_(options_.row_history),
         machine_(MachineOptions(options_, seams.peer != nullptr),
                  Rng(options_.incarnation, options_.name, 0, "jitter")),
         timer_(seams.clock, &sequence_, [this] { Wake(); }),
@@ -108,7 +111,7 @@ class SessionDriver::Impl {
   };
 
   enum class Peer { kNone, kBegins, kRuns };
-  enum class Kind { kTraining, kAhead, kPeer, kTrainer, kSurvey, kPort };
+  enum class Kind { kTraining, kAhead, kPeer, kTrainer, kSurvey, kPort, kRows };
   struct WorkItem {
     Kind kind;
     absl::AnyInvocable<Closure() &&> run;
@@ -177,14 +180,36 @@ class SessionDriver::Impl {
       }
       review_.emplace(options_, *e.registered);
       reviewed_offer_ = e.offer;
+      if (review_->awaits_holds()) return PreviewRows(*e.registered);
     }
     Post(session_event::Reviewed{e.offer, review_->Check(),
                                  options_.wall_clock()});
   }
   void Perform(session_effect::CancelReview&) { review_->Cancel(); }
-  // The data may have got a new column between the last review and its reading.
-  void ReviewAfterReading() {
-    if (!review_ || !options_.site.has_approval()) return;
+  void PreviewRows(const v1::Registered& registered) {
+    const RowReader reader =
+        registered.has_spec() ? RowReader::kTrainer : RowReader::kSurvey;
+    RunWork(Kind::kRows,
+            [this, reader, config = registered.config(),
+             offer = reviewed_offer_]() -> Closure {
+              const auto data =
+                  DataForRun(options_.site, options_.own_data, config);
+              Holds holds =
+                  data.ok() ? guard_.Preview(*data, config, reader) : Holds();
+              return [this, offer, holds = std::move(holds)] {
+                if (offer != reviewed_offer_ || exit_) return FinishIfQuiet();
+                review_->SetHolds(holds);
+                Handle(session_event::Reviewed{offer, review_->Check(),
+                                               options_.wall_clock()});
+              };
+            });
+  }
+  // Between the last review and the reading of the data, the data may have got
+  // a new column, or another run may have used similar rows.
+  void ReviewAfterReading(uint64_t offer, const absl::StatusOr<Holds>& holds) {
+    if (!review_ || review_->awaits_holds()) return;
+    if (offer == reviewed_offer_ && holds.ok()) review_->SetHolds(*holds);
+    if (!review_->needs_approval()) return;
     Step(session_event::Reviewed{reviewed_offer_, review_->Check(),
                                  options_.wall_clock()});
   }
@@ -201,26 +226,37 @@ class SessionDriver::Impl {
     absl::StatusOr<ParameterSpec> spec =
         ReadSpec(e.registered, options_.max_model_bytes);
     const v1::RunConfig& config = e.registered.config();
+    absl::StatusOr<SessionDriverOptions> options =
+        OptionsForRun(options_, config);
     absl::Status joins = CheckKnownFields(config);
-    joins.Update(spec.ok() ? AllowsRun(options_.site, config, *spec)
-                           : spec.status());
+    joins.Update(options.status());
+    joins.Update(spec.status());
+    if (joins.ok()) joins = AllowsRun(options->site, config, *spec);
     if (!joins.ok()) {
       return Post(
           session_event::TrainerMade{trainer, Marked(joins, kPublicMark)});
     }
     spec_ = *std::move(spec);
+    site_ = std::make_shared<const v1::Site>(options->site);
     RunWork(Kind::kTrainer,
-            [this, trainer, spec = spec_,
+            [this, trainer, spec = spec_, options = *std::move(options),
+             offer = reviewed_offer_,
              registered = std::move(e.registered)]() -> Closure {
-              auto bench = MakeBench(registered, spec, options_, factory_,
-                                     *seams_.transport, privacy_,
-                                     [this] { return !ends_; });
+              const absl::StatusOr<Holds> holds = guard_.Admit(
+                  {options.own_data, options.site}, registered.config(),
+                  RowReader::kTrainer, registered.submitted_by());
+              auto bench = holds.ok()
+                               ? MakeBench(registered, spec, options, factory_,
+                                           *seams_.transport, privacy_,
+                                           [this] { return !ends_; })
+                               : holds.status();
               if (bench.ok() && registered.config().has_gossip()) {
                 std::unique_ptr<Trainer>& trainer = (*bench)->trainer;
-                trainer = TrainWithin(options_.site, seams_.clock,
+                trainer = TrainWithin(options.site, seams_.clock,
                                       std::move(trainer));
               }
-              return [this, trainer, bench = std::move(bench)]() mutable {
+              return [this, trainer, offer, holds,
+                      bench = std::move(bench)]() mutable {
                 const absl::Status status = bench.status();
                 if (bench.ok()) {
                   bench_ = *std::move(bench);
@@ -229,7 +265,7 @@ class SessionDriver::Impl {
                     Say(note->first, note->second);
                   }
                 }
-                ReviewAfterReading();
+                ReviewAfterReading(offer, holds);
                 Handle(session_event::TrainerMade{trainer, status});
               };
             });
@@ -243,13 +279,28 @@ class SessionDriver::Impl {
                                "statistics of its data"),
                            kPublicMark)});
     }
-    RunWork(Kind::kSurvey, [this, e = std::move(e)]() -> Closure {
-      auto answer = AnswerSurvey(e.request, options_, privacy_);
-      return [this, survey = e.survey, answer = std::move(answer)]() mutable {
-        ReviewAfterReading();
-        Handle(session_event::Surveyed{survey, std::move(answer)});
-      };
-    });
+    RunWork(Kind::kSurvey,
+            [this, offer = reviewed_offer_, e = std::move(e)]() -> Closure {
+              Holds holds;
+              auto answer = AnswerWithinLimits(e.request, holds);
+              return [this, offer, holds, survey = e.survey,
+                      answer = std::move(answer)]() mutable {
+                ReviewAfterReading(offer, holds);
+                Handle(session_event::Surveyed{survey, std::move(answer)});
+              };
+            });
+  }
+
+  // On `work`.
+  absl::StatusOr<v1::Surveyed> AnswerWithinLimits(const v1::Survey& survey,
+                                                  Holds& holds) {
+    const v1::RunConfig& config = survey.config();
+    PARLEY_ASSIGN_OR_RETURN(const SessionDriverOptions options,
+                            OptionsForRun(options_, config));
+    PARLEY_ASSIGN_OR_RETURN(
+        holds, guard_.Admit({options.own_data, options.site}, config,
+                            RowReader::kSurvey, survey.submitted_by()));
+    return AnswerSurvey(survey, options, privacy_);
   }
 
   void Perform(session_effect::OpenJob& e) {
@@ -263,10 +314,10 @@ class SessionDriver::Impl {
 
   void Perform(session_effect::Work&) {
     RunWork(Kind::kTraining,
-            [this, job = job_, bench = bench_,
+            [this, job = job_, bench = bench_, site = site_,
              begin = seams_.clock->Now()]() -> Closure {
               absl::StatusOr<v1::UpdateReady> result =
-                  WorkWithin(options_.site, seams_.clock, *job, *bench);
+                  WorkWithin(*site, seams_.clock, *job, *bench);
               return [this, job, begin, result = std::move(result)]() mutable {
                 if (result.ok()) {
                   result->set_seconds(
@@ -282,10 +333,11 @@ class SessionDriver::Impl {
   void Perform(session_effect::TrainAhead&) {
     ahead_ = std::make_shared<AheadJob>();
     ahead_->answered = job_->task();
-    RunWork(Kind::kAhead, [this, job = ahead_, bench = bench_]() -> Closure {
-      TrainAheadWithin(options_.site, seams_.clock, *job, *bench);
-      return [this] { FinishIfQuiet(); };
-    });
+    RunWork(Kind::kAhead,
+            [this, job = ahead_, bench = bench_, site = site_]() -> Closure {
+              TrainAheadWithin(*site, seams_.clock, *job, *bench);
+              return [this] { FinishIfQuiet(); };
+            });
   }
   void Perform(session_effect::CancelAhead&) {
     if (ahead_) std::exchange(ahead_, nullptr)->cancelled = true;
@@ -535,6 +587,7 @@ class SessionDriver::Impl {
   const TrainerFactory factory_;
 
   RunPrivacy privacy_;  // Of the work.
+  RowGuard guard_;      // Of the work.
 
   // Of the sequence.
   SessionMachine machine_;
@@ -545,6 +598,7 @@ class SessionDriver::Impl {
   std::optional<OfferReview> review_;  // Of the latest offer.
   uint64_t reviewed_offer_ = 0;
   ParameterSpec spec_;
+  std::shared_ptr<const v1::Site> site_;  // The limits of the joined run.
   std::shared_ptr<SpareVectors> spares_;  // from the first task on
   std::shared_ptr<Workbench> bench_;      // shared with the work under way
   std::shared_ptr<TaskJob> job_;          // the same

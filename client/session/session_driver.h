@@ -33,6 +33,8 @@
 
 namespace parley {
 
+class RowHistory;
+
 struct SessionDriverOptions {
   std::vector<std::string> servers;  // addresses; the first to respond wins
   std::string name;                  // [A-Za-z0-9._-]{1,128}
@@ -60,6 +62,8 @@ struct SessionDriverOptions {
   v1::Site site;
   // Describes the client's own data in a request for approval.
   std::string own_data;
+  // The rows of the site's earlier runs. If null, a session knows only its own.
+  std::shared_ptr<RowHistory> row_history;
   // Returns the time of day, for the site's hours.
   std::function<absl::Time()> wall_clock = absl::Now;
   // Signs and verifies the keys of secure sums; null without a certificate.

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "client/session/datasets.h"
 #include "client/session/model_file.h"
 #include "client/session/personal_setup.h"
 #include "client/session/site.h"
@@ -138,6 +139,8 @@ SessionMachineOptions MachineOptions(const SessionDriverOptions& options,
     hello.mutable_features()->Add(names.begin(), names.end());
   }
   hello.set_software(options.software);
+  *hello.mutable_datasets() = OffersOf(options.site);
+  hello.set_only_datasets(HasOnlyDatasets(options));
   hello.set_wants_part(options.wants_part);
   if (options.part) hello.set_part(*options.part);
   hello.mutable_except_runs()->Add(options.except_runs.begin(),

@@ -15,12 +15,14 @@
 #include "common/base/status_macros.h"
 #include "common/config/complaints.h"
 #include "common/config/ranges.h"
+#include "common/config/run_queries.h"
 #include "common/costs/gossip_costs.h"
 #include "common/features/aggregation_traits.h"
 #include "common/features/compression.h"
 #include "common/features/gossip_algorithm.h"
 #include "common/features/rules/validate.h"
 #include "common/model/local_solver.h"
+#include "common/setup/question.h"
 #include "common/wire/encoding.h"
 #include "common/wire/protocol.h"
 #include "common/wire/spec.h"
@@ -158,7 +160,9 @@ class LimitedTrainer final : public Trainer {
 
 bool ReviewsRuns(const v1::Site& site) {
   return site.has_approval() || !site.submitters().empty() ||
-         !site.hours().empty();
+         !site.hours().empty() || site.similar_rows() == v1::Site::HOLD ||
+         std::ranges::any_of(site.dataset(), ReviewsRuns,
+                             &v1::SiteDataset::limits);
 }
 
 double MaxBytesPerSecond(const v1::Site& site) {
@@ -184,6 +188,9 @@ absl::Status AllowsModel(const v1::Site& site, const v1::Model& model) {
 }
 
 absl::Status AllowsPrivacy(const v1::Site& site, const v1::RunConfig& config) {
+  for (const v1::SiteDataset& dataset : site.dataset()) {
+    PARLEY_RETURN_IF_ERROR(AllowsPrivacy(dataset.limits(), config));
+  }
   const v1::Privacy& privacy = config.privacy();
   // Gossip peers apply neither protection, whatever the run's `privacy` says.
   const bool gossip = config.has_gossip();
@@ -208,11 +215,24 @@ absl::Status AllowsPrivacy(const v1::Site& site, const v1::RunConfig& config) {
                      site.unit_column(), "\" or privacy.dp.unit to CLIENT"),
         "unit_column");
   }
+  // Whether the limit is reached would reveal how many rows the run selects.
+  if (site.has_max_local_steps() && privacy.has_dp() && !ProtectsRows(config) &&
+      config.local().has_sgd() && !config.local().sgd().has_steps() &&
+      HasQuestion(config.data())) {
+    return RefusedBySite(
+        "this site limits the local steps, so a run that protects whole "
+        "clients and chooses its rows or outcome must set local.sgd.steps "
+        "instead of epochs",
+        "max_local_steps");
+  }
   return absl::OkStatus();
 }
 
 absl::Status AllowsSubmitter(const v1::Site& site,
                              const std::string& submitter) {
+  for (const v1::SiteDataset& dataset : site.dataset()) {
+    PARLEY_RETURN_IF_ERROR(AllowsSubmitter(dataset.limits(), submitter));
+  }
   if (site.submitters().empty()) return absl::OkStatus();
   if (submitter.empty()) {
     return RefusedBySite(
@@ -289,7 +309,13 @@ absl::Status AllowsFit(const v1::Site& site, Trainer& trainer) {
   const int64_t coefficients =
       shape.features + (shape.intercept == FitShape::Intercept::kNone ? 0 : 1);
   // The coordinator hears this, so it does not state the number of rows.
-  if (static_cast<double>(fit->rows()) <
+  if (shape.weights && fit->rows() < static_cast<double>(MinRowsOf(site))) {
+    return RefusedBySite(
+        absl::StrCat("the fit's weights leave this site fewer than ",
+                     MinRowsOf(site), " effective rows"),
+        "min_rows");
+  }
+  if (fit->rows() <
       site.min_rows_per_term() * static_cast<double>(coefficients)) {
     return RefusedBySite(
         absl::StrCat("the fit has ", coefficients,
@@ -298,7 +324,7 @@ absl::Status AllowsFit(const v1::Site& site, Trainer& trainer) {
                      FormatNumber(site.min_rows_per_term()), " for each"),
         "min_rows_per_term");
   }
-  return AllowsUpdate(site, DerivativesBytes(shape.terms()));
+  return AllowsUpdate(site, DerivativesBytes(shape));
 }
 
 absl::StatusOr<v1::UpdateReady> WorkWithin(const v1::Site& site, Clock* clock,

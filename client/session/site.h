@@ -23,6 +23,7 @@ namespace parley {
 // or a file system error if it cannot be read. Makes `ledger` an absolute path,
 // and resolves `approval.folder`. If `max_epsilon` is set, fills in the
 // defaults of `ledger` and `delta`; otherwise only a `ledger` that exists.
+// Does the same for each data set, and makes the paths of its `data` absolute.
 absl::StatusOr<v1::Site> LoadSite(const std::string& path);
 
 // Returns whether the site must review a run before it joins.
@@ -30,8 +31,9 @@ bool ReviewsRuns(const v1::Site& site);
 // Returns the bandwidth cap, or 0 if there is none.
 double MaxBytesPerSecond(const v1::Site& site);
 
-// The Allows functions return FailedPrecondition if a limit is exceeded. The
-// message names the limit and is meant for the run's operators.
+// The Allows functions take a run's site (datasets.h), and return
+// FailedPrecondition if a limit is exceeded. The message names the limit and is
+// meant for the run's operators.
 absl::Status AllowsModel(const v1::Site& site, const v1::Model& model);
 // Checks that the run has the protections that the site requires. The number
 // and keys of the other sites, and the remaining budget, are not checked here.
@@ -48,6 +50,10 @@ absl::Status AllowsRun(const v1::Site& site, const v1::RunConfig& config,
 v1::RunConfig AsAsked(const v1::Site& site, v1::RunConfig config);
 // `local_steps` is per round, or 0 if unknown.
 absl::Status AllowsSteps(const v1::Site& site, int64_t local_steps);
+// Returns the fewest rows that a run may select, or give its weight to.
+inline int64_t MinRowsOf(const v1::Site& site) {
+  return site.has_min_rows() ? site.min_rows() : 10;
+}
 // Checks the size of an exact fit, if the trainer makes one.
 absl::Status AllowsFit(const v1::Site& site, Trainer& trainer);
 // True for limit errors from the Allows functions and from WorkWithin.

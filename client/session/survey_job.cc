@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "client/session/datasets.h"
 #include "client/session/discretion.h"
 #include "client/session/session_setup.h"
 #include "client/session/site.h"
@@ -71,17 +72,28 @@ absl::StatusOr<TaskOutput> AnswerDescribe(const v1::RunConfig& config,
 }  // namespace
 
 void AnswerSurveysFrom(const std::string& spec, SessionDriverOptions& options) {
-  options.survey = [spec, site = options.site](const v1::RunConfig& config) {
-    return SummarizeOwn(spec, AsAsked(site, config));
+  const auto data_of = [spec,
+                        site = options.site](const v1::RunConfig& config) {
+    return DataForRun(site, spec, config);
   };
-  options.count = [spec](const v1::RunConfig& config,
-                         const v1::SurveyQuestion& question) {
-    return CountOwn(spec, config, question);
+  options.survey =
+      [data_of](
+          const v1::RunConfig& config) -> absl::StatusOr<v1::DataSummary> {
+    PARLEY_ASSIGN_OR_RETURN(const RunData data, data_of(config));
+    return SummarizeOwn(data.spec, AsAsked(data.site, config));
   };
-  options.describe = [spec, min_rows = options.site.min_rows()](
-                         const v1::RunConfig& config,
-                         const v1::DescribeQuestion& question) {
-    return DescribeOwn(spec, config, min_rows, question);
+  options.count =
+      [data_of](
+          const v1::RunConfig& config,
+          const v1::SurveyQuestion& question) -> absl::StatusOr<ExactCounts> {
+    PARLEY_ASSIGN_OR_RETURN(const RunData data, data_of(config));
+    return CountOwn(data.spec, config, question);
+  };
+  options.describe = [data_of](const v1::RunConfig& config,
+                               const v1::DescribeQuestion& question)
+      -> absl::StatusOr<v1::UpdateReady> {
+    PARLEY_ASSIGN_OR_RETURN(const RunData data, data_of(config));
+    return DescribeOwn(data.spec, config, data.site.min_rows(), question);
   };
 }
 

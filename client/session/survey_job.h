@@ -12,7 +12,8 @@
 namespace parley {
 
 // Sets `options.survey` and `options.count` so that they read the data that
-// `spec` names (own_data_form.h), within the limits of `options.site`.
+// `spec` names (own_data_form.h), or the run's data set, within the limits of
+// `options.site`.
 void AnswerSurveysFrom(const std::string& spec, SessionDriverOptions& options);
 
 // Returns a summary, an answer, or a failure that the coordinator may retry.

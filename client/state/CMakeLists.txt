@@ -7,6 +7,7 @@ add_library(parley_client_state STATIC
   ledger_file.cc
   ledger_history.cc
   local_tensors.cc
+  row_history.cc
   versioned_state.cc
 )
 target_link_libraries(parley_client_state PUBLIC

@@ -64,7 +64,7 @@ class ApprovalFolder {
  private:
   std::string PathOf(const Entry& entry) const;
 
-  const std::string path_;
+  std::string path_;
 };
 
 }  // namespace parley

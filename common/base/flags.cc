@@ -9,6 +9,7 @@
 #include "absl/strings/str_split.h"
 #include "common/base/log.h"
 #include "common/base/nearest.h"
+#include "common/base/visible_text.h"
 
 namespace parley {
 
@@ -160,7 +161,7 @@ std::optional<int> Flags::ParseMain(int argc, const char* const* argv) {
 
 int Flags::UsageError(const absl::Status& why) const {
   std::fprintf(stderr, "%s: %s\nSee %s --help.\n", text_.program.c_str(),
-               std::string(why.message()).c_str(), text_.program.c_str());
+               VisibleText(why.message(), "\n").c_str(), text_.program.c_str());
   return kExitUsage;
 }
 

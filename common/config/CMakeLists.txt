@@ -20,5 +20,5 @@ add_library(parley_config STATIC
 target_link_libraries(parley_config
   PUBLIC parley_base parley_model parley_proto
          absl::span absl::status absl::statusor absl::str_format absl::strings
-  PRIVATE parley_data)
+  PRIVATE parley_data parley_prepare)
 target_precompile_headers(parley_config REUSE_FROM parley_precompiled_messages)

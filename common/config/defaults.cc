@@ -10,9 +10,12 @@
 #include "absl/strings/match.h"
 #include "common/config/field_notes.h"
 #include "common/config/local_options.h"
+#include "common/config/model_options.h"
 #include "common/config/renamed.h"
 #include "common/config/run_queries.h"
 #include "common/config/survey_needs.h"
+#include "common/expressions/formula.h"
+#include "common/prepare/formula_columns.h"
 
 // Sets an optional field of *message unless it has a value.
 #define DEFAULT(message, field, value) \
@@ -53,6 +56,42 @@ void AddImpliedMessages(v1::RunConfig* config) {
   } else if (!config->gossip().has_exact_average()) {
     config->mutable_gossip()->mutable_topology();
   }
+}
+
+// Fills in what data.formula implies. An invalid formula implies nothing.
+void DeriveFromFormula(v1::RunConfig* config) {
+  v1::Data* const data = config->mutable_data();
+  const absl::StatusOr<FormulaColumns> columns = FormulaColumns::Create(*data);
+  if (!columns.ok() || !config->has_model()) return;
+  const Formula& formula = columns->formula();
+  if (data->outcome().empty()) data->set_outcome(OutcomeColumn(formula));
+  const bool lists_columns = !data->columns().empty();
+  for (size_t i = 0; i < formula.variables.size(); ++i) {
+    const v1::PrepareColumn implied = columns->Implied(i, config->privacy());
+    if (!lists_columns) data->add_columns(implied.name());
+    if (std::ranges::count(data->prepare().column(), implied.name(),
+                           &v1::PrepareColumn::name) == 0) {
+      *data->mutable_prepare()->add_column() = implied;
+    }
+  }
+  v1::Model* const model = config->mutable_model();
+  if (model->has_cox() && model->cox().time().empty()) {
+    model->mutable_cox()->set_time(TimeColumn(formula));
+  }
+  if (model->class_names().empty() &&
+      TargetKindOf(*model) != TargetKind::kReal) {
+    model->mutable_class_names()->Assign(columns->outcome_levels().begin(),
+                                         columns->outcome_levels().end());
+  }
+  const auto imply_bias = [&formula](auto* kind) {
+    DEFAULT(kind, bias, formula.intercept);
+  };
+  if (model->has_linear_regression()) {
+    imply_bias(model->mutable_linear_regression());
+  }
+  if (model->has_logistic()) imply_bias(model->mutable_logistic());
+  if (model->has_poisson()) imply_bias(model->mutable_poisson());
+  if (model->has_softmax()) imply_bias(model->mutable_softmax());
 }
 
 void DefaultToZeros(v1::Start* start) {
@@ -225,6 +264,7 @@ void DeriveDefaults(v1::RunConfig* config) {
 void FillDefaults(v1::RunConfig* config) {
   AddImpliedMessages(config);
   // These take the place of the defaults that run.proto states as values.
+  if (!config->data().formula().empty()) DeriveFromFormula(config);
   if (config->local().has_newton()) OverrideForNewton(config);
   OverrideForRounds(config);
   OverrideTextContext(config);

@@ -9,6 +9,10 @@ bool DescribesOnly(const v1::RunConfig& config) {
   return config.has_describe() && !config.has_model();
 }
 
+bool KeepsNone(const v1::RunConfig& config) {
+  return DescribesOnly(config) || !config.data().formula().empty();
+}
+
 bool ClientsDescribe(const v1::RunConfig& config) {
   return config.has_describe() && !config.data().has_train();
 }

@@ -11,6 +11,9 @@ namespace parley {
 // Returns whether the run has `describe` and no model.
 bool DescribesOnly(const v1::RunConfig& config);
 
+// Returns whether None and nil among words are categories, as they are in R.
+bool KeepsNone(const v1::RunConfig& config);
+
 // Returns whether the clients describe their own data. The coordinator
 // describes data.train by itself.
 bool ClientsDescribe(const v1::RunConfig& config);

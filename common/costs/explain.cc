@@ -166,7 +166,7 @@ absl::StatusOr<RunCosts> ComputeCosts(const v1::RunConfig& given) {
   costs.bytes_up_per_client =
       Times(count.travelling, payloads * EncodedSize(config.wire().up()));
   if (FitsExactly(config)) {
-    costs.bytes_up_per_client = DerivativesBytes(FitShapeOf(config).terms());
+    costs.bytes_up_per_client = DerivativesBytes(FitShapeOf(config));
   }
   costs.bytes_down_per_round = Times(costs.asked, costs.bytes_down_per_client);
   costs.bytes_up_per_round = Times(costs.asked, costs.bytes_up_per_client);
@@ -334,9 +334,8 @@ std::string Explain(const v1::RunConfig& config, const RunCosts& costs) {
                       ", ", costs.facts.parts, " partitions"));
   }
   line("model parameters", absl::StrCat(costs.parameters));
-  if (!WantsAnybody(config.cohort())) {
-    line("the run accepts only",
-         absl::StrCat("clients", WantedText(config.cohort())));
+  if (const std::string wanted = WantedText(config); !wanted.empty()) {
+    line("the run accepts only", absl::StrCat("clients", wanted));
   }
   if (config.model().has_exported()) {
     line("results are reproducible",

@@ -3,8 +3,10 @@ add_library(parley_data STATIC
   cifar10.cc
   codes.cc
   csv.cc
+  csv_columns.cc
   csv_date.cc
   csv_edits.cc
+  csv_evaluator.cc
   csv_layout.cc
   csv_line.cc
   csv_number.cc
@@ -40,9 +42,9 @@ add_library(parley_data STATIC
   index_base.cc
 )
 target_link_libraries(parley_data
-  PUBLIC parley_base parley_files parley_model absl::span absl::status absl::statusor
+  PUBLIC parley_base parley_expressions parley_files parley_model absl::span absl::status absl::statusor
          ZLIB::ZLIB
-  PRIVATE absl::cleanup absl::strings JPEG::JPEG PNG::PNG PkgConfig::UTF8PROC PkgConfig::XXHASH)
+  PRIVATE absl::cleanup absl::node_hash_map absl::strings JPEG::JPEG PNG::PNG PkgConfig::UTF8PROC PkgConfig::XXHASH)
 # The headers of libjpeg and libpng define macros with common names.
 set_source_files_properties(picture_jpeg.cc picture_png.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 target_precompile_headers(parley_data REUSE_FROM parley_precompiled_common)

@@ -86,6 +86,9 @@ class Targets {
         outcome_(options.outcome),
         numerals_(options.numerals),
         decimal_(decimal) {
+    if (options.lenient && !options.lenient->class_names.empty()) {
+      labels_ = options.lenient->class_names;
+    }
     if (labels_) are_text_ = !labels_->empty();
     if (outcome_ != CsvOptions::Outcome::kAny) are_text_ = false;
   }
@@ -99,7 +102,9 @@ class Targets {
       const char* const wrong = ReadNumber(field, decimal_, narrow);
       if (outcome_ == CsvOptions::Outcome::kEvent &&
           (wrong || (narrow != 0 && narrow != 1))) {
-        return "must be 1 or yes for an event, and 0 or no for a censored row";
+        return "must be 1 or yes for an event, and 0 or no for a censored row; "
+               "for other codes, write a condition, such as Surv(time, status "
+               "== 2)";
       }
       if (outcome_ == CsvOptions::Outcome::kCount && !wrong && narrow < 0) {
         return "is negative, but model.poisson takes counts";
@@ -138,8 +143,9 @@ class Targets {
     const std::vector<std::string>& distinct = texts_.distinct();
     if (labels_) {
       out.labels = *labels_;
-    } else if (*are_text_ || (numerals_ == CsvOptions::Numerals::kClassNames &&
-                              !ValuesIdentify(distinct))) {
+    } else if (are_text_ == true ||
+               (numerals_ == CsvOptions::Numerals::kClassNames &&
+                !ValuesIdentify(distinct))) {
       out.labels = texts_.Rank(false);
       values_.assign(texts_.ranks().begin(), texts_.ranks().end());
     } else if (std::string doubt = DoubtSpellings("the labels", distinct);
@@ -165,7 +171,7 @@ class Targets {
     return !TruthOf(text) && ReadNumber(text, decimal_, ignored) == nullptr;
   }
 
-  const std::optional<std::vector<std::string>>& labels_;
+  std::optional<std::vector<std::string>> labels_;
   const CsvOptions::Outcome outcome_;
   const CsvOptions::Numerals numerals_;
   const Decimal decimal_;
@@ -230,7 +236,7 @@ class Parser {
         targets_(options, layout_.decimal),
         troubles_(options.path) {
     if (listener != nullptr) {
-      listener->Begin(rows_.FeatureColumns(), layout_.form());
+      listener->Begin(rows_.FeatureColumns(), form_);
     } else if (options.maker != nullptr) {
       made_.resize(options.maker->features());
       row_.resize(made_.size());
@@ -239,6 +245,7 @@ class Parser {
     }
     parsed_.targets.features = static_cast<int64_t>(row_.size());
     if (layout_.duration) row_.emplace_back();
+    row_.resize(row_.size() + layout_.auxiliary.size());
     parsed_.kept.features = static_cast<int64_t>(row_.size());
   }
 
@@ -263,12 +270,12 @@ class Parser {
     if (options_.maker == nullptr) {
       return ReadNumber(field, layout_.decimal, row_[i]);
     }
-    return options_.maker->Make(i, field, layout_.form(), made_.data());
+    return options_.maker->Make(i, field, form_, made_.data());
   }
 
   // Returns what is wrong with the row's exposure or time, or null.
   const char* ReadDuration(absl::string_view field) {
-    T& x = row_.back();
+    T& x = row_[parsed_.targets.features];
     if (const char* wrong = ReadNumber(field, layout_.decimal, x)) return wrong;
     if (options_.outcome == CsvOptions::Outcome::kEvent) {
       return x >= 0 ? nullptr : "is negative, but a time must be >= 0";
@@ -280,7 +287,7 @@ class Parser {
   bool CountImputed(const std::vector<absl::string_view>& fields) {
     for (size_t i = 0; i < layout_.features.size(); ++i) {
       const size_t column = layout_.features[i];
-      if (!options_.maker->Imputes(i, fields[column], layout_.form())) continue;
+      if (!options_.maker->Imputes(i, fields[column], form_)) continue;
       if (imputed_++ == 0) first_imputed_ = column;
       return true;
     }
@@ -292,32 +299,31 @@ class Parser {
   }
 
   absl::Status TakeRow(const std::vector<absl::string_view>& fields) {
-    // A maker would fill in what is missing.
-    if (options_.skip_missing && options_.maker != nullptr &&
-        rows_.LacksFeature()) {
-      return Skip();
-    }
     for (size_t i = 0; i < layout_.features.size(); ++i) {
       const absl::string_view field = fields[layout_.features[i]];
       const char* const wrong = ReadFeature(i, field);
       if (wrong == nullptr) continue;
       const bool missing = IsMissing(field);
-      if (missing && options_.skip_missing) return Skip();
       troubles_.Add(rows_.line(), layout_.names[layout_.features[i]], field,
                     missing ? nullptr : wrong);
     }
     // What else is wrong comes after these are mended.
     if (troubles_.any()) return absl::OkStatus();
     const absl::string_view target =
-        layout_.target ? fields[*layout_.target] : "0";
-    if (options_.skip_missing && layout_.IsMissingTarget(target)) {
-      return Skip();
-    }
+        layout_.target && !layout_.names[*layout_.target].empty()
+            ? fields[*layout_.target]
+            : "0";
     if (layout_.duration) {
       const absl::string_view duration = fields[*layout_.duration];
-      if (options_.skip_missing && IsMissing(duration)) return Skip();
       if (const char* what = ReadDuration(duration)) {
         return Bad(*layout_.duration, what);
+      }
+    }
+    T* auxiliary = row_.data() + row_.size() - layout_.auxiliary.size();
+    for (const size_t column : layout_.auxiliary) {
+      if (const char* what =
+              ReadNumber(fields[column], layout_.decimal, *auxiliary++)) {
+        return Bad(column, what);
       }
     }
     if (layout_.group) {
@@ -344,6 +350,7 @@ class Parser {
         heard_.push_back(fields[column]);
       }
       listener_->Take(heard_);
+      listener_->See(rows_);
       return absl::OkStatus();
     }
     std::copy(made_.begin(), made_.end(), row_.begin());
@@ -382,16 +389,13 @@ class Parser {
     return absl::OkStatus();
   }
 
-  absl::Status Skip() {
-    ++skipped_;
-    return absl::OkStatus();
-  }
-
   absl::StatusOr<Parsed<T>> Finish() {
-    if (targets_.rows() == 0) {
-      return absl::InvalidArgumentError(
-          absl::StrCat(options_.path, ": the file has no rows",
-                       skipped_ > 0 ? " without a missing value" : ""));
+    const RowCounts& counts = rows_.counts();
+    if (targets_.rows() == 0 && !options_.lenient) {
+      return absl::InvalidArgumentError(absl::StrCat(
+          options_.path, ": the file has no rows",
+          counts.filtered_out > 0 ? " that pass data.where" : "",
+          counts.incomplete > 0 ? " without a missing value" : ""));
     }
     PARLEY_RETURN_IF_ERROR(filter_.Check(targets_.rows()));
     Examples<T>& kept = parsed_.kept;
@@ -415,9 +419,15 @@ class Parser {
       all.doubts.push_back(std::move(unused));
     }
     DoubtValues("the labels", all.labels, "class", all);
-    if (skipped_ > 0) {
-      all.notes.push_back(
-          absl::StrCat("skipped ", skipped_, " rows with missing values"));
+    all.counts = counts;
+    if (counts.filtered_out > 0) {
+      all.notes.push_back(absl::StrCat(
+          "the filter ", Printable(Deparse(*options_.where)), " left out ",
+          counts.filtered_out, " of ", counts.offered, " rows"));
+    }
+    if (counts.incomplete > 0) {
+      all.notes.push_back(absl::StrCat("skipped ", counts.incomplete,
+                                       " rows with missing values"));
     }
     if (imputed_ > 0) {
       all.doubts.push_back(absl::StrCat(
@@ -439,6 +449,7 @@ class Parser {
   CsvListener* const listener_;  // null: none
   CsvRows rows_;
   const CsvLayout& layout_;
+  const FieldForm form_ = layout_.form();
   Targets targets_;
   Texts groups_;
   std::set<std::string> units_;
@@ -447,7 +458,6 @@ class Parser {
   std::vector<double> made_;  // the row before it is rounded
   std::vector<T> row_;
   std::vector<int64_t> kept_rows_;
-  int64_t skipped_ = 0;
   int64_t imputed_ = 0;
   size_t first_imputed_ = 0;
   Parsed<T> parsed_;

@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "absl/types/span.h"
@@ -17,6 +18,7 @@
 #include "common/data/dataset.h"
 #include "common/data/row_filter.h"
 #include "common/data/targets.h"
+#include "common/expressions/syntax.h"
 
 namespace parley {
 
@@ -41,7 +43,24 @@ class FeatureMaker {
 // Makes none: for who wants to know the targets and the columns alone.
 std::shared_ptr<const FeatureMaker> NoFeatures();
 
+// How to read a file if the rows that a question selects must not decide
+// whether reading fails. A bad value in an expression is missing, a row that
+// training would refuse is incomplete, and no row need remain.
+struct CsvLeniency {
+  bool numeric_features = false;  // Whether features must be numbers.
+  bool checks_target = true;      // Whether the following two apply.
+  // The target must be one of these sorted names if there are any, or else a
+  // whole number below `classes` unless that is 0, or else any number.
+  std::vector<std::string> class_names = {};
+  int64_t classes = 0;
+};
+
 struct CsvOptions {
+  bool HasQuestion() const {
+    return !outcome_column.empty() || where || !derived.empty() ||
+           !auxiliary.empty();
+  }
+
   std::string path;
   std::string target;  // the column with the targets
   // Columns that are no features.
@@ -105,6 +124,35 @@ struct CsvOptions {
   // are the indices of classes, that only causes a warning.
   enum class Numerals { kQuantities, kClassIndices, kClassNames };
   Numerals numerals = Numerals::kQuantities;
+
+  // If not empty, only these columns and `target` exist for a run.
+  std::vector<std::string> use = {};
+  // Whether `ignore` is a site's decision, so that a question cannot reach
+  // those columns either. `group` and `unit` still can.
+  bool hides_ignored = false;
+
+  // The run's question; see ApplyQuestion. Names are those after `renamed`.
+
+  // The column that replaces `target`, or empty. Unless they are listed,
+  // neither `target` nor the columns from which this one is derived are
+  // features.
+  std::string outcome_column = {};
+  // Rows for which it is not true are left out.
+  std::optional<Syntax> where = {};
+  // Each may use those before it, and replaces a column of the same name.
+  std::vector<std::pair<std::string, Syntax>> derived = {};
+  // Rows that lack a value in one of these columns are left out.
+  std::vector<std::string> required = {};
+  // Whether None and nil are categories, except in a column of numbers.
+  bool keeps_none = false;
+  // Columns whose numbers follow the features and any duration in each row of
+  // Examples. They are required, and are features only if they are listed.
+  std::vector<std::string> auxiliary = {};
+  // Features that skip_missing does not look at.
+  std::vector<std::string> may_lack = {};
+  std::optional<CsvLeniency> lenient = {};
+  // An error from making these options, which reading returns.
+  absl::Status status = {};
 };
 
 // Features are numbers as csv_number.h reads them, stored dense. Targets are
@@ -128,6 +176,8 @@ template <typename T>
 absl::StatusOr<std::pair<Examples<T>, SourceTargets>> LoadCsvWhole(
     const CsvOptions& options);
 
+class CsvRows;
+
 // Hears of rows as they stand in the file.
 class CsvListener {
  public:
@@ -137,6 +187,8 @@ class CsvListener {
                      FieldForm form) = 0;
   // A row that the filter keeps, a field for each of them.
   virtual void Take(absl::Span<const absl::string_view> fields) = 0;
+  // Follows each Take, for a listener that needs the row's other columns.
+  virtual void See(const CsvRows&) {}
 };
 
 // SourceTargets::features is 0.

@@ -3,11 +3,12 @@
 #include <algorithm>
 #include <charconv>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
-#include "common/base/nearest.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/data/codes.h"
+#include "common/data/csv_columns.h"
 #include "common/data/encoding.h"
 #include "common/data/spelling.h"
 
@@ -23,6 +24,10 @@ std::optional<double> NumeralOf(absl::string_view text, Decimal decimal) {
   return x;
 }
 
+std::string Trimmed(absl::string_view text) {
+  return std::string(absl::StripAsciiWhitespace(text));
+}
+
 }  // namespace
 
 absl::StatusOr<CsvEdits> CsvEdits::Create(const CsvOptions& options,
@@ -30,26 +35,40 @@ absl::StatusOr<CsvEdits> CsvEdits::Create(const CsvOptions& options,
   CsvEdits edits(layout.decimal);
   const auto find = [&](const char* option,
                         const std::string& name) -> absl::StatusOr<Column*> {
-    const auto at =
-        std::ranges::find(layout.names, ComposedText(name), ComposedText);
-    if (at == layout.names.end()) {
-      return absl::InvalidArgumentError(absl::StrCat(
-          options.path, ": cannot ", option,
-          " values: ", NoSuch("the file", "column", name, layout.names)));
+    const auto end = layout.names.end() - std::ssize(layout.derived);
+    const auto at = std::ranges::find(layout.names.begin(), end,
+                                      ComposedText(name), ComposedText);
+    if (at == end) {
+      return absl::InvalidArgumentError(
+          absl::StrCat(options.path, ": cannot ", option, " values: ",
+                       NoSuchColumn(options, "the file", name,
+                                    {layout.names.begin(), end})));
     }
     Column& column = edits.columns_[at - layout.names.begin()];
     column.name = name;
     return &column;
   };
-  for (const auto& [name, from, to] : options.replaced) {
-    PARLEY_ASSIGN_OR_RETURN(Column* const column, find("replace", name));
-    const size_t index = column->replacements.size();
-    column->replacements.push_back({from, to});
-    column->by_text[ComposedText(from)] = index;
-    if (IsClearlyCode(CodeText(from)) || IsLongCode(from)) continue;
-    std::optional<double> number = NumeralOf(from, layout.decimal);
-    if (!number) number = NumeralOf(from, Decimal::kPoint);
-    if (number) column->by_number[*number] = index;
+  for (size_t option = 0; option < options.replaced.size(); ++option) {
+    const auto& [first, old_value, new_value] = options.replaced[option];
+    const std::string text =
+        absl::StrCat(first, ":", old_value, "=", new_value);
+    // The name ends at the first colon that makes it a column's.
+    size_t colon = first.size();
+    absl::StatusOr<Column*> column = find("replace", Trimmed(first));
+    const absl::Status missing = column.status();
+    while (!column.ok()) {
+      colon = text.find(':', colon + 1);
+      if (colon == text.npos || colon > text.rfind('=')) return missing;
+      column = find("replace", Trimmed(text.substr(0, colon)));
+    }
+    // The old value ends at whichever equals sign makes it match a field.
+    for (size_t equals = text.find('=', colon); equals != text.npos;
+         equals = text.find('=', equals + 1)) {
+      std::string from = Trimmed(text.substr(colon + 1, equals - colon - 1));
+      if (from.empty()) continue;
+      edits.Add({std::move(from), Trimmed(text.substr(equals + 1)), option},
+                **column);
+    }
   }
   for (const auto& [name, factor] : options.scaled) {
     PARLEY_ASSIGN_OR_RETURN(Column* const column, find("scale", name));
@@ -58,6 +77,17 @@ absl::StatusOr<CsvEdits> CsvEdits::Create(const CsvOptions& options,
   // All readers must agree on which rows are one person's.
   if (layout.unit) edits.columns_[*layout.unit].is_unit = true;
   return edits;
+}
+
+void CsvEdits::Add(Replacement replacement, Column& column) const {
+  const size_t index = column.replacements.size();
+  const std::string& from =
+      column.replacements.emplace_back(std::move(replacement)).from;
+  column.by_text[ComposedText(from)] = index;
+  if (IsClearlyCode(CodeText(from)) || IsLongCode(from)) return;
+  std::optional<double> number = NumeralOf(from, decimal_);
+  if (!number) number = NumeralOf(from, Decimal::kPoint);
+  if (number) column.by_number[*number] = index;
 }
 
 void CsvEdits::Apply(std::vector<absl::string_view>& fields) {
@@ -111,7 +141,13 @@ std::vector<std::string> CsvEdits::Unused() const {
             QuoteValue(matched[1]), " in column ", column.name,
             "; if they are different codes, give each its own replace option"));
       }
-      if (!matched.empty()) continue;
+      // Each option is reported once, with its longest old value.
+      if (std::ranges::any_of(column.replacements, [&](const auto& other) {
+            return other.option == replacement.option &&
+                   (!other.matched.empty() || &other > &replacement);
+          })) {
+        continue;
+      }
       warnings.push_back(absl::StrCat(
           "the replace option changed nothing: column ", column.name,
           " has no value ", QuoteValue(replacement.from)));

@@ -33,6 +33,7 @@ class CsvEdits {
  private:
   struct Replacement {
     std::string from, to;
+    size_t option;  // The index into CsvOptions::replaced.
     // The first two spellings that it has replaced, without a zero fraction.
     std::vector<std::string> matched = {};
   };
@@ -49,6 +50,7 @@ class CsvEdits {
   };
 
   explicit CsvEdits(Decimal decimal) : decimal_(decimal) {}
+  void Add(Replacement replacement, Column& column) const;
   absl::string_view Edit(Column& column, absl::string_view field) const;
 
   Decimal decimal_;

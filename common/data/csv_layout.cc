@@ -4,22 +4,21 @@
 #include <set>
 #include <utility>
 
-#include "absl/container/flat_hash_map.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "common/base/nearest.h"
+#include "absl/strings/str_replace.h"
+#include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/base/utf8.h"
+#include "common/data/csv_columns.h"
 #include "common/data/csv_sample.h"
 #include "common/data/encoding.h"
-#include "common/data/spelling.h"
 
 namespace parley {
 namespace {
 
-constexpr size_t kFewNames = 20;
 constexpr struct {
   char separator;
   const char* name;
@@ -27,21 +26,6 @@ constexpr struct {
                    {';', "semicolons"},
                    {'\t', "tabs"},
                    {'|', "vertical bars"}};
-
-// The ways in which a column's name may match, best first.
-enum class NameMatch { kExact, kUnicodeForm, kCase };
-
-bool Same(absl::string_view a, absl::string_view b, NameMatch match) {
-  if (match == NameMatch::kExact) return a == b;
-  return match == NameMatch::kCase ? NameKey(a) == NameKey(b)
-                                   : ComposedText(a) == ComposedText(b);
-}
-
-// Whether the text is a word for a missing value that may also be a category.
-bool IsNone(absl::string_view text) {
-  return absl::EqualsIgnoreCase(text, "none") ||
-         absl::EqualsIgnoreCase(text, "nil");
-}
 
 // Returns how many columns a header has. Decimal commas split the rows of a
 // file with another separator into more fields, which then contain that one.
@@ -58,11 +42,14 @@ class Finder {
   explicit Finder(const CsvOptions& options) : options_(options) {}
 
   absl::StatusOr<CsvLayout> Find() && {
+    PARLEY_RETURN_IF_ERROR(options_.status);
     PARLEY_RETURN_IF_ERROR(options_.header.value_or(true) ? FindNames()
                                                           : CountColumns());
     PARLEY_RETURN_IF_ERROR(FitRows());
-    PARLEY_RETURN_IF_ERROR(Arrange());
-    PARLEY_RETURN_IF_ERROR(FindDecimal());
+    NoteUnnamedColumns();
+    PARLEY_ASSIGN_OR_RETURN(const std::set<size_t> inputs,
+                            AssignCsvColumns(options_, layout_));
+    PARLEY_RETURN_IF_ERROR(FindDecimal(inputs));
     LookForNone();
     if (layout_.separator != ',') {
       for (const auto& [separator, name] : kSeparators) {
@@ -97,27 +84,8 @@ class Finder {
     return samples;
   }
 
-  // The column that shows which line names the columns, as the file calls it.
-  std::string Anchor() const {
-    const std::vector<std::string>& features = Features();
-    return FileName(options_.without_target && !features.empty()
-                        ? features[0]
-                        : options_.target);
-  }
-  std::string FileName(const std::string& name) const {
-    for (const auto& [from, to] : options_.renamed) {
-      if (ComposedText(to) == ComposedText(name)) return from;
-    }
-    return name;
-  }
-  // Those that are asked for, if any are.
-  const std::vector<std::string>& Features() const {
-    const bool made = options_.maker && !options_.maker->columns().empty();
-    return made ? options_.maker->columns() : options_.columns;
-  }
-
   absl::Status FindNames() {
-    const std::string anchor = Anchor();
+    const std::string anchor = AnchorColumn(options_);
     // Most files show it with the first.
     PARLEY_ASSIGN_OR_RETURN(
         sample_,
@@ -197,7 +165,8 @@ class Finder {
   }
   static std::string IsData(const CsvRow& row) {
     return absl::StrCat(
-        "expected a header, got a line that looks like data (", First(row),
+        "expected a header, got a line that looks like data (",
+        QuoteValue(First(row)),
         ", ...); set header to false if the file has none (the columns are "
         "then named 1, 2, ...), or to true if this line is the header");
   }
@@ -226,14 +195,16 @@ class Finder {
           ": expected a header with column names, got an empty file"));
     }
     const CsvRow& first = best->rows[at];
+    const std::string anchor = AnchorColumn(options_);
     if (!options_.header &&
         LookAtCsvRow(best->rows, at) != CsvRowSeems::kNames) {
-      return Error(first.line, absl::StrCat("cannot find column ", Anchor(),
-                                            ": ", IsData(first)));
+      return Error(first.line, absl::StrCat("cannot find column ", anchor, ": ",
+                                            IsData(first)));
     }
     std::vector<std::string> names;
     for (const std::string& name : first.fields) names.push_back(AsUtf8(name));
-    return Error(first.line, NoSuch("the header", "column", Anchor(), names));
+    return Error(first.line,
+                 NoSuchColumn(options_, "the header", anchor, names));
   }
 
   // Without a header: the separator that splits all rows alike, and most.
@@ -288,30 +259,6 @@ class Finder {
     return absl::OkStatus();
   }
 
-  absl::StatusOr<size_t> Column(const std::string& name) {
-    for (const NameMatch match :
-         {NameMatch::kExact, NameMatch::kUnicodeForm, NameMatch::kCase}) {
-      std::optional<size_t> found;
-      for (size_t i = 0; i < layout_.names.size(); ++i) {
-        if (!Same(layout_.names[i], name, match)) continue;
-        if (found) return Error(layout_.header, Twice(name));
-        found = i;
-      }
-      if (!found) continue;
-      if (match == NameMatch::kUnicodeForm) layout_.names[*found] = name;
-      if (match == NameMatch::kCase) {
-        Note("using column ", layout_.names[*found], " as ", name,
-             " (the names differ only in case)");
-      }
-      return *found;
-    }
-    return Error(layout_.header,
-                 NoSuch("the header", "column", name, layout_.names));
-  }
-  static std::string Twice(const std::string& name) {
-    return absl::StrCat("two columns are named ", name);
-  }
-
   // Whether the sample has anything in this column.
   bool HoldsAny(size_t column) const {
     return std::any_of(
@@ -320,13 +267,9 @@ class Finder {
         });
   }
 
-  absl::Status Arrange() {
-    std::set<std::string> names;
+  void NoteUnnamedColumns() {
     for (size_t i = 0; i < layout_.names.size(); ++i) {
       const std::string& name = layout_.names[i];
-      if (!name.empty() && !names.insert(name).second) {
-        return Error(layout_.header, Twice(name));
-      }
       if (name.empty() && !row_names_ && HoldsAny(i)) {
         Note("skipping column ", i + 1, ", which has no name");
       }
@@ -337,141 +280,6 @@ class Finder {
                          "index; add it to the ignore option to exclude it"));
       }
     }
-    std::set<size_t> taken;
-    if (absl::StatusOr<size_t> target = FindTarget(); target.ok()) {
-      layout_.target = *target;
-      taken.insert(*target);
-    } else if (!options_.without_target) {
-      return target.status();
-    }
-    for (const std::string& name : options_.ignore) {
-      PARLEY_ASSIGN_OR_RETURN(const size_t ignored, Column(FileName(name)));
-      taken.insert(ignored);
-    }
-    if (!options_.group.empty()) {
-      PARLEY_ASSIGN_OR_RETURN(layout_.group, Column(FileName(options_.group)));
-      taken.insert(*layout_.group);
-    }
-    if (!options_.unit.empty()) {
-      const absl::StatusOr<size_t> unit = Column(FileName(options_.unit));
-      if (!unit.ok()) {
-        return absl::InvalidArgumentError(absl::StrCat(
-            unit.status().message(), " (privacy.dp.unit_column names it)"));
-      }
-      layout_.unit = *unit;
-      taken.insert(*unit);
-    }
-    if (!options_.duration.empty()) {
-      const absl::StatusOr<size_t> duration =
-          Column(FileName(options_.duration));
-      const char* const setting =
-          options_.outcome == CsvOptions::Outcome::kEvent
-              ? "model.cox.time"
-              : "model.poisson.exposure";
-      if (!duration.ok()) {
-        return absl::InvalidArgumentError(absl::StrCat(
-            duration.status().message(), " (", setting, " names it)"));
-      }
-      if (*duration == layout_.target) {
-        return Error(layout_.header,
-                     absl::StrCat("column ", options_.duration,
-                                  " cannot be both the target and ", setting));
-      }
-      layout_.duration = *duration;
-      taken.insert(*duration);
-    }
-    PARLEY_RETURN_IF_ERROR(Rename());
-    if (Features().empty() && options_.by_name) {
-      PARLEY_RETURN_IF_ERROR(ComposeNames());
-    }
-    // There may be as many as the file has: to look through all for each would
-    // take minutes.
-    absl::flat_hash_map<std::string, size_t> places;
-    for (size_t i = 0; i < layout_.names.size(); ++i) {
-      places.emplace(layout_.names[i], i);
-    }
-    for (const std::string& name : Features()) {
-      const auto place = places.find(name);
-      size_t feature;
-      if (place != places.end()) {
-        feature = place->second;
-      } else {
-        PARLEY_ASSIGN_OR_RETURN(feature, Column(name));
-      }
-      if (taken.contains(feature)) {
-        return Error(
-            layout_.header,
-            absl::StrCat("column ", name,
-                         " is required as a feature by the run, but the target "
-                         "or ignore option for this file also names it"));
-      }
-      layout_.features.push_back(feature);
-    }
-    if (Features().empty()) TakeOthers(taken);
-    if (layout_.features.empty()) {
-      return Error(layout_.header,
-                   "expected at least one feature column besides the target "
-                   "and the ignored columns");
-    }
-    return absl::OkStatus();
-  }
-
-  absl::StatusOr<size_t> FindTarget() {
-    if (options_.target.empty()) {
-      return absl::NotFoundError("no target column is specified");
-    }
-    return Column(FileName(options_.target));
-  }
-
-  absl::Status Rename() {
-    std::vector<size_t> places;
-    for (const auto& [from, to] : options_.renamed) {
-      PARLEY_ASSIGN_OR_RETURN(places.emplace_back(), Column(from));
-    }
-    for (size_t i = 0; i < places.size(); ++i) {
-      layout_.names[places[i]] = options_.renamed[i].second;
-    }
-    for (const auto& [from, to] : options_.renamed) {
-      if (std::count(layout_.names.begin(), layout_.names.end(), to) > 1) {
-        return Error(layout_.header, Twice(to));
-      }
-    }
-    return absl::OkStatus();
-  }
-
-  // The names are compared with those in other sites' files.
-  absl::Status ComposeNames() {
-    std::set<std::string> names;
-    for (std::string& name : layout_.names) {
-      name = ComposedText(name);
-      if (!name.empty() && !names.insert(name).second) {
-        return Error(layout_.header, Twice(name));
-      }
-    }
-    return absl::OkStatus();
-  }
-
-  void TakeOthers(const std::set<size_t>& taken) {
-    for (size_t i = 0; i < layout_.names.size(); ++i) {
-      if (!taken.contains(i) && !layout_.names[i].empty()) {
-        layout_.features.push_back(i);
-      }
-    }
-    if (!options_.by_name || layout_.header == 0) return;
-    std::sort(layout_.features.begin(), layout_.features.end(),
-              [&](size_t a, size_t b) {
-                return layout_.names[a] < layout_.names[b];
-              });
-    const size_t told = std::min(layout_.features.size(), kFewNames);
-    std::vector<std::string> names;
-    for (size_t i = 0; i < told; ++i) {
-      names.push_back(layout_.names[layout_.features[i]]);
-    }
-    Note("using these feature columns, in this order: ",
-         absl::StrJoin(names, ", "),
-         told < layout_.features.size() ? ", ..." : "",
-         "; all clients must use the same columns (set data.columns in the run "
-         "file to enforce this)");
   }
 
   struct Seen {
@@ -479,7 +287,7 @@ class Finder {
     std::string text;
   };
 
-  absl::Status FindDecimal() {
+  absl::Status FindDecimal(const std::set<size_t>& inputs) {
     const bool commas = layout_.separator == ',';
     if (options_.decimal_comma) {
       layout_.decimal =
@@ -487,11 +295,15 @@ class Finder {
       return absl::OkStatus();
     }
     std::vector<size_t> columns = layout_.features;
+    columns.insert(columns.end(), inputs.begin(), inputs.end());
+    columns.insert(columns.end(), layout_.auxiliary.begin(),
+                   layout_.auxiliary.end());
     if (!commas && layout_.target) columns.push_back(*layout_.target);
     if (layout_.duration) columns.push_back(*layout_.duration);
+    std::erase_if(columns, [&](size_t i) { return i >= layout_.file_columns; });
     Seen point, comma, either;
     for (const CsvRow& row : sample_.rows) {
-      if (row.fields.size() != layout_.names.size()) continue;
+      if (row.fields.size() != layout_.file_columns) continue;
       for (const size_t column : columns) {
         const std::string& text = row.fields[column];
         if (text.find_first_of(".,") == text.npos) continue;
@@ -515,8 +327,8 @@ class Finder {
       return Error(
           std::max(point.line, comma.line),
           absl::StrCat("expected one kind of decimal separator, got both ",
-                       point.text, " (line ", point.line, ") and ", comma.text,
-                       " (line ", comma.line,
+                       QuoteValue(point.text), " (line ", point.line, ") and ",
+                       QuoteValue(comma.text), " (line ", comma.line,
                        "); set decimal_comma to true or false"));
     }
     if (comma.line > 0) {
@@ -554,14 +366,29 @@ class Finder {
       return ReadNumber(text, layout_.decimal, x) == nullptr ||
              ReadDate(text, layout_.dates, x) != DateKind::kNone;
     };
-    layout_.text_targets =
-        layout_.target && FindValue(*layout_.target, is_number) == nullptr;
+    const auto is_word = [&is_number](const std::string& text) {
+      return !IsMissing(text) && !is_number(text);
+    };
+    layout_.keeps_none = options_.keeps_none;
+    layout_.has_words.assign(layout_.names.size(), options_.keeps_none);
+    for (size_t i = 0; i < layout_.file_columns; ++i) {
+      // With differential privacy, no row may decide how another is read.
+      const bool keeps = options_.keeps_none && !options_.lenient;
+      layout_.has_words[i] = (keeps && FindValue(i, is_word) != nullptr) ||
+                             ((keeps || i == layout_.target) &&
+                              FindValue(i, is_number) == nullptr);
+    }
+    if (options_.keeps_none) return;
     for (const size_t column : layout_.features) {
       const std::string& name = layout_.names[column];
       const std::string* const none = FindValue(column, IsNone);
       if (none == nullptr || FindValue(column, is_number) != nullptr ||
           std::ranges::any_of(options_.replaced, [&](const auto& replaced) {
-            return replaced.column == name && replaced.from == *none;
+            return absl::StrReplaceAll(
+                       absl::StrCat(replaced.column, ":", replaced.from),
+                       {{" ", ""}}) ==
+                   absl::StrReplaceAll(absl::StrCat(name, ":", *none),
+                                       {{" ", ""}});
           })) {
         continue;
       }
@@ -581,10 +408,6 @@ class Finder {
 };
 
 }  // namespace
-
-bool CsvLayout::IsMissingTarget(absl::string_view field) const {
-  return IsMissing(field) && !(text_targets && IsNone(field));
-}
 
 absl::StatusOr<CsvLayout> FindCsvLayout(const CsvOptions& options) {
   return Finder(options).Find();

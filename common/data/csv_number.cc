@@ -105,16 +105,16 @@ Marks MarksOf(absl::string_view text) {
   return MarksOfSimple(Simple(text));
 }
 
-bool IsMissing(absl::string_view text) {
-  // As nearly all numbers, which are many.
-  if (!text.empty() &&
-      absl::ascii_isdigit(static_cast<unsigned char>(text.back()))) {
-    return false;
-  }
+bool IsMissingMark(absl::string_view text) {
   static constexpr const char* kWords[] = {
       "",    "?",    "NA",   "N/A",  "#N/A", "#NA", "<NA>",
       "NaN", "-NaN", "null", "none", "nil",  "."};
-  return IsOneOf(absl::StripAsciiWhitespace(text), kWords);
+  text = absl::StripAsciiWhitespace(text);
+  return text.size() <= 4 && IsOneOf(text, kWords);
+}
+
+bool IsNone(absl::string_view text) {
+  return IsOneOf(absl::StripAsciiWhitespace(text), {"none", "nil"});
 }
 
 std::optional<bool> TruthOf(absl::string_view text) {

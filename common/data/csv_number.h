@@ -28,6 +28,7 @@ struct FieldForm {
       : decimal(decimal), dates(dates) {}
   Decimal decimal;
   DateOrder dates;
+  bool keeps_none = false;  // None and nil are words, not missing values.
 };
 
 // The decimal separator that one number implies. kEither is 1.234 or 1,234.
@@ -35,7 +36,17 @@ enum class Marks { kNoNumber, kNone, kPoint, kComma, kEither };
 Marks MarksOf(absl::string_view text);
 
 // Returns whether `text` marks a missing value: empty, ?, NA, NaN, null, etc.
-bool IsMissing(absl::string_view text);
+bool IsMissingMark(absl::string_view text);
+// The same, but quicker for numbers, since no mark ends in a digit.
+inline bool IsMissing(absl::string_view text) {
+  return (text.empty() || text.back() < '0' || text.back() > '9') &&
+         IsMissingMark(text);
+}
+// Returns whether `text` is one of those marks that may also be a category.
+bool IsNone(absl::string_view text);
+inline bool IsMissing(absl::string_view text, bool keeps_none) {
+  return IsMissing(text) && !(keeps_none && IsNone(text));
+}
 
 // Parses true, yes, false and no, ignoring case.
 std::optional<bool> TruthOf(absl::string_view text);

@@ -30,6 +30,8 @@ class CsvRecords {
 
   // Returns InvalidArgument with the message "path:line: what".
   absl::Status Error(absl::string_view what) const;
+  // Returns InvalidArgument with the message "path: what".
+  absl::Status FileError(absl::string_view what) const;
 
  private:
   CsvRecords(std::string path, char separator, LineReader lines)

@@ -1,7 +1,9 @@
-// Reads a CSV file's data rows, applying column renames and value replacements.
+// Reads a CSV file's data rows, applying the site's renames and replacements,
+// and then the run's row filter and derived columns.
 #ifndef PARLEY_COMMON_DATA_CSV_ROWS_H_
 #define PARLEY_COMMON_DATA_CSV_ROWS_H_
 
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -10,6 +12,7 @@
 #include "absl/strings/string_view.h"
 #include "common/data/csv.h"
 #include "common/data/csv_edits.h"
+#include "common/data/csv_evaluator.h"
 #include "common/data/csv_layout.h"
 #include "common/data/csv_records.h"
 
@@ -24,23 +27,25 @@ class CsvRows {
   const CsvLayout& layout() const { return layout_; }
   std::vector<std::string> FeatureColumns() const;
 
-  // Advances to the next data row that has a non-empty field, or returns false
-  // at the end. Returns InvalidArgument if the row has malformed quotes or the
-  // wrong number of fields.
+  // Advances to the next data row that passes the filter and is complete, or
+  // returns false at the end. Rows of empty fields do not count. Returns
+  // InvalidArgument if a row has malformed quotes or the wrong number of
+  // fields, and the errors of CsvEvaluator.
   absl::StatusOr<bool> Next();
   // Returns one field per layout().names, after replacements. Trailing unnamed
   // columns may be absent. Valid until the next call of Next().
   const std::vector<absl::string_view>& fields() const {
-    return edits_.empty() ? records_.fields() : replaced_;
+    return copies_ ? replaced_ : records_.fields();
   }
-  // Returns whether a feature or the duration of the row is missing.
-  bool LacksFeature() const;
+  // Counts the rows up to the current one.
+  const RowCounts& counts() const { return counts_; }
   // Returns the fields before replacements.
   const std::vector<absl::string_view>& written() const {
     return records_.fields();
   }
-  // Returns a warning for each replace or scale option that has changed no row.
-  std::vector<std::string> UnusedEdits() const { return edits_.Unused(); }
+  // Returns a warning for each replace or scale option that has changed no row,
+  // and for each text in an expression that seems to be misspelled.
+  std::vector<std::string> UnusedEdits() const;
   int64_t line() const { return records_.line(); }
   double share() const { return records_.share(); }  // See LineReader.
   // Returns InvalidArgument with the message "path:line: what".
@@ -49,15 +54,25 @@ class CsvRows {
   }
 
  private:
-  CsvRows(CsvLayout layout, CsvRecords records, CsvEdits edits)
-      : layout_(std::move(layout)),
-        records_(std::move(records)),
-        edits_(std::move(edits)) {}
+  CsvRows(const CsvOptions& options, CsvLayout layout, CsvRecords records,
+          CsvEdits edits);
+
+  absl::StatusOr<bool> NextOffered();
+  bool IsComplete();
+  bool SuitsTraining();
+  bool SuitsAsTarget(absl::string_view& field);
 
   CsvLayout layout_;
   CsvRecords records_;
   CsvEdits edits_;
+  std::optional<CsvEvaluator> evaluator_;
+  std::optional<CsvLeniency> lenient_;
+  CsvOptions::Outcome outcome_;
+  bool copies_;  // Whether the fields are in `replaced_`.
   std::vector<absl::string_view> replaced_;
+  std::string class_number_;
+  RowCounts counts_;
+  std::vector<std::string> warnings_;
 };
 
 }  // namespace parley

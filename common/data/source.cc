@@ -117,7 +117,10 @@ absl::StatusOr<Dataset<T>> LoadTestSet(DataSource source,
                                        const SourceTargets& train,
                                        const TargetMap& classes) {
   const auto* const csv = std::get_if<CsvOptions>(&source.kind);
-  const int64_t durations = csv != nullptr && !csv->duration.empty() ? 1 : 0;
+  const int64_t durations =
+      csv == nullptr
+          ? 0
+          : std::ssize(csv->auxiliary) + (csv->duration.empty() ? 0 : 1);
   PARLEY_ASSIGN_OR_RETURN(Examples<T> examples,
                           LoadRows<T>(ReadLike(std::move(source), train)));
   if (examples.features - durations != train.features) {

@@ -6,7 +6,6 @@
 #include <optional>
 #include <set>
 
-#include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/string_view.h"
@@ -20,8 +19,9 @@ namespace parley {
 namespace {
 
 absl::Status BadTarget(double value, int64_t row, absl::string_view what) {
-  return absl::InvalidArgumentError(absl::StrCat(
-      "the target ", value, " of row ", row, " (counting from 0) ", what));
+  return absl::InvalidArgumentError(
+      absl::StrCat("the target ", QuoteValue(absl::StrCat(value)), " of row ",
+                   row, " (counting from 0) ", what));
 }
 
 constexpr double kWholeDoubles = 9007199254740992.0;
@@ -160,9 +160,9 @@ absl::StatusOr<TargetMap> TargetMap::CreateFor(
   }
   if (kind == TargetKind::kReal && !source.labels.empty()) {
     return absl::InvalidArgumentError(
-        absl::StrCat("the targets are text, such as \"",
-                     absl::CEscape(source.labels[0].substr(0, 40)),
-                     "\", but the model expects numbers"));
+        absl::StrCat("the targets are text, such as ",
+                     QuoteValue(source.labels[0].substr(0, 40)),
+                     ", but the model expects numbers"));
   }
   PARLEY_ASSIGN_OR_RETURN(TargetMap map, Create(kind, source.values));
   if (kind == TargetKind::kClass && map.labels_.empty()) {
@@ -184,8 +184,8 @@ absl::StatusOr<TargetMap> TargetMap::CreateNamed(
   const ClassFinder finder(names);
   const auto unknown = [&names](const std::string& label) {
     return absl::InvalidArgumentError(
-        absl::StrCat("the label \"", absl::CEscape(label.substr(0, 40)),
-                     "\" is not one of the run's classes: ", Listed(names)));
+        absl::StrCat("the label ", QuoteValue(label.substr(0, 40)),
+                     " is not one of the run's classes: ", Listed(names)));
   };
   TargetMap map;
   map.kind_ = kind;
@@ -206,7 +206,8 @@ absl::StatusOr<TargetMap> TargetMap::CreateNamed(
     for (const auto& [value, number] : by_value) add(value, number);
     if (map.labels_.empty()) {
       return absl::InvalidArgumentError(
-          absl::StrCat("the labels are numbers, such as ", source.values[0],
+          absl::StrCat("the labels are numbers, such as ",
+                       QuoteValue(absl::StrCat(source.values[0])),
                        ", but the run's classes are ", Listed(names)));
     }
     return map;

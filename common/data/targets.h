@@ -13,6 +13,13 @@
 
 namespace parley {
 
+// What became of the rows of a table.
+struct RowCounts {
+  int64_t offered = 0;
+  int64_t filtered_out = 0;
+  int64_t incomplete = 0;  // Passed the filter, but lack a required value.
+};
+
 // What all processes of a run have to agree on before they take their parts.
 struct SourceTargets {
   int64_t features = 0;
@@ -33,6 +40,7 @@ struct SourceTargets {
   std::vector<std::string> doubts = {};
   // The CodeText of each numeric class label, if one is a code such as 0420.
   std::vector<std::string> spellings = {};
+  RowCounts counts = {};  // Zero unless the source is a CSV file.
 };
 
 // Made from all training targets and then applied to each part and to the test

@@ -12,23 +12,29 @@ add_library(parley_features STATIC
   run_topology.cc
   descriptors/aggregation_features.cc
   descriptors/data_features.cc
+  descriptors/describe_features.cc
   descriptors/feature.cc
+  descriptors/fit_features.cc
   descriptors/gossip_features.cc
   descriptors/local_features.cc
   descriptors/privacy_features.cc
+  descriptors/question_features.cc
   descriptors/round_features.cc
   descriptors/wire_features.cc
   rules/data_rules.cc
   rules/describe_rules.cc
   rules/diagnostics_rules.cc
   rules/fault_rules.cc
+  rules/formula_rules.cc
   rules/image_rules.cc
   rules/ineffective_settings.cc
   rules/local_rules.cc
   rules/newton_rules.cc
+  rules/offered_datasets.cc
   rules/personal_rules.cc
   rules/privacy_rules.cc
   rules/program_rules.cc
+  rules/question_rules.cc
   rules/rules.cc
   rules/strategy_rules.cc
   rules/validate.cc

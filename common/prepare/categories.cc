@@ -1,10 +1,17 @@
 #include "common/prepare/categories.h"
 
+#include "absl/strings/match.h"
 #include "common/data/codes.h"
 #include "common/data/spelling.h"
 #include "common/prepare/column_summarizer.h"
 
 namespace parley {
+
+std::string ShownCategory(const std::string& category) {
+  const bool has_exponent =
+      absl::StrContains(category, "e+") || absl::StrContains(category, "e-");
+  return has_exponent ? CodeText(category) : category;
+}
 
 Categories::Categories(const v1::PreparedText& as)
     : as_written_(as.as_written()) {

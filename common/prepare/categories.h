@@ -12,6 +12,10 @@
 
 namespace parley {
 
+// Returns a category for display. If numbers match by value, 100000 is stored
+// in its shortest form, 1e+05, which is not how files usually write it.
+std::string ShownCategory(const std::string& category);
+
 // Immutable and thread-safe.
 class Categories {
  public:

@@ -57,6 +57,12 @@ const std::string& TextOf(const v1::TextCount& value, bool as_written) {
 
 const char* ReadPrepared(absl::string_view field, FieldForm form, bool log,
                          double& x) {
+  const bool has_point = form.decimal == Decimal::kPoint ||
+                         form.decimal == Decimal::kPerhapsPoint;
+  if (double quick = 0; has_point && !log && ParseShortNumber(field, quick)) {
+    x = quick;
+    return nullptr;
+  }
   if (const char* wrong = ReadNumber(field, form.decimal, x)) {
     if (!MayBeNumber(field)) return wrong;
     const DateKind date = ReadDate(field, form.dates, x);
@@ -80,7 +86,7 @@ ColumnSummarizer::ColumnSummarizer(v1::PrepareColumn as, int64_t min_rows)
       texts_wanted_(!as_.has_number() && !IsDeclared(as_)) {}
 
 void ColumnSummarizer::Add(absl::string_view field, FieldForm form) {
-  if (IsMissing(field)) {
+  if (IsMissing(field, form.keeps_none && !as_.has_number())) {
     ++missing_;
     return;
   }

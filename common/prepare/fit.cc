@@ -11,6 +11,7 @@
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/data/codes.h"
+#include "common/data/csv_number.h"
 #include "common/measures/exact_sum.h"
 #include "common/measures/wide.h"
 #include "common/prepare/column_summarizer.h"
@@ -125,6 +126,9 @@ absl::StatusOr<FittedColumn> FitNumber(const v1::PrepareColumn& as,
     }
     PARLEY_RETURN_IF_ERROR(numbers.Add(*column.summary));
   }
+  fitted.low = numbers.low;
+  fitted.high = numbers.high;
+  fitted.quantiles = numbers.quantiles;
   const Number& number = as.number();
   const bool quantiles =
       number.scale() == Number::ROBUST || number.missing() == Number::MEDIAN;
@@ -219,7 +223,7 @@ std::string DoubtCodes(const std::string& name,
 
 FittedColumn FitText(const v1::PrepareColumn& as,
                      const std::vector<ClientColumn>& told) {
-  FittedColumn fitted;
+  FittedColumn fitted = {.is_text = true};
   std::map<std::string, int64_t> rows;
   int64_t others = 0;
   // Clients before Parley 0.4 can match numbers only by value.
@@ -258,6 +262,22 @@ FittedColumn FitText(const v1::PrepareColumn& as,
   return fitted;
 }
 
+// Returns the last in byte order of the reported words such as "yes", or "" if
+// a reported value is neither such a word nor 0 or 1.
+std::string FindTruth(const std::vector<ClientColumn>& told) {
+  std::string word;
+  for (const ClientColumn& column : told) {
+    for (const v1::TextCount& value : column.summary->text()) {
+      if (TruthOf(value.text())) {
+        word = std::max(word, value.text());
+      } else if (value.text() != "0" && value.text() != "1") {
+        return "";
+      }
+    }
+  }
+  return word;
+}
+
 }  // namespace
 
 std::string FindTwoCodes(const std::vector<ClientColumn>& told) {
@@ -290,6 +310,7 @@ absl::StatusOr<FittedColumn> FitColumn(const v1::PrepareColumn& as,
     }
   } else {
     PARLEY_ASSIGN_OR_RETURN(fitted, FitNumber(found, told));
+    fitted.truth = FindTruth(told);
     const std::string two = FindTwoCodes(told);
     if (!as.has_number() && !two.empty()) {
       fitted.note = absl::StrCat("column ", as.name(), " has both ", two,

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
+#include "common/prepare/quantiles.h"
 #include "parley/v1/run.pb.h"
 #include "parley/v1/summary.pb.h"
 
@@ -28,6 +29,13 @@ struct FittedColumn {
   // Of a text column that was measured.
   std::string most_frequent = {};
   bool has_missing = false;
+  bool is_text = false;  // Even if it is dropped.
+  // Of a numeric column that was measured: its trimmed range and histogram, if
+  // the clients report them, and one of its words if it has only yes and no, or
+  // true and false.
+  double low = 0, high = 0;
+  Quantiles quantiles = {};
+  std::string truth = {};
 };
 
 // Fits one column. The result is bit-identical for any order of `told`. Returns

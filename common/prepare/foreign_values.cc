@@ -52,7 +52,7 @@ ForeignValues::ForeignValues(const v1::Prepare& prepare) {
 
 void ForeignValues::Add(size_t column, absl::string_view field,
                         FieldForm form) {
-  if (IsMissing(field)) return;
+  if (IsMissing(field, form.keeps_none)) return;
   Column& at = columns_[column];
   at.as.has_number() ? AddNumber(at, field, form)
                      : AddCategory(at, field, form);
@@ -146,9 +146,9 @@ std::string ForeignValues::NumberWarning(const Column& column) {
 std::string ForeignValues::CategoryWarning(const Column& column) {
   const std::string name = Printable(column.as.name());
   if (column.respelled > 0) {
-    const std::string from = Printable(column.respelled_example, 40);
-    const std::string to = Printable(
-        column.spellings.at(SpellingKey(column.respelled_example)), 40);
+    const std::string from = Printable(column.respelled_example);
+    const std::string to =
+        Printable(column.spellings.at(SpellingKey(column.respelled_example)));
     return absl::StrCat(
         "column ", name, ": ", column.foreign, " of ", column.values,
         " values are not categories of the model", ", such as ",

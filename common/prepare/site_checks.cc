@@ -174,6 +174,14 @@ std::string SiteRemedy(const std::string& options) {
                       options, " to the --data of the client that reads it");
 }
 
+std::vector<std::string> CheckSiteLabels(
+    const std::vector<ClientColumn>& sites) {
+  std::vector<std::string> warnings =
+      CheckVocabularies(sites, [](const ClientColumn&) { return true; });
+  std::erase(warnings, "");
+  return warnings;
+}
+
 std::vector<std::string> CheckSites(const v1::PreparedColumn& as,
                                     const std::vector<ClientColumn>& told) {
   // If one client reports numbers by value, all are compared in that way.

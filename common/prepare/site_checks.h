@@ -22,6 +22,14 @@ std::vector<std::string> CheckSites(const v1::PreparedColumn& as,
 std::vector<std::string> CheckSiteNumbers(
     const std::vector<ClientColumn>& sites, bool log);
 
+// The part of CheckSites for class labels, whose spelling does not matter.
+std::vector<std::string> CheckSiteLabels(
+    const std::vector<ClientColumn>& sites);
+
+// Finds sites that seem to have exchanged the values of an outcome of 0 and 1.
+std::vector<std::string> CheckSiteEvents(
+    const std::vector<ClientColumn>& sites);
+
 // Returns "column NAME at SITE", safe to print.
 std::string ColumnAtSite(const ClientColumn& site);
 // Returns the end of a warning, which says to add the --data `options`.

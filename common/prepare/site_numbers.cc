@@ -218,6 +218,34 @@ std::string CheckUnit(const SiteNumbers& own, const SiteNumbers& usual) {
 
 }  // namespace
 
+std::vector<std::string> CheckSiteEvents(
+    const std::vector<ClientColumn>& sites) {
+  std::vector<SiteNumbers> all;
+  for (const ClientColumn& site : sites) {
+    std::optional<SiteNumbers> numbers = SiteNumbersOf(site, false);
+    // Only 0 and 1 are their own squares.
+    if (numbers && numbers->rows >= kFewestNumbers &&
+        numbers->sum == numbers->square_sum) {
+      all.push_back(*std::move(numbers));
+    }
+  }
+  std::ranges::stable_sort(all, {}, &SiteNumbers::Mean);
+  std::vector<std::string> warnings;
+  for (const SiteNumbers& own : all) {
+    const SiteNumbers& usual = all[(all.size() - 1) / 2];
+    const double gap = std::fabs(own.Mean() - usual.Mean());
+    const double gap_if_exchanged = std::fabs(1 - own.Mean() - usual.Mean());
+    if (gap < 0.4 || gap_if_exchanged > 0.15) continue;
+    warnings.push_back(
+        absl::StrFormat("%s is 1 or yes in %.0f %% of the rows, but in %.0f %% "
+                        "at %s, so one of "
+                        "them may have exchanged its two values",
+                        ColumnAtSite(own.site), 100 * own.Mean(),
+                        100 * usual.Mean(), Printable(usual.site.client)));
+  }
+  return warnings;
+}
+
 std::vector<std::string> CheckSiteNumbers(
     const std::vector<ClientColumn>& sites, bool log) {
   std::vector<std::string> warnings;

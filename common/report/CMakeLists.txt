@@ -35,6 +35,7 @@ add_library(parley_report STATIC
   html_report.cc
   latest_evaluation.cc
   measured_peers.cc
+  provenance_file.cc
   report_run.cc
   run_history.cc
   run_status.cc

@@ -6,14 +6,15 @@
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
-#include "parley/v1/fit.pb.h"
+#include "common/statistics/fit_summary.h"
 
 namespace parley {
 
 // Both return NotFound if the run has no fit, and InvalidArgument if it is
-// damaged. `path` is a fit.json or a report.html, and `page` the latter's text.
-absl::StatusOr<v1::Fit> ReadFitFile(const std::string& path);
-absl::StatusOr<v1::Fit> FitInReport(absl::string_view page);
+// damaged. `path` is a fit.json, a summary's JSON or a report.html, and `page`
+// a report's text. A fit.json has the provenance of the folder that it is in.
+absl::StatusOr<AnsweredFit> ReadFitFile(const std::string& path);
+absl::StatusOr<AnsweredFit> FitInReport(absl::string_view page);
 
 }  // namespace parley
 

@@ -8,6 +8,7 @@
 #include "common/files/file_io.h"
 #include "common/report/direction_facts.h"
 #include "common/report/page.h"
+#include "common/statistics/provenance.h"
 
 namespace parley {
 
@@ -33,20 +34,22 @@ std::string ReportJson(absl::Span<const ReportRun> runs) {
       absl::StrCat("{\"version\":", Json(kVersion).ToString(), ",\"runs\":[");
   const char* separator = "";
   for (const ReportRun& run : runs) {
-    absl::StrAppend(&json, separator, "{\"name\":", Json(run.name).ToString(),
-                    ",\"state\":", Json(run.state).ToString(),
-                    ",\"reason\":", Json(run.reason).ToString(),
-                    ",\"planned\":", run.planned_rounds,
-                    ",\"run_file\":", Json(run.run_file).ToString(),
-                    ",\"classes\":", Json::Array(run.classes).ToString(),
-                    ",\"labels\":", LabelsOf(run).ToString(),
-                    ",\"direction\":", Json::Array(run.direction).ToString(),
-                    ",\"privacy\":", Json::Array(run.privacy).ToString(),
-                    ",\"warnings\":", Json::Array(run.warnings).ToString(),
-                    ",\"description\":", run.description.ToString(),
-                    ",\"fit\":", run.fit.ToString(), ",\"gossip\":",
-                    run.gossip ? ToJsonText(*run.gossip) : "null", ",",
-                    run.history.ToJsonMembers(), "}");
+    absl::StrAppend(
+        &json, separator, "{\"name\":", Json(run.name).ToString(),
+        ",\"state\":", Json(run.state).ToString(),
+        ",\"reason\":", Json(run.reason).ToString(),
+        ",\"planned\":", run.planned_rounds,
+        ",\"run_file\":", Json(run.run_file).ToString(),
+        ",\"classes\":", Json::Array(run.classes).ToString(),
+        ",\"labels\":", LabelsOf(run).ToString(),
+        ",\"direction\":", Json::Array(run.direction).ToString(),
+        ",\"privacy\":", Json::Array(run.privacy).ToString(),
+        ",\"warnings\":", Json::Array(run.warnings).ToString(),
+        ",\"description\":", run.description.ToString(),
+        ",\"fit\":", run.fit.ToString(), ",\"provenance\":",
+        run.provenance ? ProvenanceToJson(*run.provenance).ToString() : "null",
+        ",\"gossip\":", run.gossip ? ToJsonText(*run.gossip) : "null", ",",
+        run.history.ToJsonMembers(), "}");
     separator = ",";
   }
   json += "]}";

@@ -1,6 +1,7 @@
 #include "common/report/report_run.h"
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -14,11 +15,12 @@
 #include "common/report/direction_facts.h"
 #include "common/report/fit_report.h"
 #include "common/report/metrics_log.h"
+#include "common/report/provenance_file.h"
 #include "common/report/run_warnings.h"
 #include "common/setup/build.h"
 #include "common/statistics/fit_file.h"
 #include "common/statistics/fit_summary.h"
-#include "common/survey/data_warnings.h"
+#include "common/statistics/provenance.h"
 
 namespace parley {
 namespace {
@@ -64,6 +66,32 @@ std::vector<std::string> ClassTitles(const v1::Model& model) {
   return titles;
 }
 
+// Reads the provenance and any fit of a run whose rounds used `sites`.
+absl::Status ReadResult(const std::string& folder, const v1::RunConfig& config,
+                        const std::set<std::string>& sites, ReportRun* run) {
+  const auto fit = ReadFitFile(absl::StrCat(folder, "/", kFitFile));
+  if (fit.ok()) {
+    run->fit = SummarizeFit(*fit, kUsualLevel).json;
+    run->provenance = ProvenanceOfFit(fit->provenance, fit->fit);
+  } else if (absl::IsNotFound(fit.status())) {
+    PARLEY_ASSIGN_OR_RETURN(const v1::Provenance found, ReadProvenance(folder));
+    run->provenance =
+        ProvenanceOfSites(found, sites, config.data().partition().parts());
+  } else {
+    return fit.status();
+  }
+  const v1::Provenance& provenance = *run->provenance;
+  if (std::string warning = DifferentOutcomes(provenance); !warning.empty()) {
+    run->warnings.insert(run->warnings.begin(), std::move(warning));
+  }
+  run->warnings.insert(run->warnings.end(), provenance.warnings().begin(),
+                       provenance.warnings().end());
+  if (provenance.labels_size() == 2) {
+    run->classes = {provenance.labels(0), provenance.labels(1)};
+  }
+  return absl::OkStatus();
+}
+
 }  // namespace
 
 ReportRun DescribeRun(const v1::RunConfig& config) {
@@ -86,26 +114,22 @@ absl::StatusOr<ReportRun> ReadReportRun(const std::string& folder,
                                         const v1::RunConfig& config) {
   ReportRun run = DescribeRun(config);
   RunWarnings warnings(config);
+  std::set<std::string> counted;
   const absl::Status read = ForEachRound(
       absl::StrCat(folder, "/", kMetricsFile), [&](RoundReport round) {
         run.history.Add(round);
         warnings.Add(round);
+        counted.insert(round.counted.begin(), round.counted.end());
       });
   if (!read.ok() && !absl::IsNotFound(read)) return read;
-  for (const auto& some :
-       {warnings.Get(), ReadDataWarnings(folder), TrainWarnings(config)}) {
-    run.warnings.insert(run.warnings.end(), some.begin(), some.end());
-  }
+  run.warnings = warnings.Get();
   if (config.has_describe()) {
     absl::StatusOr<Json> found = ReadDescription(folder);
     if (!found.ok() && !absl::IsNotFound(found.status())) return found.status();
     if (found.ok()) run.description = *std::move(found);
   }
-  if (const auto fit = ReadFitFile(absl::StrCat(folder, "/", kFitFile));
-      fit.ok()) {
-    run.fit = SummarizeFit(*fit, kUsualLevel).json;
-  } else if (!absl::IsNotFound(fit.status())) {
-    return fit.status();
+  if (!DescribesOnly(config)) {
+    PARLEY_RETURN_IF_ERROR(ReadResult(folder, config, counted, &run));
   }
   if (!config.diagnostics().has_direction_gap()) return run;
   PARLEY_ASSIGN_OR_RETURN(run.direction, ReadDirectionWords(folder));

@@ -12,6 +12,7 @@
 #include "common/data/partition.h"
 #include "common/report/gossip_facts.h"
 #include "common/report/run_history.h"
+#include "parley/v1/provenance.pb.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {
@@ -30,6 +31,8 @@ struct ReportRun {
   std::optional<GossipFacts> gossip;  // of a gossip run
   Json description;                   // description.json, or null
   Json fit;                           // FitSummary::json, or null
+  // Unless the run only describes, as the description has its own.
+  std::optional<v1::Provenance> provenance;
   // What the model's classes are called; empty: it has none, or they are not
   // known.
   std::vector<std::string> classes;

@@ -12,6 +12,7 @@ add_library(parley_setup STATIC
   own_data.cc
   own_data_form.cc
   positive_class.cc
+  question.cc
   sources.cc
   start.cc
 )

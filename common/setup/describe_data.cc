@@ -1,7 +1,9 @@
 #include "common/setup/describe_data.h"
 
 #include <algorithm>
+#include <iterator>
 #include <map>
+#include <set>
 #include <utility>
 #include <variant>
 #include <vector>
@@ -15,83 +17,126 @@
 #include "common/config/survey_needs.h"
 #include "common/data/csv_rows.h"
 #include "common/data/spelling.h"
+#include "common/expressions/expression.h"
 #include "common/features/rules/validate.h"
+#include "common/prepare/formula_columns.h"
 #include "common/setup/build.h"
 #include "common/setup/own_data_form.h"
+#include "common/setup/sources.h"
 #include "common/statistics/describer.h"
+#include "common/statistics/provenance.h"
 #include "common/statistics/site_description.h"
 
 namespace parley {
 namespace {
 
-// Adds each row to the table that `table_of` returns for its index.
-absl::Status ReadSiteRows(CsvOptions csv, const v1::RunConfig& config,
-                          absl::FunctionRef<SiteTable&(int64_t)> table_of) {
-  const v1::SurvivalCurves& curves = config.describe().survival();
-  csv.maker = nullptr;
-  csv.duration.clear();
-  csv.columns = ColumnsToRead(config.data());
-  // The columns that skip_missing looks at, which training would read.
-  size_t required = csv.columns.empty() ? SIZE_MAX : csv.columns.size();
-  const auto add = [&csv](const std::string& name) {
-    if (!csv.columns.empty() && !name.empty() &&
-        !absl::c_linear_search(csv.columns, name)) {
-      csv.columns.push_back(name);
-    }
-  };
-  add(DurationColumnOf(config.model()));
-  required = std::max(required, csv.columns.size());
-  add(curves.time());
-  add(curves.by());
-
-  PARLEY_ASSIGN_OR_RETURN(CsvRows rows, CsvRows::Open(csv));
-  const CsvLayout& layout = rows.layout();
-  std::vector<std::string> names =
-      csv.columns.empty() ? rows.FeatureColumns() : csv.columns;
-  // Sites must agree on a name's Unicode form, and follow the run file's.
-  const DescriptionOptions options = DescriptionOptionsOf(config);
+// Sites must agree on a name's Unicode form, and follow the run file's.
+void ComposeColumnNames(const v1::RunConfig& config,
+                        std::vector<std::string>& names) {
   for (std::string& own : names) {
     const std::string composed = ComposedText(own);
-    if (csv.columns.empty() && composed != own &&
-        !absl::c_linear_search(names, composed))
+    if (composed != own && !absl::c_linear_search(names, composed)) {
       own = composed;
+    }
   }
-  for (const std::string& name : options.categorical) {
+  for (const std::string& name : DescriptionOptionsOf(config).categorical) {
     const auto own = std::ranges::find(names, ComposedText(name));
     if (own != names.end() && !absl::c_linear_search(names, name)) *own = name;
   }
-  for (const std::string& name : {curves.time(), curves.by()}) {
-    if (absl::c_linear_search(names, name)) continue;
+}
+
+// Opens the columns that training would read and those that only the
+// description needs, and returns their names in `names`.
+absl::StatusOr<CsvRows> OpenDescribedColumns(CsvOptions csv,
+                                             const v1::RunConfig& config,
+                                             std::vector<std::string>& names) {
+  ReadOutcomes(config, csv);
+  csv.maker = nullptr;
+  csv.columns = ColumnsToRead(config.data());
+  csv.without_target = csv.target.empty() && csv.outcome_column.empty();
+  PARLEY_ASSIGN_OR_RETURN(CsvRows rows, CsvRows::Open(csv));
+  const CsvLayout& layout = rows.layout();
+  const bool listed = !csv.columns.empty();
+  names = listed ? csv.columns : rows.FeatureColumns();
+  if (!listed) ComposeColumnNames(config, names);
+  if (layout.duration) names.push_back(csv.duration);
+
+  const v1::Describe& describe = config.describe();
+  std::vector<std::string> more = {describe.by(), describe.survival().time(),
+                                   describe.survival().by()};
+  // A derived outcome's sources and the site's own target are not features.
+  if (!listed && !csv.outcome_column.empty()) {
+    CsvOptions all = csv;
+    all.outcome_column.clear();
+    all.without_target = true;
+    PARLEY_ASSIGN_OR_RETURN(const CsvRows probe, CsvRows::Open(all));
+    absl::c_copy(probe.FeatureColumns(), std::back_inserter(more));
+    if (const auto target = probe.layout().target) {
+      more.push_back(probe.layout().names[*target]);
+    }
+  }
+  const size_t known = names.size();
+  std::set<std::string> keys;
+  for (const std::string& name : names) keys.insert(NameKey(name));
+  if (layout.target) keys.insert(NameKey(layout.names[*layout.target]));
+  for (const std::string& name : more) {
+    if (name.empty() || !keys.insert(NameKey(name)).second) continue;
+    names.push_back(name);
+    csv.may_lack.push_back(name);
+  }
+  if (names.size() == known && !layout.duration) return rows;
+  csv.duration.clear();
+  csv.columns = names;
+  return CsvRows::Open(csv);
+}
+
+// Adds each row to the one of `tables` that `table_of` returns for its index.
+absl::StatusOr<RowCounts> ReadSiteRows(
+    const CsvOptions& csv, const v1::RunConfig& config,
+    const std::vector<SiteTable*>& tables,
+    absl::FunctionRef<SiteTable&(int64_t)> table_of) {
+  std::vector<std::string> names;
+  PARLEY_ASSIGN_OR_RETURN(CsvRows rows,
+                          OpenDescribedColumns(csv, config, names));
+  const CsvLayout& layout = rows.layout();
+  // Names are spelled as in the run file.
+  const v1::Describe& describe = config.describe();
+  std::string target = layout.target ? layout.names[*layout.target] : "";
+  for (const std::string& name :
+       {describe.by(), describe.survival().time(), describe.survival().by()}) {
+    if (name.empty() || absl::c_linear_search(names, name)) continue;
+    if (NameKey(target) == NameKey(name)) target = name;
     for (std::string& own : names) {
       if (NameKey(own) == NameKey(name)) own = name;
     }
   }
   std::map<const SiteTable*, std::vector<SiteColumn*>> columns_of;
-  for (int64_t row = 0;;) {
+  for (SiteTable* table : tables) {
+    table->names = names;
+    table->target_name = target;
+    for (const std::string& name : names) {
+      columns_of[table].push_back(&table->columns[name]);
+    }
+  }
+  for (int64_t row = 0;; ++row) {
     PARLEY_ASSIGN_OR_RETURN(const bool more, rows.Next());
     if (!more) break;
     const std::vector<absl::string_view>& fields = rows.fields();
-    bool skip = csv.skip_missing && IsMissing(fields[*layout.target]);
-    for (size_t i = 0; csv.skip_missing && i < names.size(); ++i) {
-      skip = skip || (i < required && IsMissing(fields[layout.features[i]]));
-    }
-    if (skip) continue;
-    SiteTable& table = table_of(row++);
-    std::vector<SiteColumn*>& columns = columns_of[&table];
-    if (table.rows++ == 0) {
-      table.names = names;
-      table.target_name = layout.names[*layout.target];
-      for (const auto& name : names) columns.push_back(&table.columns[name]);
-    }
-    table.target.Add(fields[*layout.target], layout.form());
+    SiteTable& table = table_of(row);
+    const std::vector<SiteColumn*>& columns = columns_of[&table];
+    ++table.rows;
+    const auto add = [&](SiteColumn& to, size_t column) {
+      const absl::string_view field = fields[column];
+      to.Add(layout.IsMissingIn(column, field) ? "" : field, layout.form());
+    };
+    if (layout.target) add(table.target, *layout.target);
     for (size_t i = 0; i < columns.size(); ++i) {
-      columns[i]->Add(fields[layout.features[i]], layout.form());
+      add(*columns[i], layout.features[i]);
     }
   }
-  if (!columns_of.empty()) return absl::OkStatus();
+  if (rows.counts().offered > 0) return rows.counts();
   return absl::InvalidArgumentError(
-      absl::StrCat(csv.path, ": the file has no rows",
-                   csv.skip_missing ? " without a missing value" : ""));
+      absl::StrCat(csv.path, ": the file has no rows"));
 }
 
 // Takes any kind of target.
@@ -110,15 +155,28 @@ DescriptionOptions DescriptionOptionsOf(const v1::RunConfig& config) {
   const v1::Data& data = config.data();
   DescriptionOptions options = {
       .min_rows = describe.min_rows(),
+      .sites = std::max(config.cohort().min(), config.cohort().expected()),
       .categorical = {describe.categorical().begin(),
                       describe.categorical().end()},
       .target_has_classes = TargetKindOf(config.model()) != TargetKind::kReal,
       .secure = config.privacy().has_secure_sum(),
+      .table_by = describe.by(),
+      .curves = describe.has_survival(),
       // The time of a Cox model stays at the site, with or without curves.
       .time =
           describe.has_survival() ? curves.time() : config.model().cox().time(),
       .by = curves.by(),
-      .times = {curves.times().begin(), curves.times().end()}};
+      .times = {curves.times().begin(), curves.times().end()},
+      .provenance = ProvenanceOf(config)};
+  if (const std::string& name = data.held_out_by_column(); !name.empty()) {
+    auto& dropped = *options.provenance.add_dropped_columns();
+    dropped.set_name(name);
+    dropped.set_reason("it is data.held_out_by_column");
+  }
+  for (const auto& [name, expression] : ValidDerivedColumns(data)) {
+    options.level_order[name] = LevelsOf(expression);
+    if (expression.is_factor) options.categorical.insert(name);
+  }
   for (const v1::PrepareColumn& column : data.prepare().column()) {
     if (column.has_text()) options.categorical.insert(column.name());
   }
@@ -138,8 +196,12 @@ absl::StatusOr<SiteTable> ReadOwnTable(const std::string& spec,
   }
   csv->group = config.data().held_out_by_column();
   SiteTable table;
-  PARLEY_RETURN_IF_ERROR(ReadSiteRows(
-      *csv, config, [&table](int64_t) -> SiteTable& { return table; }));
+  PARLEY_ASSIGN_OR_RETURN(
+      const RowCounts counts,
+      ReadSiteRows(*csv, config, {&table},
+                   [&table](int64_t) -> SiteTable& { return table; }));
+  table.filtered_out = counts.filtered_out;
+  table.incomplete = counts.incomplete;
   return table;
 }
 
@@ -153,7 +215,7 @@ absl::StatusOr<v1::UpdateReady> DescribeOwn(
         "asks for a description, but the run file does not");
   }
   DescriptionOptions options = DescriptionOptionsOf(config);
-  options.min_rows = std::max(options.min_rows, min_rows);
+  options.site_min_rows = min_rows;
   PARLEY_ASSIGN_OR_RETURN(const SiteTable table, ReadOwnTable(spec, config));
   v1::UpdateReady answer;
   if (question.step() == v1::DescribeQuestion::NAMES) {
@@ -177,18 +239,21 @@ absl::StatusOr<Json> DescribeTrain(const v1::RunConfig& config) {
       config.has_model() ? PlannedDataOf(config) : PlanWithoutModel(plan));
   std::map<std::string, SiteTable> tables;
   std::vector<SiteTable*> table_of_row(planned.targets.size());
+  SiteTable surplus;
+  std::vector<SiteTable*> all = {&surplus};
   const size_t digits = absl::StrCat(planned.partition.size() - 1).size();
   for (size_t part = 0; part < planned.partition.size(); ++part) {
     std::string number = absl::StrCat(part);
     number.insert(0, digits - number.size(), '0');
     SiteTable& table = tables["part " + number];
+    all.push_back(&table);
     for (const int64_t row : planned.partition[part])
       table_of_row[row] = &table;
   }
-  SiteTable surplus;
   int64_t rows = 0;
-  PARLEY_RETURN_IF_ERROR(
-      ReadSiteRows(csv, config, [&](int64_t row) -> SiteTable& {
+  PARLEY_ASSIGN_OR_RETURN(
+      const RowCounts counts,
+      ReadSiteRows(csv, config, all, [&](int64_t row) -> SiteTable& {
         ++rows;
         return row < std::ssize(table_of_row) ? *table_of_row[row] : surplus;
       }));
@@ -196,7 +261,13 @@ absl::StatusOr<Json> DescribeTrain(const v1::RunConfig& config) {
     return absl::FailedPreconditionError(absl::StrCat(
         csv.path, ": the file changed while it was described; try again"));
   }
-  return DescribeTables(DescriptionOptionsOf(config), tables);
+  DescriptionOptions options = DescriptionOptionsOf(config);
+  options.sites = std::ssize(tables);
+  v1::RowFlow& flow = *options.provenance.mutable_flow();
+  flow.set_filtered_out(counts.filtered_out);
+  flow.set_incomplete(counts.incomplete);
+  flow.set_offered(counts.filtered_out + counts.incomplete);
+  return DescribeTables(options, tables);
 }
 
 }  // namespace parley

@@ -15,14 +15,14 @@ namespace parley {
 
 DescriptionOptions DescriptionOptionsOf(const v1::RunConfig& config);
 
-// Reads the run's columns and the target from all rows of the data that `spec`
-// names (own_data_form.h), except for those that its skip_missing drops.
-// Returns InvalidArgument if it is not CSV data, and the errors of CsvRows.
+// Reads the run's columns and any outcome from the rows that the run selects
+// from the data that `spec` names (own_data_form.h). Returns InvalidArgument if
+// it is not CSV data, and the errors of CsvRows.
 absl::StatusOr<SiteTable> ReadOwnTable(const std::string& spec,
                                        const v1::RunConfig& config);
 
-// Returns a client's answer to a question of the run's description. The site's
-// limit `min_rows` applies if it is larger than the run's.
+// Returns a client's answer to a question of the run's description. `min_rows`
+// is the site's own limit, or 0.
 absl::StatusOr<v1::UpdateReady> DescribeOwn(
     const std::string& spec, const v1::RunConfig& config, int64_t min_rows,
     const v1::DescribeQuestion& question);

@@ -15,10 +15,13 @@
 #include "absl/strings/str_join.h"
 #include "common/base/data_root.h"
 #include "common/base/log.h"
+#include "common/base/printable.h"
 #include "common/base/status_macros.h"
+#include "common/config/defaults.h"
 #include "common/config/dp_target.h"
 #include "common/config/model_options.h"
 #include "common/data/csv_number.h"
+#include "common/expressions/syntax.h"
 #include "common/features/rules/validate.h"
 #include "common/setup/load.h"
 #include "common/setup/model_notes.h"
@@ -99,6 +102,40 @@ absl::Status MatchPreparation(const v1::Data& earlier, v1::Data* data) {
   return absl::OkStatus();
 }
 
+// Returns the right-hand side of a formula in R's spelling, or "" for none.
+std::string PredictorsOf(const std::string& formula) {
+  const absl::StatusOr<Syntax> syntax = ParseSyntax(formula);
+  return syntax.ok() && !syntax->args.empty() ? Deparse(syntax->args.back())
+                                              : "";
+}
+
+// Like MatchPreparation, and takes over the earlier model's formula.
+absl::Status MatchFeatures(const v1::Data& earlier, v1::RunConfig* config) {
+  v1::Data* const data = config->mutable_data();
+  if (data->formula().empty()) {
+    data->set_formula(earlier.formula());
+    if (!earlier.formula().empty() && data->outcome().empty()) {
+      data->set_outcome(earlier.outcome());
+    }
+    return MatchPreparation(earlier, data);
+  }
+  if (PredictorsOf(data->formula()) != PredictorsOf(earlier.formula())) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        "has other terms than data.formula: remove data.formula to use ",
+        earlier.formula().empty() ? "its columns"
+                                  : Printable(earlier.formula())));
+  }
+  // The entries that a formula implies depend on the run's privacy settings.
+  v1::RunConfig implied = *config;
+  implied.mutable_data()->mutable_prepare()->clear_column();
+  FillDefaults(&implied);
+  if (SameMessages(implied.data().prepare().column(),
+                   data->prepare().column())) {
+    data->mutable_prepare()->clear_column();
+  }
+  return MatchPreparation(earlier, data);
+}
+
 absl::Status MatchImages(const v1::Data& earlier, v1::Data* data) {
   if (!earlier.has_images()) return absl::OkStatus();
   if (!data->has_images()) {
@@ -156,6 +193,50 @@ absl::Status MatchColumns(const v1::Data& earlier, v1::Data* data) {
         ", but data.columns lists different ones"));
   }
   *data->mutable_columns() = earlier.columns();
+  return absl::OkStatus();
+}
+
+// Takes over the derived columns that the earlier model needs, and its outcome
+// unless the run names one.
+absl::Status MatchQuestion(const v1::RunConfig& earlier, v1::Data* data) {
+  const v1::Data& then = earlier.data();
+  std::set<std::string> needed(then.columns().begin(), then.columns().end());
+  needed.insert(DurationColumnOf(earlier.model()));
+  if (data->outcome().empty() && data->train().csv().target().empty()) {
+    data->set_outcome(then.outcome());
+  }
+  needed.insert(data->outcome());
+  if (const auto formula = ParseSyntax(then.formula()); formula.ok()) {
+    for (const std::string& name : ColumnsOf(*formula)) needed.insert(name);
+  }
+  const bool has_own = !data->where().empty() || !data->derive().empty();
+  for (int i = then.derive_size(); i-- > 0;) {
+    const v1::DerivedColumn& column = then.derive(i);
+    if (!then.columns().empty() && !needed.contains(column.name())) continue;
+    PARLEY_ASSIGN_OR_RETURN(const Syntax syntax,
+                            ParseSyntax(column.expression()));
+    const std::vector<std::string> inputs = ColumnsOf(syntax);
+    needed.insert(inputs.begin(), inputs.end());
+    auto& derive = *data->mutable_derive();
+    auto own =
+        std::ranges::find(derive, column.name(), &v1::DerivedColumn::name);
+    // Replacing a file's column would change what the run's expressions mean.
+    const bool conflicts =
+        own == derive.end()
+            ? has_own && std::ranges::count(inputs, column.name()) > 0
+            : Deparse(ParseSyntax(own->expression()).value_or(Syntax())) !=
+                  Deparse(syntax);
+    if (conflicts) {
+      return absl::InvalidArgumentError(absl::StrCat(
+          "derives ", Printable(column.name()), " as \"",
+          Printable(column.expression()), "\": data.derive must do the same"));
+    }
+    if (own == derive.end()) {
+      *derive.Add() = column;
+      own = derive.end() - 1;
+    }
+    std::rotate(derive.begin(), own, own + 1);
+  }
   return absl::OkStatus();
 }
 
@@ -245,13 +326,14 @@ absl::Status MatchClasses(const EarlierModel& earlier, v1::RunConfig* config) {
 
 absl::Status MatchAll(const EarlierModel& earlier, v1::RunConfig* config) {
   const v1::RunConfig& then = earlier.part;
-  PARLEY_RETURN_IF_ERROR(MatchPreparation(then.data(), config->mutable_data()));
+  PARLEY_RETURN_IF_ERROR(MatchFeatures(then.data(), config));
   // No survey will measure columns that the earlier model has prepared.
   if (then.data().has_prepare() && MeasuresTarget(config->privacy().dp())) {
     config->mutable_privacy()->mutable_dp()->clear_target();
   }
   PARLEY_RETURN_IF_ERROR(MatchImages(then.data(), config->mutable_data()));
   PARLEY_RETURN_IF_ERROR(MatchColumns(then.data(), config->mutable_data()));
+  PARLEY_RETURN_IF_ERROR(MatchQuestion(then, config->mutable_data()));
   PARLEY_RETURN_IF_ERROR(MatchAlphabet(then.data(), config->mutable_data()));
   if (!config->model().has_features() && then.model().has_features()) {
     config->mutable_model()->set_features(then.model().features());
@@ -284,7 +366,7 @@ bool InheritPreparation(v1::RunConfig* config) {
   const std::optional<EarlierModel> earlier = ReadEarlierModel(config->start());
   return earlier && !config->model().has_custom() &&
          !earlier->part.data().prepare().prepared().empty() &&
-         MatchPreparation(earlier->part.data(), config->mutable_data()).ok();
+         MatchFeatures(earlier->part.data(), config).ok();
 }
 
 absl::Status MatchEarlierModel(const std::optional<EarlierModel>& earlier,

@@ -13,6 +13,7 @@
 #include "common/data/row_shapes.h"
 #include "common/onnx/exported_file.h"
 #include "common/setup/own_data_form.h"
+#include "common/setup/question.h"
 
 namespace parley {
 namespace {
@@ -176,6 +177,7 @@ absl::Status CheckOwnColumnOrder(const v1::RunConfig& config,
   auto* const csv = std::get_if<CsvOptions>(&kind);
   if (csv == nullptr) return absl::OkStatus();
   csv->group = data.held_out_by_column();
+  PARLEY_RETURN_IF_ERROR(ApplyQuestion(config, *csv));
   PARLEY_ASSIGN_OR_RETURN(const CsvRows in_file, CsvRows::Open(*csv));
   csv->by_name = true;
   PARLEY_ASSIGN_OR_RETURN(const CsvRows sorted, CsvRows::Open(*csv));

@@ -122,7 +122,9 @@ absl::StatusOr<int32_t> CountIndexed(const std::string& path) {
 }
 
 // How many values the column has that tells the parts of a CSV file.
-absl::StatusOr<int32_t> CountValues(const v1::RunConfig& config) {
+absl::StatusOr<int32_t> CountValues(v1::RunConfig config) {
+  // A formula determines the outcome and the columns.
+  if (!config.data().formula().empty()) FillDefaults(&config);
   PARLEY_ASSIGN_OR_RETURN(
       const SourceTargets targets,
       LoadTargets(SourceOf(config, config.data().train(), "train")));
@@ -266,7 +268,8 @@ void TakeParts(v1::RunConfig* config, std::vector<Problem>* problems) {
     parts = CountIndexed(partition.index_file().path());
   } else if (!partition.by_column().column().empty() &&
              !data->train().csv().path().empty() &&
-             !data->train().csv().target().empty()) {
+             (!data->train().csv().target().empty() ||
+              !data->outcome().empty() || !data->formula().empty())) {
     field = "data.partition.by_column.column";
     parts = CountValues(*config);
   } else {

@@ -12,6 +12,15 @@
 #include "common/config/run_queries.h"
 
 namespace parley {
+namespace {
+
+// Parley 0.3 ignores unknown fields, and would use a model with expressions on
+// the file's raw columns. Such a model is therefore described under another
+// key, and kModelNote requires a column that no file has.
+constexpr char kExpressionModelNote[] = "model_with_expressions";
+constexpr char kUnknownColumn[] = "this model needs Parley 0.4";
+
+}  // namespace
 
 FileNotes PrivacyNotes(const v1::RunConfig& config) {
   if (!config.privacy().has_dp()) return {};
@@ -59,6 +68,13 @@ FileNotes ModelNotes(const v1::RunConfig& config) {
     printer.SetSingleLineMode(true);
     printer.SetUseUtf8StringEscaping(true);
     printer.PrintToString(ModelPart(config), &notes[kModelNote]);
+    if (!config.data().formula().empty() || !config.data().derive().empty()) {
+      notes[kExpressionModelNote] = notes[kModelNote];
+      v1::RunConfig unusable;
+      *unusable.mutable_model() = config.model();
+      unusable.mutable_data()->add_columns(kUnknownColumn);
+      printer.PrintToString(unusable, &notes[kModelNote]);
+    }
   }
   return notes;
 }
@@ -70,6 +86,10 @@ v1::RunConfig ModelPart(const v1::RunConfig& config) {
   if (HasPersonalLayers(config)) *part.mutable_personal() = config.personal();
   v1::Data& data = *part.mutable_data();
   *data.mutable_columns() = config.data().columns();
+  data.set_outcome(config.data().outcome());
+  data.set_where(config.data().where());
+  *data.mutable_derive() = config.data().derive();
+  data.set_formula(config.data().formula());
   if (config.data().has_by_name()) data.set_by_name(config.data().by_name());
   if (config.data().has_prepare()) {
     *data.mutable_prepare() = config.data().prepare();
@@ -82,13 +102,15 @@ v1::RunConfig ModelPart(const v1::RunConfig& config) {
   if (like.has_text()) {
     data.mutable_test()->mutable_text()->set_alphabet(like.text().alphabet());
   } else if (like.has_csv()) {
-    data.mutable_test()->mutable_csv()->set_target(like.csv().target());
+    data.mutable_test()->mutable_csv()->set_target(
+        from.outcome().empty() ? like.csv().target() : "");
   }
   return part;
 }
 
 absl::StatusOr<v1::RunConfig> ModelOfNotes(const FileNotes& notes) {
-  const auto model = notes.find(kModelNote);
+  auto model = notes.find(kExpressionModelNote);
+  if (model == notes.end()) model = notes.find(kModelNote);
   if (model == notes.end()) {
     return absl::NotFoundError("the file's metadata has no model description");
   }

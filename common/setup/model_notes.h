@@ -34,8 +34,9 @@ FileNotes PrivacyNotesIn(const FileNotes& file);
 // custom. StateFacts must have been applied to `config`.
 FileNotes ModelNotes(const v1::RunConfig& config);
 
-// Parses the "model" entry. Returns NotFound if it is absent, as for custom
-// models and files of Parley 0.1, and InvalidArgument if it is malformed.
+// Parses the model's description. Returns NotFound if it is absent, as for
+// custom models and files of Parley 0.1, and InvalidArgument if it is
+// malformed.
 absl::StatusOr<v1::RunConfig> ModelOfNotes(const FileNotes& notes);
 
 // Returns the fields needed to use the model: its definition, its precision,

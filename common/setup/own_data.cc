@@ -7,9 +7,8 @@
 #include <utility>
 #include <vector>
 
-#include "absl/strings/escaping.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_join.h"
+#include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/config/model_options.h"
 #include "common/config/ranges.h"
@@ -22,6 +21,7 @@
 #include "common/setup/facts.h"
 #include "common/setup/own_data_form.h"
 #include "common/setup/positive_class.h"
+#include "common/setup/question.h"
 #include "common/setup/sources.h"
 
 namespace parley {
@@ -148,19 +148,19 @@ absl::StatusOr<TargetMap> MapOfOwn(const v1::RunConfig& config,
   // The alphabet of text is the run file's.
   if (!std::holds_alternative<TextOptions>(source.kind) &&
       !told.labels.empty() && names.empty()) {
-    if (kind == TargetKind::kReal || !AreTruths(told.labels)) {
+    if (kind == TargetKind::kReal) {
       return absl::InvalidArgumentError(absl::StrCat(
-          "the labels are text, such as \"",
-          absl::CEscape(told.labels[0].substr(0, 40)),
-          "\", which each client could number differently: use the same "
-          "integer labels on all clients, or list them in the run file, as "
-          "model { class_names: [\"",
-          absl::StrJoin(
-              told.labels.begin(),
-              told.labels.begin() + static_cast<int64_t>(std::min<size_t>(
-                                        told.labels.size(), 10)),
-              "\", \""),
-          "\"] }"));
+          "the model's outcome must be a number, but the labels are text, such "
+          "as ",
+          QuoteValue(Printable(told.labels[0], 40))));
+    }
+    if (!AreTruths(told.labels)) {
+      return absl::InvalidArgumentError(absl::StrCat(
+          "the labels are text, such as ",
+          QuoteValue(told.labels[0].substr(0, 40)),
+          ", which each client could number differently: use the same integer "
+          "labels on all clients, or list them in model.class_names in the run "
+          "file"));
     }
     names = {"0", "1"};
   }
@@ -173,9 +173,10 @@ absl::StatusOr<TargetMap> MapOfOwn(const v1::RunConfig& config,
     return TargetMap::CreateFor(TargetKind::kReal, told);
   }
   const auto refuse = [&](size_t row, const std::string& allowed) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        "row ", row + 1, ": the label is ", FormatNumber(targets[row]),
-        ", but labels must be ", allowed));
+    return absl::InvalidArgumentError(
+        absl::StrCat("row ", row + 1, ": the label is ",
+                     QuoteValue(FormatNumber(targets[row])),
+                     ", but labels must be ", allowed));
   };
   if (kind == TargetKind::kSign) {
     const bool zero =
@@ -205,15 +206,21 @@ absl::StatusOr<PartData<T>> TakeOwn(const v1::RunConfig& config,
                                     const DataSource& source,
                                     Examples<T> examples,
                                     const SourceTargets& targets) {
-  if (!config.privacy().dp().unit_column().empty() && examples.unit.empty()) {
+  const auto* const csv = std::get_if<CsvOptions>(&source.kind);
+  if (!config.privacy().dp().unit_column().empty() && csv == nullptr) {
     return absl::InvalidArgumentError(
         "the run sets privacy.dp.unit_column, which requires CSV data");
   }
-  if (const std::string& column = DurationColumnOf(config.model());
-      !column.empty() && !std::holds_alternative<CsvOptions>(source.kind)) {
+  for (const std::string& column :
+       {DurationColumnOf(config.model()), config.local().newton().weights()}) {
+    if (column.empty() || csv != nullptr) continue;
     return absl::InvalidArgumentError(
         absl::StrCat("the run's model reads the column ", column,
                      ", which requires CSV data"));
+  }
+  if (csv != nullptr && csv->lenient && examples.rows == 0) {
+    const Dataset<T> none(std::move(examples));
+    return PartData<T>{none, none};
   }
   PARLEY_ASSIGN_OR_RETURN(const TargetMap map,
                           MapOfOwn(config, source, targets));
@@ -239,6 +246,11 @@ absl::StatusOr<PartData<T>> LoadOwn(const std::string& spec,
   DataSource source;
   source.seed = config.seed();
   PARLEY_ASSIGN_OR_RETURN(source.kind, ReadOwnDataForm(spec));
+  if (!std::holds_alternative<CsvOptions>(source.kind) &&
+      HasQuestion(config.data())) {
+    return absl::InvalidArgumentError(
+        "data.outcome, data.where and data.derive require CSV data");
+  }
   PARLEY_RETURN_IF_ERROR(Complete(config, source.kind));
   PARLEY_RETURN_IF_ERROR(CheckImages(config, source));
   PARLEY_ASSIGN_OR_RETURN(auto loaded, LoadWhole<T>(source));

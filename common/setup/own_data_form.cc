@@ -104,25 +104,36 @@ std::optional<Kind> ReadIdx(absl::string_view rest) {
   return IdxOptions{(*files)[0], (*files)[1]};
 }
 
-// FROM=TO; none where either is empty.
+// FROM=TO; none where either is empty. FROM may contain <= or >=.
 std::optional<std::pair<std::string, std::string>> ReadNames(
     absl::string_view value) {
-  const std::pair<absl::string_view, absl::string_view> names =
-      absl::StrSplit(value, absl::MaxSplits('=', 1));
-  const auto from = absl::StripAsciiWhitespace(names.first);
-  const auto to = absl::StripAsciiWhitespace(names.second);
+  size_t equals = value.find('=');
+  if (equals == value.npos || equals == 0) return std::nullopt;
+  while (absl::StrContains("<>", value[equals - 1]) &&
+         equals != value.rfind('=')) {
+    equals = value.find('=', equals + 1);
+  }
+  const auto from = absl::StripAsciiWhitespace(value.substr(0, equals));
+  const auto to = absl::StripAsciiWhitespace(value.substr(equals + 1));
   if (from.empty() || to.empty()) return std::nullopt;
   return std::pair(std::string(from), std::string(to));
 }
 
-// COLUMN:FROM=TO.
+// COLUMN:FROM=TO. If there are more such marks, CsvEdits chooses among them.
 std::optional<CsvOptions::Replaced> ReadReplaced(absl::string_view value) {
-  const std::pair<absl::string_view, absl::string_view> parts =
-      absl::StrSplit(value, absl::MaxSplits(':', 1));
-  const auto column = absl::StripAsciiWhitespace(parts.first);
-  const auto names = ReadNames(parts.second);
-  if (column.empty() || !names) return std::nullopt;
-  return CsvOptions::Replaced{std::string(column), names->first, names->second};
+  const size_t colon = value.find(':'), equals = value.rfind('=');
+  if (colon == value.npos || equals == value.npos || equals < colon) {
+    return std::nullopt;
+  }
+  const absl::string_view column = value.substr(0, colon);
+  const absl::string_view from = value.substr(colon + 1, equals - colon - 1);
+  const absl::string_view to = value.substr(equals + 1);
+  if (column.empty() || absl::StripAsciiWhitespace(from).empty() ||
+      (to.empty() && !absl::StrContains(from, '='))) {
+    return std::nullopt;
+  }
+  return CsvOptions::Replaced{std::string(column), std::string(from),
+                              std::string(to)};
 }
 
 // COLUMN:FACTOR, where the factor is a number or a fraction such as 1/88.4.
@@ -144,14 +155,16 @@ std::optional<std::pair<std::string, double>> ReadScaled(
 
 std::optional<Kind> ReadCsv(absl::string_view rest) {
   const std::optional<Options> options = ReadOptions(
-      rest, {"target", "ignore", "separator", "decimal_comma", "header",
+      rest, {"target", "use", "ignore", "separator", "decimal_comma", "header",
              "skip_missing", "dates", "rename", "replace", "scale"});
   if (!options) return std::nullopt;
-  CsvOptions csv{.path = options->path};
+  CsvOptions csv{.path = options->path, .hides_ignored = true};
   for (const auto& [name, value] : options->values) {
     const std::optional<bool> truth = TruthOf(value);
     if (name == "target") {
       csv.target = value;
+    } else if (name == "use") {
+      csv.use.push_back(value);
     } else if (name == "ignore") {
       csv.ignore.push_back(value);
     } else if (name == "rename") {
@@ -185,7 +198,6 @@ std::optional<Kind> ReadCsv(absl::string_view rest) {
       csv.skip_missing = *truth;
     }
   }
-  if (csv.target.empty()) return std::nullopt;
   return csv;
 }
 
@@ -230,7 +242,7 @@ constexpr Form kForms[] = {
     {"libsvm", "PATH[,zero_based=yes|no]", ReadLibsvm},
     {"idx", "IMAGES,LABELS", ReadIdx},
     {"csv",
-     "PATH,target=COLUMN[,ignore=COLUMN]..."
+     "PATH[,target=COLUMN][,use=COLUMN]...[,ignore=COLUMN]..."
      "[,separator=comma|semicolon|tab|pipe][,decimal_comma=yes|no]"
      "[,header=yes|no][,skip_missing=yes][,dates=day_first|month_first][,"
      "rename=OLD=NEW]..."

@@ -8,7 +8,10 @@
 #include "common/config/run_queries.h"
 #include "common/config/survey_needs.h"
 #include "common/features/rules/image_rules.h"
+#include "common/prepare/formula_design.h"
 #include "common/prepare/preparer.h"
+#include "common/setup/question.h"
+#include "common/statistics/fit_options.h"
 
 namespace parley {
 
@@ -32,6 +35,11 @@ std::shared_ptr<const FeatureMaker> MakerOf(const v1::RunConfig& config) {
   if (DescribesOnly(config)) return NoFeatures();
   if (!data.has_prepare()) return nullptr;
   if (data.prepare().prepared().empty()) return NoFeatures();
+  if (!data.formula().empty()) {
+    // Validation reports a failure, and so does the check of model.features.
+    const auto design = FormulaDesign::Create(data, config.privacy().has_dp());
+    return design.ok() ? *design : NoFeatures();
+  }
   return std::make_shared<Preparer>(data.prepare().prepared(),
                                     config.privacy().has_dp());
 }
@@ -42,9 +50,11 @@ const std::string& IdColumnOf(const v1::RunConfig& config) {
 }
 
 void ReadOutcomes(const v1::RunConfig& config, CsvOptions& csv) {
+  csv.status = ApplyQuestion(config, csv);
   if (config.model().has_cox()) csv.outcome = CsvOptions::Outcome::kEvent;
   if (config.model().has_poisson()) csv.outcome = CsvOptions::Outcome::kCount;
   csv.duration = DurationColumnOf(config.model());
+  csv.auxiliary = AuxiliaryColumnsOf(config).Names();
   if (TargetKindOf(config.model()) != TargetKind::kReal) {
     // A run that has begun has by_name, and gets names only from its survey.
     const bool named = !config.model().class_names().empty() ||
@@ -131,6 +141,10 @@ DataSource SourceOf(const v1::RunConfig& config, const v1::Source& source,
       options.columns = ColumnsToRead(config.data());
       options.maker = MakerOf(config);
       ReadOutcomes(config, options);
+      // These files determine the classes.
+      if (options.lenient) {
+        options.lenient = {options.lenient->numeric_features, false};
+      }
       if (&source == &config.data().train()) {
         options.group = config.data().partition().by_column().column();
         if (const std::string& ids = IdColumnOf(config); !ids.empty()) {

@@ -24,7 +24,8 @@ std::shared_ptr<const FeatureMaker> MakerOf(const v1::RunConfig& config);
 // Returns the column that groups rows and is no feature, or an empty string.
 const std::string& IdColumnOf(const v1::RunConfig& config);
 
-// Sets what the run's model requires of a CSV file's target and duration.
+// Applies the run's question, and sets what its model requires of a CSV file's
+// target and duration.
 void ReadOutcomes(const v1::RunConfig& config, CsvOptions& csv);
 
 // Returns where the rows of data.train or data.test come from. `split` is

@@ -1,26 +1,35 @@
 # Likelihoods, Newton's method, intervals and descriptions of tables.
 add_library(parley_statistics STATIC
+  derivatives.cc
   describer.cc
   description_counts.cc
   description_result.cc
   distributions.cc
-  fit_file.cc
-  derivatives.cc
+  fit_analyses.cc
   fit_design.cc
+  fit_file.cc
+  fit_options.cc
   fit_result.cc
+  fit_summary.cc
+  group_tests.cc
   interval.cc
   likelihood.cc
+  message_json.cc
+  meta_analysis.cc
   newton.cc
+  pooled_cells.cc
+  provenance.cc
+  quartiles.cc
+  score_intervals.cc
   site_description.cc
   site_table.cc
   small_cells.cc
   survival_curves.cc
+  survival_result.cc
   value_bins.cc
-  fit_summary.cc
-  score_intervals.cc
 )
 target_link_libraries(parley_statistics
-  PUBLIC parley_base parley_prepare parley_privacy parley_proto
+  PUBLIC parley_base parley_expressions parley_prepare parley_privacy parley_proto
   PRIVATE $<BUILD_INTERFACE:Eigen3::Eigen>)
 target_precompile_headers(parley_statistics REUSE_FROM parley_precompiled_messages)
 # -O2 leaves the plain loops over a row's terms as they are.

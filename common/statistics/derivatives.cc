@@ -4,7 +4,9 @@
 #include <array>
 #include <cmath>
 #include <limits>
+#include <string>
 
+#include "absl/strings/str_cat.h"
 #include "common/privacy/tally.h"
 
 namespace parley {
@@ -14,7 +16,12 @@ constexpr char kFitCounts[] = "fit:counts";
 constexpr char kFitReals[] = "fit:reals";
 constexpr char kFitInformation[] = "fit:information";
 constexpr size_t kFitCountsSize = 5;
-constexpr int64_t kFitScalars = 3;  // The reals before the gradient.
+constexpr int64_t kFitScalars = 3;       // The reals before the gradient.
+constexpr int64_t kFitWeightedSums = 4;  // The reals after it, if any.
+
+std::string EntryOfPart(const char* name, int part) {
+  return part == 0 ? name : absl::StrCat(name, ":", part);
+}
 
 // Fixed-point numbers in two's complement, the least significant word first.
 constexpr uint32_t kFixedWidth = 4;
@@ -50,21 +57,26 @@ double FromFixed(const uint64_t* first) {
 
 }  // namespace
 
-Tally TallyDerivatives(const Derivatives& derivatives) {
+Tally TallyDerivatives(const Derivatives& derivatives, int part) {
   const Derivatives& d = derivatives;
   std::vector<double> reals = {d.events, d.log_likelihood, d.intercept_sum};
   reals.insert(reals.end(), d.gradient.begin(), d.gradient.end());
+  if (const auto& sums = d.weighted) {
+    reals.insert(reals.end(), {sums->weights, sums->events, sums->offsets,
+                               sums->log_weights});
+  }
   const auto in_range = [](double x) { return std::abs(x) < kFixedBound; };
   const bool valid = std::ranges::all_of(reals, in_range) &&
                      std::ranges::all_of(d.information, in_range);
 
   Tally tally;
-  tally.SetCounts(kFitCounts, {d.rows, d.imputed_rows, valid ? 0 : 1,
-                               d.uniform_sites, d.intercept_rows});
+  tally.SetCounts(EntryOfPart(kFitCounts, part),
+                  {d.rows, d.imputed_rows, valid ? 0 : 1, d.uniform_sites,
+                   d.intercept_rows});
   std::vector<ExactSum> sums(reals.size());
   for (size_t i = 0; valid && i < reals.size(); ++i) sums[i].Add(reals[i]);
-  tally.SetReals(kFitReals, sums);
-  Tally::Entry& triangle = tally.entries()[kFitInformation];
+  tally.SetReals(EntryOfPart(kFitReals, part), sums);
+  Tally::Entry& triangle = tally.entries()[EntryOfPart(kFitInformation, part)];
   triangle.width = kFixedWidth;
   const size_t terms = d.gradient.size();
   for (size_t i = 0; i < terms; ++i) {
@@ -76,32 +88,40 @@ Tally TallyDerivatives(const Derivatives& derivatives) {
   return tally;
 }
 
-int64_t DerivativesBytes(int64_t terms) {
-  const Tally tally =
-      TallyDerivatives({.gradient = std::vector<double>(terms),
-                        .information = std::vector<double>(terms * terms)});
+int64_t DerivativesBytes(const FitShape& shape) {
+  const int64_t terms = shape.terms();
+  Derivatives zeros = {.gradient = std::vector<double>(terms),
+                       .information = std::vector<double>(terms * terms)};
+  if (shape.weights || shape.offset) zeros.weighted.emplace();
+  const Tally tally = TallyDerivatives(zeros);
   int64_t words = 0;
   for (const auto& [name, entry] : tally.entries()) {
     words += std::ssize(entry.words);
   }
-  return 8 * words;
+  return 8 * words * std::max<int64_t>(shape.requests, 1);
 }
 
 absl::StatusOr<Derivatives> DerivativesOfTally(const Tally& tally,
-                                               int64_t terms) {
-  const std::vector<int64_t> counts = tally.Counts(kFitCounts);
+                                               const FitShape& shape,
+                                               int part) {
+  const int64_t terms = shape.terms();
+  const bool weighted = shape.weights || shape.offset;
+  const std::vector<int64_t> counts =
+      tally.Counts(EntryOfPart(kFitCounts, part));
   std::vector<double> reals;
-  for (const ExactSum& sum : tally.Reals(kFitReals)) {
+  for (const ExactSum& sum : tally.Reals(EntryOfPart(kFitReals, part))) {
     reals.push_back(sum.ToDouble());
   }
-  const auto triangle = tally.entries().find(kFitInformation);
+  const auto triangle =
+      tally.entries().find(EntryOfPart(kFitInformation, part));
   const auto is_count = [](int64_t n) {
     return n >= 0 && n <= std::numeric_limits<uint32_t>::max();
   };
   const auto is_sum = [](double x) { return std::abs(x) <= 0x1p127; };
   if (counts.size() != kFitCountsSize || counts[0] == 0 ||
       !std::ranges::all_of(counts, is_count) ||
-      std::ssize(reals) != kFitScalars + terms ||
+      std::ssize(reals) !=
+          kFitScalars + terms + (weighted ? kFitWeightedSums : 0) ||
       !std::ranges::all_of(reals, is_sum) ||
       triangle == tally.entries().end() ||
       triangle->second.width != kFixedWidth ||
@@ -111,8 +131,9 @@ absl::StatusOr<Derivatives> DerivativesOfTally(const Tally& tally,
         "protocol error (a bug or a Parley version mismatch): the gradient, "
         "Hessian or counts of local.newton are missing or invalid");
   }
+  const double* const gradient = reals.data() + kFitScalars;
   Derivatives d = {.log_likelihood = reals[1],
-                   .gradient = {reals.begin() + kFitScalars, reals.end()},
+                   .gradient = {gradient, gradient + terms},
                    .information = std::vector<double>(terms * terms),
                    .rows = counts[0],
                    .imputed_rows = counts[1],
@@ -121,6 +142,9 @@ absl::StatusOr<Derivatives> DerivativesOfTally(const Tally& tally,
                    .uniform_sites = counts[3],
                    .intercept_rows = counts[4],
                    .intercept_sum = reals[2]};
+  if (const double* const sums = gradient + terms; weighted) {
+    d.weighted = {sums[0], sums[1], sums[2], sums[3]};
+  }
   const uint64_t* next = triangle->second.words.data();
   for (int64_t i = 0; i < terms; ++i) {
     for (int64_t j = i; j < terms; ++j, next += kFixedWidth) {

@@ -3,6 +3,7 @@
 #define PARLEY_COMMON_STATISTICS_DERIVATIVES_H_
 
 #include <cstdint>
+#include <optional>
 #include <vector>
 
 #include "absl/status/statusor.h"
@@ -19,14 +20,37 @@ enum class Family { kLinear, kLogistic, kPoisson, kCox };
 // intercept.
 struct FitShape {
   enum class Intercept { kNone, kCommon, kPerSite };
+  enum class TimeScale { kNone, kIdentity, kLog };
 
   Family family = Family::kLinear;
   int64_t features = 0;
   Intercept intercept = Intercept::kNone;
 
+  // The auxiliary columns that end each row, in this order.
+  bool weights = false;
+  bool offset = false;
+  bool entry = false;
+  bool stratum = false;
+  // Times that differ only by rounding errors count as tied.
+  bool merges_times = false;
+
+  // What the coordinator may ask for once the fit has converged.
+  int64_t requests = 0;  // In one round.
+  bool robust = false;
+  TimeScale hazards_test = TimeScale::kNone;
+
+  int64_t auxiliary() const { return weights + offset + entry + stratum; }
   int64_t terms() const {
     return features + (intercept == Intercept::kCommon ? 1 : 0);
   }
+};
+
+// Sums over the rows, of which each has the weight w, or else 1.
+struct WeightedSums {
+  double weights = 0;
+  double events = 0;       // As Derivatives::events, times w.
+  double offsets = 0;      // Times w. Only of a logistic model.
+  double log_weights = 0;  // Only of linear regression.
 };
 
 // Every number is a sum over sites.
@@ -48,17 +72,28 @@ struct Derivatives {
   int64_t uniform_sites = 0;
   int64_t intercept_rows = 0;
   double intercept_sum = 0;
+
+  // Only with weights or an offset.
+  std::optional<WeightedSums> weighted = {};
+
+  // Returns `weighted`, or what it would be without either.
+  WeightedSums sums() const {
+    return weighted.value_or(WeightedSums{static_cast<double>(rows), events});
+  }
 };
 
-// The tally's shape depends only on the number of terms. The upper triangle of
-// the information takes 32 bytes an entry, as multiples of 2^-128.
-Tally TallyDerivatives(const Derivatives& derivatives);
-// Returns the size of the numbers in such a tally.
-int64_t DerivativesBytes(int64_t terms);
+// The tally's shape depends only on the number of terms, and on whether there
+// are weighted sums. The upper triangle of the information takes 32 bytes an
+// entry, as multiples of 2^-128. The answers to FitQuestion.requests share a
+// tally, as its parts 1, 2 and so on.
+Tally TallyDerivatives(const Derivatives& derivatives, int part = 0);
+// Returns the size of the numbers in a site's largest answer.
+int64_t DerivativesBytes(const FitShape& shape);
 
 // Returns InvalidArgument unless `tally` is a sum of such tallies.
 absl::StatusOr<Derivatives> DerivativesOfTally(const Tally& tally,
-                                               int64_t terms);
+                                               const FitShape& shape,
+                                               int part = 0);
 
 }  // namespace parley
 

@@ -8,8 +8,12 @@
 #include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
 #include "common/data/spelling.h"
-#include "common/statistics/description_result.h"
+#include "common/statistics/pooled_cells.h"
+#include "common/statistics/provenance.h"
+#include "common/statistics/quartiles.h"
 #include "common/statistics/site_description.h"
+#include "common/statistics/survival_curves.h"
+#include "common/statistics/survival_result.h"
 
 namespace parley {
 namespace {
@@ -17,10 +21,21 @@ namespace {
 constexpr int64_t kMostBinsOfColumn = 256;
 constexpr int64_t kLeastBinsOfColumn = 8;  // Fewer say little about quartiles.
 constexpr int64_t kMostBinsOfAnswer = 20'000;
+constexpr int64_t kChunksOfLevels = 500;  // For each column.
+constexpr int kMostRefinements = 6;
 
 // Returns the number of histograms in one site's answer, but at least 1.
 int64_t HistogramsOf(const v1::DescribeQuestion& question) {
   return std::max<int64_t>(1, PlaceOfLogRank(question) / 2);
+}
+
+v1::RowFlow FlowOfTable(const DescriptionCounts& counts) {
+  v1::RowFlow flow;
+  flow.set_filtered_out(counts.Get(Counted::kFilteredOut));
+  flow.set_incomplete(counts.Get(Counted::kSkipped));
+  flow.set_used(counts.Get(Counted::kRows));
+  flow.set_offered(flow.filtered_out() + flow.incomplete() + flow.used());
+  return flow;
 }
 
 }  // namespace
@@ -31,8 +46,12 @@ absl::StatusOr<Describer> Describer::Create(
   Describer describer;
   v1::DescribeQuestion& question = describer.question_;
   question.set_step(v1::DescribeQuestion::KINDS);
+  question.set_revision(kDescriptionRevision);
   std::set<std::string> known;
+  std::string target;
   for (const auto& [site, answer] : names) {
+    question.set_revision(std::min(question.revision(), answer.revision()));
+    if (target.empty()) target = answer.target();
     for (const std::string& column : answer.columns()) {
       if (known.insert(column).second) question.add_columns(column);
     }
@@ -45,21 +64,34 @@ absl::StatusOr<Describer> Describer::Create(
   }
   for (const auto& [site, answer] : names) known.insert(answer.target());
   for (const std::string& column : options.categorical) {
-    if (known.contains(column)) continue;
+    if (known.contains(column) || options.level_order.contains(column))
+      continue;
     return absl::InvalidArgumentError(absl::StrCat(
         "describe.categorical or data.prepare.column names ", column,
         ", which no site has: it is misspelled, ignored or not in "
         "data.columns"));
   }
   if (options.secure) {
-    // Three counts for each column, and room for too many classes and groups.
-    question.set_chunks(3 * (question.columns_size() + 1) +
+    // Four counts for each column, one for each decade, and room for too many
+    // classes and groups.
+    question.set_chunks(4 * (question.columns_size() + 1) + 2 * kMaxDecade + 1 +
                         4 * kMaxDescribedClasses *
                             SketchChunks(kMaxLevelBytes));
   }
+  for (const std::string& name : question.columns()) {
+    describer.columns_.push_back({name});
+  }
+  describer.columns_.push_back({target});
   describer.options_ = std::move(options);
   describer.names_ = std::move(names);
   return describer;
+}
+
+std::string Describer::purpose() const {
+  std::string purpose = "describe";
+  purpose += static_cast<char>('a' + question_.step());
+  if (refinements_ > 0) purpose += static_cast<char>('a' + refinements_);
+  return purpose;
 }
 
 absl::Status Describer::Take(
@@ -67,67 +99,106 @@ absl::Status Describer::Take(
     const std::vector<std::string>& sites) {
   DescriptionCounts sum;
   for (const auto& [site, answer] : answers) sum.Merge(answer);
-  if (question_.step() == v1::DescribeQuestion::KINDS) return TakeKinds(sum);
-  if (question_.step() == v1::DescribeQuestion::SIZE) {
-    TakeSize(sum, std::ssize(sites));
-    return absl::OkStatus();
+  switch (question_.step()) {
+    case v1::DescribeQuestion::KINDS:
+      return TakeKinds(sum);
+    case v1::DescribeQuestion::LEVELS:
+      TakeLevels(sum);
+      break;
+    case v1::DescribeQuestion::SIZE:
+      TakeSize(sum, std::ssize(sites));
+      break;
+    case v1::DescribeQuestion::TABLE:
+      sites_ = sites;
+      by_site_ = answers;
+      return TakeTable(std::move(sum));
+    case v1::DescribeQuestion::QUARTILES:
+      TakeHistograms(question_, sum, sum_);
+      ++refinements_;
+      AskAfterTable();
+      break;
+    default:
+      // The table and the curves must be of the same sites.
+      done_ = sites.size() == sites_.size();
+      if (done_) sum_.counts.merge(sum.counts);
+      question_.set_step(v1::DescribeQuestion::TABLE);
+      question_.set_chunks(0);
   }
-  NoteNames(sites);
-  for (int i = 0; i <= question_.columns_size(); ++i) {
-    const std::string doubt = DoubtSpellings(
-        "the values", SortedLevels(sum.Texts(Counted::kLevel, i)));
-    if (doubt.empty()) continue;
-    notes_.push_back(absl::StrCat(
-        "In ",
-        i < question_.columns_size() ? question_.columns(i)
-                                     : names_.begin()->second.target(),
-        ", ", doubt, ", and are counted separately."));
-  }
-  result_ =
-      DescriptionResult(options_, question_, names_.begin()->second.target(),
-                        sites, sum, answers, notes_);
   return absl::OkStatus();
 }
 
 absl::Status Describer::TakeKinds(const DescriptionCounts& sum) {
+  kinds_ = sum;
   const int target = question_.columns_size();
+  const int by = IndexOfColumn(question_, options_.table_by);
   for (int i = 0; i <= target; ++i) {
-    const std::string& name =
-        i < target ? question_.columns(i) : names_.begin()->second.target();
-    const bool dates = sum.Get(Counted::kHasDates, i) > 0;
+    DescribedColumn& column = columns_[i];
+    column.dates = sum.Get(Counted::kHasDates, i) > 0;
+    column.order = options_.level_order[column.name];
     question_.add_categorical(sum.Get(Counted::kHasTexts, i) > 0 ||
                               sum.Get(Counted::kHasManyValues, i) == 0 ||
-                              options_.categorical.contains(name) ||
-                              name == options_.by ||
+                              options_.categorical.contains(column.name) ||
+                              column.name == options_.by ||
+                              column.name == options_.table_by ||
                               (i == target && options_.target_has_classes));
-    if (dates) {
-      notes_.push_back(
-          absl::StrCat("Dates in ", name, " are shown as days since 1970."));
-    }
   }
-  const auto classes = SortedLevels(sum.Texts(Counted::kHasClass));
-  if (question_.categorical(target) && classes.size() <= kMaxDescribedClasses) {
+  const auto too_many = [](const char* field, const std::string& name) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        field, " is ", name, ", which has more than ", kMaxDescribedClasses,
+        " different values across the sites; choose a column of groups"));
+  };
+  const auto classes =
+      SortedLevels(sum.Texts(Counted::kHasClass), columns_[by].order);
+  if (classes.size() > kMaxDescribedClasses) {
+    if (!options_.table_by.empty()) {
+      return too_many("describe.by", options_.table_by);
+    }
+  } else if (question_.categorical(by)) {
     question_.mutable_classes()->Assign(classes.begin(), classes.end());
   }
-  if (!options_.times.empty()) {
+  if (options_.curves) {
     const auto groups = options_.by.empty()
                             ? std::vector<std::string>{"all"}
-                            : SortedLevels(sum.Texts(Counted::kHasGroup));
+                            : SortedLevels(sum.Texts(Counted::kHasGroup),
+                                           options_.level_order[options_.by]);
     if (groups.size() > kMaxDescribedClasses) {
-      return absl::InvalidArgumentError(absl::StrCat(
-          "describe.survival.by is ", options_.by, ", which has more than ",
-          kMaxDescribedClasses,
-          " different values across the sites; choose a column of groups"));
+      return too_many("describe.survival.by", options_.by);
     }
     question_.mutable_groups()->Assign(groups.begin(), groups.end());
   }
-  question_.set_step(options_.secure ? v1::DescribeQuestion::SIZE
-                                     : v1::DescribeQuestion::TABLE);
-  question_.set_chunks(options_.secure ? 2 : 0);
+  for (int decade = -kMaxDecade; decade <= kMaxDecade; ++decade) {
+    if (sum.Get(Counted::kHasDecade, decade + kMaxDecade) == 0) continue;
+    question_.set_decade(decade);
+  }
+  if (IsPooled(options_, question_)) {
+    question_.set_step(v1::DescribeQuestion::LEVELS);
+    question_.set_chunks(std::min(
+        kMaxSketchChunks,
+        kChunksOfLevels * (absl::c_count(question_.categorical(), true) + 2)));
+  } else if (options_.secure) {
+    AskForSize();
+  } else {
+    question_.set_step(v1::DescribeQuestion::TABLE);
+  }
   const int64_t bins = kMostBinsOfAnswer / HistogramsOf(question_);
   question_.set_bins(
       bins < kLeastBinsOfColumn ? 0 : std::min(bins, kMostBinsOfColumn));
   return absl::OkStatus();
+}
+
+void Describer::TakeLevels(const DescriptionCounts& sum) {
+  for (int i = 0; i < question_.categorical_size(); ++i) {
+    v1::DescribeQuestion::Levels& levels = *question_.add_levels();
+    for (const auto& [name, sites] : sum.Texts(Counted::kHasLevel, i)) {
+      levels.add_names(name);
+    }
+  }
+  AskForSize();
+}
+
+void Describer::AskForSize() {
+  question_.set_step(v1::DescribeQuestion::SIZE);
+  question_.set_chunks(2);
 }
 
 void Describer::TakeSize(const DescriptionCounts& sum, int64_t sites) {
@@ -148,37 +219,161 @@ void Describer::TakeSize(const DescriptionCounts& sum, int64_t sites) {
                          : std::min<int64_t>(bins, question_.bins()));
 }
 
-void Describer::NoteNames(const std::vector<std::string>& sites) {
-  const std::string& target = names_.begin()->second.target();
-  for (const auto& [site, names] : names_) {
-    if (!absl::c_linear_search(sites, site)) continue;
+absl::Status Describer::TakeTable(DescriptionCounts sum) {
+  sum_ = std::move(sum);
+  if (IsPooled(options_, question_)) {
+    if (sum_.Get(Counted::kRows) < options_.min_rows) {
+      return absl::InvalidArgumentError(absl::StrCat(
+          "the sites together have fewer rows to describe than min_rows, which "
+          "is ",
+          options_.min_rows));
+    }
+    SuppressPooledCells(question_, IndexOfColumn(question_, options_.table_by),
+                        options_.min_rows, sum_);
+  }
+  AskAfterTable();
+  return absl::OkStatus();
+}
+
+void Describer::AskAfterTable() {
+  if (IsPooled(options_, question_) && refinements_ < kMostRefinements) {
+    const v1::DescribeQuestion before = question_;
+    question_.set_step(v1::DescribeQuestion::QUARTILES);
+    AskForQuartiles(sum_, question_);
+    if (!question_.histograms().empty() &&
+        question_.SerializeAsString() != before.SerializeAsString()) {
+      return;
+    }
+  }
+  question_.clear_histograms();
+  question_.set_step(v1::DescribeQuestion::CURVES);
+  done_ = question_.groups().empty() || question_.revision() == 0;
+  if (!done_) question_.set_chunks(NumberOfTimeCells(options_, question_));
+}
+
+void Describer::NoteColumns(v1::Provenance& provenance,
+                            std::vector<std::string>& notes) const {
+  if (!options_.time.empty()) {
+    Omit(options_.time, "Table 1 does not show the time of follow-up",
+         provenance.add_dropped_columns());
+  }
+  for (int i = 0; i < std::ssize(columns_); ++i) {
+    const std::string& name = columns_[i].name;
+    if (const int64_t texts = sum_.Get(Counted::kNotNumbers, i); texts > 0) {
+      provenance.add_warnings(absl::StrCat(
+          "column ", name, " has text instead of a number in ", texts,
+          texts == 1 ? " row" : " rows",
+          ", which its statistics leave out. A site can replace such values in "
+          "its --data; if the numbers are codes, use --categorical"));
+    }
+    if (!question_.categorical(i)) continue;
+    const StringCounts levels = sum_.Texts(Counted::kLevel, i);
+    if (const std::string doubt =
+            DoubtSpellings("the values", SortedLevels(levels));
+        !doubt.empty()) {
+      notes.push_back(absl::StrCat("In ", name, ", ", doubt,
+                                   ", and are counted separately."));
+    }
+    int64_t withheld = sum_.Present(i, 0);
+    for (const auto& [level, rows] : levels) withheld -= rows;
+    if (withheld <= 0) continue;
+    v1::Provenance::Merge& merge = *provenance.add_merged_categories();
+    merge.set_column(name);
+    merge.set_into("(withheld)");
+    merge.set_reason("they are rare, or would reveal a rare one");
+    if (2 * withheld > sum_.Present(i, 0) &&
+        kinds_.Get(Counted::kHasTexts, i) > 0 &&
+        kinds_.Get(Counted::kHasManyValues, i) > 0) {
+      provenance.add_warnings(absl::StrCat(
+          "column ", name,
+          " has text, so each of its many values is a category, and most are "
+          "withheld. If it holds numbers or dates, the sites must replace the "
+          "text or set dates= in their --data"));
+    }
+  }
+}
+
+void Describer::NoteSites(v1::Provenance& provenance,
+                          std::vector<std::string>& notes) const {
+  std::vector<std::string> older;
+  for (const auto& [name, names] : names_) {
+    if (names.revision() == 0) older.push_back(name);
+    if (!absl::c_linear_search(sites_, name)) continue;
+    const auto counts = by_site_.find(name);
+    const bool known = !options_.secure && counts != by_site_.end();
+    if (known && counts->second.Get(Counted::kSmallSites) > 0) {
+      Omit(name, "it has fewer rows than min_rows",
+           provenance.add_omitted_sites());
+      continue;
+    }
+    v1::Provenance::Site& site = *provenance.add_sites();
+    site.set_name(name);
+    site.set_outcome(names.target());
+    if (known && question_.revision() > 0) {
+      *site.mutable_flow() = FlowOfTable(counts->second);
+    }
     std::vector<std::string> lacking;
     for (const std::string& column : question_.columns()) {
       if (!absl::c_linear_search(names.columns(), column)) {
         lacking.push_back(column);
       }
     }
+    if (names.target().empty() && !columns_.back().name.empty()) {
+      lacking.emplace_back("the outcome");
+    }
     if (!lacking.empty()) {
-      notes_.push_back(absl::StrCat(
-          "These columns count as missing at ", site,
+      notes.push_back(absl::StrCat(
+          "These columns count as missing at ", name,
           ", which lacks them: ", absl::StrJoin(lacking, ", "), "."));
     }
-    if (names.target() != target) {
-      notes_.push_back(absl::StrCat("At ", site, ", the target is the column ",
-                                    names.target(), ", not ", target, "."));
-    }
   }
+  provenance.set_outcome(
+      DifferentOutcomes(provenance).empty() ? columns_.back().name : "");
+  if (const int64_t small = sum_.Get(Counted::kSmallSites); small > 0) {
+    notes.push_back(absl::StrCat(
+        "Sites left out of all numbers because they have fewer rows than "
+        "min_rows: ",
+        small, "."));
+  }
+  if (sum_.Get(Counted::kRows) == 0) {
+    provenance.clear_flow();
+    provenance.set_flow_unknown("every site has fewer than min_rows");
+    return;
+  }
+  if (older.empty()) {
+    AddFlow(FlowOfTable(sum_), provenance.mutable_flow());
+    return;
+  }
+  provenance.set_flow_unknown(
+      "Parley 0.3 does not report the rows that skip_missing leaves out");
+  provenance.add_warnings(absl::StrCat(
+      "Parley 0.3 runs at ", absl::StrJoin(older, ", "),
+      ", so each site withholds its own small cells, even in a secure sum, and "
+      "counts survival only at the listed times"));
 }
 
-Json Describer::Result(const std::vector<std::string>& absent) const {
-  Json notes = Json::Array();
-  if (!absent.empty()) {
-    notes.Add(absl::StrCat("Not included, because they refused or left: ",
-                           absl::StrJoin(absent, ", "), "."));
+Json Describer::Result(const std::map<std::string, std::string>& absent) const {
+  v1::Provenance provenance = options_.provenance;
+  for (const auto& [name, reason] : absent) {
+    Omit(name, reason, provenance.add_omitted_sites());
   }
-  for (const std::string& note : notes_) notes.Add(note);
-  Json result = *result_;
-  result.Set("notes", std::move(notes));
+  std::vector<std::string> notes;
+  NoteSites(provenance, notes);
+  NoteColumns(provenance, notes);
+  Json result = Json::Object();
+  result.Set("version", 1)
+      .Set("target", columns_.back().name)
+      .Set("min_rows", options_.min_rows)
+      .Set("sites", Json::Array(sites_))
+      .Set("provenance", ProvenanceToJson(provenance));
+  AddTableOne(options_, question_, columns_, sum_, by_site_, result, notes);
+  if (options_.curves) {
+    result.Set(
+        "survival",
+        SurvivalResult(options_, question_,
+                       columns_[IndexOfColumn(question_, options_.by)], sum_));
+  }
+  result.Set("notes", Json::Array(notes));
   return result;
 }
 

@@ -4,7 +4,6 @@
 #define PARLEY_COMMON_STATISTICS_DESCRIBER_H_
 
 #include <map>
-#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -12,6 +11,7 @@
 #include "absl/status/statusor.h"
 #include "common/base/json.h"
 #include "common/statistics/description_counts.h"
+#include "common/statistics/description_result.h"
 #include "common/statistics/site_table.h"
 
 namespace parley {
@@ -26,29 +26,49 @@ class Describer {
       DescriptionOptions options,
       std::map<std::string, v1::DescribeAnswer> names);
 
-  bool done() const { return result_.has_value(); }
+  bool done() const { return done_; }
   // Requires that it is not done.
   const v1::DescribeQuestion& question() const { return question_; }
+  // Returns a name for the question, which no other question has.
+  std::string purpose() const;
+  // Returns whether the question must be answered by all sites that are in the
+  // table, because the difference of two secure sums would reveal a site's
+  // part.
+  bool needs_all() const { return options_.secure && !sites_.empty(); }
   // Takes the answers of `sites`, by name. With a secure sum, there is one
   // answer for all. Returns InvalidArgument if the description cannot continue.
   absl::Status Take(const std::map<std::string, DescriptionCounts>& answers,
                     const std::vector<std::string>& sites);
 
-  // Returns description.json (server/store/SCHEMA.md), with a note that names
-  // the `absent` clients. Requires that it is done.
-  Json Result(const std::vector<std::string>& absent = {}) const;
+  // Returns description.json (server/store/SCHEMA.md), which names the `absent`
+  // clients with their reasons. Requires that it is done.
+  Json Result(const std::map<std::string, std::string>& absent = {}) const;
 
  private:
   Describer() = default;
   absl::Status TakeKinds(const DescriptionCounts& sum);
+  void TakeLevels(const DescriptionCounts& sum);
   void TakeSize(const DescriptionCounts& sum, int64_t sites);
-  void NoteNames(const std::vector<std::string>& sites);
+  absl::Status TakeTable(DescriptionCounts sum);
+  void AskAfterTable();
+  void AskForSize();
+  void NoteColumns(v1::Provenance& provenance,
+                   std::vector<std::string>& notes) const;
+  void NoteSites(v1::Provenance& provenance,
+                 std::vector<std::string>& notes) const;
 
   DescriptionOptions options_;
   std::map<std::string, v1::DescribeAnswer> names_;
+  std::vector<DescribedColumn> columns_;  // The question's, and the target.
   v1::DescribeQuestion question_;
-  std::vector<std::string> notes_;
-  std::optional<Json> result_;  // Without the notes.
+  DescriptionCounts kinds_;  // The sum of the answers to KINDS.
+  // The sites that have answered TABLE, their answers, and all that is known of
+  // their sum.
+  std::vector<std::string> sites_;
+  std::map<std::string, DescriptionCounts> by_site_;
+  DescriptionCounts sum_;
+  int refinements_ = 0;  // QUARTILES has been answered so often.
+  bool done_ = false;
 };
 
 // Describes tables that are all in this process, by site name.

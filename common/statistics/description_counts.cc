@@ -2,9 +2,11 @@
 
 #include <algorithm>
 #include <array>
+#include <cmath>
 #include <cstring>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
@@ -61,7 +63,32 @@ absl::StatusOr<v1::DescribeAnswer> DescriptionBlobOf(
   return parsed;
 }
 
+bool AsksForCells(const v1::DescribeQuestion& question) {
+  return question.step() == v1::DescribeQuestion::QUARTILES ||
+         question.step() == v1::DescribeQuestion::CURVES;
+}
+
+// Returns the sum of the squared deviations from `mean`, without cancellation.
+double SquaredDeviations(ExactSum sum, ExactSum squares, double n,
+                         double mean) {
+  for (int part = 0; part < 2; ++part) {
+    const double rest = sum.ToDouble();
+    squares.AddProduct(-2 * mean, rest);
+    sum.Add(-rest);
+  }
+  squares.AddProduct(n * mean, mean);
+  squares.AddProduct(std::fma(n, mean, -(n * mean)), mean);
+  return std::max(squares.ToDouble(), 0.0);
+}
+
 }  // namespace
+
+int IndexOfColumn(const v1::DescribeQuestion& question,
+                  absl::string_view name) {
+  if (name.empty()) return question.columns_size();
+  return static_cast<int>(absl::c_find(question.columns(), name) -
+                          question.columns().begin());
+}
 
 void DescriptionCounts::Add(Counted kind, int index, int stratum, int64_t count,
                             absl::string_view text) {
@@ -75,6 +102,15 @@ void DescriptionCounts::AddBin(int column, int stratum, const ValueBin& bin) {
        (bin.mean ? 3 : 2) * sizeof(double)});
 }
 
+void DescriptionCounts::AddCell(int place, int64_t count) {
+  Add(Counted::kCell, place >> 8, place & 0xff, count);
+}
+
+void DescriptionCounts::Erase(Counted kind, int index, int stratum,
+                              absl::string_view text) {
+  counts.erase(CountKey(kind, index, stratum, text));
+}
+
 void DescriptionCounts::Merge(const DescriptionCounts& other) {
   for (const auto& [key, count] : other.counts) counts[key] += count;
   sums.resize(other.sums.size());
@@ -85,6 +121,16 @@ int64_t DescriptionCounts::Get(Counted kind, int index, int stratum,
                                absl::string_view text) const {
   const auto found = counts.find(CountKey(kind, index, stratum, text));
   return found == counts.end() ? 0 : found->second;
+}
+
+int64_t DescriptionCounts::Cell(int place) const {
+  return Get(Counted::kCell, place >> 8, place & 0xff);
+}
+
+int64_t DescriptionCounts::Present(int column, int stratum) const {
+  return std::max<int64_t>(0, Get(Counted::kRows, 0, stratum) -
+                                  Get(Counted::kMissing, column, stratum) -
+                                  Get(Counted::kNotNumbers, column, stratum));
 }
 
 StringCounts DescriptionCounts::Texts(Counted kind, int index,
@@ -123,13 +169,43 @@ size_t NumberOfSums(const v1::DescribeQuestion& question) {
   return PlaceOfLogRank(question) + groups * (2 + groups);
 }
 
+std::vector<int> PartsOfStratum(const v1::DescribeQuestion& question,
+                                int stratum) {
+  if (stratum > 0) return {stratum};
+  std::vector<int> parts(question.classes_size() + 1);
+  absl::c_iota(parts, 1);
+  return parts;
+}
+
+Moments MomentsOf(const v1::DescribeQuestion& question,
+                  const DescriptionCounts& counts, int column, int stratum) {
+  ExactSum sum, squares;
+  int64_t rows = 0;
+  for (const int part : PartsOfStratum(question, stratum)) {
+    const size_t place = PlaceOfSum(question, column, part);
+    sum.Merge(counts.sums[place]);
+    squares.Merge(counts.sums[place + 1]);
+    rows += counts.Get(Counted::kSummed, column, part);
+  }
+  const auto n = static_cast<double>(rows);
+  const double mean = rows > 0 ? sum.ToDouble() / n : NAN;
+  return {rows, mean,
+          rows > 1
+              ? std::sqrt(SquaredDeviations(sum, squares, n, mean) / (n - 1))
+              : NAN};
+}
+
 v1::UpdateReady EncodeDescription(const v1::DescribeQuestion& question,
                                   const DescriptionCounts& counts,
                                   bool secure) {
   v1::UpdateReady answer;
   Tally tally;
   if (!counts.sums.empty()) tally.SetReals("sums", counts.sums);
-  if (secure) {
+  if (secure && AsksForCells(question)) {
+    std::vector<int64_t> cells(question.chunks());
+    for (int i = 0; i < std::ssize(cells); ++i) cells[i] = counts.Cell(i);
+    tally.SetCounts("cells", cells);
+  } else if (secure) {
     tally.SetCounts("sketch", MakeSetSketch(counts.counts, question.chunks()));
   } else {
     v1::DescribeAnswer blob;
@@ -153,7 +229,14 @@ absl::StatusOr<DescriptionCounts> DecodeDescription(
   if (decoded.sums.size() != NumberOfSums(question)) {
     return MalformedDescription();
   }
-  if (secure) {
+  if (secure && AsksForCells(question)) {
+    const std::vector<int64_t> cells = tally.Counts("cells");
+    if (cells.size() != question.chunks() ||
+        absl::c_any_of(cells, [](int64_t count) { return count < 0; })) {
+      return MalformedDescription();
+    }
+    for (int i = 0; i < std::ssize(cells); ++i) decoded.AddCell(i, cells[i]);
+  } else if (secure) {
     auto counts = ReadSetSketch(tally.Counts("sketch"), question.chunks());
     if (!counts) {
       return absl::InvalidArgumentError(

@@ -1,15 +1,20 @@
 #include "common/statistics/description_result.h"
 
 #include <algorithm>
+#include <array>
 #include <cmath>
 #include <optional>
+#include <tuple>
 #include <utility>
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "common/statistics/survival_curves.h"
+#include "absl/strings/str_join.h"
+#include "absl/time/civil_time.h"
+#include "common/statistics/group_tests.h"
+#include "common/statistics/quartiles.h"
 
 namespace parley {
 namespace {
@@ -25,17 +30,12 @@ std::string TableNumber(double x) {
   return plain ? absl::StrFormat("%.2f", x) : absl::StrFormat("%.3g", x);
 }
 
-// Returns the sum of the squared deviations from `mean`, without cancellation.
-double SquaredDeviations(ExactSum sum, ExactSum squares, double n,
-                         double mean) {
-  for (int part = 0; part < 2; ++part) {
-    const double rest = sum.ToDouble();
-    squares.AddProduct(-2 * mean, rest);
-    sum.Add(-rest);
-  }
-  squares.AddProduct(n * mean, mean);
-  squares.AddProduct(std::fma(n, mean, -(n * mean)), mean);
-  return std::max(squares.ToDouble(), 0.0);
+// Returns a value of a column, as a date if it is one.
+std::string TableValue(const DescribedColumn& column, double x) {
+  constexpr double kMostDays = 3e6;
+  if (!column.dates || !(std::abs(x) < kMostDays)) return TableNumber(x);
+  return absl::FormatCivilTime(absl::CivilDay(1970, 1, 1) +
+                               static_cast<int64_t>(std::floor(x)));
 }
 
 // A column of Table 1.
@@ -43,35 +43,49 @@ struct TableStratum {
   const char* kind;
   std::string name;
   const DescriptionCounts& counts;
-  int index;  // In the counts' keys.
+  int index;             // In the counts' keys.
+  bool partial = false;  // A site may have withheld rows of this group.
 
   int64_t Get(Counted what, int column = 0, absl::string_view text = "") const {
     return counts.Get(what, column, index, text);
   }
-  int64_t Present(int column) const {
-    return std::max<int64_t>(
-        0, Get(Counted::kRows) - Get(Counted::kMissing, column));
+  int64_t Present(int column) const { return counts.Present(column, index); }
+  // Returns whether no withheld row can belong to the category.
+  bool IsExact(int column, absl::string_view level) const {
+    return !partial && Get(Counted::kWithholding, column) ==
+                           Get(Counted::kDespite, column, level);
   }
 };
 
 class TableOne {
  public:
-  TableOne(const v1::DescribeQuestion& question, const std::string& target,
+  // `by` is the index of the column that has the classes.
+  TableOne(const v1::DescribeQuestion& question,
+           const std::vector<DescribedColumn>& columns, int by,
            std::vector<TableStratum> strata)
-      : question_(question), strata_(std::move(strata)) {
+      : question_(question),
+        columns_(columns),
+        by_(by),
+        strata_(std::move(strata)),
+        ungrouped_(strata_[0].Present(by)) {
     TableLine head = {"variable", "level"}, rows = {"n", ""};
     for (const TableStratum& stratum : strata_) {
-      const bool outcome = stratum.index > 0;
-      head.push_back(outcome ? absl::StrCat(target, " = ", stratum.name)
-                             : stratum.name);
       const int64_t count = stratum.Get(Counted::kRows);
-      rows.push_back(count == 0 ? kNoCell : absl::StrCat(count));
+      head.push_back(stratum.index == 0
+                         ? stratum.name
+                         : absl::StrCat(columns[by].name, " = ", stratum.name));
+      rows.push_back(count == 0
+                         ? kNoCell
+                         : absl::StrCat(stratum.partial ? "≥" : "", count));
+      if (stratum.index == 0) continue;
+      groups_.push_back(&stratum);
+      ungrouped_ -= count;
     }
+    if (groups_.size() > 1) head.insert(head.end(), {"p", "SMD"});
+    rows.resize(head.size());
     table_.Add(Json::Array(head)).Add(Json::Array(rows));
-    AddVariable(question.columns_size(), target);
-    for (int i = 0; i < question.columns_size(); ++i) {
-      AddVariable(i, question.columns(i));
-    }
+    if (!columns.back().name.empty()) AddVariable(question.columns_size());
+    for (int i = 0; i < question.columns_size(); ++i) AddVariable(i);
   }
 
   void WriteTo(Json& result, std::vector<std::string>& notes) && {
@@ -83,36 +97,57 @@ class TableOne {
           .Set("rows", stratum.Get(Counted::kRows));
       strata.Add(std::move(one));
     }
-    result.Set("strata", std::move(strata))
+    result.Set("by", groups_.empty() ? "" : columns_[by_].name)
+        .Set("strata", std::move(strata))
         .Set("variables", std::move(variables_))
         .Set("table", std::move(table_));
     if (withheld_) {
       notes.emplace_back(
-          "\"withheld\" counts the rows whose value a site did not release. A "
-          "count with ≥ may lack some of them, and a mean with * lacks them. "
-          "Shares are of all rows with a value.");
+          "\"withheld\" counts the rows whose value is not released. A count "
+          "with ≥ may lack some of them, and a mean with * lacks them. Shares "
+          "are of all rows with a value.");
     }
-    if (estimated_) {
+    if (inexact_) {
       notes.emplace_back(
-          "A quartile with ~ is estimated from the sites' histograms; "
-          "description.json has its bounds. A - stands for what is unknown.");
+          "A quartile with ~ is estimated from histograms, to within half "
+          "an SD; description.json has its bounds. A - stands for what is "
+          "withheld or not known that closely.");
+    }
+    if (tested_) {
+      notes.emplace_back(
+          "p is from a chi-squared test (with continuity correction for 2 × 2) "
+          "or an analysis of variance. SMD is the standardized mean "
+          "difference, averaged over the pairs of groups.");
+    }
+    if (!untested_.empty() || (ungrouped_ > 0 && !groups_.empty())) {
+      notes.push_back(absl::StrCat(
+          "There is no test, because withheld rows would bias it, for ",
+          ungrouped_ > 0 ? "any column" : absl::StrJoin(untested_, ", "), "."));
     }
   }
 
  private:
-  void AddVariable(int column, const std::string& name) {
+  void AddVariable(int column) {
+    const DescribedColumn& shown = columns_[column];
     const bool categorical = question_.categorical(column);
-    const std::vector<std::string> levels =
-        SortedLevels(strata_[0].counts.Texts(Counted::kLevel, column));
-    TableLine labels =
-        categorical ? levels : TableLine{"mean (SD)", "median [Q1, Q3]"};
-    labels.insert(labels.end(), {"(withheld)", "(missing)"});
+    const std::vector<std::string> levels = SortedLevels(
+        strata_[0].counts.Texts(Counted::kLevel, column), shown.order);
     std::vector<TableLine> lines;
-    for (const std::string& label : labels) lines.push_back({name, label});
+    for (const std::string& level : levels) {
+      lines.push_back({shown.name, shown.Label(level)});
+    }
+    if (!categorical) {
+      lines = {{shown.name, "mean (SD)"}, {shown.name, "median [Q1, Q3]"}};
+    }
+    // Each of these lines is shown only if it has a row.
+    const std::array labels = {"(withheld)", "(not a number)", "(missing)"};
+    std::array<bool, labels.size()> needed = {};
+    const auto first_label = std::ssize(lines);
+    for (const char* label : labels) lines.push_back({shown.name, label});
     Json cells = Json::Array();
-    bool any_withheld = false, any_missing = false;
+    bool complete = ungrouped_ == 0;
     for (const TableStratum& stratum : strata_) {
-      if (stratum.index > 0 && column == question_.columns_size()) {
+      if (stratum.index > 0 && column == by_) {
         for (TableLine& line : lines) line.emplace_back();
         cells.Add(Json());
         continue;
@@ -120,29 +155,80 @@ class TableOne {
       Json cell = Json::Object();
       TableLine texts;
       const int64_t present = stratum.Present(column);
-      const int64_t shown =
+      const int64_t counted =
           categorical ? AddLevels(column, stratum, levels, cell, texts)
-                      : AddMoments(column, stratum, cell, texts);
-      if (!categorical) AddQuartiles(column, stratum, cell, texts);
-      const int64_t withheld = std::max<int64_t>(0, present - shown);
-      const int64_t missing = stratum.Get(Counted::kMissing, column);
-      texts.push_back(CountAndShare(withheld, present));
-      texts.push_back(CountAndShare(missing, stratum.Get(Counted::kRows)));
-      cell.Set("missing", missing).Set("withheld", withheld);
+                      : AddNumbers(column, stratum, cell, texts);
+      const std::array<int64_t, labels.size()> rows = {
+          std::max<int64_t>(0, present - counted),
+          stratum.Get(Counted::kNotNumbers, column),
+          stratum.Get(Counted::kMissing, column)};
+      for (size_t i = 0; i < rows.size(); ++i) {
+        texts.push_back(CountAndShare(
+            rows[i], i == 0 ? present : stratum.Get(Counted::kRows)));
+        needed[i] = needed[i] || rows[i] > 0;
+      }
+      cell.Set("missing", rows[2]).Set("withheld", rows[0]);
+      if (!categorical) cell.Set("not_numbers", rows[1]);
       cells.Add(std::move(cell));
       for (size_t i = 0; i < lines.size(); ++i) lines[i].push_back(texts[i]);
-      any_withheld = any_withheld || withheld > 0;
-      any_missing = any_missing || missing > 0;
+      complete = complete && (stratum.index == 0 || rows[0] == 0);
     }
-    if (!any_withheld) lines.erase(lines.end() - 2);
-    if (!any_missing) lines.pop_back();
-    for (const TableLine& line : lines) table_.Add(Json::Array(line));
-    withheld_ = withheld_ || any_withheld;
+    for (auto i = std::ssize(needed) - 1; i >= 0; --i) {
+      if (!needed[i]) lines.erase(lines.begin() + first_label + i);
+    }
+    withheld_ = withheld_ || needed[0];
     Json variable = Json::Object();
-    variable.Set("name", name)
+    variable.Set("name", shown.name)
         .Set("kind", categorical ? "categorical" : "numeric")
         .Set("cells", std::move(cells));
+    if (groups_.size() > 1 && column != by_ && !lines.empty()) {
+      if (!complete) untested_.push_back(shown.name);
+      AddTest(complete ? Compare(column, levels) : std::nullopt, variable,
+              lines[0]);
+    }
+    for (TableLine& line : lines) {
+      line.resize(table_.items()[0].items().size());
+      table_.Add(Json::Array(line));
+    }
     variables_.Add(std::move(variable));
+  }
+
+  std::optional<GroupTest> Compare(
+      int column, const std::vector<std::string>& levels) const {
+    std::vector<Moments> moments;
+    std::vector<std::vector<int64_t>> counts;
+    for (const TableStratum* group : groups_) {
+      if (!question_.categorical(column)) {
+        moments.push_back(
+            MomentsOf(question_, group->counts, column, group->index));
+        continue;
+      }
+      counts.emplace_back();
+      for (const std::string& level : levels) {
+        counts.back().push_back(group->Get(Counted::kLevel, column, level));
+      }
+    }
+    return counts.empty() ? CompareMeans(moments) : CompareShares(counts);
+  }
+
+  void AddTest(const std::optional<GroupTest>& test, Json& variable,
+               TableLine& line) {
+    if (!test) {
+      line.insert(line.end(), 2, kNoCell);
+      return;
+    }
+    tested_ = true;
+    for (const double x : {test->p_value, test->smd}) {
+      line.push_back(!std::isfinite(x) ? kNoCell
+                     : x < 0.001       ? "<0.001"
+                                       : absl::StrFormat("%.3f", x));
+    }
+    Json json = Json::Object();
+    json.Set("method", test->method)
+        .Set("statistic", test->statistic)
+        .Set("p_value", test->p_value)
+        .Set("smd", test->smd);
+    variable.Set("test", std::move(json));
   }
 
   static std::string CountAndShare(int64_t count, int64_t of) {
@@ -151,23 +237,22 @@ class TableOne {
   }
 
   // These two return the number of rows that they account for.
-  static int64_t AddLevels(int column, const TableStratum& stratum,
-                           const std::vector<std::string>& levels, Json& cell,
-                           TableLine& texts) {
+  int64_t AddLevels(int column, const TableStratum& stratum,
+                    const std::vector<std::string>& levels, Json& cell,
+                    TableLine& texts) const {
     Json list = Json::Array();
     int64_t shown = 0;
     const int64_t present = stratum.Present(column);
     for (const std::string& level : levels) {
       const int64_t count = stratum.Get(Counted::kLevel, column, level);
-      const bool exact = stratum.Get(Counted::kWithholding, column) ==
-                         stratum.Get(Counted::kDespite, column, level);
+      const bool exact = stratum.IsExact(column, level);
       shown += count;
       texts.push_back(
           !exact && count == 0
               ? kNoCell
               : absl::StrCat(exact ? "" : "≥", CountAndShare(count, present)));
       Json one = Json::Object();
-      one.Set("name", level)
+      one.Set("name", columns_[column].Label(level))
           .Set("count", count)
           .Set("share", present > 0 ? 1.0 * count / present : NAN)
           .Set("exact", exact);
@@ -177,187 +262,115 @@ class TableOne {
     return shown;
   }
 
-  int64_t AddMoments(int column, const TableStratum& stratum, Json& cell,
-                     TableLine& texts) const {
-    ExactSum sum, squares;
-    int64_t rows = 0;
-    for (const int part : PartsOf(stratum)) {
-      const size_t place = PlaceOfSum(question_, column, part);
-      sum.Merge(stratum.counts.sums[place]);
-      squares.Merge(stratum.counts.sums[place + 1]);
-      rows += stratum.counts.Get(Counted::kSummed, column, part);
-    }
-    const auto n = static_cast<double>(rows);
-    const double mean = rows > 0 ? sum.ToDouble() / n : NAN;
-    const double sd =
-        rows > 1 ? std::sqrt(SquaredDeviations(sum, squares, n, mean) / (n - 1))
-                 : NAN;
+  int64_t AddNumbers(int column, const TableStratum& stratum, Json& cell,
+                     TableLine& texts) {
+    const DescribedColumn& shown = columns_[column];
+    const auto [rows, mean, sd] =
+        MomentsOf(question_, stratum.counts, column, stratum.index);
     cell.Set("mean", mean).Set("sd", sd);
     texts.push_back(
-        rows == 0 ? kNoCell
-                  : absl::StrCat(TableNumber(mean), " (",
-                                 rows > 1 ? TableNumber(sd) : kNoCell,
-                                 rows < stratum.Present(column) ? ")*" : ")"));
-    return rows;
-  }
-
-  void AddQuartiles(int column, const TableStratum& stratum, Json& cell,
-                    TableLine& texts) {
-    std::vector<ValueBin> bins;
-    for (const int part : PartsOf(stratum)) {
-      absl::c_copy(stratum.counts.Bins(column, part), std::back_inserter(bins));
-    }
+        rows == 0
+            ? kNoCell
+            : absl::StrCat(TableValue(shown, mean), " (",
+                           rows > 1 ? TableNumber(sd) : kNoCell,
+                           shown.dates ? " days" : "",
+                           stratum.partial || rows < stratum.Present(column)
+                               ? ")*"
+                               : ")"));
+    auto quartiles =
+        CloseQuartiles(question_, stratum.counts, column, stratum.index,
+                       stratum.partial ? ungrouped_ : 0);
+    // The bins of a site with a low limit of its own may outlast the mean.
+    if (rows == 0 && !question_.levels().empty()) quartiles = {};
     TableLine three;
-    bool known = false;
-    for (const auto& [name, share] :
-         {std::pair("median", 0.5), std::pair("q1", 0.25),
-          std::pair("q3", 0.75)}) {
-      const auto found = QuantileOfBins(bins, stratum.Present(column), share);
+    for (const char* name : {"q1", "median", "q3"}) {
+      const std::optional<BoundedQuantile>& found = quartiles[three.size()];
+      const bool exact = found && TableValue(shown, found->low) ==
+                                      TableValue(shown, found->high);
+      three.push_back(!found ? kNoCell
+                             : (exact ? "" : "~") +
+                                   TableValue(shown, found->estimate));
+      inexact_ = inexact_ || !exact;
       Json quartile;
-      three.emplace_back(kNoCell);
       if (found) {
         quartile = Json::Object();
         quartile.Set("value", found->estimate)
             .Set("low", found->low)
             .Set("high", found->high);
-        const bool exact = found->low == found->high;
-        three.back() = (exact ? "" : "~") + TableNumber(found->estimate);
-        estimated_ = estimated_ || !exact;
-        known = true;
       }
       cell.Set(name, std::move(quartile));
     }
     texts.push_back(
-        known ? absl::StrCat(three[0], " [", three[1], ", ", three[2], "]")
-              : kNoCell);
-  }
-
-  // Returns the strata of the counts whose numbers make up `stratum`.
-  std::vector<int> PartsOf(const TableStratum& stratum) const {
-    if (stratum.index > 0) return {stratum.index};
-    std::vector<int> parts(question_.classes_size() + 1);
-    absl::c_iota(parts, 1);
-    return parts;
+        absl::c_count(three, kNoCell) == 3
+            ? kNoCell
+            : absl::StrCat(three[1], " [", three[0], ", ", three[2], "]"));
+    return rows;
   }
 
   const v1::DescribeQuestion& question_;
+  const std::vector<DescribedColumn>& columns_;
+  const int by_;
   const std::vector<TableStratum> strata_;  // The first has all rows.
+  std::vector<const TableStratum*> groups_;
+  int64_t ungrouped_;  // Rows whose group is withheld.
   Json variables_ = Json::Array();
   Json table_ = Json::Array();
+  std::vector<std::string> untested_;
   bool withheld_ = false;
-  bool estimated_ = false;
+  bool inexact_ = false;
+  bool tested_ = false;
 };
-
-// Adds the test to `survival`, and returns a sentence about it.
-std::string AddLogRank(const v1::DescribeQuestion& question,
-                       const DescriptionCounts& sum, Json& survival) {
-  const std::optional<LogRankTest> test = TestLogRank(question, sum);
-  if (!test) {
-    return "There is no log-rank test, because no site has released two "
-           "groups that were at risk at an event.";
-  }
-  Json json = Json::Object();
-  json.Set("chi_squared", test->chi_squared)
-      .Set("degrees_of_freedom", test->degrees)
-      .Set("p_value", test->p_value)
-      .Set("observed", Json::Array(test->observed))
-      .Set("expected", Json::Array(test->expected));
-  survival.Set("log_rank", std::move(json));
-  return absl::StrFormat(
-      "Log-rank test, stratified by site: chi-squared = %.2f on %d df, p = "
-      "%.3g.",
-      test->chi_squared, test->degrees, test->p_value);
-}
-
-Json SurvivalResult(const DescriptionOptions& options,
-                    const v1::DescribeQuestion& question,
-                    const DescriptionCounts& sum) {
-  Json curves = Json::Array(), table = Json::Array();
-  table.Add(Json::Array<std::vector<std::string>>(
-      {options.by.empty() ? "group" : options.by, options.time, "at risk",
-       "events", "censored", "survival", "lower 95%", "upper 95%"}));
-  int64_t cut_short = 0;
-  for (int group = 0; group < question.groups_size(); ++group) {
-    Json steps = Json::Array();
-    const double* time = options.times.data();
-    for (const SurvivalStep& step :
-         KaplanMeier(sum, group, static_cast<int>(options.times.size()))) {
-      Json one = Json::Object();
-      one.Set("time", *time)
-          .Set("at_risk", step.at_risk)
-          .Set("events", step.events)
-          .Set("censored", step.censored)
-          .Set("cut_short", step.cut_short)
-          .Set("survival", step.survival)
-          .Set("low", step.low)
-          .Set("high", step.high);
-      steps.Add(std::move(one));
-      TableLine line = {question.groups(group),
-                        absl::StrFormat("%.12g", *time++),
-                        absl::StrCat(step.at_risk), absl::StrCat(step.events),
-                        absl::StrCat(step.censored)};
-      for (const double x : {step.survival, step.low, step.high}) {
-        line.push_back(std::isnan(x) ? kNoCell : absl::StrFormat("%.4f", x));
-      }
-      table.Add(Json::Array(line));
-      cut_short += step.cut_short;
-    }
-    Json curve = Json::Object();
-    curve.Set("group", question.groups(group)).Set("steps", std::move(steps));
-    curves.Add(std::move(curve));
-  }
-  Json survival = Json::Object();
-  survival.Set("time", options.time)
-      .Set("by", options.by)
-      .Set("curves", std::move(curves))
-      .Set("table", std::move(table));
-  std::vector<std::string> notes;
-  if (!options.by.empty()) notes.push_back(AddLogRank(question, sum, survival));
-  notes.emplace_back(
-      "Times are rounded up to the grid. The rows at risk are those at the "
-      "start of the interval that ends at the time.");
-  const auto note = [&](const char* key, int64_t rows, const char* text) {
-    survival.Set(key, rows);
-    if (rows > 0) notes.push_back(absl::StrCat(text, ": ", rows, "."));
-  };
-  note("incomplete", sum.Get(Counted::kIncomplete),
-       "Rows left out because their time, event or group is missing");
-  note("withheld", sum.Get(Counted::kUngrouped),
-       "Rows left out because their site withheld their group");
-  note("cut_short", cut_short,
-       "Rows censored early because fewer than min_rows of their group "
-       "remained at risk at their site");
-  survival.Set("notes", Json::Array(notes));
-  return survival;
-}
 
 }  // namespace
 
-std::vector<std::string> SortedLevels(const StringCounts& levels) {
-  std::vector<std::pair<double, std::string>> order;
+std::vector<std::string> SortedLevels(const StringCounts& levels,
+                                      const std::vector<std::string>& order) {
+  std::vector<std::tuple<ptrdiff_t, double, std::string>> keys;
   for (const auto& [name, count] : levels) {
     double x = 0;
     const bool number = absl::SimpleAtod(name, &x) && std::isfinite(x);
-    order.emplace_back(number ? x : INFINITY, name);
+    keys.emplace_back(absl::c_find(order, name) - order.begin(),
+                      number ? x : INFINITY, name);
   }
-  absl::c_sort(order);
+  absl::c_sort(keys);
   std::vector<std::string> names;
-  for (auto& [x, name] : order) names.push_back(std::move(name));
+  for (auto& [place, x, name] : keys) names.push_back(std::move(name));
   return names;
 }
 
-Json DescriptionResult(const DescriptionOptions& options,
-                       const v1::DescribeQuestion& question,
-                       const std::string& target,
-                       const std::vector<std::string>& sites,
-                       const DescriptionCounts& sum,
-                       const std::map<std::string, DescriptionCounts>& by_site,
-                       std::vector<std::string>& notes) {
+std::string DescribedColumn::Label(const std::string& level) const {
+  double days = 0;
+  return dates && absl::SimpleAtod(level, &days) && days == std::floor(days)
+             ? TableValue(*this, days)
+             : level;
+}
+
+void AddTableOne(const DescriptionOptions& options,
+                 const v1::DescribeQuestion& question,
+                 const std::vector<DescribedColumn>& columns,
+                 const DescriptionCounts& sum,
+                 const std::map<std::string, DescriptionCounts>& by_site,
+                 Json& result, std::vector<std::string>& notes) {
+  const int by = IndexOfColumn(question, options.table_by);
   std::vector<TableStratum> strata = {{"overall", "Overall", sum, 0}};
   int64_t unclassed = sum.Get(Counted::kRows);
   for (int i = 0; i < question.classes_size(); ++i) {
-    strata.push_back({"outcome", question.classes(i), sum, i + 1});
-    unclassed -= strata.back().Get(Counted::kRows);
+    const int64_t rows = sum.Get(Counted::kRows, 0, i + 1);
+    if (rows == 0) continue;
+    strata.push_back({by == question.columns_size() ? "outcome" : "group",
+                      columns[by].Label(question.classes(i)), sum, i + 1,
+                      !strata[0].IsExact(by, question.classes(i))});
+    unclassed -= rows;
+  }
+  if (unclassed > 0 &&
+      (!question.classes().empty() || !options.table_by.empty())) {
+    notes.push_back(absl::StrCat(
+        "Rows in no column by ", columns[by].name,
+        ", because it is missing or withheld: ", unclassed, ".",
+        unclassed < options.min_rows
+            ? " Leave them out with a filter, so that less is withheld to "
+              "protect them."
+            : ""));
   }
   if (options.secure) {
     notes.emplace_back("With privacy.secure_sum, there is no table by site.");
@@ -369,38 +382,26 @@ Json DescriptionResult(const DescriptionOptions& options,
       strata.push_back({"site", site, counts, 0});
     }
   }
+  const bool pooled = IsPooled(options, question);
   if (options.min_rows > 1) {
     notes.push_back(absl::StrCat(
-        "Each site withholds categories and statistics of fewer than ",
-        options.min_rows,
-        " rows (or its own min_rows), and others that would reveal them."));
+        pooled ? "The table withholds" : "Each site withholds",
+        " categories and statistics of fewer than ", options.min_rows,
+        pooled ? " rows at all sites together (or fewer at one site than its "
+                 "own min_rows)"
+               : " rows (or its own min_rows)",
+        ", and others that would reveal them.",
+        options.secure || by_site.size() < 3
+            ? ""
+            : " With --secure-sum, less is withheld and quartiles are "
+              "closer."));
   }
-  if (const int64_t small = sum.Get(Counted::kSmallSites); small > 0) {
-    notes.push_back(absl::StrCat(
-        "Sites left out of all numbers because they have fewer rows than "
-        "min_rows: ",
-        small, "."));
-  }
-  if (!question.classes().empty() && unclassed > 0) {
-    notes.push_back(
-        absl::StrCat("Rows in no column by ", target,
-                     ", because it is missing or withheld: ", unclassed, "."));
-  }
-  if (question.bins() == 0) {
+  if (question.bins() == 0 && !pooled) {
     notes.emplace_back(
         "There are no quartiles, because the histograms of so many columns "
         "and sites do not fit into one message.");
   }
-  Json result = Json::Object();
-  result.Set("version", 1)
-      .Set("target", target)
-      .Set("min_rows", options.min_rows)
-      .Set("sites", Json::Array(sites));
-  TableOne(question, target, std::move(strata)).WriteTo(result, notes);
-  if (!options.times.empty()) {
-    result.Set("survival", SurvivalResult(options, question, sum));
-  }
-  return result;
+  TableOne(question, columns, by, std::move(strata)).WriteTo(result, notes);
 }
 
 }  // namespace parley

@@ -1,4 +1,4 @@
-// Turns the sites' counts into description.json: numbers, and formatted tables.
+// Turns the sites' counts into Table 1 of description.json.
 #ifndef PARLEY_COMMON_STATISTICS_DESCRIPTION_RESULT_H_
 #define PARLEY_COMMON_STATISTICS_DESCRIPTION_RESULT_H_
 
@@ -11,18 +11,31 @@
 
 namespace parley {
 
-// Returns the names: numbers first, by value, and then texts, by their bytes.
-std::vector<std::string> SortedLevels(const StringCounts& levels);
+// Returns the names: first those in `order`, then numbers, by value, and then
+// texts, by their bytes.
+std::vector<std::string> SortedLevels(
+    const StringCounts& levels, const std::vector<std::string>& order = {});
 
-// Returns all members but "notes", and appends to `notes` what a reader of the
-// tables has to know. `by_site` is not used with options.secure.
-Json DescriptionResult(const DescriptionOptions& options,
-                       const v1::DescribeQuestion& question,
-                       const std::string& target,
-                       const std::vector<std::string>& sites,
-                       const DescriptionCounts& sum,
-                       const std::map<std::string, DescriptionCounts>& by_site,
-                       std::vector<std::string>& notes);
+// How the result shows a column of the question.
+struct DescribedColumn {
+  std::string name;  // Empty for the target if there is no outcome.
+  bool dates = false;
+  std::vector<std::string> order = {};  // See SortedLevels.
+
+  // Returns the text of a category, which sites name by its days if it is a
+  // date.
+  std::string Label(const std::string& level) const;
+};
+
+// Adds the members of Table 1 to `result`, and appends to `notes` what its
+// reader has to know. `columns` ends with the target. `by_site` is not used
+// with options.secure.
+void AddTableOne(const DescriptionOptions& options,
+                 const v1::DescribeQuestion& question,
+                 const std::vector<DescribedColumn>& columns,
+                 const DescriptionCounts& sum,
+                 const std::map<std::string, DescriptionCounts>& by_site,
+                 Json& result, std::vector<std::string>& notes);
 
 }  // namespace parley
 

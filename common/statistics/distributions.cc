@@ -82,6 +82,18 @@ double TwoSidedTail(double t, double degrees) {
                                  : 1 - IncompleteBeta(0.5, a, 1 / odds));
 }
 
+// Abramowitz and Stegun 1964, 26.6.2.
+double FisherTail(double f, double numerator_degrees,
+                  double denominator_degrees) {
+  if (f <= 0) return 1;
+  if (std::isinf(f)) return 0;
+  const Extended a = denominator_degrees / 2, b = numerator_degrees / 2;
+  const Extended odds = a / (b * f);
+  return static_cast<double>(odds < (a + 1) / (b + 1)
+                                 ? IncompleteBeta(a, b, odds)
+                                 : 1 - IncompleteBeta(b, a, 1 / odds));
+}
+
 double CriticalValue(double probability, double degrees, double tolerance) {
   double low = 0;
   double high = 1;

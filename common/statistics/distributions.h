@@ -12,6 +12,10 @@ double ChiSquaredTail(double x, double degrees);
 // infinite degrees of freedom, it is a standard normal variable.
 double TwoSidedTail(double t, double degrees);
 
+// Returns the probability that Fisher's F exceeds f.
+double FisherTail(double f, double numerator_degrees,
+                  double denominator_degrees);
+
 // Returns the t > 0 whose TwoSidedTail is `probability`. The search stops early
 // if it has reached the relative `tolerance`.
 double CriticalValue(double probability, double degrees, double tolerance = 0);

@@ -1,7 +1,10 @@
 #include "common/statistics/fit_design.h"
 
 #include "absl/strings/str_cat.h"
+#include "common/prepare/categories.h"
+#include "common/prepare/formula_design.h"
 #include "common/prepare/reference.h"
+#include "common/statistics/fit_options.h"
 
 namespace parley {
 namespace {
@@ -9,11 +12,12 @@ namespace {
 void AddTermsOf(const v1::PreparedColumn& column,
                 std::vector<DesignTerm>& terms) {
   const std::string& name = column.name();
-  const std::string& reference = column.text().reference();
-  const auto add_level = [&](absl::string_view level, bool optional) {
-    terms.push_back({.name = absl::StrCat(name, ": ", level),
+  const std::string reference = ShownCategory(column.text().reference());
+  const auto add_level = [&](const std::string& level, bool optional) {
+    terms.push_back({.name = absl::StrCat(name, ": ", ShownCategory(level)),
                      .column = name,
-                     .optional = optional});
+                     .optional = optional,
+                     .r_name = absl::StrCat(name, level)});
     if (reference.empty()) return;
     absl::StrAppend(&terms.back().name, " (vs ", reference, ")");
   };
@@ -46,14 +50,23 @@ FitShape FitShapeOf(const v1::RunConfig& config) {
                           ? FitShape::Intercept::kPerSite
                           : FitShape::Intercept::kCommon;
   }
+  AddFitOptions(config, shape);
   return shape;
 }
 
 FitDesign FitDesignOf(const v1::RunConfig& config) {
   FitDesign design = {FitShapeOf(config), {}, config.local().newton().ridge()};
   const v1::Data& data = config.data();
-  for (const v1::PreparedColumn& column : data.prepare().prepared()) {
-    AddTermsOf(column, design.terms);
+  design.from_formula = !data.formula().empty();
+  if (!design.from_formula) {
+    for (const v1::PreparedColumn& column : data.prepare().prepared()) {
+      AddTermsOf(column, design.terms);
+    }
+  } else if (const auto formula = FormulaDesign::Create(data); formula.ok()) {
+    for (const FormulaFeature& x : (*formula)->description()) {
+      design.terms.push_back({x.name, x.column, x.offset, x.scale,
+                              x.may_be_empty, x.term, x.r_name, x.is_cell});
+    }
   }
   if (!data.has_prepare()) {
     for (const std::string& name : data.columns()) {
@@ -66,8 +79,13 @@ FitDesign FitDesignOf(const v1::RunConfig& config) {
       design.terms.push_back({absl::StrCat("feature ", i), ""});
     }
   }
+  for (DesignTerm& term : design.terms) {
+    if (term.r_name.empty()) term.r_name = term.name;
+    if (!term.group.empty()) continue;
+    term.group = term.column.empty() ? term.name : term.column;
+  }
   if (design.shape.intercept == FitShape::Intercept::kCommon) {
-    design.terms.push_back({"(intercept)", ""});
+    design.terms.push_back({.name = "(intercept)", .r_name = "(Intercept)"});
   }
   return design;
 }

@@ -16,14 +16,22 @@ struct DesignTerm {
   std::string column;  // As FitTerm.column.
   double offset = 0;
   double scale = 1;
-  // It marks missing or other values, and is left out if no row has it.
+  // It marks a value that perhaps no row has, and is then left out.
   bool optional = false;
+  // The formula's term, or else the column, that the coefficient belongs to.
+  // Empty for the intercept.
+  std::string group = {};
+  std::string r_name = {};  // R's name for the coefficient, such as "sexM:age".
+  // It is a cell of an interaction. As in R, it is left out if the terms before
+  // it determine it, which happens if another cell has no rows.
+  bool may_be_aliased = false;
 };
 
 struct FitDesign {
   FitShape shape;
   std::vector<DesignTerm> terms;  // As many as the shape has.
   double ridge = 0;
+  bool from_formula = false;
 };
 
 // Both require a valid run with local.newton whose features are known.

@@ -2,13 +2,24 @@
 
 #include <google/protobuf/util/json_util.h>
 
+#include <algorithm>
 #include <cmath>
 #include <limits>
 
 #include "absl/strings/str_cat.h"
-#include "common/base/json.h"
+#include "common/base/status_macros.h"
+#include "common/statistics/message_json.h"
 
 namespace parley {
+namespace {
+
+absl::Status InvalidTerm(int index) {
+  return absl::InvalidArgumentError(absl::StrCat(
+      "term ", index + 1,
+      " has an invalid coefficient, standard error or covariance"));
+}
+
+}  // namespace
 
 std::string FitToJson(const v1::Fit& fit) {
   google::protobuf::util::JsonPrintOptions options;
@@ -20,17 +31,9 @@ std::string FitToJson(const v1::Fit& fit) {
   return text;
 }
 
-absl::StatusOr<v1::Fit> FitFromJson(absl::string_view text) {
-  // Our own parser is stricter, and says where the text is wrong.
-  if (const absl::StatusOr<Json> json = Json::Parse(text); !json.ok()) {
-    return json.status();
-  }
-  google::protobuf::util::JsonParseOptions options;
-  options.ignore_unknown_fields = true;
+absl::StatusOr<v1::Fit> FitInJson(const Json& json) {
   v1::Fit fit;
-  if (!google::protobuf::util::JsonStringToMessage(std::string(text), &fit,
-                                                   options)
-           .ok()) {
+  if (!MessageOfJson(json, &fit)) {
     return absl::InvalidArgumentError("a field has a value of the wrong type");
   }
   if (fit.format() != kFitFormat) {
@@ -48,17 +51,29 @@ absl::StatusOr<v1::Fit> FitFromJson(absl::string_view text) {
   }
   for (int i = 0; i < fit.terms_size(); ++i) {
     const v1::FitTerm& term = fit.terms(i);
-    bool valid = std::isfinite(term.coefficient()) &&
-                 std::isfinite(term.standard_error()) &&
-                 term.standard_error() >= 0 &&
-                 term.covariance_size() == fit.terms_size();
-    for (const double x : term.covariance()) valid = valid && std::isfinite(x);
-    if (!valid) {
-      return absl::InvalidArgumentError(absl::StrCat(
-          "term ", i + 1,
-          " has an invalid coefficient, standard error or covariance"));
+    if (!std::isfinite(term.coefficient()) ||
+        !std::isfinite(term.standard_error()) || term.standard_error() < 0) {
+      return InvalidTerm(i);
     }
   }
+  return fit;
+}
+
+absl::Status CheckCovariance(const v1::Fit& fit) {
+  for (int i = 0; i < fit.terms_size(); ++i) {
+    const auto& row = fit.terms(i).covariance();
+    if (row.size() != fit.terms_size() ||
+        !std::ranges::all_of(row, [](double x) { return std::isfinite(x); })) {
+      return InvalidTerm(i);
+    }
+  }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<v1::Fit> FitFromJson(absl::string_view text) {
+  PARLEY_ASSIGN_OR_RETURN(const Json json, Json::Parse(text));
+  PARLEY_ASSIGN_OR_RETURN(v1::Fit fit, FitInJson(json));
+  PARLEY_RETURN_IF_ERROR(CheckCovariance(fit));
   return fit;
 }
 

@@ -6,8 +6,10 @@
 #include <numbers>
 #include <vector>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "common/statistics/fit_file.h"
+#include "common/statistics/original_units.h"
 
 namespace parley {
 namespace {
@@ -19,50 +21,41 @@ void DescribeFittedModel(const v1::RunConfig& config, v1::Fit& fit) {
   fit.set_model(
       v1::Model::descriptor()->FindFieldByNumber(model.kind_case())->name());
   fit.set_target(
-      (data.has_train() ? data.train() : data.test()).csv().target());
+      data.outcome().empty()
+          ? (data.has_train() ? data.train() : data.test()).csv().target()
+          : data.outcome());
   fit.set_time(model.cox().time());
   fit.set_exposure(model.poisson().exposure());
   if (model.has_logistic()) {
     fit.set_positive_class(model.class_names_size() == 2 ? model.class_names(1)
                                                          : "1");
   }
+  fit.set_formula(data.formula());
+  fit.set_weights(config.local().newton().weights());
   fit.set_ridge(config.local().newton().ridge());
   fit.set_intercept_per_site(config.local().newton().intercept_per_site());
 }
 
-// The coefficients in the original units are a linear map of the model's.
 void AddOriginalTerms(const FitDesign& design, const NewtonSolution& solution,
                       double variance, v1::Fit& fit) {
-  const int64_t features = design.shape.features;
   const int64_t terms = design.shape.terms();
-  std::vector<int64_t> shown;
-  if (terms > features) shown.push_back(features);
-  for (int64_t j = 0; j < features; ++j) {
-    if (solution.used[j]) shown.push_back(j);
-  }
-  Eigen::MatrixXd map = Eigen::MatrixXd::Zero(std::ssize(shown), terms);
-  for (int64_t i = 0; i < std::ssize(shown); ++i) {
-    const DesignTerm& term = design.terms[shown[i]];
-    map(i, shown[i]) = 1 / term.scale;
-    if (terms > features && i > 0) map(0, shown[i]) = -term.offset / term.scale;
-  }
+  const OriginalUnits units(design, solution.used);
   const Eigen::VectorXd coefficients =
-      map * Eigen::VectorXd::Map(solution.coefficients.data(), terms);
-  const Eigen::MatrixXd covariance =
-      variance * map *
-      Eigen::MatrixXd::Map(solution.inverse.data(), terms, terms) *
-      map.transpose();
-  for (int64_t i = 0; i < std::ssize(shown); ++i) {
+      units.map * Eigen::VectorXd::Map(solution.coefficients.data(), terms);
+  for (const int64_t j : units.shown) {
     v1::FitTerm& term = *fit.add_terms();
-    term.set_name(design.terms[shown[i]].name);
-    term.set_column(design.terms[shown[i]].column);
-    term.set_intercept(shown[i] == features);
-    term.set_coefficient(coefficients[i]);
-    term.set_standard_error(std::sqrt(std::max(0.0, covariance(i, i))));
-    for (int64_t j = 0; j < std::ssize(shown); ++j) {
-      term.add_covariance(covariance(std::min(i, j), std::max(i, j)));
-    }
+    term.set_name(design.terms[j].name);
+    term.set_column(design.terms[j].column);
+    term.set_r_name(design.terms[j].r_name);
+    term.set_group(design.terms[j].group);
+    term.set_intercept(j == design.shape.features);
+    term.set_coefficient(coefficients[fit.terms_size() - 1]);
   }
+  SetCovariance(
+      variance * units.map *
+          Eigen::MatrixXd::Map(solution.inverse.data(), terms, terms) *
+          units.map.transpose(),
+      fit);
 }
 
 }  // namespace
@@ -78,6 +71,14 @@ absl::StatusOr<v1::Fit> FitOf(const v1::RunConfig& config,
   *fit.mutable_sites() = state.sites();
   fit.set_rows(static_cast<uint32_t>(at.rows));
   fit.set_imputed_rows(static_cast<uint32_t>(at.imputed_rows));
+  for (int64_t j = 0; j < shape.features; ++j) {
+    // It is usual that no row has a level other than the reported ones.
+    if (solution.used[j] || !design.from_formula ||
+        absl::StrContains(design.terms[j].name, ": (other)")) {
+      continue;
+    }
+    fit.add_aliased_terms(design.terms[j].name);
+  }
   const int64_t used = std::ranges::count(solution.used, true);
   const int64_t coefficients =
       used + (fit.intercept_per_site() ? fit.sites_size() : 0);
@@ -101,8 +102,10 @@ absl::StatusOr<v1::Fit> FitOf(const v1::RunConfig& config,
   // The residuals were summed at the solution itself, so nothing cancels.
   const double squares = std::abs(2 * at.log_likelihood);
   const double null_squares = std::abs(2 * state.null_log_likelihood());
-  const auto gaussian = [rows = static_cast<double>(at.rows)](double sum) {
-    return -rows / 2 * (std::log(2 * std::numbers::pi * sum / rows) + 1);
+  const auto gaussian = [&at](double sum) {
+    const auto rows = static_cast<double>(at.rows);
+    return at.sums().log_weights / 2 -
+           rows / 2 * (std::log(2 * std::numbers::pi * sum / rows) + 1);
   };
   if (squares > 0) fit.set_log_likelihood(gaussian(squares));
   if (null_squares > 0) fit.set_null_log_likelihood(gaussian(null_squares));

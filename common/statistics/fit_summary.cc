@@ -1,9 +1,8 @@
 #include "common/statistics/fit_summary.h"
 
-#include <google/protobuf/util/json_util.h>
-
 #include <algorithm>
 #include <cmath>
+#include <limits>
 #include <optional>
 #include <utility>
 
@@ -12,8 +11,11 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/strip.h"
+#include "common/base/status_macros.h"
 #include "common/statistics/distributions.h"
 #include "common/statistics/fit_file.h"
+#include "common/statistics/message_json.h"
+#include "common/statistics/provenance.h"
 
 namespace parley {
 namespace {
@@ -52,6 +54,10 @@ int DigitsBetween(double low, double high) {
   return std::clamp(static_cast<int>(std::ceil(-std::log10(width))) + 1, 3, 12);
 }
 
+std::string StatisticText(double x) {
+  return std::abs(x) < 1e5 ? absl::StrFormat("%.2f", x) : WithDigits(x, 3);
+}
+
 std::string PValueText(double p) {
   return p < 1e-300 ? "<1e-300" : WithDigits(p, p < 1e-4 ? 2 : 3);
 }
@@ -62,6 +68,7 @@ std::vector<std::string> FitHeading(const v1::Fit& fit) {
   for (const auto& [before, name] :
        {std::pair(" of ", fit.target()), std::pair(", time: ", fit.time()),
         std::pair(", exposure: ", fit.exposure()),
+        std::pair(", weights: ", fit.weights()),
         std::pair(", positive class: ", fit.positive_class())}) {
     if (!name.empty()) absl::StrAppend(&model, before, name);
   }
@@ -94,8 +101,17 @@ std::vector<std::string> FitNotes(const v1::Fit& fit) {
                             "error is %.4g.",
                             fit.residual_degrees(),
                             std::sqrt(fit.residual_variance())));
+  if (fit.robust()) {
+    notes.push_back("Standard errors are robust (sandwich) estimates.");
+  }
+  if (!fit.weights().empty()) {
+    notes.push_back(absl::StrCat("Rows are weighted by ", fit.weights(),
+                                 ", but are counted without their weights."));
+  }
   if (fit.model() == "cox") {
-    notes.push_back("Each site has its own baseline hazard.");
+    notes.push_back(
+        "The model is stratified by site. Each site has its own baseline "
+        "hazard.");
   } else if (fit.intercept_per_site()) {
     notes.push_back("Each site has its own intercept, which is not shown.");
   }
@@ -104,6 +120,11 @@ std::vector<std::string> FitNotes(const v1::Fit& fit) {
         "Caution: a ridge penalty of ", fit.ridge(),
         " shrinks the coefficients, so intervals and p-values are only "
         "approximate."));
+  }
+  if (!fit.aliased_terms().empty()) {
+    notes.push_back(absl::StrCat(
+        "Not estimated, because they have no rows or follow from other terms: ",
+        absl::StrJoin(fit.aliased_terms(), "; "), "."));
   }
   if (fit.imputed_rows() > 0) {
     notes.push_back(absl::StrCat(
@@ -115,105 +136,291 @@ std::vector<std::string> FitNotes(const v1::Fit& fit) {
   return notes;
 }
 
-Json FitFacts(const v1::Fit& fit) {
-  const auto known = [](bool has, double x) { return has ? Json(x) : Json(); };
-  Json json = Json::Object();
-  json.Set("format", fit.format())
-      .Set("model", fit.model())
-      .Set("target", fit.target())
-      .Set("time", fit.time())
-      .Set("exposure", fit.exposure())
-      .Set("positive_class", fit.positive_class())
-      .Set("rows", fit.rows())
-      .Set("events", known(fit.has_events(), fit.events()))
-      .Set("imputed_rows", fit.imputed_rows())
-      .Set("sites", Json::Array(fit.sites()))
-      .Set("log_likelihood",
-           known(fit.has_log_likelihood(), fit.log_likelihood()))
-      .Set("null_log_likelihood",
-           known(fit.has_null_log_likelihood(), fit.null_log_likelihood()))
-      .Set("model_degrees", fit.model_degrees())
-      .Set("residual_degrees", fit.residual_degrees())
-      .Set("residual_variance",
-           known(fit.has_residual_variance(), fit.residual_variance()))
-      .Set("ridge", fit.ridge())
-      .Set("intercept_per_site", fit.intercept_per_site());
+// Returns `object` with those members of `more` that it lacks and that are not
+// among `except`.
+Json WithMembers(Json object, const Json& more,
+                 std::initializer_list<absl::string_view> except = {}) {
+  for (const auto& [key, value] : more.members()) {
+    if (object.Find(key) == nullptr && std::ranges::count(except, key) == 0) {
+      object.Set(key, value);
+    }
+  }
+  return object;
+}
+
+Json JsonOfTable(const SummaryTable& table) {
+  Json json = Json::Array();
+  for (const auto& line : table) json.Add(Json::Array(line));
   return json;
 }
 
-}  // namespace
+// A coefficient with its interval and test.
+struct WaldEstimate {
+  Json json;
+  std::vector<std::string> cells;
+};
 
-FitSummary SummarizeFit(const v1::Fit& fit, double level) {
-  const std::string ratio(FitWordsOf(fit).ratio);
-  const double degrees = TestDegrees(fit);
-  const double critical = CriticalValue(1 - level, degrees);
-  FitSummary summary = {FitFacts(fit), FitHeading(fit), {}, FitNotes(fit)};
-  const auto add_line = [&](std::vector<std::string> line) {
-    if (ratio.empty()) line.erase(line.begin() + 3);
-    summary.table.push_back(std::move(line));
-  };
-  add_line({"term", "coefficient", "std. error", ratio,
-            absl::StrFormat("%.10g %% interval", 100 * level),
-            std::isinf(degrees) ? "z" : "t", "p-value"});
-  Json terms = Json::Array();
-  for (const v1::FitTerm& term : fit.terms()) {
-    const double statistic = term.coefficient() / term.standard_error();
+// Builds the summary of one fit, which it borrows.
+class SummaryBuilder {
+ public:
+  SummaryBuilder(const v1::Fit& fit, double level)
+      : fit_(fit), level_(level), ratio_(FitWordsOf(fit).ratio) {}
+
+  FitSummary Build(const v1::Provenance& provenance) && {
+    summary_.records = Json::Array();
+    summary_.heading = FitHeading(fit_);
+    summary_.provenance = ProvenanceText(provenance);
+    summary_.notes = FitNotes(fit_);
+    summary_.table = {Head("term", TestDegrees(fit_))};
+    std::vector<Json> terms;
+    Json covariance = Json::Array();
+    for (const v1::FitTerm& term : fit_.terms()) {
+      terms.push_back(AddTerm(term));
+      covariance.Add(Json::Array(term.covariance()));
+    }
+    AddTermTests();
+    AddHazardsTests();
+    for (int i = 0; i < fit_.terms_size(); ++i) AddSites(i, terms[i]);
+
+    Json sections = Json::Array();
+    for (const SummarySection& section : summary_.sections) {
+      sections.Add(Json::Object()
+                       .Set("title", section.title)
+                       .Set("table", JsonOfTable(section.table))
+                       .Set("note", section.note)
+                       .Set("term", section.term));
+    }
+    const bool has_covariance =
+        !fit_.terms().empty() && !fit_.terms(0).covariance().empty();
+    v1::Fit facts = fit_;
+    facts.clear_terms();
+    summary_.json =
+        WithMembers(Json::Object(), JsonOfMessage(facts), {"terms"});
+    summary_.json.Set("level", level_)
+        .Set("ratio_name", ratio_.empty() ? Json() : Json(ratio_))
+        .Set("terms", Json::Array(terms))
+        .Set("covariance", has_covariance ? std::move(covariance) : Json())
+        .Set("provenance", ProvenanceToJson(provenance))
+        .Set("heading", Json::Array(summary_.heading))
+        .Set("table", JsonOfTable(summary_.table))
+        .Set("sections", std::move(sections))
+        .Set("notes", Json::Array(summary_.notes));
+    return std::move(summary_);
+  }
+
+ private:
+  static constexpr double kNormal = std::numeric_limits<double>::infinity();
+
+  std::vector<std::string> Head(const char* first, double degrees) const {
+    std::vector<std::string> head = {
+        first,
+        "coefficient",
+        "std. error",
+        ratio_,
+        absl::StrFormat("%.10g %% interval", 100 * level_),
+        std::isinf(degrees) ? "z" : "t",
+        "p-value"};
+    std::erase(head, "");
+    return head;
+  }
+
+  // Its cells are those of Head, and begin with `name`.
+  WaldEstimate Estimate(const std::string& name, double coefficient,
+                        double error, double degrees) const {
+    const double statistic = coefficient / error;
     const double p = TwoSidedTail(statistic, degrees);
-    double low = term.coefficient() - critical * term.standard_error();
-    double high = term.coefficient() + critical * term.standard_error();
+    const double margin = CriticalValue(1 - level_, degrees) * error;
+    double low = coefficient - margin, high = coefficient + margin;
     Json json = Json::Object();
-    json.Set("name", term.name())
-        .Set("column", term.column())
-        .Set("intercept", term.intercept())
-        .Set("coefficient", term.coefficient())
-        .Set("standard_error", term.standard_error())
+    json.Set("coefficient", coefficient)
+        .Set("standard_error", error)
         .Set("low", low)
         .Set("high", high)
         .Set("statistic", statistic)
         .Set("p_value", p);
-    if (!ratio.empty()) {
+    if (!ratio_.empty()) {
       low = std::exp(low);
       high = std::exp(high);
-      json.Set("ratio", std::exp(term.coefficient()))
+      json.Set("ratio", std::exp(coefficient))
           .Set("ratio_low", low)
           .Set("ratio_high", high);
     }
-    terms.Add(std::move(json));
     const int digits = DigitsBetween(low, high);
-    add_line({term.name(),
-              WithDigits(term.coefficient(),
-                         std::max(4, ratio.empty() ? digits : 0)),
-              WithDigits(term.standard_error(), 4),
-              WithDigits(std::exp(term.coefficient()), digits),
-              absl::StrCat(WithDigits(low, digits), " to ",
-                           WithDigits(high, digits)),
-              std::abs(statistic) < 1e5 ? absl::StrFormat("%.2f", statistic)
-                                        : WithDigits(statistic, 3),
-              PValueText(p)});
+    std::vector<std::string> cells = {
+        name,
+        WithDigits(coefficient, std::max(4, ratio_.empty() ? digits : 0)),
+        WithDigits(error, 4),
+        WithDigits(std::exp(coefficient), digits),
+        absl::StrCat(WithDigits(low, digits), " to ", WithDigits(high, digits)),
+        StatisticText(statistic),
+        PValueText(p)};
+    if (ratio_.empty()) cells.erase(cells.begin() + 3);
+    return {std::move(json), std::move(cells)};
   }
-  Json table = Json::Array();
-  for (const auto& line : summary.table) table.Add(Json::Array(line));
-  summary.json.Set("level", level)
-      .Set("ratio_name", ratio.empty() ? Json() : Json(ratio))
-      .Set("terms", std::move(terms))
-      .Set("heading", Json::Array(summary.heading))
-      .Set("table", std::move(table))
-      .Set("notes", Json::Array(summary.notes));
-  return summary;
+
+  // Only a fit with further analyses needs a column that tells records apart.
+  void AddRecord(const char* analysis, const std::string& name,
+                 const Json& members) {
+    Json record = WithMembers(Json::Object().Set("name", name), members);
+    if (fit_.by_site() || !fit_.term_tests().empty() ||
+        !fit_.hazards_tests().empty()) {
+      record.Set("analysis", analysis);
+    }
+    summary_.records.Add(std::move(record));
+  }
+
+  Json AddTerm(const v1::FitTerm& term) {
+    WaldEstimate estimate = Estimate(term.name(), term.coefficient(),
+                                     term.standard_error(), TestDegrees(fit_));
+    Json json = Json::Object();
+    json.Set("name", term.name())
+        .Set("column", term.column())
+        .Set("intercept", term.intercept());
+    json = WithMembers(std::move(json), estimate.json);
+    json.Set("r_name", term.r_name().empty() ? term.name() : term.r_name())
+        .Set("group", term.group());
+    if (term.has_model_standard_error()) {
+      json.Set("model_standard_error", term.model_standard_error());
+    }
+    AddRecord("pooled", term.name(), json);
+    summary_.table.push_back(std::move(estimate.cells));
+    return json;
+  }
+
+  void AddTests(const char* analysis,
+                const google::protobuf::RepeatedPtrField<v1::FitTest>& tests,
+                const char* statistic, std::string title, std::string note) {
+    if (tests.empty()) return;
+    SummaryTable table = {{"term", "df", statistic, "p-value"}};
+    for (const v1::FitTest& test : tests) {
+      if (test.failure().empty()) {
+        table.push_back({test.term(), absl::StrCat(test.degrees()),
+                         StatisticText(test.statistic()),
+                         PValueText(test.p_value())});
+        AddRecord(analysis, test.term(),
+                  WithMembers(Json::Object(), JsonOfMessage(test), {"term"}));
+      } else {
+        table.push_back({test.term(), "no result: " + test.failure()});
+        AddRecord(analysis, test.term(),
+                  Json::Object().Set("failure", test.failure()));
+      }
+    }
+    if (fit_.robust()) note += " These tests do not use the robust errors.";
+    summary_.sections.push_back(
+        {std::move(title), std::move(table), std::move(note)});
+  }
+
+  void AddTermTests() {
+    const bool linear = !std::isinf(TestDegrees(fit_));
+    AddTests(
+        "term_test", fit_.term_tests(), linear ? "F" : "chi-squared",
+        linear ? "F tests of the terms" : "Likelihood-ratio tests of the terms",
+        "Each test compares the model with the model without that term.");
+  }
+
+  void AddHazardsTests() {
+    AddTests("hazards_test", fit_.hazards_tests(), "chi-squared",
+             "Tests of proportional hazards",
+             absl::StrCat("A small p-value suggests that the effect changes "
+                          "with ",
+                          fit_.hazards_time_scale() == "log"
+                              ? "the logarithm of time."
+                              : "time."));
+  }
+
+  // Adds the estimates by site of a term to its `json`, and to the summary.
+  void AddSites(int index, Json& json) {
+    const v1::FitTerm& term = fit_.terms(index);
+    if (term.by_site().empty()) return;
+    SummarySection section = {.title = "By site: " + term.name(),
+                              .term = index};
+    const auto add_line = [&section](std::vector<std::string> cells,
+                                     std::string rows, std::string weight) {
+      cells.erase(cells.end() - 2);  // The test statistic.
+      cells.insert(cells.begin() + 1, std::move(rows));
+      cells.push_back(std::move(weight));
+      section.table.push_back(std::move(cells));
+    };
+    add_line(Head("site", kNormal), "rows", "weight");
+    Json sites = Json::Array();
+    for (const v1::SiteEstimate& site : term.by_site()) {
+      Json one = Json::Object().Set("site", site.site());
+      if (site.failure().empty()) {
+        const WaldEstimate estimate = Estimate(site.site(), site.coefficient(),
+                                               site.standard_error(), kNormal);
+        add_line(estimate.cells, absl::StrCat(site.rows()),
+                 term.has_meta_analysis()
+                     ? absl::StrFormat("%.1f %%", 100 * site.weight())
+                     : "");
+        one = WithMembers(JsonOfMessage(site), estimate.json);
+      } else {
+        section.table.push_back(
+            {site.site(), "no estimate: " + site.failure()});
+        one.Set("rows", site.rows()).Set("failure", site.failure());
+      }
+      AddRecord("site", term.name(), one);
+      sites.Add(std::move(one));
+    }
+    json.Set("by_site", std::move(sites));
+    section.note = "A meta-analysis needs estimates from at least two sites.";
+    if (term.has_meta_analysis()) {
+      const v1::MetaAnalysis& meta = term.meta_analysis();
+      const WaldEstimate estimate = Estimate(
+          "random effects", meta.coefficient(), meta.standard_error(), kNormal);
+      add_line(estimate.cells, "", "");
+      Json combined = WithMembers(JsonOfMessage(meta), estimate.json);
+      AddRecord("meta_analysis", term.name(), combined);
+      json.Set("meta_analysis", std::move(combined));
+      section.note = absl::StrFormat(
+          "Heterogeneity: I² = %.0f %%, τ² = %s (REML), Q = %s on %d df, "
+          "p-value %s.",
+          100 * meta.i_squared(), WithDigits(meta.tau_squared(), 3),
+          StatisticText(meta.q()), meta.sites() - 1,
+          PValueText(meta.q_p_value()));
+    }
+    if (!term.intercept()) summary_.sections.push_back(std::move(section));
+  }
+
+  const v1::Fit& fit_;
+  const double level_;
+  const std::string ratio_;
+  FitSummary summary_;
+};
+
+}  // namespace
+
+FitSummary SummarizeFit(const AnsweredFit& answered, double level) {
+  const v1::Provenance provenance =
+      ProvenanceOfFit(answered.provenance, answered.fit);
+  v1::Fit fit = answered.fit;
+  if (!provenance.outcome().empty()) fit.set_target(provenance.outcome());
+  if (fit.positive_class() == "1" && provenance.labels_size() == 2) {
+    fit.set_positive_class(provenance.labels(1));
+  }
+  return SummaryBuilder(fit, level).Build(provenance);
 }
 
-absl::StatusOr<v1::Fit> FitOfSummary(const Json& summary) {
-  google::protobuf::util::JsonParseOptions options;
-  options.ignore_unknown_fields = true;
-  v1::Fit fit;
-  if (!google::protobuf::util::JsonStringToMessage(summary.ToString(), &fit,
-                                                   options)
-           .ok() ||
-      fit.format() != kFitFormat) {
-    return absl::InvalidArgumentError(
-        "the report's fit is damaged or from a newer Parley version");
+absl::StatusOr<AnsweredFit> FitOfSummary(const Json& summary) {
+  AnsweredFit answered = {.provenance = UnrecordedProvenance({})};
+  v1::Fit& fit = answered.fit;
+  PARLEY_ASSIGN_OR_RETURN(fit, FitInJson(summary));
+  const Json* const covariance = summary.Find("covariance");
+  if (covariance != nullptr && !covariance->is_null()) {
+    const auto& rows = covariance->items();
+    for (int i = 0; i < fit.terms_size() && i < std::ssize(rows); ++i) {
+      for (const Json& x : rows[i].items()) {
+        fit.mutable_terms(i)->add_covariance(x.AsDouble().value_or(NAN));
+      }
+    }
+    PARLEY_RETURN_IF_ERROR(CheckCovariance(fit));
   }
-  return fit;
+  if (const Json* const provenance = summary.Find("provenance")) {
+    PARLEY_ASSIGN_OR_RETURN(answered.provenance,
+                            ProvenanceFromJson(*provenance));
+  } else {
+    answered.provenance.set_outcome(fit.target());
+  }
+  return answered;
 }
 
 }  // namespace parley

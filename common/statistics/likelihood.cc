@@ -4,6 +4,7 @@
 #include <cmath>
 #include <utility>
 
+#include "absl/functional/function_ref.h"
 #include "common/kernels/kernels.h"
 
 namespace parley {
@@ -45,11 +46,13 @@ class OuterProducts {
   std::vector<double> plain_, weighted_, sum_;
 };
 
-// Returns the α at which the probabilities 1/(1 + exp(−score − α)) add up to
-// `events`, by Newton's method within a bracket.
-double LogisticIntercept(const std::vector<double>& scores, double events) {
-  const double base =
-      std::log(events / (static_cast<double>(scores.size()) - events));
+// Returns the α at which the weighted probabilities 1/(1 + exp(−score − α)) add
+// up to the events, by Newton's method within a bracket.
+double LogisticIntercept(const std::vector<double>& scores,
+                         absl::FunctionRef<double(int64_t)> weight_of,
+                         const WeightedSums& sums) {
+  const double events = sums.events;
+  const double base = std::log(events / (sums.weights - events));
   const auto [least, most] = std::ranges::minmax(scores);
   double low = base - most;
   double high = base - least;
@@ -60,11 +63,13 @@ double LogisticIntercept(const std::vector<double>& scores, double events) {
     double whole = events;
     double tails = 0;
     double curvature = 0;
-    for (const double score : scores) {
-      const double tail = 1 / (1 + std::exp(std::abs(score + alpha)));
-      whole -= score + alpha > 0 ? 1 : 0;
-      tails += score + alpha > 0 ? tail : -tail;
-      curvature += tail * (1 - tail);
+    for (int64_t row = 0; row < std::ssize(scores); ++row) {
+      const double z = scores[row] + alpha;
+      const double weight = weight_of(row);
+      const double tail = 1 / (1 + std::exp(std::abs(z)));
+      whole -= z > 0 ? weight : 0;
+      tails += weight * (z > 0 ? tail : -tail);
+      curvature += weight * tail * (1 - tail);
     }
     const double slope = whole + tails;
     if (slope == 0) break;
@@ -77,6 +82,28 @@ double LogisticIntercept(const std::vector<double>& scores, double events) {
   return alpha;
 }
 
+// Replaces each run of times that differ only by rounding errors with its first
+// one, as the option timefix of R's coxph does.
+void MergeCloseTimes(std::vector<double>& times, std::vector<double>& entries) {
+  std::vector<std::pair<double, double*>> all;
+  double sum = 0;
+  for (std::vector<double>* const column : {&times, &entries}) {
+    for (double& time : *column) {
+      all.emplace_back(time, &time);
+      sum += std::abs(time);
+    }
+  }
+  std::ranges::sort(all);
+  const double tolerance = 0x1p-26 * sum / static_cast<double>(all.size());
+  for (size_t i = 1; i < all.size(); ++i) {
+    if (all[i].first - all[i - 1].first > tolerance) continue;
+    *all[i].second = *all[i - 1].second;
+  }
+  for (size_t i = 0; i < entries.size(); ++i) {
+    entries[i] = std::min(entries[i], std::nextafter(times[i], -INFINITY));
+  }
+}
+
 }  // namespace
 
 Likelihood::Likelihood(const FitShape& shape, const Batch<double>& rows)
@@ -85,33 +112,55 @@ Likelihood::Likelihood(const FitShape& shape, const Batch<double>& rows)
       origin_(shape.terms()),
       slopes_(rows.rows),
       weights_(rows.rows) {
+  int64_t column = shape.features;
+  const auto take = [&](bool present) {
+    return present ? Column(column++) : std::vector<double>();
+  };
+  std::vector<double> durations =
+      take(rows.features > shape.features + shape.auxiliary());
+  row_weights_ = take(shape.weights);
+  offsets_ = take(shape.offset);
+  const bool poisson = shape.family == Family::kPoisson;
+  const bool logistic = shape.family == Family::kLogistic;
+  if (poisson && !durations.empty()) offsets_.resize(rows.rows);
   for (int64_t i = 0; i < rows.rows; ++i) {
-    const double y = rows.target[i];
-    events_ += shape.family == Family::kLogistic ? (y > 0 ? 1 : 0) : y;
-    if (shape.family != Family::kPoisson) continue;
-    int sign;  // Unlike lgamma, lgamma_r is thread-safe.
-    log_factorials_ += lgamma_r(y + 1, &sign);
-    if (rows.features > shape.features) {
-      offsets_.push_back(std::log(Duration(i)));
+    const double y = logistic ? std::max(rows.target[i], 0.0) : rows.target[i];
+    events_ += y;
+    sums_.weights += Weight(i);
+    sums_.events += Weight(i) * y;
+    if (logistic && shape.offset) sums_.offsets += Weight(i) * offsets_[i];
+    if (shape.family == Family::kLinear && shape.weights) {
+      sums_.log_weights += std::log(Weight(i));
     }
+    if (!poisson) continue;
+    int sign;  // Unlike lgamma, lgamma_r is thread-safe.
+    log_factorials_ += Weight(i) * lgamma_r(y + 1, &sign);
+    if (!durations.empty()) offsets_[i] += std::log(durations[i]);
   }
   if (shape.intercept == FitShape::Intercept::kPerSite) {
     origin_ = Centre(0, std::vector<double>(rows.rows, 1));
     if (shape.family == Family::kLinear) target_origin_ = rows.target[0];
   }
   if (shape.family != Family::kCox) return;
-  std::vector<double> times(rows.rows);
-  for (int64_t i = 0; i < rows.rows; ++i) times[i] = Duration(i);
-  risk_sets_.emplace(times,
-                     std::vector<bool>(rows.target, rows.target + rows.rows));
+  times_ = std::move(durations);
+  std::vector<double> entries = take(shape.entry);
+  const std::vector<double> strata = take(shape.stratum);
+  if (shape.merges_times) MergeCloseTimes(times_, entries);
+  risk_sets_.emplace(times_,
+                     std::vector<bool>(rows.target, rows.target + rows.rows),
+                     RiskSets::Options{row_weights_, entries, strata});
   if (events_ == 0) return;
   for (const int64_t row : risk_sets_->at_risk()) weights_[row] = 1;
   origin_ = Centre(risk_sets_->at_risk()[0], weights_);
 }
 
-// Only CSV files have durations, and their rows are dense.
-double Likelihood::Duration(int64_t row) const {
-  return rows_.dense[row * rows_.features + shape_.features];
+// Only CSV files have columns beyond the features, and their rows are dense.
+std::vector<double> Likelihood::Column(int64_t column) const {
+  std::vector<double> values(rows_.rows);
+  for (int64_t i = 0; i < rows_.rows; ++i) {
+    values[i] = rows_.dense[i * rows_.features + column];
+  }
+  return values;
 }
 
 void Likelihood::Read(int64_t row, const std::vector<double>& centre,
@@ -146,18 +195,21 @@ std::vector<double> Likelihood::Centre(
 
 double Likelihood::BestIntercept(const std::vector<double>& scores) const {
   if (shape_.family == Family::kLogistic) {
-    return LogisticIntercept(scores, events_);
+    return LogisticIntercept(
+        scores, [this](int64_t row) { return Weight(row); }, sums_);
   }
   double sum = 0;
   if (shape_.family == Family::kPoisson) {
     const double highest = std::ranges::max(scores);
-    for (const double score : scores) sum += std::exp(score - highest);
-    return std::log(events_ / sum) - highest;
+    for (int64_t i = 0; i < rows_.rows; ++i) {
+      sum += Weight(i) * std::exp(scores[i] - highest);
+    }
+    return std::log(sums_.events / sum) - highest;
   }
   for (int64_t i = 0; i < rows_.rows; ++i) {
-    sum += rows_.target[i] - target_origin_ - scores[i];
+    sum += Weight(i) * (rows_.target[i] - target_origin_ - scores[i]);
   }
-  return sum / static_cast<double>(rows_.rows);
+  return sum / sums_.weights;
 }
 
 double Likelihood::OfOutcomes(const std::vector<double>& scores,
@@ -166,21 +218,24 @@ double Likelihood::OfOutcomes(const std::vector<double>& scores,
   for (int64_t i = 0; i < rows_.rows; ++i) {
     const double y = rows_.target[i];
     const double z = scores[i] + intercept;
+    const double weight = Weight(i);
     if (shape_.family == Family::kLinear) {
       slopes_[i] = y - target_origin_ - z;
       weights_[i] = 1;
-      sum -= slopes_[i] * slopes_[i] / 2;
+      sum -= weight * slopes_[i] * slopes_[i] / 2;
     } else if (shape_.family == Family::kPoisson) {
       weights_[i] = std::exp(z);
       slopes_[i] = y - weights_[i];
-      sum += y * z - weights_[i];
+      sum += weight * (y * z - weights_[i]);
     } else {  // y is ±1.
       const double odds = std::exp(-std::abs(z));
       const double likelier = 1 / (1 + odds);
       slopes_[i] = y * (y * z > 0 ? odds * likelier : likelier);
       weights_[i] = odds * likelier * likelier;
-      sum += std::min(y * z, 0.0) - std::log1p(odds);
+      sum += weight * (std::min(y * z, 0.0) - std::log1p(odds));
     }
+    slopes_[i] *= weight;
+    weights_[i] *= weight;
   }
   return sum - log_factorials_;
 }
@@ -189,12 +244,29 @@ double Likelihood::OfSurvival(const std::vector<double>& scores) {
   const double log_likelihood = risk_sets_->SetScores(scores);
   weights_ = risk_sets_->Spread();
   for (int64_t i = 0; i < rows_.rows; ++i) {
-    slopes_[i] = rows_.target[i] - weights_[i];
+    slopes_[i] = Weight(i) * rows_.target[i] - weights_[i];
   }
   return log_likelihood;
 }
 
-Derivatives Likelihood::At(absl::Span<const double> coefficients) {
+std::vector<double> Likelihood::WeighByTime(v1::FitRequest::Kind kind) {
+  std::vector<double> factors;
+  std::ranges::fill(slopes_, 0);
+  for (const RiskSets::Event& event : risk_sets_->events()) {
+    double factor = times_[event.row];
+    if (shape_.hazards_test == FitShape::TimeScale::kLog) {
+      factor = std::log(factor);
+    }
+    if (kind == v1::FitRequest::SQUARED_TIMES) factor *= factor;
+    factors.push_back(factor);
+    slopes_[event.row] = Weight(event.row) * factor;
+  }
+  weights_ = risk_sets_->Spread(factors);
+  for (int64_t i = 0; i < rows_.rows; ++i) slopes_[i] -= weights_[i];
+  return factors;
+}
+
+Derivatives Likelihood::ValueAt(absl::Span<const double> coefficients) {
   const Kernels<double>& kernels = KernelsFor<double>();
   const int64_t terms = shape_.terms();
   const auto rows = static_cast<double>(rows_.rows);
@@ -202,6 +274,7 @@ Derivatives Likelihood::At(absl::Span<const double> coefficients) {
                    .information = std::vector<double>(terms * terms),
                    .rows = rows_.rows,
                    .events = events_};
+  if (shape_.weights || shape_.offset) d.weighted = sums_;
   const bool profiled = shape_.intercept == FitShape::Intercept::kPerSite;
   if (profiled && shape_.family != Family::kLinear &&
       (events_ == 0 ||
@@ -226,25 +299,100 @@ Derivatives Likelihood::At(absl::Span<const double> coefficients) {
         rows * (intercept + target_origin_ -
                 kernels.dot(terms, origin_.data(), coefficients.data()));
   }
+  return d;
+}
 
+Derivatives Likelihood::At(absl::Span<const double> coefficients,
+                           v1::FitRequest::Kind kind) {
+  Derivatives d = ValueAt(coefficients);
+  if (d.uniform_sites > 0) return d;
   // Centring by the weights gives the Schur complement of the intercept.
-  const std::vector<double> centre = profiled ? Centre(0, weights_) : origin_;
+  const std::vector<double> centre =
+      shape_.intercept == FitShape::Intercept::kPerSite ? Centre(0, weights_)
+                                                        : origin_;
+  if (kind == v1::FitRequest::GRADIENT_PRODUCTS) {
+    d.information = GradientProducts(centre);
+  } else if (kind == v1::FitRequest::DERIVATIVES) {
+    Differentiate(centre, {}, d);
+  } else {
+    Differentiate(centre, WeighByTime(kind), d);
+  }
+  return d;
+}
+
+void Likelihood::Differentiate(const std::vector<double>& centre,
+                               const std::vector<double>& factors,
+                               Derivatives& d) const {
+  const Kernels<double>& kernels = KernelsFor<double>();
+  const int64_t terms = shape_.terms();
+  const bool divided = shape_.entry || shape_.stratum;
+  std::vector<double> squares(divided ? terms : 0);
   OuterProducts information(terms);
   for (int64_t i = 0; i < rows_.rows; ++i) {
-    Read(i, centre, information.next());
-    kernels.axpy(terms, slopes_[i], information.next(), d.gradient.data());
+    double* const x = information.next();
+    Read(i, centre, x);
+    kernels.axpy(terms, slopes_[i], x, d.gradient.data());
+    for (size_t j = 0; j < squares.size(); ++j) {
+      squares[j] += weights_[i] * x[j] * x[j];
+    }
     information.Add(weights_[i]);
   }
   if (risk_sets_) {
+    size_t k = 0;
     risk_sets_->ForEachMean(
         terms, [&](int64_t row, double* out) { Read(row, centre, out); },
         [&](const double* mean) {
           std::copy_n(mean, terms, information.next());
-          information.Add(-1);
+          information.Add(-risk_sets_->events()[k].weight *
+                          (factors.empty() ? 1 : factors[k]));
+          ++k;
         });
   }
   d.information = std::move(information).Sum();
-  return d;
+  // A term that is constant within each risk set leaves only rounding errors,
+  // which would pass for information.
+  for (int64_t j = 0; j < std::ssize(squares); ++j) {
+    if (!(std::abs(d.information[j * terms + j] / squares[j]) < 1e-11))
+      continue;
+    d.gradient[j] = 0;
+    for (int64_t k = 0; k < terms; ++k) {
+      d.information[j * terms + k] = d.information[k * terms + j] = 0;
+    }
+  }
+}
+
+// In a Cox model, a row's gradient is its score residual (Lin and Wei 1989),
+// which compares its terms with their means in each risk set that it is in.
+std::vector<double> Likelihood::GradientProducts(
+    const std::vector<double>& centre) const {
+  const int64_t terms = shape_.terms();
+  std::vector<std::vector<double>> of_means(risk_sets_ ? terms : 0);
+  if (risk_sets_) {
+    risk_sets_->ForEachMean(
+        terms, [&](int64_t row, double* out) { Read(row, centre, out); },
+        [&](const double* mean) {
+          for (int64_t j = 0; j < terms; ++j) of_means[j].push_back(mean[j]);
+        });
+  }
+  for (std::vector<double>& column : of_means) {
+    std::vector<double> means = std::move(column);
+    column = risk_sets_->Spread(means);
+    risk_sets_->AverageTies(absl::MakeSpan(means));
+    for (size_t k = 0; k < means.size(); ++k) {
+      const int64_t row = risk_sets_->events()[k].row;
+      column[row] -= Weight(row) * means[k];
+    }
+  }
+  OuterProducts products(terms);
+  for (int64_t i = 0; i < rows_.rows; ++i) {
+    double* const x = products.next();
+    Read(i, centre, x);
+    for (int64_t j = 0; j < terms; ++j) {
+      x[j] = slopes_[i] * x[j] + (risk_sets_ ? of_means[j][i] : 0);
+    }
+    products.Add(1);
+  }
+  return std::move(products).Sum();
 }
 
 }  // namespace parley

@@ -10,6 +10,7 @@
 #include "common/model/batch.h"
 #include "common/model/risk_sets.h"
 #include "common/statistics/derivatives.h"
+#include "parley/v1/fit.pb.h"
 
 namespace parley {
 
@@ -18,17 +19,23 @@ namespace parley {
 // Thread-compatible.
 class Likelihood {
  public:
-  // Borrows the rows, of which there must be at least one, and which must have
-  // passed the model's CheckInputs. A feature beyond those of `shape` is the
-  // exposure or the time.
+  // Borrows the rows, of which there must be at least one. Their weights must
+  // be positive, and their other values valid for the model. Each has the
+  // features of `shape`, any exposure or time, and the auxiliary columns.
   Likelihood(const FitShape& shape, const Batch<double>& rows);
 
   // `coefficients` has one number for each term. The result may hold numbers
-  // that are not finite, and has no imputed_rows.
-  Derivatives At(absl::Span<const double> coefficients);
+  // that are not finite, and has no imputed_rows. The shape must allow `kind`.
+  Derivatives At(absl::Span<const double> coefficients,
+                 v1::FitRequest::Kind kind = v1::FitRequest::DERIVATIVES);
+  // Returns the same without the gradient and the information, which is faster.
+  Derivatives ValueAt(absl::Span<const double> coefficients);
 
  private:
-  double Duration(int64_t row) const;
+  std::vector<double> Column(int64_t column) const;
+  double Weight(int64_t row) const {
+    return row_weights_.empty() ? 1 : row_weights_[row];
+  }
   // Writes the row's terms less `centre`.
   void Read(int64_t row, const std::vector<double>& centre, double* out) const;
   // Returns the weighted mean of the rows' terms. It is exact for a term that
@@ -40,6 +47,13 @@ class Likelihood {
   // derivative by each row's score.
   double OfOutcomes(const std::vector<double>& scores, double intercept);
   double OfSurvival(const std::vector<double>& scores);
+  // Multiplies each event's share in these derivatives by a factor that `kind`
+  // determines, and returns the factors.
+  std::vector<double> WeighByTime(v1::FitRequest::Kind kind);
+  // These take the rows' terms less `centre`, at the latest scores.
+  void Differentiate(const std::vector<double>& centre,
+                     const std::vector<double>& factors, Derivatives& d) const;
+  std::vector<double> GradientProducts(const std::vector<double>& centre) const;
 
   const FitShape shape_;
   const Batch<double> rows_;
@@ -49,7 +63,11 @@ class Likelihood {
   double target_origin_ = 0;
   double events_ = 0;
   double log_factorials_ = 0;
-  std::vector<double> offsets_;  // The logarithms of the exposures, if any.
+  WeightedSums sums_;
+  // Each is empty or has a number for each row.
+  std::vector<double> row_weights_;
+  std::vector<double> offsets_;  // With the logarithms of the exposures.
+  std::vector<double> times_;
   std::optional<RiskSets> risk_sets_;
   std::vector<double> slopes_, weights_;
 };

@@ -49,6 +49,12 @@ std::string LargestTerms(const FitDesign& design, const VectorXd& sizes) {
   return absl::StrJoin(names, ", ");
 }
 
+// A term that is a linear combination of earlier ones.
+struct Alias {
+  Index term;
+  VectorXd factors;
+};
+
 // The penalized log-likelihood near one point. An unused term gets a gradient
 // of 0 and an information of 1, so that its coefficient stays 0.
 class Quadratic {
@@ -60,7 +66,7 @@ class Quadratic {
                                             design.shape.terms())),
         information(Eigen::Map<const MatrixXd>(
             at.information.data(), gradient.size(), gradient.size())) {
-    const double penalty = design.ridge * static_cast<double>(at.rows);
+    const double penalty = design.ridge * at.sums().weights;
     for (int j = 0; j < design.shape.features; ++j) {
       const double x = state.coefficients(j);
       objective -= penalty * x * x / 2;
@@ -79,22 +85,20 @@ class Quadratic {
     for (Index j = 0; j < design.shape.features; ++j) order_.push_back(j);
   }
 
-  // Sets `inverse` by sweeping the terms in turn (Goodnight 1979), or returns
-  // the first one that the earlier ones explain but for `share`. `relation`
-  // then has how much each of those contributes to it.
-  std::optional<Index> Invert(double share) {
+  // Sets `inverse` by sweeping the terms in turn (Goodnight 1979), and returns
+  // those that the earlier ones explain but for `share`. It is valid only if
+  // there are none.
+  std::vector<Alias> Invert(double share) {
     MatrixXd& a = inverse = information;
-    relation = VectorXd::Zero(a.rows());
-    for (size_t i = 0; i < order_.size(); ++i) {
-      const Index k = order_[i];
+    std::vector<Alias> aliases;
+    VectorXd swept = VectorXd::Zero(a.rows());
+    for (const Index k : order_) {
       const double pivot = a(k, k);
       if (!(pivot > share * information(k, k) && pivot > 0)) {
-        for (size_t earlier = 0; earlier < i; ++earlier) {
-          const Index j = order_[earlier];
-          relation[j] = std::abs(a(j, k)) * std::sqrt(information(j, j));
-        }
-        return k;
+        aliases.push_back({k, a.col(k).cwiseProduct(swept)});
+        continue;
       }
+      swept[k] = 1;
       const VectorXd column = a.col(k);
       a.noalias() -= (column / pivot) * column.transpose();
       a.col(k) = column / pivot;
@@ -102,21 +106,46 @@ class Quadratic {
       a(k, k) = -1 / pivot;
     }
     inverse = (-(a + a.transpose()) / 2).eval();
-    return std::nullopt;
+    return aliases;
   }
 
   double objective;
   VectorXd gradient;
   MatrixXd information, inverse;
-  VectorXd relation;
 
  private:
   std::vector<Index> order_;
 };
 
-absl::Status Collinearity(const FitDesign& design, Index term,
-                          const VectorXd& relation) {
+// Sets the entries to 0 that are negligible once multiplied by `scales`.
+VectorXd WithoutNoise(const VectorXd& direction, const VectorXd& scales) {
+  const Eigen::ArrayXd sizes = direction.cwiseProduct(scales).cwiseAbs();
+  return (sizes < 1e-5 * sizes.maxCoeff()).select(0, direction);
+}
+
+// Leaves out the collinear features that may be so: all, in a partial fit.
+void DropAliases(const FitDesign& design, const Derivatives& at,
+                 v1::NewtonState& state) {
+  Quadratic here(design, at, state);
+  const VectorXd scales = here.information.diagonal().cwiseAbs().cwiseSqrt();
+  for (const Alias& alias : here.Invert(kCollinearShare)) {
+    if (alias.term >= design.shape.features ||
+        !(state.partial() || design.terms[alias.term].may_be_aliased)) {
+      continue;
+    }
+    state.set_used(static_cast<int>(alias.term), false);
+    if (!state.partial()) continue;
+    VectorXd direction = WithoutNoise(alias.factors, scales);
+    direction[alias.term] = -1;
+    state.mutable_aliases()->Add(direction.begin(), direction.end());
+  }
+}
+
+absl::Status Collinearity(const FitDesign& design, const Alias& alias,
+                          const Quadratic& here) {
   const FitShape& shape = design.shape;
+  const VectorXd relation = alias.factors.cwiseAbs().cwiseProduct(
+      here.information.diagonal().cwiseAbs().cwiseSqrt());
   const bool by_site = shape.family == Family::kCox ||
                        shape.intercept == FitShape::Intercept::kPerSite;
   const VectorXd of_features = relation.head(shape.features);
@@ -125,6 +154,8 @@ absl::Status Collinearity(const FitDesign& design, Index term,
     how = absl::StrCat("is a linear combination of ",
                        LargestTerms(design, of_features),
                        by_site ? " within every site" : "", ", or nearly so");
+  } else if (shape.stratum) {
+    how = "is constant within every stratum of every site that has events";
   } else if (by_site) {
     how = absl::StrCat(
         "is constant within every site that has events, so it cannot be told "
@@ -134,9 +165,12 @@ absl::Status Collinearity(const FitDesign& design, Index term,
     how = "has the same value in all rows, or nearly so";
   }
   return absl::FailedPreconditionError(absl::StrCat(
-      "collinearity: \"", design.terms[term].name, "\" ", how,
-      ". Leave its column out (with data.columns, or the data's ignore "
-      "option), or ",
+      "collinearity: \"", design.terms[alias.term].name, "\" ", how,
+      design.from_formula
+          ? ". Remove the term from the formula, check that a factor's first "
+            "level has rows, or "
+          : ". Leave its column out (with data.columns, or the data's ignore "
+            "option), or ",
       design.ridge > 0 ? "raise local.newton.ridge" : kRidgeAdvice));
 }
 
@@ -144,10 +178,10 @@ absl::Status Separation(const FitDesign& design, const v1::NewtonState& state) {
   return absl::FailedPreconditionError(absl::StrCat(
       "separation: the outcome of some or all rows is predicted perfectly by ",
       MovingTerms(design, state),
-      ", so there is no finite coefficient. Leave the column out (with "
-      "data.columns, or the data's ignore option), merge its rare categories, "
-      "or ",
-      kRidgeAdvice));
+      ", so there is no finite coefficient. Leave the column out ",
+      design.from_formula ? "of the formula"
+                          : "(with data.columns, or the data's ignore option)",
+      ", merge its rare categories, or ", kRidgeAdvice));
 }
 
 absl::Status CheckFirstPoint(const FitShape& shape, const Derivatives& at) {
@@ -173,14 +207,19 @@ absl::Status CheckFirstPoint(const FitShape& shape, const Derivatives& at) {
   return absl::OkStatus();
 }
 
-// Returns the common intercept of the null model, from the derivatives at 0.
+// Returns the common intercept of the null model, from the derivatives at 0. It
+// is only approximate for a logistic model with an offset.
 double NullIntercept(Family family, const Derivatives& at) {
-  const auto rows = static_cast<double>(at.rows);
-  if (family == Family::kLinear) return at.events / rows;
+  const WeightedSums sums = at.sums();
+  if (family == Family::kLinear) {
+    return (at.weighted ? at.gradient.back() : sums.events) / sums.weights;
+  }
+  if (family == Family::kLogistic) {
+    return std::log(sums.events / (sums.weights - sums.events)) -
+           sums.offsets / sums.weights;
+  }
   // The intercept's information is the total exposure.
-  return std::log(at.events / (family == Family::kLogistic
-                                   ? rows - at.events
-                                   : at.information.back()));
+  return std::log(sums.events / at.information.back());
 }
 
 void MoveAlongStep(double length, v1::NewtonState& state) {
@@ -193,19 +232,25 @@ void MoveAlongStep(double length, v1::NewtonState& state) {
 // a term's information might hide a separation in rounding errors.
 bool Overshot(const Derivatives& at, const Quadratic& here,
               const v1::NewtonState& state) {
-  const double noise = 1e-10 * (std::abs(state.objective()) + at.events);
+  const double noise = 1e-10 * (std::abs(state.objective()) + at.sums().events);
   return here.objective < state.objective() - noise ||
          (here.inverse.diagonal().array() >
           1e6 * VectorOf(state.variances()).array())
              .any();
 }
 
+// The log-likelihood, and so each decrement, is in proportion to this.
+double MeanWeight(const Derivatives& at) {
+  return at.sums().weights / static_cast<double>(at.rows);
+}
+
 // Under separation, each step goes as far as the previous one and gains only
 // 1/e as much, while the variance explodes. A finite optimum is approached
 // quadratically.
-bool IsSeparated(const Quadratic& here, double decrement,
+bool IsSeparated(const Derivatives& at, const Quadratic& here, double decrement,
                  const v1::NewtonState& state) {
-  return decrement < 1e-8 && decrement > state.decrement() / 5 &&
+  return decrement < 1e-8 * MeanWeight(at) &&
+         decrement > state.decrement() / 5 &&
          (here.inverse.diagonal().array() >
           1e4 * VectorOf(state.first_variances()).array())
              .any();
@@ -216,7 +261,7 @@ bool HasConverged(Family family, const Derivatives& at, const Quadratic& here,
   const double variance =
       family == Family::kLinear
           ? -2 * at.log_likelihood / static_cast<double>(at.rows)
-          : 1;
+          : MeanWeight(at);
   // The coefficients have too few digits for a smaller decrement.
   const double rounding =
       1e-28 * here.information.diagonal().dot(
@@ -242,7 +287,19 @@ bool IsStateOf(const FitDesign& design, const v1::NewtonState& state) {
          state.used_size() == (state.rows() == 0 ? 0 : terms) &&
          (stepped == 0 || state.rows() > 0) && state.step_size() == stepped &&
          state.base_size() == stepped && state.variances_size() == stepped &&
-         state.first_variances_size() == stepped;
+         state.first_variances_size() == stepped &&
+         state.aliases_size() % std::max(terms, 1) == 0;
+}
+
+absl::Status CheckSameRows(const Derivatives& at,
+                           const v1::NewtonState& state) {
+  if (at.rows == state.rows() &&
+      (at.overflows > 0 || at.events == state.events())) {
+    return absl::OkStatus();
+  }
+  return absl::FailedPreconditionError(
+      absl::StrCat("a site's data has changed during the fit (", state.rows(),
+                   " rows at first, ", at.rows, " now); start a new run"));
 }
 
 std::string MovingTerms(const FitDesign& design, const v1::NewtonState& state) {
@@ -263,16 +320,13 @@ absl::StatusOr<std::optional<NewtonSolution>> TakeNewtonStep(
     PARLEY_RETURN_IF_ERROR(CheckFirstPoint(shape, at));
     state.set_rows(at.rows);
     state.set_events(at.events);
-    for (int j = 0; j < terms; ++j) {
+    for (int j = state.used_size(); j < terms; ++j) {
       state.add_used(!design.terms[j].optional ||
                      at.information[j * terms + j] != 0);
     }
-  } else if (at.rows != state.rows() ||
-             (at.overflows == 0 && at.events != state.events())) {
-    return absl::FailedPreconditionError(
-        absl::StrCat("a site's data has changed during the fit (", state.rows(),
-                     " rows at first, ", at.rows, " now); start a new run"));
+    DropAliases(design, at, state);
   }
+  PARLEY_RETURN_IF_ERROR(CheckSameRows(at, state));
 
   const bool stepped = !state.step().empty();
   if (at.overflows > 0) {
@@ -281,11 +335,10 @@ absl::StatusOr<std::optional<NewtonSolution>> TakeNewtonStep(
     return std::nullopt;
   }
   Quadratic here(design, at, state);
-  const std::optional<Index> collinear =
+  const std::vector<Alias> aliases =
       here.Invert(stepped ? kSingularShare : kCollinearShare);
-  if (collinear && !stepped) {
-    return Collinearity(design, *collinear, here.relation);
-  }
+  const bool collinear = !aliases.empty();
+  if (collinear && !stepped) return Collinearity(design, aliases[0], here);
   if (first && shape.intercept == FitShape::Intercept::kCommon) {
     const double intercept = NullIntercept(shape.family, at);
     if (!std::isfinite(intercept)) {
@@ -299,11 +352,11 @@ absl::StatusOr<std::optional<NewtonSolution>> TakeNewtonStep(
   const bool curved = stepped && shape.family != Family::kLinear;
   const bool may_separate = curved && design.ridge == 0;
   // A likelihood above ½ means that every row is on its class's side.
-  if (may_separate && shape.family == Family::kLogistic &&
+  if (may_separate && shape.family == Family::kLogistic && !at.weighted &&
       at.log_likelihood > -std::log(2.0)) {
     return Separation(design, state);
   }
-  if (collinear && may_separate && state.decrement() < 1e-4) {
+  if (collinear && may_separate && state.decrement() < 1e-4 * MeanWeight(at)) {
     return Separation(design, state);
   }
   if (collinear || (curved && Overshot(at, here, state))) {
@@ -318,16 +371,27 @@ absl::StatusOr<std::optional<NewtonSolution>> TakeNewtonStep(
         "the Newton step is not finite: scale the features with data { prepare "
         "{ auto {} } }");
   }
-  if (may_separate && IsSeparated(here, decrement, state)) {
+  const bool separated =
+      may_separate && IsSeparated(at, here, decrement, state);
+  if (separated && !state.partial()) {
     Store(step, state.mutable_step());
     return Separation(design, state);
   }
   if (!stepped) state.set_null_log_likelihood(at.log_likelihood);
-  if (HasConverged(shape.family, at, here, decrement, state)) {
+  if (separated || HasConverged(shape.family, at, here, decrement, state)) {
+    VectorXd divergence;
+    if (separated) {
+      divergence = WithoutNoise(
+          step, VectorOf(state.first_variances()).cwiseSqrt().cwiseInverse());
+    }
+    for (int j = 0; j < terms; ++j) {
+      if (!state.used(j)) here.inverse(j, j) = 0;
+    }
     return NewtonSolution{
         {state.coefficients().begin(), state.coefficients().end()},
         {here.inverse.data(), here.inverse.data() + here.inverse.size()},
-        {state.used().begin(), state.used().end()}};
+        {state.used().begin(), state.used().end()},
+        {divergence.begin(), divergence.end()}};
   }
   Store(here.inverse.diagonal(), state.mutable_variances());
   if (!stepped) *state.mutable_first_variances() = state.variances();

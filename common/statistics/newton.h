@@ -16,9 +16,13 @@ namespace parley {
 // The optimum, for the model's features.
 struct NewtonSolution {
   std::vector<double> coefficients;
-  // The inverse of the penalized information there, row by row.
+  // The inverse of the penalized information there, row by row. The rows and
+  // columns of the unused terms are 0.
   std::vector<double> inverse;
-  std::vector<bool> used;  // False for the optional terms that no row has.
+  std::vector<bool> used;  // False for the terms that are left out.
+  // In a partial fit under separation: the direction in which the coefficients
+  // grow without bound.
+  std::vector<double> divergence = {};
 };
 
 v1::NewtonState FirstNewtonState(const FitDesign& design);
@@ -30,9 +34,13 @@ bool IsStateOf(const FitDesign& design, const v1::NewtonState& state);
 // the optimum, and otherwise moves them to the next point. A common intercept
 // is first fitted alone, and a step that overshoots is halved. Returns
 // FailedPrecondition, with the columns at fault and what to do, if there is no
-// unique finite optimum; `state` is then unspecified.
+// unique finite optimum; `state` is then unspecified. To fit only some of the
+// terms, set state.used before the first call.
 absl::StatusOr<std::optional<NewtonSolution>> TakeNewtonStep(
     const FitDesign& design, const Derivatives& at, v1::NewtonState& state);
+
+// Returns FailedPrecondition unless `at` has the rows of the first step.
+absl::Status CheckSameRows(const Derivatives& at, const v1::NewtonState& state);
 
 // Names the terms that the latest step moves most, or returns an empty string.
 std::string MovingTerms(const FitDesign& design, const v1::NewtonState& state);

@@ -10,7 +10,7 @@ namespace parley {
 void SiteColumn::Add(absl::string_view field, FieldForm form) {
   numbers_.push_back(NAN);
   text_of_row_.push_back(-1);
-  if (IsMissing(field)) return;
+  if (IsMissing(field, form.keeps_none)) return;
   std::string code = CodeText(field, form);
   double x = 0;
   if (!TruthOf(field) && ReadPrepared(field, form, false, x) == nullptr) {
@@ -35,6 +35,18 @@ bool SiteColumn::HasMoreValuesThan(size_t most) const {
     if (seen.size() + texts_.size() > most) return true;
   }
   return false;
+}
+
+bool SiteColumn::IsMostlyNumbers(size_t most) const {
+  std::set<double> seen;
+  int64_t numbers = 0, texts = 0;
+  for (int64_t row = 0; row < std::ssize(numbers_); ++row) {
+    texts += text(row) != nullptr;
+    if (std::isnan(numbers_[row])) continue;
+    ++numbers;
+    if (seen.size() <= most) seen.insert(numbers_[row]);
+  }
+  return seen.size() > most && numbers > 4 * texts;
 }
 
 SiteColumn::Levels SiteColumn::ToLevels() const {

@@ -40,6 +40,9 @@ class SiteColumn {
   bool has_dates() const { return has_dates_; }
   // Returns whether there are more than `most` different values.
   bool HasMoreValuesThan(size_t most) const;
+  // Returns whether over four in five values are numbers, of which more than
+  // `most` are different.
+  bool IsMostlyNumbers(size_t most) const;
   Levels ToLevels() const;
 
  private:
@@ -57,8 +60,11 @@ struct SiteTable {
   std::vector<std::string>
       names;  // Of `columns`, in the run's or file's order.
   std::map<std::string, SiteColumn> columns;
-  std::string target_name;
+  std::string target_name;  // Empty if there is no outcome.
   SiteColumn target;
+  // The rows that are not in the table.
+  int64_t filtered_out = 0;
+  int64_t incomplete = 0;
 };
 
 }  // namespace parley

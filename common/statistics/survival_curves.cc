@@ -1,6 +1,7 @@
 #include "common/statistics/survival_curves.h"
 
 #include <algorithm>
+#include <array>
 #include <cmath>
 #include <map>
 #include <utility>
@@ -11,17 +12,154 @@
 namespace parley {
 namespace {
 
-void CountIntervals(const DescriptionOptions& options, int group,
-                    std::vector<FollowUp> rows, DescriptionCounts& out) {
+// The cells of each group at each time of the grid.
+enum TimeCell {
+  kEventsBefore,  // After the previous time.
+  kCensoredBefore,
+  kEventsAt,
+  kCensoredAt,
+  kCutShortAfter,
+  kTimeCells
+};
+using TimeCells = std::array<int64_t, kTimeCells>;
+
+struct GridTime {
+  double time;
+  bool on_grid;
+};
+
+std::vector<GridTime> TimeGrid(const DescriptionOptions& options,
+                               const v1::DescribeQuestion& question) {
+  std::map<double, bool> times;
+  for (const double time : options.times) {
+    times[time] = question.revision() == 0;
+  }
+  if (question.revision() > 0) {
+    times[0] = true;
+    for (int power = question.decade() - 8; power < question.decade() - 2;
+         ++power) {
+      for (int digits = 101; digits <= 1000; ++digits) {
+        times[DecimalNumber(digits, power)] = true;
+      }
+    }
+  }
+  std::vector<GridTime> grid;
+  for (const auto& [time, on_grid] : times) grid.push_back({time, on_grid});
+  return grid;
+}
+
+// The product-limit estimate (Kaplan and Meier 1958), and bounds on what the
+// exact times of all rows would give.
+class ProductLimit {
+ public:
+  ProductLimit(int64_t rows, int64_t unknown) : at_risk_(rows + unknown) {
+    CutShort(unknown);
+  }
+
+  int64_t at_risk() const { return at_risk_; }
+  int64_t cut_short() const { return cut_short_; }
+
+  // Removes rows whose order is unknown. The estimate counts each censored one
+  // as at risk for half of the time; the bounds put them all first or all last.
+  void Pass(int64_t events, int64_t censored) {
+    if (events > 0) {
+      const auto d = static_cast<double>(events);
+      const auto c = static_cast<double>(censored);
+      const double n = std::max(static_cast<double>(at_risk_), d + c);
+      survival_ *= 1 - d / (n - c / 2);
+      greenwood_ += d / ((n - c / 2) * (n - c / 2 - d));
+      least_ *= 1 - d / (n - c);
+      most_ *= 1 - d / (n + static_cast<double>(cut_short_));
+    }
+    at_risk_ -= events + censored;
+  }
+
+  // At one time, the events precede the censorings.
+  void PassTie(const TimeCells& cells) {
+    Pass(cells[kEventsAt], 0);
+    Pass(0, cells[kCensoredAt]);
+  }
+
+  // Removes rows that may have their events at once, or never.
+  void CutShort(int64_t rows) {
+    if (rows == 0) return;
+    least_ *= 1 - static_cast<double>(rows) /
+                      static_cast<double>(std::max(at_risk_, rows));
+    at_risk_ -= rows;
+    cut_short_ += rows;
+  }
+
+  // The interval is Greenwood's on the scale of log(-log S), as in lifelines
+  // and in R's survfit with conf.type = "log-log".
+  void Estimate(SurvivalPoint& point) const {
+    static const double z = CriticalValue(0.05, INFINITY);
+    if (std::max(most_ - survival_, survival_ - least_) > kSurvivalTolerance) {
+      return;
+    }
+    point.survival = point.low = point.high = survival_;
+    if (survival_ == 0 || survival_ == 1) return;
+    const double power =
+        std::exp(z * std::sqrt(greenwood_) / std::log(survival_));
+    point.low = std::pow(survival_, 1 / power);
+    point.high = std::pow(survival_, power);
+  }
+
+ private:
+  int64_t at_risk_;
+  int64_t cut_short_ = 0;
+  double survival_ = 1, least_ = 1, most_ = 1, greenwood_ = 0;
+};
+
+}  // namespace
+
+int DecadeOf(double time) {
+  int decade = -kMaxDecade;
+  while (decade < kMaxDecade && DecimalNumber(1, decade) < time) ++decade;
+  return decade;
+}
+
+int NumberOfTimeCells(const DescriptionOptions& options,
+                      const v1::DescribeQuestion& question) {
+  return static_cast<int>(TimeGrid(options, question).size()) * kTimeCells *
+         question.groups_size();
+}
+
+void CountFollowUp(const DescriptionOptions& options,
+                   const v1::DescribeQuestion& question,
+                   std::vector<std::vector<FollowUp>> groups,
+                   DescriptionCounts& out) {
+  const std::vector<GridTime> grid = TimeGrid(options, question);
+  int place = 0;
+  for (int group = 0; group < question.groups_size(); ++group) {
+    std::vector<FollowUp>& rows = groups[group];
+    std::ranges::sort(rows, {}, &FollowUp::time);
+    auto next = rows.begin();
+    for (const auto& [time, on_grid] : grid) {
+      TimeCells cells = {};
+      for (; next != rows.end() && next->time <= time; ++next) {
+        ++cells[next->time < time
+                    ? (next->event ? kEventsBefore : kCensoredBefore)
+                    : (next->event ? kEventsAt : kCensoredAt)];
+      }
+      if (on_grid && rows.end() - next < options.site_min_rows) {
+        cells[kCutShortAfter] = rows.end() - std::exchange(next, rows.end());
+      }
+      for (const int64_t count : cells) out.AddCell(place++, count);
+    }
+  }
+}
+
+void CountIntervals(const std::vector<double>& times, int64_t min_rows,
+                    int group, std::vector<FollowUp> rows,
+                    DescriptionCounts& out) {
   std::ranges::sort(rows, {}, &FollowUp::time);
-  out.Add(Counted::kFollowed, 0, group, std::ssize(rows));
   auto next = rows.begin();
-  for (int i = 0; i < std::ssize(options.times); ++i) {
-    if (rows.end() - next < options.min_rows) {
+  for (int i = 0; i < std::ssize(times); ++i) {
+    if (rows.end() - next < min_rows) {
       return out.Add(Counted::kCutShort, i, group, rows.end() - next);
     }
     int64_t events = 0, censored = 0;
-    for (; next != rows.end() && next->time <= options.times[i]; ++next) {
+    for (; next != rows.end() && next->time <= times[i]; ++next) {
       ++(next->event ? events : censored);
     }
     out.Add(Counted::kEvents, i, group, events);
@@ -65,51 +203,68 @@ void SumLogRank(const std::vector<std::vector<FollowUp>>& groups,
   }
 }
 
-}  // namespace
-
-void CountSurvival(const DescriptionOptions& options,
-                   const v1::DescribeQuestion& question,
-                   std::vector<std::vector<FollowUp>> groups,
-                   DescriptionCounts& out) {
-  for (int i = 0; i < std::ssize(groups); ++i) {
-    if (std::ssize(groups[i]) < options.min_rows) {
-      out.Add(Counted::kUngrouped, 0, 0, std::ssize(groups[i]));
-      groups[i].clear();
+std::vector<SurvivalPoint> KaplanMeier(const DescriptionOptions& options,
+                                       const v1::DescribeQuestion& question,
+                                       const DescriptionCounts& counts,
+                                       int group) {
+  const std::vector<GridTime> grid = TimeGrid(options, question);
+  const int size = static_cast<int>(grid.size());
+  // The state at the last time of the grid, and the rows that have left since.
+  ProductLimit last(counts.Get(Counted::kFollowed, 0, group),
+                    counts.Get(Counted::kCutShort, 0, group));
+  int64_t events = 0, censored = 0;
+  SurvivalPoint point = {};
+  std::vector<SurvivalPoint> curve;
+  for (int i = 0; i < size; ++i) {
+    TimeCells cells = {};
+    if (question.revision() == 0) {
+      cells[kEventsAt] = counts.Get(Counted::kEvents, i, group);
+      cells[kCensoredAt] = counts.Get(Counted::kCensored, i, group);
+      cells[kCutShortAfter] = counts.Get(Counted::kCutShort, i + 1, group);
+    } else {
+      int place = (group * size + i) * kTimeCells;
+      for (int64_t& count : cells) count = counts.Cell(place++);
     }
-    CountIntervals(options, i, groups[i], out);
+    ProductLimit now = last;
+    now.Pass(events += cells[kEventsBefore],
+             censored += cells[kCensoredBefore]);
+    point.time = grid[i].time;
+    point.on_grid = grid[i].on_grid;
+    point.at_risk = now.at_risk();
+    point.events += cells[kEventsBefore] + cells[kEventsAt];
+    point.censored += cells[kCensoredBefore] + cells[kCensoredAt];
+    point.cut_short = now.cut_short();
+    point.survival = point.low = point.high = NAN;
+    now.PassTie(cells);
+    if (point.at_risk >= options.min_rows) now.Estimate(point);
+    curve.push_back(point);
+    if (point.on_grid) {
+      now.CutShort(cells[kCutShortAfter]);
+      last = now;
+      events = censored = 0;
+    } else {
+      events += cells[kEventsAt];
+      censored += cells[kCensoredAt];
+    }
   }
-  if (groups.size() > 1) {
-    SumLogRank(groups, &out.sums[PlaceOfLogRank(question)]);
-  }
+  return curve;
 }
 
-// The interval is Greenwood's on the scale of log(-log S), as in lifelines and
-// in R's survfit with conf.type = "log-log".
-std::vector<SurvivalStep> KaplanMeier(const DescriptionCounts& counts,
-                                      int group, int intervals) {
-  const double z = CriticalValue(0.05, INFINITY);
-  std::vector<SurvivalStep> steps(intervals);
-  int64_t at_risk = counts.Get(Counted::kFollowed, 0, group);
-  double survival = 1, greenwood = 0;
-  for (int i = 0; i < intervals; ++i) {
-    SurvivalStep& step = steps[i];
-    step.cut_short = counts.Get(Counted::kCutShort, i, group);
-    step.at_risk = std::max<int64_t>(0, at_risk - step.cut_short);
-    step.events = counts.Get(Counted::kEvents, i, group);
-    step.censored = counts.Get(Counted::kCensored, i, group);
-    at_risk = step.at_risk - step.events - step.censored;
-    const auto n = static_cast<double>(step.at_risk);
-    const auto events = static_cast<double>(step.events);
-    if (survival > 0) survival *= n > 0 ? 1 - events / n : NAN;
-    step.survival = step.low = step.high = survival;
-    if (!(survival > 0 && survival < 1)) continue;
-    greenwood += events / (n * (n - events));
-    const double power =
-        std::exp(z * std::sqrt(greenwood) / std::log(survival));
-    step.low = std::pow(survival, 1 / power);
-    step.high = std::pow(survival, power);
+// If the curve stays at one half for a while, the median is the middle of that
+// stretch, as for an even number of uncensored times.
+double MedianTime(const std::vector<SurvivalPoint>& curve,
+                  double SurvivalPoint::*value) {
+  constexpr double kRounding = 1e-9;
+  double reached = NAN;
+  for (const SurvivalPoint& point : curve) {
+    if (!point.on_grid) continue;
+    if (std::isnan(point.*value)) break;
+    if (std::isnan(reached) && point.*value <= 0.5 + kRounding) {
+      reached = point.time;
+    }
+    if (point.*value < 0.5 - kRounding) return (reached + point.time) / 2;
   }
-  return steps;
+  return NAN;
 }
 
 std::optional<LogRankTest> TestLogRank(const v1::DescribeQuestion& question,

@@ -16,28 +16,62 @@ struct FollowUp {
   bool event;
 };
 
-// Adds a site's rows, one list for each group of the question, to `out`. A
-// group of fewer than min_rows rows is left out. An interval is released if at
-// least min_rows of the group's rows are at risk at its start; after that, the
-// remaining rows count as censored. The log-rank test takes the exact times.
-void CountSurvival(const DescriptionOptions& options,
+inline constexpr int kMaxDecade = 15;
+// An estimate is withheld if it may differ from that of the exact times by
+// more.
+inline constexpr double kSurvivalTolerance = 0.005;
+
+// Returns the least exponent, within ±kMaxDecade, with `time` <= 10^exponent.
+int DecadeOf(double time);
+
+// Returns the number of cells in an answer to CURVES.
+int NumberOfTimeCells(const DescriptionOptions& options,
+                      const v1::DescribeQuestion& question);
+
+// Answers CURVES, given the rows of each group of the question. The grid has 0
+// and the numbers of three significant digits in six decades. It is also split
+// at options.times. A group's follow-up is cut short once fewer rows are at
+// risk than the site's own min_rows.
+void CountFollowUp(const DescriptionOptions& options,
                    const v1::DescribeQuestion& question,
                    std::vector<std::vector<FollowUp>> groups,
                    DescriptionCounts& out);
 
-// The interval that ends at a time of the grid, which it includes.
-struct SurvivalStep {
-  int64_t at_risk = 0;  // At its start.
-  int64_t events = 0;
-  int64_t censored = 0;
-  int64_t cut_short = 0;  // Rows that min_rows has censored before its start.
-  // The estimate and its 95 % interval. They are NaN if nobody is at risk.
-  double survival = 1, low = 1, high = 1;
+// Counts a group's rows as revision 0 does: in the intervals that end at
+// `times`, while at least `min_rows` are at risk at the interval's start.
+void CountIntervals(const std::vector<double>& times, int64_t min_rows,
+                    int group, std::vector<FollowUp> rows,
+                    DescriptionCounts& out);
+
+// Adds a site's terms of the log-rank test, from the exact times, to the sums
+// at PlaceOfLogRank.
+void SumLogRank(const std::vector<std::vector<FollowUp>>& groups,
+                ExactSum* sums);
+
+struct SurvivalPoint {
+  double time;
+  // If it is false, the time is only one of options.times, and no other point
+  // depends on it.
+  bool on_grid;
+  int64_t at_risk;  // Rows with this time or a later one.
+  // These three are totals since time 0. The first two include this time.
+  int64_t events, censored, cut_short;
+  // The estimate and its 95 % interval. They are NaN if fewer than min_rows are
+  // at risk, or if kSurvivalTolerance is not guaranteed.
+  double survival, low, high;
 };
 
-// Returns a group's curve, as if each time were rounded up to the grid.
-std::vector<SurvivalStep> KaplanMeier(const DescriptionCounts& counts,
-                                      int group, int intervals);
+// Returns a group's curve, from the sums of the answers to TABLE and CURVES. In
+// revision 0 the grid is options.times, and the rows' times are rounded up.
+std::vector<SurvivalPoint> KaplanMeier(const DescriptionOptions& options,
+                                       const v1::DescribeQuestion& question,
+                                       const DescriptionCounts& counts,
+                                       int group);
+
+// Returns the first time of the grid at which `value` is at most one half, or
+// NaN if the curve is withheld before that.
+double MedianTime(const std::vector<SurvivalPoint>& curve,
+                  double SurvivalPoint::*value);
 
 struct LogRankTest {
   double chi_squared = 0;

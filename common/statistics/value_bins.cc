@@ -140,6 +140,24 @@ std::vector<ValueBin> BinsOnGrid(const std::vector<double>& values,
   return bins;
 }
 
+double DecimalNumber(int64_t digits, int power) {
+  const double unit = std::pow(10.0, std::abs(power));
+  const auto x = static_cast<double>(digits);
+  return power < 0 ? x / unit : x * unit;
+}
+
+std::pair<double, double> BoundsOfRank(const std::vector<ValueBin>& bins,
+                                       int64_t rank) {
+  CountedValues lows, highs;
+  for (const ValueBin& bin : bins) {
+    lows.emplace_back(bin.low, bin.rows);
+    highs.emplace_back(bin.high, bin.rows);
+  }
+  absl::c_sort(lows);
+  absl::c_sort(highs);
+  return {ValueAtRank(lows, rank), ValueAtRank(highs, rank)};
+}
+
 std::optional<BoundedQuantile> QuantileOfBins(std::vector<ValueBin> bins,
                                               int64_t rows, double share) {
   int64_t left = rows;

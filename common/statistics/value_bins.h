@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <utility>
 #include <vector>
 
 namespace parley {
@@ -28,6 +29,9 @@ std::vector<ValueBin> BinsByRank(std::vector<double> values, int64_t min_rows);
 std::vector<ValueBin> BinsOnGrid(const std::vector<double>& values,
                                  int64_t min_rows);
 
+// Returns the double that is nearest to `digits` times 10^`power`.
+double DecimalNumber(int64_t digits, int power);
+
 // The true quantile lies from `low` to `high`, which may be infinite.
 struct BoundedQuantile {
   double estimate;
@@ -40,6 +44,11 @@ struct BoundedQuantile {
 // bins do not bound it, and over a third of the rows have no known place.
 std::optional<BoundedQuantile> QuantileOfBins(std::vector<ValueBin> bins,
                                               int64_t rows, double share);
+
+// Returns the bounds of the value that has `rank` others before it. Unlike
+// above, the bins must hold all values.
+std::pair<double, double> BoundsOfRank(const std::vector<ValueBin>& bins,
+                                       int64_t rank);
 
 }  // namespace parley
 

@@ -3,8 +3,10 @@ add_library(parley_survey STATIC
   dp_counts.cc
   dp_survey.cc
   probe_data.cc
+  response.cc
   secure_survey.cc
   survey.cc
+  survey_provenance.cc
   survey_result.cc
 )
 target_link_libraries(parley_survey

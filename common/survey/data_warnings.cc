@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <deque>
 #include <map>
+#include <optional>
 #include <utility>
 #include <variant>
 
@@ -19,6 +20,7 @@
 #include "common/prepare/site_checks.h"
 #include "common/setup/own_data_form.h"
 #include "common/setup/sources.h"
+#include "common/survey/response.h"
 
 namespace parley {
 namespace {
@@ -41,18 +43,20 @@ Warnings Shortened(Warnings warnings) {
 
 // Summarizes a file by the values of its group column, or else as one site.
 absl::StatusOr<std::vector<ClientSummary>> SummarizeSites(
-    const CsvOptions& csv, const std::string& name, int64_t min_rows) {
+    const CsvOptions& csv, const std::string& name,
+    const v1::RunConfig& config) {
+  const int64_t min_rows = config.data().prepare().min_rows();
   PARLEY_ASSIGN_OR_RETURN(CsvRows rows, CsvRows::Open(csv));
   const CsvLayout& layout = rows.layout();
   struct Site {
     int64_t rows = 0;
     std::deque<ColumnSummarizer> columns;
+    std::optional<ResponseSummarizer> response;
   };
   std::map<std::string, Site> sites;
   while (true) {
     PARLEY_ASSIGN_OR_RETURN(const bool more, rows.Next());
     if (!more) break;
-    if (csv.skip_missing && rows.LacksFeature()) continue;
     const std::string key =
         layout.group ? ComposedText(AsUtf8(rows.fields()[*layout.group]))
                      : name;
@@ -62,6 +66,8 @@ absl::StatusOr<std::vector<ClientSummary>> SummarizeSites(
       if (layout.group) continue;
       break;
     }
+    if (!site.response) site.response.emplace(config, layout);
+    site.response->Add(rows);
     for (size_t i = 0; i < layout.features.size(); ++i) {
       if (site.rows == 1) {
         v1::PrepareColumn as;
@@ -74,6 +80,7 @@ absl::StatusOr<std::vector<ClientSummary>> SummarizeSites(
   std::vector<ClientSummary> summaries;
   for (auto& [key, site] : sites) {
     summaries.push_back({key, {}});
+    std::move(*site.response).Finish(&summaries.back().summary);
     for (ColumnSummarizer& column : site.columns) {
       PARLEY_ASSIGN_OR_RETURN(*summaries.back().summary.add_column(),
                               std::move(column).Finish());
@@ -83,10 +90,11 @@ absl::StatusOr<std::vector<ClientSummary>> SummarizeSites(
 }
 
 Warnings CheckFile(const CsvOptions& csv, const std::string& name,
-                   const v1::Prepare& prepare) {
-  const auto sites = SummarizeSites(csv, name, prepare.min_rows());
+                   const v1::RunConfig& config) {
+  const v1::Prepare& prepare = config.data().prepare();
+  const auto sites = SummarizeSites(csv, name, config);
   if (!sites.ok() || sites->empty()) return {};
-  Warnings warnings;
+  Warnings warnings = CheckResponses(*sites, config.model());
   for (int i = 0; i < sites->front().summary.column_size(); ++i) {
     std::vector<ClientColumn> columns;
     bool text = false;
@@ -115,6 +123,7 @@ std::optional<CsvOptions> PreparedCsv(const std::string& spec,
   }
   CsvOptions csv = std::get<CsvOptions>(*form);
   csv.maker = MakerOf(config);
+  ReadOutcomes(config, csv);
   return csv;
 }
 
@@ -126,7 +135,6 @@ ForeignValues FindForeignValues(const CsvOptions& csv,
   if (!rows.ok()) return foreign;
   const CsvLayout& layout = rows->layout();
   while (rows->Next().value_or(false)) {
-    if (csv.skip_missing && rows->LacksFeature()) continue;
     for (size_t i = 0; i < layout.features.size(); ++i) {
       foreign.Add(i, rows->fields()[layout.features[i]], layout.form());
     }
@@ -163,7 +171,7 @@ Warnings SurveyWarnings(const std::vector<ClientSummary>& clients,
       columns[column.name()].push_back({client.client, &column});
     }
   }
-  Warnings warnings;
+  Warnings warnings = CheckResponses(clients, config.model());
   for (const v1::PreparedColumn& as : config.data().prepare().prepared()) {
     for (std::string& warning : CheckSites(as, columns[as.name()])) {
       warnings.push_back(std::move(warning));
@@ -180,7 +188,7 @@ Warnings TrainWarnings(const v1::RunConfig& config) {
   csv.group = data.partition().by_column().column();
   Warnings warnings = DeclaredCodeWarnings(csv, data.prepare());
   if (config.privacy().has_dp()) return warnings;
-  for (std::string& warning : CheckFile(csv, "data.train", data.prepare()))
+  for (std::string& warning : CheckFile(csv, "data.train", config))
     warnings.push_back(std::move(warning));
   return warnings;
 }
@@ -199,7 +207,7 @@ Warnings OwnDataWarnings(const std::string& spec, const v1::RunConfig& config) {
   const std::optional<CsvOptions> csv = PreparedCsv(spec, config);
   if (!csv) return {};
   if (!unsurveyed) return DeclaredCodeWarnings(*csv, config.data().prepare());
-  Warnings warnings = CheckFile(*csv, "this site", config.data().prepare());
+  Warnings warnings = CheckFile(*csv, "this site", config);
   for (std::string& warning : ForeignValueWarnings(spec, config)) {
     warnings.push_back(std::move(warning));
   }

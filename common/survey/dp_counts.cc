@@ -107,10 +107,6 @@ absl::Status ForEachCountedRow(
   while (true) {
     PARLEY_ASSIGN_OR_RETURN(const bool more, rows.Next());
     if (!more) return absl::OkStatus();
-    if (csv.skip_missing &&
-        (rows.LacksFeature() || IsMissing(rows.fields()[*layout.target]))) {
-      continue;
-    }
     take(rows, layout.unit ? AsUtf8(rows.fields()[*layout.unit]) : "");
   }
 }

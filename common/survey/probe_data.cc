@@ -12,6 +12,7 @@
 #include "common/base/status_macros.h"
 #include "common/config/run_queries.h"
 #include "common/config/survey_needs.h"
+#include "common/prepare/level_order.h"
 #include "common/setup/build.h"
 #include "common/setup/exported_rules.h"
 #include "common/setup/facts.h"
@@ -120,8 +121,12 @@ absl::StatusOr<DataFacts> ProbeData(const v1::RunConfig& given) {
 
   DataSource train = SourceOf(config, config.data().train(), "train");
   // The reader then warns of identifiers that may be one person's.
-  if (auto* csv = std::get_if<CsvOptions>(&train.kind))
+  if (auto* csv = std::get_if<CsvOptions>(&train.kind);
+      csv != nullptr &&
+      std::ranges::count(config.data().derive(), IdColumnOf(config),
+                         &v1::DerivedColumn::name) == 0) {
     csv->unit = IdColumnOf(config);
+  }
   PARLEY_RETURN_IF_ERROR(CheckImages(config, train));
   if (model.has_cnn()) {
     PARLEY_ASSIGN_OR_RETURN(const std::optional<ImageShape> image,
@@ -139,6 +144,7 @@ absl::StatusOr<DataFacts> ProbeData(const v1::RunConfig& given) {
   if (names.empty() && GoesByName(config.data()) &&
       !config.data().train().has_text() && !model.has_embedding_mlp()) {
     names = ClassNamesOf(kind, targets, model.classes());
+    if (!config.data().formula().empty()) SortLevels(names);
     if (!Fit(names)) {
       if (config.data().train().has_image_folder()) {
         return absl::InvalidArgumentError(

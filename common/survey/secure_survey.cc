@@ -14,6 +14,7 @@
 #include "common/base/utf8.h"
 #include "common/config/model_options.h"
 #include "common/data/codes.h"
+#include "common/measures/wide.h"
 #include "common/prepare/column_summarizer.h"
 #include "common/privacy/set_sketch.h"
 
@@ -34,6 +35,7 @@ enum ColumnCount {
 constexpr size_t kTagBytes = 4;
 constexpr char kNumberLabelTag[] = "numb";  // The bytes of a double.
 constexpr char kTextLabelTag[] = "text";
+constexpr char kWrittenLabelTag[] = "writ";
 constexpr char kClassesTag[] = "clas";  // DataSummary.classes, in decimal.
 
 void AddValues(const v1::ColumnSummary& column, int place, bool as_written,
@@ -44,7 +46,11 @@ void AddValues(const v1::ColumnSummary& column, int place, bool as_written,
   }
 }
 
-void AddLabels(const v1::DataSummary& summary, StringCounts& out) {
+void AddLabels(const v1::SurveyQuestion& question,
+               const v1::DataSummary& summary, StringCounts& out) {
+  for (const std::string& label : summary.label_written()) {
+    if (question.flow()) out[kWrittenLabelTag + label] = 1;
+  }
   for (const double label : summary.label()) {
     std::string bytes(sizeof label, 0);
     std::memcpy(bytes.data(), &label, sizeof label);
@@ -65,13 +71,14 @@ int64_t ChunksOf(const StringCounts& strings) {
 }
 
 absl::StatusOr<Tally> TallyTotals(
-    bool as_written, const std::vector<const v1::ColumnSummary*>& columns,
+    const v1::SurveyQuestion& question,
+    const std::vector<const v1::ColumnSummary*>& columns,
     const v1::DataSummary& summary) {
   std::vector<int64_t> counts;
   std::vector<ExactSum> sums;
   for (const v1::ColumnSummary* column : columns) {
     StringCounts values;
-    AddValues(*column, 0, as_written, values);
+    AddValues(*column, 0, question.as_written(), values);
     counts.insert(
         counts.end(),
         {column->numbers(), column->texts(), column->missing(),
@@ -81,12 +88,17 @@ absl::StatusOr<Tally> TallyTotals(
     }
   }
   StringCounts labels;
-  AddLabels(summary, labels);
+  AddLabels(question, summary, labels);
   Tally tally;
   tally.SetCounts("rows", {summary.rows()});
   tally.SetCounts("counts", counts);
   tally.SetReals("sums", sums);
   tally.SetCounts("label_chunks", {ChunksOf(labels)});
+  if (question.flow()) {
+    const v1::RowFlow& flow = summary.flow();
+    tally.SetCounts("flow", {flow.offered(), flow.filtered_out(),
+                             flow.incomplete(), flow.held_out(), flow.used()});
+  }
   return tally;
 }
 
@@ -100,7 +112,7 @@ Tally TallyValues(const v1::SurveyQuestion& question,
               strings);
     others.push_back(column->other_texts());
   }
-  if (question.values().labels()) AddLabels(summary, strings);
+  if (question.values().labels()) AddLabels(question, summary, strings);
   Tally tally;
   tally.SetCounts("sketch", MakeSetSketch(strings, question.values().chunks()));
   tally.SetCounts("others", others);
@@ -120,12 +132,14 @@ absl::Status TooManyValues() {
 class SecureQuestionnaire final : public Questionnaire {
  public:
   SecureQuestionnaire(std::vector<v1::PrepareColumn> columns, bool labels,
-                      bool as_written)
+                      bool as_written, bool flow, bool finds_logicals)
       : ways_(std::move(columns)),
         asks_labels_(labels),
-        as_written_(as_written && !ways_.empty()) {
-    if (ways_.empty() && !labels) return;
+        as_written_(as_written && !ways_.empty()),
+        finds_logicals_(finds_logicals) {
+    if (ways_.empty() && !labels && !flow) return;
     question_.emplace().mutable_totals();
+    question_->set_flow(flow);
     question_->set_as_written(as_written_);
     for (const auto& way : ways_) question_->add_columns(way.name());
   }
@@ -150,6 +164,8 @@ class SecureQuestionnaire final : public Questionnaire {
     return asks_labels_ ? &labels_ : nullptr;
   }
 
+  const v1::RowFlow* Flow() const override { return flow_ ? &*flow_ : nullptr; }
+
  private:
   // A column as if two clients had it: one stands for those that have only
   // numbers and have summed them, and the other for everything else.
@@ -167,7 +183,16 @@ class SecureQuestionnaire final : public Questionnaire {
         !absl::c_all_of(counts, possible) || !possible(label_chunks[0])) {
       return MalformedSurveySum();
     }
+    if (const std::vector<int64_t> flow = sum.Counts("flow");
+        flow.size() == 5) {
+      flow_.emplace().set_offered(flow[0]);
+      flow_->set_filtered_out(flow[1]);
+      flow_->set_incomplete(flow[2]);
+      flow_->set_held_out(flow[3]);
+      flow_->set_used(flow[4]);
+    }
     v1::SurveyQuestion next;
+    next.set_flow(flow_.has_value());
     next.set_as_written(as_written_);
     int64_t chunks = asks_labels_ ? label_chunks[0] : 0;
     for (size_t i = 0; i < ways_.size(); ++i) {
@@ -188,7 +213,12 @@ class SecureQuestionnaire final : public Questionnaire {
         summed.set_as_written(false);
         rest.set_as_written(false);
       }
-      if (way.has_text() || (!way.has_number() && count[kTexts] > 0)) {
+      // A column of 0 and 1 may be written in words, which a formula shows.
+      const bool binary =
+          finds_logicals_ &&
+          WideOf(sums[2 * i]).Round() == WideOf(sums[2 * i + 1]).Round();
+      if (way.has_text() ||
+          (!way.has_number() && (count[kTexts] > 0 || binary))) {
         next.add_columns(way.name());
         chunks += count[kChunks];
       }
@@ -224,6 +254,7 @@ class SecureQuestionnaire final : public Questionnaire {
       }
     }
     absl::c_sort(*labels_.mutable_label());
+    std::ranges::sort(*labels_.mutable_label_written(), {}, ValueOfCode);
     return absl::OkStatus();
   }
 
@@ -241,8 +272,9 @@ class SecureQuestionnaire final : public Questionnaire {
       return std::isfinite(label);
     }
     if (!IsUtf8(value)) return false;
-    if (tag == kTextLabelTag) {
-      labels_.add_label_text(value);
+    if (tag == kTextLabelTag || tag == kWrittenLabelTag) {
+      tag == kTextLabelTag ? labels_.add_label_text(value)
+                           : labels_.add_label_written(value);
       return true;
     }
     int number;
@@ -268,20 +300,23 @@ class SecureQuestionnaire final : public Questionnaire {
   const std::vector<v1::PrepareColumn> ways_;
   const bool asks_labels_;
   const bool as_written_;
+  const bool finds_logicals_;
   std::optional<v1::SurveyQuestion> question_;
   std::map<std::string, Pooled> columns_;
   v1::DataSummary labels_;
+  std::optional<v1::RowFlow> flow_;
 };
 
 }  // namespace
 
 std::unique_ptr<Questionnaire> MakeSecureQuestionnaire(
     const v1::RunConfig& config, std::vector<v1::PrepareColumn> columns,
-    bool as_written) {
+    bool as_written, bool flow) {
   const bool labels = TargetKindOf(config.model()) != TargetKind::kReal &&
                       config.model().class_names().empty();
-  return std::make_unique<SecureQuestionnaire>(std::move(columns), labels,
-                                               as_written);
+  return std::make_unique<SecureQuestionnaire>(
+      std::move(columns), labels, as_written, flow,
+      !config.data().formula().empty());
 }
 
 absl::StatusOr<Tally> TallySummary(const v1::SurveyQuestion& question,
@@ -301,8 +336,7 @@ absl::StatusOr<Tally> TallySummary(const v1::SurveyQuestion& question,
     if (column.empty()) return InvalidSurveyQuestion();
     columns.push_back(column.mapped());
   }
-  if (question.has_totals())
-    return TallyTotals(question.as_written(), columns, summary);
+  if (question.has_totals()) return TallyTotals(question, columns, summary);
   return TallyValues(question, columns, summary);
 }
 

@@ -11,10 +11,11 @@
 namespace parley {
 
 // `columns` are those that need statistics.
-// `as_written` says that all clients can report codes such as 0420.
+// `as_written` says that all clients can report codes such as 0420, and `flow`
+// that they can report the flow of their rows.
 std::unique_ptr<Questionnaire> MakeSecureQuestionnaire(
     const v1::RunConfig& config, std::vector<v1::PrepareColumn> columns,
-    bool as_written);
+    bool as_written, bool flow);
 
 // Returns a client's answer, given its SummarizeOwn. Returns InvalidArgument if
 // the question is invalid.

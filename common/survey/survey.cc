@@ -26,6 +26,7 @@
 #include "common/setup/own_data.h"
 #include "common/setup/sources.h"
 #include "common/survey/dp_counts.h"
+#include "common/survey/response.h"
 #include "common/wire/protocol.h"
 
 namespace parley {
@@ -51,8 +52,10 @@ std::string SpelledAs(const std::vector<std::string>& names,
 class Summarizer final : public CsvListener {
  public:
   // `asked` is CsvOptions::columns, which a file may spell in another case.
-  Summarizer(const v1::Prepare& prepare, std::vector<std::string> asked)
-      : prepare_(prepare), asked_(std::move(asked)) {}
+  Summarizer(const v1::RunConfig& config, std::vector<std::string> asked)
+      : config_(config),
+        prepare_(config.data().prepare()),
+        asked_(std::move(asked)) {}
 
   void Begin(const std::vector<std::string>& columns, FieldForm form) override {
     form_ = form;
@@ -70,6 +73,11 @@ class Summarizer final : public CsvListener {
     }
   }
 
+  void See(const CsvRows& rows) override {
+    if (!response_) response_.emplace(config_, rows.layout());
+    response_->Add(rows);
+  }
+
   absl::StatusOr<v1::DataSummary> Finish() && {
     std::map<std::string, v1::ColumnSummary> by_name;
     for (const auto& column : columns_) {
@@ -81,6 +89,7 @@ class Summarizer final : public CsvListener {
     }
     v1::DataSummary summary;
     summary.set_rows(rows_);
+    if (response_) std::move(*response_).Finish(&summary);
     for (auto& [name, column] : by_name) {
       *summary.add_column() = std::move(column);
     }
@@ -88,10 +97,12 @@ class Summarizer final : public CsvListener {
   }
 
  private:
+  const v1::RunConfig& config_;
   const v1::Prepare& prepare_;
   const std::vector<std::string> asked_;
   FieldForm form_;
   std::vector<std::unique_ptr<ColumnSummarizer>> columns_;  // null: not asked
+  std::optional<ResponseSummarizer> response_;
   int64_t rows_ = 0;
 };
 
@@ -108,47 +119,63 @@ void TellLabels(const SourceTargets& targets, v1::DataSummary* summary) {
   summary->set_classes(targets.classes);
 }
 
-// The columns of a CSV file, where they are not prepared.
-v1::DataSummary Named(const std::vector<std::string>& columns) {
-  v1::DataSummary summary;
-  for (const std::string& column : columns) {
-    summary.add_column()->set_name(column);
-  }
-  return summary;
+// Adds the labels, and the flow of the rows of which `used` are training rows.
+void TellTargets(const SourceTargets& targets, int64_t used,
+                 const v1::Model& model, v1::DataSummary* summary) {
+  if (TargetKindOf(model) != TargetKind::kReal) TellLabels(targets, summary);
+  v1::RowFlow& flow = *summary->mutable_flow();
+  flow.set_filtered_out(targets.counts.filtered_out);
+  flow.set_incomplete(targets.counts.incomplete);
+  flow.set_held_out(std::ssize(targets.values) - used);
+  flow.set_used(used);
+  flow.set_offered(flow.filtered_out() + flow.incomplete() +
+                   std::ssize(targets.values));
 }
 
 // Reads only the beginning of the file.
 absl::StatusOr<v1::DataSummary> NamesIn(const CsvOptions& csv) {
   PARLEY_ASSIGN_OR_RETURN(const CsvRows rows, CsvRows::Open(csv));
-  return Named(csv.columns.empty() ? rows.FeatureColumns() : csv.columns);
+  v1::DataSummary summary;
+  for (const std::string& column :
+       csv.columns.empty() ? rows.FeatureColumns() : csv.columns) {
+    summary.add_column()->set_name(column);
+  }
+  const CsvLayout& layout = rows.layout();
+  if (layout.target) summary.set_outcome(layout.names[*layout.target]);
+  return summary;
+}
+
+// Summarizes the `training` rows for data.prepare, or all if that is empty.
+absl::StatusOr<v1::DataSummary> SummarizeRows(
+    const CsvOptions& csv, const v1::RunConfig& config,
+    const std::vector<int64_t>& training) {
+  PARLEY_ASSIGN_OR_RETURN(const v1::DataSummary names, NamesIn(csv));
+  Summarizer summarizer(config, csv.columns);
+  PARLEY_ASSIGN_OR_RETURN(
+      const SourceTargets targets,
+      ListenToCsv(csv, training.empty() ? RowFilter() : RowFilter(training),
+                  summarizer));
+  PARLEY_ASSIGN_OR_RETURN(v1::DataSummary summary,
+                          std::move(summarizer).Finish());
+  summary.set_outcome(names.outcome());
+  TellTargets(targets, summary.rows(), config.model(), &summary);
+  return summary;
 }
 
 absl::StatusOr<v1::DataSummary> SummarizeCsv(const CsvOptions& csv,
                                              const v1::RunConfig& config) {
   const v1::Data& data = config.data();
   if (config.privacy().has_dp()) return NamesIn(csv);
-  SourceTargets targets;
-  std::vector<int64_t> rows;
-  if (data.held_out() > 0 || !data.has_prepare()) {
-    PARLEY_ASSIGN_OR_RETURN(targets, LoadCsvTargets(csv));
-    PARLEY_ASSIGN_OR_RETURN(RowSplit split,
-                            SplitOwn(data, targets, config.seed()));
-    rows = std::move(split.first);
+  if (data.has_prepare() && data.held_out() == 0) {
+    return SummarizeRows(csv, config, {});
   }
-  v1::DataSummary summary;
-  if (data.has_prepare()) {
-    Summarizer summarizer(data.prepare(), csv.columns);
-    PARLEY_ASSIGN_OR_RETURN(
-        targets, ListenToCsv(csv, rows.empty() ? RowFilter() : RowFilter(rows),
-                             summarizer));
-    PARLEY_ASSIGN_OR_RETURN(summary, std::move(summarizer).Finish());
-  } else {
-    summary = Named(csv.columns.empty() ? targets.columns : csv.columns);
-    summary.set_rows(static_cast<int64_t>(rows.size()));
-  }
-  if (TargetKindOf(config.model()) != TargetKind::kReal) {
-    TellLabels(targets, &summary);
-  }
+  PARLEY_ASSIGN_OR_RETURN(const SourceTargets targets, LoadCsvTargets(csv));
+  PARLEY_ASSIGN_OR_RETURN(const RowSplit split,
+                          SplitOwn(data, targets, config.seed()));
+  if (data.has_prepare()) return SummarizeRows(csv, config, split.first);
+  PARLEY_ASSIGN_OR_RETURN(v1::DataSummary summary, NamesIn(csv));
+  summary.set_rows(std::ssize(split.first));
+  TellTargets(targets, summary.rows(), config.model(), &summary);
   return summary;
 }
 
@@ -190,9 +217,9 @@ absl::StatusOr<v1::DataSummary> SummarizeUnnamed(const DataSource& source,
   summary.set_features(targets.features);
   if (dp) return summary;
   summary.set_rows(static_cast<int64_t>(targets.values.size()));
-  if (TargetKindOf(config.model()) != TargetKind::kReal) {
-    TellLabels(targets, &summary);
-  }
+  PARLEY_ASSIGN_OR_RETURN(const RowSplit split,
+                          SplitOwn(config.data(), targets, config.seed()));
+  TellTargets(targets, std::ssize(split.first), config.model(), &summary);
   return summary;
 }
 
@@ -295,6 +322,9 @@ absl::StatusOr<v1::DataSummary> SummarizeOwn(const std::string& spec,
 v1::DataSummary WithoutStatistics(const v1::DataSummary& summary) {
   v1::DataSummary names;
   names.set_features(summary.features());
+  names.set_outcome(summary.outcome());
+  // This says only that the client can add its flow to a sum.
+  if (summary.has_flow()) names.mutable_flow();
   names.set_image_channels(summary.image_channels());
   names.set_image_height(summary.image_height());
   names.set_image_width(summary.image_width());
@@ -307,14 +337,22 @@ v1::DataSummary WithoutStatistics(const v1::DataSummary& summary) {
   return names;
 }
 
+absl::StatusOr<v1::DataSummary> SummarizeTrain(const v1::RunConfig& config) {
+  const DataSource source = SourceOf(config, config.data().train(), "train");
+  const CsvOptions& csv = std::get<CsvOptions>(source.kind);
+  if (config.privacy().has_dp()) return NamesIn(csv);
+  std::vector<int64_t> rows;
+  if (config.data().held_out() > 0) {
+    PARLEY_ASSIGN_OR_RETURN(rows, TrainingRowsOf(config));
+  }
+  return SummarizeRows(csv, config, rows);
+}
+
 absl::StatusOr<std::vector<std::string>> PrepareTrain(v1::RunConfig* config) {
   const DataSource source = SourceOf(*config, config->data().train(), "train");
   const CsvOptions& csv = std::get<CsvOptions>(source.kind);
-  const bool dp = config->privacy().has_dp();
-  std::vector<int64_t> rows;
-  if (config->data().held_out() > 0 && !dp) {
-    PARLEY_ASSIGN_OR_RETURN(rows, TrainingRowsOf(*config));
-  }
+  // This comes first, because it reads the columns that the run file lists.
+  PARLEY_ASSIGN_OR_RETURN(v1::DataSummary summary, SummarizeTrain(*config));
   // In the order of the file.
   if (config->data().columns().empty()) {
     CsvOptions whole = csv;
@@ -324,13 +362,7 @@ absl::StatusOr<std::vector<std::string>> PrepareTrain(v1::RunConfig* config) {
       config->mutable_data()->add_columns(SpelledAs(csv.columns, column));
     }
   }
-  if (dp) return PrepareTrainWithNoise(csv, config);
-  Summarizer summarizer(config->data().prepare(), csv.columns);
-  PARLEY_RETURN_IF_ERROR(
-      ListenToCsv(csv, rows.empty() ? RowFilter() : RowFilter(rows), summarizer)
-          .status());
-  PARLEY_ASSIGN_OR_RETURN(v1::DataSummary summary,
-                          std::move(summarizer).Finish());
+  if (config->privacy().has_dp()) return PrepareTrainWithNoise(csv, config);
   std::vector<ClientSummary> all;
   all.push_back({"data.train", std::move(summary)});
   return StateColumns(all, config, nullptr);

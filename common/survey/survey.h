@@ -35,6 +35,9 @@ absl::StatusOr<v1::DataSummary> SummarizeOwn(const std::string& spec,
 // gets nothing else from a single client.
 v1::DataSummary WithoutStatistics(const v1::DataSummary& summary);
 
+// Like SummarizeOwn, for the training rows of data.train, which must be CSV.
+absl::StatusOr<v1::DataSummary> SummarizeTrain(const v1::RunConfig& config);
+
 // Like ApplySurvey, but fits data.prepare to the training rows of data.train.
 // With privacy.dp, it spends the survey's budget, and each call draws new
 // noise.

@@ -15,10 +15,13 @@
 #include "common/data/csv_number.h"
 #include "common/data/spelling.h"
 #include "common/prepare/declared.h"
-#include "common/prepare/preparer.h"
+#include "common/prepare/formula_columns.h"
+#include "common/prepare/formula_design.h"
+#include "common/prepare/level_order.h"
 #include "common/prepare/reference.h"
 #include "common/setup/facts.h"
 #include "common/setup/positive_class.h"
+#include "common/setup/sources.h"
 #include "common/survey/dp_survey.h"
 #include "common/survey/secure_survey.h"
 #include "common/survey/survey.h"
@@ -132,6 +135,7 @@ absl::Status StateClasses(const std::vector<ClientSummary>& clients,
   std::vector<std::string> names = ClassNamesOf(*model);
   if (names.empty()) {
     names = ClassNamesOf(kind, all, model->classes());
+    if (!config->data().formula().empty()) SortLevels(names);
     notes.insert(notes.end(), all.doubts.begin(), all.doubts.end());
   }
   const absl::StatusOr<TargetMap> map = TargetMap::CreateFor(kind, all, names);
@@ -315,13 +319,19 @@ absl::StatusOr<std::vector<std::string>> StateColumns(
   // The survey has only counted rows.
   if (!data->prepare().prepared().empty()) return notes;
   PARLEY_ASSIGN_OR_RETURN(const auto ways, WaysOf(columns, *data));
+  std::optional<FormulaColumns> formula;
+  if (!data->formula().empty()) {
+    PARLEY_ASSIGN_OR_RETURN(formula, FormulaColumns::Create(*data));
+  }
   data->clear_columns();
   for (const v1::PrepareColumn& way : ways) {
     PARLEY_ASSIGN_OR_RETURN(FittedColumn fitted,
                             answered != nullptr && !IsDeclared(way)
                                 ? answered->Fit(way)
                                 : FitColumn(way, columns.at(way.name())));
-    if (config->local().has_newton()) {
+    if (formula) {
+      PARLEY_RETURN_IF_ERROR(formula->Finish(way, fitted));
+    } else if (config->local().has_newton()) {
       PARLEY_RETURN_IF_ERROR(UseReference(way, fitted));
     }
     if (!fitted.note.empty()) notes.push_back(std::move(fitted.note));
@@ -331,6 +341,7 @@ absl::StatusOr<std::vector<std::string>> StateColumns(
     data->add_columns(way.name());
     *data->mutable_prepare()->add_prepared() = std::move(fitted.prepared);
   }
+  if (formula) PARLEY_RETURN_IF_ERROR(FormulaDesign::Create(*data).status());
   if (data->columns().empty()) {
     constexpr size_t kFew = 5;
     if (notes.size() > kFew) {
@@ -378,7 +389,9 @@ absl::StatusOr<std::unique_ptr<Questionnaire>> MakeQuestionnaire(
                                      return told.summary->has_as_written();
                                    });
       });
-  return MakeSecureQuestionnaire(config, std::move(ways), as_written);
+  const bool flow = std::ranges::all_of(clients, &v1::DataSummary::has_flow,
+                                        &ClientSummary::summary);
+  return MakeSecureQuestionnaire(config, std::move(ways), as_written, flow);
 }
 
 absl::StatusOr<std::vector<std::string>> ApplySurvey(
@@ -398,9 +411,8 @@ absl::StatusOr<std::vector<std::string>> ApplySurvey(
   if (named) {
     PARLEY_ASSIGN_OR_RETURN(notes, StateColumns(clients, config, answered));
     const v1::Data& data = config->data();
-    features = data.has_prepare()
-                   ? Preparer(data.prepare().prepared()).features()
-                   : data.columns_size();
+    features =
+        data.has_prepare() ? MakerOf(*config)->features() : data.columns_size();
   } else {
     // A LIBSVM file may lack the last columns.
     for (const ClientSummary& client : clients) {

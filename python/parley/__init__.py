@@ -5,6 +5,7 @@
     parley.serve(start=parameters, clients=3, rounds=20)       coordinate remote clients
     parley.connect("host:port").watch()                        monitor a run
     parley.load_run("runs/mine-1").metrics.plot()              plot a run's metrics
+    parley.fit("y ~ age + sex", ["a.csv", "b.csv"])            fit a regression across sites
     parley.load_run("runs/mine-1").summary().to_pandas()       tabulate an exact fit
     parley.load("runs/mine-1").predict(frame)                  predict with a built-in model
     parley.config.RunConfig(...)                               build a run file in Python
@@ -23,6 +24,7 @@ from typing import TYPE_CHECKING, Any
 from . import config
 from ._client import Client
 from ._dial import Refused, Tls, Unreachable
+from ._fit import fit
 from ._job import Cancelled, Evaluation, Task, Update
 from ._local import run
 from ._metrics import Metrics
@@ -46,7 +48,7 @@ if TYPE_CHECKING:
 __all__ = ["Cancelled", "Client", "ClientStatus", "ClientUpdate", "Coordinator", "Evaluation",
            "Metrics", "Model", "Parameters", "Refused", "Round", "Run", "RunState", "RunStatus",
            "Summary", "Task", "Tls", "Unreachable", "Update", "__version__", "config", "connect",
-           "load", "load_parameters", "load_run", "run", "serve"]
+           "fit", "load", "load_parameters", "load_run", "run", "serve"]
 
 # ONNX Runtime reads this when it is imported. Without it, it stores a device id and
 # sends usage data to its vendor. None of the modules above imports it.

@@ -19,9 +19,12 @@ class Summary(list[dict[str, Any]]):
     The keys are "name", "column", "intercept", "coefficient", "standard_error", "low" and "high"
     (the coefficient's interval), "statistic" (z or t) and "p_value". Except in linear regression,
     there are also "ratio", "ratio_low" and "ratio_high". A number that is not finite is None.
+    "r_name" is the name that R would use, and "group" the formula's term. A fit by site adds
+    "by_site" and "meta_analysis".
 
     Attributes:
-        fit: The other facts, such as "rows", "events", "sites", "positive_class" and "notes".
+        fit: The other facts, such as "rows", "events", "sites", "log_likelihood", "covariance",
+            "term_tests", "hazards_tests", "provenance" (the rows used) and "notes".
     """
 
     def __init__(self, fit: dict[str, Any], text: str) -> None:
@@ -37,6 +40,11 @@ class Summary(list[dict[str, Any]]):
             raise ImportError("to_pandas() needs pandas: pip install pandas") from None
         return pandas.DataFrame(list(self)).set_index("name")
 
+    @property
+    def coefficients(self) -> dict[str, float]:
+        """The coefficients by their names in R, such as "sexM:age"."""
+        return {term["r_name"]: term["coefficient"] for term in self}
+
     def __repr__(self) -> str:
         return self._text
 
@@ -47,14 +55,15 @@ class Summary(list[dict[str, Any]]):
 def summarize(folder: pathlib.Path, files: _files.Files, level: float) -> Summary:
     """Summarize a run's fit. Raises ValueError if there is none or the level is invalid."""
     if isinstance(files, _files.Folder):
-        return _ask(folder, level)
+        return summarize_file(folder, level)
     with tempfile.TemporaryDirectory() as temporary:
         report = pathlib.Path(temporary, _files.REPORT)
         report.write_bytes(files.read(_files.REPORT))
-        return _ask(report, level)
+        return summarize_file(report, level)
 
 
-def _ask(source: pathlib.Path, level: float) -> Summary:
+def summarize_file(source: pathlib.Path, level: float) -> Summary:
+    """Summarize the fit in a folder or file that `parley summary` can read."""
     if not 0 < level < 1:
         raise ValueError(f"level must be between 0 and 1, such as 0.95, got {level}")
 

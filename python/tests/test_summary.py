@@ -41,6 +41,7 @@ def test_summary_is_a_table_and_a_frame(tmp_path):
     term = summary.to_pandas().loc["<b>"]
     assert [term.coefficient, term.standard_error] == pytest.approx([slope, covariance[0, 0]**0.5])
     assert summary.fit["rows"] == 30 and "90 %" in str(summary)
+    assert summary.fit["provenance"]["flow"]["used"] == 30 and "Outcome: y" in str(summary)
     assert "<b>" not in summary._repr_html_()
     remote = dataclasses.replace(run, folder=tmp_path / "away", _source=ReportOnly(run.folder))
     assert remote.summary(0.9) == summary

@@ -136,8 +136,9 @@ std::optional<step::Wait> CohortSelector::Gate(int64_t round) {
           ? "waiting for a client that can train"
           : absl::StrCat(
                 "waiting for ", wanted - have, " more client",
-                wanted - have == 1 ? "" : "s", WantedText(cohort_), " (", have,
-                " of ", wanted, " registered)",
+                wanted - have == 1 ? "" : "s",
+                WantedText(context_.options.config), " (", have, " of ", wanted,
+                " registered)",
                 wait.awaited == 0 && have >= context_.requirements.min_clients
                     ? ContinuesIn(wait.until - now)
                     : "");

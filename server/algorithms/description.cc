@@ -21,6 +21,7 @@
 #include "common/wire/protocol.h"
 #include "parley/v1/survey.pb.h"
 #include "server/algorithms/attendance.h"
+#include "server/algorithms/cohort_selector.h"
 #include "server/round/totals.h"
 
 namespace parley {
@@ -122,6 +123,9 @@ class DescriptionProgram final : public RoundProgram {
                     clients - static_cast<int32_t>(context_.evaluators.size()));
   }
   int32_t Quorum() const {
+    if (describer_ && describer_->needs_all()) {
+      return static_cast<int32_t>(sites_.size());
+    }
     return Wanted(ShareOf(config_.cohort().quorum(), config_.cohort().min()));
   }
 
@@ -152,9 +156,11 @@ class DescriptionProgram final : public RoundProgram {
       return step::Wait{
           .reason = absl::StrCat(kDescribing, ": waiting for ", awaited, " of ",
                                  config_.cohort().min(), " clients",
-                                 WantedText(config_.cohort())),
+                                 WantedText(config_)),
           .awaited = awaited};
     }
+    if (auto wait = AwaitExpected(context_, 1)) return *std::move(wait);
+    if (AwaitsHolders()) return step::Wait{.reason = kDescribing};
     auto made =
         Describer::Create(DescriptionOptionsOf(config_), answers_.names);
     if (!made.ok()) return Fail(made.status());
@@ -162,6 +168,15 @@ class DescriptionProgram final : public RoundProgram {
     sites_.clear();
     for (const auto& [name, columns] : answers_.names) sites_.push_back(name);
     return Begin(round);
+  }
+
+  // A description of whoever is there also waits for the expected sites that
+  // hold it, for example until their administrators have approved it.
+  bool AwaitsHolders() const {
+    const v1::Cohort& cohort = config_.cohort();
+    return DescribesOnly(config_) && cohort.expected() > 0 &&
+           cohort.min() <= RequirementsOf(config_).min_clients &&
+           !context_.registry.misfits().HoldsText().empty();
   }
 
   step::RunPhase Ask(const v1::DescribeQuestion& question,
@@ -186,8 +201,7 @@ class DescriptionProgram final : public RoundProgram {
       phase.policy.deadline = context_.out.now + phase.policy.time_limit;
     }
     if (question.step() == v1::DescribeQuestion::NAMES) return phase;
-    phase.purpose =
-        "describe" + std::string(1, static_cast<char>('a' + question.step()));
+    phase.purpose = describer_->purpose();
     phase.policy.quorum = phase.policy.enough = Quorum();
     phase.policy.wait = answers_.secure;
     phase.policy.impatient = true;
@@ -195,18 +209,22 @@ class DescriptionProgram final : public RoundProgram {
   }
 
   ProgramStep Finish(Round& round) {
-    std::set<std::string> absent;
-    for (const auto& [name, incarnation] : asked_) absent.insert(name);
+    std::map<std::string, std::string> absent;
+    for (const auto& [name, incarnation] : asked_) {
+      absent[name] = "it left or did not answer";
+    }
     for (const auto& [name, why] : context_.registry.misfits().refusals()) {
-      absent.insert(name);
+      absent[name] = absl::StrCat("it cannot take part: ", why);
     }
     for (const std::string& name : sites_) absent.erase(name);
     context_.out.Add(effect::WriteResult{
-        kDescriptionFile,
-        describer_->Result({absent.begin(), absent.end()}).ToString() + "\n"});
+        kDescriptionFile, describer_->Result(absent).ToString() + "\n"});
     if (!absent.empty()) {
-      context_.out.Warn(absl::StrCat("the description does not include ",
-                                     absl::StrJoin(absent, ", ")));
+      context_.out.Warn(absl::StrCat(
+          "the description does not include ",
+          absl::StrJoin(absent, ", ", [](std::string* out, const auto& one) {
+            out->append(one.first);
+          })));
     }
     context_.out.Say(absl::StrCat("described the data of ", sites_.size(),
                                   sites_.size() == 1 ? " client" : " clients",

@@ -1,7 +1,8 @@
 // local.newton: each round is one iteration of Newton's method on the sum of
-// the sites' derivatives.
+// the sites' derivatives, or one step of the analyses that follow the fit.
 #include "common/statistics/newton.h"
 
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -12,6 +13,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
+#include "common/statistics/fit_analyses.h"
 #include "common/statistics/fit_file.h"
 #include "common/statistics/fit_result.h"
 #include "server/aggregators/tally_sum.h"
@@ -23,6 +25,49 @@
 namespace parley {
 namespace {
 
+// Adds up the answers to a FitQuestion. With estimates by site, it also keeps
+// each site's answer to the first request.
+class FitAnswers final : public Accumulator {
+ public:
+  FitAnswers(const FitShape& shape, int requests, bool by_site)
+      : shape_(shape), requests_(requests), by_site_(by_site) {}
+
+  absl::Status Accumulate(const v1::UpdateReady& answer) override {
+    PARLEY_ASSIGN_OR_RETURN(Tally tally, Tally::FromProto(answer.tally()));
+    PARLEY_ASSIGN_OR_RETURN(std::vector<Derivatives> parts, PartsOf(tally));
+    if (by_site_) of_sites_[answer.task().client()] = std::move(parts[0]);
+    sum_.Add(std::move(tally));
+    return absl::OkStatus();
+  }
+
+  // Returns the sum for each request, or else that of the derivatives.
+  absl::StatusOr<std::vector<Derivatives>> TakeSums() {
+    return PartsOf(sum_.Take());
+  }
+  // Returns the sites' answers in the order of their names.
+  std::vector<Derivatives> TakeBySite() {
+    std::vector<Derivatives> answers;
+    for (auto& [site, answer] : of_sites_) answers.push_back(std::move(answer));
+    return answers;
+  }
+
+ private:
+  absl::StatusOr<std::vector<Derivatives>> PartsOf(const Tally& tally) const {
+    std::vector<Derivatives> parts;
+    for (int part = requests_ == 0 ? 0 : 1; part <= requests_; ++part) {
+      PARLEY_ASSIGN_OR_RETURN(parts.emplace_back(),
+                              DerivativesOfTally(tally, shape_, part));
+    }
+    return parts;
+  }
+
+  const FitShape shape_;
+  const int requests_;
+  const bool by_site_;
+  TallySum sum_;
+  std::map<std::string, Derivatives> of_sites_;
+};
+
 // The sites of round 1 are those of the whole fit, and a lost one is waited
 // for. Going on without it would fit other data than the study has; and two
 // secure sums at nearly the same model would reveal that site's share.
@@ -32,11 +77,12 @@ class NewtonProgram final : public TrainingProgram {
       : TrainingProgram(context),
         config_(context->options.config),
         design_(FitDesignOf(config_)),
+        analyses_(&config_, &design_),
         state_(FirstNewtonState(design_)) {
     if (context->options.committed_rounds == 0) return;
     damaged_ =
         !state_.ParseFromString(context->options.checkpoint.newton_state()) ||
-        !IsStateOf(design_, state_);
+        !IsStateOf(design_, state_) || !analyses_.IsValid(state_);
   }
 
   ProgramStep Begin(Round& round) override {
@@ -94,18 +140,30 @@ class NewtonProgram final : public TrainingProgram {
       phase.policy.replace = false;
       WarnOfLateSites();
     }
-    v1::FitQuestion question;
-    question.set_terms(static_cast<uint32_t>(design_.shape.terms()));
+    const v1::FitQuestion question = analyses_.Question(state_, /*site=*/0);
     phase.task.set_question(question.SerializeAsString());
+    const bool by_site = state_.progress().fit().by_site();
+    if (by_site) {
+      phase.customize = [this](const std::string& client, v1::Task& task) {
+        const auto site = absl::c_find(state_.sites(), client);
+        if (site == state_.sites().end()) return;  // In a damaged journal.
+        const auto index = static_cast<int>(site - state_.sites().begin());
+        task.set_question(
+            analyses_.Question(state_, index).SerializeAsString());
+      };
+    }
     phase.payloads.clear();
-    sum_ = {};
-    phase.accumulator = &sum_;
-    phase.check = [this](const v1::UpdateReady& answer) -> absl::Status {
-      PARLEY_ASSIGN_OR_RETURN(const Tally tally,
-                              Tally::FromProto(answer.tally()));
-      return DerivativesOfTally(tally, design_.shape.terms()).status();
-    };
+    phase.check = nullptr;
+    phase.accumulator =
+        &answers_.emplace(design_.shape, question.requests_size(), by_site);
     fitting_ = true;
+  }
+
+  std::vector<std::string> LateSites(const v1::NewtonState& state) {
+    std::vector<std::string> late;
+    absl::c_set_difference(context().pool.Sorted(), state.sites(),
+                           std::back_inserter(late));
+    return late;
   }
 
   void WarnOfLateSites() {
@@ -113,11 +171,8 @@ class NewtonProgram final : public TrainingProgram {
         std::exchange(warned_of_late_sites_, true)) {
       return;
     }
-    std::vector<std::string> late;
-    absl::c_set_difference(context().pool.Sorted(), state_.sites(),
-                           std::back_inserter(late));
     context().out.Warn(absl::StrCat(
-        "the fit does not use ", absl::StrJoin(late, ", "),
+        "the fit does not use ", absl::StrJoin(LateSites(state_), ", "),
         ", which joined after round 1 had begun; raise cohort.min to wait for "
         "all sites"));
   }
@@ -135,31 +190,57 @@ class NewtonProgram final : public TrainingProgram {
           "local.newton needs every site in every round, but only ",
           outcome.answered, " of ", outcome.asked, " responded"));
     }
-    const absl::StatusOr<Derivatives> at =
-        DerivativesOfTally(sum_.Take(), design_.shape.terms());
-    PARLEY_RETURN_IF_ERROR(at.status());
-    if (state.rows() == 0) WarnOfRows(*at);
-    PARLEY_ASSIGN_OR_RETURN(const std::optional<NewtonSolution> solution,
-                            TakeNewtonStep(design_, *at, state));
-    if (solution) {
-      PARLEY_ASSIGN_OR_RETURN(v1::Fit fit,
-                              FitOf(config_, state, *at, *solution));
-      fit.set_rounds(static_cast<uint32_t>(round.number));
-      context().out.Add(effect::WriteResult{kFitFile, FitToJson(fit)});
-      state.set_converged(true);
-      round.finished = absl::StrCat(
-          "the fit converged in round ", round.number, ", on ", at->rows,
-          " rows of ", sites.size(), sites.size() == 1 ? " site" : " sites");
-    } else if (round.number >= config_.stop().rounds()) {
-      return NotConverged(state);
+    PARLEY_ASSIGN_OR_RETURN(const std::vector<Derivatives> sums,
+                            answers_->TakeSums());
+    double mean_intercept = state.progress().mean_intercept();
+    if (state.has_progress()) {
+      PARLEY_RETURN_IF_ERROR(
+          analyses_.Take(sums, answers_->TakeBySite(), state));
+    } else {
+      const Derivatives& at = sums[0];
+      PARLEY_RETURN_IF_ERROR(Step(round, at, state));
+      const int64_t rows = std::max<int64_t>(at.intercept_rows, 1);
+      mean_intercept = at.intercept_sum / static_cast<double>(rows);
+    }
+    if (state.has_progress()) {
+      state.mutable_progress()->set_mean_intercept(mean_intercept);
+      if (state.progress().jobs().empty()) Finish(round, state);
     }
     std::vector<double> values(state.coefficients().begin(),
                                state.coefficients().end());
     if (design_.shape.intercept == FitShape::Intercept::kPerSite) {
-      const int64_t rows = std::max<int64_t>(at->intercept_rows, 1);
-      values.push_back(at->intercept_sum / static_cast<double>(rows));
+      values.push_back(mean_intercept);
     }
     return values;
+  }
+
+  absl::Status Step(const Round& round, const Derivatives& at,
+                    v1::NewtonState& state) {
+    if (state.rows() == 0) WarnOfRows(at);
+    PARLEY_ASSIGN_OR_RETURN(const std::optional<NewtonSolution> solution,
+                            TakeNewtonStep(design_, at, state));
+    if (!solution) {
+      return round.number < config_.stop().rounds() ? absl::OkStatus()
+                                                    : NotConverged(state);
+    }
+    PARLEY_ASSIGN_OR_RETURN(v1::Fit fit, FitOf(config_, state, at, *solution));
+    fit.set_rounds(static_cast<uint32_t>(round.number));
+    analyses_.Start(std::move(fit), at, *solution, state);
+    return absl::OkStatus();
+  }
+
+  void Finish(Round& round, v1::NewtonState& state) {
+    v1::Fit fit = state.progress().fit();
+    for (const std::string& site : LateSites(state)) fit.add_late_sites(site);
+    context().out.Add(effect::WriteResult{kFitFile, FitToJson(fit)});
+    round.finished = absl::StrCat(
+        "the fit converged in round ", fit.rounds(), ", on ", fit.rows(),
+        " rows of ", fit.sites_size(),
+        fit.sites_size() == 1 ? " site" : " sites",
+        round.number > fit.rounds() ? "; its further analyses are complete"
+                                    : "");
+    state.clear_progress();
+    state.set_converged(true);
   }
 
   absl::Status NotConverged(const v1::NewtonState& state) const {
@@ -189,9 +270,10 @@ class NewtonProgram final : public TrainingProgram {
 
   const v1::RunConfig& config_;
   const FitDesign design_;
+  const FitAnalyses analyses_;
   v1::NewtonState state_;
   bool damaged_ = false;
-  TallySum sum_;
+  std::optional<FitAnswers> answers_;
   bool fitting_ = false;  // The current phase asks for derivatives.
   bool warned_of_late_sites_ = false;
 };

@@ -11,10 +11,13 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/features/rules/wanted_clients.h"
+#include "common/statistics/provenance.h"
 #include "common/survey/data_warnings.h"
 #include "common/survey/survey.h"
+#include "common/survey/survey_provenance.h"
 #include "common/wire/protocol.h"
 #include "server/algorithms/cohort_selector.h"
 #include "server/algorithms/survey_questions.h"
@@ -90,7 +93,10 @@ class SurveyProgram final : public RoundProgram {
         changed_ = true;
       }
     }
-    if (!pending.empty()) return Ask(std::move(pending));
+    if (!pending.empty()) {
+      if (auto wait = Gather()) return *std::move(wait);
+      return Ask(std::move(pending));
+    }
 
     const int32_t missing = Needed() - Present();
     // A client without column names does not wait for a comparison of names.
@@ -108,7 +114,7 @@ class SurveyProgram final : public RoundProgram {
     if (!std::exchange(late_, {}).empty()) return Begin(round);
     step::Wait wait;
     wait.awaited = std::max(1, missing);
-    const std::string wanted = WantedText(config_.cohort());
+    const std::string wanted = WantedText(config_);
     wait.reason =
         absl::StrCat("collecting column names and statistics: waiting for ",
                      wait.awaited, " of ", min_, " clients", wanted);
@@ -140,6 +146,17 @@ class SurveyProgram final : public RoundProgram {
     uint64_t incarnation = 0;
     v1::DataSummary summary;
   };
+
+  // A client that joins during a phase waits for its end. So if more clients
+  // are expected, the first one is not asked at once, and all read together.
+  std::optional<step::Wait> Gather() {
+    constexpr absl::Duration kGatherTime = absl::Milliseconds(250);
+    gather_until_ = std::min(gather_until_, context_.out.now + kGatherTime);
+    if (context_.out.now >= gather_until_) return std::nullopt;
+    std::optional<step::Wait> wait = AwaitExpected(context_, 1);
+    if (wait) wait->until = gather_until_;
+    return wait;
+  }
 
   step::RunPhase Ask(std::vector<std::string> clients) {
     step::RunPhase phase;
@@ -185,6 +202,43 @@ class SurveyProgram final : public RoundProgram {
     return summaries;
   }
 
+  // Logs what the survey has found, and writes it to the run's folder.
+  void Record(std::vector<ClientSummary> summaries,
+              const v1::RunConfig& completed,
+              const std::vector<std::string>& notes) {
+    std::map<std::string, std::string> omitted =
+        context_.registry.misfits().refusals();
+    for (const auto& [name, incarnation] : asked_) {
+      omitted.emplace(name, "it did not complete the survey");
+    }
+    std::erase_if(summaries, [this](const ClientSummary& one) {
+      return questions_ &&
+             !absl::c_binary_search(questions_->clients(), one.client);
+    });
+    for (const ClientSummary& one : summaries) omitted.erase(one.client);
+    v1::Provenance provenance = SurveyProvenance(
+        {summaries, questions_ ? &questions_->questionnaire() : nullptr,
+         config_, completed, notes});
+    for (const auto& [name, reason] : omitted) {
+      Omit(name, reason, provenance.add_omitted_sites());
+    }
+    for (const std::string& note : notes) context_.out.Warn(note);
+    std::vector<std::string> warnings = SurveyWarnings(summaries, completed);
+    for (const std::string& warning : warnings) {
+      provenance.add_warnings(warning);
+    }
+    if (std::string warning = DifferentOutcomes(provenance); !warning.empty()) {
+      warnings.insert(warnings.begin(), Printable(warning, 2000));
+    }
+    for (const std::string& warning : warnings) context_.out.Warn(warning);
+    if (!warnings.empty()) {
+      context_.out.Add(effect::WriteResult{
+          kDataWarningsFile, absl::StrJoin(warnings, "\n") + "\n"});
+    }
+    context_.out.Add(
+        effect::WriteResult{kProvenanceFile, ProvenanceFileText(provenance)});
+  }
+
   absl::StatusOr<ProgramStep> HandOver(Round& round, bool started) {
     std::vector<ClientSummary> summaries = Summaries();
     for (const ClientSummary& one : summaries) {
@@ -200,14 +254,7 @@ class SurveyProgram final : public RoundProgram {
         const std::vector<std::string> notes,
         ApplySurvey(summaries, &hand_over.config,
                     questions_ ? &questions_->questionnaire() : nullptr));
-    for (const std::string& note : notes) context_.out.Warn(note);
-    const std::vector<std::string> warnings =
-        SurveyWarnings(summaries, hand_over.config);
-    for (const std::string& warning : warnings) context_.out.Warn(warning);
-    if (!warnings.empty()) {
-      context_.out.Add(effect::WriteResult{
-          kDataWarningsFile, absl::StrJoin(warnings, "\n") + "\n"});
-    }
+    Record(summaries, hand_over.config, notes);
     context_.out.Say(
         ComparesColumns(hand_over.config)
             ? "starting the run without comparing column names, because a "
@@ -269,6 +316,7 @@ class SurveyProgram final : public RoundProgram {
   bool changed_ = false;  // The answers, since they were last combined.
   std::string conflict_;  // Why they could not be combined.
   absl::Time conflict_since_ = absl::InfiniteFuture();
+  absl::Time gather_until_ = absl::InfiniteFuture();
 };
 
 }  // namespace

@@ -45,6 +45,7 @@ struct HostedRun : std::enable_shared_from_this<HostedRun> {
   std::string submitted_by;  // as RunStatus has it
   v1::RunConfig config;      // until it begins
   v1::Cohort cohort;         // whom it asks for
+  std::string dataset;       // Its data.dataset.
 
   std::atomic<bool> takes_clients = false;  // kActive
   Stage stage = Stage::kQueued;
@@ -55,6 +56,9 @@ struct HostedRun : std::enable_shared_from_this<HostedRun> {
   // Clients that it does not ask for: its driver knows that they are there,
   // while it has no others.
   std::set<std::string> misfits;
+  // A client that offers `dataset` was connected at the last look. The others
+  // then must not make the run look blocked until that client has joined.
+  bool has_offer = false;
   std::unique_ptr<RunDriver> driver;
   // The driver of its survey, after `driver` has replaced it. Transports may
   // still be calling it.

@@ -1,6 +1,8 @@
 #include "server/host/run_host.h"
 
 #include <algorithm>
+#include <cstddef>
+#include <set>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -9,12 +11,12 @@
 #include "common/base/status_macros.h"
 #include "common/config/run_queries.h"
 #include "common/config/survey_needs.h"
-#include "common/features/rules/wanted_clients.h"
 #include "common/files/file_io.h"
 #include "common/survey/data_warnings.h"
 #include "common/survey/survey.h"
 #include "server/assembly/federated_run.h"
 #include "server/assembly/survey_run.h"
+#include "server/registry/registry.h"
 #include "server/rendezvous/rendezvous_driver.h"
 #include "server/round/run_model.h"
 #include "server/run/farewell.h"
@@ -302,8 +304,13 @@ bool RunHost::Place(SessionId id, Answers* out) {
   const v1::ClientMessage& hello = guest.hello;
   if (hello.run().empty()) {
     const RunPtr run = RunFor(guest);
-    if (run != nullptr) Enter(id, lobby_.Take(id), run);
-    return run != nullptr;
+    if (run == nullptr) return false;
+    Enter(id, lobby_.Take(id), run);
+    // With this client, a stuck survey may have enough if the others follow.
+    if (run->surveying && HostedRun::IsStuck(run->status) && !gone_) {
+      setup_->Post([this] { ReleaseFromStuckSurveys(); });
+    }
+    return true;
   }
   const RunPtr run = Find(hello.run());
   if (run == nullptr) {
@@ -326,7 +333,7 @@ bool RunHost::Place(SessionId id, Answers* out) {
 }
 
 RunHost::RunPtr RunHost::RunFor(const Guest& guest) {
-  RunPtr stuck;
+  RunPtr stuck, possible;
   for (const RunPtr& run : runs_) {
     if (run->stage != Stage::kActive ||
         Excepts(guest.hello.register_(), run->name) || !Asks(*run, guest)) {
@@ -334,8 +341,33 @@ RunHost::RunPtr RunHost::RunFor(const Guest& guest) {
     }
     if (!run->surveying || !HostedRun::IsStuck(run->status)) return run;
     if (stuck == nullptr) stuck = run;
+    if (possible == nullptr && CouldGather(*run)) possible = run;
   }
-  return stuck;
+  return possible != nullptr ? possible : stuck;
+}
+
+bool RunHost::CouldGather(const HostedRun& run) {
+  std::set<std::string> willing, inside, excepting;
+  const auto note = [&](const Guest& guest) {
+    const v1::Register& client = guest.hello.register_();
+    if (!CheckAsked(run.cohort, run.dataset, client).ok()) return;
+    (Excepts(client, run.name) ? excepting : willing).insert(client.name());
+  };
+  for (const SessionId id : lobby_.guests()) note(*lobby_.Find(id));
+  for (const auto& [id, routed] : sessions_) {
+    note(routed.guest);
+    if (routed.run.get() == &run) {
+      inside.insert(routed.guest.hello.register_().name());
+    }
+  }
+  for (const std::string& name : excepting) willing.erase(name);
+  // A client that reviews runs also excepts one that it has accepted.
+  const auto outside = std::ranges::count_if(
+      willing, [&](const std::string& name) { return !inside.contains(name); });
+  // One that has been released keeps its lease for a while.
+  const auto joined =
+      std::min<std::ptrdiff_t>(run.status.clients(), std::ssize(inside));
+  return std::max(std::ssize(willing), outside + joined) >= run.cohort.min();
 }
 
 void RunHost::ReleaseFromStuckSurveys() {
@@ -348,7 +380,9 @@ void RunHost::ReleaseFromStuckSurveys() {
                         HostedRun::IsStuck(routed.run->status) &&
                         routed.guest.hello.run().empty();
       const RunPtr other = held ? RunFor(routed.guest) : nullptr;
-      if (other == nullptr || HostedRun::IsStuck(other->status)) {
+      if (other == nullptr || other == routed.run ||
+          (HostedRun::IsStuck(other->status) &&
+           !(other->surveying && CouldGather(*other)))) {
         ++it;
         continue;
       }
@@ -368,14 +402,33 @@ void RunHost::ReleaseFromStuckSurveys() {
 
 bool RunHost::Asks(HostedRun& run, const Guest& guest) {
   const v1::Register& client = guest.hello.register_();
-  const absl::Status wanted =
-      CheckWanted(run.cohort, client.name(), client.labels());
+  const absl::Status wanted = CheckAsked(run.cohort, run.dataset, client);
   if (wanted.ok()) return true;
-  if (run.status.clients() == 0 && run.misfits.size() < kMaxMisfits &&
+  const bool notes =
+      run.status.clients() == 0 ? !run.has_offer : !run.dataset.empty();
+  if (notes && run.misfits.size() < kMaxMisfits &&
       run.misfits.insert(client.name()).second) {
     run.driver->NoteMisfit(client.name(), std::string(wanted.message()));
   }
   return false;
+}
+
+int32_t RunHost::CountAsked(const v1::Cohort& cohort,
+                            const std::string& dataset) {
+  std::set<std::string> names;
+  const auto count = [&](const Guest& guest) {
+    const v1::Register& client = guest.hello.register_();
+    if (CheckAsked(cohort, dataset, client).ok()) names.insert(client.name());
+  };
+  for (const SessionId id : lobby_.guests()) count(*lobby_.Find(id));
+  for (const auto& [id, routed] : sessions_) count(routed.guest);
+  return static_cast<int32_t>(names.size());
+}
+
+void RunHost::NoteOffers(HostedRun& run) {
+  if (run.dataset.empty() || run.stage != Stage::kActive) return;
+  run.has_offer = CountAsked(run.cohort, run.dataset) > 0;
+  for (const SessionId id : lobby_.guests()) Asks(run, *lobby_.Find(id));
 }
 
 void RunHost::Enter(SessionId id, Guest guest, const RunPtr& run) {
@@ -422,7 +475,7 @@ std::string RunHost::WaitsFor(const Guest& guest) {
   for (const RunPtr& run : runs_) {
     queued += run->stage == Stage::kQueued;
     if (run->stage != Stage::kActive) continue;
-    if (!CheckWanted(run->cohort, client.name(), client.labels()).ok()) {
+    if (!CheckAsked(run->cohort, run->dataset, client).ok()) {
       ++others;
     } else {
       ++(Excepts(client, run->name) ? excepted : active);
@@ -461,6 +514,7 @@ void RunHost::OnTimer() {
     const absl::Time now = options_.clock->Now();
     lobby_.Tick(now, &out);
     if (lobby_.TakeNotice(now)) {
+      for (const RunPtr& run : runs_) NoteOffers(*run);
       for (const SessionId id : lobby_.guests()) {
         lobby_.Tell(id, WaitsFor(*lobby_.Find(id)), &out);
       }

@@ -141,6 +141,9 @@ class RunHost final : public Coordinator, public RunAdmin, public LiveSource {
   bool Place(SessionId id, Answers* out) REQUIRES(mu_);
   // Returns the run for a guest that names none, or null.
   RunPtr RunFor(const Guest& guest) REQUIRES(mu_);
+  // Returns whether enough of the connected clients would take part in the run,
+  // which may be stuck only because they are waiting in another one.
+  bool CouldGather(const HostedRun& run) REQUIRES(mu_);
   // A client has only one session for runs that it has not joined. This makes
   // those in a stuck survey reconnect if another run can use them.
   void ReleaseFromStuckSurveys();
@@ -148,6 +151,11 @@ class RunHost final : public Coordinator, public RunAdmin, public LiveSource {
   // Whether the run asks for the guest. Its driver hears where it has no other
   // client: it is then not to hold up the queue.
   bool Asks(HostedRun& run, const Guest& guest) REQUIRES(mu_);
+  // Returns the number of connected clients that such a run asks for.
+  int32_t CountAsked(const v1::Cohort& cohort, const std::string& dataset)
+      REQUIRES(mu_);
+  // If the run names a data set, tells its driver who offers other ones.
+  void NoteOffers(HostedRun& run) REQUIRES(mu_);
   void Enter(SessionId id, Guest guest, const RunPtr& run) REQUIRES(mu_);
   void OnRunClosed(SessionId id, const Guest* back);
   RunPtr Find(const std::string& name) REQUIRES(mu_);
@@ -158,6 +166,8 @@ class RunHost final : public Coordinator, public RunAdmin, public LiveSource {
 
   // run_host_queue.cc: the runs; on setup_ where they block
   absl::StatusOr<v1::SubmitReply> Enqueue(const v1::SubmitRequest& request);
+  // By default, a run on a data set expects all connected sites that offer it.
+  void ExpectSitesWithDataset(v1::RunConfig& config);
   absl::Status SaveQueue(const std::string& added);
   void BeginNext();
   // Of a run that cannot begin for want of room: back into the queue.

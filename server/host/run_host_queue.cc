@@ -77,6 +77,7 @@ RunHost::RunPtr RunHost::MakeRun(v1::RunConfig config, std::string folder,
   *run->status.mutable_tags() = config.tags();
   run->status.set_submitted_by(submitted_by);
   run->cohort = config.cohort();
+  run->dataset = config.data().dataset();
   run->config = std::move(config);
   return run;
 }
@@ -166,6 +167,7 @@ absl::StatusOr<v1::SubmitReply> RunHost::Enqueue(
   v1::SubmitReply reply;
   absl::StatusOr<WrittenRun> submitted = ReadRun(request, options_.strategies);
   absl::Status added = submitted.status();
+  if (added.ok()) ExpectSitesWithDataset(submitted->config);
   if (added.ok()) added = queue_->Add(&*submitted, request.submitted_by());
   if (absl::IsInvalidArgument(added) || !submitted.ok()) {
     reply.set_errors(std::string(added.message()));
@@ -190,6 +192,16 @@ absl::StatusOr<v1::SubmitReply> RunHost::Enqueue(
   Changed();
   LogInfo("run ", run->name, " is queued");
   return reply;
+}
+
+void RunHost::ExpectSitesWithDataset(v1::RunConfig& config) {
+  const std::string& dataset = config.data().dataset();
+  const v1::Cohort& cohort = config.cohort();
+  if (dataset.empty() || cohort.expected() > 0 || config.has_gossip()) return;
+  MutexLock lock(mu_);
+  const int32_t expected =
+      std::min(CountAsked(cohort, dataset), config.limits().clients());
+  if (expected > cohort.min()) config.mutable_cohort()->set_expected(expected);
 }
 
 absl::Status RunHost::SaveQueue(const std::string& added) {
@@ -328,6 +340,7 @@ absl::Status RunHost::Launch(const RunPtr& run) {
     run->stage = Stage::kActive;  // before it can end
     run->awaits.clear();
     run->takes_clients = true;
+    NoteOffers(*run);
     PlaceAll(&out);  // First, so that round 1 has all clients that are waiting.
     run->driver->Start();
     if (!run->stop_reason.empty()) run->driver->Stop(run->stop_reason);

@@ -73,9 +73,11 @@ void RunHost::OnStatus(HostedRun* run, const v1::RunStatus& status) {
     });
   }
   const bool deserted = run->status.clients() > 0 && status.clients() == 0;
+  const bool joined = run->status.clients() == 0 && status.clients() > 0;
   run->status = status;
   run->told_at = options_.clock->Now();
   if (status.clients() > 0) run->misfits.clear();
+  if (joined) NoteOffers(*run);
   if (deserted && has_queue() && run->stage == Stage::kActive) {
     for (const SessionId id : lobby_.guests()) Asks(*run, *lobby_.Find(id));
   }

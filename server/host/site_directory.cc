@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "common/features/rules/offered_datasets.h"
 #include "common/report/run_status.h"
 #include "common/report/site_status.h"
 #include "server/registry/registry.h"
@@ -16,6 +17,8 @@ namespace {
 constexpr size_t kMaxSiteNameBytes = 128;
 constexpr size_t kMaxSoftwareBytes = 80;
 constexpr size_t kMaxReasonBytes = 1200;
+// The list of all sites must fit into one message.
+constexpr size_t kMaxListedColumnBytes = 4 << 20;
 // The state of a hidden site. It appears only in snapshots.
 constexpr char kSiteForgotten[] = "forgotten";
 // The sessions of a site that exits end within this time of each other.
@@ -84,6 +87,8 @@ void SiteDirectory::OnRegister(Id id, Session& session,
   site.status.set_state(kSiteDisconnected);
   site.status.clear_detail();
   site.status.set_software(SiteText(hello.software(), kMaxSoftwareBytes));
+  *site.status.mutable_datasets() = hello.datasets();
+  site.status.set_only_datasets(hello.only_datasets());
   SetCertificate(session.certificate, site.status);
   ++version_;
 }
@@ -118,6 +123,7 @@ void SiteDirectory::OnReceived(Id id, const v1::ClientMessage& message) {
       v1::SiteNotice over;  // The site no longer holds the run.
       over.set_run(session.run);
       if (held) OnNotice(id, site, over);
+      session.unfit = message.leave().unfit();
     }
   }
 }
@@ -130,9 +136,14 @@ void SiteDirectory::OnSent(Id id, const v1::ServerMessage& message) {
   const auto it = sessions_.find(id);
   if (it == sessions_.end()) return;
   Session& session = it->second;
+  if (message.registered().more_runs() || message.goodbye().more_runs()) {
+    session.more_runs = true;
+  }
   if (message.has_goodbye() && !session.left) {
     session.farewell = SiteText(message.goodbye().reason(), kMaxReasonBytes);
-    session.retry = message.goodbye().retry();
+    const v1::Goodbye& goodbye = message.goodbye();
+    session.retry =
+        goodbye.retry() || (goodbye.more_runs() && !goodbye.run_over());
     if (session.run.empty()) session.run = message.run();
   }
   if (session.site.empty()) return;
@@ -180,13 +191,16 @@ void SiteDirectory::Close(Id id, const absl::Status& why) {
   if (!registered && site.sessions.empty()) {
     SetCertificate(session.certificate, status);
   }
+  // A site that refuses one run of a queue reconnects for the next.
+  const bool reconnects =
+      session.left ? session.unfit && session.more_runs : session.retry;
   // A connection that merely ends does not replace the reason that another
   // session of the site has just given.
   if (refused || timed_out) {
     status.set_state(refused ? kSiteRefused : kSiteLost);
     status.set_detail(reason);
-  } else if (session.left ||
-             (why.ok() && !session.retry && site.sessions.empty())) {
+  } else if (!reconnects &&
+             (session.left || (why.ok() && site.sessions.empty()))) {
     status.set_state(kSiteLeft);
     status.set_detail(reason);
   } else if (!was_lost && now - site.closed_at > kExitTime) {
@@ -308,10 +322,15 @@ v1::ListSitesReply SiteDirectory::List() {
   reply.set_now(absl::ToUnixSeconds(now));
   reply.set_certificate_end(options_.certificate_end());
   {
+    size_t column_bytes = 0;
     MutexLock lock(mu_);
     for (const auto& [name, site] : sites_) {
       if (site.status.state() == kSiteForgotten) continue;
-      *reply.add_site() = Describe(site, now);
+      v1::SiteStatus& status = *reply.add_site() = Describe(site, now);
+      for (v1::OfferedDataset& dataset : *status.mutable_datasets()) {
+        column_bytes += dataset.ByteSizeLong();
+        if (column_bytes > kMaxListedColumnBytes) dataset.clear_columns();
+      }
     }
   }
   AddSiteTasks(options_.runs(), &reply);
@@ -408,6 +427,10 @@ void SiteDirectory::Restore(const std::vector<v1::SiteStatus>& sites) {
     status.set_last_contact(time(saved.last_contact()));
     status.set_certificate_begin(time(saved.certificate_begin()));
     status.set_certificate_end(time(saved.certificate_end()));
+    if (CheckOfferedDatasets(saved.datasets()).ok()) {
+      *status.mutable_datasets() = saved.datasets();
+      status.set_only_datasets(saved.only_datasets());
+    }
     site.closed_at = options_.now();
   }
   DropExcess();

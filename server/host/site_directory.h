@@ -110,8 +110,10 @@ class SiteDirectory {
     absl::Time last_message = absl::InfinitePast();
     std::string farewell = {};  // The reason in its Leave or Goodbye.
     bool left = false;          // It sent a final Leave.
+    bool unfit = false;         // That Leave only refused the run.
+    bool more_runs = false;     // It was told that further runs may follow.
     bool holds = false;  // It sent Leave.temporary, and no Register since.
-    bool retry = false;  // It was told to reconnect.
+    bool retry = false;  // It is expected to reconnect.
   };
 
   // Returns the site, which is added if it is new.

@@ -16,8 +16,12 @@ constexpr size_t kMostTold = 3;
 void Misfits::Add(const std::string& client, absl::string_view reason,
                   bool asked) {
   asked_ |= asked;
+  if (asked) unasked_.erase(client);
   if (asked && refusals_.size() < kMostRemembered) {
     refusals_[client] = std::string(reason);
+  }
+  if (!asked && lists_unasked_ && unasked_.size() < kMostRemembered) {
+    unasked_[client] = std::string(reason);
   }
   if (reasons_.size() >= kMostRemembered && !reasons_.contains(client)) return;
   reasons_[client] = std::string(reason);
@@ -25,6 +29,7 @@ void Misfits::Add(const std::string& client, absl::string_view reason,
 
 void Misfits::Hold(const std::string& client, absl::string_view reason) {
   holders_.insert(client);
+  unasked_.erase(client);
   refusals_[client] = std::string(reason);
   reasons_.erase(client);
   Restart();
@@ -79,9 +84,11 @@ std::string Misfits::Explain(const std::string& waits_for) const {
       if (!Holds(refusal.first)) refused.insert(refusal);
     }
   }
+  const bool unasked = !waits_for.empty() && !unasked_.empty();
   return absl::StrCat(
       HoldsText(), holders_.empty() ? "" : "; ", waits_for,
-      refused.empty() ? "" : "; not participating: ", List(refused));
+      refused.empty() ? "" : "; not participating: ", List(refused),
+      unasked ? "; not selected: " + List(unasked_) : "");
 }
 
 std::string Misfits::List(const std::map<std::string, std::string>& reasons) {

@@ -18,9 +18,13 @@ namespace parley {
 class Misfits {
  public:
   // The run fails after `patience` without a compatible client. `wanted`
-  // describes the clients that the run requires (see WantedText).
-  explicit Misfits(absl::Duration patience, std::string wanted = "")
-      : patience_(patience), wanted_(std::move(wanted)) {}
+  // describes the clients that the run requires (see WantedText). With
+  // `lists_unasked`, Explain also lists the clients that it has not asked for.
+  explicit Misfits(absl::Duration patience, std::string wanted = "",
+                   bool lists_unasked = false)
+      : patience_(patience),
+        wanted_(std::move(wanted)),
+        lists_unasked_(lists_unasked) {}
 
   // Records why `client` cannot take part. A client that the run has not
   // `asked` for does not start the timeout, because others may still connect.
@@ -33,6 +37,7 @@ class Misfits {
   void OnAdmitted(const std::string& client) {
     refusals_.erase(client);
     holders_.erase(client);
+    unasked_.erase(client);
   }
   // Records that a connected client holds the run until later. This counts as a
   // refusal, but the run does not fail meanwhile.
@@ -67,8 +72,10 @@ class Misfits {
  private:
   const absl::Duration patience_;
   const std::string wanted_;
+  const bool lists_unasked_;
   std::map<std::string, std::string> reasons_;  // the latest, by client
   std::map<std::string, std::string> refusals_;
+  std::map<std::string, std::string> unasked_;
   std::set<std::string> holders_;  // Their reasons are in refusals_.
   bool asked_ = false;             // whether the run asked for any of them
   absl::Time since_ = absl::InfiniteFuture();

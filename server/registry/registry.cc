@@ -14,6 +14,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
+#include "common/features/rules/offered_datasets.h"
 #include "common/features/rules/wanted_clients.h"
 #include "common/privacy/sum_names.h"
 #include "common/wire/protocol.h"
@@ -100,7 +101,13 @@ absl::Status CheckIdentity(const v1::Register& request,
         request.except_runs_size(), " entries; at most ", kMaxExceptRuns,
         " are allowed"));
   }
-  return absl::OkStatus();
+  return CheckOfferedDatasets(request.datasets());
+}
+
+absl::Status CheckAsked(const v1::Cohort& cohort, const std::string& dataset,
+                        const v1::Register& client) {
+  PARLEY_RETURN_IF_ERROR(CheckHasDataset(dataset, client));
+  return CheckWanted(cohort, client.name(), client.labels());
 }
 
 absl::StatusOr<std::string> NewTokenKey() {
@@ -121,7 +128,9 @@ absl::Status NameTaken(absl::string_view name) {
 
 Registry::Registry(RegistryOptions options)
     : options_(std::move(options)),
-      misfits_(options_.unfit_patience, WantedText(options_.cohort)) {
+      misfits_(options_.unfit_patience,
+               WantedText(options_.cohort) + DatasetText(options_.dataset),
+               !options_.dataset.empty()) {
   for (const auto& [name, part] : options_.reserved_parts) {
     part_of_[name] = part;
     owner_of_[part] = name;
@@ -132,7 +141,7 @@ absl::Status Registry::Check(const v1::Register& request,
                              absl::string_view certificate_name) const {
   PARLEY_RETURN_IF_ERROR(CheckIdentity(request, certificate_name));
   PARLEY_RETURN_IF_ERROR(
-      CheckWanted(options_.cohort, request.name(), request.labels()));
+      CheckAsked(options_.cohort, options_.dataset, request));
   return CheckAbilities(request, options_);
 }
 
@@ -196,7 +205,7 @@ absl::StatusOr<Admission> Registry::Admit(uint64_t session,
 
 absl::StatusOr<std::optional<int32_t>> Registry::LeasePart(
     const v1::Register& request, absl::Time now) {
-  if (!request.wants_part()) return std::nullopt;
+  if (!request.wants_part() || !options_.dataset.empty()) return std::nullopt;
   if (options_.parts == 0) {
     return absl::FailedPreconditionError(
         "the run has no data.train to partition: give the client its own data "
@@ -318,7 +327,7 @@ std::string Registry::TokenOf(const Client& client) const {
 }
 
 bool Registry::Asks(const v1::Register& request) const {
-  return CheckWanted(options_.cohort, request.name(), request.labels()).ok();
+  return CheckAsked(options_.cohort, options_.dataset, request).ok();
 }
 
 Client* Registry::Find(absl::string_view name) {

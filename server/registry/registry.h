@@ -62,6 +62,11 @@ struct Client {
 absl::Status CheckIdentity(const v1::Register& request,
                            absl::string_view certificate_name);
 
+// Returns FailedPrecondition if a run with this cohort and data.dataset does
+// not ask for the client.
+absl::Status CheckAsked(const v1::Cohort& cohort, const std::string& dataset,
+                        const v1::Register& client);
+
 // A client that is gone has the first claim on its part for so long.
 inline constexpr absl::Duration kPartClaim = absl::Minutes(1);
 
@@ -81,7 +86,8 @@ struct RegistryOptions {
   // Returns why the run has no use for such a client. If it is null, every
   // client must be able to train.
   std::function<absl::Status(const v1::Register&)> admits;
-  v1::Cohort cohort;  // whom the run asks for
+  v1::Cohort cohort;    // whom the run asks for
+  std::string dataset;  // The run's data.dataset.
   // Parts that belong to a name from the start.
   std::map<std::string, int32_t> reserved_parts;
   absl::Duration unfit_patience = absl::InfiniteDuration();  // of Misfits

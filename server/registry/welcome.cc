@@ -28,6 +28,7 @@ RegistryOptions RegistryOptionsOf(const v1::RunConfig& config,
   }
   registry.required_features = RequiredFeatures(config);
   registry.cohort = config.cohort();
+  registry.dataset = config.data().dataset();
   return registry;
 }
 

@@ -61,8 +61,8 @@ RendezvousMachine::Impl::Impl(RendezvousMachineOptions options)
              options_.membership, options_.told_rounds),
       epochs_(options_.config, &peers_),
       ledger_(MakeLedger(options_.told_rounds)),
-      progress_(options_.run, rounds_, WantedText(options_.config.cohort()),
-                &peers_, &ledger_) {
+      progress_(options_.run, rounds_, WantedText(options_.config), &peers_,
+                &ledger_) {
   if (peers_.last_round() > 0) epochs_.EndAfter(peers_.last_round());
   if (peers_.epoch() > 0) {
     NoteContraction(options_.membership->first_round());

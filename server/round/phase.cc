@@ -145,8 +145,8 @@ std::string Phase::WaitsFor() const {
   if (others > 0) absl::StrAppend(&text, " and ", others, " more");
   if (slowest) absl::StrAppend(&text, ", the slowest at ", Percent(*slowest));
   if (named.empty()) {
-    absl::StrAppend(&text, "more clients",
-                    WantedText(context_.options.config.cohort()), " must join");
+    absl::StrAppend(&text, "more clients", WantedText(context_.options.config),
+                    " must join");
   }
   if (!failing.empty()) absl::StrAppend(&text, "; ", Misfits::List(failing));
   absl::StrAppend(&text,

@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/shell_word.h"
+#include "common/config/run_queries.h"
 #include "common/config/run_text.h"
 #include "common/features/compression.h"
 #include "server/round/round_program.h"
@@ -30,10 +31,14 @@ RoundContext::RoundContext(RoundMachineOptions given,
   }
 }
 
+bool IsLastRound(const v1::RunConfig& config, int64_t round) {
+  return round >= config.stop().rounds() && !FitsExactly(config);
+}
+
 bool EvaluationIsDue(const v1::RunConfig& config, const Round& round,
                      bool changed) {
   const int64_t every = config.evaluation().every();
-  return round.number >= config.stop().rounds() || !round.finished.empty() ||
+  return IsLastRound(config, round.number) || !round.finished.empty() ||
          (changed && every > 0 && round.number % every == 0);
 }
 

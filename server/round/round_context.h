@@ -54,6 +54,10 @@ struct RoundContext {
       {};
 };
 
+// Returns whether stop.rounds ends the run after this round. An exact fit ends
+// itself, because the limit applies to it and to each of its refits separately.
+bool IsLastRound(const v1::RunConfig& config, int64_t round);
+
 // Whether the model is evaluated after a round that has `changed` it, or not.
 bool EvaluationIsDue(const v1::RunConfig& config, const Round& round,
                      bool changed);

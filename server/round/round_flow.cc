@@ -6,6 +6,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "common/config/goals.h"
+#include "common/config/run_queries.h"
 #include "server/round/cohort_phase.h"
 
 namespace parley {
@@ -36,8 +37,7 @@ void RoundFlow::Begin() {
                 absl::Seconds(config_.stop().wall_seconds());
   }
   // A run that only describes has no `stop`.
-  if (!IsReplay() && config_.has_stop() &&
-      committed_ >= config_.stop().rounds()) {
+  if (!IsReplay() && config_.has_stop() && IsLastRound(config_, committed_)) {
     EndRun({v1::FINISHED, "all rounds are already done"});
   } else if (!context_.options.finished.empty()) {
     EndRun({v1::FINISHED, context_.options.finished});
@@ -349,7 +349,7 @@ bool RoundFlow::MustRepeatEvaluation() const {
 
 std::optional<step::End> RoundFlow::StopCondition() const {
   if (IsReplay()) return std::nullopt;
-  const bool last = committed_ >= config_.stop().rounds();
+  const bool last = IsLastRound(config_, committed_);
   if (const auto error = watch_.Missing();
       error && (last || !round_.measures.empty())) {
     return step::End{v1::FAILED, *error};
@@ -449,8 +449,10 @@ v1::RunStatus RoundFlow::Status() const {
   v1::RunStatus status;
   status.set_run(context_.options.run);
   status.set_round(committed_);
-  status.set_rounds(IsReplay() ? std::ssize(context_.options.script)
-                               : config_.stop().rounds());
+  status.set_rounds(
+      IsReplay() ? std::ssize(context_.options.script)
+                 : std::max<int64_t>(config_.stop().rounds(),
+                                     FitsExactly(config_) ? committed_ : 0));
   if (ended()) {
     status.set_state(end_->state);
     status.set_detail(end_->reason);

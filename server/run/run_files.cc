@@ -18,6 +18,7 @@
 #include "common/report/metrics_log.h"
 #include "common/report/report_run.h"
 #include "common/report/run_status.h"
+#include "common/statistics/provenance.h"
 #include "google/protobuf/descriptor.h"
 #include "server/store/run_store.h"
 
@@ -81,6 +82,12 @@ absl::Status WriteReport(const v1::RunConfig& config,
   PARLEY_ASSIGN_OR_RETURN(ReportRun run, ReadReportRun(folder, config));
   run.state = absl::AsciiStrToLower(v1::RunState_Name(status.state()));
   run.reason = status.detail();
+  // A run that has not begun can still be resumed with another question.
+  if (run.provenance && status.round() > 0) {
+    PARLEY_RETURN_IF_ERROR(
+        ReplaceFile(absl::StrCat(folder, "/", kProvenanceFile),
+                    ProvenanceFileText(*run.provenance)));
+  }
   return WriteHtmlReport({run}, absl::StrCat(folder, "/", kReportFile));
 }
 

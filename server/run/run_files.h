@@ -20,8 +20,8 @@ absl::StatusOr<v1::RunStatus> ReadStatusJson(const std::string& text);
 // text does not say.
 int64_t EndTimeInStatusJson(const std::string& text);
 
-// report.html in the run's folder, from metrics.jsonl there. Any code of the
-// file system; InvalidArgument: metrics.jsonl is damaged.
+// report.html and provenance.json, from the folder's other files. Any code of
+// the file system; InvalidArgument: metrics.jsonl is damaged.
 absl::Status WriteReport(const v1::RunConfig& config,
                          const v1::RunStatus& status,
                          const std::string& folder);

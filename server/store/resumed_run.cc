@@ -1,5 +1,6 @@
 #include "server/store/resumed_run.h"
 
+#include <algorithm>
 #include <filesystem>
 #include <system_error>
 
@@ -45,6 +46,13 @@ absl::StatusOr<v1::RunConfig> ConfigToResume(const std::string& folder,
       return config;
     }
     KeepDefaults(then->written, filled->written, written, &config);
+    // The run file still lists any columns that the preparation has dropped.
+    if (const v1::Data& used = filled->written.data();
+        !used.prepare().prepared().empty() &&
+        std::ranges::equal(then->written.data().columns(),
+                           written.data().columns())) {
+      *config.mutable_data()->mutable_columns() = used.columns();
+    }
   }
   if (filled.ok()) KeepNumbers(filled->written, written, &config);
   PARLEY_RETURN_IF_ERROR(CheckRun(config));

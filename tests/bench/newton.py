@@ -2,7 +2,8 @@
 """Times an exact logistic fit over four sites beside statsmodels on the pooled rows.
 
 Both start from the same CSV files. Parley's time runs from starting its five processes to the
-coordinator's exit; that of statsmodels includes pandas.read_csv, but not the imports.
+coordinator's exit; that of statsmodels includes pandas.read_csv, but not the imports. The second
+table is of `parley fit` with a formula and a filter, beside statsmodels' faster array interface.
 Run it with a Python that has statsmodels.
 """
 
@@ -57,6 +58,30 @@ def run_parley(programs: str, folder: pathlib.Path, files: list[pathlib.Path],
             client.wait()
 
 
+def compare_filtered_fit(programs: str, files: list[pathlib.Path], columns: int) -> None:
+    names = [f"x{j:02}" for j in range(columns)]
+    where = "x00 > -1.5 & x01 < 2"  # pandas and Parley read it alike.
+    start, used = time.monotonic(), cpu_seconds(resource.RUSAGE_SELF)
+    table = pd.concat(map(pd.read_csv, files), ignore_index=True).query(where)
+    pooled = sm.Logit(table.y, sm.add_constant(table[names])).fit(disp=0)
+    errors = pooled.bse.to_numpy()
+    baseline = time.monotonic() - start
+    head(f"The same with a formula, on the {len(table)} rows with {where}", "Program", "Seconds",
+         "CPU seconds", "Ratio", "Largest difference in SE")
+    row("statsmodels", f"{baseline:.2f}", f"{cpu_seconds(resource.RUSAGE_SELF) - used:.2f}", 1, "")
+
+    start, used = time.monotonic(), cpu_seconds(resource.RUSAGE_CHILDREN)
+    fit = json.loads(subprocess.check_output(
+        [f"{programs}/parley", "fit", f"y ~ {' + '.join(names)}", "--family", "binomial",
+         "--where", where, "--json", *files]))
+    seconds = time.monotonic() - start
+    if fit["rows"] != len(table):
+        raise RuntimeError(f"Parley used {fit['rows']} rows, and statsmodels {len(table)}")
+    gap = abs([term["coefficient"] for term in fit["terms"]] - pooled.params) / errors
+    row("parley fit", f"{seconds:.2f}", f"{cpu_seconds(resource.RUSAGE_CHILDREN) - used:.2f}",
+        f"{seconds / baseline:.2f}", f"{gap.max():.0e}")
+
+
 def main() -> None:
     flags = argparse.ArgumentParser(description=__doc__)
     flags.add_argument("--bin", default=str(ROOT / "build/release/bin"))
@@ -89,6 +114,8 @@ def main() -> None:
             row(f"Parley {settings}", f"{seconds:.2f}", f"{fitting:.2f}",
                 f"{cpu_seconds(resource.RUSAGE_CHILDREN) - used:.2f}",
                 f"{seconds / baseline:.2f}", f"{gap.max():.0e}")
+        del table, pooled
+        compare_filtered_fit(args.bin, files, args.columns)
 
 
 if __name__ == "__main__":

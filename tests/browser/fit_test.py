@@ -23,6 +23,14 @@ QUICK = pathlib.Path(__file__).resolve().parents[2] / "examples" / "mixture_quic
 TERMS = [("(intercept)", -40, 3), ("</script><b>bold</b>", 0.7, 0.2), ("long_name_" * 20, -1, 0.3),
          ("nearly separated", 25, 4000), ("far off", -9, 0.5), ("per euro", 2e-6, 3e-7),
          *((f"gene {i}", (i % 9 - 4) / 5, 0.1 + i % 4 / 10) for i in range(94))]
+BY_SITE = {
+    "format": 1, "model": "cox", "rows": 900, "sites": ["<i>a", "b", "c"], "by_site": True,
+    "term_tests": [{"term": "age", "degrees": 1, "statistic": 4, "p_value": 0.0455}],
+    "terms": [{"name": "age", "coefficient": 0.2, "standard_error": 0.1, "covariance": [0.01],
+               "by_site": [{"site": "<i>a", "coefficient": 0.4, "standard_error": 0.2},
+                           {"site": "b", "coefficient": -0.2, "standard_error": 0.2},
+                           {"site": "c", "failure": "no events"}],
+               "meta_analysis": {"sites": 2, "standard_error": 0.3, "i_squared": 0.5}}]}
 ROWS = """[...document.querySelectorAll("#fit td.forest")].map((cell) => ({
   name: cell.previousSibling.textContent, arrows: cell.querySelectorAll(".beyond").length,
   point: parseFloat(cell.querySelector(".point")?.style.left) || null}))"""
@@ -54,6 +62,19 @@ class FitTest(unittest.TestCase):
             if PICTURES:
                 PICTURES.mkdir(parents=True, exist_ok=True)
                 page.screenshot(PICTURES / "fit.png")
+
+            (run / "fit.json").write_text(json.dumps(BY_SITE))
+            subprocess.run([BIN / "parley", "report", run], check=True, capture_output=True)
+            page = browser.open((run / "report.html").as_uri())
+            page.wait_for('document.querySelector("#fit .diamond")')
+            rows = page.evaluate(ROWS)
+            self.assertEqual([row["name"] for row in rows],
+                             ["age", "<i>a", "b", "c", "random effects"])
+            self.assertAlmostEqual((rows[1]["point"] - 50) / (rows[2]["point"] - 50), -2, 3)
+            self.assertIsNone(rows[3]["point"])
+            text = page.evaluate('document.querySelector("main").textContent')
+            for fact in ("no estimate: no events", "I² = 50 %", "Likelihood-ratio", "Filternone"):
+                self.assertIn(fact, text)
 
 
 if __name__ == "__main__":

@@ -176,6 +176,24 @@ class LiveTest(unittest.TestCase):
                 self.assertEqual(page.evaluate(NAMES), ["site-999"])
                 self.assertEqual((page.evaluate("document.images.length"), page.errors), (0, []))
 
+    def test_the_data_sets_of_sites(self):
+        with TestFolder() as folder:
+            sites = [{"name": name, "state": "left",
+                      "datasets": [{"name": "cohort", "columns": ["age", column]}]}
+                     for name, column in (("a", "bmi"), ("b", "bmi"), ("c", "<img src=x>"))]
+            pathlib.Path(folder, "run").mkdir()
+            pathlib.Path(folder, "run/sites.jsonl").write_text("\n".join(map(json.dumps, sites)))
+            with running(folder, None, 0) as server:
+                page = self.browser.open(f"{server.url}/?check", width=420)
+                rows = ("[...document.querySelectorAll('#clients .card + .card tbody tr')]"
+                        ".map((row) => [...row.cells].map((cell) => cell.textContent))")
+                page.wait_for(f"{rows}.length === 2")
+                self.assertCountEqual(page.evaluate(rows), [
+                    ["cohort", "a (left), b (left)", "age, bmi"],
+                    ["cohort", "c (left)", "age, <img src=x>"]])
+                self.assertLessEqual(page.evaluate("document.documentElement.scrollWidth"), 420)
+                self.assertEqual((page.evaluate("document.images.length"), page.errors), (0, []))
+
     def test_a_lost_site_and_the_submitter(self):
         with TestFolder() as folder:
             run_file = pathlib.Path(folder, "run.textproto")

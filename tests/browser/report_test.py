@@ -274,8 +274,8 @@ class ReportTest(unittest.TestCase):
         told = self.browser.told(page, width=420)
         self.assertEqual([told[key] for key in ("charts", "errors", "blank", "wide")],
                          [["Kaplan-Meier survival by arm"], [], [], False])
-        self.assertRegex(self.browser.dom(page), r"(?s)<h2>Table 1, by outcome.*>&lt;b&gt;x</td>"
-                         r".*<h2>Table 1, by site.*>At risk after days<.*>Log-rank test")
+        self.assertRegex(self.browser.dom(page), r"(?s)>What is described<.*<h2>Table 1, by outcome.*>&lt;b&gt;x</td>"
+                         r".*<h2>Table 1, by site.*>median days<.*>Log-rank test")
 
     def test_a_gossip_run(self):
         with open(f"{self.cwd}/g.textproto", "w") as file:

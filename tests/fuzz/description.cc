@@ -30,6 +30,7 @@ PARLEY_FUZZ(description) {
   Tape tape(input);
   const DescriptionOptions options = {.min_rows = 1 + tape.Below(5),
                                       .secure = tape.Below(4) == 3,
+                                      .curves = true,
                                       .time = "days",
                                       .by = "arm",
                                       .times = {5, 15}};

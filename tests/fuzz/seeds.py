@@ -153,6 +153,15 @@ SEEDS: dict[str, Callable[[], Iterable[bytes]]] = {
     "csv": lambda: [*(table[:2000] for table in files(ROOT / "examples" / "data", "*.csv")),
                     "Größe;am;y\r\n1.234,5;23.12.2026;ja\r\n2;1.1.2026;nein\r\n".encode("utf-16"),
                     b'"a ""b""",when,y\n1,2026-12-23 14:05,0\n"2\n",NA,1\n'],
+    "formula": lambda: [b"y ~ (a + bb + factor(c))^2 - a:bb + d / I(e > 1) + f %in% gg - 1",
+                        b"Surv(a, b, c == 2) ~ ns(x, df = 3) * relevel(g, 'B') + strata(s, t)",
+                        b"y ~ ns(x, knots = c(-1, 2), Boundary.knots = c(-3, 9)) + offset(log(t))"
+                        b" + cut(x, c(0, 1, Inf)):factor(k, levels = c(2, 1))"],
+    "expression": lambda: [
+        b"a >= 0 & !is.na(b) or c not in ['2020-01-01', NA]\n2,y,2021-02-03,0\n",
+        b"ifelse(b == 'x', round(log(a, 2) %% 3, 1), pmin(a, -1e3 ^ 2, na.rm = TRUE))",
+        b"relevel(cut(a, seq(-1, 2, 1), c('l', 'm', 'h'), right = FALSE), ref = 'm')",
+        b"as.numeric(factor(`a`, levels = 1:3)) + (as.Date(c) - '2000-01-01') / strata(a, b)"],
     "frames": lambda: [b"\1\0\0\0" b"\4\x08\0\0\x18\4\x7a\4four" b"\5\4\0\0\x0awhy"],
     "gossip": lambda: tapes(1),
     "http": lambda: REQUESTS,

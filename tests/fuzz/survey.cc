@@ -5,6 +5,9 @@
 #include <vector>
 
 #include "common/base/log.h"
+#include "common/statistics/provenance.h"
+#include "common/survey/data_warnings.h"
+#include "common/survey/survey_provenance.h"
 #include "common/survey/survey_result.h"
 #include "tests/fuzz/tape.h"
 #include "tests/fuzz/target.h"
@@ -19,6 +22,9 @@ constexpr char kSurveyed[] = R"(
            quantiles { level { step: 262000 rows: 9 } } }
   column { name: "sex" texts: 10 text { text: "f" rows: 6 }
            text { text: "m" rows: 4 } }
+  outcome: "y" flow { offered: 12 incomplete: 2 used: 10 }
+  response { name: "y" numbers: 30 sum { first: 33 digit: 1024 }
+             square_sum { first: 33 digit: 1024 } text { text: "0" rows: 20 } }
   label: 0 label: 1)";
 
 }  // namespace
@@ -41,7 +47,11 @@ PARLEY_FUZZ(survey) {
     PARLEY_CHECK(TextFormat::ParseFromString(kSurveyed, &client.summary));
     tape.Distort(&client.summary);
   }
-  ApplySurvey(std::move(clients), &config).IgnoreError();
+  const v1::RunConfig asked = config;
+  const auto notes = ApplySurvey(clients, &config);
+  if (!notes.ok()) return;
+  SurveyWarnings(clients, config);
+  ProvenanceText(SurveyProvenance({clients, nullptr, asked, config, *notes}));
 }
 
 }  // namespace parley

@@ -9,11 +9,12 @@ parley_process_tests(direct gossip gossip_diagnostics gossip_end gossip_nat goss
   peer_starts)
 parley_process_tests(gossip_run BUT test_64_peers_on_an_exponential_graph)
 # Data, statistics and studies.
-parley_process_tests(compare data data_doubts decentralization newton study study_paper
+parley_process_tests(expressions)
+parley_process_tests(compare data data_doubts decentralization newton provenance study study_paper
   table_checks)
 # Security, privacy and the operation of sites.
-parley_process_tests(access approval audit certs chain epsilon machines prepare private_survey
-  remembered_guards renewal roles security_page site sites)
+parley_process_tests(access approval audit certs chain datasets epsilon machines prepare
+  private_survey remembered_guards renewal roles security_page site sites)
 # What earlier releases wrote and sent.
 parley_process_tests(conversation released released_03)
 # These have cases with exported models.
@@ -30,9 +31,16 @@ parley_script_test(rogue_test WITH ${PROJECT_SOURCE_DIR}/proto PROPERTIES COST 5
 
 # Each is one test, because importing pandas or scikit-learn takes longer than any of its cases.
 parley_script_test(describe_test)
+parley_script_test(describe_reference_test)
+parley_script_test(fit_analyses_test)
+parley_script_test(formula_test)
 parley_script_test(site_results_test)
 parley_script_test(integration.tables FILE tables_test.py)
 parley_script_test(uncertainty_test)
+
+# These start R.
+parley_script_test(fit_command_test)
+parley_script_test(r_package_test)
 
 # Random combinations of features: a few seeds here, and many among the slow tests.
 parley_script_test(combinations_test WITH 0 3 PROPERTIES TIMEOUT 900)

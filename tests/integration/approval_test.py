@@ -10,12 +10,14 @@ import os
 import pathlib
 import pty
 import random
+import re
 import subprocess
 import sys
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from folders import TestFolder  # noqa: E402
+from ports import reserve_port  # noqa: E402
 from processes import Server, rounds_of  # noqa: E402
 from waiting import wait_until  # noqa: E402
 
@@ -173,6 +175,9 @@ class ApprovalTest(unittest.TestCase):
         runs = {
             "secure": (SURVEYED + short + three + "privacy { secure_sum {} }", "sum is on"),
             "private": (SURVEYED + short + three + "privacy { dp { epsilon: 8 } }", "ε = 8"),
+            "asked": ("model { linear_regression {} } data { prepare { auto {} } outcome: 'age'"
+                      "derive { name: 'a' expression: 'ward == \"A\"' } }" + short + three,
+                      "Outcome age"),
             "table": ("describe {}" + three, "category counts"),
             "exact": ("model { logistic { } positive_class: 'no' } data { prepare { auto {} } }"
                       "local { newton {} } stop { rounds: 9 } describe {}" + three, "Hessian"),
@@ -186,6 +191,79 @@ class ApprovalTest(unittest.TestCase):
                 self.assertIn(fact, self.decide(site, run))
         for run in names:
             self.finish(run)
+
+    def test_a_site_refuses_small_groups_and_stays(self):
+        self.write("site", "min_rows: 30")
+        self.serve()
+        self.client("north", site=None)
+        self.client("south")
+        rows = 'data { where: "age > %d" %s } cohort { min: 2 }'
+        train = "model { logistic {} }" + LOCAL + "stop { rounds: 2 }"
+        prepare = "prepare { auto {} }"
+        for name, text in {
+                "survey": train + rows % (66, prepare),
+                "plain": train.replace("{} }", "{} features: 1 }", 1)
+                + rows % (66, 'columns: "age"'),
+                "table": "describe {}" + rows % (66, ""),
+                "ring": train + f'data {{ where: "age > 66" {prepare} partition {{ parts: 2 }} }}'
+                + "gossip { topology { ring {} } }"}.items():
+            run = self.submit(name, text)
+            wait_until(lambda: re.search("south.*fewer than 30 rows", str(self.status(run))))
+            self.assertNotRegex(str(self.status(run)), "north.*fewer")
+            self.parley("stop", self.address, "--run", run)
+        # With noise, not even a filter that selects nobody is refused.
+        self.finish(self.submit("private", train + rows % (200, 'columns: "age"')
+                                + "privacy { dp { epsilon: 3 rows: 80 } }"))
+        self.finish(self.submit("wide", train + rows % (60, prepare)))
+
+    def test_a_peer_without_a_coordinator_refuses_small_groups(self):
+        self.write("ring", 'model { logistic {} features: 1 } gossip { topology { ring {} } }'
+                   'data { columns: "age" where: "age > 80" partition { parts: 2 } }'
+                   + LOCAL + "stop { rounds: 1 }")
+        self.write("peers", "".join(
+            f'peers {{ name: "{name}" address: "127.0.0.1:{reserve_port()}" }}' for name in "ab"))
+        done = subprocess.run(
+            [BIN / "parley-client", "--gossip", "ring", "--peers", "peers", "--name", "a", "--dir",
+             "out", "--data", "csv:north.csv,target=sick"],
+            cwd=self.folder, text=True, capture_output=True, timeout=PATIENCE, check=False)
+        self.assertIn("fewer than 10 rows", done.stderr)
+
+    def test_a_site_holds_a_run_with_similar_rows(self):
+        self.write("north.csv", "id,age,height,sick\n" + "".join(
+            f"{i},{30 + i * 7 % 40},{150 + i * 11 % 37},{int(i % 3 == 0)}\n" for i in range(80)))
+        self.write("site", 'similar_rows: HOLD dataset { name: "cohort" data: "csv:north.csv" }')
+        self.serve()
+        north = self.client("north", own_data=False)
+        text = """model { logistic {} } local { newton { weights: "w" } } cohort { min: 1 }
+            data { dataset: "cohort" formula: "sick ~ ns(age, 2)" where: "id < %d"
+                   derive { name: "w" expression: "height / 170" } } stop { rounds: 20 }"""
+        self.finish(self.submit("first", text % 50))
+        north.kill()
+        north.wait()
+        self.client("north", own_data=False)
+        second = self.submit("second", text % 53)
+        self.await_detail(second, "waiting for approval (north)")
+        shown = self.decide("north", second)
+        for fact in ("Data set cohort", "Filter id < 53", "Formula sick ~ ns(age, 2)",
+                     "Outcome sick", "Derived w = height / 170", "Weights w",
+                     "These read height, id, sick, age", "by 3 rows"):
+            self.assertIn(fact, shown)
+        self.finish(second)
+        listed = json.loads(self.parley("approve", "--state", "north", "--similar", "--json"))
+        self.assertEqual((listed["run"], listed["dataset"]), (second, "cohort"))
+        self.assertRegex(self.parley("approve", "--state", "north", "--similar"), "first.* 3 rows")
+        self.assertIn("by 3 rows", (self.folder / "north.log").read_text())
+        for path in (self.folder / "runs").rglob("*"):
+            self.assertFalse(path.is_file() and b"by 3 rows" in path.read_bytes(), path)
+
+    def test_the_page_shows_what_a_strategy_sends(self):
+        self.serve()
+        self.client("north")
+        for strategy, fact in (("scaffold {}", "control variate"), ("fed_nova {}", "local steps"),
+                               ("q_fed_avg { q: 1 }", "before the first step")):
+            run = self.submit(strategy.split()[0], SURVEYED + LOCAL + "cohort { min: 1 }"
+                              f"stop {{ rounds: 1 }} aggregation {{ {strategy} }}")
+            self.assertIn(fact, self.decide("north", run))
 
     def test_a_run_waits_for_the_held_run_that_it_starts_from(self):
         self.serve()
@@ -244,13 +322,14 @@ class ApprovalTest(unittest.TestCase):
         self.finish(run)
 
     def test_the_coordinators_text_is_inert(self):
-        self.serve(r'model { logistic {} } data { columns: "a\033[2J\nPrivacy on" }' + LOCAL +
+        self.serve(r'model { logistic {} } data { columns: "a\033[2J\nPrivacy on" ' +
+                   r'where: "age > 1 |\nPrivacy == 1" }' + LOCAL +
                    "cohort { min: 1 } stop { rounds: 1 }")
         self.client("north")
         wait_until(lambda: self.requests("north"))
         shown = self.parley("approve", "--state", "north", "trial", "--settings")
         self.assertIn("Privacy on", shown)
-        self.assertNotRegex(shown, "\033|\nPrivacy on")
+        self.assertNotRegex(shown, "\033|\nPrivacy")
         self.assertTrue(self.requests("north"))
 
     def test_the_coordinator_shows_when_a_site_returns(self):

@@ -60,7 +60,7 @@ def each(pattern: str, *values: str, **traits: bool | None) -> list[Feature]:
 # A run has at most one feature of each group. They are applied in this order.
 GROUPS = {
     "steps": each("local.?", "gd={steps: 4}", "sgd={batch_size: 64 steps: 1}")
-    + [Feature("local={newton {}}")],
+    + each("local={newton {?}}", "", "robust: true term_tests: true", "by_site: true"),
     "optimizer": each("local.momentum=0.5?", "", ";local.keep_optimizer_state=true")
     + each("local.adam_w={};local.step_size.initial=0.01?", "", ";local.keep_optimizer_state=true"),
     "proximal": [Feature("local.proximal=0.1")],

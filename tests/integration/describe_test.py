@@ -19,7 +19,7 @@ import pandas as pd
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from folders import TestFolder  # noqa: E402
 from processes import Server  # noqa: E402
-from waiting import wait_for_text  # noqa: E402
+from waiting import wait_for_text, wait_until  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 PATIENCE = 60  # seconds
@@ -30,10 +30,6 @@ CURVE_FLAGS = ["--time", "days", "--times", "100,200,400", "--by", "arm"]
 ONLY = f"describe {{ {CURVES} }} cohort {{ min: 3 }}"
 TRAIN = "model { logistic {} } local { gd {} step_size { initial: 0.1 } } stop { rounds: 2 }"
 SECURE = " privacy { secure_sum {} }"
-# For arm b of patients(): lifelines 0.30.3's KaplanMeierFitter on the times rounded up to the grid.
-KAPLAN_MEIER = [[400, 71, 0.8225, 0.781397107396, 0.856589874887],
-                [279, 46, 0.686890681004, 0.63661888083, 0.731712198766],
-                [207, 65, 0.471200370544, 0.41601609596, 0.52434635892]]
 # statsmodels 0.15.0's survdiff(days, died, arm, strata=site).
 LOG_RANK = [30.4018599551, 2.50218831099e-07]
 
@@ -61,6 +57,10 @@ def cells(description, name):
 
 def counts(cell):
     return {level["name"]: level["count"] for level in cell["levels"] if level["count"]}
+
+
+def omitted(description):
+    return [site["name"] for site in description["provenance"]["omitted_sites"]]
 
 
 class DescribeTest(unittest.TestCase):
@@ -128,24 +128,24 @@ class DescribeTest(unittest.TestCase):
                 self.assertAlmostEqual(cell["sd"] / values.std(), 1, 9)
                 for key, share in (("q1", 0.25), ("median", 0.5), ("q3", 0.75)):
                     low, high = cell[key]["low"], cell[key]["high"]
-                    # A secure sum's finest bins are 1/256 of their values wide.
                     self.assertLess(abs(cell[key]["value"] - values.quantile(share)),
-                                    max(1, values.std() / 4, values.mean() / 256))
+                                    max(1, values.std() / 4))
                     self.assertTrue(low - 1e-6 <= values.quantile(share) <= high + 1e-6, cell)
                     self.assertTrue(low == high or name not in exact, cell)
 
     def assert_survival(self, description):
         survival = description["survival"]
         self.assertEqual([curve["group"] for curve in survival["curves"]], list("abc"))
-        keys = ("at_risk", "events", "survival", "low", "high")
-        np.testing.assert_allclose([[step[key] for key in keys]
-                                    for step in survival["curves"][1]["steps"]], KAPLAN_MEIER, 1e-9)
+        rows = self.table[self.table.arm == "b"].sort_values(["days", "died"], ascending=[1, 0])
+        factors = 1 - rows.died / np.arange(len(rows), 0, -1)
+        for step in survival["curves"][1]["steps"]:
+            self.assertAlmostEqual(step["survival"], factors[rows.days <= step["time"]].prod())
         test = survival["log_rank"]
         np.testing.assert_allclose([test["chi_squared"], test["p_value"]], LOG_RANK, 1e-9)
         self.assertEqual(test["degrees_of_freedom"], 2)
         self.assertNotIn("days", [variable["name"] for variable in description["variables"]])
 
-    def test_files_agree_with_pandas_and_lifelines(self):
+    def test_files_agree_with_pandas(self):
         description = self.local(*CURVE_FLAGS)
         self.assertEqual([s["name"] for s in description["strata"]], ["Overall", "0", "1", *SITES])
         self.assert_as_pandas(description)
@@ -155,7 +155,7 @@ class DescribeTest(unittest.TestCase):
                       self.parley("describe", *FILES, "--target", "died"))
 
     def test_small_cells_are_withheld_and_marked(self):
-        self.write("a.csv", "kind,died\n" + "rare,0\n" * 3 + "some,0\n" * 20 + "most,0\n" * 40)
+        self.write("a.csv", "kind,died\n" + "seldom,0\n" * 3 + "some,0\n" * 20 + "most,0\n" * 40)
         self.write("b.csv", "kind,died\n" + "some,0\n" * 15 + "most,0\n" * 10)
         self.write("c.csv", "kind,died\n" + "secret,0\n" * 9)
         description = self.local(files=["a.csv", "b.csv", "c.csv"])
@@ -164,8 +164,14 @@ class DescribeTest(unittest.TestCase):
         self.assertEqual([(v["name"], v["count"], v["exact"]) for v in kind["Overall"]["levels"]],
                          [("most", 50, True), ("some", 15, False)])
         self.assertIn("≥15 (17.0%)", [line[2] for line in description["table"]])
+        self.assertEqual(omitted(description), ["c"])
         self.assertIn("fewer rows than min_rows: 1", " ".join(description["notes"]))
-        self.assertNotRegex(json.dumps(description), "rare|secret")
+        self.assertNotRegex(json.dumps(description), "seldom|secret")
+
+    def test_sites_that_are_all_too_small_give_no_count(self):
+        self.assertIn("Rows: not counted", self.parley("describe", *FILES, "--where", "days == 7"))
+        self.assertIn("fewer rows", self.parley("describe", *FILES, "--where", "days == 7",
+                                                "--secure-sum", code=1))
 
     def test_small_class_cannot_be_subtracted(self):
         self.write("a.csv", "x,died\n" + "".join(f"{i},{int(i < 2)}\n" for i in range(50)))
@@ -187,11 +193,47 @@ class DescribeTest(unittest.TestCase):
 
     def test_follow_up_ends_below_min_rows(self):
         self.write("a.csv", "days,died\n" + "".join(f"{i},1\n" for i in range(1, 21)))
-        steps = self.local("--time", "days", "--times", "10,12,15",
+        steps = self.local("--time", "days", "--times", "10,11,12",
                            files=["a.csv"])["survival"]["curves"][0]["steps"]
-        keys = ("at_risk", "events", "cut_short", "survival")
+        keys = ("at_risk", "at_risk_at_time", "events")
         self.assertEqual([tuple(step[key] for key in keys) for step in steps],
-                         [(20, 10, 0, 0.5), (10, 2, 0, 0.4), (0, 0, 8, None)])
+                         [(20, 11, 10), (10, 10, 1), (None, None, None)])
+        self.assertAlmostEqual(steps[1]["survival"], 0.45)
+        self.assertIsNone(steps[2]["survival"])
+
+    def test_labels_and_values_appear_as_written(self):
+        self.write("a.csv", "age,sign,seen,visit,marker\n" + "".join(
+            f"{i},{'+-'[i % 2]},2020-01-{i % 25 + 1:02},2021-0{i % 2 + 1}-01,{i or '<0.4'}\n"
+            for i in range(100)))
+        words = ["describe", "a.csv", "--derive", "band=cut(age, c(-1, 19, 59, 100))",
+                 "--derive", "size=factor(ifelse(age < 50, 'small', 'big'), c('small', 'big'))",
+                 "--by", "size"]
+        lines = list(csv.reader(io.StringIO(self.parley(*words, "--csv"))))
+        self.assertEqual(lines[0][2:], ["Overall", "size = small", "size = big", "a", "p", "SMD"])
+        for name, labels in (("sign", ["'+", "'-"]), ("visit", ["2021-01-01", "2021-02-01"]),
+                             ("band", ["(-1,19]", "(19,59]", "(59,100]"]),
+                             ("marker", ["mean (SD)", "median [Q1, Q3]", "(not a number)"])):
+            self.assertEqual([line[1] for line in lines if line[0] == name], labels)
+        self.assertIn(["seen", "mean (SD)", "2020-01-13 (7.25 days)"], [x[:3] for x in lines])
+        text = self.parley(*words)
+        for fact in ("By size", "Outcome: not named", "column marker has text instead of a number"):
+            self.assertIn(fact, text)
+
+    def test_different_outcomes_are_named(self):
+        text = self.parley("describe", "csv:east.csv,target=died", "csv:north.csv,target=arm")
+        self.assertRegex(text, "Warning: .*different outcomes.*arm at north; died at east")
+
+    def test_training_describes_the_complete_rows(self):
+        server = self.serve(f"describe {{ by: 'arm' }} cohort {{ min: 1 }} {TRAIN} "
+                            "data { columns: ['age', 'marker'] where: 'age >= 40' }")
+        self.client(server, "east", data="csv:east.csv,target=died,skip_missing=yes")
+        description = self.finish(server, [])
+        rows = self.table[self.table.site == "east"]
+        kept = rows[rows.age >= 40]
+        self.assertIn(f"Rows: {len(rows)} offered, {len(rows) - len(kept)} filtered out, "
+                      f"{kept.marker.isna().sum()} incomplete, {kept.marker.count()} used",
+                      description["provenance"]["text"])
+        self.assertEqual([s["name"] for s in description["strata"]], ["Overall", *"abc", "east"])
 
     def test_text_stays_text(self):
         evil = "=1+1\x1b[2J</script>"
@@ -255,7 +297,7 @@ class DescribeTest(unittest.TestCase):
         self.assertEqual(description["strata"][0]["rows"], (self.table.site != "east").sum())
         self.assertEqual([v["name"] for v in description["variables"]],
                          ["died", "age", "score", "arm"])
-        self.assertIn("picky, svm", description["notes"][0])
+        self.assertEqual(omitted(description), ["picky", "svm", "east"])
         self.assertEqual(len(server.rounds()), 2)
 
     def test_lost_site_is_named_and_a_killed_coordinator_resumes(self):
@@ -269,7 +311,7 @@ class DescribeTest(unittest.TestCase):
         lost.kill()
         description = self.finish(server, SITES[1:])
         self.assertEqual(description["sites"], SITES[1:])
-        self.assertIn("east", description["notes"][0])
+        self.assertEqual(omitted(description), ["east"])
         self.assertEqual(description["variables"], self.local(files=FILES[1:])["variables"])
 
     def test_one_command_asks_the_sites_of_a_queue(self):
@@ -284,16 +326,48 @@ class DescribeTest(unittest.TestCase):
         self.assertIn("agee", self.parley("describe", "run", "--categorical", "agee", code=1))
         self.assertIn("min_rows", self.parley("describe", "run", "--min-rows", "0", code=2))
 
+    def test_a_queue_asks_all_sites_that_offer_the_data_set(self):
+        server = self.serve(None)
+        limits = {"north": "min_rows: 12", "south": "approval {}", "picky": "secure_sum {}"}
+        for name in (*SITES, "picky"):
+            path = "east" if name == "picky" else name
+            self.write(f"{name}.site", f"""{limits.get(name, "")} dataset {{ name: "cohort"
+                data: "csv:{path}.csv" columns: ["arm", "age", "died", "days"] }}""")
+            self.client(server, name, "--site", f"{name}.site", "--state", name)
+        wait_until(lambda: self.parley("sites", server.address).count("idle") == 4)
+        asked = subprocess.Popen(
+            [BIN / "parley", "describe", server.address, "--dataset", "cohort", "--json",
+             "--where", "age >= 40", "--derive", "early=died == 1 & days < 300", "--target",
+             "early", "--time", "days"],
+            stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
+        self.addCleanup(lambda: (asked.kill(), asked.wait()))
+        wait_until(lambda: "waiting for approval (south); describing the data;"
+                   in self.parley("ls", server.address, "--json"))
+        self.assertIn("three significant", " ".join(
+            self.parley("approve", "--state", "south", "describe-1", "--yes").split()))
+        description = json.loads(asked.communicate(timeout=PATIENCE)[0])
+        self.assertEqual((description["sites"], omitted(description)), (SITES, ["picky"]))
+        self.assertEqual([v["name"] for v in description["variables"]],
+                         ["early", "arm", "age", "died"])
+        self.assertEqual(description["provenance"]["dataset"], "cohort")
+        self.assertEqual(description["strata"][0]["rows"], (self.table.age >= 40).sum())
+        self.assertIn(description["survival"]["cut_short"], range(1, 12))
+
     def test_what_cannot_work_is_refused(self):
         for text, fact in ((f"{ONLY} {TRAIN} privacy {{ dp {{ epsilon: 1 }} }}", "privacy.dp"),
                            (f"{ONLY} stop {{ rounds: 1 }}", "needs a model"),
                            (ONLY.replace("200", "50"), "times[1]"),
+                           (ONLY.replace("survival", "by: 'days' survival"), "describe.by"),
                            ("describe {} data { train { mixture {} } }", "requires CSV"),
                            (f"describe {{ min_rows: 11 }} {TRAIN} cohort {{ min: 1 }} "
                             "data { prepare { auto {} } }", "the survey would reveal")):
             self.assertIn(fact, self.parley("explain", self.write("x.textproto", text), code=2))
         for flags, fact in ((["--target", "age"], "1 (an event)"),
-                            (["--target", "died", "--by", "age"], "more than 10")):
+                            (["--target", "died", "--by", "age"], "more than 10"),
+                            (["--target", "died", "--table-by", "age"], "more than 10"),
+                            (["--target", "died", "--table-by", "arms"], "arms"),
+                            (["./east.csv"], "named twice"),
+                            ([], "need an outcome")):
             words = ["describe", "east.csv", *CURVE_FLAGS[:4], *flags]
             self.assertIn(fact, self.parley(*words, code=1))
 

@@ -140,7 +140,8 @@ class SummaryTest(Base):
             self.assertIn(fact, text)
         self.assertNotIn("\x1b", text)
         table = csv.DictReader(io.StringIO(self.parley("summary", "run", "--csv")))
-        self.assertIn("'" + STRANGE, [row["name"] for row in table])
+        self.assertIn("'" + STRANGE.replace("\x1b", "\\u001b"),
+                      [row["name"] for row in table])
         summary = json.loads(self.parley("summary", "run/report.html", "--json"))
         self.assertIn(STRANGE, [term["name"] for term in summary["terms"]])
 

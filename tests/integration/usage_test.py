@@ -119,7 +119,8 @@ SAYS = [
     ("parley-client --server a:1 --data idx:images", 2,
      'parley-client: --data: invalid data source '
      "\"idx:images\": expected one of libsvm:PATH[,zero_based=yes|no], idx:IMAGES,LABELS, "
-     "csv:PATH,target=COLUMN[,ignore=COLUMN]...[,separator=comma|semicolon|tab|pipe]"
+     "csv:PATH[,target=COLUMN][,use=COLUMN]...[,ignore=COLUMN]..."
+     "[,separator=comma|semicolon|tab|pipe]"
      "[,decimal_comma=yes|no][,header=yes|no][,skip_missing=yes]"
      "[,dates=day_first|month_first][,rename=OLD=NEW]...[,replace=COLUMN:OLD=NEW]..."
      "[,scale=COLUMN:FACTOR]..., "

@@ -30,6 +30,7 @@ target_link_libraries(parley-run PRIVATE parley_cli_run)
 add_library(parley_cli STATIC
   admin_target.cc
   approve_command.cc
+  ask_sites.cc
   certs_command.cc
   certs_kit.cc
   certs_list.cc
@@ -47,6 +48,9 @@ add_library(parley_cli STATIC
   evaluate_command.cc
   explain_command.cc
   explain_link.cc
+  file_sites.cc
+  fit_command.cc
+  fit_output.cc
   logs_command.cc
   ls_command.cc
   model_command.cc
@@ -81,6 +85,7 @@ add_library(parley_cli STATIC
   starter_plan.cc
   starter_run.cc
   trial_fit.cc
+  question_flags.cc
   queued_sites.cc
   study_cross_site.cc
   summary_command.cc

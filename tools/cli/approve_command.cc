@@ -10,11 +10,13 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
 #include "absl/time/clock.h"
 #include "absl/time/time.h"
 #include "client/session/requested_files.h"
 #include "client/session/site.h"
 #include "client/state/approvals.h"
+#include "client/state/row_history.h"
 #include "common/base/flags.h"
 #include "common/base/json.h"
 #include "common/base/log.h"
@@ -22,6 +24,7 @@
 #include "common/base/status_macros.h"
 #include "common/base/visible_text.h"
 #include "common/config/run_text.h"
+#include "common/files/file_io.h"
 #include "tools/cli/command.h"
 #include "tools/cli/progress.h"
 #include "tools/cli/run_request_text.h"
@@ -39,17 +42,24 @@ struct ApproveFlags {
   std::string site;
   bool all = false;
   bool json = false;
+  bool similar = false;
   bool settings = false;
   bool yes = false;
   bool reject = false;
   bool withdraw = false;
 };
 
+bool HoldsRuns(const v1::Site& site) {
+  return site.has_approval() || site.similar_rows() == v1::Site::HOLD ||
+         std::ranges::any_of(site.dataset(), HoldsRuns,
+                             &v1::SiteDataset::limits);
+}
+
 // Errors are usage errors.
 absl::StatusOr<std::string> FolderOfApprovals(const ApproveFlags& flags) {
   if (!flags.site.empty()) {
     PARLEY_ASSIGN_OR_RETURN(const v1::Site site, LoadSite(flags.site));
-    if (!site.has_approval()) {
+    if (!HoldsRuns(site)) {
       return absl::InvalidArgumentError(absl::StrCat(
           flags.site, " does not set approval, so the client holds no runs"));
     }
@@ -84,6 +94,10 @@ absl::StatusOr<std::vector<FiledRequest>> ReadRequests(
   return requests;
 }
 
+std::string TimeOfRequest(absl::Time time) {
+  return absl::FormatTime("%Y-%m-%d %H:%M", time, absl::LocalTimeZone());
+}
+
 void ListRequests(const std::vector<FiledRequest>& requests, bool json) {
   std::vector<std::vector<std::string>> rows = {
       {"RUN", "STATUS", "SUBMITTER", "MODEL", "CLIENT", "RECEIVED", "ID"}};
@@ -105,13 +119,48 @@ void ListRequests(const std::vector<FiledRequest>& requests, bool json) {
     rows.push_back({Printable(request.config().name()), status,
                     submitter.empty() ? "-" : Printable(submitter, 64),
                     RequestedModel(request), Printable(request.client()),
-                    absl::FormatTime("%Y-%m-%d %H:%M", entry.received,
-                                     absl::LocalTimeZone()),
-                    entry.id});
+                    TimeOfRequest(entry.received), entry.id});
   }
   if (json) return;
   absl::PrintF("%s", requests.empty() ? "no run is waiting for approval\n"
                                       : FormatTable(rows));
+}
+
+absl::Status ListSimilarRuns(const ApproveFlags& flags) {
+  // A mistyped path must not look like a clean record.
+  const std::string& given = flags.state.empty() ? flags.site : flags.state;
+  if (access(given.c_str(), F_OK) != 0) return FileError("open", given);
+  const std::string path = RowHistoryPath(flags.state, flags.site);
+  PARLEY_ASSIGN_OR_RETURN(const v1::RowHistory history,
+                          RowHistory(path).Read());
+  std::vector<std::vector<std::string>> rows = {
+      {"RUN", "STATUS", "SUBMITTER", "DATA SET", "RECEIVED", "REASON"}};
+  const auto cell = [](const std::string& text) {
+    return text.empty() ? "-" : Printable(text, 64);
+  };
+  for (const v1::SimilarRun& run : history.similar()) {
+    const std::string status = run.refused() ? "refused" : "admitted";
+    const std::string reason = absl::StrJoin(run.differences(), " ");
+    if (flags.json) {
+      const Json line = Json::Object()
+                            .Set("run", run.run())
+                            .Set("status", status)
+                            .Set("submitted_by", run.submitted_by())
+                            .Set("dataset", run.dataset())
+                            .Set("received", run.time())
+                            .Set("reason", reason);
+      absl::PrintF("%s\n", line.ToString());
+    }
+    rows.push_back({Printable(run.run()), status, cell(run.submitted_by()),
+                    cell(run.dataset()),
+                    TimeOfRequest(absl::FromUnixSeconds(run.time())),
+                    VisibleText(reason)});
+  }
+  if (flags.json) return absl::OkStatus();
+  absl::PrintF("%s", history.similar().empty()
+                         ? path + " lists no run with similar rows\n"
+                         : FormatTable(rows));
+  return absl::OkStatus();
 }
 
 absl::Status DecideRequest(const ApprovalFolder& folder,
@@ -237,10 +286,10 @@ int ApproveCommand(int argc, const char* const* argv) {
   Flags flags(
       {"parley approve", "[RUN|ID]",
        "Lists the runs that a client on this machine holds because its --site\n"
-       "file sets `approval`. Given a run's name or a request's ID, shows the\n"
-       "submitter, the model, the columns and what would leave the site, and\n"
-       "asks for your approval if the input is a terminal. The client acts on\n"
-       "a decision within a second.\n",
+       "file sets `approval` or `similar_rows: HOLD`. Given a run's name or a\n"
+       "request's ID, shows the submitter, the model, the rows, the columns\n"
+       "and what would leave the site, and asks for your approval if the\n"
+       "input is a terminal. The client acts on a decision within a second.\n",
        "Examples:\n"
        "  $ parley approve --state /var/lib/parley\n"
        "  $ parley approve --state /var/lib/parley clinics-1\n"
@@ -254,6 +303,9 @@ int ApproveCommand(int argc, const char* const* argv) {
   flags.Add("site", &options.site, "FILE",
             "The client's --site file, if it sets approval.folder.");
   flags.Add("all", &options.all, "", "List decided requests too.");
+  flags.Add("similar", &options.similar, "",
+            "List the runs whose rows differed by only a few from\n"
+            "an earlier run's or from the whole data set.");
   flags.Add("json", &options.json, "", "List one JSON object per line.");
   flags.Add("settings", &options.settings, "",
             "Also show all of the run's settings.");
@@ -271,11 +323,17 @@ int ApproveCommand(int argc, const char* const* argv) {
       decisions > 1 ? "give only one of --yes, --reject and --withdraw"
       : name.empty() && (decisions > 0 || options.settings)
           ? "give the name of a run, or the ID of a request"
-      : !name.empty() && (options.all || options.json)
-          ? "--all and --json apply only to the list; omit the run"
+      : !name.empty() && (options.all || options.json || options.similar)
+          ? "--all, --json and --similar apply only to the list; omit the run"
+      : options.similar && options.state.empty() && options.site.empty()
+          ? "give the client's --state DIR, or its --site FILE if it has none"
           : nullptr;
   if (wrong != nullptr) {
     return flags.UsageError(absl::InvalidArgumentError(wrong));
+  }
+  if (options.similar) {
+    const absl::Status listed = ListSimilarRuns(options);
+    return listed.ok() ? kExitOk : Complain(listed);
   }
   const absl::StatusOr<std::string> folder = FolderOfApprovals(options);
   if (!folder.ok()) return flags.UsageError(folder.status());

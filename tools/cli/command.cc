@@ -25,6 +25,7 @@ constexpr Command kCommands[] = {
      DataCommand},
     {"describe", "Print Table 1 and survival curves of the sites' data.",
      DescribeCommand},
+    {"fit", "Fit a regression to the sites' data, from a formula.", FitCommand},
     {"submit", "Submit a run file to a coordinator's queue.", SubmitCommand},
     {"ls", "List the runs in a folder or on a coordinator.", LsCommand},
     {"sites", "List a coordinator's sites and their states.", SitesCommand},

@@ -31,6 +31,7 @@ int SimulateCommand(int argc, const char* const* argv);
 int ExplainCommand(int argc, const char* const* argv);
 int DataCommand(int argc, const char* const* argv);
 int DescribeCommand(int argc, const char* const* argv);
+int FitCommand(int argc, const char* const* argv);
 int SubmitCommand(int argc, const char* const* argv);
 int LsCommand(int argc, const char* const* argv);
 int WatchCommand(int argc, const char* const* argv);

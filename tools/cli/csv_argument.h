@@ -3,8 +3,10 @@
 #define PARLEY_TOOLS_CLI_CSV_ARGUMENT_H_
 
 #include <string>
+#include <vector>
 
 #include "absl/status/statusor.h"
+#include "absl/types/span.h"
 #include "common/data/csv.h"
 
 namespace parley {
@@ -15,7 +17,17 @@ namespace parley {
 absl::StatusOr<CsvOptions> ReadCsvArgument(const std::string& argument,
                                            const std::string& target);
 
-// Returns the --data value for `csv`, which must have a target.
+struct SiteFile {
+  std::string site;  // The file's stem or, if others have the same, its path.
+  CsvOptions csv;
+};
+
+// Reads arguments that each stand for one site, as above. Also returns
+// InvalidArgument if two of them name the same file.
+absl::StatusOr<std::vector<SiteFile>> ReadSiteFiles(
+    absl::Span<const std::string> arguments, const std::string& target);
+
+// Returns the --data value for `csv`.
 std::string CsvArgumentOf(const CsvOptions& csv);
 
 }  // namespace parley

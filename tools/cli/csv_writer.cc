@@ -1,10 +1,12 @@
 #include "tools/cli/csv_writer.h"
 
 #include <algorithm>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_replace.h"
+#include "common/base/visible_text.h"
 #include "common/data/csv_number.h"
 
 namespace parley {
@@ -47,20 +49,30 @@ void AddCell(const CsvStyle& style, double number, std::string* line,
 }
 
 std::string CsvOfRecords(const Json& records) {
+  std::vector<std::string> keys;
   std::string text;
   for (const Json& record : records.items()) {
-    std::string header, line;
     for (const auto& [key, value] : record.members()) {
-      AddCell({}, key, &header);
-      if (value.AsString() != nullptr || value.is_null()) {
-        AddCell({}, value.is_null() ? "" : *value.AsString(), &line);
+      if (std::ranges::count(keys, key) > 0) continue;
+      keys.push_back(key);
+      AddCell({}, VisibleText(key), &text);
+    }
+  }
+  for (const Json& record : records.items()) {
+    std::string line;
+    for (const std::string& key : keys) {
+      const Json* const value = record.Find(key);
+      if (value == nullptr || value->is_null()) {
+        AddCell({}, "", &line);
+      } else if (const std::string* const cell = value->AsString()) {
+        AddCell({}, VisibleText(*cell, "\n"), &line);
       } else {
-        absl::StrAppend(&line, line.empty() ? "" : ",", value.ToString());
+        absl::StrAppend(&line, line.empty() ? "" : ",", value->ToString());
       }
     }
-    absl::StrAppend(&text, text.empty() ? header + "\n" : "", line, "\n");
+    absl::StrAppend(&text, "\n", line);
   }
-  return text;
+  return text.empty() ? text : text + "\n";
 }
 
 }  // namespace parley

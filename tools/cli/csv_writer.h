@@ -20,8 +20,9 @@ void AddCell(const CsvStyle& style, absl::string_view text, std::string* line);
 void AddCell(const CsvStyle& style, double number, std::string* line,
              int significant_digits = 6);
 
-// Returns a header and a line for each of an array's flat objects, which must
-// have the same keys. Numbers keep all their digits, and null is an empty cell.
+// Returns a header and a line for each of an array's flat objects. Numbers
+// keep all their digits, a null or absent value is an empty cell, and control
+// characters are escaped.
 std::string CsvOfRecords(const Json& records);
 
 }  // namespace parley

@@ -184,7 +184,8 @@ absl::StatusOr<DataProfile> ProfileCsv(CsvOptions source) {
   const bool has_target = !source.target.empty();
   source.without_target = !has_target;
   profile.source = source;
-  source.skip_missing = true;  // rows without a target are no reason to stop
+  // Rows without a target are no reason to stop.
+  if (has_target) source.required = {source.target};
   if (profile.source.skip_missing) source.maker = NoFeatures();  // as a run
   Profiler profiler;
   PARLEY_ASSIGN_OR_RETURN(SourceTargets targets,

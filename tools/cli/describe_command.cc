@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
@@ -15,29 +16,34 @@
 #include "common/base/status_macros.h"
 #include "common/config/run_text.h"
 #include "common/report/description_file.h"
-#include "common/report/run_status.h"
 #include "common/setup/describe_data.h"
 #include "common/setup/load.h"
 #include "common/statistics/describer.h"
 #include "server/store/run_store.h"
 #include "tools/cli/admin_target.h"
+#include "tools/cli/ask_sites.h"
 #include "tools/cli/command.h"
+#include "tools/cli/csv_argument.h"
 #include "tools/cli/description_text.h"
-#include "tools/cli/progress.h"
+#include "tools/cli/question_flags.h"
 #include "tools/cli/run_files.h"
 
 namespace parley {
 namespace {
 
+constexpr char kArguments[] = "RUN | HOST:PORT | FILE...";
+
 // The flags that say what to describe, as opposed to how to print it.
 struct DescribeFlags {
   std::optional<int64_t> min_rows, clients;
   std::vector<std::string> columns, categorical, sets;
-  std::string time, times, by;
+  std::string target, time, times, by, table_by;
+  QuestionFlags question;
   bool secure_sum = false;
 
   bool any() const {
-    return min_rows || clients || secure_sum || !(time + times + by).empty() ||
+    return min_rows || clients || secure_sum || question.any() ||
+           !(target + time + times + by + table_by).empty() ||
            columns.size() + categorical.size() + sets.size() > 0;
   }
 };
@@ -51,18 +57,28 @@ absl::StatusOr<v1::RunConfig> DescribingRun(const DescribeFlags& flags) {
   for (const auto& name : flags.columns)
     config.mutable_data()->add_columns(name);
   if (flags.secure_sum) config.mutable_privacy()->mutable_secure_sum();
-  const int64_t clients = flags.clients.value_or(flags.secure_sum ? 3 : 1);
-  if (clients < 1 || clients > 1'000'000) {
-    return absl::InvalidArgumentError("--clients must be from 1 to 1000000");
+  if (flags.clients) {
+    if (*flags.clients < 1 || *flags.clients > 1'000'000) {
+      return absl::InvalidArgumentError("--clients must be from 1 to 1000000");
+    }
+    config.mutable_cohort()->set_min(static_cast<int32_t>(*flags.clients));
   }
-  config.mutable_cohort()->set_min(static_cast<int32_t>(clients));
-  if ((flags.time + flags.times + flags.by).empty()) return config;
-  if (flags.time.empty() || flags.times.empty()) {
-    return absl::InvalidArgumentError(
-        "survival curves need both --time COLUMN and --times T1,T2,...");
+  describe.set_by(flags.table_by);
+  if (flags.time.empty()) {
+    if (!flags.times.empty()) {
+      return absl::InvalidArgumentError("--times needs --time COLUMN");
+    }
+    if (flags.by.empty()) return config;
+    if (!flags.table_by.empty()) {
+      return absl::InvalidArgumentError(
+          "--by and --table-by together need --time COLUMN");
+    }
+    describe.set_by(flags.by);
+    return config;
   }
   describe.mutable_survival()->set_time(flags.time);
   describe.mutable_survival()->set_by(flags.by);
+  if (flags.times.empty()) return config;
   for (const absl::string_view text : absl::StrSplit(flags.times, ',')) {
     double time = 0;
     if (!absl::SimpleAtod(text, &time)) {
@@ -78,26 +94,11 @@ absl::StatusOr<v1::RunConfig> DescribingRun(const DescribeFlags& flags) {
 absl::StatusOr<Json> DescribeCsvFiles(const std::vector<std::string>& files,
                                       const std::string& target,
                                       const v1::RunConfig& config) {
-  std::map<std::string, int> uses;  // Of each name without folder and ending.
-  const auto path_of = [](absl::string_view file) {
-    if (absl::ConsumePrefix(&file, "csv:"))
-      file = file.substr(0, file.find(','));
-    return std::filesystem::path(std::string(file));
-  };
-  for (const std::string& file : files) ++uses[path_of(file).stem()];
+  PARLEY_ASSIGN_OR_RETURN(const auto sites, ReadSiteFiles(files, target));
   std::map<std::string, SiteTable> tables;
-  for (const std::string& file : files) {
-    const std::filesystem::path path = path_of(file);
-    const std::string site = uses[path.stem()] == 1 ? path.stem() : path;
-    if (tables.contains(site)) {
-      return absl::InvalidArgumentError(
-          absl::StrCat(path.string(), " is named twice"));
-    }
-    std::string spec = absl::StartsWith(file, "csv:") ? file : "csv:" + file;
-    if (!absl::StrContains(spec, ",target=")) {
-      absl::StrAppend(&spec, ",target=", target);
-    }
-    PARLEY_ASSIGN_OR_RETURN(tables[site], ReadOwnTable(spec, config));
+  for (const auto& [site, csv] : sites) {
+    PARLEY_ASSIGN_OR_RETURN(tables[site],
+                            ReadOwnTable(CsvArgumentOf(csv), config));
   }
   return DescribeTables(DescriptionOptionsOf(config), tables);
 }
@@ -109,32 +110,6 @@ absl::StatusOr<Json> FetchDescription(const std::string& target,
   PARLEY_ASSIGN_OR_RETURN(const std::string page,
                           FetchReportPage(target, security, run));
   return DescriptionInReport(page);
-}
-
-// Submits the run and waits for its end. Progress goes to standard error.
-absl::StatusOr<v1::RunStatus> SubmitDescription(
-    const std::string& target, const Security& security,
-    const v1::RunConfig& config, const std::vector<std::string>& sets) {
-  std::string run;
-  PARLEY_ASSIGN_OR_RETURN(const auto client, ConnectTo(target, security, &run));
-  v1::SubmitRequest request;
-  request.set_text(PrintRun(config));
-  request.set_path("/describe");
-  request.set_folder("/");
-  request.mutable_sets()->Assign(sets.begin(), sets.end());
-  PARLEY_ASSIGN_OR_RETURN(const v1::SubmitReply reply, client->Submit(request));
-  ProgressPrinter printer(stderr);
-  printer.Say(absl::StrCat("submitted run ", reply.run()));
-  v1::RunStatus last;
-  PARLEY_RETURN_IF_ERROR(client->Watch(reply.run(), [&](const auto& status) {
-    last = status;
-    printer.Update(status);
-    return !HasEnded(status.state());
-  }));
-  if (HasEnded(last.state())) return last;
-  return absl::UnavailableError(
-      "the coordinator disconnected before the run ended; check that it is "
-      "still running");
 }
 
 int PrintDescription(const absl::StatusOr<Json>& description, bool json,
@@ -155,20 +130,22 @@ int PrintDescription(const absl::StatusOr<Json>& description, bool json,
 
 int DescribeCommand(int argc, const char* const* argv) {
   DescribeFlags what;
-  std::string target, run;
+  std::string run;
   Security security;
   bool json = false, csv = false, curves = false;
   Flags flags(
-      {"parley describe", "RUN | HOST:PORT | FILE... --target COLUMN",
-       "Prints \"Table 1\" of the sites' CSV data, overall, by outcome and by\n"
-       "site: rows, missing values, means, quartiles and categories, without\n"
-       "the small cells. It can add Kaplan-Meier curves and a log-rank test.\n"
+      {"parley describe", kArguments,
+       "Prints \"Table 1\" of the sites' CSV data, overall, by group and by\n"
+       "site: rows, missing values, means, quartiles, categories and tests,\n"
+       "without the small cells. It can add Kaplan-Meier curves, median\n"
+       "survival and a log-rank test.\n"
        "RUN is the folder of a run whose run file has `describe`. Given the\n"
        "address or folder of a queue (parley-server --queue), it asks the\n"
        "connected sites. Given CSV files, it describes each as one site.\n",
        "Examples:\n"
        "  $ parley describe north.csv south.csv --target disease\n"
-       "  $ parley describe localhost:7070 --clients 4 --csv > table1.csv\n"
+       "  $ parley describe localhost:7070 --by sex --csv > table1.csv\n"
+       "  $ parley describe localhost:7070 --dataset icu --where \"age > 17\"\n"
        "  $ parley describe localhost:7070 --time days --times 365,730 --by "
        "arm\n"
        "  $ parley describe localhost:7070 --run describe-1\n"
@@ -189,9 +166,10 @@ int DescribeCommand(int argc, const char* const* argv) {
             "Print the description of this run of the coordinator,\n"
             "instead of asking the sites.");
   flags.Section("New descriptions");
-  flags.Add("target", &target, "COLUMN",
-            "The outcome in the CSV files. A file may also be given\n"
-            "as for parley-client: csv:FILE,target=y,ignore=id.");
+  flags.Add("target", &what.target, "COLUMN",
+            "The outcome. Default: each site's own, if it has one. A\n"
+            "file may be given as csv:FILE,target=y,ignore=id.");
+  what.question.AddTo(flags);
   flags.Add("column", &what.columns, "COLUMN",
             "Describe this column; may be repeated. Default: all.");
   flags.Add("categorical", &what.categorical, "COLUMN",
@@ -204,15 +182,20 @@ int DescribeCommand(int argc, const char* const* argv) {
             "Add survival curves, with the times in this column. The\n"
             "target is 1 for an event and 0 for a censoring.");
   flags.Add("times", &what.times, "T1,T2,...",
-            "The times at which to estimate survival.");
+            "The times at which to print survival. Default: round\n"
+            "numbers up to the end of the curves.");
   flags.Add("by", &what.by, "COLUMN",
-            "Compare the survival of this column's groups.");
+            "Compare this column's groups: their survival with --time,\n"
+            "and otherwise in Table 1.");
+  flags.Add("table-by", &what.table_by, "COLUMN",
+            "Compare this column's groups in Table 1, also with\n"
+            "--time. Default: the outcome.");
   flags.Add("clients", &what.clients, "N",
-            "Wait for at least N sites. Default: 1, or 3 with\n"
-            "--secure-sum.");
+            "Wait for at least N sites. Default: all connected sites\n"
+            "that can take part.");
   flags.Add("secure-sum", &what.secure_sum, "",
-            "Let the coordinator see only the sites' sums. There is\n"
-            "then no table by site.");
+            "Let the coordinator see only the sites' sums, and apply\n"
+            "--min-rows to those. There is then no table by site.");
   flags.Add("set", &what.sets, "FIELD=VALUE",
             "Set a field of the run file; may be repeated.");
   flags.Section("TLS");
@@ -226,29 +209,39 @@ int DescribeCommand(int argc, const char* const* argv) {
   const auto print = [&](const absl::StatusOr<Json>& description) {
     return PrintDescription(description, json, csv, curves);
   };
-  const absl::StatusOr<v1::RunConfig> written = DescribingRun(what);
+  absl::StatusOr<v1::RunConfig> written = DescribingRun(what);
   if (!written.ok()) return flags.UsageError(written.status());
+  if (const absl::Status asked = what.question.Apply(flags, *written);
+      !asked.ok()) {
+    return flags.UsageError(asked);
+  }
 
   const std::vector<std::string>& arguments = flags.arguments();
-  const auto found = TargetArgument(
-      flags, security, "RUN | HOST:PORT | FILE... --target COLUMN");
+  const auto found = TargetArgument(flags, security, kArguments);
   if (!found.ok()) return flags.UsageError(found.status());
   const std::string& first = *found;
   std::error_code ignored;
-  if (!target.empty() || absl::StartsWith(first, "csv:")) {
-    if (arguments.empty()) return misuse("--target needs CSV files");
-    if (!run.empty() || what.clients) {
-      return misuse("--run and --clients need a coordinator, not CSV files");
-    }
-    v1::RunConfig local = *written;
-    local.mutable_cohort()->set_min(static_cast<int32_t>(arguments.size()));
-    const auto config = LoadRunText(PrintRun(local), "describe", what.sets);
-    if (!config.ok()) return Complain(config.status(), kExitUsage);
-    return print(DescribeCsvFiles(arguments, target, *config));
+  const bool files = arguments.size() > 1 || absl::StartsWith(first, "csv:") ||
+                     absl::EndsWithIgnoreCase(first, ".csv") ||
+                     std::filesystem::is_regular_file(first, ignored);
+  // With files, --target applies to those that have no target= of their own.
+  std::string own_target;
+  if (files && absl::c_none_of(written->data().derive(), [&](const auto& one) {
+        return one.name() == what.target;
+      })) {
+    own_target = what.target;
+  } else if (!what.target.empty()) {
+    written->mutable_data()->set_outcome(what.target);
   }
-  if (arguments.size() > 1 ||
-      std::filesystem::is_regular_file(first, ignored)) {
-    return misuse("CSV files need --target COLUMN");
+  if (files) {
+    if (!run.empty() || what.clients || !what.question.dataset.empty()) {
+      return misuse(
+          "--run, --clients and --dataset need a coordinator, not CSV files");
+    }
+    written->mutable_cohort()->set_min(static_cast<int32_t>(arguments.size()));
+    const auto config = LoadRunText(PrintRun(*written), "describe", what.sets);
+    if (!config.ok()) return Complain(config.status(), kExitUsage);
+    return print(DescribeCsvFiles(arguments, own_target, *config));
   }
   const std::string folder = run.empty() ? first : first + "/" + run;
   const bool here =
@@ -263,17 +256,9 @@ int DescribeCommand(int argc, const char* const* argv) {
     return print(here ? ReadDescription(folder)
                       : FetchDescription(first, security, run));
   }
-  const auto last = SubmitDescription(first, security, *written, what.sets);
-  if (!last.ok()) {
-    return Complain(last.status(), absl::IsInvalidArgument(last.status())
-                                       ? kExitUsage
-                                       : kExitFailed);
-  }
-  if (last->state() != v1::FINISHED) {
-    return Complain(absl::AbortedError(FormatEnd(*last)),
-                    last->state() == v1::STOPPED ? kExitStopped : kExitFailed);
-  }
-  return print(FetchDescription(first, security, last->run()));
+  const auto name = AskSites(first, security, *written, what.sets);
+  if (!name.ok()) return ComplainOfRun(name.status());
+  return print(FetchDescription(first, security, *name));
 }
 
 }  // namespace parley

@@ -33,9 +33,10 @@ std::vector<std::string> TextsInList(const Json& list) {
   return texts;
 }
 
-absl::StatusOr<TextTable> TextTableIn(const Json& object) {
+absl::StatusOr<TextTable> TextTableIn(const Json& object,
+                                      const char* key = "table") {
   TextTable table;
-  for (const Json& line : MemberOrNull(object, "table").items()) {
+  for (const Json& line : MemberOrNull(object, key).items()) {
     table.push_back(TextsInList(line));
   }
   if (table.empty() || absl::c_any_of(table, [&](const auto& line) {
@@ -62,6 +63,15 @@ std::string TableOneColumns(const TextTable& table,
   return AlignColumns(std::move(shown));
 }
 
+std::string LinesInMember(const Json& object, const char* key) {
+  return VisibleLines(TextsInList(MemberOrNull(object, key)));
+}
+
+// Parley 0.3 did not record it.
+std::string ProvenanceLinesIn(const Json& description) {
+  return LinesInMember(MemberOrNull(description, "provenance"), "text");
+}
+
 }  // namespace
 
 absl::StatusOr<std::string> DescriptionText(const Json& description) {
@@ -72,6 +82,11 @@ absl::StatusOr<std::string> DescriptionText(const Json& description) {
     const bool site = TextOrEmpty(MemberOrNull(strata[i], "kind")) == "site";
     (site ? by_site : by_outcome).push_back(i + 2);
   }
+  for (size_t i = std::max<size_t>(strata.size(), 1) + 2; i < table[0].size();
+       ++i) {
+    by_outcome.push_back(i);  // The tests.
+  }
+  const std::string by = TextOrEmpty(MemberOrNull(description, "by"));
   std::vector<std::string> sites =
       TextsInList(MemberOrNull(description, "sites"));
   const size_t count = sites.size();
@@ -79,21 +94,28 @@ absl::StatusOr<std::string> DescriptionText(const Json& description) {
     sites.resize(20);
     sites.emplace_back("...");
   }
-  std::string text =
-      absl::StrCat(count, count == 1 ? " site: " : " sites: ",
-                   VisibleText(absl::StrJoin(sites, ", ")), "\n\n");
+  std::string text = absl::StrCat(count, count == 1 ? " site: " : " sites: ",
+                                  VisibleText(absl::StrJoin(sites, ", ")), "\n",
+                                  ProvenanceLinesIn(description), "\n");
   if (by_outcome.size() > 1 || by_site.size() == 1) {
-    absl::StrAppend(&text, by_outcome.size() > 1 ? "By outcome\n" : "",
-                    TableOneColumns(table, by_outcome), "\n");
+    if (by_outcome.size() > 1) {
+      absl::StrAppend(&text, "By ", by.empty() ? "outcome" : VisibleText(by),
+                      "\n");
+    }
+    absl::StrAppend(&text, TableOneColumns(table, by_outcome), "\n");
   }
   if (by_site.size() > 1) {
     absl::StrAppend(&text, "By site\n", TableOneColumns(table, by_site), "\n");
   }
-  text += DescriptionNotes(description, false);
+  text += LinesInMember(description, "notes");
   if (const Json* const survival = description.Find("survival")) {
     PARLEY_ASSIGN_OR_RETURN(const TextTable curves, TextTableIn(*survival));
     absl::StrAppend(&text, "\nSurvival (Kaplan-Meier)\n", AlignColumns(curves),
-                    "\n", DescriptionNotes(description, true));
+                    "\n");
+    if (const auto medians = TextTableIn(*survival, "medians"); medians.ok()) {
+      absl::StrAppend(&text, AlignColumns(*medians), "\n");
+    }
+    text += LinesInMember(*survival, "notes");
   }
   return text;
 }
@@ -103,15 +125,16 @@ absl::StatusOr<std::string> DescriptionCsv(const Json& description,
   const Json* const part = curves ? description.Find("survival") : &description;
   if (part == nullptr) {
     return absl::InvalidArgumentError(
-        "the description has no survival curves; they need --time and --times, "
+        "the description has no survival curves; they need --time, "
         "or describe.survival in the run file");
   }
   PARLEY_ASSIGN_OR_RETURN(const TextTable table, TextTableIn(*part));
   std::string text;
   for (const auto& cells : table) {
     std::string line;
-    for (const std::string& cell : cells) {
-      AddCell({}, cell == "-" && !line.empty() ? "NA" : VisibleText(cell),
+    for (size_t i = 0; i < cells.size(); ++i) {
+      // The first two columns have labels, and a category may be named "-".
+      AddCell({}, i >= 2 && cells[i] == "-" ? "NA" : VisibleText(cells[i]),
               &line);
     }
     absl::StrAppend(&text, line, "\n");
@@ -122,11 +145,7 @@ absl::StatusOr<std::string> DescriptionCsv(const Json& description,
 std::string DescriptionNotes(const Json& description, bool curves) {
   const Json& part =
       curves ? MemberOrNull(description, "survival") : description;
-  std::string text;
-  for (const std::string& note : TextsInList(MemberOrNull(part, "notes"))) {
-    absl::StrAppend(&text, VisibleText(note), "\n");
-  }
-  return text;
+  return ProvenanceLinesIn(description) + LinesInMember(part, "notes");
 }
 
 }  // namespace parley

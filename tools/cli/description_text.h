@@ -11,7 +11,8 @@ namespace parley {
 
 // All of these return InvalidArgument if the description is damaged.
 
-// Returns Table 1 by outcome and by site, any survival table, and their notes.
+// Returns the provenance, Table 1 by group and by site, any survival tables,
+// and their notes.
 absl::StatusOr<std::string> DescriptionText(const Json& description);
 
 // Returns Table 1 with all of its columns or, with `curves`, the survival
@@ -19,7 +20,8 @@ absl::StatusOr<std::string> DescriptionText(const Json& description);
 absl::StatusOr<std::string> DescriptionCsv(const Json& description,
                                            bool curves);
 
-// Returns the notes that belong to that CSV text, one on each line.
+// Returns the provenance and the notes that belong to that CSV text, one on
+// each line.
 std::string DescriptionNotes(const Json& description, bool curves);
 
 }  // namespace parley

@@ -1,3 +1,5 @@
+#include <unistd.h>
+
 #include <cerrno>
 #include <cstdio>
 #include <optional>
@@ -5,6 +7,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/flags.h"
+#include "common/base/visible_text.h"
 #include "tools/cli/admin_target.h"
 #include "tools/cli/command.h"
 #include "tools/cli/ensemble_source.h"
@@ -14,7 +17,11 @@
 namespace parley {
 namespace {
 
-absl::Status PrintPredictions(absl::string_view text) {
+absl::Status PrintPredictions(absl::string_view rows) {
+  // A file gets the rows' values unchanged, but they must not act on a
+  // terminal.
+  const std::string text =
+      isatty(STDOUT_FILENO) == 1 ? VisibleText(rows, "\n") : std::string(rows);
   if (std::fwrite(text.data(), 1, text.size(), stdout) == text.size()) {
     return absl::OkStatus();
   }

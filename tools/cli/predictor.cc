@@ -10,12 +10,15 @@
 #include "absl/strings/str_cat.h"
 #include "client/gossip/exact_average.h"
 #include "common/base/log.h"
+#include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/config/model_options.h"
+#include "common/expressions/formula.h"
 #include "common/measures/pooled_predictions.h"
 #include "common/measures/uncertainty_measures.h"
 #include "common/setup/build.h"
 #include "common/setup/own_data.h"
+#include "common/statistics/fit_options.h"
 #include "common/survey/data_warnings.h"
 #include "tools/cli/batch_prediction.h"
 #include "tools/cli/csv_argument.h"
@@ -54,16 +57,28 @@ absl::StatusOr<std::string> WordOf(const DataToPredict& data,
         "--target does not apply to pictures, whose labels are the names of "
         "their subfolders");
   }
-  if (CheckOwnData(data.data).ok()) return data.data;
+  if (const auto form = ReadOwnDataForm(data.data);
+      form.ok() && !std::holds_alternative<CsvOptions>(*form)) {
+    return data.data;
+  }
+  const std::string& outcome = run.data().outcome();
+  if (!outcome.empty() && !data.target.empty() && data.target != outcome) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("--target is ", data.target,
+                     ", but the model's outcome is ", Printable(outcome),
+                     "; if the file has another name for it, write "
+                     "csv:FILE,rename=OLD=NEW"));
+  }
   const std::string& target =
       data.target.empty() ? run.data().test().csv().target() : data.target;
-  if (target.empty()) {
+  PARLEY_ASSIGN_OR_RETURN(
+      const CsvOptions csv,
+      ReadCsvArgument(data.data, outcome.empty() ? target : ""));
+  if (csv.target.empty() && outcome.empty()) {
     return absl::InvalidArgumentError(
         "--target COLUMN is required: the model does not record the name of "
         "its target column");
   }
-  PARLEY_ASSIGN_OR_RETURN(const CsvOptions csv,
-                          ReadCsvArgument(data.data, target));
   return CsvArgumentOf(csv);
 }
 
@@ -71,6 +86,7 @@ absl::StatusOr<std::string> WordOf(const DataToPredict& data,
 template <typename T>
 absl::StatusOr<PartData<T>> LoadLabelled(const std::string& word,
                                          const v1::RunConfig& run) {
+  PARLEY_RETURN_IF_ERROR(CheckEvaluable(run));
   PARLEY_ASSIGN_OR_RETURN(PartData<T> rows, LoadOwn<T>(word, run));
   for (const std::string& warning : ForeignValueWarnings(word, run)) {
     LogWarning(word, ": ", warning);
@@ -259,10 +275,32 @@ absl::Status PredictAs(absl::Span<const SourcedModel> members,
   return ReadUnlabelled<T>(run, data, take);
 }
 
+// Only the Poisson model has an input that can stand for a formula's offset.
+absl::Status TakeOffsetAsExposure(v1::RunConfig& run) {
+  const absl::StatusOr<Formula> formula = ParseFormula(run.data().formula());
+  if (!formula.ok() || formula->offsets.empty()) return absl::OkStatus();
+  if (!run.model().has_poisson()) {
+    return absl::InvalidArgumentError(
+        "cannot predict with a model whose formula has an offset, unless it is "
+        "a Poisson model");
+  }
+  Syntax exposure = MakeCall("exp", {SumOfOffsets(*formula)});
+  if (const std::string& own = run.model().poisson().exposure(); !own.empty()) {
+    exposure =
+        MakeCall("*", {exposure, {.kind = Syntax::Kind::kName, .text = own}});
+  }
+  v1::DerivedColumn& column = *run.mutable_data()->add_derive();
+  column.set_name(Deparse(exposure));
+  column.set_expression(column.name());
+  run.mutable_model()->mutable_poisson()->set_exposure(column.name());
+  return absl::OkStatus();
+}
+
 absl::Status PredictWith(absl::Span<const SourcedModel> members,
                          const PosteriorOptions& options,
                          const DataToPredict& data, Write write) {
-  PARLEY_ASSIGN_OR_RETURN(const v1::RunConfig run, ModelOf(members[0]));
+  PARLEY_ASSIGN_OR_RETURN(v1::RunConfig run, ModelOf(members[0]));
+  PARLEY_RETURN_IF_ERROR(TakeOffsetAsExposure(run));
   return members[0].parameters.spec.dtype() == DType::kFloat32
              ? PredictAs<float>(members, options, run, data, write)
              : PredictAs<double>(members, options, run, data, write);

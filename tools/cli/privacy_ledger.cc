@@ -1,6 +1,7 @@
 #include "tools/cli/privacy_ledger.h"
 
 #include <algorithm>
+#include <cstdio>
 #include <filesystem>
 #include <map>
 #include <optional>
@@ -15,6 +16,7 @@
 #include "absl/time/time.h"
 #include "client/privacy/dp_request.h"
 #include "client/session/abandoned_ledgers.h"
+#include "client/session/load_datasets.h"
 #include "client/session/site.h"
 #include "client/state/ledger.h"
 #include "common/base/flags.h"
@@ -30,6 +32,7 @@ struct Receipt {
   std::string path;
   v1::LedgerBudget budget;
   LedgerAccounts accounts;
+  std::string dataset = {};  // Empty for the ledger of a whole site.
 
   double Used() const { return accounts.UsedEpsilon(budget); }
   double Left() const { return std::max(budget.max_epsilon() - Used(), 0.0); }
@@ -100,8 +103,9 @@ Json ReceiptJson(const Receipt& receipt) {
                     .Set("reason", entry.refusal().reason()));
   }
   Json json = Json::Object();
-  json.Set("ledger", receipt.path)
-      .Set("max_epsilon", if_limited(budget.max_epsilon()))
+  json.Set("ledger", receipt.path);
+  if (!receipt.dataset.empty()) json.Set("dataset", receipt.dataset);
+  json.Set("max_epsilon", if_limited(budget.max_epsilon()))
       .Set("delta", budget.delta() > 0 ? Json(budget.delta()) : Json())
       .Set("unit", ReceiptUnit(false, budget.unit_column()))
       .Set("unit_column", budget.unit_column())
@@ -155,6 +159,9 @@ void PrintReceipt(const Receipt& receipt) {
       absl::StrFormat(" at delta %g for %s", budget.delta(),
                       ReceiptUnitText(false, budget.unit_column()));
   PrintReceiptLine("Ledger", Printable(receipt.path, 4096));
+  if (!receipt.dataset.empty()) {
+    PrintReceiptLine("Data set", Printable(receipt.dataset));
+  }
   if (budget.delta() == 0) return PrintReceiptLine("Used", "nothing");
   PrintReceiptLine(
       "Budget", limited ? absl::StrCat("epsilon ", budget.max_epsilon(), terms)
@@ -240,33 +247,22 @@ absl::StatusOr<std::vector<Receipt>> ReceiptsIn(const std::string& folder) {
     }
     by_path.emplace(path, std::move(receipt));
   }
-  if (by_path.empty()) {
-    return absl::NotFoundError(absl::StrCat(
-        "cannot find a privacy ledger in ", folder,
-        "; if the client's --site file has max_epsilon, use --site"));
-  }
   std::vector<Receipt> receipts;
   for (auto& [path, receipt] : by_path) receipts.push_back(std::move(receipt));
   return receipts;
 }
 
 // The site's file may have another budget than the ledger last recorded.
-absl::StatusOr<std::vector<Receipt>> ReceiptsOfSite(const std::string& path,
-                                                    const std::string& state) {
-  PARLEY_ASSIGN_OR_RETURN(const v1::Site site, LoadSite(path));
-  if (site.ledger().empty()) {
-    if (!state.empty()) return ReceiptsIn(state);
-    return absl::NotFoundError(absl::StrCat(
-        path,
-        " has neither max_epsilon nor ledger; use --state with the client's "
-        "state folder"));
-  }
+absl::StatusOr<std::vector<Receipt>> ReceiptsOf(
+    const v1::Site& site, const std::string& state,
+    std::vector<std::string> earlier) {
+  if (site.ledger().empty()) return ReceiptsIn(state);
   const std::set<std::string> clients = ClientsWithLedgers(state);
   Ledger::Options options =
       LedgerOptionsOf({.client = clients.empty() ? "" : *clients.begin(),
                        .site = site,
                        .state_folder = state});
-  options.earlier = FindAbandonedLedgers(path, site);
+  options.earlier = std::move(earlier);
   for (const std::string& client : clients) {
     const std::string own = absl::StrCat(state, "/", client, kLedgerSuffix);
     // The client's latest name is the one with a link.
@@ -279,11 +275,56 @@ absl::StatusOr<std::vector<Receipt>> ReceiptsOfSite(const std::string& path,
   return std::vector{std::move(receipt)};
 }
 
+// Returns the receipts of the site, and then those of its data sets.
+absl::StatusOr<std::vector<Receipt>> ReceiptsOfSite(const std::string& path,
+                                                    const std::string& state) {
+  v1::Site site;
+  if (!path.empty()) {
+    PARLEY_ASSIGN_OR_RETURN(site, LoadSite(path));
+  }
+  PARLEY_ASSIGN_OR_RETURN(
+      auto receipts, ReceiptsOf(site, state, FindAbandonedLedgers(path, site)));
+  const std::string folder =
+      state.empty() ? "" : absl::StrCat(state, "/", kDatasetsFolder, "/");
+  std::map<std::string, v1::Site> datasets;
+  std::error_code error;
+  for (std::filesystem::directory_iterator entry(folder, error), end;
+       !error && entry != end; entry.increment(error)) {
+    datasets[entry->path().filename()];
+  }
+  for (const v1::SiteDataset& dataset : site.dataset()) {
+    datasets[dataset.name()] = dataset.limits();
+  }
+  for (const auto& [name, limits] : datasets) {
+    PARLEY_ASSIGN_OR_RETURN(
+        auto own, ReceiptsOf(limits, state.empty() ? "" : folder + name, {}));
+    for (Receipt& receipt : own) {
+      receipt.dataset = name;
+      receipts.push_back(std::move(receipt));
+    }
+  }
+  if (receipts.empty()) {
+    return absl::NotFoundError(
+        state.empty()
+            ? absl::StrCat(path,
+                           " has neither max_epsilon nor ledger; use --state "
+                           "with the client's state folder")
+            : absl::StrCat(
+                  "cannot find a privacy ledger in ", state,
+                  "; if the client's --site file has max_epsilon, use --site"));
+  }
+  if (const std::string warning =
+          SeparateBudgetsWarning(site, /*has_other_data=*/false);
+      !warning.empty()) {
+    absl::FPrintF(stderr, "warning: %s\n", warning);
+  }
+  return receipts;
+}
+
 absl::StatusOr<std::vector<Receipt>> FindReceipts(const Flags& flags,
                                                   const std::string& site,
                                                   const std::string& state) {
-  if (!site.empty()) return ReceiptsOfSite(site, state);
-  if (!state.empty()) return ReceiptsIn(state);
+  if (!site.empty() || !state.empty()) return ReceiptsOfSite(site, state);
   PARLEY_ASSIGN_OR_RETURN(Receipt receipt, ReadReceipt(flags.arguments()[0]));
   return std::vector{std::move(receipt)};
 }
@@ -295,7 +336,8 @@ int PrivacyLedger(int argc, const char* const* argv) {
       {"parley privacy ledger", "[FILE]",
        "Prints a site's privacy ledger: its budget, what each run has used of\n"
        "it, and the runs that were refused. Name the ledger's FILE, or give\n"
-       "the client's --site, --state or both to include its earlier ledgers.\n"
+       "the client's --site, --state or both to include its earlier ledgers\n"
+       "and those of its data sets.\n"
        "The runs' shares of the budget add up, but their epsilons do not.\n",
        "Example:\n  $ parley privacy ledger --site site.textproto\n", 0, 1});
   std::string site, state;

@@ -1,5 +1,7 @@
 #include "tools/cli/run_request_text.h"
 
+#include <algorithm>
+#include <set>
 #include <variant>
 #include <vector>
 
@@ -13,6 +15,7 @@
 #include "common/config/complaints.h"
 #include "common/config/privacy_text.h"
 #include "common/config/run_queries.h"
+#include "common/expressions/syntax.h"
 #include "common/features/descriptors/feature.h"
 #include "common/setup/own_data_form.h"
 
@@ -75,9 +78,41 @@ std::string WorkOfRequest(const v1::RunRequest& request) {
                                             : "federated training");
 }
 
+// Adds what the analyst has written, and the file's columns that it reads.
+void AddQuestion(const v1::RunConfig& config, RequestPage& page) {
+  const v1::Data& data = config.data();
+  std::set<std::string> known;
+  std::vector<std::string> read;
+  const auto reads = [&](const std::string& column) {
+    if (known.insert(column).second) read.push_back(column);
+  };
+  const auto reads_all = [&](const std::string& expression) {
+    const absl::StatusOr<Syntax> syntax = ParseSyntax(expression);
+    if (syntax.ok()) std::ranges::for_each(ColumnsOf(*syntax), reads);
+  };
+  const auto add = [&](const char* label, const std::string& text, auto scan) {
+    if (text.empty()) return;
+    page.Add(label, text);
+    scan(text);
+  };
+  for (const v1::DerivedColumn& column : data.derive()) {
+    page.Add("Derived",
+             absl::StrCat(column.name(), " = ", column.expression()));
+    reads_all(column.expression());
+    known.insert(column.name());
+  }
+  add("Filter", data.where(), reads_all);
+  add("Formula", data.formula(), reads_all);
+  add("Outcome", data.outcome(), reads);
+  add("Weights", config.local().newton().weights(), reads);
+  add("Grouped by", config.describe().by(), reads);
+  if (!read.empty()) page.Add("These read", absl::StrJoin(read, ", "));
+}
+
 void AddRequestedData(const v1::RunRequest& request, RequestPage& page) {
   const v1::RunConfig& config = request.config();
   const v1::Data& data = config.data();
+  if (!data.dataset().empty()) page.Add("Data set", data.dataset());
   page.Add("Data", !request.data().empty() ? request.data()
                    : data.has_train()
                        ? absl::StrCat("a partition of ",
@@ -110,11 +145,21 @@ void AddRequestedData(const v1::RunRequest& request, RequestPage& page) {
                                    : columns.empty() ? "all"
                                                      : "all: ",
                                    absl::StrJoin(columns, ", ")));
-  if (csv != nullptr) page.Add("Target", csv->target);
-  std::vector<std::string> others = {
-      config.model().cox().time(),         config.model().poisson().exposure(),
-      config.describe().survival().time(), config.describe().survival().by(),
-      data.held_out_by_column(),           config.privacy().dp().unit_column()};
+  if (csv != nullptr && !csv->target.empty() && data.outcome().empty()) {
+    page.Add("Target", csv->target);
+  }
+  std::vector<std::string> others = {config.model().cox().time(),
+                                     config.model().poisson().exposure(),
+                                     config.describe().by(),
+                                     config.describe().survival().time(),
+                                     config.describe().survival().by(),
+                                     data.held_out_by_column(),
+                                     config.privacy().dp().unit_column()};
+  // A description of all columns includes the site's own target.
+  if (csv != nullptr && all && ClientsDescribe(config) &&
+      !data.outcome().empty() && csv->target != data.outcome()) {
+    others.push_back(csv->target);
+  }
   std::erase(others, "");
   if (!others.empty()) page.Add("Also reads", absl::StrJoin(others, ", "));
 }
@@ -130,6 +175,10 @@ const char* LabelOfTopic(features::Topic topic) {
       return "  Description";
     case kEachRound:
       return "  Each round";
+    case kAfterFit:
+      return "  After fit";
+    case kStrategy:
+      return "  Strategy";
     case kEvaluation:
       return "  Evaluation";
     case kPersonal:
@@ -158,6 +207,8 @@ std::string ExplainRequest(const v1::RunRequest& request) {
   page.Add("Model", ModelOfRequest(request));
   page.Add("Work", WorkOfRequest(request));
   AddRequestedData(request, page);
+  AddQuestion(config, page);
+  for (const std::string& hold : request.holds()) page.Add("Held", hold);
   page.Heading("What would leave this site:");
   for (const features::Paragraph& paragraph :
        features::WhatLeavesASite({.run = config,

@@ -1,3 +1,4 @@
+#include <algorithm>
 #include <cstdint>
 #include <cstdio>
 #include <map>
@@ -39,7 +40,9 @@ std::string RoundLine(const RoundReport& round, int64_t rounds) {
   const std::string mixing = FormatMixing(
       FindValue(round.metrics, kConsensusDistance),
       FindValue(round.metrics, kContraction), FindValue(round.metrics, kRho));
-  std::string line = absl::StrCat("round ", round.round, "/", rounds);
+  // The analyses that follow a fit may go beyond stop.rounds.
+  std::string line = absl::StrCat("round ", round.round, "/",
+                                  std::max<int64_t>(rounds, round.round));
   for (const std::string& part :
        {FormatQuality(quality.loss ? quality.loss : round.train_loss,
                       quality.accuracy, quality.measures),

@@ -1,12 +1,15 @@
 #include <algorithm>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
 #include "absl/strings/strip.h"
 #include "absl/time/time.h"
 #include "common/base/flags.h"
@@ -71,6 +74,26 @@ void PrintSites(const v1::ListSitesReply& reply) {
   absl::PrintF("%s", FormatTable(rows));
 }
 
+// Prints a row for each data set and each list of columns that sites offer.
+void PrintDatasets(const v1::ListSitesReply& reply) {
+  std::map<std::pair<std::string, std::string>, std::vector<std::string>> sites;
+  for (const v1::SiteStatus& site : reply.site()) {
+    for (const v1::OfferedDataset& dataset : site.datasets()) {
+      sites[{dataset.name(), absl::StrJoin(dataset.columns(), ", ")}].push_back(
+          site.name() + (site.connected() ? "" : " (" + site.state() + ")"));
+    }
+  }
+  if (sites.empty()) return;
+  std::vector<std::vector<std::string>> rows = {
+      {"DATA SET", "SITES", "COLUMNS"}};
+  for (const auto& [offer, names] : sites) {
+    rows.push_back({VisibleText(offer.first),
+                    Printable(absl::StrJoin(names, ", "), 100),
+                    offer.second.empty() ? "-" : VisibleText(offer.second)});
+  }
+  absl::PrintF("\n%s", FormatTable(rows));
+}
+
 int ForgetSites(AdminClient& client, const std::vector<std::string>& names) {
   int code = kExitOk;
   for (const std::string& name : names) {
@@ -92,8 +115,8 @@ int SitesCommand(int argc, const char* const* argv) {
   Flags flags(
       {"parley sites", "FOLDER|HOST:PORT",
        "Lists the sites that a running coordinator knows, whether or not a\n"
-       "run is active. Sites with problems come first. FOLDER is the\n"
-       "coordinator's --dir, on its own machine.\n",
+       "run is active, and the data sets that they offer. Sites with problems\n"
+       "come first. FOLDER is the coordinator's --dir, on its own machine.\n",
        "A site is active (in a run), idle, waiting for approval, outside\n"
        "hours, disconnected, lost (disconnected for 15 s, or silent for a\n"
        "run's lease), left (it announced its exit) or refused.\n"
@@ -134,6 +157,7 @@ int SitesCommand(int argc, const char* const* argv) {
     absl::PrintF("no site has connected to %s\n", *target);
   } else {
     PrintSites(*reply);
+    PrintDatasets(*reply);
   }
   return kExitOk;
 }

@@ -1,5 +1,4 @@
 #include <cstdio>
-#include <filesystem>
 #include <map>
 #include <memory>
 #include <optional>
@@ -26,24 +25,17 @@
 namespace parley {
 namespace {
 
-// Names each file by its stem or, if others have the same, by its path.
 absl::StatusOr<std::map<std::string, std::string>> DataOfSites(
-    absl::Span<const std::string> files, const std::string& target) {
-  std::multimap<std::string, CsvOptions> by_stem;
-  for (const std::string& file : files) {
-    PARLEY_ASSIGN_OR_RETURN(const CsvOptions csv,
-                            ReadCsvArgument(file, target));
-    if (csv.target.empty()) {
-      return absl::InvalidArgumentError("CSV files need --target COLUMN");
-    }
-    by_stem.emplace(std::filesystem::path(csv.path).stem().string(), csv);
-  }
+    absl::Span<const std::string> files, const std::string& target,
+    bool has_outcome) {
+  PARLEY_ASSIGN_OR_RETURN(const auto sites, ReadSiteFiles(files, target));
   std::map<std::string, std::string> data;
-  for (const auto& [stem, csv] : by_stem) {
-    const std::string& site = by_stem.count(stem) == 1 ? stem : csv.path;
-    if (!data.emplace(site, CsvArgumentOf(csv)).second) {
-      return absl::InvalidArgumentError(site + " is named twice");
+  for (const auto& [site, csv] : sites) {
+    if (csv.target.empty() && !has_outcome) {
+      return absl::InvalidArgumentError(
+          "CSV files need --target COLUMN, or data.outcome in the run file");
     }
+    data[site] = CsvArgumentOf(csv);
   }
   return data;
 }
@@ -150,11 +142,13 @@ int CrossSiteCommand(int argc, const char* const* argv) {
   const auto queue = TargetOrKit(to, security);
   if (!queue.ok()) return flags.UsageError(queue.status());
   to = *queue;
-  const auto data = DataOfSites(files, target);
-  if (!data.ok()) return flags.UsageError(data.status());
   const auto run =
       LoadCrossSiteRun(flags.arguments()[0], sets, files.size(), !to.empty());
   if (!run.ok()) return Complain(run.status(), kExitUsage);
+  const v1::Data& asked = run->written.data();
+  const auto data = DataOfSites(
+      files, target, !asked.outcome().empty() || !asked.formula().empty());
+  if (!data.ok()) return flags.UsageError(data.status());
   if (options.folder.empty()) {
     options.folder =
         absl::StrCat("studies/", run->config.name(), "-cross-site");

@@ -17,6 +17,7 @@
 #include "common/prepare/foreign_values.h"
 #include "common/setup/facts.h"
 #include "common/setup/own_data.h"
+#include "common/setup/question.h"
 #include "common/setup/sources.h"
 #include "tools/cli/csv_argument.h"
 
@@ -29,6 +30,11 @@ using TakeRows = absl::FunctionRef<absl::Status(const UnlabelledRows<T>&)>;
 template <typename T>
 absl::Status ReadUnlabelledCsv(const v1::RunConfig& run, CsvOptions csv,
                                bool alone, TakeRows<T> take) {
+  PARLEY_RETURN_IF_ERROR(ApplyQuestion(run, csv));
+  // Every row gets a prediction, whichever rows the model was trained on.
+  csv.where.reset();
+  csv.required.clear();
+  csv.auxiliary.clear();
   csv.without_target = true;
   csv.maker = MakerOf(run);
   // An expected count depends on the exposure, but a hazard ratio not on time.
@@ -45,7 +51,7 @@ absl::Status ReadUnlabelledCsv(const v1::RunConfig& run, CsvOptions csv,
   const CsvStyle style = {layout.separator, layout.decimal == Decimal::kComma};
   UnlabelledRows<T> some;
   some.style = style;
-  for (size_t i = 0; !alone && i < layout.names.size(); ++i) {
+  for (size_t i = 0; !alone && i < layout.file_columns; ++i) {
     std::string name = layout.names[i];
     for (const auto& [from, to] : csv.renamed) {
       if (name == to) name = from;
@@ -76,7 +82,6 @@ absl::Status ReadUnlabelledCsv(const v1::RunConfig& run, CsvOptions csv,
       }
       return hand_over();
     }
-    if (csv.skip_missing && rows.LacksFeature()) continue;
     for (size_t i = 0; i < layout.features.size(); ++i) {
       const absl::string_view field = rows.fields()[layout.features[i]];
       if (prepared) foreign.Add(i, field, layout.form());

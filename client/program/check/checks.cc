@@ -5,9 +5,12 @@
 #include <cstdlib>
 #include <filesystem>
 #include <variant>
+#include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "client/session/datasets.h"
+#include "client/session/load_datasets.h"
 #include "client/session/site.h"
 #include "client/state/identity.h"
 #include "client/state/ledger.h"
@@ -21,6 +24,8 @@
 
 namespace parley {
 namespace {
+
+constexpr char kDataCheck[] = "data";
 
 bool PathExists(const std::string& path) {
   std::error_code error;
@@ -37,66 +42,96 @@ void CheckSiteFile(const ClientSettings& settings, CheckReport& report) {
     return report.Fail(kCheck, site.status().message(),
                        "correct the file that --site names");
   }
-  if (const std::string& ledger = site->ledger(); !ledger.empty()) {
-    absl::Status usable = CheckOutputFile(ledger);
-    if (usable.ok() && PathExists(ledger)) {
-      usable = Ledger::Read(ledger).status();
-    }
-    if (!usable.ok()) {
-      return report.Fail(kCheck, usable.message(),
-                         "make the privacy ledger writable for this user, or "
-                         "restore it if it is damaged");
-    }
+  std::vector<const v1::Site*> all = {&settings.session.site};
+  for (const v1::SiteDataset& dataset : settings.session.site.dataset()) {
+    all.push_back(&dataset.limits());
   }
-  if (site->has_approval()) {
-    const absl::Status usable =
-        CheckOutputFolder(settings.session.site.approval().folder());
-    if (!usable.ok()) {
-      return report.Fail(
-          kCheck, usable.message(),
-          "make the folder for approvals writable for this user");
+  for (const v1::Site* limits : all) {
+    if (const std::string& ledger = limits->ledger(); !ledger.empty()) {
+      absl::Status usable = CheckOutputFile(ledger);
+      if (usable.ok() && PathExists(ledger)) {
+        usable = Ledger::Read(ledger).status();
+      }
+      if (!usable.ok()) {
+        return report.Fail(kCheck, usable.message(),
+                           "make the privacy ledger writable for this user, or "
+                           "restore it if it is damaged");
+      }
+    }
+    if (const std::string& folder = limits->approval().folder();
+        !folder.empty()) {
+      if (const absl::Status usable = CheckOutputFolder(folder); !usable.ok()) {
+        return report.Fail(
+            kCheck, usable.message(),
+            "make the folder for approvals writable for this user");
+      }
     }
   }
   report.Pass(kCheck, absl::StrCat(settings.site_file, " is valid"));
 }
 
-// Reads the data with the fewest demands that a run can make.
-absl::StatusOr<SourceTargets> LoadLeniently(DataSource source) {
-  if (auto* const csv = std::get_if<CsvOptions>(&source.kind)) {
-    csv->maker = NoFeatures();
-  }
-  return LoadTargets(source);
-}
-
-void CheckDataFiles(const ClientProgram& program,
-                    const ClientSettings& settings, CheckReport& report) {
-  constexpr char kCheck[] = "data";
-  if (settings.session.wants_part) {
-    return report.Skip(kCheck, "each run names the data, unless --data does");
-  }
-  if (!program.survey) {
-    return report.Skip(kCheck, "this program reads its data only for a run");
-  }
-  // The form was checked with the flags.
-  const DataSource source = {.kind = *ReadOwnDataForm(settings.own_data)};
-  const absl::StatusOr<SourceTargets> read = LoadLeniently(source);
+// `spec` has a valid form. `origin` is the setting that it comes from.
+void CheckRows(const std::string& spec, const std::string& origin,
+               CheckReport& report) {
+  DataSource source = {.kind = *ReadOwnDataForm(spec)};
+  auto* const csv = std::get_if<CsvOptions>(&source.kind);
+  if (csv != nullptr) csv->without_target = csv->target.empty();
+  // This makes the fewest demands that a run can make.
+  DataSource lenient = source;
+  if (csv != nullptr) std::get<CsvOptions>(lenient.kind).maker = NoFeatures();
+  const absl::StatusOr<SourceTargets> read = LoadTargets(lenient);
   if (!read.ok()) {
-    return report.Fail(kCheck, read.status().message(),
-                       "correct --data or the file; this user must be able to "
-                       "read it");
+    return report.Fail(
+        kDataCheck, read.status().message(),
+        absl::StrCat("correct ", origin,
+                     " or the file; this user must be able to read it"));
   }
   std::string finding = absl::StrCat(absl::StrJoin(PathsOf(source), ", "),
                                      " has ", read->values.size(), " rows");
   if (!read->doubts.empty()) {
     return report.Warn(
-        kCheck, absl::StrCat(finding, "; ", absl::StrJoin(read->doubts, "; ")),
-        "check the file, and the options of --data");
+        kDataCheck,
+        absl::StrCat(finding, "; ", absl::StrJoin(read->doubts, "; ")),
+        absl::StrCat("check the file, and the options of ", origin));
   }
-  if (std::holds_alternative<CsvOptions>(source.kind) &&
-      !LoadTargets(source).ok()) {
+  if (csv != nullptr && !LoadTargets(source).ok()) {
     finding += "; it has text or missing values, so runs need data.prepare";
   }
-  report.Pass(kCheck, finding);
+  report.Pass(kDataCheck, finding);
+}
+
+void CheckDatasetFiles(const ClientSettings& settings, CheckReport& report) {
+  v1::Site site = settings.session.site;
+  if (const absl::Status opened = OpenDatasets(settings.site_file, site);
+      !opened.ok()) {
+    return report.Fail(kDataCheck, opened.message(),
+                       "correct the data set or its file");
+  }
+  for (const v1::SiteDataset& dataset : site.dataset()) {
+    const std::string origin =
+        absl::StrCat("the data set \"", dataset.name(), "\"");
+    report.Pass(kDataCheck,
+                absl::StrCat(origin, " offers ",
+                             dataset.columns().empty()
+                                 ? "its whole file"
+                                 : absl::StrJoin(dataset.columns(), ", ")));
+    CheckRows(SpecOf(dataset), origin, report);
+  }
+  for (const std::string& warning : DatasetWarnings(settings)) {
+    report.Warn(kDataCheck, warning, "see \"Data sets\" in docs/site-admin.md");
+  }
+}
+
+void CheckDataFiles(const ClientProgram& program,
+                    const ClientSettings& settings, CheckReport& report) {
+  CheckDatasetFiles(settings, report);
+  if (settings.session.wants_part) {
+    report.Skip(kDataCheck, "each run names the data, unless --data does");
+  } else if (!program.survey) {
+    report.Skip(kDataCheck, "this program reads its data only for a run");
+  } else if (!settings.own_data.empty()) {
+    CheckRows(settings.own_data, "--data", report);
+  }
 }
 
 // Returns the name under which the client would register, or an empty string if

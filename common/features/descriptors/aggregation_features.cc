@@ -43,6 +43,20 @@ MinimumUpdates BulyanMinimum(const Aggregation& a) {
   return {4 * a.bulyan().faulty() + 3, "4·faulty + 3"};
 }
 
+std::string SentStepCount(const Request& request) {
+  return request.trains ? "The number of local steps in each round." : "";
+}
+
+std::string SentStartLoss(const Request& request) {
+  return request.trains ? "The loss before the first step of each round." : "";
+}
+
+std::string SentControlVariate(const Request& request) {
+  if (!request.trains) return "";
+  return "In each round, the change to this site's control variate, an "
+         "estimate of its gradient that is as large as the model.";
+}
+
 // Describes a strategy that concerns only the coordinator.
 StrategyDescriptor AtCoordinator(Combines combines, bool clients_alike,
                                  Robustness robustness = {}, Claims needs = {},
@@ -96,6 +110,7 @@ StrategyDescriptor DescribeStrategy(Aggregation::StrategyCase strategy) {
             "it needs each client's own number of steps, which would reveal "
             "its number of rows",
             "use fed_avg"}});
+      nova.sends = Disclosures{{Topic::kStrategy, SentStepCount}};
       nova.excludes = {{"local.step_size.over_steps",
                         "both divide an update by its number of steps"}};
       return nova;
@@ -114,7 +129,7 @@ StrategyDescriptor DescribeStrategy(Aggregation::StrategyCase strategy) {
                              "; training code of your own must list this "
                              "feature, and report its training loss before "
                              "the first step as the metric start_loss"},
-          .sends = kNone,
+          .sends = Disclosures{{Topic::kStrategy, SentStartLoss}},
           .keeps_state = kNone,
           .cost = kNone};
     case Aggregation::kScaffold: {
@@ -134,7 +149,7 @@ StrategyDescriptor DescribeStrategy(Aggregation::StrategyCase strategy) {
                               {kCurrentModel, kNeedsPreviousRound}},
               .removes = kNone,
               .capability = Capability{By::kTrainer},
-              .sends = kNone,
+              .sends = Disclosures{{Topic::kStrategy, SentControlVariate}},
               .keeps_state = Always,
               .cost = Cost{.payloads = 1}};
     }

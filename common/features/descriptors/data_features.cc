@@ -16,31 +16,24 @@ static_assert(ReviewedForProperties(31));
 
 std::string SurveyAnswer(const Request& request) {
   if (!request.surveys) return "";
-  return request.noised ? "The column names, and a noisy number of rows."
-                        : "The column names, the number of rows and, for a "
-                          "classifier, every distinct label.";
+  return request.noised
+             ? "The names of the columns and the outcome, and a noisy number "
+               "of rows."
+             : "The names of the columns and the outcome; the numbers of rows "
+               "that are offered, filtered out, incomplete, held out and used; "
+               "and, for a classifier, every distinct label.";
 }
 
 std::string ColumnStatistics(const Request& request) {
   if (!request.surveys || DescribesOnly(request.run)) return "";
   if (request.noised) return "A noisy histogram of each numeric column.";
   return absl::StrCat(
-      "For each column: how many values are missing; the sum, sum of squares, "
+      "For each column, including the outcome and any time or exposure: how "
+      "many values are missing; the sum, sum of squares, "
       "trimmed range and histogram of its numbers; and its frequent values, "
       "with their counts. Each of these but the first covers at least ",
       std::max(request.run.data().prepare().min_rows(), request.min_rows),
       " rows.");
-}
-
-std::string DataDescription(const Request& request) {
-  if (!request.surveys || !ClientsDescribe(request.run)) return "";
-  const v1::Describe& describe = request.run.describe();
-  return absl::StrCat(
-      "The column names, the numbers of rows and of missing values, and "
-      "category counts, means and quantiles that cover at least ",
-      std::max(describe.min_rows(), request.min_rows), " rows.",
-      describe.has_survival() ? " Events and censorings by time interval."
-                              : "");
 }
 
 std::string ModelUpdate(const Request& request) {
@@ -151,21 +144,6 @@ std::vector<Feature> DataFeatures() {
   static constexpr Claim kOpaqueRows = {
       kRowGradients, "Parley can do that only in its built-in models"};
   std::vector<Feature> table = {
-      {.setting = {"describe", [](Run r) { return r.has_describe(); }},
-       .needs = Claims{{kNoiselessReports, "its counts and means are exact"},
-                       {kCoordinator, "a coordinator pools the descriptions",
-                        "describe the data in a separate run"},
-                       {kBuiltinTrainer, "it reads the clients' CSV files",
-                        "describe them in a separate run"}},
-       .removes = kNone,
-       .capability =
-           Capability{.by = By::kProgram,
-                      .advice = ", with --data csv:FILE,target=COLUMN",
-                      .when = ClientsDescribe},
-       .sends = Disclosures{{Topic::kDescription, DataDescription}},
-       .keeps_state = kNone,
-       .cost = kNone},
-
       {.setting = {"model", [](Run r) { return !DescribesOnly(r); }},
        .needs = kNone,
        .removes = kNone,

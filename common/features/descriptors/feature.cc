@@ -10,8 +10,9 @@ const std::vector<Feature>& AllFeatures() {
   static const auto& all = *[] {
     auto* const features = new std::vector<Feature>;
     for (const auto table :
-         {PrivacyFeatures, GossipFeatures, LocalFeatures, AggregationFeatures,
-          WireFeatures, RoundFeatures, DataFeatures}) {
+         {PrivacyFeatures, GossipFeatures, LocalFeatures, FitFeatures,
+          AggregationFeatures, WireFeatures, RoundFeatures, DescribeFeatures,
+          DataFeatures, QuestionFeatures}) {
       for (Feature& feature : table()) features->push_back(std::move(feature));
     }
     return features;

@@ -94,6 +94,8 @@ enum class Topic {
   kStatistics,
   kDescription,
   kEachRound,
+  kAfterFit,
+  kStrategy,
   kEvaluation,
   kPersonal,
   kMetrics

@@ -17,10 +17,13 @@ using enum Property;
 std::vector<Feature> PrivacyFeatures();
 std::vector<Feature> GossipFeatures();
 std::vector<Feature> LocalFeatures();
+std::vector<Feature> FitFeatures();
 std::vector<Feature> AggregationFeatures();
 std::vector<Feature> WireFeatures();
 std::vector<Feature> RoundFeatures();
+std::vector<Feature> DescribeFeatures();
 std::vector<Feature> DataFeatures();
+std::vector<Feature> QuestionFeatures();
 
 // Returns the fields of a oneof of `Message`.
 template <typename Message>

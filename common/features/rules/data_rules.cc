@@ -135,7 +135,8 @@ class DataRules {
           "cannot be used when data.held_out and data.partition.feature_shift "
           "are both set: remove one of the three");
     }
-    if (!prepare.has_auto_() && prepare.column().empty()) {
+    if (!prepare.has_auto_() && prepare.column().empty() &&
+        data.formula().empty()) {
       complaints_.Missing(
           "data.prepare.column",
           "list at least one column, or set auto {} to prepare all columns");
@@ -225,7 +226,7 @@ class DataRules {
     for (int i = 0; i < text.categories_size(); ++i) {
       const std::string& category = text.categories(i);
       const std::string code = CodeText(category);
-      const bool missing = IsMissing(category);
+      const bool missing = IsMissing(category, KeepsNone(config_));
       if (missing || !known
                           .emplace(ValueOfCode(code) ? WithoutZeroFraction(code)
                                                      : category)
@@ -312,7 +313,9 @@ class DataRules {
 
   void CheckCsv(const std::string& path, const v1::Csv& csv) {
     complaints_.NotEmpty(path + ".path", csv.path());
-    complaints_.NotEmpty(path + ".target", csv.target());
+    if (config_.data().outcome().empty()) {
+      complaints_.NotEmpty(path + ".target", csv.target());
+    }
     for (int i = 0; i < csv.ignore_size(); ++i) {
       if (csv.ignore(i) != csv.target() || csv.target().empty()) continue;
       complaints_.Conflict(

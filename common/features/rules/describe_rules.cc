@@ -18,11 +18,7 @@ void CheckSurvivalCurves(const v1::SurvivalCurves& curves,
     complaints.Conflict("describe.survival.by",
                         "must differ from describe.survival.time");
   }
-  if (curves.times().empty()) {
-    complaints.Missing(times,
-                       "list the times at which to estimate survival, such as "
-                       "[365, 730, 1095]");
-  } else if (curves.times_size() > kMaxSurvivalTimes) {
+  if (curves.times_size() > kMaxSurvivalTimes) {
     complaints.Value(
         times, absl::StrCat("has ", curves.times_size(),
                             " entries: must have at most ", kMaxSurvivalTimes));
@@ -77,6 +73,13 @@ void CheckDescribeRules(const v1::RunConfig& config, Complaints& complaints) {
   for (int i = 0; i < describe.categorical_size(); ++i) {
     complaints.NotEmpty(absl::StrCat("describe.categorical[", i, "]"),
                         describe.categorical(i));
+  }
+  const std::string& time = describe.has_survival()
+                                ? describe.survival().time()
+                                : config.model().cox().time();
+  if (!describe.by().empty() && describe.by() == time) {
+    complaints.Conflict("describe.by",
+                        "must differ from the column with the times");
   }
   if (describe.has_survival()) {
     CheckSurvivalCurves(describe.survival(), complaints);

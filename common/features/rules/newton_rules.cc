@@ -1,12 +1,14 @@
 #include "common/features/rules/newton_rules.h"
 
 #include <string>
+#include <utility>
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "common/config/model_options.h"
 #include "common/config/run_queries.h"
 #include "common/statistics/derivatives.h"
+#include "common/statistics/fit_options.h"
 
 namespace parley {
 namespace {
@@ -18,8 +20,10 @@ class NewtonRules {
 
   void CheckAll() {
     CheckOutcomes();
+    CheckAuxiliaryColumns();
     if (!FitsExactly(config_)) return CheckWithoutNewton();
     CheckModel();
+    CheckAnalyses();
     if (config_.has_diagnostics()) {
       Refuse("diagnostics", "clients send no models to measure");
     }
@@ -37,8 +41,14 @@ class NewtonRules {
   void CheckOutcomes() {
     const std::string path =
         model_.has_cox() ? "model.cox.time" : "model.poisson.exposure";
-    if (model_.has_cox()) complaints_.NotEmpty(path, model_.cox().time());
-    const std::string& column = DurationColumnOf(model_);
+    if (model_.has_cox() && config_.data().formula().empty()) {
+      complaints_.NotEmpty(path, model_.cox().time());
+    }
+    CheckColumn(path, DurationColumnOf(model_));
+  }
+
+  // Checks a column that the likelihood reads besides the features.
+  void CheckColumn(const std::string& path, const std::string& column) {
     if (column.empty()) return;
     const v1::Data& data = config_.data();
     if ((data.has_train() && !data.train().has_csv()) ||
@@ -49,9 +59,54 @@ class NewtonRules {
     if (absl::c_linear_search(data.columns(), column) ||
         absl::c_any_of(data.prepare().column(), names_it)) {
       complaints_.Conflict(
-          path, absl::StrCat("is \"", column,
-                             "\", which is not a feature: remove it from "
-                             "data.columns and data.prepare.column"));
+          path, absl::StrCat("is \"", column, "\", which is not a feature: ",
+                             data.formula().empty()
+                                 ? "remove it from data.columns and "
+                                   "data.prepare.column"
+                                 : "remove it from the formula's terms, or "
+                                   "name a derived copy of it here"));
+    }
+  }
+
+  void CheckAuxiliaryColumns() {
+    const absl::Status evaluable = CheckEvaluable(config_);
+    if (evaluable.ok()) return;
+    const std::string& weights = config_.local().newton().weights();
+    // As in R, the weights may also be a variable of a formula.
+    if (config_.data().formula().empty()) {
+      CheckColumn("local.newton.weights", weights);
+    }
+    const auto refuse = [&](const char* path) {
+      complaints_.Conflict(
+          path, absl::StrCat("must not be set: ", evaluable.message()));
+    };
+    if (config_.evaluation().only()) {
+      refuse("evaluation.only");
+    } else if (config_.has_local() && !config_.local().has_newton()) {
+      complaints_.Conflict("data.formula",
+                           "has an offset, an entry time or strata, which "
+                           "require local { newton {} }");
+    } else if (config_.data().held_out() > 0) {
+      refuse("data.held_out");
+    } else if (config_.data().has_test()) {
+      refuse("data.test");
+    }
+  }
+
+  void CheckAnalyses() {
+    const v1::Newton& newton = config_.local().newton();
+    if (newton.hazards_test() != 0 && !model_.has_cox()) {
+      complaints_.Conflict("local.newton.hazards_test", "requires model.cox");
+    }
+    for (const auto& [name, set] :
+         {std::pair("robust", newton.robust()),
+          std::pair("by_site", newton.by_site()),
+          std::pair("term_tests", newton.term_tests()),
+          std::pair("hazards_test", newton.hazards_test() != 0)}) {
+      if (!set || newton.ridge() == 0) continue;
+      complaints_.Incompatible(absl::StrCat("local.newton.", name),
+                               "local.newton.ridge",
+                               "it is valid only without a penalty");
     }
   }
 
@@ -98,7 +153,7 @@ class NewtonRules {
       return !column.has_text() &&
              column.number().scale() != v1::PrepareNumber::NONE;
     };
-    if (!bias && !model_.has_cox() &&
+    if (!bias && !model_.has_cox() && config_.data().formula().empty() &&
         (prepare.has_auto_() || absl::c_any_of(prepare.column(), is_centred))) {
       complaints_.Conflict(
           absl::StrCat("model.", KindOf(model_), ".bias"),

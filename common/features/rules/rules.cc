@@ -18,11 +18,14 @@
 #include "common/features/rules/describe_rules.h"
 #include "common/features/rules/diagnostics_rules.h"
 #include "common/features/rules/fault_rules.h"
+#include "common/features/rules/formula_rules.h"
 #include "common/features/rules/local_rules.h"
 #include "common/features/rules/newton_rules.h"
+#include "common/features/rules/offered_datasets.h"
 #include "common/features/rules/personal_rules.h"
 #include "common/features/rules/privacy_rules.h"
 #include "common/features/rules/program_rules.h"
+#include "common/features/rules/question_rules.h"
 #include "common/features/rules/strategy_rules.h"
 #include "common/features/rules/wanted_clients.h"
 #include "common/features/run_gossip.h"
@@ -64,6 +67,7 @@ class Rules : private Complaints {
     const bool trains = !DescribesOnly(config_);
     if (trains) CheckModel();
     CheckDataRules(config_, *this);
+    CheckFormulaRules(config_, *this);
     CheckDescribeRules(config_, *this);
     if (trains) CheckLocalRules(config_, *this);
     CheckCombinations(config_, *this);
@@ -76,6 +80,8 @@ class Rules : private Complaints {
     CheckGossipRules(config_, *this);
     if (!config_.has_gossip()) CheckCohort();
     CheckWantedRules(config_, *this);
+    CheckDatasetRules(config_, *this);
+    CheckQuestionRules(config_, *this);
     CheckEvaluation();
     if (trains) CheckStop();
     CheckCheckpoints();

@@ -178,6 +178,14 @@ std::string WantedText(const v1::Cohort& cohort) {
   return text;
 }
 
+std::string DatasetText(const std::string& dataset) {
+  return dataset.empty() ? "" : " with the data set \"" + dataset + "\"";
+}
+
+std::string WantedText(const v1::RunConfig& config) {
+  return WantedText(config.cohort()) + DatasetText(config.data().dataset());
+}
+
 void CheckWantedRules(const v1::RunConfig& config, Complaints& complaints) {
   CheckNames(config, complaints);
   CheckLabels(config.cohort(), complaints);

@@ -34,6 +34,10 @@ absl::Status CheckWanted(
 // Returns a suffix for the word "clients", such as " named north-* or west-1,
 // labelled country=de", or an empty string if every client is accepted.
 std::string WantedText(const v1::Cohort& cohort);
+// Returns the suffix " with the data set "labs"", or "" for an empty name.
+std::string DatasetText(const std::string& dataset);
+// Returns both suffixes of a run.
+std::string WantedText(const v1::RunConfig& config);
 
 // Called by CheckRules (rules.h).
 void CheckWantedRules(const v1::RunConfig& config, Complaints& complaints);

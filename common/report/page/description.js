@@ -15,9 +15,12 @@ function textTable(lines, classOf = () => "") {
 
 const noteLines = (notes) => notes.map((textContent) => element("p", {className: "quiet", textContent}));
 
-// The overall column of Table 1, and those of one kind.
+// The overall column of Table 1, and those of one kind. The tests follow the last stratum.
 function tableOneCard(description, kind, title) {
   const columns = description.strata.flatMap((stratum, i) => i === 0 || stratum.kind === kind ? [i + 2] : []);
+  if (kind !== "site") {
+    for (let i = description.strata.length + 2; i < description.table[0].length; ++i) columns.push(i);
+  }
   const lines = [], classes = [];
   description.table.forEach((line, i) => {
     if (i === 2 || (i > 2 && line[0] !== description.table[i - 1][0])) {
@@ -31,40 +34,76 @@ function tableOneCard(description, kind, title) {
                  textTable(lines, (i) => classes[i]), ...noteLines(description.notes));
 }
 
+const AT_RISK_LINE = 17;  // pixels
+
+// A chart plugin that writes each curve's number at risk under the ticks.
+function atRiskPlugin(curves, colors) {
+  return {
+    id: "atRisk",
+    afterDraw({ctx, scales: {x}}) {
+      ctx.save();
+      ctx.font = `11px ${Chart.defaults.font.family}`;
+      ctx.textBaseline = "top";
+      ctx.textAlign = "left";
+      ctx.fillStyle = css("--quiet");
+      ctx.fillText("At risk", 0, x.bottom);
+      curves.forEach(({group, rows, steps, points}, i) => {
+        const y = x.bottom + (i + 1) * AT_RISK_LINE;
+        ctx.fillStyle = colors[i];
+        ctx.textAlign = "left";
+        ctx.fillText(shorten(group, 12), 0, y);
+        ctx.textAlign = "center";
+        for (const {value} of x.ticks) {
+          const step = steps.find(({time}) => time === value);
+          let count = rows ?? steps[0]?.at_risk;
+          // With Parley 0.3, there are no points, and only the rows that remain after each time are known.
+          if (step) count = points || step.at_risk === null ? step.at_risk_at_time : step.at_risk - step.events - step.censored;
+          ctx.fillText(count ?? "-", x.getPixelForValue(value), y);
+        }
+      });
+      ctx.restore();
+    },
+  };
+}
+
 // Adds the card to `into`, and returns its chart.
 function survivalChart(into, survival) {
   const title = "Kaplan-Meier survival" + (survival.by === "" ? "" : ` by ${survival.by}`);
   const {box, canvas, keys} = card(title);
-  const times = survival.curves[0]?.steps.map((step) => step.time) ?? [];
-  const datasets = survival.curves.flatMap(({group, steps}, i) => {
-    const color = css(`--c${i % 8}`), borderDash = i < 8 ? [] : [6, 4];
+  const {curves} = survival;
+  const times = curves[0]?.steps.map((step) => step.time) ?? [];
+  const colors = curves.map((_, i) => css(`--c${i % 8}`));
+  const datasets = curves.flatMap(({group, steps, points = steps}, i) => {
+    const color = colors[i], borderDash = i < 8 ? [] : [6, 4];
     keys.append(element("span", {}, dash(color, borderDash, 0), shorten(group, 40)));
+    const known = points.filter((point) => point.survival !== null);
     const line = (name, more) => ({
       label: group, stepped: "before", pointRadius: 0, borderColor: color, borderWidth: 0,
-      data: [{x: 0, y: 1}, ...steps.filter((step) => step[name] !== null)
-          .map((step) => ({x: step.time, y: step[name]}))], ...more});
-    return [line("survival", {borderWidth: 2, borderDash, pointRadius: times.length > 40 ? 0 : 2, backgroundColor: color}),
+      data: [{x: 0, y: 1}, ...known.map((point) => ({x: point.time, y: point[name]}))], ...more});
+    return [line("survival", {borderWidth: 2, borderDash}),
             line("low", {fill: "+1", backgroundColor: `rgba(${rgb(color).join()}, 0.14)`}), line("high")];
   });
-  const every = Math.ceil(times.length / 12);
-  const some = (list) => list.filter((_, i) => i % every === 0);
-  box.append(
-      textTable([[`At risk after ${survival.time}`, ...some([0, ...times]).map(String)],
-                 ...survival.curves.map(({group, steps}) => {
-                   const end = steps.at(-1);
-                   return [group, ...some([...steps.map((step) => step.at_risk),
-                                           end.at_risk - end.events - end.censored]).map(String)];
-                 })]),
-      ...noteLines([...survival.notes, "The bands are 95 % intervals."]),
-      element("details", {}, element("summary", {textContent: "All numbers"}), textTable(survival.table)));
+  const below = (curves.length + 1) * AT_RISK_LINE;
+  canvas.parentElement.style.height = `${320 + below}px`;
+  box.append(...survival.medians ? [textTable(survival.medians)] : [],
+             ...noteLines([...survival.notes, "The bands are 95 % intervals."]),
+             element("details", {}, element("summary", {textContent: "All numbers"}), textTable(survival.table)));
   into.append(box);
+  const x = scale({format: String, title: survival.time});
+  const until = survival.until ?? times.at(-1);
+  // Only ticks with room for a number at risk are kept.
+  const afterBuildTicks = (axis) => {
+    const least = 48 * until / Math.max(axis.chart.width - 130, 48);
+    axis.ticks = [{value: 0}];
+    for (const value of times) if (value - axis.ticks.at(-1).value >= least) axis.ticks.push({value});
+  };
   return new Chart(canvas, {
-    type: "line", data: {datasets},
+    type: "line", data: {datasets}, plugins: [atRiskPlugin(curves, colors)],
     options: {
       animation: false, maintainAspectRatio: false, parsing: false, events: [],
-      plugins: {legend: {display: false}},
-      scales: {x: {...scale({format: FORMATS.number, title: survival.time}), min: 0, max: times.at(-1)},
-               y: {...scale({format: FORMATS.percent, title: ""}), max: 1}},
+      plugins: {legend: {display: false}}, layout: {padding: {bottom: below, left: 56, right: 16}},
+      scales: {x: {...x, ticks: {...x.ticks, autoSkip: false}, afterBuildTicks, min: 0, max: until},
+               y: {...scale({format: FORMATS.percent, title: ""}), min: 0, max: 1}},
     },
   });
 }
@@ -74,8 +113,15 @@ function showDescription(description) {
   const box = byId("description");
   box.replaceChildren();
   if (!description) return [];
-  const kinds = ["outcome", "site"].filter((kind) => description.strata.some((one) => one.kind === kind));
+  if (description.provenance) {
+    const question = box.appendChild(provenanceCard(description.provenance));
+    question.firstChild.textContent = "What is described";
+    question.append(...description.provenance.text.filter((line) => line.startsWith("Warning: "))
+        .map((textContent) => element("p", {}, element("strong", {textContent}))));
+  }
+  const kinds = [...new Set(description.strata.slice(1).map((one) => one.kind))];
   if (kinds.length === 0) box.append(tableOneCard(description, "", "Table 1"));
-  box.append(...kinds.map((kind) => tableOneCard(description, kind, `Table 1, by ${kind}`)));
+  box.append(...kinds.map((kind) =>
+      tableOneCard(description, kind, `Table 1, by ${kind === "group" ? description.by : kind}`)));
   return description.survival ? [{chart: survivalChart(box, description.survival)}] : [];
 }

@@ -123,7 +123,9 @@ function show() {
 function showSiteList() {
   showListTitle();
   showCertificates([]);  // The table has those of the sites.
-  if (live.sites !== null) showAllSites(siteTable, live.sites);
+  if (live.sites === null) return;
+  showAllSites(siteTable, live.sites);
+  showDatasets(datasetTable, live.sites);
 }
 
 // Returns the number of lost sites.
@@ -201,6 +203,7 @@ function connect() {
 const notices = [element("p", {id: "connection"}), element("div", {id: "certificates"})];
 const siteSection = element("section", {id: "clients"});
 const siteTable = (ONE_RUN ? runSitesTable : allSitesTable)(siteSection);
+const datasetTable = ONE_RUN ? null : datasetsTable(siteSection);
 if (ONE_RUN) {
   byId("notes").before(...notices);
   byId("notes").after(siteSection);

@@ -32,7 +32,7 @@ function outcome(run, runs) {
   const accuracy = last(run.test_set_accuracy) ?? last(run.held_out_accuracy) ??
       last(run.peers_accuracy);
   return {
-    Rounds: `${run.rounds_run.toLocaleString("en")} / ${run.planned.toLocaleString("en")}`,
+    Rounds: `${run.rounds_run.toLocaleString("en")} / ${Math.max(run.planned, run.rounds_run).toLocaleString("en")}`,
     Accuracy: text(accuracy, FORMATS.percent) + noiseMargin(run, "accuracy", FORMATS.percent),
     Loss: text(loss, FORMATS.number) + noiseMargin(run, "loss", FORMATS.number),
     ...runs.some((one) => has(personalColumn(one, "accuracy")))
@@ -343,7 +343,7 @@ function draw(data) {
   }
   charts.push(...matrixSpecs(run).map((spec) => matrixChart(byId("run-charts"), spec)));
   charts.push(...showDescription(run.description));
-  showFit(run.fit);
+  showFit(run);
 }
 
 // Shows what has come to `data` since it was drawn. Charts stay where they are,

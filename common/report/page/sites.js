@@ -44,10 +44,10 @@ function problemOf(site, now) {
 // Fills `section` with a card that has counts, a filter and a scrolling table. Updates change cells
 // in place, so that the scroll position and selected text survive them.
 class SiteTable {
-  constructor(section, columns, empty) {
-    Object.assign(this, {columns, rows: [], most: MOST_ROWS});
+  constructor(section, columns, empty, heading = "Sites") {
+    Object.assign(this, {columns, noun: heading.toLowerCase(), rows: [], most: MOST_ROWS});
     this.counts = element("div", {className: "counts"});
-    this.filter = element("input", {type: "search", placeholder: "Filter", ariaLabel: "Filter the sites",
+    this.filter = element("input", {type: "search", placeholder: "Filter", ariaLabel: `Filter the ${this.noun}`,
                                     oninput: () => this.draw()});
     const table = element("table");
     table.createTHead().insertRow().append(...columns.map((name) => element("th", {textContent: name})));
@@ -61,7 +61,7 @@ class SiteTable {
     }});
     this.footer = element("p", {className: "quiet"}, this.shown, " ", this.all);
     this.card = element("article", {className: "card site-table", hidden: true},
-        element("header", {}, element("h2", {textContent: "Sites"}), this.counts, this.filter),
+        element("header", {}, element("h2", {textContent: heading}), this.counts, this.filter),
         this.box, this.empty, this.footer);
     section.append(this.card);
   }
@@ -95,7 +95,7 @@ class SiteTable {
     this.footer.hidden = drawn.length === this.rows.length;
     this.all.hidden = drawn.length === found.length;
     this.shown.textContent =
-        `Showing ${drawn.length.toLocaleString("en")} of ${this.rows.length.toLocaleString("en")} sites.`;
+        `Showing ${drawn.length.toLocaleString("en")} of ${this.rows.length.toLocaleString("en")} ${this.noun}.`;
   }
 }
 
@@ -117,6 +117,26 @@ function showAllSites(table, {site: sites, now}) {
     certificateCell(site, now), {text: shorten(site.task, 120), title: site.task, className: "task"},
     longCell(problemOf(site, now)),
   ]), countStates(sites.map((site) => site.state)));
+}
+
+const datasetsTable = (section) => new SiteTable(section, ["Data set", "Offered by", "Columns"], "", "Data sets");
+
+// Shows a row for each data set and each list of columns that sites offer, as `parley sites` does.
+function showDatasets(table, {site: sites}) {
+  const offers = new Map();
+  for (const site of sites) {
+    for (const {name, columns} of site.datasets) {
+      const key = JSON.stringify([name, columns]);
+      if (!offers.has(key)) offers.set(key, {name, columns: columns.join(", "), names: []});
+      offers.get(key).names.push(site.connected ? site.name : `${site.name} (${site.state})`);
+    }
+  }
+  table.update([...offers.keys()].sort().map((key) => offers.get(key)).map(({name, columns, names}) => [
+    nameCell(name),
+    {...longCell(names.join(", ")), className: "task"},
+    {...longCell(columns), text: shorten(columns, 1000)},
+  ]), new Map());
+  table.card.hidden = offers.size === 0;
 }
 
 // The last refusal of each client that has one, by name.

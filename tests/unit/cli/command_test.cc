@@ -100,6 +100,32 @@ TEST(CommandTest, WrongCommandLines) {
   EXPECT_EQ(Parley({"study", "cross-site", "/no/such/file"}).code, kExitUsage);
 }
 
+TEST(CommandTest, FitChecksItsCommandLineBeforeItStartsAnything) {
+  const TempFolder folder;
+  const std::string file = folder.Write("a.csv", "x,y\n");
+  const auto expect = [&](const char* fact, std::vector<const char*> words) {
+    words.insert(words.begin(), "fit");
+    words.push_back(file.c_str());
+    const Result result = Parley(words);
+    EXPECT_EQ(result.code, kExitUsage) << fact;
+    EXPECT_THAT(result.err, testing::HasSubstr(fact));
+  };
+  expect("y + x", {"y + x"});
+  expect("gamma", {"y ~ x", "--family=gamma"});
+  expect("--family", {"Surv(t, y) ~ x", "--family=poisson"});
+  expect("km", {"Surv(t, y) ~ x", "--hazards-test=km"});
+  expect("--where", {"y ~ x", "--where="});
+  expect("system", {"y ~ x", "--where=system('ls')"});
+  expect("NAME=EXPRESSION", {"y ~ x", "--derive=x >= 1"});
+  expect("--dataset", {"y ~ x", "--dataset=cohort"});
+  expect("--csv", {"y ~ x", "--csv", "--json"});
+  expect("--secure-sum", {"y ~ x", "--secure-sum"});
+  expect("twice", {"y ~ x", file.c_str()});
+  EXPECT_EQ(Parley({"fit", "y ~ x"}).code, kExitUsage);
+  EXPECT_EQ(Parley({"fit", "y ~ x", "--dir=d", folder.path().c_str()}).code,
+            kExitUsage);
+}
+
 TEST(CommandTest, Version) {
   EXPECT_THAT(Parley({"version"}).out, testing::HasSubstr(kVersion));
   ASSERT_OK_AND_ASSIGN(const Json json,

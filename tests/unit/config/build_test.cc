@@ -438,7 +438,7 @@ TEST(BuildTest, AColumnOfACsvFileTellsTheParts) {
                      {"ignore: \"id\"", "ignore: [\"id\", \"ward\"]"}})),
           0),
       StatusIs(absl::StatusCode::kInvalidArgument,
-               "the targets are text, such as \"a\""));
+               "the targets are text, such as 'a'"));
 }
 
 TEST(BuildTest, TheTestSetHasTheTrainingSetsAlphabet) {

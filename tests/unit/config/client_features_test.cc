@@ -82,6 +82,11 @@ TEST(ClientFeaturesTest, EachOptionRequiresItsOwnFeature) {
 TEST(ClientFeaturesTest, ReleasedClientsAreRefusedForNewerPrograms) {
   for (const auto& [feature, run] : std::map<std::string, std::string>{
            {"aggregation.scaffold", "aggregation { scaffold {} }"},
+           {"data.dataset", "data { dataset: 'a' }"},
+           {"data.formula", "data { formula: 'y ~ x' }"},
+           {"data.derive", "data { derive { name: 'a' expression: 'b' } }"},
+           {"data.outcome", "data { outcome: 'a' }"},
+           {"data.where", "data { where: 'a' }"},
            {"data.images", "data { images {} }"},
            {"data.partition.consecutive",
             "data { partition { consecutive {} } }"},
@@ -98,6 +103,16 @@ TEST(ClientFeaturesTest, ReleasedClientsAreRefusedForNewerPrograms) {
     EXPECT_OK(Check(run, ClientFeatureNames()));
   }
   EXPECT_OK(Check("aggregation { fed_buff { size: 2 } }", {}));
+}
+
+TEST(ClientFeaturesTest, OnlyNewSettingsOfADescriptionNeedANewClient) {
+  EXPECT_OK(Check("describe { survival { time: 't' times: 1 by: 'x' } }",
+                  {"describe"}));
+  EXPECT_THAT(Check("describe { by: 'x' }", {"describe"}),
+              StatusIs(StatusCode::kFailedPrecondition, "describe.by"));
+  EXPECT_THAT(
+      Check("describe { survival { time: 't' } }", {"describe"}),
+      StatusIs(StatusCode::kFailedPrecondition, "describe.survival.times"));
 }
 
 TEST(ClientFeaturesTest, OnlySomeFeaturesAreIndependentOfTheTrainer) {
@@ -142,6 +157,8 @@ TEST(ClientFeaturesTest, CodesAndSkippedPicturesNeedTheirOwnFeatures) {
   for (const auto& [feature, run] : std::map<std::string, std::string>{
            {"data.prepare.codes",
             "data { prepare { prepared { text { as_written: true } } } }"},
+           {"data.prepare.knots",
+            "data { prepare { prepared { number { knots: [0, 1] } } } }"},
            {"data.train.image_folder.skip_damaged",
             "data { train { image_folder { skip_damaged: true } } }"},
            {"data.test.image_folder.skip_damaged",
@@ -194,6 +211,8 @@ TEST(ClientFeaturesTest, EveryFieldAddedSince01HasAFeatureOrNeedsNone) {
       "data.prepare.prepared[0].text.reference",
       // The feature data.prepare.codes.
       "data.prepare.prepared[0].text.as_written",
+      // The feature data.prepare.knots.
+      "data.prepare.prepared[0].number.knots",
       // Clients of 0.1 keep taking columns by position; the log names them.
       "model.class_names", "data.columns", "data.by_name"};
   const std::vector<std::string> features = ClientFeatureNames();

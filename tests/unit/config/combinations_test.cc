@@ -139,6 +139,11 @@ const std::map<std::string, Texts>& Examples() {
       {"cohort.quorum below 1", {"cohort { quorum: 0.8 }"}},
       {"cohort.too_few FAIL", {"cohort { too_few: FAIL }"}},
       {"cohort.too_few SKIP", {"cohort { too_few: SKIP }"}},
+      {"data.dataset", {"data { dataset: 'a' }"}},
+      {"data.formula", {"data { formula: 'y ~ 0 + I(x > 1)' }"}},
+      {"data.derive", {"data { derive { name: 'd' expression: 'b + 1' } }"}},
+      {"data.outcome", {"data { outcome: 'y' }"}},
+      {"data.where", {"data { where: 'b > 1' }"}},
       {"data.held_out", {"data { held_out: 0.2 }"}},
       {"data.held_out_by_class",
        {"data { held_out: 0.2 held_out_by_class: true }"}},
@@ -200,8 +205,8 @@ bool HasRow(const Feature& feature) {
   const std::string name = feature.setting.Name();
   if (Examples().contains(name)) return true;
   for (const char* const family :
-       {"checkpoints", "cohort.", "evaluation.held_out", "personal.batch_norm",
-        "privacy.dp", "stop.", "wire"}) {
+       {"checkpoints", "cohort.", "evaluation.held_out", "local.newton.",
+        "personal.batch_norm", "privacy.dp", "stop.", "wire"}) {
     if (absl::StartsWith(name, family)) return false;
   }
   for (const char* const section :
@@ -240,6 +245,15 @@ v1::RunConfig RunOf(const Texts& texts) {
   }
   if (run.has_gossip() && !run.gossip().has_exact_average()) {
     merge("gossip { topology { ring {} } }");
+  }
+  if (!run.data().dataset().empty()) {
+    run.mutable_data()->clear_train();
+    if (run.has_gossip()) {
+      run.mutable_data()->clear_test();
+    } else {
+      run.mutable_data()->clear_partition();
+      merge("cohort { min: 9 }");
+    }
   }
   FillDefaults(&run);
   return run;
@@ -312,7 +326,7 @@ The tables assume default values, and these values change a verdict:
 
 - `wire.compress` with a `ratio` of at most 10 works with `median`, `trimmed_mean` and `bulyan`.
 - `wire.overlap` works with any server optimizer that has no momentum (`momentum` or `beta1` is 0), unless `plain` or `momentum` has a step size above 1.
-- `local.newton` works with a deadline if `cohort.too_few` is `FAIL`.
+- `local.newton` works with a deadline if `cohort.too_few` is `FAIL`. With `by_site`, it is refused with `privacy.secure_sum`.
 - `aggregation.fed_nova` works with `local.momentum` or `local.proximal`, but not with both.
 
 `aggregation.plain` means a step size other than 1, and `wire.up` and `wire.down` an encoding narrower than the model's precision. `stop.loss` stands for all

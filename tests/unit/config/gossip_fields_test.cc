@@ -36,6 +36,11 @@ const std::map<std::string, Use>& Uses() {
       {"data.held_out_by_column", kHonoured},
       {"data.held_out_by_class", kHonoured},
       {"data.images", kHonoured},
+      {"data.dataset", kHonoured},
+      {"data.formula", kHonoured},
+      {"data.outcome", kHonoured},
+      {"data.where", kHonoured},
+      {"data.derive", kHonoured},
       {"data.columns", kHonoured},
       {"data.by_name", kHonoured},
       {"data.prepare", kHonoured},  // before the run begins

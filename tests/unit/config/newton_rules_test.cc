@@ -5,6 +5,8 @@
 #include <vector>
 
 #include "common/config/defaults.h"
+#include "common/features/client_features.h"
+#include "common/features/descriptors/feature.h"
 #include "common/features/rules/rules.h"
 #include "tests/support/status_matchers.h"
 
@@ -41,6 +43,11 @@ TEST(NewtonRules, AllowWhatLeavesTheFitExact) {
        {"", "privacy { secure_sum {} }", "model { features: 400 }",
         "model { cox { time: 't' } } data { held_out: 0.2 }",
         "cohort { too_few: FAIL deadline_seconds: 9 } stop { rounds: 9 }",
+        "local { newton { weights: 'w' robust: true term_tests: true } } "
+        "privacy { secure_sum {} }",
+        "local { newton { by_site: true intercept_per_site: true } }",
+        "local { newton { weights: 'w' ridge: 1 } }",
+        "model { cox { time: 't' } } local { newton { hazards_test: LOG } }",
         "evaluation { only: true } start { run: 'a' }"}) {
     EXPECT_THAT(Refused(text), IsEmpty()) << text;
   }
@@ -81,10 +88,64 @@ TEST(NewtonRules, RefuseTheRest) {
       {"start { random {} }", "start"},
       {"precision: FLOAT32", "precision"},
       {"wire { down: ENCODING_FLOAT32 }", "wire.down"},
+      {"local { newton { hazards_test: LOG } }", "local.newton.hazards_test"},
+      {"local { newton { robust: true ridge: 1 } }", "local.newton.robust"},
+      {"local { newton { by_site: true ridge: 1 } }", "local.newton.by_site"},
+      {"local { newton { term_tests: true ridge: 1 } }",
+       "local.newton.term_tests"},
+      {"local { newton { by_site: true } } privacy { secure_sum {} }",
+       "local.newton.by_site"},
+      {"local { newton { weights: 'w' } } data { columns: 'w' }",
+       "local.newton.weights"},
+      {"local { newton { weights: 'w' } } data { test { mixture {} } }",
+       "local.newton.weights"},
+      {"local { newton { weights: 'w' } } data { held_out: 0.2 }",
+       "data.held_out"},
+      {"data { formula: 'y ~ x + offset(z)' test { csv { path: 'a' } } }",
+       "data.test"},
+      {"data { formula: 'y ~ x + offset(z)' } evaluation { only: true }",
+       "evaluation.only"},
+      {"data { formula: 'y ~ x + offset(z)' } local { gd {} }", "data.formula"},
       {"gossip {}", "local.newton"},
       {"privacy { dp { epsilon: 1 } }", "privacy.dp"}};
   for (const auto& [text, path] : cases) {
     EXPECT_THAT(Refused(text), Contains(HasSubstr(path))) << text;
+  }
+}
+
+TEST(NewtonRules, OnlyNewOptionsRefuseOlderClients) {
+  v1::Register client;
+  client.add_features("local.newton");
+  for (const char* option :
+       {"ridge: 1", "weights: 'w'", "robust: true", "by_site: true",
+        "term_tests: true", "hazards_test: LOG"}) {
+    v1::RunConfig config;
+    ASSERT_TRUE(google::protobuf::TextFormat::ParseFromString(
+        option, config.mutable_local()->mutable_newton()));
+    EXPECT_EQ(CheckFeatures(RequiredFeatures(config), client).ok(),
+              config.local().newton().ridge() > 0)
+        << option;
+  }
+}
+
+TEST(NewtonRules, ASiteIsToldOfEachFurtherSum) {
+  const std::pair<const char*, const char*> cases[] = {
+      {"weights: 'w'", "largest weights"},
+      {"robust: true", "squared residuals"},
+      {"by_site: true", "the site's name"},
+      {"term_tests: true", "without each of its terms"},
+      {"hazards_test: LOG", "events' times"}};
+  for (const auto& [option, fact] : cases) {
+    v1::RunConfig config;
+    ASSERT_TRUE(google::protobuf::TextFormat::ParseFromString(
+        option, config.mutable_local()->mutable_newton()));
+    std::string text;
+    for (const features::Paragraph& paragraph :
+         features::WhatLeavesASite({.run = config, .trains = true})) {
+      text += paragraph.text;
+    }
+    EXPECT_THAT(text, HasSubstr("The gradient and the Hessian"));
+    EXPECT_THAT(text, HasSubstr(fact));
   }
 }
 

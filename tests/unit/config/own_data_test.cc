@@ -46,7 +46,7 @@ class OwnDataTest : public testing::Test {
 TEST_F(OwnDataTest, SaysWhichFormsThereAre) {
   for (const char* spec :
        {"", "svm:a", "libsvm", "libsvm:", "idx:a", "idx:a,", "idx:a,b,c",
-        "csv:a", "csv:a,target=", "csv:,target=y",
+        "csv:a,use=", "csv:a,target=", "csv:,target=y",
         "csv:a,target=y,ignore=", "csv:a,target=y,separator=x",
         "csv:a,target=y,header=maybe", "libsvm:a,zero_based=2",
         "cifar10:", "cifar10:a,", "text:", "images:"}) {
@@ -57,7 +57,7 @@ TEST_F(OwnDataTest, SaysWhichFormsThereAre) {
             absl::StrCat("\"", spec,
                          "\": expected one of libsvm:PATH[,zero_based=yes|no], "
                          "idx:IMAGES,LABELS, "
-                         "csv:PATH,target=COLUMN[,ignore=COLUMN]...")))
+                         "csv:PATH[,target=COLUMN][,use=COLUMN]...")))
         << spec;
     EXPECT_EQ(LoadOwn<float>(spec, Run("logistic {} features: 1")).status(),
               CheckOwnData(spec));
@@ -152,7 +152,7 @@ TEST_F(OwnDataTest, ClassesGoByName) {
   EXPECT_THAT(Targets(spec("10115"), three), ElementsAre(2));
   EXPECT_THAT(LoadOwn<float>(spec("ill dead"), three),
               StatusIs(kInvalid,
-                       "the label \"dead\" is not one of the run's "
+                       "the label 'dead' is not one of the run's "
                        "classes: well, ill, 10115"));
   const v1::RunConfig two =
       Run("logistic {} features: 1 class_names: ['well', 'ill']");
@@ -162,9 +162,7 @@ TEST_F(OwnDataTest, ClassesGoByName) {
   EXPECT_THAT(Targets(spec("yes"), none), ElementsAre(1));
   EXPECT_THAT(Targets(spec("False True"), none), ElementsAre(-1, 1));
   EXPECT_THAT(LoadOwn<float>(spec("ill well"), none),
-              StatusIs(kInvalid,
-                       "or list them in the run file, as model { class_names: "
-                       "[\"ill\", \"well\"] }"));
+              StatusIs(kInvalid, "or list them in model.class_names"));
 }
 
 // Whether a kind of data.train has texts, which name its files: data that is
@@ -207,7 +205,7 @@ TEST_F(OwnDataTest, Libsvm) {
                      config),
       StatusIs(
           kInvalid,
-          "row 2: the label is 3, but labels must be integers from 0 to 2"));
+          "row 2: the label is '3', but labels must be integers from 0 to 2"));
   EXPECT_THAT(
       LoadOwn<float>("libsvm:" + files_.Write("wide.svm", "1 6:1\n"), config),
       StatusIs(kInvalid, "6"));
@@ -227,7 +225,7 @@ TEST_F(OwnDataTest, Signs) {
                       config),
       StatusIs(
           kInvalid,
-          "row 2: the label is 2, but labels must be -1 and +1, or 0 and 1"));
+          "row 2: the label is '2', but labels must be -1 and +1, or 0 and 1"));
 }
 
 TEST_F(OwnDataTest, Csv) {
@@ -253,20 +251,22 @@ TEST_F(OwnDataTest, Csv) {
 TEST_F(OwnDataTest, TextLabelsOfClientsWouldDisagree) {
   const std::string path = files_.Write("a.csv", "x,y\n1,ill\n2,well\n");
   for (const char* model :
-       {"softmax {} features: 1 classes: 2", "logistic {} features: 1",
-        "linear_regression {} features: 1"}) {
+       {"softmax {} features: 1 classes: 2", "logistic {} features: 1"}) {
     EXPECT_THAT(
         LoadOwn<float>(absl::StrCat("csv:", path, ",target=y"), Run(model)),
         StatusIs(kInvalid,
-                 "the labels are text, such as \"ill\", which each client "
+                 "the labels are text, such as 'ill', which each client "
                  "could number differently"));
   }
+  EXPECT_THAT(LoadOwn<float>(absl::StrCat("csv:", path, ",target=y"),
+                             Run("linear_regression {} features: 1")),
+              StatusIs(kInvalid, "must be a number"));
   // The coordinator's test set likewise, where clients bring all data.
   EXPECT_THAT(
       LoadTest<float>(Run("softmax {} features: 1 classes: 2",
                           absl::StrCat("data { test { csv { path: \"", path,
                                        "\" target: \"y\" } } }"))),
-      StatusIs(kInvalid, "the labels are text, such as \"ill\""));
+      StatusIs(kInvalid, "the labels are text, such as 'ill'"));
 }
 
 TEST_F(OwnDataTest, Cifar10) {

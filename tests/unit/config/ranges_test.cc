@@ -30,6 +30,7 @@ const std::set<std::string>& MayBeNegative() {
                                  "data.prepare.column[0].number.high",
                                  "data.prepare.prepared[0].number.fill",
                                  "data.prepare.prepared[0].number.offset",
+                                 "data.prepare.prepared[0].number.knots[0]",
                                  "data.prepare.prepared[0].number.low",
                                  "data.prepare.prepared[0].number.high"};
   return names;

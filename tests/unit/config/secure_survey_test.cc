@@ -73,7 +73,8 @@ TEST_F(SecureSurveyTest, AsksOnlyForWhatIsNotDeclared) {
   ExpectSameAsPlain(
       model +
       "data { prepare { column { name: 'x' number { low: 0 high: 4 } } } }");
-  EXPECT_EQ(questions_.size(), 0);
+  ASSERT_EQ(questions_.size(), 1);  // It asks only for the flow of rows.
+  EXPECT_EQ(questions_[0].columns_size(), 0);
 }
 
 TEST_F(SecureSurveyTest, ErrorsNameTheColumnButNoSite) {

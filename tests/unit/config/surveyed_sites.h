@@ -18,6 +18,7 @@
 #include "common/survey/dp_counts.h"
 #include "common/survey/secure_survey.h"
 #include "common/survey/survey.h"
+#include "common/survey/survey_provenance.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/data/temp_files.h"
 
@@ -51,8 +52,14 @@ class SurveyedSites : public testing::Test {
       PARLEY_ASSIGN_OR_RETURN(const auto all, SummarizeOwn(site, config));
       clients.push_back({absl::StrCat("site", clients.size()),
                          config.has_privacy() ? WithoutStatistics(all) : all});
-      if (clients.size() > older_sites_)
-        clients.back().summary.set_renyi_order(0);
+      v1::DataSummary& summary = clients.back().summary;
+      if (clients.size() > older_sites_) {
+        summary.set_renyi_order(0);
+      } else {
+        summary.clear_outcome();
+        summary.clear_flow();
+        summary.clear_response();
+      }
     }
     std::unique_ptr<Questionnaire> questionnaire;
     questions_.clear();
@@ -69,8 +76,12 @@ class SurveyedSites : public testing::Test {
         PARLEY_RETURN_IF_ERROR(questionnaire->Take(*sum, sites_.size()));
       }
     }
+    const v1::RunConfig asked = config;
     PARLEY_ASSIGN_OR_RETURN(notes_,
                             ApplySurvey(clients, &config, questionnaire.get()));
+    provenance_ =
+        SurveyProvenance({clients, questionnaire.get(), asked, config, notes_});
+    summaries_ = clients;
     return config;
   }
 
@@ -79,6 +90,8 @@ class SurveyedSites : public testing::Test {
   size_t older_sites_ = 0;  // So many answer as clients of Parley 0.3 do.
   std::vector<v1::SurveyQuestion> questions_;  // Of the latest survey.
   std::vector<std::string> notes_;
+  std::vector<ClientSummary> summaries_;
+  v1::Provenance provenance_;
 
  private:
   absl::StatusOr<Tally> Answer(const std::string& site,

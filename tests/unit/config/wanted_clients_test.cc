@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "common/costs/explain.h"
+#include "common/features/rules/offered_datasets.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/config/run_errors.h"
 
@@ -47,6 +48,50 @@ TEST(WantedClientsTest, AsksForOneOfTheNamesAndAllLabels) {
               StatusIs(absl::StatusCode::kFailedPrecondition, "kind=h*"));
   EXPECT_THAT(Check(labelled, "a", {{"kind", "h"}}),
               StatusIs(absl::StatusCode::kFailedPrecondition, "country=de"));
+}
+
+TEST(WantedClientsTest, AClientMustOfferTheRunsDataset) {
+  v1::Register client;
+  EXPECT_OK(CheckHasDataset("", client));
+  EXPECT_THAT(CheckHasDataset("labs", client).message(),
+              HasSubstr("(it offers none)"));
+  client.add_datasets()->set_name("cohort");
+  client.add_datasets()->set_name("labs");
+  EXPECT_OK(CheckHasDataset("", client));
+  EXPECT_OK(CheckHasDataset("labs", client));
+  EXPECT_THAT(CheckHasDataset("Labs", client).message(),
+              HasSubstr("(it offers labs, cohort)"));
+  client.set_only_datasets(true);
+  EXPECT_THAT(CheckHasDataset("", client).message(),
+              HasSubstr("only named data sets (cohort, labs)"));
+}
+
+TEST(WantedClientsTest, OffersAreBounded) {
+  OfferedDatasets offers;
+  while (offers.size() < kMaxDatasets) offers.Add()->set_name("a");
+  EXPECT_OK(CheckOfferedDatasets(offers));
+  offers[0].add_columns(std::string(kMaxOfferedBytes, 'c'));
+  EXPECT_THAT(CheckOfferedDatasets(offers).message(), HasSubstr("bytes"));
+  offers[0].set_name("<b>");
+  EXPECT_THAT(CheckOfferedDatasets(offers).message(), HasSubstr("name \"<b>"));
+  offers.Add();
+  EXPECT_THAT(CheckOfferedDatasets(offers).message(), HasSubstr("65 data"));
+}
+
+TEST(WantedClientsTest, ARunOnADatasetNamesNoFileOfTheSites) {
+  const std::string run =
+      "model { logistic {} } local { gd {} step_size { initial: 1 } } "
+      "stop { rounds: 1 } ";
+  const std::string test = "test { csv { path: 'a' target: 'y' } }";
+  EXPECT_EQ(
+      ErrorsOf(run + "data { dataset: 'a' " + test + " } cohort { min: 1 }"),
+      "");
+  EXPECT_THAT(ErrorsOf(run + "data { dataset: 'a b' } cohort { min: 1 }"),
+              HasSubstr("data.dataset is \"a b\""));
+  EXPECT_THAT(ErrorsWith("data {", "data { dataset: 'a'"),
+              HasSubstr("cannot be combined with data.train"));
+  EXPECT_THAT(ErrorsOf(run + "gossip {} data { dataset: 'a' " + test + " }"),
+              HasSubstr("cannot be combined with data.test in a gossip run"));
 }
 
 TEST(WantedClientsTest, IsToldInWords) {

@@ -136,12 +136,12 @@ TEST_F(CsvLayoutTest, AFileWithoutAHeaderIsRefusedOrDoubted) {
   EXPECT_THAT(Load(iris, {.target = "setosa"}),
               StatusIs(kInvalid,
                        "t.csv:1: expected a header, got a line that looks like "
-                       "data (5.1, 3.5, setosa, ...); set header to false"));
+                       "data ('5.1, 3.5, setosa', ...); set header to false"));
   EXPECT_THAT(
       Load(iris, {.target = "class"}),
       StatusIs(kInvalid,
                "t.csv:1: cannot find column class: expected a header, got a "
-               "line that looks like data (5.1, 3.5, setosa, ...)"));
+               "line that looks like data ('5.1, 3.5, setosa', ...)"));
   ASSERT_OK_AND_ASSIGN(const auto e,
                        Load(iris, {.target = "3", .header = false}));
   EXPECT_EQ(e.rows, 2);
@@ -169,9 +169,10 @@ TEST_F(CsvLayoutTest, AsksWhereANumberMayBeTwo) {
               StatusIs(kInvalid, absl::StrCat("t.csv:2: '1,234' ", kAsk)));
   EXPECT_THAT(
       Load("a;b;y\n1.5;2;0\n1;2,5;1\n"),
-      StatusIs(kInvalid,
-               "t.csv:3: expected one kind of decimal separator, got both 1.5 "
-               "(line 2) and 2,5 (line 3); set decimal_comma"));
+      StatusIs(
+          kInvalid,
+          "t.csv:3: expected one kind of decimal separator, got both '1.5' "
+          "(line 2) and '2,5' (line 3); set decimal_comma"));
   // Behind the rows that are looked at first.
   std::string late = "a;y\n";
   for (int i = 0; i < 2000; ++i) late += "1;0\n";

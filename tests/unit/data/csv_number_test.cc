@@ -2,7 +2,9 @@
 
 #include <gtest/gtest.h>
 
+#include <charconv>
 #include <cstring>
+#include <random>
 #include <string>
 
 #include "common/base/random.h"
@@ -18,6 +20,21 @@ std::string Read(const char* text, Decimal decimal) {
   char number[32];
   snprintf(number, sizeof number, "%g", x);
   return number;
+}
+
+TEST(CsvNumberTest, ShortNumbersAreCorrectlyRounded) {
+  std::mt19937 random(1);
+  for (int i = 0; i < 20000; ++i) {
+    std::string text;
+    for (auto size = random() % 18; size > 0; --size) {
+      text += "01234567890123456789.-e"[random() % 23];
+    }
+    double ours = 0, exact = 0;
+    if (!ParseShortNumber(text, ours)) continue;
+    const char* const end = text.data() + text.size();
+    ASSERT_EQ(std::from_chars(text.data(), end, exact).ptr, end) << text;
+    ASSERT_EQ(std::memcmp(&ours, &exact, sizeof ours), 0) << text;
+  }
 }
 
 TEST(CsvNumberTest, ReadsMarksAsTheFileHasThem) {

@@ -229,7 +229,7 @@ TEST_F(PartitionedTest, TheColumnOfACsvFileTellsTheParts) {
   }
   EXPECT_THAT(PlanData(plan, TargetKind::kReal),
               StatusIs(absl::StatusCode::kInvalidArgument,
-                       "the targets are text, such as \"ill\", but the model "
+                       "the targets are text, such as 'ill', but the model "
                        "expects numbers"));
 }
 
@@ -249,7 +249,7 @@ TEST_F(PartitionedTest, TestSetsTakeTheTrainingSetsShapeAndClasses) {
   source.kind = LibsvmOptions{.path = files_.Write("t", "3 1:1\n")};
   EXPECT_THAT(LoadTestSet<float>(source, train, map),
               StatusIs(absl::StatusCode::kInvalidArgument,
-                       "test set: the target 3 of row 0"));
+                       "test set: the target '3' of row 0"));
 
   source.kind = SeparableOptions{.rows = 10, .features = 4};
   EXPECT_THAT(LoadTestSet<float>(source, train, map),

@@ -44,15 +44,14 @@ TEST(TargetMapTest, ASingleSignMustBeOfTheUsualOnes) {
   EXPECT_THAT(*one(0), ElementsAre(-1));
   EXPECT_THAT(*one(1), ElementsAre(1));
   EXPECT_THAT(one(2), StatusIs(absl::StatusCode::kInvalidArgument,
-                               "the target 2 of row 0"));
+                               "the target '2' of row 0"));
 }
 
 TEST(TargetMapTest, SignRefusesAThirdLabel) {
-  EXPECT_THAT(
-      TargetMap::Create(TargetKind::kSign, {1, -1, 1, 3}),
-      StatusIs(
-          absl::StatusCode::kInvalidArgument,
-          "the target 3 of row 3 (counting from 0) is a third distinct label"));
+  EXPECT_THAT(TargetMap::Create(TargetKind::kSign, {1, -1, 1, 3}),
+              StatusIs(absl::StatusCode::kInvalidArgument,
+                       "the target '3' of row 3 (counting from 0) is a third "
+                       "distinct label"));
 }
 
 TEST(TargetMapTest, ClassesStayOrAreRanked) {
@@ -71,10 +70,11 @@ TEST(TargetMapTest, ClassesStayOrAreRanked) {
 }
 
 TEST(TargetMapTest, ApplyRefusesLabelsThatItDoesNotKnow) {
-  EXPECT_THAT(Mapped(TargetKind::kClass, {0, 2}, std::vector<float>{1, 3}),
-              StatusIs(absl::StatusCode::kInvalidArgument,
-                       "the target 3 of row 1 (counting from 0) is not a class "
-                       "from 0 to 2"));
+  EXPECT_THAT(
+      Mapped(TargetKind::kClass, {0, 2}, std::vector<float>{1, 3}),
+      StatusIs(absl::StatusCode::kInvalidArgument,
+               "the target '3' of row 1 (counting from 0) is not a class "
+               "from 0 to 2"));
   EXPECT_THAT(Mapped(TargetKind::kClass, {0, 2}, std::vector<float>{0.5}),
               StatusIs(absl::StatusCode::kInvalidArgument, "not a class from"));
   EXPECT_THAT(Mapped(TargetKind::kClass, {-1, 2}, std::vector<float>{0}),
@@ -96,8 +96,9 @@ TEST(TargetMapTest, RefusesWhatIsNoLabel) {
   const double inf = std::numeric_limits<double>::infinity();
   EXPECT_THAT(
       TargetMap::Create(TargetKind::kClass, {0, 1.5}),
-      StatusIs(absl::StatusCode::kInvalidArgument,
-               "the target 1.5 of row 1 (counting from 0) is not an integer"));
+      StatusIs(
+          absl::StatusCode::kInvalidArgument,
+          "the target '1.5' of row 1 (counting from 0) is not an integer"));
   for (const TargetKind kind :
        {TargetKind::kReal, TargetKind::kSign, TargetKind::kClass}) {
     EXPECT_THAT(TargetMap::Create(kind, {0, nan}),

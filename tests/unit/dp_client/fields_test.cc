@@ -54,6 +54,10 @@ std::map<std::string, FieldClass> FieldClasses() {
        "software wants_part part except_runs",
        kOpen},
       {"Register", "peer_address", kNever},
+      // The site's file and the headers of its data decide these.
+      {"Register", "datasets", kInside},
+      {"Register", "only_datasets", kOpen},
+      {"OfferedDataset", "name columns", kOpen},
       {"TaskId", "run term round phase client attempt", kOpen},
       {"TaskProgress", "task", kInside},
       // In quarters; with dp only of the planned steps.
@@ -97,7 +101,10 @@ std::map<std::string, FieldClass> FieldClasses() {
       {"Surveyed", "failure", kOpen},
       // It depends on the site's budget and the run's settings.
       {"DataSummary", "renyi_order", kOpen},
-      {"DataSummary", "column", kInside},
+      {"DataSummary", "column flow", kInside},
+      {"DataSummary", "outcome", kOpen},  // A column's name.
+      {"DataSummary", "response", kNever},
+      {"RowFlow", "offered filtered_out incomplete held_out used", kNever},
       {"DataSummary", "features image_channels image_height image_width",
        kOpen},
       {"DataSummary", "rows label label_text label_written classes", kNever},

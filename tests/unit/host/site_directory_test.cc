@@ -134,6 +134,25 @@ TEST_F(SiteDirectoryTest, LeaveInOneSessionCountsForAll) {
   EXPECT_EQ(First().detail(), "signal");
 }
 
+TEST_F(SiteDirectoryTest, SiteThatRefusesARunOfAQueueHasNotLeft) {
+  const Id id = Register("north");
+  v1::ServerMessage welcome;
+  welcome.mutable_registered()->set_more_runs(true);
+  sites_.OnSent(id, welcome);
+  v1::ClientMessage refusal;
+  refusal.mutable_leave()->set_unfit(true);
+  sites_.OnReceived(id, refusal);
+  sites_.Close(id, absl::OkStatus());
+  EXPECT_EQ(First().state(), "disconnected");
+
+  const Id sent_away = Register("north");
+  v1::ServerMessage goodbye;
+  goodbye.mutable_goodbye()->set_more_runs(true);
+  sites_.OnSent(sent_away, goodbye);
+  sites_.Close(sent_away, absl::OkStatus());
+  EXPECT_EQ(First().state(), "disconnected");
+}
+
 TEST_F(SiteDirectoryTest, SilentSiteIsLostWhileAnotherSessionLingers) {
   const Id lobby = Register("north"), run = Register("north");
   now_ += 15;

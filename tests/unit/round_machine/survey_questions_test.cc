@@ -130,7 +130,9 @@ class PrivateSurveyTest : public SurveyedSites {
       v1::DataSummary names = answer->summary();
       names.clear_renyi_order();
       names.mutable_column(0)->clear_as_written();
-      EXPECT_EQ(names.ShortDebugString(), "column { name: \"x\" }");
+      // So does the flow, which has no counts.
+      EXPECT_EQ(names.ShortDebugString(),
+                R"(column { name: "x" } outcome: "y" flow { })");
     }
     v1::ClientMessage message;
     message.set_run(config_.name());

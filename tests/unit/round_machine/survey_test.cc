@@ -93,9 +93,19 @@ TEST_F(SurveyTest, WaitsForEveryConnectedSiteAndKeepsThemWaiting) {
   EXPECT_EQ(results_[0].config.model().features(), 1);
 }
 
+TEST_F(SurveyTest, AsksExpectedSitesTogether) {
+  Begin("cohort { min: 2 expected: 2 }");
+  Join(1);
+  Join(2);
+  EXPECT_TRUE(last_[1].has_survey());
+  EXPECT_TRUE(last_[2].has_survey());
+}
+
 TEST_F(SurveyTest, WaitsForExpectedSites) {
   Begin("cohort { min: 1 expected: 2 }");
   Join(1);
+  Pass(1);
+  ASSERT_TRUE(last_[1].has_survey());
   Answer(1);
   Pass(30);
   EXPECT_TRUE(results_.empty());
@@ -107,6 +117,8 @@ TEST_F(SurveyTest, WaitsForExpectedSites) {
 TEST_F(SurveyTest, WaitsOnlyAMinuteForExpectedSites) {
   Begin("cohort { min: 1 expected: 2 }");
   Join(1);
+  Pass(1);
+  ASSERT_TRUE(last_[1].has_survey());
   Answer(1);
   Pass(61);
   EXPECT_EQ(results_.size(), 1);

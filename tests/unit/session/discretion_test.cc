@@ -13,6 +13,8 @@ TEST(DiscretionTest, ValuesStayHere) {
   EXPECT_EQ(WithoutValues("the clients' rows: 'a' and 'b'"),
             "the clients' rows: '...' and '...'");
   EXPECT_EQ(WithoutValues("cut: 'secr"), "cut: '...'");
+  EXPECT_EQ(WithoutValues("column a 'b: '<0.4' is bad"),
+            "column a '...' is bad");
   EXPECT_EQ(WithoutValues("mine.csv: no such file"), "mine.csv: no such file");
   EXPECT_LT(WithoutValues(std::string(5000, 'x')).size(), 2010u);
 }

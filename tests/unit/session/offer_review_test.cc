@@ -18,6 +18,7 @@
 #include "client/session/site.h"
 #include "client/session/site_hours.h"
 #include "common/setup/load.h"
+#include "common/wire/spec.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/store/folder.h"
 
@@ -88,6 +89,7 @@ class OfferReviewTest : public ::testing::Test {
   absl::StatusOr<std::string> Check() {
     return OfferReview(options_, offer_).Check();
   }
+  v1::Data& data() { return *offer_.mutable_config()->mutable_data(); }
   void Decide(Decision decision) {
     const std::vector<ApprovalFolder::Entry> entries = *folder_.List();
     // The pending request, or else the only one.
@@ -125,6 +127,14 @@ TEST_F(OfferReviewTest, BindsTheApprovalToTheRunAndTheClient) {
            [&] { offer_.set_run_id(8); },
            [&] { offer_.set_submitted_by("bob"); },
            [&] { offer_.mutable_config()->set_seed(2); },
+           [&] { data().set_where("age > 18"); },
+           [&] { data().set_formula("y ~ age"); },
+           [&] { data().set_outcome("y"); },
+           [&] { data().add_derive()->set_name("bmi"); },
+           [&] {
+             options_.site.add_dataset()->set_name("cohort");
+             data().set_dataset("cohort");
+           },
            [&] { options_.name = "south"; },
            [&] { options_.own_data = "csv:caf\xe9.csv,target=y"; }}) {
     const v1::Registered offer = offer_;
@@ -181,6 +191,13 @@ TEST_F(OfferReviewTest, AnApprovalWithoutFilesHoldsUntilTheDataChanges) {
   folder_.Remove(entry);
   ASSERT_OK(folder_.Add(released));
   Decide(Decision::kApproved);
+  // A survey now sends more than that release has shown.
+  EXPECT_EQ(*Check(), "waiting for approval");
+  ASSERT_OK_AND_ASSIGN(
+      const ParameterSpec spec,
+      ParameterSpec::Create(DType::kFloat32, {{.name = "w", .shape = {1}}}));
+  *offer_.mutable_spec() = SpecToProto(spec);
+  offer_.set_spec_hash(spec.Hash());
   EXPECT_EQ(*Check(), "");
   absl::SleepFor(absl::Milliseconds(20));
   WriteAll(file, "age,hiv,y\n1,0,0\n");

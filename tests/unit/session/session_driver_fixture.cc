@@ -16,6 +16,7 @@ void SessionDriverTest::Start() {
     log_.append(text.data(), text.size());
     log_ += '\n';
   };
+  if (adapt_) adapt_(options);
   auto session = SessionDriver::Create(
       options, {&transport_, &clock_, &control_, &work_, peer_host_},
       [this](const v1::RunConfig& config, std::optional<int32_t> part)

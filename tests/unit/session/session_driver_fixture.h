@@ -159,6 +159,7 @@ class SessionDriverTest : public ::testing::Test {
   std::string state_folder_;
   int64_t max_model_bytes_ = std::numeric_limits<int64_t>::max();
   v1::Site site_;
+  std::function<void(SessionDriverOptions&)> adapt_;  // May be null.
   int trainers_made_ = 0;
   v1::RunConfig config_;
   std::optional<int32_t> part_;

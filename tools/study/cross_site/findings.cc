@@ -5,10 +5,12 @@
 #include <optional>
 #include <utility>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "common/config/model_options.h"
 #include "common/measures/row_shares.h"
+#include "common/statistics/provenance.h"
 #include "common/statistics/score_intervals.h"
 
 namespace parley {
@@ -134,6 +136,12 @@ std::vector<std::string> CrossSiteNotes(
     notes.push_back(
         "Caution: a model of several sites is evaluated with their mean "
         "intercept, which handicaps it in all scores but the AUC.");
+  }
+  // The rows differ between the study's runs, so only the question is stated.
+  for (std::string& line : ProvenanceText(ProvenanceOf(config))) {
+    if (!absl::StartsWith(line, "Rows:") && line != "Outcome: unknown") {
+      notes.push_back(std::move(line));
+    }
   }
   return notes;
 }

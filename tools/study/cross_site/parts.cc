@@ -37,7 +37,6 @@ absl::StatusOr<std::vector<std::string>> PartValues(
   while (true) {
     PARLEY_ASSIGN_OR_RETURN(const bool more, rows.Next());
     if (!more) break;
-    if (csv.skip_missing && rows.LacksFeature()) continue;
     const std::string text = AsUtf8(rows.fields()[*rows.layout().group]);
     if (composed.insert(ComposedText(text)).second) texts.insert(text);
   }

@@ -18,8 +18,10 @@
 #include "common/setup/load.h"
 #include "common/setup/own_data_form.h"
 #include "common/setup/sources.h"
+#include "common/statistics/provenance.h"
 #include "common/survey/probe_data.h"
 #include "common/survey/survey.h"
+#include "common/survey/survey_provenance.h"
 #include "server/round/run_model.h"
 #include "tools/sim/client_name.h"
 #include "tools/sim/simulator.h"
@@ -104,8 +106,12 @@ class SimulatedSites final : public SiteRunner {
                               SummarizeOwn(data_[site], *config));
       summaries.push_back({names_[site], std::move(summary)});
     }
+    const v1::RunConfig asked = *config;
     PARLEY_ASSIGN_OR_RETURN(const std::vector<std::string> warnings,
-                            ApplySurvey(std::move(summaries), config));
+                            ApplySurvey(summaries, config));
+    const std::string outcomes = DifferentOutcomes(
+        SurveyProvenance({summaries, nullptr, asked, *config, warnings}));
+    if (!outcomes.empty()) LogWarning(outcomes);
     for (const std::string& warning : warnings) LogWarning(warning);
     return absl::OkStatus();
   }

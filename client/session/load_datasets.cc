@@ -1,0 +1,235 @@
+#include "client/session/load_datasets.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <functional>
+#include <map>
+#include <set>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_replace.h"
+#include "absl/strings/str_split.h"
+#include "client/session/abandoned_ledgers.h"
+#include "client/session/datasets.h"
+#include "common/base/data_root.h"
+#include "common/base/nearest.h"
+#include "common/base/printable.h"
+#include "common/base/status_macros.h"
+#include "common/base/utf8.h"
+#include "common/data/csv_layout.h"
+#include "common/data/source.h"
+#include "common/data/spelling.h"
+#include "common/features/rules/offered_datasets.h"
+#include "common/files/file_io.h"
+#include "common/setup/own_data_form.h"
+
+namespace parley {
+namespace {
+
+// Returns whether the name can be written in a use= option; see SpecOf.
+bool CanOfferColumn(const std::string& name) {
+  return !name.empty() && absl::StripAsciiWhitespace(name) == name &&
+         name.find('=', name.find(',')) == name.npos && ToUtf8(name) == name;
+}
+
+void CheckDatasetColumns(const v1::SiteDataset& dataset,
+                         const std::string& path, Complaints& complaints) {
+  const auto kind = ReadOwnDataForm(dataset.data());
+  if (!kind.ok()) {
+    return complaints.Value(
+        path + "data", absl::StrCat("is invalid: ", kind.status().message()));
+  }
+  if (!std::holds_alternative<CsvOptions>(*kind) &&
+      !dataset.columns().empty()) {
+    complaints.Conflict(path + "columns[0]", "requires csv data");
+  } else if (absl::StrContains(absl::StrReplaceAll(dataset.data(), {{" ", ""}}),
+                               ",use=")) {
+    complaints.Value(path + "data", "has use=: list those in columns instead");
+  }
+  std::set<std::string> keys;
+  for (int i = 0; i < dataset.columns_size(); ++i) {
+    const std::string& name = dataset.columns(i);
+    if (CanOfferColumn(name) && keys.insert(NameKey(name)).second) continue;
+    complaints.Value(
+        absl::StrCat(path, "columns[", i, "]"),
+        absl::StrCat("is \"", Printable(name), "\": ",
+                     CanOfferColumn(name)
+                         ? "is listed twice"
+                         : "must not be empty, begin or end with a space, or "
+                           "have = after a comma"));
+  }
+}
+
+void CheckDatasetLimits(const v1::Site& site, const v1::Site& own,
+                        const std::string& path, Complaints& complaints) {
+  const std::pair<const char*, bool> of_site[] = {
+      {"max_megabits_per_second", own.has_max_megabits_per_second()},
+      {"hours[0]", !own.hours().empty()},
+      {"time_zone", !own.time_zone().empty()},
+      {"approval.folder", !own.approval().folder().empty()},
+      {"dataset[0]", !own.dataset().empty()}};
+  for (const auto& [field, given] : of_site) {
+    if (!given) continue;
+    complaints.Conflict(path + field,
+                        "cannot be set for a single data set; move it to the "
+                        "top level of the file");
+  }
+  const auto check_subset = [&](const char* field, const auto& part,
+                                const auto& whole, auto key) {
+    for (int i = 0; i < part.size() && !whole.empty(); ++i) {
+      if (std::ranges::count(whole, key(part[i]), key) > 0) continue;
+      complaints.Conflict(absl::StrCat(path, field, "[", i, "]"),
+                          absl::StrCat("is not in the site's ", field,
+                                       ", which a data set can only narrow"));
+    }
+  };
+  check_subset("models", own.models(), site.models(), std::identity());
+  check_subset(
+      "secure_sum.sites", own.secure_sum().sites(), site.secure_sum().sites(),
+      [](const v1::PinnedSite& pin) { return pin.name() + " " + pin.key(); });
+}
+
+template <typename Names>
+std::set<std::string> NameKeysOf(const Names& names) {
+  std::set<std::string> keys;
+  for (const std::string& name : names) keys.insert(NameKey(name));
+  return keys;
+}
+
+absl::Status OpenCsvDataset(const v1::Site& site, CsvOptions csv,
+                            v1::SiteDataset& dataset) {
+  csv.without_target = csv.target.empty();
+  csv.decimal_comma = false;  // Only the header matters, and not the values.
+  PARLEY_ASSIGN_OR_RETURN(const CsvLayout layout, FindCsvLayout(csv));
+  std::vector<std::string> header = layout.names;
+  std::erase(header, "");
+  if (dataset.columns().empty()) {
+    const std::set<std::string> ignored = NameKeysOf(csv.ignore);
+    for (const std::string& name : header) {
+      if (!ignored.contains(NameKey(name)) || name == site.unit_column() ||
+          name == dataset.limits().unit_column()) {
+        dataset.add_columns(name);
+      }
+    }
+  }
+  const std::set<std::string> present = NameKeysOf(header);
+  for (const std::string& name : dataset.columns()) {
+    if (!CanOfferColumn(name)) {
+      return absl::InvalidArgumentError(absl::StrCat(
+          "the column name \"", Printable(name),
+          "\" cannot be offered; rename it, or list the others in columns"));
+    }
+    if (present.contains(NameKey(name))) continue;
+    return absl::InvalidArgumentError(
+        Printable(NoSuch(csv.path, "column", name, header), 2000));
+  }
+  const std::pair<const char*, std::string> needed[] = {
+      {"target", layout.target ? layout.names[*layout.target] : ""},
+      {"unit_column", site.unit_column()},
+      {"unit_column", dataset.limits().unit_column()}};
+  const std::set<std::string> offered = NameKeysOf(dataset.columns());
+  for (const auto& [role, name] : needed) {
+    if (name.empty() || offered.contains(NameKey(name))) continue;
+    return absl::InvalidArgumentError(absl::StrCat(
+        "the ", role, " \"", Printable(name), "\" is not among its columns"));
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace
+
+void CheckSiteDatasets(const v1::Site& site, Complaints& complaints) {
+  if (site.dataset_size() > kMaxDatasets) {
+    return complaints.Value(
+        absl::StrCat("dataset[", kMaxDatasets, "]"),
+        absl::StrCat("is one too many: a site may offer at most ", kMaxDatasets,
+                     " data sets"));
+  }
+  std::set<std::string> names;
+  for (int i = 0; i < site.dataset_size(); ++i) {
+    const v1::SiteDataset& dataset = site.dataset(i);
+    const std::string path = absl::StrCat("dataset[", i, "].");
+    CheckDatasetName(path + "name", dataset.name(), complaints);
+    if (!names.insert(dataset.name()).second) {
+      complaints.Value(path + "name",
+                       absl::StrCat("is \"", Printable(dataset.name()),
+                                    "\": an earlier data set has this name"));
+    }
+    CheckDatasetColumns(dataset, path, complaints);
+    CheckDatasetLimits(site, dataset.limits(), path + "limits.", complaints);
+  }
+}
+
+std::string SpecInFolder(const std::string& spec, const std::string& folder) {
+  const size_t start = spec.find(':') + 1;
+  // The paths come first, and only some forms have several.
+  const int more = static_cast<int>(
+      PathsOf(DataSource{.kind = *ReadOwnDataForm(spec)}).size() - 1);
+  std::vector<std::string> parts =
+      absl::StrSplit(spec.substr(start), absl::MaxSplits(',', more));
+  for (std::string& part : parts) {
+    absl::StripAsciiWhitespace(&part);
+    if (absl::StartsWith(part, "~/")) continue;
+    part = (std::filesystem::path(folder) / part).string();
+  }
+  return spec.substr(0, start) + absl::StrJoin(parts, ",");
+}
+
+absl::Status OpenDataset(const v1::Site& site, v1::SiteDataset& dataset) {
+  PARLEY_ASSIGN_OR_RETURN(const auto kind, ReadOwnDataForm(dataset.data()));
+  for (const std::string& path : PathsOf(DataSource{.kind = kind})) {
+    PARLEY_RETURN_IF_ERROR(DataPath::Find(path).status());
+    if (access(path.c_str(), R_OK) != 0) return FileError("read", path);
+  }
+  const auto* const csv = std::get_if<CsvOptions>(&kind);
+  return csv == nullptr ? absl::OkStatus()
+                        : OpenCsvDataset(site, *csv, dataset);
+}
+
+absl::Status OpenDatasets(const std::string& site_file, v1::Site& site) {
+  for (v1::SiteDataset& dataset : *site.mutable_dataset()) {
+    absl::Status status = OpenDataset(site, dataset);
+    status.Update(CheckNotRenamed(site_file, site, dataset));
+    if (status.ok()) continue;
+    return absl::InvalidArgumentError(absl::StrCat(
+        site_file, ": data set \"", dataset.name(), "\": ", status.message()));
+  }
+  const absl::Status size = CheckOfferedDatasets(OffersOf(site));
+  if (size.ok()) return size;
+  return absl::InvalidArgumentError(
+      absl::StrCat(site_file, ": ", size.message(), "; offer fewer columns"));
+}
+
+std::string SeparateBudgetsWarning(const v1::Site& site, bool has_other_data) {
+  std::map<std::string, double> budgets;  // Data sets may share a ledger.
+  bool unlimited = has_other_data;
+  for (const v1::SiteDataset& dataset : site.dataset()) {
+    const v1::Site& limits = dataset.limits();
+    if (limits.has_max_epsilon()) {
+      budgets[limits.ledger()] = limits.max_epsilon();
+    } else {
+      unlimited = true;
+    }
+  }
+  if (site.has_max_epsilon() || budgets.size() < (unlimited ? 1U : 2U)) {
+    return "";
+  }
+  double sum = 0;
+  for (const auto& [ledger, epsilon] : budgets) sum += epsilon;
+  return absl::StrCat(
+      "a data set's max_epsilon covers only the runs on that data set, so a "
+      "person who is also in this site's other data ",
+      unlimited ? "has no such protection"
+                : absl::StrCat("may lose up to epsilon ", sum),
+      "; set max_epsilon for the whole site to limit the total");
+}
+
+}  // namespace parley

@@ -1,0 +1,53 @@
+// The data set, the formula, the outcome, the row filter and derived columns.
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "common/features/descriptors/tables.h"
+
+namespace parley::features {
+namespace {
+
+// These settings choose rows and columns, and add nothing to what a site sends.
+// For a formula, that is declared by data.prepare, which it implies.
+Feature QuestionOption(Setting setting, Claim claim) {
+  Feature feature = ClientOption(std::move(setting), {By::kTrainer});
+  feature.needs = Claims{claim};
+  return feature;
+}
+
+bool HasKnots(Run r) {
+  return std::ranges::any_of(
+      r.data().prepare().prepared(),
+      [](const auto& column) { return !column.number().knots().empty(); });
+}
+
+}  // namespace
+
+static_assert(ReviewedForProperties(31));
+
+std::vector<Feature> QuestionFeatures() {
+  static constexpr Claim kReadsCsv = {
+      kBuiltinTrainer, "it applies as Parley reads a CSV file",
+      "choose the rows and columns in your own code"};
+  return {
+      QuestionOption(
+          {"data.dataset", [](Run r) { return !r.data().dataset().empty(); }},
+          {kBuiltinTrainer, "only parley-client reads a site's data sets",
+           "give each client its data with --data"}),
+      QuestionOption(
+          {"data.formula", [](Run r) { return !r.data().formula().empty(); }},
+          {kBuiltinTrainer, "it computes the model's features"}),
+      ClientOption({"data.prepare.knots", HasKnots}, {By::kTrainer}),
+      QuestionOption(
+          {"data.outcome", [](Run r) { return !r.data().outcome().empty(); }},
+          kReadsCsv),
+      QuestionOption(
+          {"data.where", [](Run r) { return !r.data().where().empty(); }},
+          kReadsCsv),
+      QuestionOption(
+          {"data.derive", [](Run r) { return !r.data().derive().empty(); }},
+          kReadsCsv)};
+}
+
+}  // namespace parley::features

@@ -1,0 +1,130 @@
+#include "common/features/rules/formula_rules.h"
+
+#include <algorithm>
+#include <string>
+
+#include "absl/strings/str_cat.h"
+#include "common/config/run_queries.h"
+#include "common/data/spelling.h"
+#include "common/expressions/formula.h"
+#include "common/prepare/formula_columns.h"
+#include "common/prepare/formula_design.h"
+
+namespace parley {
+namespace {
+
+constexpr char kFormulaPath[] = "data.formula";
+constexpr char kContradictsFormula[] = "contradicts data.formula: remove it";
+
+void CheckFormulaModel(const Formula& formula, const v1::RunConfig& config,
+                       Complaints& complaints) {
+  const v1::Model& model = config.model();
+  if (model.kind_case() == v1::Model::KIND_NOT_SET) return;
+  if (formula.time.has_value() != model.has_cox()) {
+    complaints.Conflict(kFormulaPath,
+                        model.has_cox()
+                            ? "must begin with Surv(time, event) for model.cox"
+                            : "has Surv(), which requires model.cox");
+  } else if (model.cox().time() != TimeColumn(formula)) {
+    complaints.Conflict("model.cox.time", kContradictsFormula);
+  }
+  const auto check_bias = [&](const auto& kind) {
+    if (!kind.has_bias() || kind.bias() == formula.intercept) return;
+    complaints.Conflict(absl::StrCat("model.", KindOf(model), ".bias"),
+                        absl::StrCat(kContradictsFormula,
+                                     "; \"- 1\" leaves out the intercept"));
+  };
+  check_bias(model.linear_regression());
+  check_bias(model.logistic());
+  check_bias(model.poisson());
+  check_bias(model.softmax());
+}
+
+void CheckFormulaColumn(const FormulaColumns& columns,
+                        const v1::RunConfig& config, int index,
+                        Complaints& complaints) {
+  const Formula& formula = columns.formula();
+  const v1::PrepareColumn& column = config.data().prepare().column(index);
+  const std::string path = absl::StrCat("data.prepare.column[", index, "]");
+  const auto variable = std::ranges::find(formula.variables, column.name(),
+                                          &FormulaVariable::column);
+  if (variable == formula.variables.end()) {
+    return complaints.Conflict(
+        path + ".name", absl::StrCat("is \"", column.name(),
+                                     "\": must be a variable of data.formula"));
+  }
+  const v1::PrepareColumn implied =
+      columns.Implied(variable - formula.variables.begin(), config.privacy());
+  if (implied.kind_case() != v1::PrepareColumn::KIND_NOT_SET &&
+      implied.kind_case() != column.kind_case()) {
+    complaints.Conflict(path, absl::StrCat("must have ", KindOf(implied),
+                                           " {} for ", variable->label));
+  }
+  if (column.number().log() || column.number().indicator()) {
+    complaints.Incompatible(
+        path + (column.number().log() ? ".number.log" : ".number.indicator"),
+        kFormulaPath, "the formula alone determines the terms");
+  }
+  if (!config.has_privacy() || !config.data().prepare().prepared().empty()) {
+    return;
+  }
+  if (variable->spline && !variable->spline->HasAllKnots()) {
+    complaints.Incompatible(
+        kFormulaPath, "privacy",
+        "sites then report no quantiles or range, so give both knots = c(...) "
+        "and Boundary.knots = c(...)",
+        absl::StrCat("with ", variable->label));
+  }
+  if (config.privacy().has_dp() && column.has_text() &&
+      column.text().categories().empty()) {
+    complaints.Incompatible(kFormulaPath, "privacy.dp",
+                            "sites then report no values, so list them with "
+                            "factor(x, levels = c(...))",
+                            absl::StrCat("with ", variable->label));
+  }
+}
+
+}  // namespace
+
+void CheckFormulaRules(const v1::RunConfig& config, Complaints& complaints) {
+  const v1::Data& data = config.data();
+  const auto& prepared = data.prepare().prepared();
+  if (data.formula().empty()) {
+    for (int i = 0; i < prepared.size(); ++i) {
+      if (prepared[i].number().knots().empty()) continue;
+      complaints.Conflict(
+          absl::StrCat("data.prepare.prepared[", i, "].number.knots"),
+          "requires ns() in data.formula");
+    }
+    return;
+  }
+  const absl::StatusOr<FormulaColumns> columns = FormulaColumns::Create(data);
+  if (!columns.ok()) {
+    return complaints.Value(
+        kFormulaPath, absl::StrCat("is invalid: ", columns.status().message()));
+  }
+  if (DescribesOnly(config)) {
+    return complaints.Conflict(kFormulaPath, "requires a model");
+  }
+  const Formula& formula = columns->formula();
+  CheckFormulaModel(formula, config, complaints);
+  if (data.outcome() != OutcomeColumn(formula)) {
+    complaints.Conflict("data.outcome", kContradictsFormula);
+  }
+  if (!data.has_prepare() ||
+      !std::ranges::equal(data.columns(), formula.variables, {}, NameKey,
+                          [](const auto& x) { return NameKey(x.column); })) {
+    complaints.Conflict("data.columns", kContradictsFormula);
+  }
+  for (int i = 0; i < data.prepare().column_size(); ++i) {
+    CheckFormulaColumn(*columns, config, i, complaints);
+  }
+  if (prepared.empty()) return;
+  if (const auto design = FormulaDesign::Create(data); !design.ok()) {
+    complaints.Conflict(
+        "data.prepare.prepared",
+        absl::StrCat("does not fit data.formula: ", design.status().message()));
+  }
+}
+
+}  // namespace parley

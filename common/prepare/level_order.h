@@ -1,0 +1,17 @@
+// The order that R gives to the levels of a factor.
+#ifndef PARLEY_COMMON_PREPARE_LEVEL_ORDER_H_
+#define PARLEY_COMMON_PREPARE_LEVEL_ORDER_H_
+
+#include <string>
+#include <vector>
+
+namespace parley {
+
+// Sorts by value if all levels are numbers. Otherwise it sorts as an English
+// locale does: punctuation, digits and then letters, with accents and case (a
+// before A) deciding only between texts that are otherwise equal.
+void SortLevels(std::vector<std::string>& levels);
+
+}  // namespace parley
+
+#endif  // PARLEY_COMMON_PREPARE_LEVEL_ORDER_H_

@@ -1,0 +1,62 @@
+#include "common/setup/question.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/base/status_macros.h"
+#include "common/config/model_options.h"
+#include "common/config/run_queries.h"
+#include "common/expressions/formula.h"
+#include "common/expressions/syntax.h"
+
+namespace parley {
+namespace {
+
+CsvLeniency LeniencyOf(const v1::RunConfig& config) {
+  const TargetKind kind = TargetKindOf(config.model());
+  CsvLeniency leniency = {.numeric_features = !config.data().has_prepare()};
+  if (kind == TargetKind::kReal) return leniency;
+  leniency.class_names = ClassNamesOf(config.model());
+  std::ranges::sort(leniency.class_names);
+  leniency.classes = kind == TargetKind::kSign ? 2 : config.model().classes();
+  return leniency;
+}
+
+}  // namespace
+
+absl::Status ApplyQuestion(const v1::RunConfig& config, CsvOptions& csv) {
+  const v1::Data& data = config.data();
+  csv.outcome_column = data.outcome();
+  csv.where.reset();
+  csv.derived.clear();
+  csv.required.clear();
+  csv.lenient.reset();
+  csv.keeps_none = KeepsNone(config);
+  if (!data.where().empty()) {
+    PARLEY_ASSIGN_OR_RETURN(csv.where, ParseSyntax(data.where()));
+  }
+  for (const v1::DerivedColumn& column : data.derive()) {
+    PARLEY_ASSIGN_OR_RETURN(Syntax syntax, ParseSyntax(column.expression()));
+    csv.derived.emplace_back(column.name(), std::move(syntax));
+  }
+  if (!data.formula().empty()) {
+    PARLEY_ASSIGN_OR_RETURN(const Formula formula,
+                            ParseFormula(data.formula()));
+    for (auto& column : DerivedColumnsOf(formula)) {
+      csv.derived.push_back(std::move(column));
+    }
+    csv.required = RequiredColumnsOf(formula);
+  }
+  // A description counts the rows that lack the outcome.
+  if (!data.outcome().empty() && !DescribesOnly(config)) {
+    csv.required.push_back(data.outcome());
+  }
+  // It also counts missing values, so a site's skip_missing is for models only.
+  if (DescribesOnly(config) && !data.has_train()) csv.skip_missing = false;
+  if (config.privacy().has_dp() && csv.HasQuestion()) {
+    csv.lenient = LeniencyOf(config);
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace parley

@@ -1,0 +1,49 @@
+# The methods of a fit. coef(), AIC() and BIC() work through their defaults.
+
+is_linear <- function(fit) fit$result$model == "linear_regression"
+
+vcov.parley_fit <- function(object, ...) object$covariance
+
+# As in the survival package, the observations of a Cox model are its events.
+nobs.parley_fit <- function(object, ...) {
+  if (object$result$model == "cox") object$result$events else object$result$rows
+}
+
+logLik.parley_fit <- function(object, ...) {
+  result <- object$result
+  # The residual variance of a linear model is a parameter too.
+  parameters <- result$rows - result$residual_degrees + is_linear(object)
+  structure(if (is.null(result$log_likelihood)) NA_real_ else result$log_likelihood,
+            df = parameters, nobs = nobs(object), class = "logLik")
+}
+
+confint.parley_fit <- function(object, parm, level = 0.95, ...) {
+  if (!(length(level) == 1 && level > 0 && level < 1)) {
+    stop("level must be between 0 and 1, such as 0.95")
+  }
+  tails <- (1 + c(-1, 1) * level) / 2
+  degrees <- if (is_linear(object)) object$result$residual_degrees else Inf
+  limits <- coef(object) + sqrt(diag(vcov(object))) %o% stats::qt(tails, degrees)
+  colnames(limits) <- paste(format(100 * tails, trim = TRUE, scientific = FALSE, digits = 3), "%")
+  if (missing(parm)) limits else limits[parm, , drop = FALSE]
+}
+
+print.parley_fit <- function(x, digits = max(3, getOption("digits") - 3), ...) {
+  cat(x$text[seq_len(match("", x$text))], "Coefficients:", sep = "\n")
+  print(coef(x), digits = digits)
+  invisible(x)
+}
+
+summary.parley_fit <- function(object, ...) {
+  terms <- object$result$terms
+  test <- if (is_linear(object)) "t" else "z"
+  table <- cbind(terms$coefficient, terms$standard_error, terms$statistic, terms$p_value)
+  dimnames(table) <- list(terms$r_name, c("Estimate", "Std. Error", paste(test, "value"),
+                                          sprintf("Pr(>|%s|)", test)))
+  structure(list(coefficients = table, text = object$text), class = "summary.parley_fit")
+}
+
+print.summary.parley_fit <- function(x, ...) {
+  writeLines(x$text)
+  invisible(x)
+}

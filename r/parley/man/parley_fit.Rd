@@ -1,0 +1,74 @@
+\name{parley_fit}
+\alias{parley_fit}
+\title{Fit a Regression to the Rows of Several Sites}
+\description{
+  Fits a linear, logistic, Poisson or Cox regression with the program
+  \command{parley}. The result equals that of \code{lm}, \code{glm} or
+  \code{coxph} on the pooled rows, but the sites send only sums. A Cox model is
+  stratified by site.
+}
+\usage{
+parley_fit(formula, sites = NULL, family = NULL, dataset = NULL, where = NULL,
+           derive = list(), weights = NULL, robust = FALSE, by_site = FALSE,
+           term_tests = FALSE, hazards_test = NULL, secure_sum = FALSE,
+           only = NULL, clients = NULL, set = NULL, dir = NULL, kit = NULL,
+           flags = NULL)
+}
+\arguments{
+  \item{formula}{The model. With \code{Surv()}, it is a Cox regression.}
+  \item{sites}{The address of a queue, the names of CSV files, or a list of data
+    frames such as \code{split(data, data$site)}. The default is the address in
+    \code{kit}.}
+  \item{family}{\code{gaussian} (the default), \code{binomial} or
+    \code{poisson}, with its default link, in any form that \code{glm} takes.}
+  \item{dataset}{The name of the data set that a queue's sites offer.}
+  \item{where}{The rows to use, as a one-sided formula such as
+    \code{~ age >= 18}, or as a string.}
+  \item{derive}{A named list of new columns, each in the form of \code{where}.}
+  \item{weights}{The column with the rows' weights, as \code{~ w} or
+    \code{"w"}.}
+  \item{robust}{Whether to use sandwich standard errors.}
+  \item{by_site}{Whether to add each site's estimates and their meta-analysis.}
+  \item{term_tests}{Whether to test each term, as \code{drop1} does.}
+  \item{hazards_test}{\code{"identity"} or \code{"log"}, to test for
+    proportional hazards as \code{cox.zph} does with that \code{transform}.}
+  \item{secure_sum}{Whether the coordinator sees only the sums over all sites.}
+  \item{only}{The names of the queue's sites to use. The default is all
+    connected sites that offer the data.}
+  \item{clients}{The least number of the queue's sites to wait for.}
+  \item{set}{Fields of the run file, such as \code{"local.newton.ridge=0.01"}.}
+  \item{dir}{With files or data frames, a new folder in which to keep the run
+    and its report.}
+  \item{kit}{A credentials file from \command{parley certs kit}.}
+  \item{flags}{Further arguments of \command{parley fit}, such as
+    \code{"--tls-ca=ca.pem"}.}
+}
+\details{
+  The program must be on the \env{PATH}, or in the folder \env{PARLEY_BIN}.
+
+  The sites evaluate the formula and the expressions, in a subset of R. These
+  can name only the sites' columns, and no variables or functions of the R
+  session. Rows that lack a variable of the formula are left out. All factors
+  get treatment contrasts, with a warning if R would use others, as it does for
+  an ordered factor. Merged categories, sites that were left out and doubts about
+  the data are warnings too.
+}
+\value{
+  An object of class \code{parley_fit}, with methods for \code{print},
+  \code{summary}, \code{coef}, \code{vcov}, \code{confint}, \code{logLik},
+  \code{AIC} and \code{nobs}. The intervals are Wald's, as in
+  \code{confint.default}; those of a linear model use Student's t.
+
+  Its element \code{result} has the output of \command{parley fit --json},
+  including \code{term_tests}, \code{hazards_tests}, \code{terms$by_site},
+  \code{terms$meta_analysis} and \code{provenance}.
+}
+\examples{
+if (nzchar(Sys.which("parley"))) {
+  fit <- parley_fit(case ~ spontaneous + induced, family = binomial,
+                    sites = split(infert, infert$stratum \%\% 3),
+                    where = ~ age < 40)
+  print(summary(fit))
+  exp(confint(fit))
+}
+}

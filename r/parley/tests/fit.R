@@ -1,0 +1,67 @@
+# Compares parley_fit with lm, glm and coxph. It needs the program parley.
+library(parley)
+library(survival)
+
+same <- function(ours, theirs) {
+  difference <- all.equal(ours, theirs, tolerance = 1e-6)
+  if (!isTRUE(difference)) stop(deparse(substitute(ours)), ": ", toString(difference))
+}
+same_fit <- function(ours, theirs, intervals = confint.default) {
+  same(coef(ours), coef(theirs))
+  same(vcov(ours), vcov(theirs))
+  same(confint(ours), intervals(theirs))
+  same(confint(ours, 2, level = 0.9), intervals(theirs, 2, level = 0.9))
+  same(c(logLik(ours), AIC(ours), BIC(ours), nobs(ours)),
+       c(logLik(theirs), AIC(theirs), BIC(theirs), nobs(theirs)))
+}
+error_of <- function(code) tryCatch({code; ""}, error = conditionMessage)
+
+# Factors keep their levels, even if these look like numbers, or like commands to a shell.
+births <- transform(MASS::birthwt, site = rep_len(c("a", "b", "c", "d"), 189),
+                    low = factor(low, labels = c("normal", "low")), race = factor(race, 3:1),
+                    smoke = factor(smoke, labels = c("won't \"say\"", "$(exit 1) `x` \\")),
+                    ui = as.character(ui))
+sites <- split(births, births$site)
+ours <- parley_fit(low ~ kg * smoke + race + ui, sites, binomial, where = ~ age >= 16L,
+                   derive = list(kg = ~ lwt / 2.2))
+theirs <- glm(low ~ kg * smoke + race + ui, binomial, transform(births, kg = lwt / 2.2),
+              subset = age >= 16, control = glm.control(1e-14))
+same_fit(ours, theirs)
+same(coef(summary(ours)), coef(summary(theirs)))
+stopifnot(any(grepl("age >= 16", capture.output(print(ours)))),
+          any(grepl("odds ratio", capture.output(print(summary(ours))))))
+
+ours <- parley_fit(bwt ~ age + log(lwt), sites, "gaussian", weights = ~ lwt, term_tests = TRUE)
+theirs <- lm(bwt ~ age + log(lwt), births, weights = lwt)
+same_fit(ours, theirs, confint)
+same(coef(summary(ours)), coef(summary(theirs)))
+same(ours$result$term_tests$statistic, drop1(theirs, test = "F")$`F value`[-1])
+
+# as.numeric() gives the codes of a factor, but the numbers in strings.
+births <- transform(births, visits = factor(pmin(ftv, 2), labels = c("None", "1", "2+")),
+                    fives = as.character(5 * ptl), grade = ordered(race))
+sites <- split(births, births$site)
+same_fit(parley_fit(bwt ~ visits + as.numeric(fives), sites,
+                    where = ~ as.numeric(race) != 1 | race == 3 & age > 20),
+         lm(bwt ~ visits + as.numeric(fives), births,
+            subset = as.numeric(race) != 1 | race == 3 & age > 20), confint)
+warning_of <- function(code) tryCatch({code; ""}, warning = conditionMessage)
+stopifnot(grepl("contrasts", warning_of(parley_fit(bwt ~ grade, sites))),
+          grepl("Merged.*ftv", warning_of(parley_fit(bwt ~ factor(ftv), sites,
+                                                     set = "data.prepare.min_rows=10"))),
+          grepl("NA as a level", error_of(parley_fit(bwt ~ x, cbind(births, x = addNA(NA))))))
+
+# Only one site has a factor, and only it has the first level.
+mixed <- list(births, transform(subset(births, race != 3), race = as.character(race)))
+same(coef(parley_fit(bwt ~ race, mixed)), coef(lm(bwt ~ race, do.call(rbind, mixed))))
+
+lung$site <- rep_len(1:2, nrow(lung))
+files <- file.path(tempdir(), c("it's here.csv", "-other.csv"))
+for (i in 1:2) write.csv(lung[lung$site == i, ], files[i], row.names = FALSE)
+same_fit(parley_fit(Surv(time, status == 2) ~ age + wt.loss, files),
+         coxph(Surv(time, status == 2) ~ age + wt.loss + strata(site), lung))
+
+stopifnot(grepl("aeg", error_of(parley_fit(bwt ~ aeg, sites))),
+          grepl("probit", error_of(parley_fit(low ~ age, sites, binomial("probit")))),
+          grepl("one-sided", error_of(parley_fit(bwt ~ age, sites, where = births$age > 20))),
+          length(list.files(tempdir(), "^parley-")) == 0)

@@ -1,0 +1,186 @@
+#include "client/session/datasets.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <filesystem>
+#include <string>
+#include <utility>
+
+#include "absl/strings/str_cat.h"
+#include "client/session/load_datasets.h"
+#include "client/session/session_driver.h"
+#include "client/session/site.h"
+#include "common/base/status_macros.h"
+#include "tests/support/status_matchers.h"
+#include "tests/unit/store/folder.h"
+
+namespace parley::datasets_test {
+namespace {
+
+using ::testing::ElementsAre;
+using ::testing::HasSubstr;
+
+std::string Dataset(const std::string& name, const std::string& more = "") {
+  return absl::StrCat("dataset { name: '", name, "' data: 'csv:a.csv' ", more,
+                      " }\n");
+}
+
+v1::RunConfig RunOn(const std::string& dataset) {
+  v1::RunConfig config;
+  config.mutable_data()->set_dataset(dataset);
+  return config;
+}
+
+auto IsRefused(const std::string& why) {
+  return StatusIs(absl::StatusCode::kFailedPrecondition, why);
+}
+
+class DatasetsTest : public testing::Test {
+ protected:
+  DatasetsTest() { WriteAll(folder_ + "/a.csv", "id,age,died\n1,70,0\n"); }
+
+  absl::StatusOr<v1::Site> Open(const std::string& text) const {
+    WriteAll(path_, text);
+    PARLEY_ASSIGN_OR_RETURN(v1::Site site, LoadSite(path_));
+    PARLEY_RETURN_IF_ERROR(OpenDatasets(path_, site));
+    return site;
+  }
+
+  const std::string folder_ = TestFolder();
+  const std::string path_ = folder_ + "/site.textproto";
+};
+
+TEST_F(DatasetsTest, RefusesMistakesInTheFile) {
+  std::string many;
+  for (int i = 0; i <= kMaxDatasets; ++i) many += Dataset(absl::StrCat(i));
+  const std::string budget = "limits { ledger: 'l' max_epsilon: ";
+  const std::pair<std::string, std::string> cases[] = {
+      {Dataset(""), ":1: dataset[0].name is \"\""},
+      {Dataset(".."), "begin with a letter"},
+      {Dataset(std::string(65, 'a')), "1 to 64 characters"},
+      {Dataset("a") + Dataset("a"), ":2: dataset[1].name is \"a\": an earlier"},
+      {many, "at most 64 data sets"},
+      {"dataset { name: 'a' }", "dataset[0].data is invalid"},
+      {"dataset { name: 'a' data: 'csv:b.csv' }", "b.csv"},
+      {"dataset { name: 'a' data: 'csv:a.csv, use = id' }", "has use="},
+      {"dataset { name: 'a' data: 'text:a.csv' columns: 'a' }", "requires csv"},
+      {"dataset { name: 'a' data: 'csv:a.csv,target=died' columns: 'age' }",
+       "the target \"died\" is not among its columns"},
+      {Dataset("a", "columns: []"), "columns"},
+      {Dataset("a", "columns: ['age', 'Age']"), "is listed twice"},
+      {Dataset("a", "columns: 'age,use=id'"), "= after a comma"},
+      {Dataset("a", "columns: 'diedd'"), "did you mean died"},
+      {Dataset("a", "limits { min_rows: 0 }"), "limits.min_rows is 0"},
+      {Dataset("a", "limits { hours {} }"), "for a single data set"},
+      {Dataset("a", "limits { time_zone: 'UTC' }"), "for a single data set"},
+      {Dataset("a", "limits { max_megabits_per_second: 1 }"), "a single data"},
+      {Dataset("a", "limits { approval { folder: 'a' } }"), "a single data"},
+      {Dataset("a", "limits { " + Dataset("b") + " }"), "a single data"},
+      {"models: 'cox' " + Dataset("a", "limits { models: 'mlp' }"),
+       "limits.models[0] is not in the site's models"},
+      {Dataset("a",
+               "columns: 'age' limits { max_epsilon: 1 unit_column: 'id' }"),
+       "the unit_column \"id\" is not among its columns"},
+      {"max_epsilon: 1 ledger: './l' " + Dataset("a", budget + "1 }"),
+       "of another budget"},
+      {Dataset("a", budget + "1 }") + Dataset("b", budget + "2 }"),
+       "of another budget"}};
+  for (const auto& [text, error] : cases) {
+    EXPECT_THAT(Open(text), StatusIs(absl::StatusCode::kInvalidArgument, error))
+        << text;
+  }
+}
+
+TEST_F(DatasetsTest, RefusesMoreColumnsThanACoordinatorAccepts) {
+  std::string header = "a", row = "1";
+  // So many that a search of the header for each one would take very long.
+  for (int i = 0; i < 100'000; ++i) {
+    absl::StrAppend(&header, ",c", i);
+    row += ",1";
+  }
+  WriteAll(folder_ + "/a.csv", absl::StrCat(header, "\n", row, "\n"));
+  EXPECT_THAT(Open(Dataset("a")).status().message(),
+              HasSubstr("fewer columns"));
+  EXPECT_OK(Open(Dataset("a", "columns: 'a'")));
+}
+
+TEST_F(DatasetsTest, PathsStartAtTheFile) {
+  EXPECT_EQ(SpecInFolder("csv: a,b.csv,target=y", "/s"),
+            "csv:/s/a,b.csv,target=y");
+  EXPECT_EQ(SpecInFolder("idx:a,/b", "/s"), "idx:/s/a,/b");
+  EXPECT_EQ(SpecInFolder("cifar10:a,~/b,c", "/s"), "cifar10:/s/a,~/b,/s/c");
+}
+
+TEST_F(DatasetsTest, ARunGetsOnlyTheOfferedColumns) {
+  const v1::Site site =
+      Open(Dataset("all") + Dataset("some", "columns: 'age'")).value();
+  EXPECT_THAT(OffersOf(site)[0].columns(), ElementsAre("id", "age", "died"));
+  EXPECT_THAT(Open("dataset { name: 'a' data: 'csv:a.csv,ignore=id' }")
+                  ->dataset(0)
+                  .columns(),
+              ElementsAre("age", "died"));
+  EXPECT_THAT(DataForRun(site, "text:own", RunOn("some"))->spec,
+              testing::EndsWith("/a.csv,use=age"));
+  EXPECT_EQ(DataForRun(site, "text:own", RunOn(""))->spec, "text:own");
+  EXPECT_THAT(DataForRun(site, "text:own", RunOn("none")),
+              IsRefused("does not offer the data set \"none\""));
+  EXPECT_THAT(OptionsForRun({.site = site}, RunOn("")).status(),
+              IsRefused("only named data sets"));
+}
+
+TEST_F(DatasetsTest, TheStricterLimitApplies) {
+  const v1::Site site =
+      Open(
+          "min_rows: 10 max_parameters: 50 max_local_steps: 7 "
+          "similar_rows: HOLD submitters: 'a*' models: ['cox', 'mlp']\n" +
+          Dataset("loose",
+                  "limits { min_rows: 5 max_parameters: 99 "
+                  "similar_rows: RECORD submitters: '*' }") +
+          Dataset("strict",
+                  "limits { min_rows: 20 max_parameters: 9 models: 'cox' "
+                  "similar_rows: REFUSE submitters: '*z' approval {} "
+                  "secure_sum {} max_epsilon: 1 }"))
+          .value();
+  const v1::Site loose = DataForRun(site, "", RunOn("loose"))->site;
+  EXPECT_EQ(loose.min_rows(), 10);
+  EXPECT_EQ(loose.max_parameters(), 50);
+  EXPECT_EQ(loose.similar_rows(), v1::Site::HOLD);
+  EXPECT_FALSE(loose.has_approval());
+  EXPECT_OK(AllowsSubmitter(loose, "ann"));
+  EXPECT_THAT(AllowsSubmitter(loose, "liz"), IsRefused("submitters"));
+  EXPECT_OK(AllowsPrivacy(loose, RunOn("loose")));
+
+  v1::RunConfig run = RunOn("strict");
+  const v1::Site strict = DataForRun(site, "", run)->site;
+  EXPECT_EQ(strict.min_rows(), 20);
+  EXPECT_EQ(strict.max_parameters(), 9);
+  EXPECT_EQ(strict.max_local_steps(), 7);
+  EXPECT_EQ(strict.similar_rows(), v1::Site::REFUSE);
+  EXPECT_TRUE(strict.has_approval());
+  EXPECT_THAT(strict.models(), ElementsAre("cox"));
+  EXPECT_OK(AllowsSubmitter(strict, "aziz"));
+  EXPECT_THAT(AllowsSubmitter(strict, "ann"), IsRefused("submitters"));
+  EXPECT_THAT(AllowsSubmitter(strict, "liz"), IsRefused("submitters"));
+  EXPECT_THAT(AllowsPrivacy(strict, run), IsRefused("secure_sum"));
+  run.mutable_privacy()->mutable_secure_sum();
+  EXPECT_THAT(AllowsPrivacy(strict, run), IsRefused("max_epsilon"));
+}
+
+TEST_F(DatasetsTest, WarnsIfBudgetsAddUp) {
+  const auto warning = [this](const std::string& text, bool other = false) {
+    return SeparateBudgetsWarning(Open(text).value(), other);
+  };
+  const std::string a = Dataset("a", "limits { max_epsilon: 2 }");
+  const std::string b = Dataset("b", "limits { max_epsilon: 3 }");
+  const std::string shared = "limits { max_epsilon: 2 ledger: 'l' }";
+  EXPECT_EQ(warning(a), "");
+  EXPECT_THAT(warning(a + b), HasSubstr("up to epsilon 5"));
+  EXPECT_THAT(warning(a + Dataset("c")), HasSubstr("no such protection"));
+  EXPECT_THAT(warning(a, true), HasSubstr("no such protection"));
+  EXPECT_EQ(warning("max_epsilon: 4 " + a + b), "");
+  EXPECT_EQ(warning(Dataset("a", shared) + Dataset("b", shared)), "");
+}
+
+}  // namespace
+}  // namespace parley::datasets_test
