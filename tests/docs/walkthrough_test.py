@@ -17,7 +17,7 @@ import unittest
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from folders import TestFolder  # noqa: E402
 from machines import write_csv  # noqa: E402
-from manual import Page, pages  # noqa: E402
+from manual import TOP, Block, Page, pages  # noqa: E402
 from processes import rounds_of  # noqa: E402
 from reader import Reader  # noqa: E402
 
@@ -73,14 +73,28 @@ class WalkthroughTest(unittest.TestCase):
 
     def test_the_study_across_hospitals_finds_the_true_hazard_ratios(self) -> None:
         page = Page(STUDY)
+        python, r = (page.block(start).text for start in ("import parley", "library(parley)"))
+        page.blocks.append(Block("", "sh", {}, f"""
+{sys.executable} -c '{python}' > python.txt
+R CMD INSTALL --library=. --no-docs --no-byte-compile --no-test-load {TOP}/r/parley
+echo '{r}' | R_LIBS=. Rscript - > r.txt"""))
         folder = self.follow(page)
-        summary = [BIN / "parley", "summary"]
-        printed = subprocess.check_output([*summary, folder / "runs/odds-1"], text=True)
-        self.assertIn(page.block("Logistic regression").text, printed)
-        fit = json.loads(subprocess.check_output([*summary, folder / "runs/hazards-1", "--json"]))
-        for term, truth in zip(fit["terms"], (1.04, 1, 1.8, 0.6), strict=True):
-            self.assertTrue(term["ratio_low"] < truth < term["ratio_high"], term)
-        self.assertTrue((folder / "runs/describe-1/report.html").exists())
+        for run, title, truths in (("fit-1", "Cox regression", (0.6, 1.04, 1.8)),
+                                   ("fit-2", "Logistic regression", (1, 1, 1.08, 3))):
+            summary = [BIN / "parley", "summary", folder / "runs" / run]
+            printed = subprocess.check_output(summary, text=True)
+            for part in page.block(title).text.split("...\n"):
+                self.assertIn(part, printed)
+            # Seven intervals are checked, so each has to be wider than usual.
+            wide = subprocess.check_output([*summary, "--json", "--level", "0.99"])
+            terms = json.loads(wide)["terms"]
+            for term, truth in zip(terms[-len(truths):], truths, strict=True):
+                self.assertTrue(term["ratio_low"] < truth < term["ratio_high"], term)
+        for file in ("python.txt", "r.txt"):
+            self.assertAlmostEqual(float((folder / file).read_text().split()[-1]),
+                                   terms[-1]["coefficient"], places=5)
+        for run in ("describe-1", "fit-3"):
+            self.assertTrue((folder / "runs" / run / "report.html").exists())
 
     def test_gossip_makes_one_model_with_a_coordinator_or_a_list(self) -> None:
         folder = self.follow(Page(GOSSIP))
