@@ -112,7 +112,7 @@ class CertsTest(unittest.TestCase):
                           ("localhost", "coordinator", "revoked")])
 
     def test_a_sites_key_never_leaves_it(self) -> None:
-        page = Page("docs/security.md")
+        page = Page("docs/certificates.md")
         request = page.block("parley certs request").text.removeprefix("parley ")
         sign = page.block("parley certs sign").text.removeprefix("parley ")
         site = self.cwd / "site"
@@ -207,7 +207,7 @@ class CertsTest(unittest.TestCase):
                                                program="parley-client"))
 
     def test_pinned_keys_require_a_certificate(self) -> None:
-        (self.cwd / "site").write_text(Page("docs/security.md").block("# private-site").text)
+        (self.cwd / "site").write_text(Page("docs/privacy.md").block("# private-site").text)
         self.assertIn("requires a certificate", self.parley("--server localhost:1 --site site",
                                                             code=2, program="parley-client"))
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""What docs/security.md has people type and write, as it stands there.
+"""What the pages on security have people type and write, as it stands there.
 
 usage: security_page_test.py BIN_DIR
 """
@@ -24,7 +24,9 @@ from manual import Page  # noqa: E402
 from names import environment  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
-PAGE = Page("docs/security.md")
+SECURITY = Page("docs/security.md")
+CERTIFICATES = Page("docs/certificates.md")
+SITE_ADMIN = Page("docs/site-admin.md")
 COORDINATOR = "coordinator.example"
 PATIENCE = 100  # seconds, for what takes one
 
@@ -44,7 +46,7 @@ class SecurityPageTest(unittest.TestCase):
         return done.stdout
 
     def test_certificates(self) -> None:
-        commands = re.findall(r"\| `(parley certs .*?)` \|", PAGE.text)
+        commands = re.findall(r"\| `(parley certs .*?)` \|", CERTIFICATES.text)
         self.assertEqual(len(commands), 5)
         for command in commands:
             self.sh(command)
@@ -54,9 +56,9 @@ class SecurityPageTest(unittest.TestCase):
 
     def test_a_queue_with_all_of_it(self) -> None:
         self.sh("parley certs add bob --role researcher")
-        for name in ("policy.textproto", "site.textproto"):
-            (self.cwd / name).write_text(PAGE.block(f"# {name}").text)
-        make_token, command = PAGE.block("(umask 077; openssl").commands()
+        for page, name in ((CERTIFICATES, "policy.textproto"), (SITE_ADMIN, "limits.textproto")):
+            (self.cwd / name).write_text(page.block(f"# {name}").text)
+        make_token, command = SECURITY.block("(umask 077; openssl").commands()
         self.sh(make_token)
         self.assertIn("--listen 0.0.0.0:7070 --http 0.0.0.0:8080", command)
         command = command.replace(":7070", ":0").replace(":8080", ":0").replace("/data", ".")
@@ -78,7 +80,7 @@ class SecurityPageTest(unittest.TestCase):
             "local { gd { steps: 1 } step_size { initial: 0.1 } }")
         self.sh(f"parley submit ours.textproto --to {COORDINATOR}:{port} {tls}")
 
-        example = json.loads(PAGE.block('{"time"').text)
+        example = json.loads(CERTIFICATES.block('{"time"').text)
         told = json.loads((self.cwd / "audit").read_text().splitlines()[0])
         self.assertEqual(set(told), set(example))
         self.assertEqual((told["event"], told["name"], told["run"]), ("submitted", "bob", "ours-1"))
@@ -98,7 +100,7 @@ class SecurityPageTest(unittest.TestCase):
 
         (self.cwd / "mine.csv").write_text("a,b,ill\n" + "1,2,0\n2,1,1\n" * 20)
         self.sh(f"exec parley-client --kit certs/robot-1.kit --server {COORDINATOR}:{port} "
-                "--site site.textproto --data-root . --data csv:mine.csv,target=ill & "
+                "--site limits.textproto --data-root . --data csv:mine.csv,target=ill & "
                 f"client=$!; trap 'kill $client' EXIT; "
                 f"parley watch {COORDINATOR}:{port} --run ours-1 {tls}")
 
