@@ -27,7 +27,7 @@ from flwr.supercore.task_identity import TaskIdentity  # noqa: E402
 
 EXAMPLE = TOP / "examples" / "python" / "flower_app"
 PAGE = (TOP / "docs" / "flower.md").read_text()
-OLD_LINE, NEW_LINE, APP_LINE, ONE_MACHINE = re.findall(
+ONE_MACHINE, OLD_LINE, NEW_LINE, APP_LINE = re.findall(
     r"```python by=test_flower.py\n(.*?)```", PAGE, re.S)
 RUN_FILE = re.search(r"# flower.textproto\n(.*?)```", PAGE, re.S)[1]
 START = [np.zeros(2, np.float32)]
