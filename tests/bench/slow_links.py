@@ -1,5 +1,6 @@
 #!/usr/bin/python3
-"""Prints the tables of docs/slow-links.md that are measured over emulated links. Needs root.
+"""Prints the tables of docs/slow-links.md and client/stages/LINKS.md that are measured over
+emulated links. Needs root.
 
 Each site has a link of its own to a well-connected coordinator (network.py, with `hub`). Build the
 target `benches` first.
