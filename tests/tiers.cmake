@@ -11,7 +11,7 @@ set(PARLEY_QUICK_TESTS
   "style: clang_format"
   "style: flake8"
   "links and flags in the manual: docs.pages"
-  "the README's commands: docs.walkthrough.test_the_readme_trains_on_both_sites"
+  "the README's commands: docs.walkthrough.test_the_readme_prints_what_it_shows"
   "federated training: integration.run.test_processes_and_simulator_make_the_same_model_and_replay_proves_it"
   "resuming: integration.run_resume.test_with_state_at_the_clients"
   "queues: integration.queue.test_runs_share_the_clients_and_come_to_the_same_models"

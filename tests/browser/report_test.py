@@ -500,7 +500,7 @@ def main():
         with TestFolder() as home:
             page = pathlib.Path(words[1], "report.html").resolve(strict=True)
             with Browser(CHROMIUM, f"{home}/browser") as browser:
-                browser.picture(page, words[2], "theme=light", 1120, 1856)
+                browser.picture(page, words[2], "theme=light", 1120, 510)
         return None
     if words[:1] == ["--pictures"] and len(words) == 2:
         PICTURES = str(pathlib.Path(words[1]).resolve())

@@ -23,7 +23,7 @@ from reader import Reader  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 README, GOSSIP, UNCERTAINTY = "README.md", "docs/gossip.md", "docs/uncertainty.md"
-PRIVACY, STUDY = "docs/privacy.md", "docs/hospital-study.md"
+PRIVACY, STUDY, MACHINES = "docs/privacy.md", "docs/hospital-study.md", "docs/machines.md"
 
 
 class WalkthroughTest(unittest.TestCase):
@@ -35,20 +35,28 @@ class WalkthroughTest(unittest.TestCase):
             reader.follow()
         return folder
 
-    def test_the_readme_trains_on_both_sites(self) -> None:
-        last = rounds_of(self.follow(Page(README)) / "runs/first")[-1]
-        self.assertEqual(sorted(last["counted"]), ["north", "south"])
-        self.assertGreater(last["held_out"]["accuracy"], 0.85)
-
-    def test_the_readme_trains_with_a_third_site_and_a_secure_sum(self) -> None:
+    def test_the_readme_prints_what_it_shows(self) -> None:
         page = Page(README)
-        run = page.block("# first.textproto")
-        run.text = re.sub(r"cohort \{.*", "cohort { min: 3 }", run.text)
-        run.text += re.findall(r"`(privacy \{.*?)`", page.text)[0]
-        commands = page.block("parley certs init")
-        client = commands.text.splitlines()[-1].replace("south", "west")
-        commands.text = commands.text.replace("north south", "north south west") + client
-        last = rounds_of(self.follow(page) / "runs/first")[-1]
+        with TestFolder() as folder, Reader(BIN, pathlib.Path(folder), page) as reader:
+            printed = reader.run(page.block("python3 examples").text)
+        self.assertIn(page.block("Rows:").text, printed)
+
+    def test_the_operator_trains_on_both_sites_and_then_from_a_queue(self) -> None:
+        folder = self.follow(Page(MACHINES))
+        for run in ("ours", "ours-1"):
+            last = rounds_of(folder / "runs" / run)[-1]
+            self.assertEqual(sorted(last["counted"]), ["north", "south"])
+            self.assertGreater(last["held_out"]["accuracy"], 0.85)
+
+    def test_the_operator_trains_with_a_third_site_and_a_secure_sum(self) -> None:
+        page = Page(MACHINES)
+        run, clients = page.block("# ours.textproto"), page.block("parley-client")
+        run.text = re.sub(r"cohort \{.*", "cohort { min: 3 } privacy { secure_sum {} }", run.text)
+        certs = page.block("parley certs init")
+        certs.text = certs.text.replace("north south", "north south west")
+        clients.text += clients.text.splitlines()[-1].replace("south", "west")
+        page.blocks = [certs, run, page.block("parley-server --run"), clients]
+        last = rounds_of(self.follow(page) / "runs/ours")[-1]
         self.assertEqual(sorted(last["counted"]), ["north", "south", "west"])
         self.assertGreater(last["held_out"]["accuracy"], 0.85)
         self.assertEqual(last["evaluations"], [])
@@ -119,16 +127,16 @@ echo '{r}' | R_LIBS=. Rscript - > r.txt"""))
 
     def test_the_commands_of_all_other_pages_succeed(self) -> None:
         for page in pages():
-            if page.name not in (README, GOSSIP, UNCERTAINTY, PRIVACY, STUDY):
+            if page.name not in (README, GOSSIP, UNCERTAINTY, PRIVACY, STUDY, MACHINES):
                 with self.subTest(page.name):
                     self.follow(page)
 
     def test_a_wrong_command_is_noticed(self) -> None:
-        for right, wrong in (("certs init &&", "certs innit &&"), ("--tls-key", "--tls-kye"),
+        for right, wrong in (("certs init", "certs innit"), ("--tls-key", "--tls-kye"),
                              ("--kit north", "--kit nroth")):
-            page = Page(README)
-            block = page.block("parley certs init")
-            block.text = block.text.replace(right, wrong)
+            page = Page(MACHINES)
+            for block in page.blocks:
+                block.text = block.text.replace(right, wrong)
             with self.assertRaisesRegex(AssertionError, "exit code [12]"):
                 self.follow(page)
 
