@@ -57,8 +57,8 @@ const std::string& TextOf(const v1::TextCount& value, bool as_written) {
 
 const char* ReadPrepared(absl::string_view field, FieldForm form, bool log,
                          double& x) {
-  const bool has_point = form.decimal == Decimal::kPoint ||
-                         form.decimal == Decimal::kPerhapsPoint;
+  const bool has_point =
+      form.decimal == Decimal::kPoint || form.decimal == Decimal::kPerhapsPoint;
   if (double quick = 0; has_point && !log && ParseShortNumber(field, quick)) {
     x = quick;
     return nullptr;

@@ -43,8 +43,8 @@ TEST(NewtonRules, AllowWhatLeavesTheFitExact) {
        {"", "privacy { secure_sum {} }", "model { features: 400 }",
         "model { cox { time: 't' } } data { held_out: 0.2 }",
         "cohort { too_few: FAIL deadline_seconds: 9 } stop { rounds: 9 }",
-        "local { newton { weights: 'w' robust: true term_tests: true } } "
-        "privacy { secure_sum {} }",
+        ("local { newton { weights: 'w' robust: true term_tests: true } } "
+         "privacy { secure_sum {} }"),
         "local { newton { by_site: true intercept_per_site: true } }",
         "local { newton { weights: 'w' ridge: 1 } }",
         "model { cox { time: 't' } } local { newton { hazards_test: LOG } }",

@@ -2,7 +2,9 @@
 
 #include <gtest/gtest.h>
 
+#include <bit>
 #include <charconv>
+#include <cstdint>
 #include <cstring>
 #include <random>
 #include <string>
@@ -33,7 +35,8 @@ TEST(CsvNumberTest, ShortNumbersAreCorrectlyRounded) {
     if (!ParseShortNumber(text, ours)) continue;
     const char* const end = text.data() + text.size();
     ASSERT_EQ(std::from_chars(text.data(), end, exact).ptr, end) << text;
-    ASSERT_EQ(std::memcmp(&ours, &exact, sizeof ours), 0) << text;
+    ASSERT_EQ(std::bit_cast<uint64_t>(ours), std::bit_cast<uint64_t>(exact))
+        << text;
   }
 }
 

@@ -130,9 +130,10 @@ class PrivateSurveyTest : public SurveyedSites {
       v1::DataSummary names = answer->summary();
       names.clear_renyi_order();
       names.mutable_column(0)->clear_as_written();
-      // So does the flow, which has no counts.
+      // So does the flow, which has no counts. With noise, none is counted.
       EXPECT_EQ(names.ShortDebugString(),
-                R"(column { name: "x" } outcome: "y" flow { })");
+                absl::StrCat(R"(column { name: "x" } outcome: "y")",
+                             config_.privacy().has_dp() ? "" : " flow { }"));
     }
     v1::ClientMessage message;
     message.set_run(config_.name());
