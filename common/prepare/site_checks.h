@@ -1,5 +1,5 @@
 // Finds signs in the survey's statistics that sites record a column
-// differently. docs/data.md lists the rules and their limits.
+// differently. README.md in this folder lists the rules and their limits.
 #ifndef PARLEY_COMMON_PREPARE_SITE_CHECKS_H_
 #define PARLEY_COMMON_PREPARE_SITE_CHECKS_H_
 

@@ -20,8 +20,8 @@ namespace parley {
 enum class TlsRole { kClient, kServer };
 
 // The verdict is that of X509_verify_cert, as in `openssl verify
-// -crl_check_all`; docs/security.md lists the differences. A verdict is cached
-// for as long as it cannot change, so repeated checks are cheap. Thread-safe.
+// -crl_check_all`; common/certs/README.md lists the differences. A verdict is
+// cached for as long as it cannot change, so rechecks are cheap. Thread-safe.
 class TrustStore {
  public:
   // `authorities` is PEM text. Without `lists`, revocation is not checked.

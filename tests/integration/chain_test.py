@@ -81,7 +81,7 @@ AGREEMENTS = [(*row, row[3] == OK) for row in (
     ("mid", "deep", "root-mid mid", "unable to get issuer"),
     ("root", "deep mid", "root-mid", NO_LIST),
 )]
-# Those that docs/security.md lists.
+# Those that common/certs/README.md lists.
 DIFFERENCES = [
     ("root", "deep mid", "root", NO_LIST, True),
     ("root", "deep mid", "mid", NO_LIST, True),

@@ -12,7 +12,7 @@ namespace {
 
 static_assert(ReviewedForProperties(31));
 
-// These texts must agree with "What leaves a site" in docs/data.md.
+// These texts must agree with "What leaves a site" in docs/columns.md.
 
 std::string SurveyAnswer(const Request& request) {
   if (!request.surveys) return "";

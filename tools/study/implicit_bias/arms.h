@@ -33,7 +33,7 @@ struct Arm {
   std::string sweep;  // "Local-GD, η = 0.5": the name without the level
   std::string level;  // "L = 16", "ln λ = -100"
   std::vector<int> cells = {};  // the finished cells
-  // Final values, under the names in docs/local-gd.md. Each has one entry per
+  // Final values, under the names in README.md. Each has one entry per
   // seed of the study, so that arms can be paired; NaN if it is missing.
   std::map<std::string, std::vector<double>> numbers = {};
 
