@@ -13,7 +13,14 @@
 namespace parley {
 namespace {
 
-constexpr Command kCommands[] = {
+// A section of a help page. The man pages, the completion and docs/commands.md
+// recognize it by the word "commands" at the end of its heading.
+struct CommandGroup {
+  const char* heading;
+  absl::Span<const Command> commands;
+};
+
+constexpr Command kTrainingCommands[] = {
     {"demo", "Train on the bundled digits data set.", DemoCommand},
     {"run", "Train with a coordinator and its clients on this machine.",
      RunCommand},
@@ -23,9 +30,17 @@ constexpr Command kCommands[] = {
      ExplainCommand},
     {"data", "Summarize CSV files and suggest a run file for them.",
      DataCommand},
+};
+
+constexpr Command kStatisticsCommands[] = {
     {"describe", "Print Table 1 and survival curves of the sites' data.",
      DescribeCommand},
     {"fit", "Fit a regression to the sites' data, from a formula.", FitCommand},
+    {"summary", "Print an exact fit's coefficients, intervals and p-values.",
+     SummaryCommand},
+};
+
+constexpr Command kRunCommands[] = {
     {"submit", "Submit a run file to a coordinator's queue.", SubmitCommand},
     {"ls", "List the runs in a folder or on a coordinator.", LsCommand},
     {"sites", "List a coordinator's sites and their states.", SitesCommand},
@@ -33,24 +48,44 @@ constexpr Command kCommands[] = {
     {"logs", "Print a run's log or metrics.", LogsCommand},
     {"stop", "Stop a run and keep its latest model.", StopCommand},
     {"rm", "Delete runs that have ended.", RmCommand},
+};
+
+constexpr Command kResultCommands[] = {
     {"predict", "Write a model's prediction for each row of a file.",
      PredictCommand},
     {"evaluate", "Evaluate a model on labelled data.", EvaluateCommand},
-    {"summary", "Print an exact fit's coefficients, intervals and p-values.",
-     SummaryCommand},
+    {"model", "Inspect, export, import and average models.", ModelCommand},
     {"report", "Write an HTML report or TensorBoard events for runs.",
      ReportCommand},
+};
+
+constexpr Command kSecurityCommands[] = {
+    {"certs", "Manage certificates for mutual TLS.", CertsCommand},
+    {"approve", "Review and approve the runs that a site holds.",
+     ApproveCommand},
+    {"privacy", "Account for differential privacy.", PrivacyCommand},
+};
+
+constexpr Command kResearchCommands[] = {
     {"study", "Test a paper's claims, or compare the sites' own models.",
      StudyCommand},
     {"replay", "Repeat a recorded run and verify that the models match.",
      ReplayCommand},
     {"topology", "Analyze and draw a gossip topology.", TopologyCommand},
-    {"model", "Inspect, export, import and average models.", ModelCommand},
-    {"privacy", "Account for differential privacy.", PrivacyCommand},
-    {"approve", "Review and approve the runs that a site holds.",
-     ApproveCommand},
-    {"certs", "Manage certificates for mutual TLS.", CertsCommand},
+};
+
+constexpr Command kOtherCommands[] = {
     {"version", "Print the version.", VersionCommand},
+};
+
+constexpr CommandGroup kCommandGroups[] = {
+    {"Training commands", kTrainingCommands},
+    {"Statistics commands", kStatisticsCommands},
+    {"Run management commands", kRunCommands},
+    {"Model and report commands", kResultCommands},
+    {"Security and privacy commands", kSecurityCommands},
+    {"Research commands", kResearchCommands},
+    {"Other commands", kOtherCommands},
 };
 
 constexpr char kAbout[] =
@@ -72,17 +107,19 @@ constexpr char kNotes[] =
     "  2  invalid command line or run file\n"
     "  3  the run was stopped early\n";
 
-}  // namespace
-
-absl::Span<const Command> Commands() { return kCommands; }
-
-int Main(int argc, const char* const* argv) {
-  return Dispatch("parley", Commands(), kAbout, kNotes, argc, argv);
+std::vector<Command> CommandsIn(absl::Span<const CommandGroup> groups) {
+  std::vector<Command> commands;
+  for (const CommandGroup& group : groups) {
+    commands.insert(commands.end(), group.commands.begin(),
+                    group.commands.end());
+  }
+  return commands;
 }
 
-int Dispatch(const char* program, absl::Span<const Command> commands,
-             const char* about, const char* notes, int argc,
-             const char* const* argv) {
+int DispatchGroups(const char* program, absl::Span<const CommandGroup> groups,
+                   const char* about, const char* notes, int argc,
+                   const char* const* argv) {
+  const std::vector<Command> commands = CommandsIn(groups);
   const std::string name = argc > 1 ? argv[1] : "";
   std::vector<std::string> names;
   for (const Command& command : commands) {
@@ -103,15 +140,37 @@ int Dispatch(const char* program, absl::Span<const Command> commands,
   for (const Command& command : commands) {
     width = std::max(width, std::strlen(command.name));
   }
-  std::string page = absl::StrCat(
-      "Usage: ", program, " COMMAND [arguments]\n\n", about, "\nCommands:\n");
-  for (const Command& command : commands) {
-    absl::StrAppendFormat(&page, "  %-*s  %s\n", static_cast<int>(width),
-                          command.name, command.summary);
+  std::string page =
+      absl::StrCat("Usage: ", program, " COMMAND [arguments]\n\n", about);
+  for (const CommandGroup& group : groups) {
+    absl::StrAppend(&page, "\n", group.heading, ":\n");
+    for (const Command& command : group.commands) {
+      absl::StrAppendFormat(&page, "  %-*s  %s\n", static_cast<int>(width),
+                            command.name, command.summary);
+    }
   }
   absl::StrAppend(&page, "\n", notes);
   std::fputs(page.c_str(), asked ? stdout : stderr);
   return asked ? kExitOk : kExitUsage;
+}
+
+}  // namespace
+
+absl::Span<const Command> Commands() {
+  static const auto* const commands =
+      new std::vector<Command>(CommandsIn(kCommandGroups));
+  return *commands;
+}
+
+int Main(int argc, const char* const* argv) {
+  return DispatchGroups("parley", kCommandGroups, kAbout, kNotes, argc, argv);
+}
+
+int Dispatch(const char* program, absl::Span<const Command> commands,
+             const char* about, const char* notes, int argc,
+             const char* const* argv) {
+  return DispatchGroups(program, {{"Commands", commands}}, about, notes, argc,
+                        argv);
 }
 
 }  // namespace parley

@@ -8,8 +8,8 @@ _parley_flags() { sed -nE 's/^  (--[a-z-]+)( .*)?$/\1/p'; }
 # The kinds of topology that it lists.
 _parley_kinds() { sed -nE '/^Kinds:/,/^$/s/^  ([a-z_]+)( .*)?$/\1/p'; }
 
-# The commands that it lists.
-_parley_commands() { sed -nE '/^Commands:/,/^$/s/^  ([a-z-]+) .*/\1/p'; }
+# The commands that it lists, under "Commands:" or headings such as "Training commands:".
+_parley_commands() { sed -nE '/^([A-Z].* c|C)ommands:$/,/^$/s/^  ([a-z-]+) .*/\1/p'; }
 
 _parley() {
   local cur prev words cword

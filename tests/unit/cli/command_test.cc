@@ -5,13 +5,12 @@
 #include <unistd.h>
 
 #include <filesystem>
-#include <fstream>
 #include <set>
 #include <vector>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_replace.h"
+#include "absl/strings/str_split.h"
 #include "common/base/flags.h"
 #include "common/base/json.h"
 #include "common/base/utf8.h"
@@ -59,7 +58,25 @@ TEST(CommandTest, ManPagesCanBeMadeOfEveryLine) {
   }
 }
 
-TEST(CommandTest, EveryCommandIsInTheTableAndInTheReadme) {
+TEST(CommandTest, HelpListsEachCommandOnceUnderAHeading) {
+  std::vector<std::string> listed;
+  int headings = 0;
+  const std::string help = Parley({"--help"}).out;
+  for (const absl::string_view section : absl::StrSplit(help, "\n\n")) {
+    const std::vector<std::string> lines = absl::StrSplit(section, '\n');
+    if (!absl::EndsWith(lines[0], " commands:")) continue;
+    ++headings;
+    for (size_t i = 1; i < lines.size(); ++i) {
+      listed.push_back(lines[i].substr(2, lines[i].find(' ', 2) - 2));
+    }
+  }
+  EXPECT_GT(headings, 1);
+  std::vector<std::string> names;
+  for (const Command& command : Commands()) names.push_back(command.name);
+  EXPECT_EQ(listed, names);
+}
+
+TEST(CommandTest, EveryCommandIsInTheTable) {
   std::set<std::string> files;
   for (const auto& entry :
        std::filesystem::directory_iterator(PARLEY_SOURCE "/tools/cli")) {
@@ -67,20 +84,9 @@ TEST(CommandTest, EveryCommandIsInTheTableAndInTheReadme) {
     const size_t end = name.find("_command.cc");
     if (end != std::string::npos) files.insert(name.substr(0, end));
   }
-  // Rows such as "| `parley ls`, `watch`, `stop` | ... |".
-  std::string rows;
-  std::ifstream readme(PARLEY_SOURCE "/README.md");
-  for (std::string line; std::getline(readme, line);) {
-    if (absl::StartsWith(line, "| `parley ")) {
-      absl::StrAppend(&rows, absl::StrReplaceAll(line, {{"`parley ", "`"}}));
-    }
-  }
   for (const Command& command : Commands()) {
     const std::string name = command.name;
     EXPECT_EQ(files.erase(name), 1u) << name << " has no file of its own";
-    if (name == "version") continue;  // of which there is nothing to tell
-    EXPECT_THAT(rows, testing::ContainsRegex(absl::StrCat("`", name, "[` ]")))
-        << name << " has no row in README.md";
   }
   EXPECT_THAT(files, testing::IsEmpty()) << "not in the table of command.cc";
 }
