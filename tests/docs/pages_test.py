@@ -6,8 +6,10 @@ usage: pages_test.py BIN_DIR
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import hashlib
+import os
 import pathlib
 import re
 import subprocess
@@ -15,14 +17,19 @@ import sys
 import unittest
 import urllib.parse
 from typing import Any
+from unittest import mock
 
 from google.protobuf import descriptor_pb2, message_factory, text_format  # type: ignore[import]
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "docs"))
+import make_commands  # noqa: E402
 from manual import TOP, Page, pages  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 PAGES = pages()
+GENERATED = ("combinations", "commands", "run-file-reference")
+MAX_WORDS = 2000
 # Where a checklist has to be complete. Studies only use what the checklists add.
 SOURCES = ("proto/parley/v1/run.proto", "common/**/*", "server/**/*", "client/**/*",
            "tools/cli/*", "tools/sim/*")
@@ -80,9 +87,30 @@ class PagesTest(unittest.TestCase):
                     if anchor:
                         self.assertIn(anchor, (known.get(file) or Page(file)).anchors, file)
 
-    def test_the_readme_links_every_page(self) -> None:
-        linked = {file for file, _ in links_of(Page("README.md"))}
-        self.assertEqual(set(TOP.glob("docs/*.md")) - linked, set())
+    def test_the_index_lists_every_page(self) -> None:
+        index = Page("docs/README.md")
+        linked = {file for file, _ in links_of(index)}
+        self.assertEqual(set(TOP.glob("docs/*.md")) - linked - {index.path}, set())
+
+    def test_the_navigation_of_the_site_lists_every_page_once(self) -> None:
+        navigation = (TOP / "mkdocs.yml").read_text().partition("\nnav:\n")[2]
+        self.assertCountEqual(re.findall(r"(\S+\.md)$", navigation, re.M),
+                              [path.name for path in TOP.glob("docs/*.md")])
+
+    def test_written_pages_are_short(self) -> None:
+        words = {page.name: len(page.text.split()) for page in PAGES
+                 if page.path.parent == TOP / "docs" and page.path.stem not in GENERATED}
+        self.assertEqual({name: count for name, count in words.items() if count > MAX_WORDS}, {})
+
+    def test_the_command_reference_is_current_on_any_machine(self) -> None:
+        # Help that names the number of cores or the user's folders would differ here.
+        cores = os.sched_getaffinity(0)
+        self.addCleanup(os.sched_setaffinity, 0, cores)
+        os.sched_setaffinity(0, {min(cores)})
+        with contextlib.chdir("/"), mock.patch.dict(os.environ, HOME="/nobody", clear=True):
+            current = make_commands.page(BIN)
+        self.assertEqual(make_commands.PAGE.read_text(encoding="utf-8").splitlines(),
+                         current.splitlines(), "run docs/make_commands.py")
 
     def test_pictures_are_used_and_up_to_date(self) -> None:
         linked = {file for page in PAGES for file, _ in links_of(page)}

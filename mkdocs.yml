@@ -1,0 +1,94 @@
+# The manual as a searchable site: `mkdocs serve`, or `mkdocs build` for build/site.
+# Neither building nor viewing it uses the network. See "Documentation" in CONTRIBUTING.md.
+site_name: Parley
+site_description: Federated learning across many machines, without moving their data
+site_dir: build/site
+strict: true
+use_directory_urls: false  # The pages also open as files, although search needs a server.
+
+theme:
+  name: material
+  font: false  # The theme's fonts would come from another host.
+  features:
+    - navigation.tabs
+    - search.highlight
+  palette:
+    primary: blue grey
+    accent: blue
+
+extra:
+  generator: false
+extra_css:
+  - site.css
+
+hooks:
+  - docs/site_hook.py
+
+plugins:
+  - search:
+      separator: '[\s\-.,:;=(){}\[\]"`/]+'  # Finds clip_norm in privacy.dp.clip_norm.
+  - redirects:
+      redirect_maps:
+        pytorch.md: exported-models.md
+        pytorch-clients.md: pytorch-in-python.md
+
+markdown_extensions:
+  - pymdownx.highlight
+  - pymdownx.superfences
+  - toc:
+      permalink: true
+
+nav:
+  - Home: README.md
+  - Start:
+      - getting-started.md
+      - hospital-study.md
+      - first-pytorch-run.md
+      - machines.md
+      - first-experiment.md
+  - Guides:
+      - data.md
+      - columns.md
+      - pictures.md
+      - describe.md
+      - fits.md
+      - run-files.md
+      - choosing.md
+      - pytorch-in-python.md
+      - exported-models.md
+      - python-strategies.md
+      - flower.md
+      - own-code.md
+      - personal-models.md
+      - faulty-clients.md
+      - slow-links.md
+      - gossip.md
+      - privacy.md
+      - secure-sum.md
+      - differential-privacy.md
+  - Operating:
+      - queue.md
+      - site-admin.md
+      - security.md
+      - certificates.md
+      - monitoring.md
+      - service.md
+      - containers.md
+      - proxies.md
+      - packages.md
+  - Reference:
+      - commands.md
+      - run-file-reference.md
+      - combinations.md
+      - formulas.md
+      - expressions.md
+      - limits.md
+      - performance.md
+      - design.md
+      - glossary.md
+  - Research:
+      - studies.md
+      - local-gd.md
+      - decentralization.md
+      - gossip-diagnostics.md
+      - uncertainty.md
