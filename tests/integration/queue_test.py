@@ -239,6 +239,9 @@ class QueueTest(unittest.TestCase):
         self.assertEqual(json.loads((self.runs / second / "status.json").read_text())["reason"],
                          "not wanted")
         self.assertEqual((self.runs / "queue").read_text(), f"{first}\n")
+        # A run that is starting has a journal before it has an address.
+        (self.runs / first / "address").unlink()
+        self.assertNotIn("interrupted", self.parley("ls", self.runs))
         self.parley("stop", self.runs / first)  # by its folder
         self.watch(first, code=3)
         self.wait_until(lambda: (self.runs / "queue").read_text() == "")

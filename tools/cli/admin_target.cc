@@ -133,6 +133,13 @@ absl::StatusOr<AdminTarget> TargetOf(const std::string& target) {
     }
     return found;
   }
+  // A running queue answers for a run that is starting or waits to be resumed.
+  if (!queued.queue.empty()) {
+    if (absl::StatusOr<AdminTarget> host = TargetOf(queued.queue); host.ok()) {
+      host->run = queued.name;
+      return host;
+    }
+  }
   if (queue) {
     return absl::FailedPreconditionError(absl::StrCat(
         "the queue in ", target,

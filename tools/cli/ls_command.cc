@@ -135,6 +135,12 @@ int ListFolder(const std::string& parent, bool given,
   // Without a word about where, no folder just means no runs yet.
   if (!given && absl::IsNotFound(runs.status())) runs.emplace();
   if (!runs.ok()) return Complain(runs.status());
+  for (RunSummary& run : *runs) {
+    // Its queue is running, and is about to start or resume it.
+    if (run.state == "interrupted" && TargetOf(run.folder).ok()) {
+      run.state = "queued";
+    }
+  }
   std::vector<Row> rows = {
       {"RUN", "STATE", "ROUNDS", "LOSS", "ACCURACY", "STARTED", "SIZE"}};
   std::map<std::string, std::string> details;
