@@ -152,7 +152,9 @@ absl::StatusOr<TargetMap> MapOfOwn(const v1::RunConfig& config,
       return absl::InvalidArgumentError(absl::StrCat(
           "the model's outcome must be a number, but the labels are text, such "
           "as ",
-          QuoteValue(Printable(told.labels[0], 40))));
+          QuoteValue(Printable(told.labels[0], 40)),
+          "; for two classes, use `logistic` or parley fit --family "
+          "binomial"));
     }
     if (!AreTruths(told.labels)) {
       return absl::InvalidArgumentError(absl::StrCat(

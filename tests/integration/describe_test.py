@@ -154,6 +154,16 @@ class DescribeTest(unittest.TestCase):
         self.assertIn(f"{self.table.age.mean():.2f} ({self.table.age.std():.2f})",
                       self.parley("describe", *FILES, "--target", "died"))
 
+    def test_dir_keeps_a_report_of_the_same_description(self):
+        for folder, flags in (("plain", CURVE_FLAGS), ("secure", [*CURVE_FLAGS, "--secure-sum"])):
+            kept, printed = self.local(*flags, "--dir", folder), self.local(*flags)
+            for part in ("strata", "variables", "survival"):
+                self.assertEqual(kept[part], printed[part])
+            self.assertEqual(self.describe(folder), kept)
+            self.assertTrue((self.folder / folder / "report.html").exists())
+        self.assertIn("not empty", self.parley("describe", *FILES, "--dir", "plain", code=1))
+        self.assertIn("needs files", self.parley("describe", "localhost:1", "--dir", "x", code=2))
+
     def test_small_cells_are_withheld_and_marked(self):
         self.write("a.csv", "kind,died\n" + "seldom,0\n" * 3 + "some,0\n" * 20 + "most,0\n" * 40)
         self.write("b.csv", "kind,died\n" + "some,0\n" * 15 + "most,0\n" * 10)

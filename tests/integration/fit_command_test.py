@@ -149,6 +149,9 @@ class FilesTest(FitTest):
     def test_failures_give_the_reason(self) -> None:
         files = site_files(FOLDER, "births")
         self.assertIn("aeg", self.parley("fit", "bwt ~ aeg", *files, code=1))
+        self.assertIn("--family binomial", self.parley(
+            "fit", "size ~ age", "--derive=size=ifelse(bwt > 3000, 'big', 'small')", *files,
+            code=1))
         self.assertIn(r"\u001b[2J", self.parley("fit", "bwt ~ \x1b[2J", *files, code=2))
         self.assertIn("twice", self.parley("fit", "bwt ~ age + twice", "--derive=twice=2 * age",
                                            *files, code=1))

@@ -25,6 +25,7 @@
 #include "tools/cli/command.h"
 #include "tools/cli/csv_argument.h"
 #include "tools/cli/description_text.h"
+#include "tools/cli/file_sites.h"
 #include "tools/cli/question_flags.h"
 #include "tools/cli/run_files.h"
 
@@ -37,13 +38,13 @@ constexpr char kArguments[] = "RUN | HOST:PORT | FILE...";
 struct DescribeFlags {
   std::optional<int64_t> min_rows, clients;
   std::vector<std::string> columns, categorical, sets;
-  std::string target, time, times, by, table_by;
+  std::string target, time, times, by, table_by, folder;
   QuestionFlags question;
   bool secure_sum = false;
 
   bool any() const {
     return min_rows || clients || secure_sum || question.any() ||
-           !(target + time + times + by + table_by).empty() ||
+           !(target + time + times + by + table_by + folder).empty() ||
            columns.size() + categorical.size() + sets.size() > 0;
   }
 };
@@ -198,6 +199,9 @@ int DescribeCommand(int argc, const char* const* argv) {
             "--min-rows to those. There is then no table by site.");
   flags.Add("set", &what.sets, "FIELD=VALUE",
             "Set a field of the run file; may be repeated.");
+  flags.Add("dir", &what.folder, "FOLDER",
+            "With files, keep the run in FOLDER. Its report.html draws\n"
+            "the curves.");
   flags.Section("TLS");
   AddSecurityFlags(flags, &security);
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
@@ -205,6 +209,9 @@ int DescribeCommand(int argc, const char* const* argv) {
     return flags.UsageError(absl::InvalidArgumentError(text));
   };
   if (json && csv) return misuse("--json and --csv cannot be used together");
+  if (const absl::Status s = flags.CheckNotEmpty({"dir"}); !s.ok()) {
+    return flags.UsageError(s);
+  }
   if (curves && !csv) return misuse("--curves needs --csv");
   const auto print = [&](const absl::StatusOr<Json>& description) {
     return PrintDescription(description, json, csv, curves);
@@ -238,6 +245,13 @@ int DescribeCommand(int argc, const char* const* argv) {
       return misuse(
           "--run, --clients and --dataset need a coordinator, not CSV files");
     }
+    if (!what.folder.empty()) {
+      const absl::Status ran = RunOnFiles(
+          {arguments, own_target, what.sets, what.folder}, "describe", *written,
+          [](const std::string&) { return absl::OkStatus(); });
+      return ran.ok() ? print(ReadDescription(what.folder))
+                      : ComplainOfRun(ran);
+    }
     written->mutable_cohort()->set_min(static_cast<int32_t>(arguments.size()));
     const auto config = LoadRunText(PrintRun(*written), "describe", what.sets);
     if (!config.ok()) return Complain(config.status(), kExitUsage);
@@ -255,6 +269,10 @@ int DescribeCommand(int argc, const char* const* argv) {
     }
     return print(here ? ReadDescription(folder)
                       : FetchDescription(first, security, run));
+  }
+  if (!what.folder.empty()) {
+    return misuse(
+        "--dir needs files; a queue keeps its runs in its own folder");
   }
   const auto name = AskSites(first, security, *written, what.sets);
   if (!name.ok()) return ComplainOfRun(name.status());

@@ -2,10 +2,12 @@
 
 #include <sys/wait.h>
 
+#include <cstdlib>
 #include <filesystem>
 #include <memory>
 #include <utility>
 
+#include "absl/cleanup/cleanup.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
@@ -13,9 +15,11 @@
 #include "absl/time/time.h"
 #include "client/rpc/admin_client.h"
 #include "common/base/status_macros.h"
+#include "common/config/run_text.h"
 #include "common/features/rules/wanted_clients.h"
 #include "common/files/file_io.h"
 #include "common/report/run_status.h"
+#include "common/setup/load.h"
 #include "tools/cli/ask_sites.h"
 #include "tools/cli/csv_argument.h"
 #include "tools/cli/fellow.h"
@@ -57,6 +61,17 @@ std::string ErrorInLog(const std::string& path) {
     }
   }
   return error.empty() ? LastLines(path, 4) : error;
+}
+
+// Makes a folder that only this user can enter, with a path that is short
+// enough for a socket in it.
+absl::StatusOr<std::string> MakeScratchFolder() {
+  std::error_code error;
+  std::string folder = std::filesystem::temp_directory_path(error);
+  if (error || folder.size() > 80) folder = "/tmp";
+  folder += "/parley-XXXXXX";
+  if (mkdtemp(folder.data()) == nullptr) return FileError("create", folder);
+  return folder;
 }
 
 class FileFederation {
@@ -151,8 +166,9 @@ class FileFederation {
 
 }  // namespace
 
-absl::StatusOr<FileSites> NameFileSites(const std::vector<std::string>& files) {
-  PARLEY_ASSIGN_OR_RETURN(const auto named, ReadSiteFiles(files, ""));
+absl::StatusOr<FileSites> NameFileSites(const std::vector<std::string>& files,
+                                        const std::string& target) {
+  PARLEY_ASSIGN_OR_RETURN(const auto named, ReadSiteFiles(files, target));
   FileSites sites;
   for (const auto& [site, csv] : named) {
     const std::filesystem::path path = csv.path;
@@ -169,10 +185,28 @@ absl::StatusOr<FileSites> NameFileSites(const std::vector<std::string>& files) {
   return sites;
 }
 
-absl::Status RunFileSites(const FileSites& sites, const std::string& text,
-                          const std::string& folder,
-                          const std::string& scratch) {
-  return FileFederation(folder, scratch).Run(sites, text);
+absl::Status RunOnFiles(
+    const FileRunOptions& options, const std::string& name,
+    v1::RunConfig config,
+    absl::FunctionRef<absl::Status(const std::string& folder)> read) {
+  PARLEY_ASSIGN_OR_RETURN(const FileSites sites,
+                          NameFileSites(options.files, options.target));
+  config.mutable_cohort()->set_min(static_cast<int32_t>(sites.size()));
+  config.mutable_cohort()->set_expected(config.cohort().min());
+  PARLEY_ASSIGN_OR_RETURN(
+      const WrittenRun run,
+      LoadWrittenText(PrintRun(config), "/" + name, options.sets));
+  PARLEY_ASSIGN_OR_RETURN(const std::string scratch, MakeScratchFolder());
+  const absl::Cleanup remove_scratch = [&scratch] {
+    std::error_code ignored;
+    std::filesystem::remove_all(scratch, ignored);
+  };
+  const std::string folder =
+      options.folder.empty() ? scratch + "/run" : options.folder;
+  PARLEY_RETURN_IF_ERROR(MakeEmptyFolder(folder));
+  PARLEY_RETURN_IF_ERROR(
+      FileFederation(folder, scratch).Run(sites, PrintWritten(run)));
+  return read(folder);
 }
 
 }  // namespace parley

@@ -1,12 +1,11 @@
 #include <cstdint>
 #include <cstdio>
-#include <cstdlib>
 #include <filesystem>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
-#include "absl/cleanup/cleanup.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
@@ -14,10 +13,7 @@
 #include "common/base/flags.h"
 #include "common/base/status_macros.h"
 #include "common/base/visible_text.h"
-#include "common/config/run_text.h"
 #include "common/expressions/formula.h"
-#include "common/files/file_io.h"
-#include "common/setup/load.h"
 #include "common/statistics/provenance.h"
 #include "tools/cli/admin_target.h"
 #include "tools/cli/ask_sites.h"
@@ -25,7 +21,6 @@
 #include "tools/cli/file_sites.h"
 #include "tools/cli/fit_output.h"
 #include "tools/cli/question_flags.h"
-#include "tools/cli/run_folder.h"
 
 namespace parley {
 namespace {
@@ -137,38 +132,19 @@ absl::StatusOr<v1::RunConfig> FittingRun(const Flags& flags,
   return config;
 }
 
-// Makes a folder that only this user can enter, with a path that is short
-// enough for a socket in it.
-absl::StatusOr<std::string> MakeScratchFolder() {
-  std::error_code error;
-  std::string folder = std::filesystem::temp_directory_path(error);
-  if (error || folder.size() > 80) folder = "/tmp";
-  folder += "/parley-XXXXXX";
-  if (mkdtemp(folder.data()) == nullptr) return FileError("create", folder);
-  return folder;
-}
-
 absl::StatusOr<AnsweredFit> FitFiles(const std::vector<std::string>& files,
                                      v1::RunConfig config,
                                      const FitFlags& what) {
-  PARLEY_ASSIGN_OR_RETURN(const FileSites sites, NameFileSites(files));
-  config.mutable_cohort()->set_min(static_cast<int32_t>(sites.size()));
-  config.mutable_cohort()->set_expected(config.cohort().min());
   // The files are the user's own, so rare categories need not be merged.
   config.mutable_data()->mutable_prepare()->set_min_rows(1);
-  PARLEY_ASSIGN_OR_RETURN(const WrittenRun run,
-                          LoadWrittenText(PrintRun(config), "/fit", what.sets));
-  PARLEY_ASSIGN_OR_RETURN(const std::string scratch, MakeScratchFolder());
-  const absl::Cleanup remove_scratch = [&scratch] {
-    std::error_code ignored;
-    std::filesystem::remove_all(scratch, ignored);
-  };
-  const std::string folder =
-      what.folder.empty() ? scratch + "/run" : what.folder;
-  PARLEY_RETURN_IF_ERROR(MakeEmptyFolder(folder));
-  PARLEY_RETURN_IF_ERROR(
-      RunFileSites(sites, PrintWritten(run), folder, scratch));
-  return FindFit(folder, {}, "");
+  AnsweredFit fit;
+  PARLEY_RETURN_IF_ERROR(RunOnFiles(
+      {.files = files, .sets = what.sets, .folder = what.folder}, "fit",
+      std::move(config), [&fit](const std::string& folder) -> absl::Status {
+        PARLEY_ASSIGN_OR_RETURN(fit, FindFit(folder, {}, ""));
+        return absl::OkStatus();
+      }));
+  return fit;
 }
 
 // An argument that is neither an address nor a folder counts as a file, so
