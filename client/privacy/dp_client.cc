@@ -92,7 +92,8 @@ void WarnOfNoLedger() {
   if (warned.exchange(true)) return;
   LogWarning(
       "this client keeps its privacy ledger only in memory, so a restart "
-      "during the run costs budget; use --state to keep it");
+      "during the run spends extra privacy budget; use --state DIR to keep the "
+      "ledger on disk");
 }
 
 void WarnOfUnpinnedSharers(const v1::Site& site) {
@@ -103,8 +104,8 @@ void WarnOfUnpinnedSharers(const v1::Site& site) {
   }
   LogWarning(
       "the sites of this run share their noise, so max_epsilon holds only if "
-      "the other sites are real; pin their keys in secure_sum.sites of the "
-      "--site file");
+      "the coordinator has not invented the other sites; pin their keys in "
+      "secure_sum.sites of the --site file");
 }
 
 }  // namespace
@@ -125,7 +126,8 @@ absl::StatusOr<std::unique_ptr<DpClient>> DpClient::Open(PrivacySetup setup) {
   Ledger::Options options = LedgerOptionsOf(setup);
   if (options.path.empty() && setup.site.has_max_epsilon()) {
     return OfLedger(absl::FailedPreconditionError(
-        "this site has max_epsilon, but no ledger file to enforce it"));
+        "this site sets max_epsilon, but has no ledger file to enforce it; "
+        "start the client with --state DIR, or set ledger in its --site file"));
   }
   if (options.path.empty() && setup.may_restart) WarnOfNoLedger();
   absl::StatusOr<std::unique_ptr<Ledger>> ledger =
@@ -245,7 +247,8 @@ absl::StatusOr<TaskOutput> DpClient::TrainRows(TaskInput& input,
                                                const NoiseSharing& sharing) {
   for (const TensorSpec& tensor : input.bench.spec.tensors()) {
     if (tensor.merge != MergeRule::kMean) {
-      return Unplanned("LOCAL or COPY tensors if it protects rows");
+      return Unplanned(
+          "LOCAL or COPY tensors unless privacy.dp.unit is CLIENT");
     }
   }
   PrivateTrainer& trainer = *input.bench.trainer->AsPrivate();
@@ -342,7 +345,7 @@ absl::StatusOr<std::string> DpClient::StartClientUpdate(
 absl::StatusOr<TaskOutput> DpClient::Evaluate(TaskInput& input,
                                               const NoiseSharing& sharing) {
   if (input.payloads[0].elements() != input.bench.spec.elements()) {
-    return Unplanned("LOCAL tensors if it protects rows");
+    return Unplanned("LOCAL tensors unless privacy.dp.unit is CLIENT");
   }
   PrivateTrainer& trainer = *input.bench.trainer->AsPrivate();
   const UnitEvaluation sums = trainer.EvaluateUnits(input.payloads[0]);

@@ -44,15 +44,16 @@ absl::Status CheckSize(const v1::Site& site, const v1::Roster& roster) {
       (!site.secure_sum().sites().empty() || site.has_max_epsilon())) {
     return SiteRefuses(
         absl::StrCat("a secure sum of more than ", kMaxCompleteClients,
-                     " clients relies on an honest coordinator, which this "
-                     "site does not accept; set cohort.max"),
+                     " clients relies on an honest coordinator, so cohort.max "
+                     "must be at most ",
+                     kMaxCompleteClients, " for this site"),
         site.has_max_epsilon() ? "max_epsilon" : "secure_sum.sites");
   }
   const int32_t most = graph.complete() ? graph.size : graph.threshold;
   if (std::cmp_less(most, RequiredClients(site))) {
     return SiteRefuses(
-        absl::StrCat("the secure sum can guarantee only ", most - 1,
-                     " other sites; this site requires ",
+        absl::StrCat("the secure sum may hide this site's result among only ",
+                     most - 1, " other sites, but this site requires ",
                      RequiredClients(site) - 1),
         "secure_sum.min_other_sites");
   }

@@ -45,10 +45,12 @@ absl::StatusOr<OpenedSums> OpenedSums::Open(std::string path) {
     if (record.checksum != record.Hash()) {
       // A crash may tear the last record, whose answer was then never sent.
       if (at + sizeof record == file->size()) break;
-      return absl::DataLossError(absl::StrCat(
-          opened.path_,
-          " is damaged; it records the secure sums that this client has helped "
-          "to open in the run. Restore it, or delete it to take part anyway"));
+      return absl::DataLossError(
+          absl::StrCat(opened.path_,
+                       " is damaged; it records the secure sums that this "
+                       "client has taken part in during the run, so that no "
+                       "second sum can reveal its result. Restore it, or "
+                       "delete it to take part without that protection"));
     }
     const std::string subject(record.subject, kKeyBytes);
     opened.sums_[{subject, record.round}] = {
@@ -60,13 +62,13 @@ absl::StatusOr<OpenedSums> OpenedSums::Open(std::string path) {
 
 absl::Status OpenedSums::Allows(const OpenedSum& sum) const {
   const auto refuse = [](int64_t round, const char* why) {
-    return Marked(
-        absl::FailedPreconditionError(absl::StrCat(
-            "this client has helped to open a secure sum of the same model ",
-            round != 0 ? absl::StrCat("in round ", std::abs(round))
-                       : "or survey",
-            ", ", why, "; ", kSumConflictText)),
-        kPublicMark);
+    return Marked(absl::FailedPreconditionError(absl::StrCat(
+                      "this client has already taken part in a secure sum of "
+                      "the same model ",
+                      round != 0 ? absl::StrCat("in round ", std::abs(round))
+                                 : "or survey",
+                      ", ", why, "; ", kSumConflictText)),
+                  kPublicMark);
   };
   const auto first =
       sums_.lower_bound({sum.subject, std::numeric_limits<int64_t>::min()});

@@ -28,14 +28,16 @@ constexpr size_t kKeptSums = 8;
 
 absl::Status KeysLost() {
   return Marked(absl::FailedPreconditionError(
-                    "this client does not have the keys of the secure sum; it "
-                    "has restarted, or has used them"),
+                    "this client does not have the keys of the secure sum, "
+                    "because it has restarted or has already used them"),
                 kKeysLostMark);
 }
 
 absl::Status InvalidSumTask(absl::string_view what) {
   return absl::InvalidArgumentError(absl::StrCat(
-      "the run uses privacy.secure_sum, but the coordinator's request ", what));
+      "the run uses privacy.secure_sum, but the coordinator's request ", what,
+      "; check that the coordinator and this client use the same Parley "
+      "version"));
 }
 
 absl::string_view BytesIn(const ParameterVector& values, int64_t elements) {
@@ -217,7 +219,8 @@ absl::StatusOr<TaskOutput> SecureClient::Mask(
   const bool may_void = request.may_void() && !measures;
   // The result is kept for another sum, so it must have no share of noise.
   if ((measures || may_void) && (output.unit != 0 || output.payloads.empty())) {
-    return InvalidSumTask("measures a fixed range");
+    return InvalidSumTask(
+        "asks for the range of a result that has a fixed range");
   }
   // An invalid weight must not set the range for the other clients either.
   PARLEY_ASSIGN_OR_RETURN(Tally tally, TallyOfAnswer(config_, output.answer));

@@ -212,8 +212,9 @@ absl::StatusOr<std::string> OfferReview::Check() {
   FollowFiles();
   const absl::StatusOr<Decision> decision = FindDecision();
   if (!decision.ok()) {
-    return absl::StrCat("waiting for approval, which fails at the site: ",
-                        decision.status().message());
+    return absl::StrCat(
+        "waiting for approval, but the site cannot store or read the request: ",
+        decision.status().message());
   }
   if (*decision == Decision::kRejected) {
     return Marked(absl::FailedPreconditionError(

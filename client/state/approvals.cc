@@ -111,8 +111,10 @@ absl::StatusOr<v1::RunRequest> ApprovalFolder::Read(const Entry& entry) const {
       file->Read(0, std::min<uint64_t>(file->size(), kMaxRequestBytes)));
   v1::RunRequest request;
   if (RequestId(bytes) != entry.id || !request.ParseFromString(bytes)) {
-    return absl::DataLossError(absl::StrCat(
-        file->path(), " is damaged, so it does not count; you may delete it"));
+    return absl::DataLossError(
+        absl::StrCat(file->path(),
+                     " is damaged, so this request and any decision on it are "
+                     "ignored; you may delete the file"));
   }
   return request;
 }

@@ -392,10 +392,10 @@ absl::Status AuthorityFolder::CheckHostsAreFree(const Subject& subject) const {
                                                IsOnlyForServers(certificate);
       if (!counts || !conflicts || !MayPassFor(certificate, host)) continue;
       return absl::AlreadyExistsError(absl::StrCat(
-          "the name ", host, " is covered by the certificate of the ",
-          coordinator ? "site " : "coordinator ", other.name,
-          ", so a site could pose as the coordinator; choose another name, or "
-          "first run `parley certs revoke ",
+          "the certificate of the ", coordinator ? "site " : "coordinator ",
+          other.name, " is already valid for the name ", host,
+          ", and sharing that name would let a site pose as the coordinator; "
+          "choose another name, or first run `parley certs revoke ",
           other.name, "`"));
     }
   }
@@ -442,8 +442,9 @@ absl::StatusOr<CertificateEntry> AuthorityFolder::Sign(const std::string& name,
     if (other.fingerprint != fingerprint) continue;
     if (!other.revoked && other.subject.name == name) continue;
     return absl::FailedPreconditionError(absl::StrCat(
-        "the key is that of ", other.revoked ? "a revoked" : "the",
-        " certificate for ", other.subject.name,
+        "the request's key already belongs to ",
+        other.revoked ? "a revoked" : "the", " certificate for ",
+        other.subject.name,
         "; the site must create a new key, with `parley certs request ", name,
         " --key NEW-FILE`"));
   }

@@ -136,9 +136,10 @@ absl::StatusOr<Masks> Masks::Removing(const v1::SealedSum& sum,
   Masks masks(sum.binding());
   KeyCombiner combiner;
   for (const uint32_t owner : MaskOwners(sum)) {
-    const absl::Status wrong = absl::DataLossError(
-        absl::StrCat("the clients' shares of the secret of ",
-                     member(owner).name(), " do not fit together"));
+    const absl::Status wrong =
+        absl::DataLossError(absl::StrCat("the mask of ", member(owner).name(),
+                                         " cannot be removed, because a client "
+                                         "has sent a wrong key share for it"));
     const std::optional<std::string> secret = combiner.Combine(shares[owner]);
     if (!secret) return wrong;
     if (Survived(sum, owner)) {

@@ -104,18 +104,19 @@ absl::Status SumMember::Receive(const v1::SecureTask::Mask& task) {
   for (const v1::Sealed& sealed : task.shares()) {
     const auto peer = peers_.find(sealed.peer());
     if (peer == peers_.end() || held.contains(sealed.peer())) {
-      return RefuseSum("it received shares from a client that is no neighbour");
+      return RefuseSum("it received key shares from an unexpected client");
     }
     auto shares = Unseal(peer->second.seal_key, SharesNumber(sealed.peer()),
                          roster_id_, sealed.box());
     if (!shares || sealed.box().size() != kDealtBytes) {
-      return RefuseSum("the shares of ", peer->second.name,
+      return RefuseSum("the key shares of ", peer->second.name,
                        " are damaged or belong to another sum");
     }
     held[sealed.peer()] = *std::move(shares);
   }
   if (std::ssize(held) < graph_.threshold) {
-    return RefuseSum("only ", held.size(), " clients take part; it requires ",
+    return RefuseSum("only ", held.size(),
+                     " clients take part, but the sum requires ",
                      graph_.threshold);
   }
   held_ = std::move(held);
@@ -154,7 +155,9 @@ absl::Status SumMember::Accept(const v1::SecureTask::Survivors& survivors) {
   if (!survivors_.empty()) {
     return members == survivors_ && survivors.digest() == survivors_digest_
                ? absl::OkStatus()
-               : RefuseSum("the coordinator has changed the list of survivors");
+               : RefuseSum(
+                     "the coordinator has changed the list of clients that "
+                     "contributed");
   }
   std::vector<std::string> names;
   for (const uint32_t member : members) {
@@ -165,11 +168,13 @@ absl::Status SumMember::Accept(const v1::SecureTask::Survivors& survivors) {
       !absl::c_binary_search(members, index_) ||
       survivors.digest().size() != kKeyBytes ||
       (graph_.complete() && survivors.digest() != NamesDigest(names))) {
-    return RefuseSum("the list of survivors is inconsistent");
+    return RefuseSum(
+        "the coordinator's list of clients that contributed is inconsistent");
   }
   if (std::ssize(members) < graph_.threshold) {
     return RefuseSum("only ", members.size(),
-                     " clients are in the sum; it requires ", graph_.threshold);
+                     " clients have contributed, but the sum requires ",
+                     graph_.threshold);
   }
   survivors_ = std::move(members);
   survivors_digest_ = survivors.digest();
@@ -207,8 +212,8 @@ absl::Status SumMember::Unmask(const v1::SecureTask::Survivors& survivors,
     }
     if (std::ssize(confirmed) < graph_.threshold) {
       return RefuseSum("only ", confirmed.size(),
-                       " clients have confirmed the same survivors, model and "
-                       "settings; it requires ",
+                       " clients have confirmed the same contributors, model "
+                       "and settings, but the sum requires ",
                        graph_.threshold);
     }
   }

@@ -63,14 +63,16 @@ absl::Status CheckSiteCertificate(X509* certificate) {
     if (role == "viewer" || role == "researcher" || role == "operator" ||
         role == "coordinator") {
       return absl::InvalidArgumentError(absl::StrCat(
-          "its role is ", role, ", and secure sums require the role client"));
+          "its role is ", role,
+          ", but a secure sum requires a certificate with the role client"));
     }
   }
   int bits = 0;
   X509_get_signature_info(certificate, nullptr, nullptr, &bits, nullptr);
   if (bits < kMinSignatureSecurityBits) {
     return absl::InvalidArgumentError(
-        "its authority signed it with a weak hash; have it issued again");
+        "its authority signed it with a weak hash function; ask for a new "
+        "certificate that is signed with SHA-256");
   }
   return CheckKeyType(X509_get0_pubkey(certificate));
 }
@@ -110,7 +112,11 @@ class TlsIdentity final : public Identity {
         proof.signature.size() > kMaxIdentitySignatureBytes) {
       return refuse("its certificate chain or signature is too large");
     }
-    if (proof.certificate.empty()) return refuse("it has no certificate");
+    if (proof.certificate.empty()) {
+      return refuse(
+          "it has no certificate; if one site of a secure sum uses a "
+          "certificate, all must (--kit or --tls-cert)");
+    }
     PARLEY_ASSIGN_OR_RETURN(const auto keys, LatestKeys(files_));
     const absl::Status trusted =
         keys->trust->Verify(proof.certificate, TlsRole::kClient, absl::Now());
@@ -118,7 +124,8 @@ class TlsIdentity final : public Identity {
     const auto other = OtherOf(proof.certificate);
     if (!other.ok()) return refuse(other.status().message());
     if ((*other)->name != name) {
-      return refuse("the certificate is for " + absl::CEscape((*other)->name));
+      return refuse("its certificate is for " + absl::CEscape((*other)->name) +
+                    "; a client must use the name in its certificate");
     }
     const DigestContextPtr context =
         StartSignature(EVP_DigestVerifyInit, (*other)->key.get());

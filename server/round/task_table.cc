@@ -285,7 +285,10 @@ void TaskTable::OnDisconnected(const Client& client) {
 void TaskTable::OnGone(const std::string& name, absl::string_view reason,
                        bool lost) {
   const std::optional<size_t> i = Find(name);
-  if (i && slots_[*i].state < State::kComplete) Fail(*i, reason, lost);
+  if (i && slots_[*i].state < State::kComplete) {
+    // The reason of a loss has no subject, as in "is lost: no heartbeat".
+    Fail(*i, absl::StrCat(lost ? "the client " : "", reason), lost);
+  }
 }
 
 void TaskTable::OnDownloadRequested(TransferId transfer,

@@ -246,7 +246,7 @@ class ApprovalTest(unittest.TestCase):
         shown = self.decide("north", second)
         for fact in ("Data set cohort", "Filter id < 53", "Formula sick ~ ns(age, 2)",
                      "Outcome sick", "Derived w = height / 170", "Weights w",
-                     "These read height, id, sick, age", "by 3 rows"):
+                     "Columns used height, id, sick, age", "by 3 rows"):
             self.assertIn(fact, shown)
         self.finish(second)
         listed = json.loads(self.parley("approve", "--state", "north", "--similar", "--json"))

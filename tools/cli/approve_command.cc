@@ -60,15 +60,17 @@ absl::StatusOr<std::string> FolderOfApprovals(const ApproveFlags& flags) {
   if (!flags.site.empty()) {
     PARLEY_ASSIGN_OR_RETURN(const v1::Site site, LoadSite(flags.site));
     if (!HoldsRuns(site)) {
-      return absl::InvalidArgumentError(absl::StrCat(
-          flags.site, " does not set approval, so the client holds no runs"));
+      return absl::InvalidArgumentError(
+          absl::StrCat(flags.site,
+                       " does not set `approval` or `similar_rows: HOLD`, so "
+                       "no run waits for approval at this site"));
     }
     if (!site.approval().folder().empty()) return site.approval().folder();
   }
   if (flags.state.empty()) {
     return absl::InvalidArgumentError(
-        "give the client's --state DIR, or its --site FILE if that sets "
-        "approval.folder");
+        "cannot tell where the client keeps its requests; give the client's "
+        "--state DIR, or its --site FILE if that file sets approval.folder");
   }
   return absl::StrCat(flags.state, "/", kApprovalsFolder);
 }
@@ -77,9 +79,10 @@ absl::StatusOr<std::vector<FiledRequest>> ReadRequests(
     const ApprovalFolder& folder) {
   const auto entries = folder.List();
   if (absl::IsNotFound(entries.status())) {
-    return absl::NotFoundError(
-        absl::StrCat(entries.status().message(),
-                     "; a client creates it if its --site file sets approval"));
+    return absl::NotFoundError(absl::StrCat(
+        entries.status().message(),
+        "; a client creates this folder if its --site file sets `approval`, so "
+        "check that --state is the client's folder"));
   }
   PARLEY_RETURN_IF_ERROR(entries.status());
   std::vector<FiledRequest> requests;
@@ -169,7 +172,9 @@ absl::Status DecideRequest(const ApprovalFolder& folder,
   const std::string run = Printable(filed.request.config().name());
   if (absl::IsNotFound(decided)) {
     return absl::NotFoundError(absl::StrCat(
-        "run ", run, " has changed or ended since it was shown; look again"));
+        "run ", run,
+        " has changed or ended since it was shown, so nothing was decided; run "
+        "`parley approve` again to see the current requests"));
   }
   PARLEY_RETURN_IF_ERROR(decided);
   const bool has_left = filed.entry.decision == Decision::kRejected &&
@@ -266,7 +271,7 @@ absl::Status RunApprove(const ApprovalFolder& folder, const std::string& name,
   if (requests.empty()) {
     return absl::NotFoundError(
         absl::StrCat("there is no request for \"", Printable(name),
-                     "\"; omit it and add --all to list the requests"));
+                     "\"; to list all requests, replace the name with --all"));
   }
   if (!flags.reject && !flags.withdraw) {
     return ReviewRequest(folder, std::move(requests), flags);
@@ -326,7 +331,8 @@ int ApproveCommand(int argc, const char* const* argv) {
       : !name.empty() && (options.all || options.json || options.similar)
           ? "--all, --json and --similar apply only to the list; omit the run"
       : options.similar && options.state.empty() && options.site.empty()
-          ? "give the client's --state DIR, or its --site FILE if it has none"
+          ? "give the client's --state DIR, or its --site FILE if the client "
+            "runs without --state"
           : nullptr;
   if (wrong != nullptr) {
     return flags.UsageError(absl::InvalidArgumentError(wrong));

@@ -84,7 +84,9 @@ absl::Status WriteKit(const AuthorityFolder& folder, const std::string& name,
   absl::PrintF("%s %s%s; use it with parley-client --kit%s\n",
                before ? "replaced" : "wrote", path,
                kit.key.empty() ? ", without a private key" : "",
-               kit.key.empty() ? ", beside the site's key" : "");
+               kit.key.empty()
+                   ? ", and keep the site's key file in the same folder"
+                   : "");
   return absl::OkStatus();
 }
 

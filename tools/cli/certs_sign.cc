@@ -45,12 +45,16 @@ absl::Status CheckRequestedName(const AuthorityFolder& folder,
         "the request does not have exactly one common name (CN)");
   } else if (status.ok() && is_new && folder.KnowsHost(name)) {
     status = absl::AlreadyExistsError(absl::StrCat(
-        "the requested name ", name, " is a host of another certificate"));
+        "the request asks for the name ", name,
+        ", but another certificate was issued for that host name (see `parley "
+        "certs list`), so the requester could pose as that machine"));
   }
   if (status.ok()) return status;
   return absl::Status(
       status.code(),
-      absl::StrCat(status.message(), "; choose the name with --name"));
+      absl::StrCat(
+          status.message(),
+          "; use --name NAME to issue the certificate under another name"));
 }
 
 absl::Status SignRequest(AuthorityFolder& folder, const std::string& text,
@@ -60,8 +64,9 @@ absl::Status SignRequest(AuthorityFolder& folder, const std::string& text,
   const std::string fingerprint = KeyFingerprint(request.key.get());
   if (!options.fingerprint.empty() && fingerprint != options.fingerprint) {
     return absl::FailedPreconditionError(absl::StrCat(
-        "the request's key is ", fingerprint, ", but --fingerprint is ",
-        options.fingerprint, "; ask the site to send both again"));
+        "the request's key has the fingerprint ", fingerprint,
+        ", but --fingerprint is ", options.fingerprint,
+        "; ask the site to send its request and its fingerprint again"));
   }
   if (options.name.empty()) {
     PARLEY_RETURN_IF_ERROR(CheckRequestedName(folder, request.name, options));
@@ -79,9 +84,10 @@ absl::Status SignRequest(AuthorityFolder& folder, const std::string& text,
   for (const std::string& server : options.servers) {
     for (const std::string& host : hosts) {
       if (!MayBeSameHost(host, SplitAddress(server).host)) continue;
-      return absl::InvalidArgumentError(absl::StrCat(
-          "the name ", host, " is that of the coordinator at --server ", server,
-          "; choose another name with --name or --san"));
+      return absl::InvalidArgumentError(
+          absl::StrCat("a site cannot have the name ", host,
+                       ", because that is the coordinator's host in --server ",
+                       server, "; choose another name with --name or --san"));
     }
   }
   PARLEY_ASSIGN_OR_RETURN(

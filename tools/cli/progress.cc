@@ -7,9 +7,11 @@
 #include <cmath>
 #include <vector>
 
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
+#include "absl/strings/strip.h"
 #include "absl/time/clock.h"
 #include "common/base/map_lookup.h"
 #include "common/base/utf8.h"
@@ -358,11 +360,14 @@ void ProgressPrinter::TellFailures(const v1::RunStatus& status) {
   for (const v1::ClientStatus& client : status.client()) {
     if (client.reason().empty()) continue;
     const std::string& reason = client.reason();
-    const bool has_state =
-        client.state() == "lost" &&
-        (reason.starts_with("is lost") || reason.starts_with("left"));
-    std::string line = VisibleText(absl::StrCat(
-        client.name(), " ", has_state ? "" : client.state() + ": ", reason));
+    // Gossip and older coordinators omit the subject.
+    const absl::string_view event = absl::StripPrefix(reason, "the client ");
+    const bool is_gone =
+        absl::StartsWith(event, "is lost") || absl::StartsWith(event, "left");
+    std::string line =
+        VisibleText(is_gone ? absl::StrCat(client.name(), " ", event)
+                            : absl::StrCat(client.name(), " ", client.state(),
+                                           ": ", reason));
     if (told_failures_.contains(line)) continue;
     if (told_failures_.size() >= kMostFailures) told_failures_.clear();
     if (told++ < kMostFailureLines) {

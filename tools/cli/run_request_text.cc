@@ -106,7 +106,7 @@ void AddQuestion(const v1::RunConfig& config, RequestPage& page) {
   add("Outcome", data.outcome(), reads);
   add("Weights", config.local().newton().weights(), reads);
   add("Grouped by", config.describe().by(), reads);
-  if (!read.empty()) page.Add("These read", absl::StrJoin(read, ", "));
+  if (!read.empty()) page.Add("Columns used", absl::StrJoin(read, ", "));
 }
 
 void AddRequestedData(const v1::RunRequest& request, RequestPage& page) {

@@ -222,7 +222,9 @@ class SecureProgram final : public RoundProgram {
     }
     return std::ssize(factors_) == Scales()
                ? absl::OkStatus()
-               : absl::InvalidArgumentError("its integers have no scale");
+               : absl::InvalidArgumentError(
+                     "protocol error (a bug or a Parley version mismatch): the "
+                     "scale of the summed updates is missing");
   }
 
   // Of a phase that the program cannot plan again.

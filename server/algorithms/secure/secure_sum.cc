@@ -459,10 +459,12 @@ SecureSum::Step SecureSum::Reveal(Round& round, Stage stage) {
 SecureSum::Step SecureSum::AfterRevealing(Round& round,
                                           const PhaseOutcome& outcome) {
   if (outcome.hopeless) {
-    return step::End{v1::FAILED,
-                     absl::StrCat(request_.phase->title,
-                                  ": the clients do not open the secure sum: ",
-                                  outcome.last_failure)};
+    return step::End{
+        v1::FAILED,
+        absl::StrCat(
+            request_.phase->title,
+            ": the clients did not help to unmask the secure sum; last error: ",
+            outcome.last_failure)};
   }
   if (!outcome.complete) {
     // Lost clients may return with their keys, which saves a repeat.

@@ -280,6 +280,20 @@ TEST(ProgressTest, WhatClientsSayDoesNothingToTheTerminal) {
               testing::HasSubstr("  waits\\u001b[2J round 99/99  "));
 }
 
+TEST(ProgressTest, ALostClientIsTheSubjectOfItsLine) {
+  for (const char* reason : {"the client is lost: why", "is lost: why"}) {
+    v1::RunStatus status = Running();
+    v1::ClientStatus& client = *status.add_client();
+    client.set_name("west");
+    client.set_state("lost");
+    client.set_reason(reason);
+    EXPECT_THAT(
+        Printed(false,
+                [&](ProgressPrinter& printer) { printer.Update(status); }),
+        testing::StartsWith("west is lost: why\n"));
+  }
+}
+
 TEST(ProgressTest, ManyFailuresAreCounted) {
   v1::RunStatus status = Running();
   for (int i = 1; i <= 9; ++i) {
