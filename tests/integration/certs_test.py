@@ -182,8 +182,8 @@ class CertsTest(unittest.TestCase):
                 ("ed448", "", "unsupported"), ("ed25519", "/O=Clinic", "--name"),
                 ("ed25519", "/CN=a/CN=b", "--name"), ("ed25519", r"/CN=..\/a", "--name"),
                 ("ed25519", "/CN=ca", "reserved"), ("ed25519", "/CN=localhost", "coordinator"),
-                ("ed25519", "/CN=HUB.example", "host of another"),
-                ("ed25519", "/CN=localhost.", "host of another")):
+                ("ed25519", "/CN=HUB.example", "that host name"),
+                ("ed25519", "/CN=localhost.", "that host name")):
             with self.subTest(why):
                 self.assertIn(why, self.parley(request("wrong", key, subject), code=1))
         self.assertIn("pose as", self.parley("certs add peer --san hub.example", code=1))

@@ -23,8 +23,8 @@ struct Command {
 };
 
 // One file each: NAME_command.cc. A new one also is a line in the table of
-// command.cc and a row in README.md; its man page and completion follow from
-// its help page.
+// command.cc; its man page, its completion and its section of docs/commands.md
+// follow from its help page.
 int DemoCommand(int argc, const char* const* argv);
 int RunCommand(int argc, const char* const* argv);
 int SimulateCommand(int argc, const char* const* argv);
