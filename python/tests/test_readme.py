@@ -1,5 +1,6 @@
 """The README's code, in its order and as it stands there, but for the coordinator's
-address, and that its client waits until it was seen."""
+address, and that its client waits until it was seen. Also the PyTorch examples of the
+top-level README.md and of docs/first-pytorch-run.md."""
 
 import re
 import subprocess
@@ -12,10 +13,11 @@ import pytest
 import parley
 from conftest import TOP
 
+BLOCK = re.compile(r"```python by=test_readme.py\n(.*?)```", re.S)
 README = (TOP / "python" / "README.md").read_text()
-FIRST, OWN, CLIENT, START, CONFIG, WATCH, SWEEP = re.findall(
-    r"```python by=test_readme.py\n(.*?)```", README, re.S)
+FIRST, OWN, CLIENT, START, CONFIG, WATCH, SWEEP = BLOCK.findall(README)
 RUN_FILE = re.search(r"# ours.textproto\n(.*?)```", README, re.S)[1]
+PRINT_ACCURACY = "print((model(rows.tensors[0]).argmax(1).numpy() == y).mean())\n"
 
 
 @pytest.fixture(autouse=True)
@@ -80,3 +82,29 @@ def test_a_sweep(queue, capsys, tmp_path):
     exec(code, {"parley": parley})
     assert re.fullmatch(r"\[\('ours-1', '\w+'\), \('ours-2', 'QUEUED'\)\]\n",
                         capsys.readouterr().out)
+
+
+def output_of_pytorch_script(code):
+    """Runs the code in a new process, as a reader would, and returns its lines of output."""
+    pytest.importorskip("torch", reason="PyTorch is not installed")
+    done = subprocess.run([sys.executable, "-B", "-c", code], capture_output=True, text=True,
+                          timeout=300)
+    assert (done.returncode, done.stderr) == (0, "")
+    return done.stdout.splitlines()
+
+
+def test_the_pytorch_example_of_the_top_level_readme():
+    (code,) = BLOCK.findall((TOP / "README.md").read_text())
+    assert float(output_of_pytorch_script(code + PRINT_ACCURACY)[-1]) > 0.9
+
+
+def test_the_pytorch_tutorial(tmp_path):
+    page = (TOP / "docs" / "first-pytorch-run.md").read_text()
+    divided, two_sites = BLOCK.findall(page)
+    first, written, second = output_of_pytorch_script(divided + PRINT_ACCURACY + two_sites)
+
+    line = r"<parley.Run run: finished after 20 of 20 rounds, loss [\d.]+, accuracy ([\d.]+)%>"
+    shown, mixed, skewed = (float(re.search(line, text)[1]) for text in (page, first, second))
+    assert mixed == pytest.approx(shown, abs=3) and float(written) > 0.9
+    assert skewed > 75  # Either site alone could reach about 50.
+    assert (tmp_path / "runs" / "run-1" / "report.html").exists()
