@@ -2,7 +2,9 @@
 """parley study decentralization, as a user runs it."""
 
 import csv
+import gzip
 import json
+import os
 import pathlib
 import shutil
 import subprocess
@@ -10,9 +12,12 @@ import sys
 import unittest
 from xml.etree import ElementTree
 
+import numpy as np
 import scipy.stats
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "examples/python"))
+import decentralization_abstract as abstract  # noqa: E402
 from folders import TestFolder  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
@@ -116,6 +121,52 @@ class DecentralizationTest(unittest.TestCase):
             exact, sketched = (float(run.pop("mean_consensus") or 0) for run in (one, other))
             self.assertAlmostEqual(exact, sketched, delta=0.2 * exact)
             self.assertEqual(one, other)
+
+    def test_the_abstracts_script_agrees_with_the_diagnostics(self):
+        # The rows repeat, so that the first 1,000 have the same loss as all of them.
+        rng = np.random.default_rng(1)
+        labels = rng.integers(10, size=100, dtype=np.uint8)
+        pictures = rng.integers(200, size=(100, 784), dtype=np.uint8) + 5 * labels[:, None]
+        for name, copies in (("train", 100), ("t10k", 1)):
+            for kind, header, data in (("images-idx3", 16, pictures), ("labels-idx1", 8, labels)):
+                (self.cwd / f"{name}-{kind}-ubyte.gz").write_bytes(
+                    gzip.compress(bytes(header) + copies * data.tobytes(), 0))
+
+        def run(*words):
+            done = subprocess.run(words, cwd=self.cwd, capture_output=True, text=True, check=False,
+                                  env=os.environ | {"PATH": f"{BIN}:{os.environ['PATH']}"})
+            self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+
+        run(sys.executable, abstract.__file__, "out", "--data=.", "--set=run.stop.rounds=3",
+            "--set=run.model.mlp.hidden=[3]", "--set=run.data.partition.parts=4",
+            "--set=run.diagnostics.average_direction.rows=50", "--set=decentralization.repeats=2")
+        out = self.cwd / "out"
+        ElementTree.parse(out / "penalty.svg")
+        run("parley", "simulate", "out/eta0.8/cells/ring-B1024-T3-eta0.8-seed2/run.textproto",
+            "--dir=all", *(f"--set=diagnostics.average_direction.{field}"
+                           for field in ("rows=10000", "lanczos_steps=40")))
+        told = abstract.diagnostics(self.cwd / "all")[-1]
+        seeds = json.loads((out / "seeds.json").read_text())["0.8"]
+        self.assertAlmostEqual(seeds[0]["curvature"] / told["largest_eigenvalue"], 1, places=4)
+        train = np.load(out / "train.npz")
+        mean = abstract.weights(self.cwd / "all/model.safetensors")
+        self.assertAlmostEqual(np.linalg.norm(abstract.gradient(mean, train["x"], train["y"])),
+                               told["gradient_norm"], places=5)
+        ends = scipy.stats.ttest_1samp(np.log([seed["nll"] for seed in seeds]), 0)
+        self.assertIn("[{:.3f}, {:.3f}]".format(*np.exp(ends.confidence_interval())),
+                      (out / "table.md").read_text("utf-8"))
+
+    def test_the_abstracts_formulas(self):
+        # The Hessian of −Σ cos wᵢ is diagonal, with entries cos wᵢ.
+        points = np.array([[3.0, 1, 2], [2.5, -1, 0]])
+        self.assertAlmostEqual(abstract.curvature(np.sin, points),
+                               abs(np.cos(points).mean(0)).max(), places=6)
+        # Sampling B of N rows without replacement has variance (N − B)/(N − 1) · σ²/B.
+        rng = np.random.default_rng(2)
+        w, x, y = rng.normal(size=36), rng.normal(size=(12, 2)), rng.integers(10, size=12)
+        variance = np.var([abstract.gradient(w, x[[i]], y[[i]]) for i in range(12)], axis=0).sum()
+        self.assertAlmostEqual(abstract.batch_penalty(w, x, y, 4, 0.8, draws=2000)
+                               / (0.8 / 4 * 8 / 11 * variance / 4), 1, delta=0.05)
 
 
 if __name__ == "__main__":
