@@ -8,8 +8,8 @@ import sys, tomllib
 with open(sys.argv[1], "rb") as file:
     project = tomllib.load(file)["project"]
 print(*project["dependencies"], *project["optional-dependencies"]["export"], "pytest", "pandas",
-      "scikit-learn", "safetensors", "tensorboard", "kubernetes-validate", "transformers", "peft",
-      "timm", "flwr", "opacus", sep="\n")
+      "scikit-learn", "matplotlib", "safetensors", "tensorboard", "kubernetes-validate",
+      "transformers", "peft", "timm", "flwr", "opacus", sep="\n")
 PYTHON
 )
 [ "$(cat "$venv/installed.txt" 2>/dev/null)" = "$wanted" ] && exit 0
