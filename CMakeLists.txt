@@ -12,6 +12,7 @@ set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/bin)
 option(PARLEY_TESTS "Build the tests" ON)
 option(PARLEY_BENCH "Build the benchmarks" ON)
 set(PARLEY_SANITIZE "" CACHE STRING "as -fsanitize takes it (CMakePresets.json); empty: none")
+set(PARLEY_SANITIZE_OPTIMIZATION -O1 CACHE STRING "The optimization level of a sanitizer build")
 
 if(NOT CMAKE_BUILD_TYPE)
   set(CMAKE_BUILD_TYPE Release)
@@ -19,7 +20,7 @@ endif()
 # -O2 and no -DNDEBUG: assertions stay.
 set(CMAKE_CXX_FLAGS_RELEASE "-O2")
 if(PARLEY_SANITIZE)  # Optimizing instrumented code takes longer than it saves.
-  set(CMAKE_CXX_FLAGS_RELEASE "-O1")
+  set(CMAKE_CXX_FLAGS_RELEASE ${PARLEY_SANITIZE_OPTIMIZATION})
 endif()
 
 find_program(CCACHE ccache)
@@ -31,6 +32,8 @@ if(CCACHE AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
       sh ${PROJECT_SOURCE_DIR}/cmake/ccache.sh)
   if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
     add_compile_options(-fpch-preprocess)  # or ccache cannot see what a precompiled header has
+  else()
+    add_compile_options("SHELL:-Xclang -fno-pch-timestamp")  # or no cached one would be valid
   endif()
 endif()
 

@@ -8,6 +8,9 @@ set(cold_libraries
   parley_server_access parley_server_host parley_server_http parley_server_program
   parley_client_program parley_cli_run parley_cli
   parley_study parley_study_compare parley_study_cross_site parley_study_decentralization)
+if(PARLEY_SANITIZE)  # These builds set one level for everything.
+  return()
+endif()
 foreach(library IN LISTS cold_libraries)
   target_compile_options(${library} PRIVATE $<$<CONFIG:Release>:-O1>)
 endforeach()

@@ -58,7 +58,9 @@ target_precompile_headers(parley_proto PRIVATE ${PROJECT_SOURCE_DIR}/common/prec
 set(cold run admin event_file study decentralization access site survey fit description provenance
     row_history)
 list(TRANSFORM cold REPLACE ".+" "${out}/parley/v1/\\0.pb.cc")
-set_source_files_properties(${cold} PROPERTIES COMPILE_OPTIONS $<$<CONFIG:Release>:-O1>)
+if(NOT PARLEY_SANITIZE)
+  set_source_files_properties(${cold} PROPERTIES COMPILE_OPTIONS $<$<CONFIG:Release>:-O1>)
+endif()
 
 # Exported models are files of somebody else's format.
 set(onnx ${out}/onnx/onnx.pb.cc ${out}/onnx/onnx.pb.h)

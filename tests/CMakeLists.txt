@@ -32,13 +32,14 @@ add_custom_target(tsan_tests)
 # `machines`. CI runs them under the address and undefined-behaviour sanitizers.
 add_custom_target(machine_tests)
 
-# parley_test(NAME SOURCES ... [APART ...] LIBS ... [TIMEOUT SECONDS] [TSAN] [MACHINES] [OPTIMIZED]): a
+# parley_test(NAME SOURCES ... [APART ...] LIBS ... [MORE ...] [TIMEOUT SECONDS] [TSAN] [MACHINES] [OPTIMIZED]): a
 # GoogleTest program and its tests; TSAN and MACHINES make it one of those above. APART are
 # sources whose names clash with others' and that are compiled by themselves.
+# MORE lists GoogleTest patterns of long cases. These run as NAME.more, which ./check leaves to CI.
 # A test that takes a minute or more has a COST, its seconds: it begins first, so
 # that nobody waits for it alone. Timeouts are for machines that do more besides.
 function(parley_test name)
-  cmake_parse_arguments(arg "TSAN;MACHINES;OPTIMIZED" "TIMEOUT" "SOURCES;APART;LIBS" ${ARGN})
+  cmake_parse_arguments(arg "TSAN;MACHINES;OPTIMIZED" "TIMEOUT" "SOURCES;APART;LIBS;MORE" ${ARGN})
   set_source_files_properties(${arg_APART} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
   list(APPEND arg_SOURCES ${arg_APART})
   if(NOT arg_TIMEOUT)
@@ -50,7 +51,16 @@ function(parley_test name)
   endif()
   parley_compile_as_test(${name} ${optimized})
   target_link_libraries(${name} PRIVATE ${arg_LIBS} GTest::gmock_main)
-  add_test(NAME ${name} COMMAND ${name})
+  if(arg_MORE)
+    list(JOIN arg_MORE : more)
+    add_test(NAME ${name} COMMAND ${name} --gtest_filter=-${more})
+    add_test(NAME ${name}.more COMMAND ${name} --gtest_filter=${more})
+    # GoogleTest succeeds if a filter matches nothing.
+    set_tests_properties(${name}.more PROPERTIES TIMEOUT ${arg_TIMEOUT} COST 100
+      FAIL_REGULAR_EXPRESSION "Running 0 tests")
+  else()
+    add_test(NAME ${name} COMMAND ${name})
+  endif()
   set_tests_properties(${name} PROPERTIES TIMEOUT ${arg_TIMEOUT}
     ENVIRONMENT_MODIFICATION
     TSAN_OPTIONS=path_list_append:suppressions=${PROJECT_SOURCE_DIR}/tests/tsan_suppressions.txt)

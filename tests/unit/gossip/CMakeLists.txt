@@ -18,8 +18,9 @@ parley_test(gossip_test OPTIMIZED
           peer_state_test.cc round_sums.cc sinks_test.cc start_test.cc timing_test.cc two_deaths_test.cc
           untrusted_test.cc
   LIBS parley_test_gossip parley_test_matrix
+  MORE */TwoDeathsTest.AllThatLive* */FaultsTest.APeerMayDieAtAnyStep/*
   TIMEOUT 1800)  # a sanitizer takes minutes
-set_tests_properties(gossip_test PROPERTIES COST 100 LABELS networks)
+set_tests_properties(gossip_test gossip_test.more PROPERTIES COST 100 LABELS networks)
 # Four of about equal size, for as many or half as many cores.
 set_target_properties(gossip_test PROPERTIES UNITY_BUILD_BATCH_SIZE 7)
 

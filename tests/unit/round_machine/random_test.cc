@@ -252,6 +252,17 @@ class RandomRun {
 };
 
 TEST(Random, EveryRunEndsAndKeepsTheRules) {
+  for (uint64_t seed = 2501; seed <= 2650; ++seed) {
+    RandomRun run(seed, false);
+    run.Go();
+    ASSERT_FALSE(HasFailure()) << "seed " << seed;
+    const auto state = run.world().end->state;
+    ASSERT_TRUE(state == v1::FINISHED || state == v1::FAILED)
+        << "seed " << seed;
+  }
+}
+
+TEST(Random, ManyRunsReachEveryOutcome) {
   int finished = 0, failed = 0, rounds = 0, refused = 0;
   for (uint64_t seed = 1; seed <= 2500; ++seed) {
     RandomRun run(seed, false);
