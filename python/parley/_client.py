@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import functools
 import logging
 import math
@@ -16,6 +17,7 @@ from typing import Any, Protocol, SupportsFloat, SupportsInt, Union
 from . import _proto
 from ._dial import Path, Tls, check_address
 from ._job import Evaluate, Train, Workbench
+from ._kit import Kit
 from ._memory import usable_memory
 from ._native import NativeSession, find_client
 from ._own_data import OwnData
@@ -163,7 +165,7 @@ class Client:
 
         If Parley's programs are installed, a parley-client process does everything but call the
         functions. Otherwise a pure-Python client is used, which does not support gossip,
-        SCAFFOLD or the arguments from `kit` to `flags`.
+        SCAFFOLD or the arguments from `site` to `flags`.
 
         If the coordinator has a queue, the client serves one run after another until stop()
         or Ctrl-C, and skips with a warning any run whose model it cannot train.
@@ -210,13 +212,23 @@ class Client:
         files: dict[str, Any] = {"kit": kit, "site": site, "state": state,
                                  "save_model": save_model}
         program = _find_program(native, [name for name, value in {**files, "flags": flags}.items()
-                                         if value])
+                                         if value and name != "kit"])
         session: _Session
         if program is None:
             from ._session import Session
             limit = usable_memory() // 4 if max_model_bytes is None else int(max_model_bytes)
-            session = Session(self._bench, self._hello, servers, tls, float(max_offline), limit,
-                              retries)
+            keys: Tls | Kit | None = tls
+            hello = copy.copy(self._hello)
+            if kit:
+                if tls is not None:
+                    raise ValueError("kit cannot be combined with tls: the kit already contains "
+                                     "those files")
+                keys = Kit(kit)
+                hello.name = self._given_name or keys.name or self.name
+                servers = servers or keys.servers
+                if not servers:
+                    raise ValueError(f"{kit} has no coordinator address; pass the argument server")
+            session = Session(self._bench, hello, servers, keys, float(max_offline), limit, retries)
         else:
             values: dict[str, Any] = {**files, "insecure": "true" if insecure else None}
             if tls is not None:

@@ -12,7 +12,7 @@ import grpc
 
 from . import _files, _proto
 from ._dial import Calls, Path, Tls, Unreachable, check_address, dial
-from ._kit import read_kit
+from ._kit import Kit
 from ._proxy import proxy_hint
 from ._run_file import RunFile, run_text
 from ._run_state import RunState
@@ -319,8 +319,10 @@ def connect(address: str = "", *, tls: Tls | None = None, kit: Path | None = Non
     """
     if kit is not None and tls is not None:
         raise ValueError("kit cannot be combined with tls: the kit already contains those files")
-    servers, credentials = ([], tls and tls.credentials()) if kit is None else read_kit(kit)
-    address = address or next(iter(servers), "")
+    keys = tls if kit is None else Kit(kit)
+    credentials = keys and keys.credentials()
+    if not address and isinstance(keys, Kit):
+        address = next(iter(keys.servers), "")
     if not address:
         raise ValueError("the coordinator's address is missing; pass it, or a kit that has one")
     if kit is None:

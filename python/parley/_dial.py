@@ -7,7 +7,7 @@ import os
 import pathlib
 from dataclasses import dataclass
 from os import PathLike
-from typing import Any, Union
+from typing import Any, Protocol, Union
 
 from ._proxy import goes_by_proxy, is_loopback
 from ._wire import MAX_CHUNK_BYTES, MAX_SERVER_MESSAGE_BYTES
@@ -75,11 +75,17 @@ def check_address(address: str, tls: Tls | None, insecure: bool) -> None:
                          "address; pass tls=parley.Tls(...), or insecure=True to allow it")
 
 
+class KeyFiles(Protocol):
+    """Tls or a kit."""
+
+    def credentials(self) -> Any: ...
+
+
 class Keys:
     """A Tls's credentials over time: renewed files are taken up at the next dial. Whoever
     renews them may be half done; what they were before holds until then."""
 
-    def __init__(self, tls: Tls | None) -> None:
+    def __init__(self, tls: KeyFiles | None) -> None:
         self._tls = tls
         self._credentials: Any = None
 

@@ -20,7 +20,7 @@ import grpc
 import numpy as np
 
 from . import _proto
-from ._dial import Calls, Keys, Refused, Tls, dial
+from ._dial import Calls, KeyFiles, Keys, Refused, dial
 from ._driver import Ended
 from ._job import Job, NoRows, Workbench
 from ._machine import Machine
@@ -82,11 +82,17 @@ class _Transfer:
         self._thread.join()
 
 
+def _refuse_key() -> None:
+    raise ValueError("this build of grpcio cannot sign with the client's key; the builds on PyPI "
+                     "support neither P-521 nor Ed25519. Request a certificate for a new key "
+                     "(parley certs request NAME --key NEW.key), or use the native client")
+
+
 class Session:
     """Use it once: run(). stop() may come from any thread."""
 
     def __init__(self, bench: Workbench, hello: Any, servers: Sequence[str],
-                 tls: Tls | None, max_offline: float, max_model_bytes: int,
+                 tls: KeyFiles | None, max_offline: float, max_model_bytes: int,
                  retries: int | None = None) -> None:
         self._bench = bench
         self._max_model_bytes = max_model_bytes
@@ -170,6 +176,9 @@ class Session:
             except grpc.RpcError:
                 details = opened.stream.details()
                 why = f"{opened.stream.code().name}: {details}{proxy_hint(address, details)}"
+                # BoringSSL, which the grpcio of PyPI has, reports this for such keys.
+                if "NO_COMMON_SIGNATURE_ALGORITHMS" in why:
+                    return self._post(_refuse_key)
             self._post(lambda: self._machine.on_closed(connection, why, time.monotonic()))
 
         threading.Thread(target=read, daemon=True).start()

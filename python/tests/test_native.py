@@ -321,8 +321,8 @@ def test_the_pure_client_refuses_what_needs_more(serve, monkeypatch, tmp_path, c
     with pytest.raises(ValueError, match="state requires the native client"):
         parley.Client(step).run(server.address, state="state", native=False)
     monkeypatch.setenv("PARLEY_BIN", str(tmp_path))
-    with pytest.raises(FileNotFoundError, match="kit requires the native client.*Linux"):
-        parley.Client(step).run(kit="certs/north.kit")
+    with pytest.raises(FileNotFoundError, match="site requires the native client.*Linux"):
+        parley.Client(step).run(server.address, site="site.textproto")
     older = pathlib.Path(tmp_path, "parley-client")
     older.write_text("#!/bin/sh\necho parley-client 0.2.0\n")
     older.chmod(0o755)

@@ -19,6 +19,10 @@ foreach(file IN LISTS files)
     list(APPEND torch_tests pytorch.${name})
   endif()
 endforeach()
+# The grpcio of PyPI has another TLS library than Debian's.
+add_test(NAME pypi.test_pure_kits
+  COMMAND ${PARLEY_TEST_VENV}/bin/python ${pytest} ${PROJECT_SOURCE_DIR}/python/tests/test_pure_kits.py)
+list(APPEND torch_tests pypi.test_pure_kits)
 add_test(NAME python_types
   COMMAND /usr/bin/mypy --config-file pyproject.toml --cache-dir ${CMAKE_CURRENT_BINARY_DIR}/mypy
   WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}/python)
