@@ -8,7 +8,10 @@ target_link_libraries(parley_kernels PRIVATE $<BUILD_INTERFACE:Eigen3::Eigen>)
 # no function shared with the rest of the program is compiled for more than it
 # may use: tests/unit/kernels checks the symbols.
 set(kernel_options -O3 -fno-exceptions -fno-math-errno -fno-trapping-math
-  -Wno-uninitialized -Wno-maybe-uninitialized)  # in the compiler's own AVX-512 header
+  -Wno-uninitialized)  # in the compiler's own AVX-512 header
+if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+  list(APPEND kernel_options -Wno-maybe-uninitialized)
+endif()
 if(PARLEY_SANITIZE)  # Eigen, fully instrumented at -O3, takes many minutes
   list(APPEND kernel_options -O2 -fno-sanitize=undefined)
 endif()
