@@ -39,17 +39,16 @@ class EchoTransport final : public CoordinatorTransport {
   }
   std::unique_ptr<Transfer> Download(const v1::DownloadRequest& request,
                                      ChunkSink* sink, Done done) override {
-    return std::make_unique<Job>(
-        network_, [this, offset = request.offset(), sink,
-                   done = std::move(done)]() mutable {
-          ParameterVector model(DType::kFloat32, kElements);
-          auto source = PayloadSource::Create(
-              {{.elements = kElements, .data = model.data()}}, offset);
-          while (std::optional<ChunkView> chunk = (*source)->Next()) {
-            EXPECT_OK(sink->Write(chunk->header, {chunk->data}));
-          }
-          std::move(done)(sink->Finish().status());
-        });
+    return std::make_unique<Job>(network_, [offset = request.offset(), sink,
+                                            done = std::move(done)]() mutable {
+      ParameterVector model(DType::kFloat32, kElements);
+      auto source = PayloadSource::Create(
+          {{.elements = kElements, .data = model.data()}}, offset);
+      while (std::optional<ChunkView> chunk = (*source)->Next()) {
+        EXPECT_OK(sink->Write(chunk->header, {chunk->data}));
+      }
+      std::move(done)(sink->Finish().status());
+    });
   }
   std::unique_ptr<Transfer> Upload(const v1::TransferHeader&,
                                    ChunkSource* source, Done done) override {
