@@ -56,12 +56,12 @@ function(parley_test name)
     add_test(NAME ${name} COMMAND ${name} --gtest_filter=-${more})
     add_test(NAME ${name}.more COMMAND ${name} --gtest_filter=${more})
     # GoogleTest succeeds if a filter matches nothing.
-    set_tests_properties(${name}.more PROPERTIES TIMEOUT ${arg_TIMEOUT} COST 100
-      FAIL_REGULAR_EXPRESSION "Running 0 tests")
+    set_tests_properties(${name}.more PROPERTIES COST 100 FAIL_REGULAR_EXPRESSION "Running 0 tests")
+    set(more_test ${name}.more)
   else()
     add_test(NAME ${name} COMMAND ${name})
   endif()
-  set_tests_properties(${name} PROPERTIES TIMEOUT ${arg_TIMEOUT}
+  set_tests_properties(${name} ${more_test} PROPERTIES TIMEOUT ${arg_TIMEOUT}
     ENVIRONMENT_MODIFICATION
     TSAN_OPTIONS=path_list_append:suppressions=${PROJECT_SOURCE_DIR}/tests/tsan_suppressions.txt)
   # At the folder's end, so that the label survives if the caller sets others.
