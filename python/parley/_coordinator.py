@@ -11,9 +11,8 @@ from typing import Any
 import grpc
 
 from . import _files, _proto
-from ._dial import Calls, Path, Tls, Unreachable, check_address, dial
+from ._dial import Calls, Path, Tls, Unreachable, check_address, connection_hint, dial
 from ._kit import Kit
-from ._proxy import proxy_hint
 from ._run_file import RunFile, run_text
 from ._run_state import RunState
 from ._runs import Run, make_run
@@ -287,7 +286,7 @@ class Coordinator:
 
     def _error(self, error: Any) -> Exception:
         code, text = error.code(), (f"the coordinator at {self._address}: {error.details()}"
-                                    f"{proxy_hint(self._address, error.details())}")
+                                    f"{connection_hint(self._address, error.details())}")
         if code in (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED):
             return Unreachable(text)
         if code in (grpc.StatusCode.PERMISSION_DENIED, grpc.StatusCode.UNAUTHENTICATED):

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from os import PathLike
 from typing import Any, Protocol, Union
 
-from ._proxy import goes_by_proxy, is_loopback
+from ._proxy import goes_by_proxy, is_loopback, proxy_hint
 from ._wire import MAX_CHUNK_BYTES, MAX_SERVER_MESSAGE_BYTES
 
 # gRPC's own handlers of a fork break connections that are in use, and processes that
@@ -75,8 +75,16 @@ def check_address(address: str, tls: Tls | None, insecure: bool) -> None:
                          "address; pass tls=parley.Tls(...), or insecure=True to allow it")
 
 
+def connection_hint(address: str, error: str) -> str:
+    """Return advice to append to gRPC's text for a failed connection, or an empty string."""
+    if "NO_COMMON_SIGNATURE_ALGORITHMS" in (error or ""):  # This comes from BoringSSL.
+        return ("; the grpcio of PyPI supports neither P-521 nor Ed25519 keys, so request a "
+                "certificate for a new key with `parley certs request NAME --key NEW.key`")
+    return proxy_hint(address, error)
+
+
 class KeyFiles(Protocol):
-    """Tls or a kit."""
+    """Files from which gRPC credentials are read: a Tls or a Kit."""
 
     def credentials(self) -> Any: ...
 

@@ -20,12 +20,11 @@ import grpc
 import numpy as np
 
 from . import _proto
-from ._dial import Calls, KeyFiles, Keys, Refused, dial
+from ._dial import Calls, KeyFiles, Keys, Refused, connection_hint, dial
 from ._driver import Ended
 from ._job import Job, NoRows, Workbench
 from ._machine import Machine
 from ._patience import Patience
-from ._proxy import proxy_hint
 from ._queues import take
 from ._unknown_fields import config_refusal, refusal
 from ._wire import Spec, WireError
@@ -80,12 +79,6 @@ class _Transfer:
     def stop(self) -> None:
         self._call.cancel()
         self._thread.join()
-
-
-def _refuse_key() -> None:
-    raise ValueError("this build of grpcio cannot sign with the client's key; the builds on PyPI "
-                     "support neither P-521 nor Ed25519. Request a certificate for a new key "
-                     "(parley certs request NAME --key NEW.key), or use the native client")
 
 
 class Session:
@@ -175,10 +168,7 @@ class Session:
                 why = "the coordinator closed the connection"
             except grpc.RpcError:
                 details = opened.stream.details()
-                why = f"{opened.stream.code().name}: {details}{proxy_hint(address, details)}"
-                # BoringSSL, which the grpcio of PyPI has, reports this for such keys.
-                if "NO_COMMON_SIGNATURE_ALGORITHMS" in why:
-                    return self._post(_refuse_key)
+                why = f"{opened.stream.code().name}: {details}{connection_hint(address, details)}"
             self._post(lambda: self._machine.on_closed(connection, why, time.monotonic()))
 
         threading.Thread(target=read, daemon=True).start()

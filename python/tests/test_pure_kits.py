@@ -5,7 +5,7 @@ import subprocess
 
 import parley
 import pytest
-from conftest import BIN
+from conftest import BIN, wait_until
 from grpc._cython import cygrpc
 from test_client import CUSTOM
 
@@ -46,7 +46,7 @@ def participants():
 
 
 @pytest.mark.parametrize("kind", KEYS)
-def test_a_sites_own_key_of_each_kind(server, kind):
+def test_a_sites_own_key_of_each_kind(server, kind, clients, caplog):
     subprocess.run(["openssl", "genpkey", *KEYS[kind], "-out", "north.key"], check=True,
                    capture_output=True)
     certs("request", "north")
@@ -54,8 +54,13 @@ def test_a_sites_own_key_of_each_kind(server, kind):
     pathlib.Path("certs/north.kit").rename("north.kit")
     client = parley.Client(keep)
     if kind in ("p521", "ed25519") and HAS_BORINGSSL:
-        with pytest.raises(ValueError, match="neither P-521 nor Ed25519"):
-            client.run(kit="north.kit", native=False, max_offline=30)
+        with pytest.raises(parley.Unreachable, match="neither P-521 nor Ed25519"):
+            with parley.connect(kit="north.kit") as coordinator:
+                coordinator.status()
+        clients.start(client, kit="north.kit", native=False)
+        wait_until(lambda: "neither P-521 nor Ed25519" in caplog.text, "the warning")
+        client.stop()
+        assert list(clients.join().values()) == [None]
     else:
         client.run(kit="north.kit", native=False, max_offline=30)
         assert participants() == {"north"}
