@@ -205,7 +205,7 @@ class QueueTest(unittest.TestCase):
         self.assertEqual(self.hashes("long-1"), want_long)
         self.assertEqual(self.hashes("short-1"), want_short)
         self.assertEqual(self.hashes("last-1"), want_short)
-        self.assertEqual((self.runs / "queue").read_text(), "")
+        self.wait_until(lambda: (self.runs / "queue").read_text() == "")
         self.assertIn("joined run long-1", self.log("client-0"))
         self.assertIn("term 2", self.log("client-0"))  # the same process in both
 
@@ -238,7 +238,8 @@ class QueueTest(unittest.TestCase):
         self.assertEqual(self.ls()[second]["state"], "STOPPED")
         self.assertEqual(json.loads((self.runs / second / "status.json").read_text())["reason"],
                          "not wanted")
-        self.assertEqual((self.runs / "queue").read_text(), f"{first}\n")
+        # The queue is saved after the end has been announced.
+        self.wait_until(lambda: (self.runs / "queue").read_text() == f"{first}\n")
         # A run that is starting has a journal before it has an address.
         (self.runs / first / "address").unlink()
         self.assertNotIn("interrupted", self.parley("ls", self.runs))
