@@ -5,6 +5,7 @@ project(parley VERSION ${PARLEY_VERSION} LANGUAGES CXX)
 set(CMAKE_CXX_STANDARD 20)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 # One folder for the programs, so that `parley` finds its fellows beside it.
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/bin)
@@ -22,6 +23,14 @@ set(CMAKE_CXX_FLAGS_RELEASE "-O2")
 if(PARLEY_SANITIZE)  # Optimizing instrumented code takes longer than it saves.
   set(CMAKE_CXX_FLAGS_RELEASE ${PARLEY_SANITIZE_OPTIMIZATION})
 endif()
+
+# For code that is never hot. From GCC 13, a header precompiled with -O2 needs the other two.
+set(PARLEY_COLD_OPTIONS -O1)
+if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 13
+   AND CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
+  list(APPEND PARLEY_COLD_OPTIONS -munroll-only-small-loops -mvzeroupper)
+endif()
+list(TRANSFORM PARLEY_COLD_OPTIONS REPLACE ".+" "$<$<CONFIG:Release>:\\0>")
 
 find_program(CCACHE ccache)
 if(CCACHE AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
@@ -70,7 +79,12 @@ if(absl_VERSION VERSION_GREATER 20220623)  # has the long name alone
   add_compile_options("-DGUARDED_BY(x)=ABSL_GUARDED_BY(x)")
 endif()
 find_package(gRPC REQUIRED)  # first: newer ones bring Protobuf's targets along
-find_package(Protobuf REQUIRED)
+if(NOT TARGET protobuf::libprotobuf)
+  find_package(Protobuf REQUIRED)
+endif()
+if(TARGET absl::log)  # The older libraries, which we also support, lack the replacements.
+  add_compile_options(-Wno-deprecated-declarations)
+endif()
 find_package(Eigen3 REQUIRED NO_MODULE)
 find_package(ZLIB REQUIRED)
 find_package(JPEG REQUIRED)
@@ -78,7 +92,7 @@ find_package(PNG REQUIRED)
 find_package(PkgConfig REQUIRED)
 pkg_check_modules(UTF8PROC REQUIRED IMPORTED_TARGET libutf8proc)
 pkg_check_modules(XXHASH REQUIRED IMPORTED_TARGET libxxhash)
-pkg_check_modules(HTTPLIB REQUIRED IMPORTED_TARGET cpp-httplib)
+include(cmake/httplib.cmake)
 pkg_check_modules(PROMETHEUS REQUIRED IMPORTED_TARGET prometheus-cpp-core)
 
 include_directories(${PROJECT_SOURCE_DIR})

@@ -12,5 +12,5 @@ if(PARLEY_SANITIZE)  # These builds set one level for everything.
   return()
 endif()
 foreach(library IN LISTS cold_libraries)
-  target_compile_options(${library} PRIVATE $<$<CONFIG:Release>:-O1>)
+  target_compile_options(${library} PRIVATE ${PARLEY_COLD_OPTIONS})
 endforeach()

@@ -65,7 +65,7 @@ configure_package_config_file(cmake/parleyConfig.cmake.in
 # What was written for an earlier release goes on to work.
 write_basic_package_version_file(${PROJECT_BINARY_DIR}/parleyConfigVersion.cmake
   COMPATIBILITY AnyNewerVersion)
-install(FILES ${PROJECT_BINARY_DIR}/parleyConfig.cmake
+install(FILES cmake/httplib.cmake ${PROJECT_BINARY_DIR}/parleyConfig.cmake
   ${PROJECT_BINARY_DIR}/parleyConfigVersion.cmake
   DESTINATION ${package_folder} COMPONENT development)
 

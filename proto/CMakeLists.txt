@@ -59,7 +59,7 @@ set(cold run admin event_file study decentralization access site survey fit desc
     row_history)
 list(TRANSFORM cold REPLACE ".+" "${out}/parley/v1/\\0.pb.cc")
 if(NOT PARLEY_SANITIZE)
-  set_source_files_properties(${cold} PROPERTIES COMPILE_OPTIONS $<$<CONFIG:Release>:-O1>)
+  set_source_files_properties(${cold} PROPERTIES COMPILE_OPTIONS "${PARLEY_COLD_OPTIONS}")
 endif()
 
 # Exported models are files of somebody else's format.

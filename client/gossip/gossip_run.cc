@@ -34,7 +34,7 @@ uint64_t RunId(v1::RunConfig config, const ParameterVector& start,
     google::protobuf::io::StringOutputStream stream(&text);
     google::protobuf::io::CodedOutputStream out(&stream);
     out.SetSerializationDeterministic(true);
-    config.SerializeToCodedStream(&out);
+    (void)config.SerializeToCodedStream(&out);
   }
   absl::StrAppend(&text, "\n", start.Hash(), "\n", membership.epoch);
   for (const GossipPeer& peer : membership.peers) {

@@ -8,38 +8,24 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
+#include "common/config/text_format.h"
 #include "common/data/encoding.h"
 #include "common/topology/topology.h"
 #include "parley/v1/peer.pb.h"
 
 namespace parley {
-namespace {
-
-// Keeps the first error.
-class FirstError final : public google::protobuf::io::ErrorCollector {
- public:
-  explicit FirstError(const std::string& path) : path_(path) {}
-  void AddError(int line, int, const std::string& message) override {
-    if (text_.empty())
-      text_ = absl::StrCat(path_, ":", line + 1, ": ", message);
-  }
-  const std::string& text() const { return text_; }
-
- private:
-  const std::string path_;
-  std::string text_;
-};
-
-}  // namespace
 
 absl::StatusOr<Membership> MembershipFromText(absl::string_view text,
                                               const std::string& path) {
-  FirstError error(path);
+  ParseErrors parsed;
   google::protobuf::TextFormat::Parser parser;
-  parser.RecordErrorsTo(&error);
+  parser.RecordErrorsTo(&parsed);
   v1::PeerList list;
   if (!parser.ParseFromString(DecodeMarkedText(std::string(text)), &list)) {
-    return absl::InvalidArgumentError(error.text());
+    if (parsed.errors.empty()) parsed.errors.push_back({0, "cannot be parsed"});
+    const auto& [line, message] = parsed.errors[0];
+    return absl::InvalidArgumentError(
+        absl::StrCat(path, ":", line + 1, ": ", message));
   }
   const auto wrong = [&path](auto... why) {
     return absl::InvalidArgumentError(absl::StrCat(path, ": ", why...));

@@ -201,7 +201,7 @@ std::string SettingsDigest(const PrivacySetup& setup, v1::RunConfig config,
     google::protobuf::io::StringOutputStream stream(&bytes);
     google::protobuf::io::CodedOutputStream coded(&stream);
     coded.SetSerializationDeterministic(true);
-    config.SerializeToCodedStream(&coded);
+    (void)config.SerializeToCodedStream(&coded);
   }
   // Later releases keep this text, so that an upgraded client can repeat an
   // answer for free. An answer that comes out otherwise is drawn anew.

@@ -108,7 +108,7 @@ void SecureClient::Configure(const v1::RunConfig& config,
     google::protobuf::io::StringOutputStream stream(&bytes);
     google::protobuf::io::CodedOutputStream coded(&stream);
     coded.SetSerializationDeterministic(true);
-    config.SerializeToCodedStream(&coded);
+    (void)config.SerializeToCodedStream(&coded);
   }
   settings_ = Transcript("parley settings")
                   .Add(setup_.run)

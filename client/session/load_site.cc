@@ -34,7 +34,7 @@ std::vector<std::string> KnownModels() {
       *v1::Model::descriptor()->FindOneofByName("kind");
   std::vector<std::string> names;
   for (int i = 0; i < kind.field_count(); ++i) {
-    names.push_back(kind.field(i)->name());
+    names.emplace_back(kind.field(i)->name());
   }
   return names;
 }

@@ -67,7 +67,7 @@ std::string SerializeRequest(const v1::RunRequest& request) {
     google::protobuf::io::StringOutputStream stream(&bytes);
     google::protobuf::io::CodedOutputStream coded(&stream);
     coded.SetSerializationDeterministic(true);
-    request.SerializeToCodedStream(&coded);
+    (void)request.SerializeToCodedStream(&coded);
   }
   return bytes;
 }

@@ -176,7 +176,7 @@ absl::Status Ledger::CopyFrom(LedgerFile& file) {
   LedgerAccounts from;
   std::vector<v1::LedgerEntry> entries;
   const absl::Status read = file.Read([&](absl::string_view record) {
-    entries.emplace_back().ParseFromString(std::string(record));
+    (void)entries.emplace_back().ParseFromString(std::string(record));
     return ApplyLedgerRecord(record, from);
   });
   if (absl::IsNotFound(read)) return absl::OkStatus();

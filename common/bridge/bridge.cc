@@ -21,6 +21,11 @@
 #include "common/base/stop_signals.h"
 #include "common/wire/protocol.h"
 
+// Headers before Linux 5.3 lack this number, and such kernels refuse the call.
+#ifndef SYS_pidfd_open
+#define SYS_pidfd_open 434
+#endif
+
 namespace parley {
 namespace {
 
@@ -116,7 +121,7 @@ void Bridge::Send(const v1::BridgeRequest& request,
                   absl::Span<const ParameterVector* const> memory) {
   const auto size = static_cast<uint32_t>(request.ByteSizeLong());
   std::string frame(reinterpret_cast<const char*>(&size), sizeof(size));
-  request.AppendToString(&frame);
+  (void)request.AppendToString(&frame);
 
   iovec rest = {frame.data(), frame.size()};
   msghdr message = {};

@@ -29,8 +29,9 @@ struct Problem {
 // The arm of the oneof `kind` that a message has, as a run file names it:
 // "logistic". One must be set.
 template <typename M>
-const std::string& KindOf(const M& message) {
-  return M::descriptor()->FindFieldByNumber(message.kind_case())->name();
+std::string KindOf(const M& message) {
+  return std::string(
+      M::descriptor()->FindFieldByNumber(message.kind_case())->name());
 }
 
 // Adds to *problems, which must outlive it.
@@ -65,7 +66,7 @@ class Complaints {
         *message.FindOneofByName("kind");
     std::vector<std::string> arms;
     for (int i = 0; i < kind.field_count(); ++i) {
-      arms.push_back(kind.field(i)->name());
+      arms.emplace_back(kind.field(i)->name());
     }
     Missing(std::move(path), "must have one of " + absl::StrJoin(arms, ", "));
   }

@@ -13,6 +13,7 @@
 #include "absl/strings/str_split.h"
 #include "common/config/field_path.h"
 #include "common/config/suggest.h"
+#include "common/config/text_format.h"
 #include "common/data/encoding.h"
 
 namespace parley {
@@ -29,23 +30,7 @@ constexpr int kMaxDepth = 64;
 constexpr size_t kMostParsed = 64 << 20;  // bytes, to find all errors
 constexpr size_t kMostErrors = 1000;      // nobody reads more
 
-struct Complaint {
-  int line;  // from 0
-  std::string text;
-};
-
-class Collector final : public google::protobuf::io::ErrorCollector {
- public:
-  void AddError(int line, int, const std::string& text) override {
-    errors.push_back({line, text});
-  }
-  // Unknown fields.
-  void AddWarning(int line, int, const std::string& text) override {
-    warnings.push_back({line, text});
-  }
-  std::vector<Complaint> errors;
-  std::vector<Complaint> warnings;
-};
+using Complaint = ParseErrors::Entry;
 
 // The pieces of `text` between double quotes.
 std::vector<std::string> Quoted(const std::string& text) {
@@ -140,7 +125,7 @@ std::vector<Complaint> EmptyAdmissionLists(const std::string& text,
   if (!site && !absl::StrContains(text, "clients")) return {};
   google::protobuf::io::ArrayInputStream stream(text.data(),
                                                 static_cast<int>(text.size()));
-  Collector ignored;
+  ParseErrors ignored;
   Tokenizer tokens(&stream, &ignored);
   tokens.set_comment_style(Tokenizer::SH_COMMENT_STYLE);
   std::vector<Complaint> found;
@@ -194,14 +179,14 @@ ConfigText ConfigText::Parse(absl::string_view text,
 }
 
 int ConfigText::ParseOnce(const std::vector<std::string>& lines) {
-  Collector collector;
+  ParseErrors collector;
   tree_ = std::make_unique<TextFormat::ParseInfoTree>();
   TextFormat::Parser parser;
   parser.RecordErrorsTo(&collector);
   parser.WriteLocationsTo(tree_.get());
   parser.AllowUnknownField(true);
   parser.SetRecursionLimit(2 * kMaxDepth);
-  parser.ParseFromString(absl::StrJoin(lines, "\n"), message_.get());
+  (void)parser.ParseFromString(absl::StrJoin(lines, "\n"), message_.get());
   for (const Complaint& c : collector.warnings) AddError(c.line, c.text);
   for (const Complaint& c : collector.errors) {
     AddError(LineOf(c, lines), c.text);

@@ -16,6 +16,7 @@
 #include "common/config/field_path.h"
 #include "common/config/renamed.h"
 #include "common/config/suggest.h"
+#include "common/config/text_format.h"
 
 namespace parley {
 namespace {
@@ -26,15 +27,6 @@ using google::protobuf::Reflection;
 using google::protobuf::TextFormat;
 
 constexpr int kMaxValueDepth = 64;
-
-// Keeps the first complaint.
-class FirstError final : public google::protobuf::io::ErrorCollector {
- public:
-  void AddError(int, int, const std::string& text) override {
-    if (first.empty()) first = text;
-  }
-  std::string first;
-};
 
 absl::Status Invalid(absl::string_view text) {
   return absl::InvalidArgumentError(text);
@@ -94,15 +86,17 @@ absl::StatusOr<std::unique_ptr<Message>> ParseValue(
     return wrong;
   }
   std::unique_ptr<Message> parsed(like.New());
-  FirstError error;
+  ParseErrors found;
   TextFormat::Parser parser;
-  parser.RecordErrorsTo(&error);
+  parser.RecordErrorsTo(&found);
   parser.SetRecursionLimit(kMaxValueDepth);
   if (!parser.ParseFromString(
           absl::StrCat(field.name(), ": ", AsText(field, value)),
           parsed.get())) {
-    return message ? Invalid(absl::StrCat(wrong.message(), ": ", error.first))
-                   : wrong;
+    return message && !found.errors.empty()
+               ? Invalid(
+                     absl::StrCat(wrong.message(), ": ", found.errors[0].text))
+               : wrong;
   }
   // A value such as "1 max: 2" would set other fields too.
   std::vector<const FieldDescriptor*> set;

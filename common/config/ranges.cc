@@ -62,7 +62,7 @@ class Walker {
     for (int i = 0; i < message.GetDescriptor()->field_count(); ++i) {
       const FieldDescriptor& field = *message.GetDescriptor()->field(i);
       if (field.is_map()) continue;  // of strings: a plug-in's own business
-      const std::string path = prefix + field.name();
+      const std::string path = prefix + std::string(field.name());
       if (field.is_repeated()) {
         for (int k = 0; k < get.FieldSize(message, &field); ++k) {
           Check(message, field, k, absl::StrCat(path, "[", k, "]"));
@@ -116,7 +116,8 @@ class Walker {
     if (type.FindValueByNumber(value) != nullptr) return;
     std::vector<std::string> names;
     for (int i = 0; i < type.value_count(); ++i) {
-      if (type.value(i)->number() != 0) names.push_back(type.value(i)->name());
+      if (type.value(i)->number() != 0)
+        names.emplace_back(type.value(i)->name());
     }
     Add(path, absl::StrCat("is ", value, ": must be one of ",
                            absl::StrJoin(names, ", ")));

@@ -12,6 +12,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "common/config/text_format.h"
 
 namespace parley {
 namespace {
@@ -148,13 +149,9 @@ class TextEditor {
   std::vector<Edit> edits_;    // apart from each other
 };
 
-class Quiet final : public google::protobuf::io::ErrorCollector {
-  void AddError(int, int, const std::string&) override {}
-};
-
 bool Parse(const std::string& text, TextFormat::ParseInfoTree* tree,
            v1::RunConfig* config) {
-  Quiet quiet;
+  ParseErrors quiet;
   TextFormat::Parser parser;
   parser.RecordErrorsTo(&quiet);
   parser.WriteLocationsTo(tree);
@@ -167,7 +164,7 @@ std::string PrintRun(const v1::RunConfig& config) {
   google::protobuf::TextFormat::Printer printer;
   printer.SetUseUtf8StringEscaping(true);
   std::string text;
-  printer.PrintToString(config, &text);
+  (void)printer.PrintToString(config, &text);
   return text;
 }
 

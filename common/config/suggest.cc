@@ -10,8 +10,8 @@ namespace {
 
 template <typename D>
 std::string ShortName(const D& descriptor) {
-  return std::string(absl::StripPrefix(descriptor.full_name(),
-                                       descriptor.file()->package() + "."));
+  return std::string(absl::StripPrefix(
+      descriptor.full_name(), std::string(descriptor.file()->package()) + "."));
 }
 
 }  // namespace
@@ -20,7 +20,7 @@ std::string NoSuchField(const google::protobuf::Descriptor& message,
                         const std::string& name) {
   std::vector<std::string> known;
   for (int i = 0; i < message.field_count(); ++i) {
-    known.push_back(message.field(i)->name());
+    known.emplace_back(message.field(i)->name());
   }
   return NoSuch(ShortName(message), "field", name, known);
 }
@@ -29,7 +29,7 @@ std::string NoSuchValue(const google::protobuf::EnumDescriptor& type,
                         const std::string& name) {
   std::vector<std::string> known;
   for (int i = 0; i < type.value_count(); ++i) {
-    if (type.value(i)->number() != 0) known.push_back(type.value(i)->name());
+    if (type.value(i)->number() != 0) known.emplace_back(type.value(i)->name());
   }
   return NoSuch(ShortName(type), "value", name, known);
 }

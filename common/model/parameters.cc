@@ -3,10 +3,6 @@
 #include <fcntl.h>
 #include <sys/mman.h>
 #include <unistd.h>
-#include <xxhash.h>
-#if defined(__x86_64__)
-#include <xxh_x86dispatch.h>  // as in common/wire/checksum.cc
-#endif
 
 #include <algorithm>
 #include <cerrno>
@@ -25,6 +21,7 @@
 #include "common/base/log.h"
 #include "common/base/machine.h"
 #include "common/base/out_of_memory.h"
+#include "common/base/xxh3.h"
 #include "common/kernels/kernels.h"
 
 namespace parley {
@@ -163,7 +160,7 @@ std::string ParameterSpec::ToString() const {
 
 uint64_t ParameterSpec::Hash() const {
   const std::string text = ToString();
-  return XXH3_64bits(text.data(), text.size());
+  return Xxh3(text.data(), text.size());
 }
 
 ParameterVector::ParameterVector(DType dtype, int64_t elements)
@@ -230,6 +227,6 @@ bool ParameterVector::AllFinite() const {
   return KernelsFor<double>().all_finite(elements_, As<double>().data());
 }
 
-uint64_t ParameterVector::Hash() const { return XXH3_64bits(data(), bytes()); }
+uint64_t ParameterVector::Hash() const { return Xxh3(data(), bytes()); }
 
 }  // namespace parley

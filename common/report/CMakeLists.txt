@@ -1,6 +1,7 @@
 # The pages' texts, and Chart.js.
-find_file(CHART_JS chart.min.js PATHS /usr/share/javascript/chart.js REQUIRED)
-find_file(CHART_JS_LICENCE copyright PATHS /usr/share/doc/libjs-chart.js
+find_file(CHART_JS chart.min.js PATHS ${PARLEY_DEBIAN_FILES}/usr/share/javascript/chart.js
+          NO_DEFAULT_PATH REQUIRED)
+find_file(CHART_JS_LICENCE copyright PATHS ${PARLEY_DEBIAN_FILES}/usr/share/doc/libjs-chart.js
           NO_DEFAULT_PATH REQUIRED)
 set(page ${CMAKE_CURRENT_SOURCE_DIR}/page)
 set(page_source ${CMAKE_CURRENT_BINARY_DIR}/report_page.cc)

@@ -7,7 +7,11 @@ namespace parley {
 std::string StatusLine(const google::protobuf::Message& status) {
   google::protobuf::util::JsonPrintOptions options;
   options.preserve_proto_field_names = true;
+#if GOOGLE_PROTOBUF_VERSION >= 5026000
+  options.always_print_fields_with_no_presence = true;
+#else
   options.always_print_primitive_fields = true;
+#endif
   std::string line;
   // No message of ours can fail.
   (void)google::protobuf::util::MessageToJsonString(status, &line, options);

@@ -17,6 +17,7 @@ add_library(parley_rpc STATIC
   issued_tickets.cc
   key_material.cc
   kit.cc
+  library_log.cc
   listener.cc
   process.cc
   proxy.cc
@@ -33,4 +34,7 @@ target_link_libraries(parley_rpc PUBLIC
   absl::flat_hash_map absl::strings absl::time)
 target_link_libraries(parley_rpc PRIVATE
   absl::synchronization gRPC::grpc++_reflection OpenSSL::SSL OpenSSL::Crypto)
+if(TARGET absl::log_initialize)
+  target_link_libraries(parley_rpc PRIVATE absl::log_globals absl::log_initialize absl::log_sink_registry)
+endif()
 target_precompile_headers(parley_rpc REUSE_FROM parley_precompiled_rpc)

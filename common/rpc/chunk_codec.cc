@@ -81,7 +81,7 @@ bool ReadData(CodedInputStream* in, ReceivedChunk* chunk) {
     size = static_cast<int>(std::min<uint32_t>(left, size));
     if (size > 0)
       chunk->pieces.emplace_back(static_cast<const char*>(at), size);
-    in->Skip(size);
+    (void)in->Skip(size);
     left -= size;
   }
   return true;

@@ -20,6 +20,7 @@
 #include "common/config/defaults.h"
 #include "common/config/dp_target.h"
 #include "common/config/model_options.h"
+#include "common/config/text_format.h"
 #include "common/data/csv_number.h"
 #include "common/expressions/syntax.h"
 #include "common/features/rules/validate.h"
@@ -144,7 +145,7 @@ absl::Status MatchImages(const v1::Data& earlier, v1::Data* data) {
           "data.train must already be scaled like the pictures that the "
           "initial "
           "model was trained on: values from 0 to 1, then ",
-          earlier.images().ShortDebugString());
+          OneLineText(earlier.images()));
     } else {
       *data->mutable_images() = earlier.images();
     }
@@ -156,7 +157,7 @@ absl::Status MatchImages(const v1::Data& earlier, v1::Data* data) {
   return absl::InvalidArgumentError(absl::StrCat(
       "was trained on differently resized or normalized pictures: set data { "
       "images { ",
-      earlier.images().ShortDebugString(), " } } in this run"));
+      OneLineText(earlier.images()), " } } in this run"));
 }
 
 // For an earlier model that does not record the names of its columns.

@@ -70,7 +70,7 @@ void ReplacePaths(Message* message, const std::string& above,
     if (field->is_map()) continue;  // of strings: a plug-in's own business
     const bool list = field->is_repeated();
     const int size = list ? fields.FieldSize(*message, field) : 1;
-    const std::string name = above + field->name();
+    const std::string name = above + std::string(field->name());
     for (int i = 0; i < size; ++i) {
       const std::string place = list ? absl::StrCat(name, "[", i, "]") : name;
       if (field->cpp_type() == FieldDescriptor::CPPTYPE_MESSAGE) {

@@ -67,13 +67,13 @@ FileNotes ModelNotes(const v1::RunConfig& config) {
     google::protobuf::TextFormat::Printer printer;
     printer.SetSingleLineMode(true);
     printer.SetUseUtf8StringEscaping(true);
-    printer.PrintToString(ModelPart(config), &notes[kModelNote]);
+    (void)printer.PrintToString(ModelPart(config), &notes[kModelNote]);
     if (!config.data().formula().empty() || !config.data().derive().empty()) {
       notes[kExpressionModelNote] = notes[kModelNote];
       v1::RunConfig unusable;
       *unusable.mutable_model() = config.model();
       unusable.mutable_data()->add_columns(kUnknownColumn);
-      printer.PrintToString(unusable, &notes[kModelNote]);
+      (void)printer.PrintToString(unusable, &notes[kModelNote]);
     }
   }
   return notes;

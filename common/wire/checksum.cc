@@ -1,17 +1,11 @@
 #include "common/wire/checksum.h"
 
-// For the size of XXH3_state_t, so that it can lie on the stack.
-#define XXH_STATIC_LINKING_ONLY
-#include <xxhash.h>
-#if defined(__x86_64__)
-// Chooses the instruction set at start: twice as fast with AVX2.
-#include <xxh_x86dispatch.h>
-#endif
+#include "common/base/xxh3.h"
 
 namespace parley {
 
 uint64_t Checksum(absl::string_view data) {
-  return XXH3_64bits(data.data(), data.size());
+  return Xxh3(data.data(), data.size());
 }
 
 uint64_t Checksum(absl::Span<const absl::string_view> pieces) {
@@ -27,8 +21,8 @@ ChecksumStream::ChecksumStream() {
 }
 
 void ChecksumStream::Add(absl::string_view piece) {
-  XXH3_64bits_update(reinterpret_cast<XXH3_state_t*>(state_), piece.data(),
-                     piece.size());
+  Xxh3Update(reinterpret_cast<XXH3_state_t*>(state_), piece.data(),
+             piece.size());
 }
 
 uint64_t ChecksumStream::Value() const {

@@ -49,7 +49,8 @@ v1::RunConfig ParseRunFile(const fs::path& folder) {
   google::protobuf::TextFormat::Parser parser;
   parser.AllowUnknownField(true);
   v1::RunConfig config;
-  parser.ParseFromString(ReadWhole(folder / kRunFile).value_or(""), &config);
+  (void)parser.ParseFromString(ReadWhole(folder / kRunFile).value_or(""),
+                               &config);
   return config;
 }
 

@@ -25,16 +25,21 @@ using SteadyClock = std::chrono::steady_clock;
 constexpr int kRetryMs = 100;
 constexpr std::chrono::seconds kWarnEvery{10};
 
-// A connection as httplib reads and writes it.
+// A connection as httplib reads and writes it. The versions of httplib differ
+// in their virtual functions, so no member is marked as an override.
+// NOLINTBEGIN(modernize-use-override)
 class BoundedStream final : public httplib::Stream {
  public:
   BoundedStream(Connection* connection, SteadyClock::time_point deadline)
       : connection_(*connection), deadline_(deadline) {}
 
-  bool is_readable() const override { return !buffer_.empty(); }
-  bool is_writable() const override { return connection_.IsOpen(); }
+  bool is_readable() const { return !buffer_.empty(); }
+  bool is_writable() const { return connection_.IsOpen(); }
+  bool wait_readable() const { return true; }  // `read` waits by itself.
+  bool wait_writable() const { return is_writable(); }
+  time_t duration() const { return 0; }  // Only httplib's client uses it.
 
-  ssize_t read(char* out, size_t size) override {
+  ssize_t read(char* out, size_t size) {
     if (next_ == buffer_.size()) {
       const size_t allowed = BoundedServer::kMaxRequestBytes - taken_;
       if (allowed == 0) return -1;
@@ -53,18 +58,18 @@ class BoundedStream final : public httplib::Stream {
   }
 
   // All of it, or -1.
-  ssize_t write(const char* data, size_t size) override {
+  ssize_t write(const char* data, size_t size) {
     const auto deadline = SteadyClock::now() + BoundedServer::kWriteTime;
     return connection_.Write(data, size, deadline) ? static_cast<ssize_t>(size)
                                                    : -1;
   }
 
-  void get_remote_ip_and_port(std::string& ip, int&) const override {
+  void get_remote_ip_and_port(std::string& ip, int&) const {
     ip = connection_.PeerHost();
   }
   // Nobody asks.
-  void get_local_ip_and_port(std::string&, int&) const override {}
-  socket_t socket() const override { return connection_.socket(); }
+  void get_local_ip_and_port(std::string&, int&) const {}
+  socket_t socket() const { return connection_.socket(); }
 
  private:
   Connection& connection_;
@@ -73,6 +78,7 @@ class BoundedStream final : public httplib::Stream {
   size_t next_ = 0;   // in buffer_
   size_t taken_ = 0;  // in all
 };
+// NOLINTEND(modernize-use-override)
 
 // Runs connections on so many threads; whoever brings another one waits. The
 // destructor waits for all.
@@ -184,14 +190,23 @@ bool BoundedServer::Answer(int socket) {
   }
   BoundedStream stream(&connection, deadline);
   bool closed = false;
-  const bool answered = process_request(
-      stream, true, closed, [&connection](httplib::Request& request) {
-        request.ssl = connection.tls();
-        // Compressing would cost the machine that coordinates more than it
-        // saves; parts of a page are of use to nobody.
-        request.headers.erase("Accept-Encoding");
-        request.ranges.clear();
-      });
+  const auto set_up = [&connection](httplib::Request& request) {
+    request.ssl = connection.tls();
+    // Compressing would cost the machine that coordinates more than it saves;
+    // parts of a page are of use to nobody.
+    request.headers.erase("Accept-Encoding");
+    request.ranges.clear();
+  };
+  // Newer versions of httplib take the addresses as arguments.
+  const bool answered = [&](auto& self) {
+    if constexpr (requires {
+                    self.process_request(stream, true, closed, set_up);
+                  }) {
+      return self.process_request(stream, true, closed, set_up);
+    } else {
+      return self.process_request(stream, host, 0, "", 0, true, closed, set_up);
+    }
+  }(*this);
   if (answered) connection.Linger();
   return answered;
 }

@@ -35,6 +35,12 @@ namespace {
 
 using httplib::Request;
 using httplib::Response;
+
+// Empty without TLS. In newer versions of httplib, `ssl` is a void pointer.
+PeerCertificate CertificateOf(const Request& request) {
+  const SSL* const tls = static_cast<const SSL*>(request.ssl);
+  return tls == nullptr ? PeerCertificate() : parley::CertificateOf(tls);
+}
 using SteadyClock = std::chrono::steady_clock;
 
 constexpr int kShortConnections = 8;  // beside those of the viewers
@@ -146,9 +152,8 @@ class HttpServer::Impl {
         [this](const Request& request, const Response& response) {
           const int code = response.status;
           if (code < 400 || code == 404 || code == 500) return;
-          ReportRefusal(
-              request.ssl == nullptr ? "" : CertificateOf(request.ssl).name,
-              request.remote_addr, absl::StripSuffix(response.body, "\n"));
+          ReportRefusal(CertificateOf(request).name, request.remote_addr,
+                        absl::StripSuffix(response.body, "\n"));
         });
     server_.SetFailedHandshakeHandler(
         [this](const std::string& host, const std::string& reason) {
@@ -386,8 +391,7 @@ HttpServer::Impl::Gate HttpServer::Impl::GateFor(const Request& request) {
                         "start the coordinator with --http-host NAME");
     };
   }
-  const PeerCertificate certificate =
-      request.ssl == nullptr ? PeerCertificate() : CertificateOf(request.ssl);
+  const PeerCertificate certificate = CertificateOf(request);
   return [this, certificate,
           visitor = Login::Visitor{
               .authorization = request.get_header_value("Authorization"),
@@ -405,13 +409,12 @@ HttpServer::Impl::Gate HttpServer::Impl::GateFor(const Request& request) {
 
 HttpServer::Impl::Gate HttpServer::Impl::ReportingGateFor(
     const Request& request) {
-  return
-      [this, gate = GateFor(request), host = request.remote_addr,
-       name = request.ssl == nullptr ? "" : CertificateOf(request.ssl).name] {
-        absl::Status status = gate();
-        if (!status.ok()) ReportRefusal(name, host, status.message());
-        return status;
-      };
+  return [this, gate = GateFor(request), host = request.remote_addr,
+          name = CertificateOf(request).name] {
+    absl::Status status = gate();
+    if (!status.ok()) ReportRefusal(name, host, status.message());
+    return status;
+  };
 }
 
 void HttpServer::Impl::Answer(const Request& request, Response& response) {

@@ -127,7 +127,7 @@ absl::StatusOr<v1::RunStatus> ReadStatusJson(const std::string& text) {
   status.set_round(whole("round"));
   status.set_rounds(whole("rounds"));
   for (const auto* const field : OptionalNumbers()) {
-    if (const auto value = number(field->name().c_str())) {
+    if (const auto value = number(std::string(field->name()).c_str())) {
       status.GetReflection()->SetDouble(&status, field, *value);
     }
   }

@@ -24,7 +24,7 @@ std::vector<std::string> StrategyNames() {
   for (int i = 0; i < fields.field_count(); ++i) {
     const google::protobuf::FieldDescriptor& field = *fields.field(i);
     if (field.number() == v1::Aggregation::kCustomFieldNumber) continue;
-    names.push_back(field.name());
+    names.emplace_back(field.name());
   }
   std::sort(names.begin(), names.end());
   return names;

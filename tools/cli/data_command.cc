@@ -62,7 +62,7 @@ int PrintTold(const std::string& data, const std::string& run) {
     absl::PrintF(
         "# With `privacy`, statistics are sent only masked or noised.\n");
   }
-  printer.PrintToString(
+  (void)printer.PrintToString(
       config->has_privacy() ? WithoutStatistics(*summary) : *summary, &text);
   absl::PrintF("%s", text);
   return kExitOk;

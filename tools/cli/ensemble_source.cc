@@ -8,6 +8,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
+#include "common/config/text_format.h"
 #include "common/files/peer_models.h"
 
 namespace parley {
@@ -71,7 +72,7 @@ bool AreOfOneModel(const SourcedModel& a, const SourcedModel& b) {
       part.mutable_model()->mutable_exported()->clear_path();
     }
     part.mutable_data()->clear_test();
-    return part.DebugString();
+    return OneLineText(part);
   };
   return a.parameters.spec == b.parameters.spec && kind(a) == kind(b);
 }

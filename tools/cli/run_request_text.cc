@@ -15,6 +15,7 @@
 #include "common/config/complaints.h"
 #include "common/config/privacy_text.h"
 #include "common/config/run_queries.h"
+#include "common/config/text_format.h"
 #include "common/expressions/syntax.h"
 #include "common/features/descriptors/feature.h"
 #include "common/setup/own_data_form.h"
@@ -114,16 +115,15 @@ void AddRequestedData(const v1::RunRequest& request, RequestPage& page) {
   const v1::Data& data = config.data();
   if (!data.dataset().empty()) page.Add("Data set", data.dataset());
   page.Add("Data", !request.data().empty() ? request.data()
-                   : data.has_train()
-                       ? absl::StrCat("a partition of ",
-                                      data.train().ShortDebugString())
-                       : "whatever your own code reads");
+                   : data.has_train()      ? absl::StrCat("a partition of ",
+                                                          OneLineText(data.train()))
+                                           : "whatever your own code reads");
   if (config.has_gossip() && data.has_test()) {
-    page.Add("Test data", data.test().ShortDebugString());
+    page.Add("Test data", OneLineText(data.test()));
   }
   const auto& direction = config.diagnostics().average_direction();
   if (direction.has_probe()) {
-    page.Add("Probe data", direction.probe().ShortDebugString());
+    page.Add("Probe data", OneLineText(direction.probe()));
   }
   if (config.has_gossip() && !config.start().file().empty()) {
     page.Add("Start", absl::StrCat(config.start().file(),

@@ -59,7 +59,7 @@ std::string PrintStudy(const v1::StudyConfig& config) {
   google::protobuf::TextFormat::Printer printer;
   printer.SetUseUtf8StringEscaping(true);
   std::string text;
-  printer.PrintToString(config, &text);
+  (void)printer.PrintToString(config, &text);
   return text;
 }
 

@@ -182,7 +182,7 @@ StrategyDescriptor DescribeStrategy(Aggregation::StrategyCase strategy) {
 Feature StrategyFeature(const google::protobuf::FieldDescriptor& field) {
   const auto strategy = static_cast<Aggregation::StrategyCase>(field.number());
   const StrategyDescriptor descriptor = DescribeStrategy(strategy);
-  Feature feature = {.setting = {"aggregation." + field.name(),
+  Feature feature = {.setting = {"aggregation." + std::string(field.name()),
                                  [strategy](Run r) {
                                    return r.aggregation().strategy_case() ==
                                           strategy;
@@ -252,7 +252,7 @@ Feature OptimizerFeature(const google::protobuf::FieldDescriptor& field) {
            r.aggregation().plain().step_size() != 1;
   };
   Feature feature =
-      Constraint({"aggregation." + field.name(), used},
+      Constraint({"aggregation." + std::string(field.name()), used},
                  {{kAdjustableSteps, "it changes the coordinator's step"}});
   if (*descriptor.overshoots != nullptr) {
     feature.needs->push_back(

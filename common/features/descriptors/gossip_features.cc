@@ -77,7 +77,7 @@ Feature AlgorithmFeature(const google::protobuf::FieldDescriptor& field) {
   const auto kind = static_cast<v1::Gossip::AlgorithmCase>(field.number());
   const AlgorithmDescriptor descriptor = DescribeAlgorithm(kind);
   Feature feature = ClientOption(
-      {"gossip." + field.name(),
+      {"gossip." + std::string(field.name()),
        [kind](Run r) { return r.gossip().algorithm_case() == kind; }},
       *descriptor.capability);
   feature.removes = descriptor.removes;

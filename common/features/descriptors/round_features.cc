@@ -43,7 +43,7 @@ void AddCohortFeatures(std::vector<Feature>& table) {
                                   : reflection.HasField(r.cohort(), field);
     };
     table.push_back(Constraint(
-        {"cohort." + field->name(), is_set},
+        {"cohort." + std::string(field->name()), is_set},
         {{kCoordinator, "it says how a coordinator fills its rounds"}}));
     if (field->name() == "min_to_continue") {
       table.back().removes = Claims{kLeavesClientsOut};
@@ -122,7 +122,7 @@ void AddFaults(std::vector<Feature>& table) {
     const int kind = field->number();
     if (kind == v1::Faults::kFlipLabels) continue;  // It changes no update.
     table.push_back(Constraint(
-        {"faults." + field->name(),
+        {"faults." + std::string(field->name()),
          [kind](Run r) { return r.faults().kind_case() == kind; }},
         {{kModelUpdates, "it corrupts updates", kFlipLabels},
          {kNoiselessReports, "a faulty client would not clip its update",

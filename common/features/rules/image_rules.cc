@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 #include "common/config/model_options.h"
+#include "common/config/text_format.h"
 #include "common/data/picture_files.h"
 
 namespace parley {
@@ -192,8 +193,8 @@ absl::StatusOr<ImageFolderOptions> OwnFolderOptions(const v1::Data& data,
   CheckImageTransform(data.images(), complaints);
   if (!HasImageSize(data.images()) || !problems.empty() ||
       data.images().shorter_side() > kMaxInputSide) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        "data.images is invalid: ", data.images().ShortDebugString()));
+    return absl::InvalidArgumentError(
+        absl::StrCat("data.images is invalid: ", OneLineText(data.images())));
   }
   folder.transform = TransformOf(data.images());
   return folder;

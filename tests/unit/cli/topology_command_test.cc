@@ -173,7 +173,7 @@ TEST_F(TopologyCommandTest, HasAllKindsAndFieldsOfARunFile) {
   const std::string help = out_;
   const auto* kinds = v1::Topology::descriptor()->FindOneofByName("kind");
   for (int i = 0; i < kinds->field_count(); ++i) {
-    const std::string kind = kinds->field(i)->name();
+    const std::string kind(kinds->field(i)->name());
     EXPECT_THAT(help, HasSubstr("\n  " + kind + " "));
     const auto expect_flag = [&](const std::string& flag, bool fits) {
       Topology({kind, "--peers", "8", flag});
@@ -182,7 +182,7 @@ TEST_F(TopologyCommandTest, HasAllKindsAndFieldsOfARunFile) {
     };
     const auto* fields = kinds->field(i)->message_type();
     for (int k = 0; k < fields->field_count(); ++k) {
-      const std::string& field = fields->field(k)->name();
+      const std::string field(fields->field(k)->name());
       expect_flag(field == "edge" ? "--edges=0-1" : "--" + field + "=1", true);
     }
     expect_flag("--seed=2", IsDrawn(kind));

@@ -164,7 +164,7 @@ TEST_F(DefaultsTest, EveryFieldHasOneOrMeansSomethingUnset) {
       v1::RunConfig config = FilledWith(arm);
       const Message& message = *HolderOf(arm, &config);
       if (!message.GetReflection()->HasOneof(message, oneof)) {
-        ExpectMeaning(NameOf(path) + "." + oneof->name());
+        ExpectMeaning(NameOf(path) + "." + std::string(oneof->name()));
       }
     }
   }

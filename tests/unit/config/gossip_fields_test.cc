@@ -156,7 +156,7 @@ void ForEachField(const std::string& prefix, Message* message,
   for (int i = 0; i < message->GetDescriptor()->field_count(); ++i) {
     const FieldDescriptor* field = message->GetDescriptor()->field(i);
     const auto& reflection = *message->GetReflection();
-    const std::string path = prefix + field->name();
+    const std::string path = prefix + std::string(field->name());
     ASSERT_TRUE(TextFormat::MergeFromString(
         absl::StrCat(field->name(), SomeValue(*field)), message))
         << path;

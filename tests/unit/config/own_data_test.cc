@@ -179,7 +179,7 @@ TEST_F(OwnDataTest, ClientsMayBringEveryKindOfFile) {
   const std::string forms = absl::StrCat(", ", OwnDataForms());
   const auto& kinds = *v1::Source::descriptor()->FindOneofByName("kind");
   for (int i = 0; i < kinds.field_count(); ++i) {
-    const std::string& name = kinds.field(i)->name();
+    const std::string name(kinds.field(i)->name());
     const std::string form =
         absl::StrCat(", ", name == "image_folder" ? "images" : name, ":");
     EXPECT_EQ(absl::StrContains(forms, form),

@@ -149,7 +149,7 @@ TEST(RulesTest, SourcesOfFilesMustBeWhole) {
 TEST(RulesTest, EverySourceSaysWhatItLacks) {
   const auto& kinds = *v1::Source::descriptor()->FindOneofByName("kind");
   for (int i = 0; i < kinds.field_count(); ++i) {
-    const std::string& kind = kinds.field(i)->name();
+    const std::string kind(kinds.field(i)->name());
     EXPECT_THAT(ErrorsWith("mixture { rows: 100 features: 5 }", kind + " {}"),
                 HasSubstr(absl::StrCat("data.train.", kind, ".")))
         << "see common/features/rules/data_rules.cc";

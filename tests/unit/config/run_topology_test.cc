@@ -30,7 +30,7 @@ TEST(RunTopologyTest, EveryKindOfTheRunFileMakesASchedule) {
   const std::vector<absl::string_view> kinds = TopologyKinds();
   ASSERT_EQ(descriptor->field_count(), static_cast<int>(kinds.size()));
   for (int i = 0; i < descriptor->field_count(); ++i) {
-    const std::string kind = descriptor->field(i)->name();
+    const std::string kind(descriptor->field(i)->name());
     EXPECT_EQ(kind, std::string(kinds[i]));
     v1::RunConfig config;
     v1::Topology* topology = config.mutable_gossip()->mutable_topology();

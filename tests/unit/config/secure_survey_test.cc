@@ -1,6 +1,7 @@
 #include "common/survey/secure_survey.h"
 
 #include "common/base/random.h"
+#include "common/config/text_format.h"
 #include "common/prepare/preparer.h"
 #include "common/privacy/set_sketch.h"
 #include "tests/unit/config/surveyed_sites.h"
@@ -161,9 +162,8 @@ TEST_F(DeclaredColumnTest, CategoriesAreReadLikeFields) {
 TEST_F(DeclaredColumnTest, SiteReportsOnlyTheName) {
   for (const char* way :
        {"number { low: 0 high: 1 }", "text { categories: 'a' }"}) {
-    EXPECT_EQ(
-        SummarizeOwn(site_, Load(RunWith(way)))->column(0).ShortDebugString(),
-        "name: \"x\"");
+    EXPECT_EQ(OneLineText(SummarizeOwn(site_, Load(RunWith(way)))->column(0)),
+              "name: \"x\"");
   }
 }
 

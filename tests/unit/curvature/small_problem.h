@@ -86,7 +86,7 @@ struct SmallProblem {
 inline void ExpectOfNumPy(const std::vector<Point>& rows,
                           const std::string& program) {
   const std::string command = absl::StrCat(
-      "/usr/bin/python3 -c 'import sys, numpy as np\n"
+      "${PARLEY_PYTHON:-/usr/bin/python3} -c 'import sys, numpy as np\n"
       "a = np.frombuffer(sys.stdin.buffer.read()).reshape(",
       rows.size(), ", -1)\n", program, "'");
   FILE* const python = popen(command.c_str(), "w");

@@ -19,7 +19,8 @@ std::string Python(const std::string& program,
                    const std::vector<std::string>& args) {
   const std::string file = WriteBytes(NewPath("program.py"), program);
   const std::string out = NewPath("out");
-  std::string command = absl::StrCat("/usr/bin/python3 '", file, "'");
+  std::string command =
+      absl::StrCat("${PARLEY_PYTHON:-/usr/bin/python3} '", file, "'");
   for (const std::string& arg : args) absl::StrAppend(&command, " '", arg, "'");
   const int status =
       std::system(absl::StrCat(command, " > '", out, "' 2>&1").c_str());

@@ -21,7 +21,7 @@ class FaultsTest : public testing::TestWithParam<FaultMode> {
 TEST(FaultModesTest, HaveEveryAlgorithm) {
   const auto* all = v1::Gossip::descriptor()->FindOneofByName("algorithm");
   for (int i = 0; i < all->field_count(); ++i) {
-    const std::string& kind = all->field(i)->name();
+    const std::string kind(all->field(i)->name());
     if (kind == "exact_average") continue;  // has no edges: last_average_test
     // It conserves no sum, so faulty_clients_test breaks its links instead.
     if (kind == "clipped_gossip") continue;

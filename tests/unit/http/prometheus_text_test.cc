@@ -124,7 +124,8 @@ TEST(PrometheusTextTest, TellsAllNumbersOfTheStatus) {
       default:
         continue;
     }
-    values[field->name()] = absl::StrCat("{run=\"\"} ", value, "\n");
+    values[std::string(field->name())] =
+        absl::StrCat("{run=\"\"} ", value, "\n");
   }
   EXPECT_GT(values.size(), 10);
   const std::string text = PrometheusText({&run, 1});

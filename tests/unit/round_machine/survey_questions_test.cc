@@ -5,6 +5,7 @@
 
 #include "client/session/discretion.h"
 #include "client/session/survey_job.h"
+#include "common/config/text_format.h"
 #include "common/wire/protocol.h"
 #include "server/aggregators/masked_sum.h"
 #include "server/algorithms/secure/secure_program.h"
@@ -131,7 +132,7 @@ class PrivateSurveyTest : public SurveyedSites {
       names.clear_renyi_order();
       names.mutable_column(0)->clear_as_written();
       // So does the flow, which has no counts. With noise, none is counted.
-      EXPECT_EQ(names.ShortDebugString(),
+      EXPECT_EQ(OneLineText(names),
                 absl::StrCat(R"(column { name: "x" } outcome: "y")",
                              config_.privacy().has_dp() ? "" : " flow { }"));
     }

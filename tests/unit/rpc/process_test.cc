@@ -13,6 +13,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/rpc/channel.h"
+#include "common/rpc/library_log.h"
 #include "parley/v1/admin.pb.h"
 #include "tests/unit/rpc/test_certificates.h"
 
@@ -26,13 +27,30 @@ TEST(ProcessTest, WhatProtobufSaysIsInTheLogAndDoesNotFillIt) {
   testing::internal::CaptureStderr();
   for (int i = 0; i < 1000; ++i) latin1.SerializeAsString();
   for (int i = 0; i < 1000; ++i) {
+#ifdef GOOGLE_LOG
     GOOGLE_LOG(WARNING) << "number " << i;
+#else
+    ABSL_LOG(WARNING).AtLocation("google/protobuf/a.cc", 1) << "number " << i;
+#endif
   }
   const std::string log = testing::internal::GetCapturedStderr();
   EXPECT_THAT(log, testing::HasSubstr(" W protobuf: "));
   EXPECT_THAT(log, testing::HasSubstr("parley.v1.RunStatus.detail"));
   EXPECT_THAT(log, testing::HasSubstr("number 3\n"));
   EXPECT_EQ(std::count(log.begin(), log.end(), '\n'), 5);
+}
+
+TEST(ProcessTest, FindsFailedHandshakesInTheLogsOfOldAndNewGrpc) {
+  EXPECT_EQ(HandshakeFailureIn(
+                "Handshake failed with fatal error SSL_ERROR_SSL: "
+                "error:0A000086:SSL routines::certificate verify failed."),
+            "certificate verify failed");
+  EXPECT_EQ(HandshakeFailureIn(
+                "Handshake failed with error SSL_ERROR_SSL: "
+                "error:0A000086:SSL routines::certificate verify failed: "
+                "unable to get local issuer certificate"),
+            "certificate verify failed");
+  EXPECT_EQ(HandshakeFailureIn("Subchannel failed: a:b:c:d:e:f"), "");
 }
 
 TEST(ProcessTest, HangingUpDuringAHandshakeIsNotLogged) {

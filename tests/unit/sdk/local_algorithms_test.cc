@@ -53,7 +53,7 @@ TEST(LocalAlgorithmsTest, EachKindMovesTheModelInItsOwnWay) {
   const auto& kinds =
       *v1::LocalAlgorithm::descriptor()->FindOneofByName("kind");
   for (int i = 0; i < kinds.field_count(); ++i) {
-    const std::string name = kinds.field(i)->name();
+    const std::string name(kinds.field(i)->name());
     if (name == "newton") continue;  // The coordinator takes its steps.
     SCOPED_TRACE(name);
     v1::RunConfig filled;

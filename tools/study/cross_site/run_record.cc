@@ -71,7 +71,7 @@ absl::Status RunRecord::Keep(const SiteRun& run, const SiteRunResult& result) {
   round.counted = {result.sites.begin(), result.sites.end()};
   round.evaluations = result.evaluations;
   std::string model;
-  google::protobuf::TextFormat::PrintToString(result.model, &model);
+  (void)google::protobuf::TextFormat::PrintToString(result.model, &model);
   (runs_[run.name] = Json::Object())
       .Set("key", run.key)
       .Set("failure", result.failure)
