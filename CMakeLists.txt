@@ -24,11 +24,14 @@ if(PARLEY_SANITIZE)  # Optimizing instrumented code takes longer than it saves.
   set(CMAKE_CXX_FLAGS_RELEASE ${PARLEY_SANITIZE_OPTIMIZATION})
 endif()
 
-# For code that is never hot. From GCC 13, a header precompiled with -O2 needs the other two.
+# For code that is never hot. Newer GCCs use a header that was precompiled with -O2 only
+# if the machine options that -O2 implies are set.
 set(PARLEY_COLD_OPTIONS -O1)
-if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 13
-   AND CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
+set(target ${CMAKE_CXX_COMPILER_ID}-${CMAKE_SYSTEM_PROCESSOR})
+if(target STREQUAL "GNU-x86_64" AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 13)
   list(APPEND PARLEY_COLD_OPTIONS -munroll-only-small-loops -mvzeroupper)
+elseif(target STREQUAL "GNU-aarch64" AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 14)
+  list(APPEND PARLEY_COLD_OPTIONS -mearly-ra=all)
 endif()
 list(TRANSFORM PARLEY_COLD_OPTIONS REPLACE ".+" "$<$<CONFIG:Release>:\\0>")
 

@@ -26,7 +26,7 @@ set(CPACK_COMPONENT_DEVELOPMENT_DESCRIPTION
   "Libraries and headers of Parley\nFor clients and coordinators of your own, by find_package(parley).")
 # Those that parleyConfig.cmake looks for.
 string(JOIN ", " CPACK_DEBIAN_DEVELOPMENT_PACKAGE_DEPENDS libabsl-dev libcpp-httplib-dev
-  libgrpc++-dev libjpeg62-turbo-dev libpng-dev libprotobuf-dev libssl-dev libutf8proc-dev libxxhash-dev
+  libgrpc++-dev libjpeg-dev libpng-dev libprotobuf-dev libssl-dev libutf8proc-dev libxxhash-dev
   pkg-config prometheus-cpp-dev zlib1g-dev)
 set(CPACK_DEBIAN_DEVELOPMENT_PACKAGE_RECOMMENDS parley)
 

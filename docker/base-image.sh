@@ -1,11 +1,24 @@
 #!/bin/sh
-# Makes the image debian:bookworm-slim from Debian's packages, where no registry
-# can be reached. Needs root, debootstrap, and this machine's apt mirror. Does
-# nothing where the image is there already.
+# Makes the base images where no registry can be reached: debian:bookworm-slim from
+# Debian's packages, and one for building from this machine's micromamba, if it has
+# one. Needs root, debootstrap, and this machine's apt mirror. Existing images are kept.
 set -eu
 image=debian:bookworm-slim
 docker info >/dev/null 2>&1 || { echo "Cannot connect to the Docker engine: start it first." >&2; exit 1; }
-docker image inspect "$image" >/dev/null 2>&1 && exit 0
+
+# It trusts the certificate authorities that this machine trusts, as a mirror may require.
+make_builder() {
+  builder=mambaorg/micromamba:2-debian12-slim
+  micromamba=$(command -v micromamba) || return 0
+  docker image inspect "$builder" >/dev/null 2>&1 && return 0
+  container=$(docker create "$image")
+  docker cp -L "$micromamba" "$container:/usr/bin/micromamba"
+  docker cp -L /etc/ssl/certs/ca-certificates.crt "$container:/etc/ssl/certs/"
+  docker commit "$container" "$builder"
+  docker rm "$container" >/dev/null
+}
+
+docker image inspect "$image" >/dev/null 2>&1 && { make_builder; exit; }
 [ "$(id -u)" -eq 0 ] || { echo "Run this as root: debootstrap needs it." >&2; exit 1; }
 command -v debootstrap >/dev/null 2>&1 || {
   echo "Installing with apt: debootstrap"
@@ -23,3 +36,4 @@ debootstrap --variant=minbase --include=ca-certificates bookworm "$root" ${mirro
 rm -f "$root.log"
 rm -rf "$root"/var/cache/apt/archives/*.deb "$root"/usr/share/doc "$root"/usr/share/man
 tar -C "$root" -c . | docker import --change 'CMD ["bash"]' - "$image"
+make_builder

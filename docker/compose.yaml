@@ -7,6 +7,7 @@
 #
 # Clients on other hosts use site.yaml. See docs/containers.md for what to change.
 # In the images, /runs, /data and the examples are links into the data root /parley.
+# With SELinux, the option z makes Docker label a mounted folder for containers.
 
 x-service: &service
   restart: unless-stopped
@@ -32,7 +33,7 @@ x-authority: &authority
     NAMES: ${NAMES:-}
     LISTEN: ${LISTEN:-}
   working_dir: /here
-  volumes: [".:/here"]
+  volumes: [".:/here:z"]
   network_mode: none
 
 services:
@@ -65,10 +66,10 @@ services:
       --data-root /parley --http 0.0.0.0:8080 --http-token /certificates/tokens
     working_dir: /runs
     volumes:
-      - ./runs:/runs
-      - ./audit:/audit
-      - ./config:/config:ro
-      - ./certificates/coordinator:/certificates:ro
+      - ./runs:/runs:z
+      - ./audit:/audit:z
+      - ./config:/config:ro,z
+      - ./certificates/coordinator:/certificates:ro,z
     ports: ["${LISTEN:-127.0.0.1:7070}:7070", "${LIVE:-127.0.0.1:8080}:8080"]
     depends_on:
       prepare: {condition: service_completed_successfully}
@@ -87,9 +88,9 @@ services:
       --state /state --site /config/site.textproto --data-root /parley --data part:auto
     volumes:
       - client-1:/state
-      - ./data/client-1:/data:ro
-      - ./config:/config:ro
-      - ./certificates/client-1:/certificates:ro
+      - ./data/client-1:/data:ro,z
+      - ./config:/config:ro,z
+      - ./certificates/client-1:/certificates:ro,z
 
   client-2:
     <<: *client
@@ -98,9 +99,9 @@ services:
       --state /state --site /config/site.textproto --data-root /parley --data part:auto
     volumes:
       - client-2:/state
-      - ./data/client-2:/data:ro
-      - ./config:/config:ro
-      - ./certificates/client-2:/certificates:ro
+      - ./data/client-2:/data:ro,z
+      - ./config:/config:ro,z
+      - ./certificates/client-2:/certificates:ro,z
 
 volumes:
   client-1:

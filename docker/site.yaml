@@ -7,7 +7,8 @@
 #   DATA=csv:/data/visits.csv,target=outcome
 #
 # FOLDER is mounted read-only at /data in the container. See docs/containers.md for
-# how to get a certificate, check the setup and approve runs.
+# how to get a certificate, check the setup and approve runs. With SELinux, the option
+# z makes Docker label a mounted folder, also FOLDER, for containers.
 services:
   prepare:  # creates the site file, a key and a certificate request if needed, then exits
     image: parley-client
@@ -15,7 +16,7 @@ services:
     environment: &environment
       NAME: ${NAME:?NAME is missing in .env}
     working_dir: /here
-    volumes: [".:/here"]
+    volumes: [".:/here:z"]
     network_mode: none
 
   client:
@@ -30,9 +31,9 @@ services:
       - --state=/state
     environment: *environment
     volumes:
-      - ${FOLDER:?FOLDER is missing in .env}:/data:ro
-      - ./config:/config:ro
-      - ./certificates:/certificates:ro
+      - ${FOLDER:?FOLDER is missing in .env}:/data:ro,z
+      - ./config:/config:ro,z
+      - ./certificates:/certificates:ro,z
       - state:/state
     depends_on:
       prepare: {condition: service_completed_successfully}

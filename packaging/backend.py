@@ -1,6 +1,6 @@
 """The PEP 517 backend with which pip installs Parley from source. It builds the
-programs if the required Debian packages are installed, and otherwise lists the
-missing ones. PARLEY_CLIENT_ONLY=1 builds only the Python part.
+programs from the system's packages if all are installed, and otherwise from
+conda-forge's. It never calls apt. PARLEY_CLIENT_ONLY=1 builds only the Python part.
 """
 
 from __future__ import annotations
@@ -18,7 +18,6 @@ import time
 from typing import IO, cast
 
 TOP = pathlib.Path(__file__).resolve().parents[1]
-BUILD = TOP / "build" / "release"
 # Not of the source, where there is no git to ask.
 MADE = {"build", "runs", "__pycache__", ".git"}
 
@@ -35,27 +34,39 @@ def missing_packages() -> list[str]:
     return [name for name in wanted if f"{name} installed" not in found]
 
 
-def build_programs() -> None:
-    if missing := missing_packages():
-        sys.exit("Cannot build Parley's programs: packages are missing. On Debian 12, install them "
-                 "and try again:\n"
-                 f"  apt-get install --no-install-recommends {' '.join(missing)}\n"
-                 "To install only the Python client, without the programs, run: "
-                 "PARLEY_CLIENT_ONLY=1 pip install ...")
-    if not (BUILD / "build.ninja").exists():
-        subprocess.run(["cmake", "--preset", "release", "-DPARLEY_TESTS=OFF", "-DPARLEY_BENCH=OFF"],
-                       cwd=TOP, check=True)
-    subprocess.run(["cmake", "--build", "--preset", "release", "--target", "bundle"], cwd=TOP,
-                   check=True)
+def choose_dependencies() -> str:
+    """Returns apt or conda, or exits with the ways to get either."""
+    chosen = os.environ.get("PARLEY_DEPENDENCIES")
+    missing = missing_packages()
+    if chosen != "conda" and not missing:
+        return "apt"
+    if chosen != "apt" and any(map(shutil.which, ("micromamba", "mamba", "conda"))):
+        return "conda"
+    sys.exit("Cannot build Parley's programs: dependencies are missing. Install micromamba, mamba "
+             "or conda, and they will be downloaded from conda-forge. Or, on Debian 12, Ubuntu "
+             "24.04 and newer, run:\n"
+             f"  apt-get install --no-install-recommends {' '.join(missing)}\n"
+             "To install only the Python client, without the programs, run: "
+             "PARLEY_CLIENT_ONLY=1 pip install ...")
+
+
+# Builds the programs, and then the wheel in the folder $1.
+BUILD = """
+. packaging/dependencies.sh
+if [ "$PARLEY_CLIENT_ONLY" != 1 ]; then
+  build_bundle >&2
+fi
+sh packaging/wheel.sh "${build-}" "$1"
+"""
 
 
 def build_wheel(wheel_directory: str, config_settings: object = None,
                 metadata_directory: str | None = None) -> str:
-    if os.environ.get("PARLEY_CLIENT_ONLY") != "1":
-        build_programs()
-    made = subprocess.run(["sh", TOP / "packaging/wheel.sh", BUILD, wheel_directory], check=True,
-                          stdout=subprocess.PIPE, text=True,
-                          env={**os.environ, "PYTHON": sys.executable}).stdout
+    variables = {"PARLEY_CLIENT_ONLY": "", **os.environ, "PYTHON": sys.executable}
+    if variables["PARLEY_CLIENT_ONLY"] != "1":
+        variables["PARLEY_DEPENDENCIES"] = choose_dependencies()
+    made = subprocess.run(["sh", "-euc", BUILD, "sh", os.path.abspath(wheel_directory)], cwd=TOP,
+                          check=True, stdout=subprocess.PIPE, text=True, env=variables).stdout
     return pathlib.Path(made.splitlines()[-1]).name
 
 

@@ -128,10 +128,10 @@ def wheel_command():
 
 def man_pages():
     pages = sorted((BUNDLE / "man1").glob("*.1")) if BUNDLE and PROGRAMS else []
-    return [("share/man/man1", list(map(str, pages)))] if pages else []
+    return [("share/man/man1", list(map(os.path.relpath, pages)))] if pages else []
 
 
 setup(cmdclass={"build_py": BuildPy, "sdist": Sdist, **wheel_command()}, distclass=Native,
-      data_files=man_pages(),
+      data_files=man_pages(), license="Apache-2.0",
       entry_points={"console_scripts": [f"{name} = parley_programs:main" for name in NAMES]
                     if PROGRAMS else []})

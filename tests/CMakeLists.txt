@@ -1,4 +1,9 @@
 find_package(GTest REQUIRED)
+# The Python that has the packages of the tests.
+set(PARLEY_PYTHON /usr/bin/python3)
+if(DEFINED ENV{PARLEY_PYTHON})
+  set(PARLEY_PYTHON $ENV{PARLEY_PYTHON})
+endif()
 include(tiers.cmake)
 
 # Most tests compute little themselves, and compile in half the time without optimization
@@ -23,6 +28,9 @@ function(parley_compile_as_test target)
     set(kind optimized)
   endif()
   target_compile_options(${target} PRIVATE ${PARLEY_${kind}_test_OPTIONS})
+  # The header serves only targets with its macros, also those that do not use protobuf.
+  target_compile_definitions(${target} PRIVATE
+    $<TARGET_PROPERTY:protobuf::libprotobuf,INTERFACE_COMPILE_DEFINITIONS>)
   target_precompile_headers(${target} REUSE_FROM parley_precompiled_${kind}_tests)
 endfunction()
 
@@ -98,7 +106,7 @@ function(parley_process_tests)
         continue()
       endif()
       set(name ${folder}.${file}.${test})
-      add_test(NAME ${name} COMMAND /usr/bin/python3 ${path} ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}
+      add_test(NAME ${name} COMMAND ${PARLEY_PYTHON} ${path} ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}
         ${arg_WITH} -k *.${test} WORKING_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR})
       set_tests_properties(${name} PROPERTIES TIMEOUT ${arg_TIMEOUT} SKIP_REGULAR_EXPRESSION "OK \\(skipped=")
       if(arg_SERVERS)
@@ -118,7 +126,7 @@ function(parley_script_test name)
   if(NOT arg_FILE)
     set(arg_FILE ${name}.py)
   endif()
-  add_test(NAME ${name} COMMAND /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/${arg_FILE}
+  add_test(NAME ${name} COMMAND ${PARLEY_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/${arg_FILE}
     ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${arg_WITH})
   set_tests_properties(${name} PROPERTIES TIMEOUT 600 SKIP_RETURN_CODE 77 ${arg_PROPERTIES})
 endfunction()

@@ -1,18 +1,18 @@
 # The pages as a browser shows them: Debian's chromium, without a screen.
 add_test(NAME report_browser_test
-  COMMAND /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/report_test.py
+  COMMAND ${PARLEY_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/report_test.py
           ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}
           --pictures ${CMAKE_CURRENT_BINARY_DIR}/pictures)
 add_test(NAME live_browser_test
-  COMMAND /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/live_test.py
+  COMMAND ${PARLEY_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/live_test.py
           ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} ${PROJECT_SOURCE_DIR}/proto
           --pictures ${CMAKE_CURRENT_BINARY_DIR}/pictures)
 add_test(NAME study_browser_test
-  COMMAND /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/study_test.py
+  COMMAND ${PARLEY_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/study_test.py
           ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}
           --pictures ${CMAKE_CURRENT_BINARY_DIR}/pictures)
 add_test(NAME fit_browser_test
-  COMMAND /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/fit_test.py
+  COMMAND ${PARLEY_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/fit_test.py
           ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}
           --pictures ${CMAKE_CURRENT_BINARY_DIR}/pictures)
 set_tests_properties(fit_browser_test PROPERTIES TIMEOUT 600 SKIP_RETURN_CODE 77)

@@ -86,7 +86,7 @@ def main(bin_dir, proto_dir):
             clients = [
                 subprocess.Popen([f"{bin_dir}/parley-client", "--server", server.address,
                                   "--name", "native", "--data", f"libsvm:{folder}/data.svm"]),
-                subprocess.Popen(["/usr/bin/python3", HERE / "client.py", server.address, "python",
+                subprocess.Popen([sys.executable, HERE / "client.py", server.address, "python",
                                   f"{folder}/data.npz"], env={**os.environ, "PYTHONPATH": folder}),
             ]
             codes = [server.wait()] + [client.wait() for client in clients]

@@ -69,7 +69,7 @@ class SiteTest(unittest.TestCase):
         cls.addClassCleanup(temp.cleanup)
         cls.temp = pathlib.Path(temp.name).resolve()
         cls.site = cls.temp / "site"
-        subprocess.run(["/usr/bin/python3", "-m", "mkdocs", "build", "--strict", "--site-dir",
+        subprocess.run([sys.executable, "-m", "mkdocs", "build", "--strict", "--site-dir",
                         str(cls.site)], cwd=TOP, check=True)
         cls.built = {path: Html(path.read_text()) for path in cls.site.rglob("*.html")}
 

@@ -25,7 +25,7 @@ class SourceTest(unittest.TestCase):
 
     def make_wheel(self, **variables: str) -> subprocess.CompletedProcess[str]:
         return subprocess.run(
-            ["/usr/bin/python3", "-m", "pip", "wheel", "--no-build-isolation", "--no-index",
+            [sys.executable, "-m", "pip", "wheel", "--no-build-isolation", "--no-index",
              "--no-deps", "--wheel-dir", self.folder / "made", self.source],
             capture_output=True, text=True, check=False, env={**os.environ, **variables})
 

@@ -55,9 +55,9 @@ class WheelTest(unittest.TestCase):
         cls.folder = pathlib.Path(temp.name)
         cls.wheel = cls.make("one")
         # What the package needs of others is the system's.
-        cls.call("/usr/bin/python3", "-m", "venv", "--without-pip", "--system-site-packages",
+        cls.call(sys.executable, "-m", "venv", "--without-pip", "--system-site-packages",
                  "venv")
-        cls.call("/usr/bin/python3", "-m", "pip", "--python", "venv/bin/python", "install",
+        cls.call(sys.executable, "-m", "pip", "--python", "venv/bin/python", "install",
                  "--quiet", "--root-user-action=ignore", "--no-index", "--no-deps", cls.wheel)
 
     def test_the_demo_trains_and_leaves_a_report(self) -> None:

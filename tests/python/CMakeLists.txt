@@ -6,9 +6,9 @@ add_test(NAME python_install
   COMMAND sh ${CMAKE_CURRENT_SOURCE_DIR}/install.sh ${PROJECT_SOURCE_DIR} ${CMAKE_CURRENT_BINARY_DIR})
 set(pytest -B -m pytest -q -p no:cacheprovider -rs)
 set(quick ${PROJECT_SOURCE_DIR}/python/tests/test_client.py)
-add_test(NAME python_test.quick COMMAND /usr/bin/python3 ${pytest} ${quick})
+add_test(NAME python_test.quick COMMAND ${PARLEY_PYTHON} ${pytest} ${quick})
 add_test(NAME python_test
-  COMMAND /usr/bin/python3 ${pytest} ${PROJECT_SOURCE_DIR}/python/tests --ignore ${quick})
+  COMMAND ${PARLEY_PYTHON} ${pytest} ${PROJECT_SOURCE_DIR}/python/tests --ignore ${quick})
 # That skips what needs PyTorch. Each file with such tests runs again with it.
 file(GLOB files CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/python/tests/test_*.py)
 foreach(file IN LISTS files)

@@ -8,6 +8,6 @@ mkdir -p "$out/clone"
 # A build leaves files where it builds.
 cp -r "$source/python" "$source/proto" "$out/clone"
 cd "$out/clone/python"
-/usr/bin/python3 setup.py -q sdist --dist-dir "$out/dist"
-/usr/bin/python3 -m pip install --quiet --root-user-action=ignore --no-index --no-deps \
+"${PARLEY_PYTHON:-/usr/bin/python3}" setup.py -q sdist --dist-dir "$out/dist"
+"${PARLEY_PYTHON:-/usr/bin/python3}" -m pip install --quiet --root-user-action=ignore --no-index --no-deps \
   --no-build-isolation --target "$out/site" "$out"/dist/parley*.tar.gz

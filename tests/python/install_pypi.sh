@@ -3,7 +3,7 @@
 # tests labelled `pypi` need. Does nothing if FOLDER already has them.
 set -eu
 venv=$1
-wanted=$(/usr/bin/python3 - "$(dirname "$0")/../../python/pyproject.toml" <<'PYTHON'
+wanted=$("${PARLEY_PYTHON:-/usr/bin/python3}" - "$(dirname "$0")/../../python/pyproject.toml" <<'PYTHON'
 import sys, tomllib
 with open(sys.argv[1], "rb") as file:
     project = tomllib.load(file)["project"]
@@ -13,7 +13,7 @@ print(*project["dependencies"], *project["optional-dependencies"]["export"], "py
 PYTHON
 )
 [ "$(cat "$venv/installed.txt" 2>/dev/null)" = "$wanted" ] && exit 0
-/usr/bin/python3 -m venv --clear "$venv"
+"${PARLEY_PYTHON:-/usr/bin/python3}" -m venv --clear "$venv"
 echo "$wanted" >"$venv/wanted.txt"
 "$venv/bin/pip" install --quiet --requirement "$venv/wanted.txt"
 mv "$venv/wanted.txt" "$venv/installed.txt"

@@ -1,12 +1,12 @@
 # What the house style asks of the sources.
-add_test(NAME includes COMMAND /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/includes_test.py)
+add_test(NAME includes COMMAND ${PARLEY_PYTHON} ${CMAKE_CURRENT_SOURCE_DIR}/includes_test.py)
 set_tests_properties(includes PROPERTIES LABELS style)
-add_test(NAME thread_safety COMMAND /usr/bin/python3
+add_test(NAME thread_safety COMMAND ${PARLEY_PYTHON}
   ${CMAKE_CURRENT_SOURCE_DIR}/thread_safety_test.py ${PROJECT_BINARY_DIR})
 set_tests_properties(thread_safety PROPERTIES LABELS style TIMEOUT 1200 COST 80)
 foreach(tool clang-format clang-tidy clang-analyzer flake8)
   string(REPLACE - _ name ${tool})
-  add_test(NAME ${name} COMMAND /usr/bin/python3
+  add_test(NAME ${name} COMMAND ${PARLEY_PYTHON}
     ${CMAKE_CURRENT_SOURCE_DIR}/new_files_test.py ${tool} ${PROJECT_BINARY_DIR})
   set_tests_properties(${name} PROPERTIES LABELS style TIMEOUT 1200 SKIP_RETURN_CODE 77)
 endforeach()

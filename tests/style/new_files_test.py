@@ -102,6 +102,9 @@ def main() -> None:
     tool = TOOLS.get(mode, mode)
     if shutil.which(tool) is None:
         sys.exit(f"{tool} is not there: apt install {tool}")
+    if tool == "clang-format" and " 14." not in subprocess.getoutput(f"{tool} --version"):
+        print("skipped: the layout is that of clang-format 14, and other versions differ from it")
+        sys.exit(77)
     files = [f for f in new_files()
              if f.suffix in ((".py",) if tool == "flake8" else (".cc", ".h"))]
     if not files:

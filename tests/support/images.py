@@ -7,6 +7,7 @@ import pathlib
 import re
 import shutil
 import subprocess
+import sys
 import tarfile
 
 TOP = pathlib.Path(__file__).resolve().parents[2]
@@ -30,14 +31,11 @@ def answers(*command: str) -> bool:
 def make_images(binaries: pathlib.Path, folder: pathlib.Path) -> None:
     """As docker/Dockerfile does, but for its first stage: that compiles for minutes."""
     output_of("sh", TOP / "docker/base-image.sh")
-    programs = folder / "src/build/release/bin"
-    programs.mkdir(parents=True)
-    for name in ("parley", "parley-server", "parley-client"):
-        output_of("strip", "-o", programs / name, binaries / name)
+    output_of(sys.executable, "-B", TOP / "packaging/gather.py", binaries.parent, folder / "bundle")
     with subprocess.Popen(["docker", "import", "-", f"{IMAGE}-programs"], stdin=subprocess.PIPE,
                           stdout=subprocess.DEVNULL) as imported:
         with tarfile.open(fileobj=imported.stdin, mode="w|") as archive:
-            archive.add(folder / "src", "src")
+            archive.add(folder / "bundle", "opt/parley")
     text, stages = re.subn(r"^FROM \S+ AS build\n(.+\n)+", f"FROM {IMAGE}-programs AS build\n",
                            (TOP / "docker/Dockerfile").read_text(), flags=re.M)
     assert stages == 1
