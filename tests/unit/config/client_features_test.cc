@@ -246,7 +246,7 @@ TEST(ClientFeaturesTest, UnknownFieldIsRefusedWhereverClientsAct) {
     Message* const holder = HolderOf(path, &config);
     ASSERT_OK(CheckKnownFields(config));
     holder->GetReflection()->MutableUnknownFields(holder)->AddVarint(999, 1);
-    const std::string& section = path.front()->name();
+    const std::string section(path.front()->name());
     if (path.size() > 1 && (section == "aggregation" || section == "cohort" ||
                             section == "checkpoints" || section == "limits")) {
       EXPECT_OK(CheckKnownFields(config));

@@ -124,7 +124,7 @@ bool HasDefault(const FieldDescriptor& field) {
     return false;
   }
   return field.cpp_type() == FieldDescriptor::CPPTYPE_ENUM ||
-         (field.has_optional_keyword() &&
+         (field.has_presence() &&
           field.cpp_type() != FieldDescriptor::CPPTYPE_MESSAGE &&
           field.cpp_type() != FieldDescriptor::CPPTYPE_STRING);
 }
