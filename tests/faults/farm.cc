@@ -44,7 +44,11 @@ constexpr absl::Duration kEndsWithin =
     absl::Minutes(30);  // the last fault's end
 constexpr char kCoordinatorFolder[] = "/coordinator-";
 
+#if __GLIBC_PREREQ(2, 33)
 int64_t HeapBytes() { return static_cast<int64_t>(mallinfo2().uordblks); }
+#else
+int64_t HeapBytes() { return mallinfo().uordblks; }
+#endif
 
 // A place where a client's program is kept running.
 struct Post {

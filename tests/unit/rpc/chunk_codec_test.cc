@@ -1,6 +1,5 @@
 #include "common/rpc/chunk_codec.h"
 
-#include <google/protobuf/stubs/logging.h>
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -12,6 +11,7 @@
 
 #include "absl/strings/str_join.h"
 #include "common/base/random.h"
+#include "common/rpc/library_log.h"
 #include "common/wire/protocol.h"
 #include "tests/support/status_matchers.h"
 
@@ -215,7 +215,7 @@ TEST(PeerMessageCodecTest, ReadsTheBytesOfTheGeneratedClass) {
 // What is read is what the generated class would read; all but the plain forms
 // may be refused.
 TEST(PeerMessageCodecTest, NeverDisagreesWithTheGeneratedClass) {
-  google::protobuf::SetLogHandler(nullptr);  // tells of each wrong string
+  CaptureLibraryLogs();  // Protobuf would report every invalid string.
   Rng rng(9, "garbage");
   int lenient = 0, refused = 0, chunks = 0, controls = 0;
   for (int i = 0; i < 20000; ++i) {

@@ -25,7 +25,7 @@ TEST(ProcessTest, WhatProtobufSaysIsInTheLogAndDoesNotFillIt) {
   v1::RunStatus latin1;
   latin1.set_detail("\xE9");
   testing::internal::CaptureStderr();
-  for (int i = 0; i < 1000; ++i) latin1.SerializeAsString();
+  for (int i = 0; i < 1000; ++i) (void)latin1.SerializeAsString();
   for (int i = 0; i < 1000; ++i) {
 #ifdef GOOGLE_LOG
     GOOGLE_LOG(WARNING) << "number " << i;

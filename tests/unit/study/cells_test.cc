@@ -38,7 +38,7 @@ std::vector<std::string> NamesOf(const Study& study) {
   return names;
 }
 
-const v1::RunConfig& CellOf(const Study& study, const std::string& name) {
+const v1::RunConfig& CellOf(const Study& study, std::string_view name) {
   for (const Cell& cell : study.cells.cells) {
     if (cell.name == name) return cell.config;
   }
