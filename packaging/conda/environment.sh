@@ -26,7 +26,7 @@ create() {
   echo "Downloading $(field Purpose) from conda-forge into $prefix: $(field Size), listed in $lock."
   rm -rf "$prefix"
   mkdir -p "$folder"
-  solve --quiet --file "$lock" >"$prefix.log" 2>&1 || { tail -n 20 "$prefix.log" >&2; exit 1; }
+  (solve --file "$lock") >"$prefix.log" 2>&1 || { tail -n 20 "$prefix.log" >&2; exit 1; }
   rm "$prefix.log"
   cp "$lock" "$prefix/lock"
 }

@@ -34,7 +34,8 @@ class SourceTest(unittest.TestCase):
         query.parent.mkdir()
         query.write_text("#!/bin/sh\necho cmake installed\n")
         query.chmod(0o755)
-        made = self.make_wheel(PATH=f"{query.parent}:{os.environ['PATH']}")
+        made = self.make_wheel(PATH=f"{query.parent}:{os.environ['PATH']}",
+                               PARLEY_DEPENDENCIES="apt")
         self.assertNotEqual(made.returncode, 0)
         said = made.stdout + made.stderr
         self.assertIn("apt-get install --no-install-recommends build-essential ", said)
