@@ -32,7 +32,8 @@ create() {
 }
 
 update() {
-  plan=$(prefix=$prefix.new; solve --dry-run --json $(field Requested))
+  # The packages must install on the oldest supported system, whatever this one is.
+  plan=$(export CONDA_OVERRIDE_GLIBC=2.28; prefix=$prefix.new; solve --dry-run --json $(field Requested))
   head=$(sed '/^# Size: /,$d' "$lock")
   packages=$(echo "$plan" | python3 -c 'import json, sys
 plan = json.load(sys.stdin)["actions"]["LINK"]
