@@ -64,7 +64,9 @@ def build_wheel(wheel_directory: str, config_settings: object = None,
                 metadata_directory: str | None = None) -> str:
     variables = {"PARLEY_CLIENT_ONLY": "", **os.environ, "PYTHON": sys.executable}
     if variables["PARLEY_CLIENT_ONLY"] != "1":
-        variables["PARLEY_DEPENDENCIES"] = choose_dependencies()
+        found = choose_dependencies()
+        # The script refuses an unknown value.
+        variables["PARLEY_DEPENDENCIES"] = variables.get("PARLEY_DEPENDENCIES") or found
     made = subprocess.run(["sh", "-euc", BUILD, "sh", os.path.abspath(wheel_directory)], cwd=TOP,
                           check=True, stdout=subprocess.PIPE, text=True, env=variables).stdout
     return pathlib.Path(made.splitlines()[-1]).name

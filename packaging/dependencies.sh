@@ -3,6 +3,11 @@
 
 die() { echo "$*" >&2; exit 1; }
 
+case ${PARLEY_DEPENDENCIES-} in
+  apt | conda | '') ;;
+  *) die "PARLEY_DEPENDENCIES must be apt or conda, not '$PARLEY_DEPENDENCIES'." ;;
+esac
+
 unpack_from_debian() {  # unpack_from_debian PACKAGE
   cmake -DPACKAGE="$1" -P packaging/conda/debian_files.cmake
 }
@@ -26,10 +31,6 @@ provide_dependencies() {
     if grep -q conda/toolchain.cmake build/release/CMakeCache.txt; then configured=conda; fi
   fi
   chosen=${PARLEY_DEPENDENCIES:-$configured}
-  case $chosen in
-    apt | conda | '') ;;
-    *) die "PARLEY_DEPENDENCIES must be apt or conda, not '$chosen'." ;;
-  esac
   [ "${configured:-$chosen}" = "$chosen" ] ||
     die "build/release was configured for $configured. To use $chosen, remove that folder."
   if [ "$chosen" != conda ]; then
