@@ -102,9 +102,10 @@ class PortableTest(unittest.TestCase):
                    "--tls-cert other/stranger.pem --tls-key other/stranger.key").wait()
         wait_for_text(self.folder / f"{name}.audit", "TLS handshake: certificate verify failed")
         sites = [self.start(client, f"--server {address} --data part:{i} --log {name}-{i}.log "
-                            f"--tls-ca certs/ca.pem --tls-cert certs/site-{i}.pem "
+                            f"--name site-{i} --tls-ca certs/ca.pem --tls-cert certs/site-{i}.pem "
                             f"--tls-key certs/site-{i}.key") for i, client in enumerate(clients)]
-        self.assertEqual([process.wait(600) for process in (server, *sites)], [0] * 5)
+        for process in (*sites, server):
+            self.assertEqual(process.wait(600), 0, process.args)
         simulated = self.call(BIN / "parley", "simulate", "run.textproto", "--json").splitlines()
         expected = [json.loads(line)["train_loss"] for line in simulated if line.startswith("{")]
         losses = [each["train_loss"] for each in rounds_of(self.folder / name)]
