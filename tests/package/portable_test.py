@@ -27,11 +27,13 @@ BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 RUN = """
 model { mlp { hidden: 4096 } }  # large enough for direct connections
 data { train { mixture { rows: 400 features: 60 classes: 3 } } partition { parts: 4 } }
-local { sgd { batch_size: 20 epochs: 1 } step_size { initial: 0.05 } }
+local { sgd { batch_size: 20 epochs: 1 } step_size { initial: 0.002 } }
 privacy { secure_sum {} }
 cohort { min: 4 }
 stop { rounds: 3 }
 """
+# A client's batches depend on its name, and these are the simulator's names.
+SITES = [f"client-000{i}" for i in (1, 2, 3, 4)]
 TRAIN = """
 import numpy, parley
 def train(parameters, task):
@@ -102,8 +104,9 @@ class PortableTest(unittest.TestCase):
                    "--tls-cert other/stranger.pem --tls-key other/stranger.key").wait()
         wait_for_text(self.folder / f"{name}.audit", "TLS handshake: certificate verify failed")
         sites = [self.start(client, f"--server {address} --data part:{i} --log {name}-{i}.log "
-                            f"--name site-{i} --tls-ca certs/ca.pem --tls-cert certs/site-{i}.pem "
-                            f"--tls-key certs/site-{i}.key") for i, client in enumerate(clients)]
+                            f"--name {site} --tls-ca certs/ca.pem --tls-cert certs/{site}.pem "
+                            f"--tls-key certs/{site}.key")
+                 for i, (site, client) in enumerate(zip(SITES, clients))]
         for process in (*sites, server):
             self.assertEqual(process.wait(600), 0, process.args)
         simulated = self.call(BIN / "parley", "simulate", "run.textproto", "--json").splitlines()
@@ -124,7 +127,7 @@ class PortableTest(unittest.TestCase):
         self.assertIn("FINISHED 3.0 3.0", self.call(*inside, "venv/bin/python", "-c", TRAIN))
 
         (self.folder / "run.textproto").write_text(RUN)
-        for words in ("init", "add localhost --role coordinator", "add site-0 site-1 site-2 site-3",
+        for words in ("init", "add localhost --role coordinator", "add " + " ".join(SITES),
                       "init --dir other", "add stranger --dir other"):
             self.call(*inside, "x86/bin/parley", "certs", *words.split())
 
