@@ -1,7 +1,6 @@
 #include "common/rpc/chunk_codec.h"
 
 #include <google/protobuf/io/coded_stream.h>
-#include <google/protobuf/wire_format_lite.h>
 #include <grpcpp/support/proto_buffer_reader.h>
 #include <grpcpp/support/slice.h>
 
@@ -16,28 +15,25 @@
 namespace parley {
 namespace {
 
-using google::protobuf::internal::WireFormatLite;
 using google::protobuf::io::CodedInputStream;
 
-constexpr uint32_t Tag(int field, WireFormatLite::WireType type) {
+// See https://protobuf.dev/programming-guides/encoding/#structure.
+enum WireType { kVarint, kFixed64, kDelimited, kGroup, kGroupEnd, kFixed32 };
+
+constexpr uint32_t Tag(int field, WireType type) {
   return static_cast<uint32_t>(field) << 3 | type;
 }
-constexpr uint32_t kHeaderTag = Tag(v1::Chunk::kHeaderFieldNumber,
-                                    WireFormatLite::WIRETYPE_LENGTH_DELIMITED);
-constexpr uint32_t kPayloadTag =
-    Tag(v1::Chunk::kPayloadFieldNumber, WireFormatLite::WIRETYPE_VARINT);
-constexpr uint32_t kOffsetTag =
-    Tag(v1::Chunk::kOffsetFieldNumber, WireFormatLite::WIRETYPE_VARINT);
+constexpr uint32_t kHeaderTag = Tag(v1::Chunk::kHeaderFieldNumber, kDelimited);
+constexpr uint32_t kPayloadTag = Tag(v1::Chunk::kPayloadFieldNumber, kVarint);
+constexpr uint32_t kOffsetTag = Tag(v1::Chunk::kOffsetFieldNumber, kVarint);
 constexpr uint32_t kChecksumTag =
-    Tag(v1::Chunk::kChecksumFieldNumber, WireFormatLite::WIRETYPE_FIXED64);
-constexpr uint32_t kDataTag =
-    Tag(v1::Chunk::kDataFieldNumber, WireFormatLite::WIRETYPE_LENGTH_DELIMITED);
+    Tag(v1::Chunk::kChecksumFieldNumber, kFixed64);
+constexpr uint32_t kDataTag = Tag(v1::Chunk::kDataFieldNumber, kDelimited);
 static_assert(kDataTag < 128);  // one byte
 // Of a chunk in a PeerMessage, what precedes its data.
 constexpr uint32_t kMaxChunkHead = 1024;
 constexpr uint32_t kPeerChunkTag =
-    Tag(v1::PeerMessage::kChunkFieldNumber,
-        WireFormatLite::WIRETYPE_LENGTH_DELIMITED);
+    Tag(v1::PeerMessage::kChunkFieldNumber, kDelimited);
 static_assert(kPeerChunkTag < 128);
 
 void AppendPrefix(uint32_t tag, size_t size, std::string* bytes) {
@@ -87,6 +83,31 @@ bool ReadData(CodedInputStream* in, ReceivedChunk* chunk) {
   return true;
 }
 
+bool SkipField(CodedInputStream* in, uint32_t tag) {
+  if (tag >> 3 == 0) return false;
+  uint64_t number;
+  switch (tag & 7) {
+    case kVarint:
+      return in->ReadVarint64(&number);
+    case kFixed64:
+      return in->Skip(8);
+    case kFixed32:
+      return in->Skip(4);
+    case kDelimited:
+      return in->ReadVarint64(&number) && number <= INT32_MAX &&
+             in->Skip(static_cast<int>(number));
+    case kGroup:
+      if (!in->IncrementRecursionDepth()) return false;
+      for (uint32_t inner; (inner = in->ReadTag()) != tag + 1;) {
+        if (!SkipField(in, inner)) return false;
+      }
+      in->DecrementRecursionDepth();
+      return true;
+    default:
+      return false;
+  }
+}
+
 bool ReadFields(CodedInputStream* in, ReceivedChunk* chunk) {
   while (const uint32_t tag = in->ReadTag()) {
     bool ok;
@@ -108,7 +129,7 @@ bool ReadFields(CodedInputStream* in, ReceivedChunk* chunk) {
         ok = ReadData(in, chunk);
         break;
       default:  // of a newer version
-        ok = WireFormatLite::SkipField(in, tag);
+        ok = SkipField(in, tag);
     }
     if (!ok) return false;
   }
@@ -150,9 +171,7 @@ grpc::ByteBuffer WithData(const std::string& before, const ChunkView& chunk,
 grpc::ByteBuffer WithChunks(const google::protobuf::Message& message, int part,
                             const google::protobuf::Message& body, int field,
                             const SharedChunks& chunks) {
-  const auto tag = [](int number) {
-    return Tag(number, WireFormatLite::WIRETYPE_LENGTH_DELIMITED);
-  };
+  const auto tag = [](int number) { return Tag(number, kDelimited); };
   std::string before = Serialize(body);
   size_t size = before.size();
   std::vector<std::string> heads;
