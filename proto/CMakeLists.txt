@@ -4,8 +4,9 @@ find_program(PROTOC protoc REQUIRED)
 find_program(GRPC_CPP_PLUGIN grpc_cpp_plugin REQUIRED)
 
 set(messages model run measures summary privacy coordinator peer admin journal event_file study
-    decentralization access site bridge ledger survey fit description provenance row_history)
-set(services coordinator peer admin)
+    decentralization access site bridge ledger survey fit description provenance row_history
+    site_record enrolment)
+set(services coordinator peer admin enrolment)
 set(out ${CMAKE_CURRENT_BINARY_DIR})
 
 list(TRANSFORM messages REPLACE ".+" "${CMAKE_CURRENT_SOURCE_DIR}/parley/v1/\\0.proto"
@@ -56,7 +57,7 @@ set_target_properties(parley_proto PROPERTIES UNITY_BUILD OFF)
 target_precompile_headers(parley_proto PRIVATE ${PROJECT_SOURCE_DIR}/common/precompiled/protobuf.h)
 # No round reads or writes these messages.
 set(cold run admin event_file study decentralization access site survey fit description provenance
-    row_history)
+    row_history site_record enrolment)
 list(TRANSFORM cold REPLACE ".+" "${out}/parley/v1/\\0.pb.cc")
 if(NOT PARLEY_SANITIZE)
   set_source_files_properties(${cold} PROPERTIES COMPILE_OPTIONS "${PARLEY_COLD_OPTIONS}")

@@ -90,6 +90,7 @@ add_library(parley_cli STATIC
   study_cross_site.cc
   summary_command.cc
   text_table.cc
+  record_command.cc
 )
 set_source_files_properties(topology_command.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 target_link_libraries(parley_cli PUBLIC

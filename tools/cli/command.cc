@@ -63,6 +63,7 @@ constexpr Command kSecurityCommands[] = {
     {"certs", "Manage certificates for mutual TLS.", CertsCommand},
     {"approve", "Review and approve the runs that a site holds.",
      ApproveCommand},
+    {"record", "Print the record of what has left a site.", RecordCommand},
     {"privacy", "Account for differential privacy.", PrivacyCommand},
 };
 

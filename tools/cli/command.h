@@ -49,6 +49,7 @@ int TopologyCommand(int argc, const char* const* argv);
 int ModelCommand(int argc, const char* const* argv);
 int PrivacyCommand(int argc, const char* const* argv);
 int ApproveCommand(int argc, const char* const* argv);
+int RecordCommand(int argc, const char* const* argv);
 int CertsCommand(int argc, const char* const* argv);
 int VersionCommand(int argc, const char* const* argv);
 
