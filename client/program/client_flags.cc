@@ -299,14 +299,17 @@ std::optional<int> ParseClientFlags(int argc, char** argv,
              "the listening port.");
   flags->Section("Saving the model");
   flags->Add("save-model", &settings->peer.save_model, "FILE",
-             "In a gossip run with a coordinator, write the average\n"
-             "of all peers to this .safetensors file at the end.\n"
+             "Write the final model of a run to this .safetensors\n"
+             "file, and not to results/RUN.safetensors in --state.\n"
+             "In a run with personal models, write this client's\n"
+             "personal model after each of its rounds instead.\n"
+             "In a gossip run, the final model is the average of\n"
+             "all peers, or with clipped_gossip this peer's own.\n"
              "If averaging fails, each peer saves its own model\n"
-             "instead (m.safetensors becomes m.NAME.safetensors);\n"
-             "combine these with `parley model average`. With\n"
-             "clipped_gossip, write this peer's own model. In a run\n"
-             "with personal models, write this client's personal\n"
-             "model after each of its rounds.");
+             "(m.safetensors becomes m.NAME.safetensors); combine\n"
+             "these with `parley model average`.");
+  flags->Add("no-results", &settings->peer.no_results, "",
+             "Do not keep the final models of runs in --state.");
   flags->Section("Gossip without a coordinator");
   GossipFlags& gossip = settings->gossip;
   flags->Add("gossip", &gossip.run_file, "FILE",

@@ -72,6 +72,9 @@ absl::Status Run(const ClientProgram& program, ClientSettings settings,
   }
   settings.session.state_folder = state;
   settings.session.save_model = settings.peer.save_model;
+  settings.session.saves_final_model =
+      !settings.peer.save_model.empty() ||
+      !(state.empty() || settings.peer.no_results);
   settings.session.own_data = settings.own_data;
   settings.session.row_history = RowHistoryOf(settings);
   settings.session.identity = MakeTlsIdentity(settings.dial.security.tls);

@@ -22,6 +22,7 @@
 #include "client/program/unreachable_text.h"
 #include "client/rpc/peer_service.h"
 #include "client/rpc/peer_transport.h"
+#include "client/session/final_model.h"
 #include "common/base/executor.h"
 #include "common/base/log.h"
 #include "common/base/mutex.h"
@@ -36,6 +37,7 @@
 #include "common/measures/model_measures.h"
 #include "common/report/measured_peers.h"
 #include "common/rpc/address.h"
+#include "common/setup/model_notes.h"
 #include "common/topology/schedule.h"
 
 namespace parley {
@@ -388,17 +390,23 @@ class RendezvousPeer final : public PeerHost {
           "the peers could not compute the final average of their models; this "
           "peer keeps its own model");
       KeepOwn(model);
-    } else if (!options_.save_model.empty()) {
-      PARLEY_RETURN_IF_ERROR(Save(model, options_.save_model));
+    } else if (!ResultPath().empty()) {
+      PARLEY_RETURN_IF_ERROR(Save(model, ResultPath()));
     }
     if (evaluator_->evaluates()) Evaluate(model, &done);
     return done;
   }
 
+  std::string ResultPath() const {
+    return FinalModelPath(options_.save_model,
+                          options_.no_results ? "" : options_.state,
+                          config_.name());
+  }
+
   // A file named model.safetensors is that of a run's folder, which several
   // peers may share. It gets the first peer's model.
   absl::Status SaveWithoutAverage(const ParameterVector& model) const {
-    const std::string& path = options_.save_model;
+    const std::string path = ResultPath();
     if (path.empty()) return absl::OkStatus();
     if (std::filesystem::path(path).filename() == "model.safetensors") {
       PARLEY_RETURN_IF_ERROR(Save(model, PeerModelPath(path, name_)));
@@ -411,10 +419,18 @@ class RendezvousPeer final : public PeerHost {
   absl::Status Save(const ParameterVector& model,
                     const std::string& path) const {
     const std::string own = absl::StrCat(path, ".", name_);
-    PARLEY_RETURN_IF_ERROR(WriteWhenThereIsRoom(
-        [&] { return WriteSafetensors(own, spec_, model); },
-        [this] { return Pause(); }));
     std::error_code error;
+    // Outside a run's folder, `parley predict` needs the model's description.
+    const bool alone = !std::filesystem::exists(
+        std::filesystem::path(path).replace_filename("run.textproto"), error);
+    const auto write = [&]() -> absl::Status {
+      PARLEY_RETURN_IF_ERROR(PrepareModelFile(
+          path, alone ? config_.model().exported().path() : ""));
+      return WriteSafetensors(own, spec_, model,
+                              alone ? ModelNotes(config_) : FileNotes());
+    };
+    PARLEY_RETURN_IF_ERROR(
+        WriteWhenThereIsRoom(write, [this] { return Pause(); }));
     std::filesystem::rename(own, path, error);
     if (!error) {
       LogInfo("saved the model to ", path);

@@ -23,12 +23,14 @@ struct RendezvousPeerOptions {
   // port 0: the one it listens at.
   std::string address;
   DialOptions dial;  // of other peers, and how they have to dial this one
-  // Where the average of all peers goes; empty: nowhere. It may be the same for
+  // Where the average of all peers goes. If it is empty, that is a file in
+  // `state`, if any, unless `no_results` is set. It may be the same for
   // several peers. One that ends without the average keeps its own model beside
   // it (common/files/peer_models.h); where it is empty, in `state`, or where
   // the program was started if that is, too: nobody else has that model.
   std::string save_model;
   std::string state;
+  bool no_results = false;
   // As PeerWatcherOptions.
   int64_t max_model_bytes = 0;
   v1::Site site;

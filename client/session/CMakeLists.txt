@@ -4,6 +4,7 @@ add_library(parley_client_session STATIC
   config_trainer.cc
   datasets.cc
   discretion.cc
+  final_model.cc
   load_datasets.cc
   load_site.cc
   machine/coordinator_link.cc
@@ -34,5 +35,5 @@ add_library(parley_client_session STATIC
   task_job.cc
 )
 target_link_libraries(parley_client_session PUBLIC
-  parley_client_sdk parley_client_stages parley_costs parley_wire parley_model parley_base parley_proto)
+  absl::cleanup parley_client_sdk parley_client_stages parley_costs parley_wire parley_model parley_base parley_proto)
 target_precompile_headers(parley_client_session REUSE_FROM parley_precompiled_messages)

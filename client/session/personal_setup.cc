@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "client/session/final_model.h"
 #include "client/session/model_file.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
@@ -28,13 +29,11 @@ absl::StatusOr<FileNotes> PreparePersonalFile(v1::RunConfig config,
                                               const std::string& path) {
   std::error_code error;
   const std::filesystem::path file = std::filesystem::absolute(path, error);
-  PARLEY_RETURN_IF_ERROR(MakeFolders(file.parent_path()));
+  PARLEY_RETURN_IF_ERROR(
+      PrepareModelFile(file, bench.model_file ? bench.model_file->path() : ""));
   if (bench.model_file != nullptr) {
-    const std::string copy = absl::StrCat(file.string(), ".onnx");
-    PARLEY_ASSIGN_OR_RETURN(const std::string exported,
-                            ReadWhole(bench.model_file->path()));
-    PARLEY_RETURN_IF_ERROR(ReplaceFile(copy, exported));
-    config.mutable_model()->mutable_exported()->set_path(copy);
+    config.mutable_model()->mutable_exported()->set_path(file.string() +
+                                                         ".onnx");
   }
   config.clear_personal();  // The file has the whole model.
   config.clear_privacy();   // It was trained without noise.

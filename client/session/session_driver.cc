@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/session/counted_chunks.h"
 #include "client/session/datasets.h"
+#include "client/session/final_model.h"
 #include "client/session/machine/session_machine.h"
 #include "client/session/model_file.h"
 #include "client/session/offer_review.h"
@@ -56,10 +57,12 @@ class SessionDriver::Impl {
   }
 
   void Stop(std::string reason) {
+    stopped_ = true;
     Post(session_event::StopRequested{std::move(reason)});
   }
 
   void Leave(std::string reason) {
+    stopped_ = true;
     Post(session_event::LeaveRequested{std::move(reason)});
   }
 
@@ -111,7 +114,16 @@ class SessionDriver::Impl {
   };
 
   enum class Peer { kNone, kBegins, kRuns };
-  enum class Kind { kTraining, kAhead, kPeer, kTrainer, kSurvey, kPort, kRows };
+  enum class Kind {
+    kTraining,
+    kAhead,
+    kPeer,
+    kTrainer,
+    kSurvey,
+    kPort,
+    kRows,
+    kFinalModel
+  };
   struct WorkItem {
     Kind kind;
     absl::AnyInvocable<Closure() &&> run;
@@ -170,6 +182,23 @@ class SessionDriver::Impl {
     }
     backlog_.clear();
     if (peer_ == Peer::kRuns) seams_.peer->Stop("the client is shutting down");
+    if (!options_.saves_final_model || !joined_) return connection_.reset();
+    RunWork(Kind::kFinalModel,
+            [this, offer = e.final_model, bench = bench_]() -> Closure {
+              const FinalModelOutcome outcome = ReceiveFinalModel(
+                  *seams_.transport, offer, options_, *joined_, spec_,
+                  bench && bench->model_file ? bench->model_file->path() : "",
+                  [this] { return !stopped_; });
+              return [this, outcome] {
+                connection_.reset();
+                if (exit_->ok() && outcome.fails) {
+                  exit_ = absl::UnknownError(outcome.text);
+                } else if (!outcome.text.empty()) {
+                  Say(outcome.level, outcome.text);
+                }
+                FinishIfQuiet();
+              };
+            });
   }
 
   void Perform(session_effect::Review& e) {
@@ -237,6 +266,7 @@ class SessionDriver::Impl {
           session_event::TrainerMade{trainer, Marked(joins, kPublicMark)});
     }
     spec_ = *std::move(spec);
+    if (options_.saves_final_model) joined_ = e.registered;
     site_ = std::make_shared<const v1::Site>(options->site);
     RunWork(Kind::kTrainer,
             [this, trainer, spec = spec_, options = *std::move(options),
@@ -252,8 +282,8 @@ class SessionDriver::Impl {
                                : holds.status();
               if (bench.ok() && registered.config().has_gossip()) {
                 std::unique_ptr<Trainer>& trainer = (*bench)->trainer;
-                trainer = TrainWithin(options.site, seams_.clock,
-                                      std::move(trainer));
+                trainer =
+                    TrainWithin(options.site, seams_.clock, std::move(trainer));
               }
               return [this, trainer, offer, holds,
                       bench = std::move(bench)]() mutable {
@@ -593,7 +623,9 @@ class SessionDriver::Impl {
   SessionMachine machine_;
   Done done_;
   std::optional<absl::Status> exit_;
-  std::atomic<bool> ends_ = false;  // the same, for its work
+  std::atomic<bool> ends_ = false;        // the same, for its work
+  std::atomic<bool> stopped_ = false;     // Set by Stop and Leave.
+  std::optional<v1::Registered> joined_;  // With `saves_final_model`.
   std::unique_ptr<Connection> connection_;
   std::optional<OfferReview> review_;  // Of the latest offer.
   uint64_t reviewed_offer_ = 0;

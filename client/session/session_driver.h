@@ -48,6 +48,9 @@ struct SessionDriverOptions {
   // File for the client's personal model, if the run has one. If empty, the
   // model is saved in `state_folder`, if any.
   std::string save_model;
+  // Whether to download the final model of a run that finishes, to `save_model`
+  // unless that has a personal model, and otherwise into `state_folder`.
+  bool saves_final_model = false;
   // If it is not null, the initial values of the run's personal layers.
   std::shared_ptr<const ParameterVector> personal_start;
   // False if the client cannot be restarted during a run, as in a simulation.

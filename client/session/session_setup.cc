@@ -24,6 +24,7 @@
 #include "common/files/file_io.h"
 #include "common/privacy/sum_names.h"
 #include "common/setup/start.h"
+#include "common/wire/final_model.h"
 #include "common/wire/offer.h"
 #include "common/wire/protocol.h"
 #include "common/wire/spec.h"
@@ -133,6 +134,7 @@ SessionMachineOptions MachineOptions(const SessionDriverOptions& options,
   if (gossips) hello.add_features(kPeerModelsFeature);
   hello.add_features(kPartChangeFeature);
   hello.add_features(kVoidSumsFeature);
+  if (options.saves_final_model) hello.add_features(kFinalModelFeature);
   for (const auto& names :
        {all ? ClientFeatureNames() : TrainerIndependentFeatureNames(),
         options.trainer_features.value_or(std::vector<std::string>())}) {

@@ -161,7 +161,7 @@ def _run_built_in(launch: Launch, folder: pathlib.Path, clients: int | None,
             programs[log] = stack.enter_context(Program(
                 [find("parley-client"), "--server", coordinator.address, "--name", name,
                  "--data", f"part:{part}", "--state", str(folder / "clients" / name),
-                 "--log", str(log),
+                 "--log", str(log), "--no-results",
                  *(["--save-model", str(folder / "model.safetensors")] * launch.gossips)]))
         while coordinator.step():
             shown.update()

@@ -114,7 +114,7 @@ def run_members(members: Sequence[Member], coordinator: CoordinatorProcess, fold
             client = (member.client(check, lambda f: partial(_call_as_job, coordinator, f))
                       if simulate else member.client(check))
             work = partial(client.run, coordinator.address, retries=retries, native=True,
-                           state=folder / "clients" / member.name,
+                           state=folder / "clients" / member.name, flags=["--no-results"],
                            save_model=folder / "model.safetensors" if gossips else None)
             workers.append(_Thread(work, client.stop) if simulate
                            else Worker(member.name, work, client.stop))

@@ -1,6 +1,7 @@
 # Several runs on one coordinator, or one.
 add_library(parley_server_host STATIC
   endpoint.cc
+  final_model_gate.cc
   hosted_run.cc
   lobby.cc
   queue_folder.cc

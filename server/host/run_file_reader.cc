@@ -48,6 +48,8 @@ absl::StatusOr<Form> FormOf(v1::RunFile file) {
       return Form{kExportedFile, false, true};
     case v1::RUN_FILE_START:
       return Form{kGossipStartFile, false, true};
+    case v1::RUN_FILE_FINAL_MODEL:
+      return Form{kModelFile, false, true};
     default:
       return absl::InvalidArgumentError(absl::StrCat(
           "the requested kind of file (number ", static_cast<int>(file),

@@ -33,6 +33,7 @@ v1::Goodbye OverGoodbye(const std::string& name, const v1::RunStatus& status) {
   goodbye.set_reason(
       absl::StrCat("run ", name, " has ended: ", goodbye.reason()));
   goodbye.set_more_runs(true);
+  if (goodbye.run_over()) goodbye.set_final_model(v1::Goodbye::OFFERED);
   return goodbye;
 }
 

@@ -17,6 +17,7 @@
 #include "common/features/rules/offered_datasets.h"
 #include "common/features/rules/wanted_clients.h"
 #include "common/privacy/sum_names.h"
+#include "common/wire/final_model.h"
 #include "common/wire/protocol.h"
 
 namespace parley {
@@ -187,6 +188,7 @@ absl::StatusOr<Admission> Registry::Admit(uint64_t session,
   known->part_may_change =
       part && !request.has_part() && Has(request, kPartChangeFeature);
   known->voids_sums = Has(request, kVoidSumsFeature);
+  known->wants_final_model = Has(request, kFinalModelFeature);
   known->kinds.clear();
   for (const int kind : request.kinds()) {
     if (v1::TaskKind_IsValid(kind)) known->kinds.insert(v1::TaskKind(kind));

@@ -35,14 +35,15 @@ struct Client {
   absl::Time lease_end;
   absl::Time certificate_end = absl::InfiniteFuture();
   std::set<v1::TaskKind> kinds;  // The tasks that it may be given.
-  bool reads_inline = false;  // has kInlineFeature
-  bool quiet = false;         // has kQuietFeature
+  bool reads_inline = false;     // has kInlineFeature
+  bool quiet = false;            // has kQuietFeature
   // Takes columns by their place: a parley-client without kNamesFeature.
   bool by_place = false;
   std::optional<int32_t> part;
   // Asked for any part, and has kPartChangeFeature.
   bool part_may_change = false;
-  bool voids_sums = false;  // It has kVoidSumsFeature.
+  bool voids_sums = false;         // It has kVoidSumsFeature.
+  bool wants_final_model = false;  // It has kFinalModelFeature.
   std::string token;
 
   // Refusals and failures in a row, and the back-off that they bring.

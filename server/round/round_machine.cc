@@ -181,6 +181,11 @@ std::vector<RoundEffect> RoundMachine::Impl::Step(RoundEvent event,
   std::visit([&](auto& e) { On(e); }, event);
   if (ended_) {
     if (reception_.TakeDeserted()) out_.Add(effect::Dismissed{});
+    if ((reception_.Lingers() || reception_.Delivers()) &&
+        std::exchange(timer_, reception_.linger_until()) !=
+            reception_.linger_until()) {
+      out_.Add(effect::SetTimer{timer_});
+    }
     return out_.Take();
   }
   if (out_.now >= timer_) timer_ = absl::InfiniteFuture();
@@ -400,20 +405,30 @@ void RoundMachine::Impl::EndRun() {
   out_.Say(absl::StrCat("the run ended: ", flow_.end().reason),
            well ? LogLevel::kInfo : LogLevel::kWarning);
   reception_.HoldBack();
+  timer_ = absl::InfiniteFuture();
   out_.Add(effect::SetTimer{absl::InfiniteFuture()});
   out_.Add(effect::EndRun{flow_.end().state, flow_.end().reason});
 }
 
 void RoundMachine::Impl::On(event::RunWritten& e) {
   const bool waits = e.state != v1::STOPPED && !hurries_;
-  reception_.Close(FarewellOf(e.state, e.reason, resumes_),
+  v1::Goodbye goodbye = FarewellOf(e.state, e.reason, resumes_);
+  if (goodbye.run_over()) {
+    goodbye.set_final_model(
+        context_.options.config.checkpoints().withhold_final_model()
+            ? v1::Goodbye::WITHHELD
+            : v1::Goodbye::OFFERED);
+  }
+  reception_.Close(std::move(goodbye),
                    {waits ? context_.options.linger : absl::ZeroDuration(),
                     /*anybody=*/was_over_});
+  if (reception_.Delivers()) {
+    out_.Say("waiting for the sites to download the final model");
+  }
   if (!reception_.Lingers()) return;
   out_.Say(absl::StrCat(
       "waiting up to ", absl::FormatDuration(context_.options.linger),
       " to notify disconnected clients that the run has ended"));
-  out_.Add(effect::SetTimer{reception_.linger_until()});
 }
 
 void RoundMachine::Impl::TellWaiting() {

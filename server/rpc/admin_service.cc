@@ -363,17 +363,37 @@ grpc::ServerUnaryReactor* AdminService::ForgetSite(
 
 grpc::ServerWriteReactor<v1::FileBytes>* AdminService::ReadFile(
     grpc::CallbackServerContext* context, const v1::ReadFileRequest* request) {
-  // Clients need these files to train.
-  const Action action = request->file() == v1::RUN_FILE_EXPORTED ||
+  const bool is_final = request->file() == v1::RUN_FILE_FINAL_MODEL;
+  Caller caller = WhoCalls(*context);
+  const bool is_site = is_final && SeesOnlyProgress(*access_, caller);
+  // Clients need the last two files to train.
+  const Action action = is_site || request->file() == v1::RUN_FILE_EXPORTED ||
                                 request->file() == v1::RUN_FILE_START
                             ? Action::kFetchModel
                             : Action::kView;
-  Caller caller = WhoCalls(*context);
   const absl::Status allowed = access_->Check(caller, action, request->run());
   const absl::StatusOr<std::string> folder =
       allowed.ok() ? admin_->FolderOf(request->run()) : allowed;
-  const std::shared_ptr<FileReactor> reactor = FileReactor::Open(
-      context, std::move(caller), action, &files_, &calls_, folder, *request);
+  FileReactor::Gate gate;
+  if (is_final) {
+    gate = [this, caller, is_site, resumes = request->offset() > 0,
+            run = request->run().empty() ? Meant("").run() : request->run()](
+               const std::string& path) {
+      absl::Status status =
+          files_.final_models.Check(path, is_site ? &caller.name : nullptr);
+      if (status.ok()) {
+        access_->Record("read", caller, run,
+                        resumes ? "the rest of the run's final model"
+                                : "the run's final model");
+      } else if (absl::IsPermissionDenied(status)) {
+        access_->RecordRefusal(caller, run, status.message());
+      }
+      return status;
+    };
+  }
+  const std::shared_ptr<FileReactor> reactor =
+      FileReactor::Open(context, std::move(caller), action, &files_, &calls_,
+                        folder, *request, std::move(gate));
   if (folder.ok()) access_->Follow(reactor);
   if (folder.ok() && (request->file() == v1::RUN_FILE_MODEL ||
                       request->file() == v1::RUN_FILE_BEST_MODEL)) {

@@ -10,16 +10,16 @@ namespace parley {
 std::shared_ptr<FileReactor> FileReactor::Open(
     grpc::CallbackServerContext* context, Caller caller, Action action,
     FileSending* sending, LiveCalls* calls, absl::StatusOr<std::string> folder,
-    const v1::ReadFileRequest& request) {
+    const v1::ReadFileRequest& request, Gate gate) {
   auto reactor = std::make_shared<FileReactor>(context, std::move(caller),
                                                action, sending, calls);
   reactor->self_ = reactor;
-  reactor->Begin(std::move(folder), request);
+  reactor->Begin(std::move(folder), request, std::move(gate));
   return reactor;
 }
 
 void FileReactor::Begin(absl::StatusOr<std::string> folder,
-                        const v1::ReadFileRequest& request) {
+                        const v1::ReadFileRequest& request, Gate gate) {
   if (++sending_->files > FileSending::kMost && folder.ok()) {
     folder = absl::ResourceExhaustedError(
         absl::StrCat("the coordinator is already sending ", FileSending::kMost,
@@ -30,7 +30,9 @@ void FileReactor::Begin(absl::StatusOr<std::string> folder,
     return;
   }
   sending_->disk.Post([this, folder = *std::move(folder), file = request.file(),
-                       offset = request.offset()] {
+                       offset = request.offset(), gate = std::move(gate)] {
+    const absl::Status allowed = gate ? gate(folder) : absl::OkStatus();
+    if (!allowed.ok()) return End(allowed);
     auto opened = RunFileReader::Open(folder, file, offset);
     if (!opened.ok()) return End(opened.status());
     file_ = *std::move(opened);

@@ -5,6 +5,7 @@
 #include <grpcpp/grpcpp.h>
 
 #include <atomic>
+#include <functional>
 #include <memory>
 #include <string>
 #include <utility>
@@ -18,6 +19,7 @@
 #include "common/rpc/live_calls.h"
 #include "parley/v1/admin.pb.h"
 #include "server/access/access.h"
+#include "server/host/final_model_gate.h"
 #include "server/host/run_file_reader.h"
 
 namespace parley {
@@ -29,6 +31,7 @@ struct FileSending {
 
   const absl::Duration patience;  // timeout for a caller that does not read
   std::atomic<int> files = 0;
+  FinalModelGate final_models;  // Used on `disk`.
   ThreadPool disk{1};
   const std::unique_ptr<Clock> clock = MakeRealClock();
 };
@@ -38,14 +41,17 @@ struct FileSending {
 class FileReactor final : public grpc::ServerWriteReactor<v1::FileBytes>,
                           public OpenCall {
  public:
+  using Gate = std::function<absl::Status(const std::string& folder)>;
   // Returns the reactor to give to gRPC. If `folder` is an error, the call ends
-  // with that error.
+  // with that error. So it does if `gate`, which may be null, returns one on
+  // the disk's thread.
   static std::shared_ptr<FileReactor> Open(grpc::CallbackServerContext* context,
                                            Caller caller, Action action,
                                            FileSending* sending,
                                            LiveCalls* calls,
                                            absl::StatusOr<std::string> folder,
-                                           const v1::ReadFileRequest& request);
+                                           const v1::ReadFileRequest& request,
+                                           Gate gate);
 
   void OnWriteDone(bool ok) override;
   void OnDone() override {
@@ -67,7 +73,7 @@ class FileReactor final : public grpc::ServerWriteReactor<v1::FileBytes>,
 
  private:
   void Begin(absl::StatusOr<std::string> folder,
-             const v1::ReadFileRequest& request);
+             const v1::ReadFileRequest& request, Gate gate);
   void SendNext();  // on the disk's thread
   void End(const absl::Status& status);
 

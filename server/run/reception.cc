@@ -7,12 +7,16 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
+#include "common/wire/final_model.h"
 #include "common/wire/offer.h"
 
 namespace parley {
 namespace {
 
 constexpr int kMaxStrikes = 10;  // messages that make no sense, of one session
+
+// How long a coordinator that is about to exit waits for downloads.
+constexpr absl::Duration kDeliveryTime = absl::Minutes(30);
 
 // For people.
 std::string NameOf(const Session& session) {
@@ -36,10 +40,7 @@ Reception::Reception(v1::ServerMessage welcome, absl::Duration lease,
                 absl::Milliseconds(welcome_.registered().heartbeat_ms())) {}
 
 void Reception::Open(event::SessionOpened& e) {
-  if (closed_ && !Lingers()) {
-    out_->Goodbye(e.session, *closed_);
-    return out_->EndSession(e.session, absl::OkStatus());
-  }
+  if (closed_ && !Lingers()) return Dismiss(e.session, false);
   const auto crowded_out =
       sessions_.Open(e.session, std::move(e.peer), out_->now);
   if (!crowded_out) return;
@@ -49,6 +50,7 @@ void Reception::Open(event::SessionOpened& e) {
 }
 
 void Reception::Forget(SessionId id) {
+  downloading_.erase(id);
   const Session* const session = sessions_.Find(id);
   if (session == nullptr) return;
   const std::string name = session->client;
@@ -108,8 +110,10 @@ Reception::Heard Reception::Hear(const event::MessageReceived& e) {
         absentees_.Remove(name);
         awaited_.erase(name);
         if (closed_) {
-          out_->Goodbye(e.session, *closed_);
-          End(e.session, absl::OkStatus());
+          Forget(e.session);
+          Dismiss(e.session,
+                  absl::c_linear_search(message.register_().features(),
+                                        kFinalModelFeature));
         }
         return {};
       }
@@ -317,24 +321,44 @@ absl::Time Reception::NextTimer() const {
 void Reception::Close(v1::Goodbye goodbye, Linger linger) {
   holds_back_ = true;
   closed_ = std::move(goodbye);
+  if (linger.time > absl::ZeroDuration()) {
+    deliver_until_ = out_->now + kDeliveryTime;
+  }
   DismissAll();
   linger_until_ = out_->now + linger.time;
   awaits_anybody_ = linger.anybody;
   awaited_ = absentees_.Names(out_->now);
 }
 
+void Reception::Dismiss(SessionId id, bool wants_final_model) {
+  v1::Goodbye goodbye = *closed_;
+  if (!wants_final_model) goodbye.clear_final_model();
+  out_->Goodbye(id, goodbye);
+  if (goodbye.final_model() == v1::Goodbye::OFFERED &&
+      out_->now < deliver_until_) {
+    downloading_.insert(id);
+  } else {
+    out_->EndSession(id, absl::OkStatus());
+  }
+}
+
 void Reception::DismissAll() {
   for (const auto& [id, session] : sessions_.all()) {
-    out_->Goodbye(id, *closed_);
-    out_->EndSession(id, absl::OkStatus());
+    const Client* const client = registry_->Find(session.client);
+    Dismiss(id, client != nullptr && client->wants_final_model);
   }
   sessions_.Clear();
   undecided_.clear();
 }
 
 bool Reception::TakeDeserted() {
-  if (!closed_ || Lingers() || std::exchange(deserted_, true)) return false;
+  if (!closed_ || Lingers() || Delivers() || std::exchange(deserted_, true))
+    return false;
+  Hurry();
   DismissAll();  // who has not registered yet
+  for (const SessionId id : std::exchange(downloading_, {})) {
+    out_->EndSession(id, absl::OkStatus());
+  }
   return true;
 }
 

@@ -85,18 +85,26 @@ class Reception {
 
   // Leaves new registrations unanswered until Close.
   void HoldBack() { holds_back_ = true; }
-  // Sends `goodbye` to all current and future sessions.
+  // Sends `goodbye` to all current and future sessions, but its `final_model`
+  // only to the clients that want one. If `linger` has a time, those clients
+  // end their sessions themselves, once they have downloaded the model.
   void Close(v1::Goodbye goodbye, Linger linger = {});
   // Returns whether it is still waiting for disconnected clients.
   bool Lingers() const {
     return out_->now < linger_until_ && (awaits_anybody_ || !awaited_.empty());
   }
-  // Stops waiting for them.
-  void Hurry() { linger_until_ = absl::InfinitePast(); }
+  // Returns whether it is still waiting for downloads of the final model.
+  bool Delivers() const {
+    return out_->now < deliver_until_ && !downloading_.empty();
+  }
+  // Stops waiting for either.
+  void Hurry() { linger_until_ = deliver_until_ = absl::InfinitePast(); }
   // After Close, returns true once, as soon as no client is waited for.
   bool TakeDeserted();
-  // Returns the latest time at which that happens.
-  absl::Time linger_until() const { return linger_until_; }
+  // Returns the time at which to call it again, if nothing else happens.
+  absl::Time linger_until() const {
+    return Lingers() ? linger_until_ : deliver_until_;
+  }
 
  private:
   // `name` is the name that the client requested, if any.
@@ -113,6 +121,7 @@ class Reception {
   void SetUndecided(SessionId id, const Session& session);
   // Removes it from there, if it is there.
   void SetDecided(SessionId id, const Session& session);
+  void Dismiss(SessionId id, bool wants_final_model);
   void DismissAll();
 
   const v1::ServerMessage welcome_;
@@ -130,6 +139,8 @@ class Reception {
   std::optional<v1::Goodbye> closed_;  // Set by Close.
   absl::Time linger_until_ = absl::InfinitePast();
   std::set<std::string> awaited_;  // Set by Close.
+  absl::Time deliver_until_ = absl::InfinitePast();
+  std::set<SessionId> downloading_;  // They are not in `sessions_`.
   bool awaits_anybody_ = false;
   bool deserted_ = false;
 };

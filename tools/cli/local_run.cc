@@ -234,7 +234,8 @@ absl::Status LocalRun::StartClient(size_t client) {
                               : absl::StrCat(client, "/", options_.clients)});
   if (options_.client_state) {
     argv.insert(argv.end(),
-                {"--state", absl::StrCat(options_.folder, "/clients/", name)});
+                {"--state", absl::StrCat(options_.folder, "/clients/", name),
+                 "--no-results"});
   }
   if (options_.save_personal) {
     PARLEY_RETURN_IF_ERROR(

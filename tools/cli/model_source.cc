@@ -99,8 +99,14 @@ absl::StatusOr<SourcedModel> ReadSent(RunFiles files, bool best) {
       return (*file)->Append(bytes);
     });
   };
-  PARLEY_RETURN_IF_ERROR(
-      fetch(best ? v1::RUN_FILE_BEST_MODEL : v1::RUN_FILE_MODEL, path));
+  absl::Status fetched =
+      fetch(best ? v1::RUN_FILE_BEST_MODEL : v1::RUN_FILE_MODEL, path);
+  if (absl::IsPermissionDenied(fetched) && !best) {
+    // A site may still read the final model of a run that it took part in.
+    const absl::Status as_site = fetch(v1::RUN_FILE_FINAL_MODEL, path);
+    if (as_site.ok() || absl::IsPermissionDenied(as_site)) fetched = as_site;
+  }
+  PARLEY_RETURN_IF_ERROR(fetched);
   PARLEY_ASSIGN_OR_RETURN(SourcedModel model, ReadFile(path));
   if (model.model && model.model->model().has_exported()) {
     const std::string exported = absl::StrCat(folder, "/", kExportedFile);

@@ -197,10 +197,12 @@ void CoordinatorLink::SendLeave(const std::string& run, uint64_t term) {
   Enter(LinkState::kLeaving, kLeaveTimeout);
 }
 
-void CoordinatorLink::Exit(absl::Status status) {
-  if (!Is(LinkState::kIdle)) step_->Emit(session_effect::HangUp{});
+void CoordinatorLink::Exit(absl::Status status,
+                           v1::Goodbye::FinalModel final_model) {
+  if (!Is(LinkState::kIdle) && final_model != v1::Goodbye::OFFERED)
+    step_->Emit(session_effect::HangUp{});
   Enter(LinkState::kExited);
-  step_->Emit(session_effect::Exit{std::move(status)});
+  step_->Emit(session_effect::Exit{std::move(status), final_model});
 }
 
 }  // namespace parley::session_internal

@@ -82,7 +82,7 @@ class CoordinatorLink {
   void Refuse(const v1::ServerMessage& message, const absl::Status& error);
   void OnMessageWhileLeaving(const v1::ServerMessage& message);
   // Closes the connection and emits the session's last effect.
-  void Exit(absl::Status status);
+  void Exit(absl::Status status, v1::Goodbye::FinalModel final_model = {});
   // The status to exit with after a Goodbye. Leave sets it; an offer resets it.
   const absl::Status& exit_status() const { return exit_status_; }
   void set_exit_status(const absl::Status& status) { exit_status_ = status; }

@@ -197,6 +197,9 @@ struct Say {
 // The session's last effect.
 struct Exit {
   absl::Status status;
+  // If it is OFFERED, no HangUp has come before: the open connection keeps the
+  // coordinator waiting while the model is downloaded.
+  v1::Goodbye::FinalModel final_model = {};
 };
 
 }  // namespace session_effect

@@ -245,7 +245,9 @@ void SessionMachine::OnGoodbye(const std::string& run,
   }
   if (goodbye.run_over()) {
     step_.Log(LogLevel::kInfo, text + "; the run is over");
-    return Exit(absl::OkStatus());
+    if (!run.empty() && run != run_.name()) return Exit(absl::OkStatus());
+    tasks_.Cancel();
+    return link_.Exit(absl::OkStatus(), goodbye.final_model());
   }
   if (goodbye.more_runs() && !link_.Is(LinkState::kJoined) &&
       run_.name().empty() && !offer_.exists()) {

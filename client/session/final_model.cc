@@ -1,0 +1,142 @@
+#include "client/session/final_model.h"
+
+#include <unistd.h>
+
+#include <filesystem>
+#include <system_error>
+
+#include "absl/cleanup/cleanup.h"
+#include "absl/strings/ascii.h"
+#include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
+#include "common/base/printable.h"
+#include "common/base/status_macros.h"
+#include "common/config/run_queries.h"
+#include "common/features/client_state.h"
+#include "common/files/file_io.h"
+#include "common/files/safetensors.h"
+
+namespace parley {
+namespace {
+
+constexpr uint64_t kMaxModelHeaderBytes = 100'000'000;  // As in safetensors.
+constexpr absl::Duration kFinalModelPatience = absl::Minutes(1);
+constexpr absl::Duration kFinalModelPause = absl::Milliseconds(250);
+
+absl::Status AppendFinalModel(CoordinatorTransport& transport,
+                              const std::string& run, uint64_t max_bytes,
+                              const std::function<bool()>& goes_on,
+                              FileAppender& file) {
+  const auto cancelled = absl::CancelledError("the client is shutting down");
+  absl::Time progress = absl::Now();
+  const auto take = [&](absl::string_view bytes) {
+    if (!goes_on()) return absl::Status(cancelled);
+    if (file.size() + bytes.size() > max_bytes) {
+      return absl::DataLossError("the file is larger than the run's model");
+    }
+    progress = absl::Now();
+    return file.Append(bytes);
+  };
+  while (goes_on()) {
+    absl::Status status = transport.ReadModelFile(run, v1::RUN_FILE_FINAL_MODEL,
+                                                  file.size(), take);
+    if (absl::IsResourceExhausted(status) && !IsDiskFull(status)) {
+      progress = absl::Now();  // The coordinator is serving other sites.
+    } else if (!absl::IsUnavailable(status) &&
+               !absl::IsDeadlineExceeded(status)) {
+      return status;
+    }
+    if (absl::Now() - progress > kFinalModelPatience) return status;
+    absl::SleepFor(kFinalModelPause);
+  }
+  return absl::Status(cancelled);
+}
+
+absl::Status DownloadFinalModel(CoordinatorTransport& transport,
+                                const std::string& run,
+                                const ParameterSpec& spec,
+                                const std::string& path,
+                                const std::string& exported,
+                                const std::function<bool()>& goes_on) {
+  PARLEY_RETURN_IF_ERROR(PrepareModelFile(path, ""));
+  // Several clients of one machine may be given the same path.
+  const std::string part = absl::StrCat(path, ".", getpid(), ".part");
+  std::error_code error;
+  const absl::Cleanup remove = [&] { std::filesystem::remove(part, error); };
+  PARLEY_ASSIGN_OR_RETURN(const auto file, FileAppender::Open(part));
+  PARLEY_RETURN_IF_ERROR(file->Cut(0));
+  const uint64_t max_bytes =
+      kMaxModelHeaderBytes + spec.elements() * SizeOf(spec.dtype());
+  PARLEY_RETURN_IF_ERROR(
+      AppendFinalModel(transport, run, max_bytes, goes_on, *file));
+  PARLEY_RETURN_IF_ERROR(ReadFileNotes(part).status());
+  PARLEY_RETURN_IF_ERROR(file->Sync());
+  PARLEY_RETURN_IF_ERROR(PrepareModelFile(path, exported));
+  std::filesystem::rename(part, path, error);
+  if (error) return FileError("write", path);
+  return SyncFolder(std::filesystem::absolute(path, error).parent_path());
+}
+
+}  // namespace
+
+std::string FinalModelPath(const std::string& save_model,
+                           const std::string& state_folder,
+                           const std::string& run) {
+  if (!save_model.empty() || state_folder.empty()) return save_model;
+  std::string name = run;  // The coordinator chose it.
+  for (char& c : name) {
+    if (!absl::ascii_isalnum(c) && c != '-' && c != '.') c = '_';
+  }
+  return absl::StrCat(state_folder, "/results/", name, ".safetensors");
+}
+
+absl::Status PrepareModelFile(const std::string& path,
+                              const std::string& exported) {
+  std::error_code error;
+  PARLEY_RETURN_IF_ERROR(
+      MakeFolders(std::filesystem::absolute(path, error).parent_path()));
+  if (exported.empty()) return absl::OkStatus();
+  PARLEY_ASSIGN_OR_RETURN(const std::string bytes, ReadWhole(exported));
+  return ReplaceFile(path + ".onnx", bytes);
+}
+
+FinalModelOutcome ReceiveFinalModel(CoordinatorTransport& transport,
+                                    v1::Goodbye::FinalModel offer,
+                                    const SessionDriverOptions& options,
+                                    const v1::Registered& run,
+                                    const ParameterSpec& spec,
+                                    const std::string& exported,
+                                    const std::function<bool()>& goes_on) {
+  const v1::RunConfig& config = run.config();
+  const std::string asked = HasPersonalModels(config) ? "" : options.save_model;
+  const std::string path =
+      FinalModelPath(asked, options.state_folder, config.name());
+  // A peer saves its model itself, and so does a client with personal layers.
+  if (path.empty() || config.has_gossip() || HasPersonalLayers(config)) {
+    return {};
+  }
+  const LogLevel level = asked.empty() ? LogLevel::kInfo : LogLevel::kWarning;
+  const std::string missing =
+      asked.empty() ? "no model was saved: "
+                    : absl::StrCat("--save-model did not write ", asked, ": ");
+  if (offer == v1::Goodbye::WITHHELD) {
+    return {level,
+            missing + "the run withholds its final model from the sites"};
+  }
+  if (offer != v1::Goodbye::OFFERED || DescribesOnly(config)) {
+    if (asked.empty()) return {};
+    return {level,
+            missing + (DescribesOnly(config)
+                           ? "the run only describes the data"
+                           : "this client did not see the run finish, or "
+                             "its coordinator is an older version")};
+  }
+  const absl::Status status = DownloadFinalModel(transport, config.name(), spec,
+                                                 path, exported, goes_on);
+  if (status.ok()) return {.text = "saved the final model to " + path};
+  return {LogLevel::kWarning,
+          absl::StrCat(missing, Printable(status.message())),
+          !asked.empty() && !run.more_runs() && !absl::IsCancelled(status)};
+}
+
+}  // namespace parley

@@ -1,0 +1,58 @@
+#include "server/host/final_model_gate.h"
+
+#include "absl/strings/str_cat.h"
+#include "common/base/status_macros.h"
+#include "common/files/file_io.h"
+#include "server/run/run_files.h"
+#include "server/store/journal.h"
+#include "server/store/run_store.h"
+
+namespace parley {
+
+absl::Status FinalModelGate::Check(const std::string& folder,
+                                   const std::string* site) {
+  const auto text = ReadWhole(absl::StrCat(folder, "/", kStatusFile));
+  const auto status = text.ok() ? ReadStatusJson(*text) : text.status();
+  if (!status.ok() || status->state() != v1::FINISHED) {
+    return absl::NotFoundError(
+        "there is no final model, because there is no such run or it has not "
+        "finished");
+  }
+  if (site == nullptr) return absl::OkStatus();
+  if (key_ != folder + *text) {
+    key_.clear();
+    PARLEY_RETURN_IF_ERROR(ReadRun(folder));
+    key_ = folder + *text;
+  }
+  if (!sites_.contains(*site)) {
+    return absl::PermissionDeniedError(absl::StrCat(
+        "the final model is for the sites that took part in a round of the "
+        "run, and ",
+        *site, " took part in none"));
+  }
+  if (!withheld_) return absl::OkStatus();
+  return absl::PermissionDeniedError(
+      "the run withholds its final model from the sites "
+      "(checkpoints.withhold_final_model)");
+}
+
+absl::Status FinalModelGate::ReadRun(const std::string& folder) {
+  sites_.clear();
+  withheld_ = true;  // Unless the journal has the run's configuration.
+  v1::JournalRecord record;
+  const auto take = [&](absl::string_view bytes) {
+    if (!record.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) {
+      return;
+    }
+    if (record.has_run_opened()) {
+      withheld_ =
+          record.run_opened().config().checkpoints().withhold_final_model();
+    }
+    for (const v1::TaskOutcome& outcome : record.round_committed().outcomes()) {
+      sites_.insert(outcome.client());
+    }
+  };
+  return ScanJournal(absl::StrCat(folder, "/", kJournalFile), take).status();
+}
+
+}  // namespace parley

@@ -1,0 +1,32 @@
+// Decides which sites may read the final model of a run.
+#ifndef PARLEY_SERVER_HOST_FINAL_MODEL_GATE_H_
+#define PARLEY_SERVER_HOST_FINAL_MODEL_GATE_H_
+
+#include <string>
+
+#include "absl/container/flat_hash_set.h"
+#include "absl/status/status.h"
+
+namespace parley {
+
+// Its calls block on the disk. Not thread-safe.
+class FinalModelGate {
+ public:
+  // Returns OK if the run in `folder` has finished and does not withhold its
+  // model, and if one of its rounds asked `site`. If `site` is null, the caller
+  // may read any model, and the run only has to be finished.
+  absl::Status Check(const std::string& folder, const std::string* site);
+
+ private:
+  absl::Status ReadRun(const std::string& folder);
+
+  // All sites of a run ask at once, so the last run is remembered. Its key is
+  // its folder and its final status, which changes if it is resumed.
+  std::string key_;
+  bool withheld_ = false;
+  absl::flat_hash_set<std::string> sites_;
+};
+
+}  // namespace parley
+
+#endif  // PARLEY_SERVER_HOST_FINAL_MODEL_GATE_H_
