@@ -59,6 +59,7 @@ nav:
       - python-strategies.md
       - flower.md
       - own-code.md
+      - final-model.md
       - personal-models.md
       - faulty-clients.md
       - slow-links.md

@@ -190,7 +190,7 @@ class Client:
             site: File of limits on what runs may do here, as for `parley-client --site`.
             state: Folder that keeps this client's name, LOCAL tensors, control variates and
                 task.state across restarts.
-            save_model: In a gossip run, the .safetensors file for the final model, which
+            save_model: The .safetensors file for the run's final model, which
                 parley.load_parameters reads.
             flags: Further arguments for parley-client, such as ["--tls-crl", "crl.pem"].
             native: True requires parley-client, and False selects the pure-Python client.

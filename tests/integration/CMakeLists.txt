@@ -18,6 +18,7 @@ parley_process_tests(access approval audit certs chain datasets epsilon machines
 # What earlier releases wrote and sent.
 parley_process_tests(conversation released released_03)
 # These have cases with exported models.
+parley_process_tests(final_model ONNXRUNTIME)
 parley_process_tests(check decentralization_exported exported exported_data exported_peers outbound
   personal pictures released_02 secure_sum settings ONNXRUNTIME)
 set(outbound integration.outbound.test_no_telemetry_and_no_other_address)
