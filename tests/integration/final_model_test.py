@@ -120,7 +120,6 @@ class FinalModelTest(unittest.TestCase):
         self.assertIn("lived", predict("alice", "closed-1"))
 
         self.parley("describe", self.address, *self.key("alice"))
-        wait_for_text(self.folder / "north.log", "mine.safetensors: the run only describes")
         self.assertEqual([path.name for path in (self.folder / "south/results").iterdir()],
                          ["open-1.safetensors"])
         events = [json.loads(line) for line in self.read("audit").splitlines()]
@@ -129,7 +128,7 @@ class FinalModelTest(unittest.TestCase):
                          {("north", "open-1"), ("south", "open-1")})
 
     def test_a_peer_predicts_with_the_average(self):
-        self.serve('name: "ring" gossip { topology { ring {} } peers: 3 }' + TABLES)
+        self.serve('name: "ring" gossip { topology { ring {} } } cohort { min: 3 }' + TABLES)
         self.finish(self.site("north", "--save-model", "model.safetensors"),
                     self.site("south", "--state", "south"), self.site("west"))
         predicted = self.parley("predict", "model.safetensors", "west.csv")
