@@ -422,7 +422,7 @@ class RendezvousPeer final : public PeerHost {
     std::error_code error;
     // Outside a run's folder, `parley predict` needs the model's description.
     const bool alone = !std::filesystem::exists(
-        std::filesystem::path(path).replace_filename("run.textproto"), error);
+        std::filesystem::path(path).replace_filename("journal"), error);
     const auto write = [&]() -> absl::Status {
       PARLEY_RETURN_IF_ERROR(PrepareModelFile(
           path, alone ? config_.model().exported().path() : ""));

@@ -128,7 +128,8 @@ class FinalModelTest(unittest.TestCase):
                          {("north", "open-1"), ("south", "open-1")})
 
     def test_a_peer_predicts_with_the_average(self):
-        self.serve('name: "ring" gossip { topology { ring {} } } cohort { min: 3 }' + TABLES)
+        self.serve('name: "ring" gossip { topology { ring {} } }'
+                   + TABLES.replace("prepare", "partition { parts: 3 } prepare"))
         self.finish(self.site("north", "--save-model", "model.safetensors"),
                     self.site("south", "--state", "south"), self.site("west"))
         predicted = self.parley("predict", "model.safetensors", "west.csv")
