@@ -19,8 +19,15 @@ Json LabelsOf(const ReportRun& run) {
   for (const std::vector<int64_t>& part : run.labels.counts) {
     counts.Add(Json::Array(part));
   }
+  Json names = Json::Array();
+  for (size_t i = 0; i < run.labels.labels.size(); ++i) {
+    const bool named = i < run.label_classes.size() &&
+                       run.label_classes[i] < run.classes.size();
+    names.Add(named ? Json(run.classes[run.label_classes[i]])
+                    : Json(run.labels.labels[i]));
+  }
   Json json = Json::Object();
-  json.Set("names", Json::Array(run.labels.labels))
+  json.Set("names", std::move(names))
       .Set("counts", std::move(counts))
       .Set("parts", run.parts)
       .Set("why", run.labels_why);

@@ -26,29 +26,33 @@ namespace parley {
 namespace {
 
 void CountLabelsInto(const v1::RunConfig& config, ReportRun* run) {
-  if (!config.data().has_train()) {
-    run->labels_why =
-        "The clients use their own data and do not report its labels.";
-    return;
-  }
+  if (!config.data().has_train()) return;
   if (config.privacy().has_dp()) {
     run->labels_why =
         "Exact label counts are left out, because they would not be "
         "differentially private.";
     return;
   }
-  absl::StatusOr<LabelHistogram> labels = CountLabelsOf(config);
-  if (!labels.ok()) {
+  const absl::StatusOr<PlannedData> data = PlannedDataOf(config);
+  if (!data.ok()) {
     run->labels_why = absl::StrCat("The training data cannot be read: ",
-                                   labels.status().message());
+                                   data.status().message());
     return;
   }
-  if (labels->labels.empty()) {
-    run->labels_why =
-        "The training data has continuous targets, not class labels.";
-    return;
+  run->labels = CountLabels(data->partition, data->targets);
+  const std::vector<double>& labels = run->labels.labels;
+  if (labels.empty()) return;  // The targets are continuous.
+  std::vector<double> classes = labels;
+  if (!run->classes.empty() &&
+      data->classes.Apply(absl::MakeSpan(classes)).ok()) {
+    for (const double y : classes) {  // The first of two classes may be -1.
+      run->label_classes.push_back(y < 0 ? 0 : static_cast<size_t>(y));
+    }
   }
-  run->labels = *std::move(labels);
+  if (config.model().class_names().empty() && run->classes.size() == 2 &&
+      labels[0] == -1) {
+    run->classes[0] = "-1";
+  }
   run->parts = static_cast<int64_t>(run->labels.counts.size());
   const int64_t most =
       kMaxLabelCells / static_cast<int64_t>(run->labels.labels.size());
@@ -58,7 +62,8 @@ void CountLabelsInto(const v1::RunConfig& config, ReportRun* run) {
 std::vector<std::string> ClassTitles(const v1::Model& model) {
   std::vector<std::string> titles = ClassNamesOf(model);
   if (!titles.empty()) return titles;
-  if (TargetKindOf(model) == TargetKind::kSign) return {"−1", "+1"};
+  // As in `parley predict`, unless the data or the provenance says more.
+  if (TargetKindOf(model) == TargetKind::kSign) return {"0", "1"};
   for (int64_t c = 0;
        c < std::min(model.classes(), ClassMeasures::kMatrixClasses); ++c) {
     titles.push_back(absl::StrCat(c));
@@ -67,8 +72,10 @@ std::vector<std::string> ClassTitles(const v1::Model& model) {
 }
 
 // Reads the provenance and any fit of a run whose rounds used `sites`.
-absl::Status ReadResult(const std::string& folder, const v1::RunConfig& config,
-                        const std::set<std::string>& sites, ReportRun* run) {
+absl::Status ReadFitAndProvenance(const std::string& folder,
+                                  const v1::RunConfig& config,
+                                  const std::set<std::string>& sites,
+                                  ReportRun* run) {
   const auto fit = ReadFitFile(absl::StrCat(folder, "/", kFitFile));
   if (fit.ok()) {
     run->fit = SummarizeFit(*fit, kUsualLevel).json;
@@ -110,6 +117,17 @@ ReportRun DescribeRun(const v1::RunConfig& config) {
   return run;
 }
 
+absl::Status ReadResults(const std::string& folder, const v1::RunConfig& config,
+                         const std::set<std::string>& sites, ReportRun* run) {
+  if (config.has_describe()) {
+    absl::StatusOr<Json> found = ReadDescription(folder);
+    if (!found.ok() && !absl::IsNotFound(found.status())) return found.status();
+    if (found.ok()) run->description = *std::move(found);
+  }
+  if (DescribesOnly(config)) return absl::OkStatus();
+  return ReadFitAndProvenance(folder, config, sites, run);
+}
+
 absl::StatusOr<ReportRun> ReadReportRun(const std::string& folder,
                                         const v1::RunConfig& config) {
   ReportRun run = DescribeRun(config);
@@ -123,14 +141,7 @@ absl::StatusOr<ReportRun> ReadReportRun(const std::string& folder,
       });
   if (!read.ok() && !absl::IsNotFound(read)) return read;
   run.warnings = warnings.Get();
-  if (config.has_describe()) {
-    absl::StatusOr<Json> found = ReadDescription(folder);
-    if (!found.ok() && !absl::IsNotFound(found.status())) return found.status();
-    if (found.ok()) run.description = *std::move(found);
-  }
-  if (!DescribesOnly(config)) {
-    PARLEY_RETURN_IF_ERROR(ReadResult(folder, config, counted, &run));
-  }
+  PARLEY_RETURN_IF_ERROR(ReadResults(folder, config, counted, &run));
   if (!config.diagnostics().has_direction_gap()) return run;
   PARLEY_ASSIGN_OR_RETURN(run.direction, ReadDirectionWords(folder));
   return run;

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -38,8 +39,10 @@ struct ReportRun {
   std::vector<std::string> classes;
   // Rows by part and label: at most kMaxLabelCells counts, of the first parts.
   LabelHistogram labels;
+  // The class of each of labels.labels, as an index of `classes`.
+  std::vector<size_t> label_classes;
   int64_t parts = 0;       // of which labels.counts shows the first
-  std::string labels_why;  // why there are none
+  std::string labels_why;  // Why the labels of data.train are not counted.
 };
 
 inline constexpr int64_t kMaxLabelCells = 50'000;
@@ -48,8 +51,13 @@ inline constexpr int64_t kMaxLabelCells = 50'000;
 // read for the labels; if it cannot be, labels_why says so.
 ReportRun DescribeRun(const v1::RunConfig& config);
 
-// The same with the history from `folder`/metrics.jsonl, which may be missing.
-// Errors as ForEachRound.
+// Reads the description, fit and provenance that `folder` has so far, for a run
+// whose rounds used `sites`. Adds their warnings to those of `run`.
+absl::Status ReadResults(const std::string& folder, const v1::RunConfig& config,
+                         const std::set<std::string>& sites, ReportRun* run);
+
+// DescribeRun with the results, and the history from `folder`/metrics.jsonl,
+// which may be missing. Errors as ForEachRound.
 absl::StatusOr<ReportRun> ReadReportRun(const std::string& folder,
                                         const v1::RunConfig& config);
 

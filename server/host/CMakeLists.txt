@@ -15,6 +15,7 @@ add_library(parley_server_host STATIC
   site_notices.cc
   run_names.cc
   run_removal.cc
+  run_times.cc
 )
 target_link_libraries(parley_server_host PUBLIC
   absl::any_invocable absl::status absl::statusor absl::strings absl::time

@@ -11,6 +11,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
+#include "absl/time/clock.h"
 #include "common/base/log.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
@@ -21,6 +22,7 @@
 #include "common/setup/load.h"
 #include "server/host/run_names.h"
 #include "server/host/run_removal.h"
+#include "server/host/run_times.h"
 #include "server/run/run_files.h"
 #include "server/store/recorded_run.h"
 #include "server/store/run_store.h"
@@ -39,16 +41,6 @@ bool SaysOver(const std::string& folder) {
   if (HasStatus(folder)) return true;
   const auto run = ReadRunOutline(folder);
   return run.ok() && run->ended.has_value();
-}
-
-// Empty where there is no such file, as of a run that 0.1 has queued.
-std::string ReadSubmitter(const std::string& folder) {
-  const auto text = ReadWhole(absl::StrCat(folder, "/", kSubmitterFile));
-  if (text.ok()) return std::string(absl::StripSuffix(*text, "\n"));
-  if (!absl::IsNotFound(text.status())) {
-    LogWarning("cannot read who submitted a run: ", text.status().message());
-  }
-  return "";
 }
 
 // Writes what the coordinator of a run that is over had left to write when it
@@ -77,6 +69,15 @@ absl::Status RememberExistingRuns(const std::string& path) {
 }
 
 }  // namespace
+
+std::string ReadSubmitter(const std::string& folder) {
+  const auto text = ReadWhole(absl::StrCat(folder, "/", kSubmitterFile));
+  if (text.ok()) return std::string(absl::StripSuffix(*text, "\n"));
+  if (!absl::IsNotFound(text.status())) {
+    LogWarning("cannot read who submitted a run: ", text.status().message());
+  }
+  return "";
+}
 
 absl::StatusOr<std::unique_ptr<QueueFolder>> QueueFolder::Open(
     const std::string& path) {
@@ -173,8 +174,9 @@ absl::Status QueueFolder::Add(WrittenRun* run,
   }
   run->written.set_name(name);
   run->config.set_name(name);
-  absl::Status status;
-  if (!submitted_by.empty()) {
+  absl::Status status =
+      WriteSubmitTime(folder, absl::ToUnixSeconds(absl::Now()));
+  if (status.ok() && !submitted_by.empty()) {
     status = ReplaceFile(absl::StrCat(folder, "/", kSubmitterFile),
                          absl::StrCat(submitted_by, "\n"));
   }
@@ -197,7 +199,8 @@ std::string QueueFolder::SubmitterOf(const std::string& run) const {
 
 void QueueFolder::Drop(const std::string& run) const {
   const std::string folder = FolderOf(run);
-  for (const char* file : {kRunFile, kWrittenFile, kSubmitterFile}) {
+  for (const char* file :
+       {kRunFile, kWrittenFile, kSubmitterFile, kSubmitTimeFile}) {
     unlink(absl::StrCat(folder, "/", file).c_str());
   }
   rmdir(folder.c_str());

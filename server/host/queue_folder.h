@@ -21,6 +21,9 @@ inline constexpr char kQueueFile[] = "queue";
 // In a run's folder: who submitted it. Not there where nobody knows.
 inline constexpr char kSubmitterFile[] = "submitted_by";
 
+// Returns that file's name, or an empty string if the run's folder has none.
+std::string ReadSubmitter(const std::string& folder);
+
 // Locks the folder while it lives. Blocks on the disk; one call at a time.
 class QueueFolder {
  public:
@@ -47,8 +50,8 @@ class QueueFolder {
 
   // Makes a folder NAME-N for the run, with a name that the queue has never
   // given out, names the run so, and writes its written.textproto and
-  // run.textproto, and who submitted it. InvalidArgument: a name that is too
-  // long for that. Where they cannot be written no folder is left.
+  // run.textproto, and who submitted it when. InvalidArgument: a name that is
+  // too long for that. Where they cannot be written no folder is left.
   absl::Status Add(WrittenRun* run, const std::string& submitted_by = "") const;
 
   // As it was given to Add.

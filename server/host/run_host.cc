@@ -16,6 +16,7 @@
 #include "common/survey/survey.h"
 #include "server/assembly/federated_run.h"
 #include "server/assembly/survey_run.h"
+#include "server/host/run_times.h"
 #include "server/registry/registry.h"
 #include "server/rendezvous/rendezvous_driver.h"
 #include "server/round/run_model.h"
@@ -69,6 +70,9 @@ absl::StatusOr<std::unique_ptr<RunHost>> RunHost::Create(
       run->folder = status.folder();
       run->stage = Stage::kOver;
       run->status = std::move(status);
+      run->status.set_submit_time(ReadSubmitTime(run->folder));
+      run->status.set_end_time(ReadEndTime(run->folder));
+      run->status.clear_eta_seconds();
       host->runs_.push_back(run);
     }
     for (v1::RunConfig& config : unfinished) {

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/features/rules/fault_rules.h"
@@ -16,8 +17,10 @@
 #include "server/aggregators/script_functions.h"
 #include "server/host/run_host.h"
 #include "server/host/run_removal.h"
+#include "server/host/run_times.h"
 #include "server/round/run_model.h"
 #include "server/run/dismissal.h"
+#include "server/store/resumed_run.h"
 #include "server/store/run_store.h"
 
 namespace parley {
@@ -76,6 +79,7 @@ RunHost::RunPtr RunHost::MakeRun(v1::RunConfig config, std::string folder,
   run->status.set_folder(run->folder);
   *run->status.mutable_tags() = config.tags();
   run->status.set_submitted_by(submitted_by);
+  run->status.set_submit_time(ReadSubmitTime(run->folder));
   run->cohort = config.cohort();
   run->dataset = config.data().dataset();
   run->config = std::move(config);
@@ -85,6 +89,9 @@ RunHost::RunPtr RunHost::MakeRun(v1::RunConfig config, std::string folder,
 absl::Status RunHost::Host(v1::RunConfig config, const std::string& folder,
                            bool resume) {
   const RunPtr run = MakeRun(std::move(config), folder, resume);
+  if (run->status.submit_time() == 0 && !HasBegun(folder)) {
+    run->status.set_submit_time(absl::ToUnixSeconds(absl::Now()));
+  }
   PARLEY_RETURN_IF_ERROR(MakeDriver(run));
   MutexLock lock(mu_);
   runs_.push_back(run);
@@ -93,10 +100,15 @@ absl::Status RunHost::Host(v1::RunConfig config, const std::string& folder,
 
 absl::Status RunHost::Start(const std::string& address) {
   RunPtr only;
+  int64_t submit_time = 0;
   {
     MutexLock lock(mu_);
     address_ = address;
     if (!has_queue()) only = runs_.front();
+    if (only != nullptr) submit_time = only->status.submit_time();
+  }
+  if (submit_time > 0 && ReadSubmitTime(only->folder) == 0) {
+    PARLEY_RETURN_IF_ERROR(WriteSubmitTime(only->folder, submit_time));
   }
   if (only != nullptr) return Launch(only);
   OnSetup([this] {
@@ -362,10 +374,15 @@ void RunHost::End(const RunPtr& run, v1::RunStatus status) {
   LogInfo("run ", run->name, " has ended: ", v1::RunState_Name(status.state()),
           ", ", status.detail(), "; ", status.round(), " rounds in ",
           status.seconds(), " s");
+  // A restarted coordinator reports the time in the folder too.
+  const int64_t written = ReadEndTime(run->folder);
+  status.set_end_time(written > 0 ? written : absl::ToUnixSeconds(absl::Now()));
+  status.clear_eta_seconds();
   Answers out;
   DriverRef ref;
   {
     MutexLock lock(mu_);
+    status.set_submit_time(run->status.submit_time());
     run->stage = Stage::kOver;
     run->status = status;
     sequence_->Post([run, status] { run->board.TellAll(status); });

@@ -74,7 +74,9 @@ void RunHost::OnStatus(HostedRun* run, const v1::RunStatus& status) {
   }
   const bool deserted = run->status.clients() > 0 && status.clients() == 0;
   const bool joined = run->status.clients() == 0 && status.clients() > 0;
+  const int64_t submit_time = run->status.submit_time();
   run->status = status;
+  run->status.set_submit_time(submit_time);
   run->told_at = options_.clock->Now();
   if (status.clients() > 0) run->misfits.clear();
   if (joined) NoteOffers(*run);

@@ -148,6 +148,11 @@ void SiteDirectory::OnSent(Id id, const v1::ServerMessage& message) {
   }
   if (session.site.empty()) return;
   Site& site = SiteNamed(session.site);
+  session.joined = session.joined || joins;
+  if (message.goodbye().run_over() && session.joined &&
+      !site.runs_at_error.contains(session.run)) {
+    ClearError(site);
+  }
   if (rejects) {
     SetError(site, session.run,
              absl::StrCat("update refused: ", message.verdict().reason()));
@@ -220,6 +225,17 @@ void SiteDirectory::SetError(Site& site, absl::string_view run,
   site.status.set_last_error(
       run.empty() ? error : absl::StrCat("run ", run, ": ", error));
   site.status.set_last_error_time(absl::ToUnixSeconds(options_.now()));
+  site.runs_at_error = {std::string(run)};
+  for (const Id id : site.sessions) {
+    site.runs_at_error.insert(sessions_[id].run);
+  }
+  ++version_;
+}
+
+void SiteDirectory::ClearError(Site& site) {
+  if (site.status.last_error().empty()) return;
+  site.status.clear_last_error();
+  site.status.clear_last_error_time();
   ++version_;
 }
 
@@ -373,6 +389,10 @@ void SiteDirectory::Tick() {
   for (auto& [name, site] : sites_) {
     site.notices.KeepRuns(active);
     LogNotice(site, now);
+    if (now - absl::FromUnixSeconds(site.status.last_error_time()) >=
+        kErrorLasts) {
+      ClearError(site);
+    }
     if ((site.sessions.empty() && site.status.state() == kSiteRefused) ||
         !CertificateExpiresSoon(site.status, now) ||
         now - site.warned_at < absl::Hours(24) ||

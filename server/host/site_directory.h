@@ -34,6 +34,9 @@ class SiteDirectory {
 
   // A site that is disconnected for this long counts as lost.
   static constexpr absl::Duration kLostAfter = absl::Seconds(15);
+  // A site's last error is dropped after this time, or once the site has
+  // finished a later run without an error.
+  static constexpr absl::Duration kErrorLasts = absl::Hours(24);
   // Limits of the log lines in a minute, for one site and for all.
   static constexpr int kSiteLines = 10;
   static constexpr int kTotalLines = 200;
@@ -73,8 +76,8 @@ class SiteDirectory {
   // back. Returns NotFound, or FailedPrecondition if it is connected.
   absl::Status Forget(const std::string& name);
 
-  // Ends the notices of runs that are over, and logs the certificates that
-  // expire soon. Call it about once a second.
+  // Ends the notices of runs that are over, drops old errors, and logs the
+  // certificates that expire soon. Call it about once a second.
   void Tick();
 
   // Returns what a restarted coordinator needs, for Restore.
@@ -102,6 +105,8 @@ class SiteDirectory {
     absl::Time warned_at = absl::InfinitePast();  // Of its certificate.
     std::string logged, unlogged;                 // Lines about notices.
     LineCount lines;
+    // The runs that it was in at its last error.
+    std::set<std::string> runs_at_error;
   };
   struct Session {
     Certificate certificate;
@@ -112,8 +117,9 @@ class SiteDirectory {
     bool left = false;          // It sent a final Leave.
     bool unfit = false;         // That Leave only refused the run.
     bool more_runs = false;     // It was told that further runs may follow.
-    bool holds = false;  // It sent Leave.temporary, and no Register since.
-    bool retry = false;  // It is expected to reconnect.
+    bool holds = false;   // It sent Leave.temporary, and no Register since.
+    bool retry = false;   // It is expected to reconnect.
+    bool joined = false;  // The run has admitted it.
   };
 
   // Returns the site, which is added if it is new.
@@ -123,6 +129,7 @@ class SiteDirectory {
   void OnNotice(Id id, Site& site, const v1::SiteNotice& notice) REQUIRES(mu_);
   void SetError(Site& site, absl::string_view run, absl::string_view text)
       REQUIRES(mu_);
+  void ClearError(Site& site) REQUIRES(mu_);
   void LogNotice(Site& site, absl::Time now) REQUIRES(mu_);
   void DropExcess() REQUIRES(mu_);
   v1::SiteStatus Describe(const Site& site, absl::Time now) REQUIRES(mu_);

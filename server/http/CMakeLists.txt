@@ -3,6 +3,7 @@ find_package(OpenSSL REQUIRED)
 add_library(parley_server_http STATIC
   bounded_server.cc
   connection.cc
+  downloads.cc
   guess_limit.cc
   host_names.cc
   http_server.cc
@@ -14,6 +15,6 @@ add_library(parley_server_http STATIC
 )
 target_link_libraries(parley_server_http
   PUBLIC parley_proto parley_base parley_rpc absl::statusor
-  PRIVATE parley_report parley_setup parley_files absl::strings OpenSSL::SSL
+  PRIVATE parley_server_host parley_report parley_setup parley_files absl::strings OpenSSL::SSL
           PkgConfig::HTTPLIB PkgConfig::PROMETHEUS)
 target_precompile_headers(parley_server_http REUSE_FROM parley_precompiled_messages)

@@ -23,6 +23,7 @@
 #include "common/rpc/address.h"
 #include "common/rpc/key_material.h"
 #include "server/http/bounded_server.h"
+#include "server/http/downloads.h"
 #include "server/http/host_names.h"
 #include "server/http/login.h"
 #include "server/http/prometheus_text.h"
@@ -99,6 +100,18 @@ std::string Event(absl::string_view name, absl::string_view json) {
   return absl::StrCat("event: ", name, "\ndata: ", json, "\n\n");
 }
 
+// A run's final status still says what was happening at its last moment.
+void ClearActivity(v1::RunStatus& run) {
+  run.clear_phase();
+  run.clear_asked();
+  run.clear_done();
+  run.clear_awaited();
+  run.clear_blocked();
+  run.clear_clients();
+  run.clear_lost();
+  run.clear_client();
+}
+
 std::string StatusList(const std::vector<v1::RunStatus>& runs) {
   std::string list = "[";
   for (const v1::RunStatus& run : runs) {
@@ -116,6 +129,8 @@ class HttpServer::Impl {
        std::unique_ptr<Login> login, LiveSource* source)
       : max_viewers_(options.max_viewers),
         on_refusal_(options.on_refusal),
+        anyone_may_read_models_(options.anyone_may_read_models),
+        on_model_read_(options.on_model_read),
         tls_(std::move(tls)),
         login_(std::move(login)),
         source_(*source),
@@ -206,11 +221,15 @@ class HttpServer::Impl {
   // see.
   std::vector<v1::RunStatus> Runs() {
     std::vector<v1::RunStatus> runs = source_.Runs();
+    for (v1::RunStatus& run : runs) {
+      if (HasEnded(run.state())) ClearActivity(run);
+    }
     const auto keys = files_.empty()
                           ? absl::StatusOr<std::shared_ptr<const KeyMaterial>>()
                           : LatestKeys(files_);
     if (!keys.ok()) return runs;
     for (v1::RunStatus& run : runs) {
+      if (HasEnded(run.state())) continue;
       run.set_certificate_end(absl::ToUnixSeconds((*keys)->end));
     }
     return runs;
@@ -218,6 +237,11 @@ class HttpServer::Impl {
 
   v1::ListSitesReply Sites() const {
     return sites_ ? sites_() : v1::ListSitesReply();
+  }
+
+  bool MayReadModels() const {
+    return login_ != nullptr || !anyone_may_read_models_ ||
+           anyone_may_read_models_();
   }
 
   void ReportRefusal(const std::string& name, const std::string& host,
@@ -266,11 +290,18 @@ class HttpServer::Impl {
                       absl::string_view what, Response& response);
   void SendRounds(const Request& request, const v1::RunStatus& run,
                   Response& response);
+  // Returns one of the `max_viewers_` places, which is free again when the last
+  // copy is gone. If there is none, answers the request and returns null.
+  std::shared_ptr<void> TakePlace(Response& response);
   void SendEvents(std::string run, Gate gate, Response& response);
+  void SendFile(const Request& request, const v1::RunStatus& run,
+                v1::RunFile file, Response& response);
   void SendMetrics(Response& response);
 
   const int max_viewers_;
   const decltype(Options::on_refusal) on_refusal_;
+  const decltype(Options::anyone_may_read_models) anyone_may_read_models_;
+  const decltype(Options::on_model_read) on_model_read_;
   const std::unique_ptr<ServerTls> tls_;
   const std::unique_ptr<Login> login_;
   LiveSource& source_;
@@ -346,25 +377,27 @@ class HttpServer::Impl::Viewer {
       events = RoundEvents(*run);
       if (!events.empty()) rounds_told_ = SteadyClock::now();
     }
-    if (std::exchange(told_version_, version_) != version_) {
-      events += Event("status", StatusLine(*run));
+    if (std::exchange(told_version_, version_) == version_) return events;
+    if (HasEnded(run->state()) && server_.source_.has_queue()) {
+      events += Event("downloads",
+                      DownloadsJson(run->folder(), server_.MayReadModels()));
     }
-    return events;
+    return events + Event("status", StatusLine(*run));
   }
 
   std::string RoundEvents(const v1::RunStatus& run) {
-    const std::shared_ptr<RunFeed> feed = server_.FeedOf(run);
-    const absl::StatusOr<std::string> json =
-        described_ ? feed->Since(&seen_) : feed->Whole(&seen_);
-    if (!json.ok()) {
-      if (absl::IsNotFound(json.status())) return "";  // it has not begun
-      std::string trouble = Json(json.status().message()).ToString();
+    const absl::StatusOr<RunFeed::Update> update =
+        server_.FeedOf(run)->Since(&seen_, HasEnded(run.state()));
+    if (!update.ok()) {
+      if (absl::IsNotFound(update.status())) return "";  // it has not begun
+      std::string trouble = Json(update.status().message()).ToString();
       if (trouble == trouble_) return "";
       trouble_ = trouble;
       return Event("trouble", trouble);
     }
-    if (json->empty()) return "";
-    return Event(std::exchange(described_, true) ? "rounds" : "report", *json);
+    trouble_.clear();
+    if (update->json.empty()) return "";
+    return Event(update->whole ? "report" : "rounds", update->json);
   }
 
   Impl& server_;
@@ -372,8 +405,7 @@ class HttpServer::Impl::Viewer {
   const Gate gate_;
   uint64_t version_ = 0;
   uint64_t told_version_ = 0;
-  bool described_ = false;
-  RunHistory::Seen seen_;
+  RunFeed::Seen seen_;
   std::string trouble_;  // told last
   SteadyClock::time_point next_, told_, rounds_told_, next_sites_;
 };
@@ -470,6 +502,11 @@ void HttpServer::Impl::AnswerAboutRun(const Request& request,
   if (run == nullptr) {
     return Say(response, 404, "run not found; / lists this coordinator's runs");
   }
+  for (const RunDownload& download : kRunDownloads) {
+    if (what == absl::StrCat("/run//", download.name)) {
+      return SendFile(request, *run, download.file, response);
+    }
+  }
   if (what == "/run/") {
     response.set_content(page_, "text/html; charset=utf-8");
   } else if (what == "/run//events") {
@@ -480,8 +517,8 @@ void HttpServer::Impl::AnswerAboutRun(const Request& request,
     SendRounds(request, *run, response);
   } else {
     Say(response, 404,
-        "page not found; try /run/NAME, /api/runs/NAME or "
-        "/api/runs/NAME/rounds");
+        "page not found; try /run/NAME, /run/NAME/report.html, "
+        "/run/NAME/model.safetensors, /api/runs/NAME or /api/runs/NAME/rounds");
   }
 }
 
@@ -514,28 +551,53 @@ void HttpServer::Impl::SendRounds(const Request& request,
       });
 }
 
+std::shared_ptr<void> HttpServer::Impl::TakePlace(Response& response) {
+  MutexLock lock(mu_);
+  if (viewers_ >= max_viewers_) {
+    response.set_header("Retry-After", "5");
+    Say(response, 503,
+        absl::StrCat("too many live pages are open (maximum ", max_viewers_,
+                     "); close one and try again"));
+    return nullptr;
+  }
+  ++viewers_;
+  return {this, [this](void*) {
+            MutexLock leaving(mu_);
+            --viewers_;
+            changed_.SignalAll();
+          }};
+}
+
 void HttpServer::Impl::SendEvents(std::string run, Gate gate,
                                   Response& response) {
-  {
-    MutexLock lock(mu_);
-    if (viewers_ >= max_viewers_) {
-      response.set_header("Retry-After", "5");
-      return Say(response, 503,
-                 absl::StrCat("too many live pages are open (maximum ",
-                              max_viewers_, "); close one and try again"));
-    }
-    ++viewers_;
-  }
+  const std::shared_ptr<void> place = TakePlace(response);
+  if (place == nullptr) return;
   response.set_chunked_content_provider(
       "text/event-stream",
-      [viewer =
-           std::make_shared<Viewer>(this, std::move(run), std::move(gate))](
-          size_t, httplib::DataSink& sink) { return viewer->Tell(sink); },
-      [this](bool) {
-        MutexLock lock(mu_);
-        --viewers_;
-        changed_.SignalAll();
-      });
+      [place, viewer = std::make_shared<Viewer>(this, std::move(run),
+                                                std::move(gate))](
+          size_t, httplib::DataSink& sink) { return viewer->Tell(sink); });
+}
+
+void HttpServer::Impl::SendFile(const Request& request,
+                                const v1::RunStatus& run, v1::RunFile file,
+                                Response& response) {
+  const bool is_model = file == v1::RUN_FILE_MODEL;
+  if (is_model && !MayReadModels()) {
+    return Say(response, 403,
+               "downloading a model requires the role VIEWER, but this page "
+               "has no login; use `parley model export`, or start the "
+               "coordinator with --http-token");
+  }
+  const std::shared_ptr<void> place = TakePlace(response);
+  if (place == nullptr) return;
+  const absl::Status attached = AttachRunFile(
+      run.folder(), file,
+      [place, gate = ReportingGateFor(request)] { return gate(); }, response);
+  if (!attached.ok()) return SayWhy(response, attached);
+  if (is_model && on_model_read_ && request.method == "GET") {
+    on_model_read_(CertificateOf(request).name, request.remote_addr, run.run());
+  }
 }
 
 void HttpServer::Impl::SendMetrics(Response& response) {

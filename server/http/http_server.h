@@ -19,6 +19,7 @@ inline constexpr char kHttpAddressFile[] = "http-address";
 // Serves from Start until Shutdown or destruction, on threads of its own.
 //   /                       the sites and the runs, live
 //   /run/NAME               one run, live
+//   /run/NAME/report.html, /run/NAME/model.safetensors   downloads
 //   /api/sites              ListSitesReply (admin.proto)
 //   /api/runs               the runs' statuses: an array of RunStatus
 //   /api/runs/NAME          one of them
@@ -55,12 +56,19 @@ class HttpServer {
     std::function<void(const std::string& name, const std::string& host,
                        const std::string& reason)>
         on_refusal = nullptr;
+    // Whoever logs in may download models. If the page has no login, this says
+    // whether its visitors may. Thread-safe. If it is null, they may.
+    std::function<bool()> anyone_may_read_models = nullptr;
+    // Called for each download of a model. Thread-safe. May be null.
+    std::function<void(const std::string& name, const std::string& host,
+                       const std::string& run)>
+        on_model_read = nullptr;
     // Accepted in the Host header, besides those that host_names.h lists.
     std::vector<std::string> host_names = {};
     // Returns the known sites. Thread-safe. If it is null, none are shown.
     std::function<v1::ListSitesReply()> sites = nullptr;
-    int max_viewers =
-        16;  // of live pages; each takes a thread while it is open
+    // Limits the open pages and downloads together, as each takes a thread.
+    int max_viewers = 16;
   };
 
   // `source` must outlive the server. InvalidArgument: no HOST:PORT, or a file

@@ -23,6 +23,9 @@ class LiveSource {
   // deadline at the latest, with what to pass next time. 0: at once.
   virtual uint64_t AwaitChange(
       uint64_t seen, std::chrono::steady_clock::time_point deadline) = 0;
+
+  // Without a queue, the coordinator exits when its run has ended.
+  virtual bool has_queue() const { return true; }
 };
 
 }  // namespace parley

@@ -142,6 +142,16 @@ constexpr Number kNumbers[] = {
      MetricType::Gauge, Always<&v1::RunStatus::done>},
     {"parley_run_seconds", "Elapsed time of the run, in seconds.",
      MetricType::Gauge, Always<&v1::RunStatus::seconds>},
+    {"parley_run_submit_seconds", "Unix time at which the run was submitted.",
+     MetricType::Gauge,
+     [](const v1::RunStatus& s) {
+       return If(s.submit_time() > 0, static_cast<double>(s.submit_time()));
+     }},
+    {"parley_run_end_seconds", "Unix time at which the run ended.",
+     MetricType::Gauge,
+     [](const v1::RunStatus& s) {
+       return If(s.end_time() > 0, static_cast<double>(s.end_time()));
+     }},
     {"parley_eta_seconds", "Estimated remaining time of the run, in seconds.",
      MetricType::Gauge,
      [](const v1::RunStatus& s) {

@@ -1,12 +1,15 @@
 #include "server/http/run_feed.h"
 
 #include <algorithm>
+#include <system_error>
 
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/report/direction_facts.h"
 #include "common/report/html_report.h"
 #include "common/setup/load.h"
+#include "common/statistics/description_counts.h"
+#include "common/statistics/provenance.h"
 #include "server/store/run_store.h"
 
 namespace parley {
@@ -24,53 +27,79 @@ RunFeed::RunFeed(std::string folder) : folder_(std::move(folder)) {
   run_.history = RunHistory(kLimits);
 }
 
-absl::Status RunFeed::Refresh() {
+RunFeed::FileTime RunFeed::TimeOf(const char* file) const {
+  std::error_code missing;  // The time is then the earliest possible.
+  return std::filesystem::last_write_time(absl::StrCat(folder_, "/", file),
+                                          missing);
+}
+
+absl::Status RunFeed::RefreshConfig() {
+  const FileTime time = TimeOf(kRunFile);
+  if (time == config_time_) return absl::OkStatus();
+  PARLEY_ASSIGN_OR_RETURN(config_,
+                          LoadRunFile(absl::StrCat(folder_, "/", kRunFile)));
+  config_time_ = time;
+  run_ = DescribeRun(config_);
+  run_.history = RunHistory(kLimits);
+  warnings_.emplace(config_);
+  position_ = {};
+  lines_.clear();
+  result_times_.clear();
+  return absl::OkStatus();
+}
+
+absl::Status RunFeed::RefreshRounds() {
   const auto take = [this](RoundReport round, int64_t begin) REQUIRES(mu_) {
     run_.history.Add(round);
+    if (warnings_) warnings_->Add(round);
+    counted_.insert(round.counted.begin(), round.counted.end());
     lines_.emplace_back(round.round, begin);
     last_seconds_ = std::move(round.seconds);
   };
   const absl::Status read = ForEachNewRound(
       absl::StrCat(folder_, "/", kMetricsFile), &position_, take);
-  if (!read.ok() && !absl::IsNotFound(read)) return read;
+  return absl::IsNotFound(read) ? absl::OkStatus() : read;
+}
+
+absl::Status RunFeed::RefreshResults() {
   // Written before the first round, perhaps after the page was opened.
-  if (described_ && measures_ && run_.direction.empty()) {
+  if (config_.diagnostics().has_direction_gap() && run_.direction.empty()) {
     PARLEY_ASSIGN_OR_RETURN(run_.direction, ReadDirectionWords(folder_));
   }
+  std::vector times = {TimeOf(kDescriptionFile), TimeOf(kProvenanceFile)};
+  if (times == result_times_) return absl::OkStatus();
+  run_.warnings.clear();
+  if (ended_ && warnings_) run_.warnings = warnings_->Get();
+  PARLEY_RETURN_IF_ERROR(ReadResults(folder_, config_, counted_, &run_));
+  if (!ended_) {  // Which sites and rows count is not known yet.
+    run_.provenance.reset();
+    run_.fit = Json();
+  }
+  result_times_ = std::move(times);
+  ++edition_;
   return absl::OkStatus();
 }
 
-absl::StatusOr<std::string> RunFeed::Whole(RunHistory::Seen* seen) {
+absl::StatusOr<RunFeed::Update> RunFeed::Since(Seen* seen, bool ended) {
   MutexLock lock(mu_);
-  if (!described_) {
-    PARLEY_ASSIGN_OR_RETURN(const v1::RunConfig config,
-                            LoadRunFile(absl::StrCat(folder_, "/", kRunFile)));
-    RunHistory history = std::move(run_.history);
-    run_ = DescribeRun(config);
-    run_.history = std::move(history);
-    measures_ = config.diagnostics().has_direction_gap();
-    described_ = true;
+  if (ended && !std::exchange(ended_, true)) result_times_.clear();
+  PARLEY_RETURN_IF_ERROR(RefreshConfig());
+  PARLEY_RETURN_IF_ERROR(RefreshRounds());
+  PARLEY_RETURN_IF_ERROR(RefreshResults());
+  const Seen before = std::exchange(*seen, {edition_, run_.history.seen()});
+  if (before.edition != edition_) {
+    return Update{.whole = true, .json = ReportJson({&run_, 1})};
   }
-  PARLEY_RETURN_IF_ERROR(Refresh());
-  *seen = run_.history.seen();
-  return ReportJson({&run_, 1});
-}
-
-absl::StatusOr<std::string> RunFeed::Since(RunHistory::Seen* seen) {
-  MutexLock lock(mu_);
-  PARLEY_RETURN_IF_ERROR(Refresh());
-  const RunHistory::Seen now = run_.history.seen();
-  if (*seen == now) return "";
-  const std::string members = run_.history.ToJsonMembers(*seen);
-  *seen = now;
-  return absl::StrCat("{", members,
-                      ",\"direction\":", Json::Array(run_.direction).ToString(),
-                      "}");
+  if (before.rounds == seen->rounds) return Update();
+  return Update{.json = absl::StrCat(
+                    "{", run_.history.ToJsonMembers(before.rounds),
+                    ",\"direction\":", Json::Array(run_.direction).ToString(),
+                    "}")};
 }
 
 absl::StatusOr<RunFeed::Lines> RunFeed::LinesAfter(int64_t round) {
   MutexLock lock(mu_);
-  PARLEY_RETURN_IF_ERROR(Refresh());
+  PARLEY_RETURN_IF_ERROR(RefreshRounds());
   const auto first = std::upper_bound(
       lines_.begin(), lines_.end(), round,
       [](int64_t after, const auto& line) { return after < line.first; });
@@ -82,7 +111,7 @@ absl::StatusOr<RunFeed::Lines> RunFeed::LinesAfter(int64_t round) {
 absl::StatusOr<std::vector<std::pair<std::string, double>>>
 RunFeed::LastSeconds() {
   MutexLock lock(mu_);
-  PARLEY_RETURN_IF_ERROR(Refresh());
+  PARLEY_RETURN_IF_ERROR(RefreshRounds());
   return last_seconds_;
 }
 

@@ -1,8 +1,11 @@
-// The rounds of one run as they come, read from its folder.
+// The rounds and results of one run as they come, read from its folder.
 #ifndef PARLEY_SERVER_HTTP_RUN_FEED_H_
 #define PARLEY_SERVER_HTTP_RUN_FEED_H_
 
 #include <cstdint>
+#include <filesystem>
+#include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -12,6 +15,7 @@
 #include "common/base/mutex.h"
 #include "common/report/metrics_log.h"
 #include "common/report/report_run.h"
+#include "common/report/run_warnings.h"
 
 namespace parley {
 
@@ -21,12 +25,19 @@ class RunFeed {
  public:
   explicit RunFeed(std::string folder);
 
-  // All there is, as ReportJson, and how far that goes. NotFound: the run has
-  // not begun. Any code of the file system; InvalidArgument: a file of the
-  // folder is damaged.
-  absl::StatusOr<std::string> Whole(RunHistory::Seen* seen);
-  // What is new since, as an update of page/data.js; empty: nothing.
-  absl::StatusOr<std::string> Since(RunHistory::Seen* seen);
+  // What a page has been sent.
+  struct Seen {
+    int64_t edition = 0;
+    RunHistory::Seen rounds;
+  };
+  struct Update {
+    bool whole = false;  // It is ReportJson, not an update of page/data.js.
+    std::string json;    // Empty if nothing is new.
+  };
+  // Returns the whole run at first, whenever its results change and once it has
+  // `ended`, and otherwise the new rounds. NotFound: the run has not begun. Any
+  // code of the file system; InvalidArgument: a file of the folder is damaged.
+  absl::StatusOr<Update> Since(Seen* seen, bool ended);
 
   // Bytes [begin, end) of metrics.jsonl: the lines of the rounds after `round`.
   struct Lines {
@@ -40,13 +51,25 @@ class RunFeed {
   absl::StatusOr<std::vector<std::pair<std::string, double>>> LastSeconds();
 
  private:
-  absl::Status Refresh() REQUIRES(mu_);
+  using FileTime = std::filesystem::file_time_type;
+
+  FileTime TimeOf(const char* file) const;
+  // Starts again if the run file has changed, as it does after a survey.
+  absl::Status RefreshConfig() REQUIRES(mu_);
+  absl::Status RefreshRounds() REQUIRES(mu_);
+  absl::Status RefreshResults() REQUIRES(mu_);
 
   const std::string folder_;
   Mutex mu_;
   ReportRun run_ GUARDED_BY(mu_);
-  bool described_ GUARDED_BY(mu_) = false;  // all of run_ but its history
-  bool measures_ GUARDED_BY(mu_) = false;   // diagnostics.direction_gap
+  v1::RunConfig config_ GUARDED_BY(mu_);
+  std::optional<FileTime> config_time_ GUARDED_BY(mu_);
+  // Of the files of results as they were read; empty if they are to be read.
+  std::vector<FileTime> result_times_ GUARDED_BY(mu_);
+  int64_t edition_ GUARDED_BY(mu_) = 0;  // Counts the readings of results.
+  bool ended_ GUARDED_BY(mu_) = false;
+  std::optional<RunWarnings> warnings_ GUARDED_BY(mu_);
+  std::set<std::string> counted_ GUARDED_BY(mu_);  // The sites of all rounds.
   MetricsPosition position_ GUARDED_BY(mu_);
   std::vector<std::pair<int64_t, int64_t>> lines_
       GUARDED_BY(mu_);  // round, begin

@@ -150,6 +150,15 @@ absl::StatusOr<LiveView> StartLiveView(const ServerSettings& settings,
                                 const std::string& reason) {
     access->RecordRefusal({.name = name, .address = host}, "", reason);
   };
+  options.anyone_may_read_models = [access] {
+    return access->Decide({}, Action::kView).ok();
+  };
+  options.on_model_read = [access](const std::string& name,
+                                   const std::string& host,
+                                   const std::string& run) {
+    access->Record("read", {.name = name, .address = host}, run,
+                   "the run's model, on the live page");
+  };
   PARLEY_ASSIGN_OR_RETURN(view.server, HttpServer::Start(options, runs));
   const std::string address = AddressOf(settings.http, view.server->port());
   view.address_file =

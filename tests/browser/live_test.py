@@ -46,6 +46,7 @@ local { sgd { batch_size: 20 steps: 4000 } step_size { initial: 0.001 } }
 cohort { min: 4 quorum: 0.7 }
 stop { rounds: 1000000 }
 """
+FIRST_LOSS = "Loss on the first batch of local training, mean over the clients"
 PLACES = ("test set", "held-out rows")
 LINES = ["Loss", "Accuracy",
          *(f"{title}: {place}" for place in PLACES
@@ -53,7 +54,7 @@ LINES = ["Loss", "Accuracy",
                          "Calibration error and Brier score")),
          "Accuracy by client", "Time per round, by phase", "Total bytes transferred",
          "Number of clients",
-         "first_loss, mean over the clients"]
+         FIRST_LOSS]
 MATRICES = [*(f"Confusion matrix: {place}" for place in PLACES), "Rows by label and partition",
             "Client participation by round", "Accuracy of each client on its held-out rows"]
 LIVE = "JSON.parse(document.documentElement.dataset.live)"
@@ -146,7 +147,7 @@ class LiveTest(unittest.TestCase):
 
     def test_the_list_of_runs(self):
         page = self.open("/?check")
-        round_of = "Number(document.querySelectorAll('.runs td')[3].innerText.split(' / ')[0]" \
+        round_of = "Number(document.querySelectorAll('#summary td')[5].innerText.split(' / ')[0]" \
             ".replaceAll(',', ''))"
         page.wait_for(f"{round_of} >= 1")
         seen = page.evaluate(round_of)
@@ -154,7 +155,7 @@ class LiveTest(unittest.TestCase):
         self.assertEqual(page.errors, [])
         self.assertEqual(page.evaluate(CHECK)["errors"], [])
         self.picture(page, "list")
-        page.evaluate("document.querySelector('.runs a').click()")
+        page.evaluate("document.querySelector('#summary a').click()")
         page.wait_for("document.title === 'watched · Parley'")
 
     def test_a_thousand_sites_of_an_idle_queue(self):
@@ -168,7 +169,7 @@ class LiveTest(unittest.TestCase):
                 page = self.browser.open(f"{server.url}/?check", width=420)
                 page.wait_for(f"{NAMES}.length === 200")
                 self.assertEqual(page.evaluate(NAMES)[1:4], ["site-500", "site-0", "site-1"])
-                self.assertLess(*(page.evaluate(TOP % place) for place in ("clients", "summary")))
+                self.assertLess(*(page.evaluate(TOP % place) for place in ("summary", "clients")))
                 self.assertLessEqual(page.evaluate("document.documentElement.scrollWidth"), 420)
                 self.assertIn("998 left", page.evaluate("document.body.innerText"))
                 page.evaluate("const filter = document.querySelector('#clients input');"
@@ -207,7 +208,7 @@ class LiveTest(unittest.TestCase):
                 self.picture(page, "lost")
                 with changing(server.url, {'"submitted_by":""': '"submitted_by":"bob"'}) as url:
                     self.browser.open(f"{url}/run/watched").wait_for(
-                        "document.getElementById('reason').innerText.endsWith('submitted by bob')")
+                        "/^Submitted 2.* UTC by bob$/.test(document.getElementById('dates').innerText)")
 
     def test_what_a_hostile_client_says_stays_text(self):
         import client as conformance  # of the stubs made above

@@ -184,10 +184,11 @@ def measures(*places):
                           "Calibration error and Brier score")]
 
 
+FIRST_LOSS = "Loss on the first batch of local training, mean over the clients"
 PLACES = ("test set", "held-out rows")
 ALL_LINES = ["Loss", "Accuracy", *measures(*PLACES), "Accuracy by client",
              "Time per round, by phase", "Total bytes transferred", "Number of clients",
-             "first_loss, mean over the clients"]
+             FIRST_LOSS]
 DIRECTION_LINES = ["Distance between normalized weight vectors (direction gap)",
                    "Distance of the normalized weights from the centralized solution",
                    "Classification margin, as a fraction of the maximum margin",
@@ -274,8 +275,8 @@ class ReportTest(unittest.TestCase):
         told = self.browser.told(page, width=420)
         self.assertEqual([told[key] for key in ("charts", "errors", "blank", "wide")],
                          [["Kaplan-Meier survival by arm"], [], [], False])
-        self.assertRegex(self.browser.dom(page), r"(?s)>What is described<.*<h2>Table 1, by outcome.*>&lt;b&gt;x</td>"
-                         r".*<h2>Table 1, by site.*>median days<.*>Log-rank test")
+        self.assertRegex(self.browser.dom(page), r"(?s)<h2>Table 1, by outcome.*>&lt;b&gt;x</td>"
+                         r".*<h2>Table 1, by site.*>median days<.*>Log-rank test.*>What is described<")
 
     def test_a_gossip_run(self):
         with open(f"{self.cwd}/g.textproto", "w") as file:
@@ -296,7 +297,7 @@ class ReportTest(unittest.TestCase):
             "Relative error in the sum of all models, which averaging should preserve",
             "Sum of all peers' parameters, which averaging should preserve", "Accuracy by peer",
             "Time per round, by phase", "Total bytes transferred", "Number of clients",
-            "first_loss, mean over the clients", "Confusion matrix: test set",
+            FIRST_LOSS, "Confusion matrix: test set",
             "Bytes sent from peer to peer",
             "Rows by label and partition", "Client participation by round",
             "Accuracy of each peer's own model on the test set"], "gossip")
@@ -360,7 +361,8 @@ class ReportTest(unittest.TestCase):
                    "--set", f"seed={seed}", "--set", "stop.rounds=150", cwd=self.cwd)
         page = f"{self.cwd}/gap1/report.html"
         lines = [c for c in ALL_LINES if not any(b in c for b in BLIND)]
-        charts = lines[:1] + DIRECTION_LINES + lines[1:] + ["log_loss, mean over the clients"]
+        charts = lines[:1] + DIRECTION_LINES + lines[1:] + [
+            "Logarithm of the loss before local training, mean over the clients"]
         self.opens(page, charts + ALL_MATRICES[2:4], "direction")
         dom = self.browser.dom(page)
         self.assertIn("60 rows × 100 features, pooled from 5 clients, are separable with margin",

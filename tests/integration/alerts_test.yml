@@ -18,6 +18,7 @@ tests:
       - {series: 'parley_run_state{run="a", state="waiting"}', values: '1x120'}
       - {series: 'parley_awaited{run="b"}', values: '1x120'}
       - {series: 'parley_run_state{run="b", state="failed"}', values: '0x9 1x110'}
+      - {series: 'parley_run_end_seconds{run="b"}', values: '_x10 600x110'}
     promql_expr_test:
       - expr: count by (alertname, client, run) (ALERTS{alertstate="firing"})
         eval_time: 35m
@@ -42,3 +43,21 @@ tests:
         exp_alerts:
           - exp_labels: {client: north, state: waiting for approval, severity: info}
             exp_annotations: {summary: Site north has held a run for a day without approving it.}
+  # The coordinator restarts, and misses the scrape of minute 200.
+  - interval: 1m
+    input_series:
+      - {series: 'parley_run_state{run="old", state="failed"}', values: '0x9 1x189 stale 1x100'}
+      - {series: 'parley_run_end_seconds{run="old"}', values: '_x10 600x189 stale 600x100'}
+      - {series: 'parley_run_state{run="new", state="failed"}', values: '0x189 1x9 stale 1x100'}
+      - {series: 'parley_run_end_seconds{run="new"}', values: '_x190 11400x9 stale 11400x100'}
+      - {series: 'parley_site_up{client="gone"}', values: '0x199 stale 0x100'}
+      - {series: 'parley_awaited{run="a"}', values: '1x199 stale 1x100'}
+      - {series: 'parley_run_state{run="a", state="waiting"}', values: '1x199 stale 1x100'}
+    promql_expr_test:
+      - expr: &firing count by (alertname, client, run) (ALERTS{alertstate="firing"})
+        eval_time: 200m
+        exp_samples:
+          - &down {labels: '{alertname="ParleySiteDown", client="gone"}', value: 1}
+          - &waits {labels: '{alertname="ParleyRunWaitsForSites", run="a"}', value: 1}
+          - {labels: '{alertname="ParleyRunFailed", run="new"}', value: 1}
+      - {expr: *firing, eval_time: 260m, exp_samples: [*down, *waits]}

@@ -14,6 +14,7 @@
 #include "common/base/flags.h"
 #include "common/base/visible_text.h"
 #include "common/report/run_status.h"
+#include "server/host/queue_folder.h"
 #include "tools/cli/admin_target.h"
 #include "tools/cli/command.h"
 #include "tools/cli/progress.h"
@@ -28,15 +29,19 @@ std::string TextOf(std::optional<double> loss) {
   return loss.has_value() ? absl::StrFormat("%.4f", *loss) : "-";
 }
 
+std::string DateCell(absl::Time time) {
+  if (time <= absl::UnixEpoch()) return "-";
+  return absl::FormatTime("%Y-%m-%d %H:%M", time, absl::LocalTimeZone());
+}
+
 Row RowOf(const RunSummary& run) {
-  return {
-      run.folder,
-      run.state,
-      absl::StrCat(run.rounds, "/", run.planned),
-      run.loss ? FormatLoss(*run.loss, run.measures) : "-",
-      run.accuracy ? FormatAccuracy(*run.accuracy, run.measures) : "-",
-      absl::FormatTime("%Y-%m-%d %H:%M", run.started, absl::LocalTimeZone()),
-      FormatSize(run.size)};
+  return {run.folder,
+          run.state,
+          absl::StrCat(run.rounds, "/", run.planned),
+          run.loss ? FormatLoss(*run.loss, run.measures) : "-",
+          run.accuracy ? FormatAccuracy(*run.accuracy, run.measures) : "-",
+          DateCell(run.started),
+          FormatSize(run.size)};
 }
 
 // Inserts a column after ACCURACY if any run has privacy.dp. `epsilons` has one
@@ -79,7 +84,9 @@ Row RowOf(const v1::RunStatus& run, bool submitters) {
              run.has_accuracy()
                  ? FormatAccuracy(run.accuracy(), MeasuresOf(run))
                  : "-",
-             absl::StrJoin(run.tags(), ",")};
+             absl::StrJoin(run.tags(), ","),
+             DateCell(absl::FromUnixSeconds(run.submit_time())),
+             DateCell(absl::FromUnixSeconds(run.end_time()))};
   if (submitters) {
     row.push_back(run.submitted_by().empty() ? "-" : run.submitted_by());
   }
@@ -98,7 +105,8 @@ int ListCoordinator(const std::string& target, const Security& security,
   const bool submitters = std::any_of(
       runs->begin(), runs->end(),
       [](const v1::RunStatus& run) { return !run.submitted_by().empty(); });
-  Row head = {"RUN", "STATE", "ROUNDS", "LOSS", "ACCURACY", "TAGS"};
+  Row head = {"RUN",      "STATE", "ROUNDS",    "LOSS",
+              "ACCURACY", "TAGS",  "SUBMITTED", "ENDED"};
   if (submitters) head.push_back("BY");
   head.push_back("DETAIL");
   std::vector<Row> rows = {std::move(head)};
@@ -148,12 +156,24 @@ int ListFolder(const std::string& parent, bool given,
     details = QueueDetails(parent);
   }
   const bool has_details = !details.empty();
+  std::map<std::string, std::string> submitters;  // by folder
+  for (const RunSummary& run : *runs) {
+    std::string name = ReadSubmitter(run.folder);
+    if (!name.empty()) submitters[run.folder] = std::move(name);
+  }
+  if (!submitters.empty()) rows[0].push_back("BY");
   if (has_details) rows[0].push_back("DETAIL");
   std::vector<std::optional<double>> epsilons;
   for (const RunSummary& run : *runs) {
     if (!HasTags(run.tags, tags)) continue;
-    if (json) absl::PrintF("%s\n", ToJson(run).ToString());
+    const auto by = submitters.find(run.folder);
+    Json line = ToJson(run);
+    if (by != submitters.end()) line.Set("submitted_by", by->second);
+    if (json) absl::PrintF("%s\n", line.ToString());
     rows.push_back(RowOf(run));
+    if (!submitters.empty()) {
+      rows.back().push_back(by == submitters.end() ? "-" : by->second);
+    }
     if (has_details) rows.back().push_back(details[run.run]);
     epsilons.push_back(run.epsilon);
   }

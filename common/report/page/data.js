@@ -34,7 +34,7 @@
 //   gossip: null, or of a gossip run {graph (SVG, or empty), rho (or null)};
 //   traffic: [from, to, bytes] of what its peers (indices of clients) sent;
 //   labels: {names, counts: [part][label], parts (also those not in counts),
-//     why (there are none)}.
+//     why (those of data.train are not counted)}.
 
 // The data of a JSON text. Names and reasons are others': a mark in them that would
 // turn the text around it is seen as "\u202e". Backslashes come in pairs, which are

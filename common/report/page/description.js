@@ -113,15 +113,14 @@ function showDescription(description) {
   const box = byId("description");
   box.replaceChildren();
   if (!description) return [];
-  if (description.provenance) {
-    const question = box.appendChild(provenanceCard(description.provenance));
-    question.firstChild.textContent = "What is described";
-    question.append(...description.provenance.text.filter((line) => line.startsWith("Warning: "))
-        .map((textContent) => element("p", {}, element("strong", {textContent}))));
-  }
+  const {provenance} = description;
+  box.append(...(provenance?.text ?? []).filter((line) => line.startsWith("Warning: "))
+      .map((textContent) => element("p", {className: "warning", textContent})));
   const kinds = [...new Set(description.strata.slice(1).map((one) => one.kind))];
   if (kinds.length === 0) box.append(tableOneCard(description, "", "Table 1"));
   box.append(...kinds.map((kind) =>
       tableOneCard(description, kind, `Table 1, by ${kind === "group" ? description.by : kind}`)));
-  return description.survival ? [{chart: survivalChart(box, description.survival)}] : [];
+  const drawn = description.survival ? [{chart: survivalChart(box, description.survival)}] : [];
+  if (provenance) box.appendChild(provenanceCard(provenance)).firstChild.textContent = "What is described";
+  return drawn;
 }

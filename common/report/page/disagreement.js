@@ -2,9 +2,9 @@
 
 // Title, format, axes that are logarithmic, lines: [key, name of the number].
 const DISAGREEMENT_CHARTS = [
-  ["loss", "Loss on the data sample of diagnostics.average_direction", "number", "x", [
+  ["loss", "Loss on the diagnostics' sample of the data", "number", "x", [
     ["one model with averaged weights", "loss"], ["each peer's own model (mean loss)", "peers_loss"]]],
-  ["accuracy", "Accuracy on the data sample of diagnostics.average_direction", "percent", "x", [
+  ["accuracy", "Accuracy on the diagnostics' sample of the data", "percent", "x", [
     ["one model with averaged weights", "accuracy"],
     ["each peer's own model (mean accuracy)", "peers_accuracy"]]],
   ["gap", "Extra loss of the peers' own models over the averaged model", "number", "x", [

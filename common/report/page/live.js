@@ -2,7 +2,8 @@
 //
 // / lists the sites and the runs, /run/NAME shows one. The coordinator sends (server/http):
 //   runs: of all runs their RunStatus (admin.proto), to the list;
-//   report: what data.js tells of, then rounds: updates to it (append);
+//   report: what data.js tells of, again whenever the results change; rounds: updates to it (append);
+//   downloads: [{name, title, allowed}], the files of a queue's run that has ended;
 //   status: the run's RunStatus, whenever it changes;
 //   sites: ListSitesReply, to both pages, every second or less often.
 
@@ -16,7 +17,7 @@ function doing(status) {
   const parts = [];
   if (status.detail !== "") parts.push(status.detail);
   if (status.phase !== "" && !hasEnded(status)) {
-    parts.push(`round ${Number(status.round).toLocaleString("en")}: ${status.phase}` +
+    parts.push(`round ${Number(status.round).toLocaleString("en")}: ${phaseTitle(status.phase)}` +
                (status.phase === "aggregate" ? "" : ` ${status.done}/${status.asked}`));
   }
   if (status.eta_seconds !== undefined && !hasEnded(status)) {
@@ -53,32 +54,35 @@ function showCertificates(statuses) {
       .map((text) => element("p", {textContent: text})));
 }
 
+const runsTable = (section) => new SiteTable(section,
+    ["Run", "State", "Submitted", "By", "Ended", "Round", "Loss", "Accuracy", "Sites", "Time", "Detail"],
+    "No run has been submitted yet. Add one with parley submit or parley fit.", "Runs");
+
+const dateText = (time) => Number(time) > 0 ? utcText(time) : "";
+
+// The newest run comes first.
 function showRuns(statuses) {
-  const table = element("table"), head = table.insertRow();
-  for (const name of ["Run", "State", "", "Round", "Loss", "Accuracy", "Clients", "Uploaded", "Downloaded", "Time"]) {
-    const number = name !== "Run" && name !== "State" && name !== "";
-    head.append(element("th", {textContent: name, className: number ? "number" : ""}));
-  }
-  for (const status of statuses) {
-    const row = table.insertRow();
-    row.insertCell().append(element("a", {
-      textContent: status.run, href: `/run/${encodeURIComponent(status.run)}${location.search}`}));
-    row.insertCell().append(element("span", {textContent: stateName(status),
-                                             className: `state ${stateName(status)}`}));
-    Object.assign(row.insertCell(), {className: "wide", textContent: doing(status)});
-    const text = (value, format) => value === undefined ? "–" : format(Number(value));
-    for (const value of [
-      `${Number(status.round).toLocaleString("en")} / ${Number(status.rounds).toLocaleString("en")}`,
-      text(status.loss, FORMATS.number), text(status.accuracy, FORMATS.percent),
-      text(status.clients, FORMATS.count) + (status.lost > 0 ? ` (+${status.lost} lost)` : ""),
-      text(status.bytes_up, FORMATS.bytes),
-      text(status.bytes_down, FORMATS.bytes), text(status.seconds, span),
-    ]) Object.assign(row.insertCell(), {className: "number", textContent: value});
-  }
-  byId("summary").replaceChildren(element("article", {className: "card"},
-      element("h2", {textContent: "Runs"}),
-      statuses.length === 0 ? element("p", {className: "quiet", textContent: "No runs. Add one with parley submit."})
-                            : element("div", {className: "runs scroll"}, table)));
+  const number = (value, format) => ({text: value === undefined ? "" : format(Number(value)), className: "number"});
+  runTable.update([...statuses].reverse().map((status) => [
+    {...nameCell(status.run), href: `/run/${encodeURIComponent(status.run)}${location.search}`},
+    stateCell(stateName(status)), {text: dateText(status.submit_time)}, nameCell(status.submitted_by),
+    {text: dateText(status.end_time)},
+    {text: status.round > 0 ? `${FORMATS.count(status.round)} / ${FORMATS.count(status.rounds)}` : ""},
+    number(status.loss, FORMATS.number), number(status.accuracy, FORMATS.percent),
+    {text: (status.clients || "") + (status.lost > 0 ? ` (+${status.lost} lost)` : "")},
+    number(status.seconds || undefined, span), longCell(doing(status)),
+  ]), countStates(statuses.map(stateName)));
+}
+
+// `files` is null if the coordinator has no queue, and so exits when the run has ended.
+function showDownloads(status, files) {
+  const parts = !hasEnded(status) ? []
+      : files === null ? [`The run's files are in ${status.folder} on the coordinator's machine.`]
+      : files.map(({name, title, allowed}) => allowed
+          ? element("a", {href: `${location.pathname}/${name}`, download: `${status.run}-${name}`},
+                    `Download the ${title}`)
+          : element("span", {}, `Downloading the ${title} requires a login; use parley model export.`));
+  downloads.replaceChildren(...parts);
 }
 
 function showListTitle() {
@@ -88,7 +92,7 @@ function showListTitle() {
 }
 
 // What the page knows. What comes while nobody looks is shown once somebody does.
-const live = {data: null, status: null, runs: [], sites: null, drawn: false, stale: false, updates: 0};
+const live = {data: null, status: null, runs: [], sites: null, files: null, drawn: false, stale: false, updates: 0};
 
 function show() {
   if (document.hidden) {
@@ -107,6 +111,7 @@ function show() {
     if (live.drawn) refresh(live.data);
     else draw(live.data);
     live.drawn = true;
+    byId("details").hidden = byId("theme").hidden = false;
     view.redraw = () => {
       live.drawn = false;
       show();
@@ -114,7 +119,7 @@ function show() {
     showStatus();
   } else if (live.status !== null) {
     byId("title").textContent = live.status.run;
-    byId("reason").textContent = `${stateName(live.status)}  ·  ${doing(live.status)}`;
+    byId("reason").replaceChildren(stateOf({state: stateName(live.status)}), `  ·  ${doing(live.status)}`);
     showRunTable();
   }
   tell();
@@ -132,7 +137,13 @@ function showSiteList() {
 function showRunTable() {
   const {status} = live;
   showCertificates([status]);
-  if (status.submitted_by !== "") byId("reason").append(`  ·  submitted by ${shorten(status.submitted_by, 60)}`);
+  const submitted = [dateText(status.submit_time), status.submitted_by && `by ${shorten(status.submitted_by, 60)}`];
+  dates.textContent = [["Submitted", ...submitted], ["Ended", dateText(status.end_time)]]
+      .map((words) => words.filter(Boolean)).filter((words) => words.length > 1)
+      .map((words) => words.join(" ")).join("  ·  ");
+  showDownloads(status, live.files);
+  // While the run goes on, its sites matter more than its charts.
+  if (hasEnded(status)) byId("charts").after(siteSection);
   return showRunSites(siteTable, status, live.data?.runs[0] ?? null, hasEnded(status) ? null : live.sites);
 }
 
@@ -161,7 +172,7 @@ function tell() {
 function connect() {
   const source = new EventSource(ONE_RUN ? `${location.pathname}/events` : "/events");
   const on = (name, take) => source.addEventListener(name, (event) => {
-    if (name !== "status" && (name !== "sites" || !ONE_RUN)) byId("connection").textContent = "";
+    if (name === "report" || name === "rounds") byId("connection").textContent = "";
     take(parseData(event.data));
   });
   on("runs", (runs) => {
@@ -176,7 +187,11 @@ function connect() {
   });
   on("report", (data) => {
     live.data = data;
+    live.drawn = false;
     show();
+  });
+  on("downloads", (files) => {
+    live.files = files;
   });
   on("rounds", (update) => {
     append(live.data.runs[0], update);
@@ -192,6 +207,9 @@ function connect() {
     else if (!document.hidden) showStatus();
     if (hasEnded(status)) source.close();
   });
+  source.onopen = () => {
+    byId("connection").textContent = "";
+  };
   source.onerror = () => {
     byId("connection").textContent = "The coordinator is not responding, or has too many " +
         "viewers. This page may be out of date. Retrying …";
@@ -204,13 +222,14 @@ const notices = [element("p", {id: "connection"}), element("div", {id: "certific
 const siteSection = element("section", {id: "clients"});
 const siteTable = (ONE_RUN ? runSitesTable : allSitesTable)(siteSection);
 const datasetTable = ONE_RUN ? null : datasetsTable(siteSection);
+const runTable = ONE_RUN ? null : runsTable(byId("summary"));
+const dates = element("p", {id: "dates"}), downloads = element("p", {id: "downloads"});
+byId("warnings").before(...notices);
+byId("notes").after(siteSection);
+for (const id of ["against", "log-x", "theme", "details"]) byId(id).hidden = true;
 if (ONE_RUN) {
-  byId("notes").before(...notices);
-  byId("notes").after(siteSection);
   byId("title").before(element("a", {textContent: "‹ all sites and runs", href: `/${location.search}`}));
-} else {
-  byId("summary").before(...notices, siteSection);
-  for (const id of ["against", "log-x", "theme", "details"]) byId(id).hidden = true;
+  byId("reason").after(dates, downloads);
 }
 document.addEventListener("visibilitychange", () => {
   if (!document.hidden && live.stale) show();

@@ -12,7 +12,20 @@ const MEASURES = {
   mae: {title: "MAE", format: "number"},
   r2: {title: "R²", format: "number"},
   c_index: {title: "C-index", format: "number"},
+  rarest_class_share: {title: "share of the rarest class", format: "percent"},
+  event_share: {title: "share of rows with an event", format: "percent"},
 };
+// The titles of the metrics that Parley's own trainers report. Others keep the names that users gave them.
+const METRIC_TITLES = {
+  first_loss: "Loss on the first batch of local training",
+  start_loss: "Loss on the training rows before local training",
+  log_loss: "Logarithm of the loss before local training",
+  effective_steps: "Effective number of local steps",
+  accuracy: "Training accuracy",
+};
+const phaseTitle = (name) => name.replaceAll("_", " ");
+// Error bounds and noise levels accompany a measure, and are not measures themselves.
+const isCompanion = (name) => /^(auc|average_precision)_error$|_dp_noise$/.test(name);
 // With personal.ditto, the personal models' results on held-out rows, beside the shared model's.
 const PERSONAL = ["personal_loss", "personal_accuracy"];
 const personalColumn = (run, quality) => own(run.held_out_measures, `personal_${quality}`) ?? [];
@@ -46,10 +59,10 @@ function measureSpecs(lines, runs) {
     ["errors", "RMSE and MAE", ["rmse", "mae"]],
     ["r2", "R²", ["r2"]],
     ["c_index", "C-index", ["c_index"]],
+    ["shares", "Shares of the rows", ["rarest_class_share", "event_share"]],
     // What clients of a custom model tell; errors of bins are for people who read
     // the numbers.
-    ...[...known].filter((name) => !own(MEASURES, name) && !PERSONAL.includes(name) &&
-                                   !/^(auc|average_precision)_error$|_dp_noise$/.test(name))
+    ...[...known].filter((name) => !own(MEASURES, name) && !PERSONAL.includes(name) && !isCompanion(name))
         .map((name) => [`measure/${name}`, `${shorten(name, 40)} (custom measure)`, [name]]),
   ];
   // A chart for each place, or there would be too many lines.
@@ -75,7 +88,7 @@ function confusionMatrices(run) {
     return [{
       title: `Confusion matrix: ${place}`, merge: "mean",
       values: values.map((row, c) => row.map((count) => rows[c] === 0 ? null : count / rows[c])),
-      rowNames: all.map((c) => `true ${name(c)}`), columnNames: all.map(name),
+      rowNames: all.map((c) => `actual ${name(c)}`), columnNames: all.map(name),
       xTitle: `predicted class, round ${latest.round}`,
       color, write: (share, c, said) => String(values[c][said]),
       tell: (c, said) => `${values[c][said]} of ${rows[c]} rows of class ${name(c)} are predicted as ` +
@@ -141,7 +154,7 @@ function showSites(run) {
     ...measures.map((name, i) => ({title: measureTitle(name, [run]), name, at: i + 4,
                                    format: FORMATS[measureOf(name).format]}))
         .sort((a, b) => place(a.name) - place(b.name)),
-  ].filter(({at, name}) => !PERSONAL.includes(name) && rows.some((row) => row[at] !== null));
+  ].filter(({at, name}) => !PERSONAL.includes(name) && !isCompanion(name) && rows.some((row) => row[at] !== null));
   if (columns.length === 0) return;
   const table = element("table"), head = table.insertRow();
   const title = (text) => text[0].toUpperCase() + text.slice(1);

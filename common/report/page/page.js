@@ -58,10 +58,10 @@ function outcome(run, runs) {
 function showSummary(runs) {
   const summary = byId("summary");
   if (runs.length === 1) {
-    const tiles = Object.entries(outcome(runs[0], runs)).map(([name, value]) => element("div", {},
-        element("span", {textContent: name}), element("b", {textContent: value})));
+    const tiles = Object.entries(outcome(runs[0], runs)).filter(([, value]) => value !== "–")
+        .map(([name, value]) => element("div", {}, element("span", {textContent: name}), element("b", {textContent: value})));
     summary.replaceChildren(element("div", {className: "tiles"}, ...tiles));
-    summary.hidden = runs[0].planned === 0 && Boolean(runs[0].description);  // It only describes.
+    summary.hidden = runs[0].round.length === 0;
     byId("title").textContent = runs[0].name;
     byId("reason").replaceChildren(
         stateOf(runs[0]), runs[0].reason === "" ? "" : `  ·  ${runs[0].reason}`);
@@ -135,7 +135,7 @@ function lineSpecs(runs) {
            lines: lines([["all phases", totalSeconds]])}
         : {id: "seconds", title: "Time per round, by phase", format: "seconds", zero: true,
            stacked: true, always: true, lines: lines(names("seconds").map((name) =>
-               [name, (run) => own(run.seconds, name)?.map((value) => value ?? 0)]))},
+               [phaseTitle(name), (run) => own(run.seconds, name)?.map((value) => value ?? 0)]))},
     {id: "bytes", title: "Total bytes transferred", format: "bytes", zero: true, lines: lines([
       ["uploaded", (run) => run.bytes_up], ["downloaded", (run) => run.bytes_down]])},
     {id: "clients", title: "Number of clients", format: "count", zero: true, stepped: true, lines: lines([
@@ -143,8 +143,8 @@ function lineSpecs(runs) {
       ["update aggregated", (run) => run.counted]])},
     ...names("metrics").filter((name) =>
       !(GOSSIP_METRICS.includes(name) && shown.some(({run}) => isGossip(run)))).map((name) => (
-      {id: `metric/${name}`, title: `${shorten(name, 40)}, mean over the clients`, format: "number",
-       lines: lines([[name, (run) => own(run.metrics, name)]])})),
+      {id: `metric/${name}`, title: `${own(METRIC_TITLES, name) ?? shorten(name, 40)}, mean over the clients`,
+       format: "number", lines: lines([["mean", (run) => own(run.metrics, name)]])})),
   ];
   const filled = specs.filter((spec) => spec.lines.length > 0);
   for (const spec of filled) if (spec.stacked) spec.lines[0].first = true;
@@ -292,7 +292,8 @@ function notesOf(runs) {
   for (const run of runs) {
     const whose = runs.length > 1 ? `${run.name}: ` : "";
     if (run.round.length === 0 && run.planned > 0) {
-      notes.push(`${whose}No round was completed, so there are no curves.`);
+      notes.push(whose + (["queued", "waiting", "running"].includes(run.state)
+          ? "The results will appear after the first round." : "No round was completed, so there are no curves."));
     }
     if (run.stride > 1) {
       notes.push(`${whose}The charts show one round in every ${run.stride}, and the last of the ` +
@@ -336,12 +337,9 @@ function draw(data) {
   const run = runs[view.run];
   showTexts(data, run);
   charts = lineSpecs(runs).map((spec) => lineChart(byId("charts"), spec, view));
-  if (run.labels.why !== "") {
-    byId("run-charts").append(element("article", {className: "card"},
-        element("header", {}, element("h2", {textContent: "Rows by label and partition"})),
-        element("p", {className: "quiet", textContent: run.labels.why})));
-  }
+  byId("against").hidden = byId("log-x").hidden = charts.length === 0;
   charts.push(...matrixSpecs(run).map((spec) => matrixChart(byId("run-charts"), spec)));
+  if (run.labels.why !== "") byId("run-charts").append(...noteLines([run.labels.why]));
   charts.push(...showDescription(run.description));
   showFit(run);
 }
@@ -352,7 +350,8 @@ function refresh(data) {
   view.redraw = () => draw(data);
   const lines = lineSpecs(data.runs), matrices = matrixSpecs(data.runs[view.run]);
   const shapes = [...lines.map(lineShape), ...matrices.map((spec) => spec.title)];
-  if (shapes.join() !== charts.map((chart) => chart.shape).join()) return draw(data);
+  // Survival curves have no shape, as they do not change with the rounds.
+  if (shapes.join() !== charts.flatMap((chart) => chart.shape ?? []).join()) return draw(data);
   showTexts(data, data.runs[view.run]);
   [...lines, ...matrices].forEach((spec, i) => charts[i].take(spec));
 }

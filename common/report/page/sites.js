@@ -6,7 +6,8 @@ const MOST_ROWS = 200;      // are drawn until the reader asks for all
 const FILTER_FROM = 11;     // rows
 const STATE_TONES = {
   refused: "bad", lost: "bad", failed: "bad", disconnected: "warn", left: "warn",
-  "waiting for approval": "warn", "outside hours": "warn", active: "good"};
+  "waiting for approval": "warn", "outside hours": "warn", active: "good",
+  running: "good", finished: "good", stopped: "warn"};
 const toneOf = (state) => own(STATE_TONES, state) ?? "";
 
 // Rounds down to a whole unit, as `parley sites` does.
@@ -18,7 +19,7 @@ function roughly(seconds) {
 
 const utcText = (time) => `${new Date(time * 1000).toISOString().slice(0, 16).replace("T", " ")} UTC`;
 
-// A cell is {text, className, title}; only the text is required.
+// A cell is {text, className, title, href}; only the text is required.
 const nameCell = (name) => ({text: shorten(name, 128), title: name, className: "name"});
 const stateCell = (state) => ({text: state, className: `state ${toneOf(state)}`});
 const contactCell = (site, now) => site.connected ? {text: "now"}
@@ -42,7 +43,7 @@ function problemOf(site, now) {
 }
 
 // Fills `section` with a card that has counts, a filter and a scrolling table. Updates change cells
-// in place, so that the scroll position and selected text survive them.
+// in place, so that the scroll position and selected text survive them. Empty columns are hidden.
 class SiteTable {
   constructor(section, columns, empty, heading = "Sites") {
     Object.assign(this, {columns, noun: heading.toLowerCase(), rows: [], most: MOST_ROWS});
@@ -50,7 +51,8 @@ class SiteTable {
     this.filter = element("input", {type: "search", placeholder: "Filter", ariaLabel: `Filter the ${this.noun}`,
                                     oninput: () => this.draw()});
     const table = element("table");
-    table.createTHead().insertRow().append(...columns.map((name) => element("th", {textContent: name})));
+    this.heads = columns.map((name) => element("th", {textContent: name}));
+    table.createTHead().insertRow().append(...this.heads);
     this.body = table.createTBody();
     this.box = element("div", {className: "scroll"}, table);
     this.empty = element("p", {className: "quiet", textContent: empty});
@@ -80,15 +82,16 @@ class SiteTable {
         cells.some(({text, title = ""}) => `${text} ${title}`.toLowerCase().includes(wanted)));
     const drawn = found.slice(0, this.most);
     while (this.body.rows.length > drawn.length) this.body.deleteRow(-1);
+    this.heads.forEach((head, k) => { head.hidden = drawn.every((cells) => cells[k].text === ""); });
     drawn.forEach((cells, i) => {
       const row = this.body.rows[i] ?? this.body.insertRow();
-      cells.forEach(({text, className = "", title = ""}, k) => {
+      cells.forEach(({text, className = "", title = "", href}, k) => {
         const cell = row.cells[k] ?? row.insertCell();
-        if (cell.textContent !== text) cell.textContent = text;
-        Object.assign(cell, {className, title}).dataset.label = this.columns[k];
+        if (cell.textContent !== text) cell.replaceChildren(href ? element("a", {href}, text) : text);
+        Object.assign(cell, {className, title, hidden: this.heads[k].hidden}).dataset.label = this.columns[k];
       });
     });
-    this.card.hidden = false;
+    this.card.hidden = this.rows.length === 0 && this.empty.textContent === "";
     this.filter.hidden = this.rows.length < FILTER_FROM && wanted === "";
     this.box.hidden = drawn.length === 0;
     this.empty.hidden = this.rows.length > 0;
@@ -136,7 +139,6 @@ function showDatasets(table, {site: sites}) {
     {...longCell(names.join(", ")), className: "task"},
     {...longCell(columns), text: shorten(columns, 1000)},
   ]), new Map());
-  table.card.hidden = offers.size === 0;
 }
 
 // The last refusal of each client that has one, by name.
@@ -165,8 +167,7 @@ function stateInRun(status, row, site) {
 }
 
 const runSitesTable = (section) => new SiteTable(section,
-    ["Site", "State", "Last contact", "Selected", "Aggregated", "Last problem"],
-    "No site has joined this run yet.");
+    ["Site", "State", "Last contact", "Selected", "Aggregated", "Last problem"], "");
 
 // `run` (data.js) and `reply` may be null. Returns the number of lost sites.
 function showRunSites(table, status, run, reply) {
@@ -179,7 +180,7 @@ function showRunSites(table, status, run, reply) {
   const rank = ({state}) => ["warn", "bad"].indexOf(toneOf(state));
   const entries = [...names].map((name) => ({name, state: stateInRun(status, rows.get(name), sites.get(name))}))
       .sort((a, b) => rank(b) - rank(a) || order.compare(a.name, b.name));
-  const number = (count) => ({text: (count ?? 0).toLocaleString("en"), className: "number"});
+  const number = (count) => ({text: history.size === 0 ? "" : (count ?? 0).toLocaleString("en"), className: "number"});
   const counts = countStates(entries.filter(({state}) => state !== "")
       .map(({state}) => toneOf(state) === "" ? "connected" : state));
   table.update(entries.map(({name, state}) => {

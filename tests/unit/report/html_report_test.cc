@@ -128,7 +128,7 @@ TEST(ReportRunTest, SaysWhyThereAreNoLabels) {
   ASSERT_OK_AND_ASSIGN(
       ReportRun run,
       ReadReportRun("no such folder", Config("cohort { min: 1 }")));
-  EXPECT_THAT(run.labels_why, HasSubstr("use their own data"));
+  EXPECT_EQ(run.labels_why, "");  // The sites have the data.
   ASSERT_OK_AND_ASSIGN(
       run,
       ReadReportRun("no such folder", Config("data { train { libsvm { path: "
