@@ -317,6 +317,9 @@ class LiveTest(unittest.TestCase):
                 self.assertIn("seen enough", page.evaluate("document.body.innerText"))
                 self.assertEqual(page.evaluate(LIVE)["rounds"], len(server.rounds()))
                 self.assertEqual(page.evaluate("document.getElementById('connection').innerText"), "")
+                self.assertRegex(page.evaluate("document.querySelector('.heading').innerText"),
+                                 r"(?s)Submitted 2.*Ended 2.*files are in")
+                self.assertNotIn("connected", page.evaluate("document.getElementById('clients').innerText"))
             self.assertFalse(pathlib.Path(folder, "run/http-address").exists())
 
 

@@ -210,7 +210,8 @@ class SitesTest(unittest.TestCase):
         metrics = self.get("/metrics")
         self.promtool("check", "metrics", text=metrics)
         used = set(re.findall(r"parley_\w+", ALERTS.read_text()))
-        self.assertEqual(used - set(re.findall(r"^parley_\w+", metrics, re.M)), set())
+        self.assertEqual(used - set(re.findall(r"^parley_\w+", metrics, re.M)),
+                         {"parley_run_end_seconds"})  # The run has not ended.
 
     def test_host_names_of_the_live_page(self):
         self.parley("certs", "init")

@@ -125,6 +125,35 @@ TEST_F(SiteDirectoryTest, FollowsASiteThroughARun) {
   EXPECT_EQ(First().last_contact(), kStart + 1);
 }
 
+TEST_F(SiteDirectoryTest, ErrorEndsWithALaterRunOrAfterADay) {
+  const auto take_part = [this](const std::string& run, bool fails) {
+    const Id id = Register("north");
+    v1::ServerMessage sent;
+    sent.set_run(run);
+    sent.mutable_registered();
+    sites_.OnSent(id, sent);
+    v1::ClientMessage failed;
+    failed.mutable_task_failed()->set_reason("no memory");
+    if (fails) sites_.OnReceived(id, failed);
+    sent.mutable_goodbye()->set_run_over(true);
+    sites_.OnSent(id, sent);
+    sites_.Close(id, absl::OkStatus());
+  };
+  take_part("a", true);
+  EXPECT_THAT(First().last_error(), HasSubstr("no memory"));
+  take_part("b", false);
+  EXPECT_EQ(First().last_error(), "");
+  EXPECT_EQ(First().last_error_time(), 0);
+
+  take_part("c", true);
+  now_ += kDay - 1;
+  sites_.Tick();
+  EXPECT_THAT(First().last_error(), HasSubstr("run c"));
+  now_ += 1;
+  sites_.Tick();
+  EXPECT_EQ(First().last_error(), "");
+}
+
 TEST_F(SiteDirectoryTest, LeaveInOneSessionCountsForAll) {
   const Id lobby = Register("north");
   Leave(Register("north"), false);

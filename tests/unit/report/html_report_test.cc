@@ -1,5 +1,6 @@
 #include "common/report/html_report.h"
 
+#include <array>
 #include <fstream>
 #include <iterator>
 #include <regex>
@@ -13,6 +14,7 @@
 #include "common/report/page.h"
 #include "common/setup/load.h"
 #include "tests/support/status_matchers.h"
+#include "tests/unit/cli/temp_folder.h"
 
 namespace parley {
 namespace {
@@ -135,6 +137,32 @@ TEST(ReportRunTest, SaysWhyThereAreNoLabels) {
                                              "'/no/such/file' } } }")));
   EXPECT_THAT(run.labels_why, HasSubstr("/no/such/file"));
   EXPECT_TRUE(run.labels.counts.empty());
+}
+
+TEST(ReportRunTest, ClassesHaveTheUsersLabels) {
+  // The chart of rows lists the labels in the order of the data.
+  for (const auto& [rows, positive, classes, names] :
+       std::vector<std::array<std::string, 4>>{
+           {"1,0\n2,1\n", "", R"(["0","1"])", R"(["0","1"])"},
+           {"1,-1\n2,1\n", "", R"(["-1","1"])", R"(["-1","1"])"},
+           {"1,ill\n2,well\n", "class_names: ['well', 'ill']",
+            R"(["well","ill"])", R"(["ill","well"])"}}) {
+    const TempFolder folder;
+    ASSERT_OK_AND_ASSIGN(
+        const v1::RunConfig config,
+        LoadRunText(
+            absl::StrCat("model { logistic {} features: 1 ", positive,
+                         " } data { train { csv { target: 'y' path: '",
+                         folder.Write("a.csv", "x,y\n" + rows),
+                         "' } } partition { parts: 1 } } stop { rounds: 1 } "
+                         "local { gd {} step_size { initial: 1 } }"),
+            "small.textproto"));
+    ASSERT_OK_AND_ASSIGN(const Json json,
+                         Json::Parse(ReportJson({DescribeRun(config)})));
+    const Json& run = json.Find("runs")->items()[0];
+    EXPECT_EQ(run.Find("classes")->ToString(), classes);
+    EXPECT_EQ(run.Find("labels")->Find("names")->ToString(), names);
+  }
 }
 
 TEST(ReportRunTest, ManyPartsAreCutOff) {
