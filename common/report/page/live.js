@@ -108,10 +108,10 @@ function show() {
     const [run] = live.data.runs;
     run.state = stateName(live.status);
     run.reason = doing(live.status);
+    byId("details").hidden = byId("theme").hidden = false;
     if (live.drawn) refresh(live.data);
     else draw(live.data);
     live.drawn = true;
-    byId("details").hidden = byId("theme").hidden = false;
     view.redraw = () => {
       live.drawn = false;
       show();
