@@ -199,10 +199,9 @@ class ResultsTest(GuardTest):
             page = self.open(f"/run/{name}-1", LOGIN)
             page.wait_for(ENDED)
             self.assertRegex(page.evaluate("document.getElementById('dates').innerText"),
-                             r"^Submitted 2.* by ann.*Ended 2")
+                             r"^Submitted 2.* by ann\s+Ended 2")
             links = page.evaluate(LINKS)
-            if name != "gossip":
-                self.assertEqual(len(links), 2 if name in ("fit", "training") else 1, name)
+            self.assertEqual(len(links), 2 if name in ("fit", "training") else 1, name)
             for link in links:
                 stored = self.cwd / link.replace("/run/", "runs/")
                 self.assertEqual(self.get(link)[0], 401)
@@ -214,6 +213,7 @@ class ResultsTest(GuardTest):
             cards[name] = self.look_at(page, name)
         self.assertRegex(cards["fit"][0], "^Logistic regression")
         self.assertRegex("\n".join(cards["table"]), "(?s)^Table 1.*Kaplan-Meier")
+        self.assertEqual(cards["broken"], [])
         self.assertEqual(self.get("/run/table-1/model.safetensors", LOGIN)[0], 404)
 
     def check_roles(self):

@@ -72,11 +72,15 @@ function survivalChart(into, survival) {
   const {box, canvas, keys} = card(title);
   const {curves} = survival;
   const times = curves[0]?.steps.map((step) => step.time) ?? [];
+  const until = survival.until ?? times.at(-1);
   const colors = curves.map((_, i) => css(`--c${i % 8}`));
   const datasets = curves.flatMap(({group, steps, points = steps}, i) => {
     const color = colors[i], borderDash = i < 8 ? [] : [6, 4];
     keys.append(element("span", {}, dash(color, borderDash, 0), shorten(group, 40)));
-    const known = points.filter((point) => point.survival !== null);
+    const all = points.filter((point) => point.survival !== null);
+    // Chart.js fills a band wrongly if it runs off the axis.
+    const known = all.filter((point) => point.time <= until);
+    if (known.length < all.length) known.push({survival: 1, low: 1, high: 1, ...known.at(-1), time: until});
     const line = (name, more) => ({
       label: group, stepped: "before", pointRadius: 0, borderColor: color, borderWidth: 0,
       data: [{x: 0, y: 1}, ...known.map((point) => ({x: point.time, y: point[name]}))], ...more});
@@ -90,7 +94,6 @@ function survivalChart(into, survival) {
              element("details", {}, element("summary", {textContent: "All numbers"}), textTable(survival.table)));
   into.append(box);
   const x = scale({format: String, title: survival.time});
-  const until = survival.until ?? times.at(-1);
   // Only ticks with room for a number at risk are kept.
   const afterBuildTicks = (axis) => {
     const least = 48 * until / Math.max(axis.chart.width - 130, 48);

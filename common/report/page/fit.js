@@ -53,7 +53,9 @@ function fitTable(lines, estimates, ratios) {
   const addLine = (line, tag, marks) => {
     const [name, ...numbers] = line.map((textContent, column) =>
         element(tag, {textContent, className: column > 0 ? "number" : "wide"}));
-    if (line.length < lines[0].length) {
+    if (line.length === lines[0].length) {
+      numbers.forEach((cell, i) => { cell.dataset.label = lines[0][i + 1]; });
+    } else if (line.length < lines[0].length) {
       Object.assign(numbers.at(-1), {colSpan: lines[0].length - line.length + 1, className: "quiet"});
     }
     table.insertRow().append(
@@ -112,8 +114,10 @@ function provenanceCard(provenance) {
       }), fitTable(bySite, null, false))] : []);
 }
 
-function showFit({fit, provenance}) {
-  byId("provenance").replaceChildren(...provenance ? [provenanceCard(provenance)] : []);
+function showFit({fit, provenance, round}) {
+  const known = provenance && (round.length > 0 || provenance.flow);
+  byId("provenance").replaceChildren(...known ? [provenanceCard(provenance)] : []);
+  byId(fit ? "fit" : "charts").after(byId("provenance"));  // It follows the results.
   byId("fit").replaceChildren(
       ...fit ? [fitCard(fit), ...fit.sections.map((section) => sectionCard(fit, section))] : []);
 }

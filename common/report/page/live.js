@@ -138,12 +138,12 @@ function showRunTable() {
   const {status} = live;
   showCertificates([status]);
   const submitted = [dateText(status.submit_time), status.submitted_by && `by ${shorten(status.submitted_by, 60)}`];
-  dates.textContent = [["Submitted", ...submitted], ["Ended", dateText(status.end_time)]]
+  dates.replaceChildren(...[["Submitted", ...submitted], ["Ended", dateText(status.end_time)]]
       .map((words) => words.filter(Boolean)).filter((words) => words.length > 1)
-      .map((words) => words.join(" ")).join("  ·  ");
+      .map((words) => element("span", {}, words.join(" "))));
   showDownloads(status, live.files);
   // While the run goes on, its sites matter more than its charts.
-  if (hasEnded(status)) byId("charts").after(siteSection);
+  if (hasEnded(status)) byId("details").before(siteSection);
   return showRunSites(siteTable, status, live.data?.runs[0] ?? null, hasEnded(status) ? null : live.sites);
 }
 

@@ -355,10 +355,29 @@ TEST_F(HttpServerTest, PushesWhatIsNew) {
   EXPECT_EQ(update.Find("from")->AsInt64(), 1);
   EXPECT_EQ(*all.Next("runs").items()[0].Find("round")->AsString(), "3");
 
+  // The results come with the end.
   status_.set_state(v1::FINISHED);
+  folder_.Write("report.html", "<p>");
   Commit(3);
-  EXPECT_EQ(one.Next("rounds").Find("round")->ToString(), "[3]");
-  EXPECT_EQ(*one.Next("status").Find("state")->AsString(), "FINISHED");
+  EXPECT_EQ(
+      one.Next("report").Find("runs")->items()[0].Find("round")->ToString(),
+      "[1,2,3]");
+  EXPECT_EQ(one.Next("downloads").items().size(), 1);
+  const Json ended = one.Next("status");
+  EXPECT_EQ(*ended.Find("state")->AsString(), "FINISHED");
+  EXPECT_TRUE(ended.Find("client")->items().empty());
+}
+
+TEST_F(HttpServerTest, DownloadsAreWholeAndFollowNoLinks) {
+  EXPECT_EQ(Get("/run/mine/report.html").status, 404);
+  const std::string large(1'000'000, 'x');
+  folder_.Write("report.html", large);
+  const httplib::Response report = Get("/run/mine/report.html");
+  EXPECT_TRUE(report.body == large);
+  EXPECT_EQ(report.get_header_value("Content-Disposition"), "attachment");
+  std::filesystem::create_symlink(folder_.Path("report.html"),
+                                  folder_.Path("model.safetensors"));
+  EXPECT_EQ(Get("/run/mine/model.safetensors").status, 500);
 }
 
 TEST_F(HttpServerTest, ARunThatHasNotBegunHasAStatusOnly) {
