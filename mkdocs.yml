@@ -70,6 +70,7 @@ nav:
   - Operating:
       - queue.md
       - site-admin.md
+      - site-page.md
       - security.md
       - certificates.md
       - monitoring.md

@@ -1,5 +1,5 @@
 # One target a folder; each names what it stands on.
-foreach(folder sdk state tasks privacy stages session gossip rpc program)
+foreach(folder sdk state tasks privacy stages session gossip rpc page program)
   add_subdirectory(${folder})
 endforeach()
 

@@ -6,7 +6,7 @@ set(cold_libraries
   parley_proto_grpc parley_onnx_proto parley_certs parley_report
   parley_config parley_features parley_setup parley_survey parley_costs
   parley_server_access parley_server_host parley_server_http parley_server_program
-  parley_client_program parley_cli_run parley_cli
+  parley_client_page parley_client_program parley_cli_run parley_cli
   parley_study parley_study_compare parley_study_cross_site parley_study_decentralization)
 if(PARLEY_SANITIZE)  # These builds set one level for everything.
   return()

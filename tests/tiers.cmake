@@ -27,6 +27,7 @@ set(PARLEY_QUICK_TESTS
   "certificates: integration.certs.test_a_sites_key_never_leaves_it"
   "roles and the audit log: integration.access.test_roles_revocations_and_audit"
   "approvals: integration.approval.test_one_approval_covers_each_kind_of_run"
+  "a site's record: integration.record.test_the_record_has_the_approved_text_and_outlasts_crashes"
   "limits of a site: integration.site.test_runs_go_on_without_a_site_that_refuses_them"
   "connection checks: integration.check.test_the_manuals_command_passes_and_leaves_no_trace"
   "monitoring of sites: integration.sites.test_roles_refusals_and_a_retired_site"

@@ -85,6 +85,22 @@ absl::Status ReadLabels(const std::vector<std::string>& labels,
   return absl::OkStatus();
 }
 
+absl::Status CheckPageFlags(const ClientSettings& settings) {
+  const std::string& address = settings.http;
+  if (address.empty()) return absl::OkStatus();
+  if (!CheckAddress(address).ok() || !IsLoopback(address) ||
+      absl::StartsWith(address, "unix:")) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        "--http ", address,
+        ": must be HOST:PORT on loopback, as in 127.0.0.1:8081; to open the "
+        "page from another machine, use ssh -L"));
+  }
+  if (!settings.state.empty()) return absl::OkStatus();
+  return absl::InvalidArgumentError(
+      "--http requires --state DIR, which keeps the page's token and the "
+      "record");
+}
+
 // Errors are wrong usage.
 absl::Status ReadSettings(const ClientProgram& program, const std::string& data,
                           const std::vector<std::string>& labels,
@@ -109,9 +125,9 @@ absl::Status ReadSettings(const ClientProgram& program, const std::string& data,
           "coordinator; with --gossip, use --listen and --dir instead");
     }
     if (!settings->session.servers.empty() || !labels.empty() || max_offline ||
-        !settings->state.empty()) {
+        !settings->http.empty()) {
       return absl::InvalidArgumentError(
-          "--server, --label, --max-offline and --state cannot be combined "
+          "--server, --label, --max-offline and --http cannot be combined "
           "with --gossip, which runs without a coordinator");
     }
   } else if (settings->session.servers.empty()) {
@@ -138,6 +154,7 @@ absl::Status ReadSettings(const ClientProgram& program, const std::string& data,
       return absl::InvalidArgumentError(absl::StrCat(flag, status.message()));
     }
   }
+  PARLEY_RETURN_IF_ERROR(CheckPageFlags(*settings));
   if (!settings->session.name.empty()) {
     PARLEY_RETURN_IF_ERROR(CheckClientName(settings->session.name));
   }
@@ -258,8 +275,9 @@ std::optional<int> ParseClientFlags(int argc, char** argv,
              "and underscores. Default: the name saved in --state,\n"
              "or else a generated one.");
   flags->Add("state", &settings->state, "DIR",
-             "Folder in which to save this client's name and the\n"
-             "model tensors that it never shares.");
+             "Folder in which to save this client's name, the model\n"
+             "tensors that it never shares, and the record of what\n"
+             "it has sent (see `parley record`).");
   flags->Add("label", &labels, "KEY=VALUE",
              "Label that describes this client to the coordinator.\n"
              "May be repeated.");
@@ -334,6 +352,11 @@ std::optional<int> ParseClientFlags(int argc, char** argv,
              "Test this site's files and its path to the\n"
              "coordinator with the other flags, and exit without\n"
              "joining a run. Exits with 1 if a check fails.");
+  flags->Add("http", &settings->http, "HOST:PORT",
+             "Serve the administrator's page at this loopback\n"
+             "address; port 0 picks a free one. Requires --state.\n"
+             "The link, which contains a secret token, is printed\n"
+             "and saved as page-link in that folder.");
   flags->Add("log", &settings->log, "FILE",
              "Write the log to this file instead of standard\n"
              "error. SIGHUP reopens it.");

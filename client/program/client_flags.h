@@ -28,6 +28,7 @@ struct ClientSettings {
   std::string own_data;   // empty: a part of the run's, or none
   std::string state;      // --state
   std::string site_file;  // --site
+  std::string http;       // --http
   bool check = false;
   std::string log;
   OnnxRuntimeOptions onnx;

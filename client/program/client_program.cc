@@ -2,17 +2,23 @@
 
 #include <atomic>
 #include <csignal>
+#include <cstdio>
 #include <cstdlib>
 #include <cstring>
+#include <filesystem>
 #include <functional>
 #include <memory>
 #include <optional>
 #include <string>
+#include <system_error>
 #include <utility>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
 #include "absl/strings/str_replace.h"
+#include "client/page/site_page.h"
 #include "client/program/bridge_trainer.h"
 #include "client/program/builtin_client.h"
 #include "client/program/check/checks.h"
@@ -21,24 +27,32 @@
 #include "client/program/last_said.h"
 #include "client/program/outcome.h"
 #include "client/program/rendezvous_peer.h"
+#include "client/program/request_notifier.h"
 #include "client/rpc/coordinator_client.h"
 #include "client/session/client_runs.h"
 #include "client/session/config_trainer.h"
 #include "client/session/datasets.h"
+#include "client/session/offer_review.h"
+#include "client/session/requested_files.h"
 #include "client/session/row_guard.h"
+#include "client/session/run_recorder.h"
+#include "client/session/session_board.h"
 #include "client/session/survey_job.h"
 #include "client/state/identity.h"
 #include "client/state/row_history.h"
+#include "client/state/site_record.h"
 #include "common/base/clock.h"
 #include "common/base/data_root.h"
 #include "common/base/executor.h"
 #include "common/base/flags.h"
 #include "common/base/log.h"
 #include "common/base/service_manager.h"
+#include "common/base/shell_word.h"
 #include "common/base/status_macros.h"
 #include "common/base/stop_signals.h"
 #include "common/bridge/bridge.h"
 #include "common/data/source.h"
+#include "common/files/file_io.h"
 #include "common/files/output.h"
 #include "common/onnx/onnx_session.h"
 #include "common/rpc/certificate_watch.h"
@@ -54,6 +68,51 @@ constexpr char kBuiltinName[] = "parley-client";
 std::shared_ptr<RowHistory> RowHistoryOf(const ClientSettings& settings) {
   return std::make_shared<RowHistory>(
       RowHistoryPath(settings.state, settings.site_file));
+}
+
+absl::Status PrepareRecord(const ClientSettings& settings) {
+  if (settings.state.empty()) {
+    if (settings.site_file.empty()) return absl::OkStatus();
+    LogInfo(
+        "this client keeps no record of what it sends, because it has no "
+        "--state");
+    return absl::OkStatus();
+  }
+  const absl::Status made = MakeFolders(RecordFolder(settings.state));
+  // There may be room by the time that it has something to send.
+  return IsDiskFull(made) ? absl::OkStatus() : made;
+}
+
+// Both return null if the site does not ask for it.
+std::unique_ptr<RequestNotifier> StartNotifier(ClientSettings& settings) {
+  const v1::Site& site = settings.session.site;
+  if (site.notify().empty()) return nullptr;
+  const auto flag = [](const char* name, const std::string& path) {
+    std::error_code ignored;
+    return path.empty()
+               ? ""
+               : name + ShellWord(
+                            std::filesystem::absolute(path, ignored).string());
+  };
+  auto notifier = std::make_unique<RequestNotifier>(
+      std::vector(site.notify().begin(), site.notify().end()),
+      "parley approve" + flag(" --site ", settings.site_file) +
+          flag(" --state ", settings.state));
+  settings.session.on_request =
+      std::bind_front(&RequestNotifier::Notify, notifier.get());
+  return notifier;
+}
+absl::StatusOr<std::unique_ptr<SitePage>> StartPage(ClientSettings& settings) {
+  if (settings.http.empty()) return nullptr;
+  settings.session.board = std::make_shared<SessionBoard>();
+  PARLEY_ASSIGN_OR_RETURN(auto page,
+                          SitePage::Start(settings.http, settings.session));
+  // The token stays out of the log, which others may read.
+  LogInfo("serving the site's page; its link is in ", settings.state, "/",
+          kPageLinkFile);
+  absl::PrintF("The site's page: %s\n", page->link());
+  std::fflush(stdout);
+  return page;
 }
 
 absl::Status Run(const ClientProgram& program, ClientSettings settings,
@@ -78,6 +137,10 @@ absl::Status Run(const ClientProgram& program, ClientSettings settings,
   settings.session.own_data = settings.own_data;
   settings.session.row_history = RowHistoryOf(settings);
   settings.session.identity = MakeTlsIdentity(settings.dial.security.tls);
+  settings.session.keeps_record = !state.empty();
+  PARLEY_RETURN_IF_ERROR(PrepareRecord(settings));
+  PARLEY_ASSIGN_OR_RETURN(const auto page, StartPage(settings));
+  const std::unique_ptr<RequestNotifier> notifier = StartNotifier(settings);
   LastSaid said;
   settings.session.log = said.log();
   const std::unique_ptr<Clock> clock = MakeRealClock();
@@ -161,10 +224,26 @@ int GossipMain(const ClientProgram& program, const ClientSettings& settings,
         guard.Admit(*data, config, RowReader::kTrainer, "").status());
     return make(config, data_part);
   };
+  SessionDriverOptions peer = settings.session;
+  peer.name = part->membership.peers[part->index].name;
+  peer.own_data = settings.own_data;
+  peer.state_folder = settings.state;
+  peer.keeps_record = !settings.state.empty();
+  RunRecorder recorder(&peer);
+  part->record_start = [&](const v1::Registered& run) {
+    v1::RunRequest request = RequestFor(peer, run);
+    if (peer.keeps_record) DescribeFiles(request);
+    recorder.Serve(std::move(request));
+    return recorder.RecordGossip(0);
+  };
+  part->record_round = [&recorder](uint64_t bytes) {
+    recorder.RecordGossip(bytes).IgnoreError();
+  };
   StopSignals signals;     // before there are threads
   ServiceManager manager;  // likewise
   absl::Status status =
       settings.log.empty() ? absl::OkStatus() : LogToFile(settings.log);
+  if (status.ok()) status = PrepareRecord(settings);
   const CertificateWatch certificates(settings.dial.security.tls);
   if (status.ok()) {
     status = RunGossipPeer(*std::move(part), factory, &signals, &manager);

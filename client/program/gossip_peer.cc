@@ -51,6 +51,7 @@
 #include "common/survey/probe_data.h"
 #include "common/survey/survey.h"
 #include "common/wire/checksum.h"
+#include "common/wire/spec.h"
 
 namespace parley {
 namespace {
@@ -377,6 +378,11 @@ absl::Status RunGossipPeer(GossipPart part, const TrainerFactory& factory,
   PARLEY_RETURN_IF_ERROR(trainer->Accepts(run.spec));
   PARLEY_RETURN_IF_ERROR(trainer->Begin({.spec = run.spec}));
   PARLEY_RETURN_IF_ERROR(AllowsSteps(part.site, trainer->PlannedSteps()));
+  v1::Registered recorded;
+  *recorded.mutable_config() = part.config;
+  *recorded.mutable_spec() = SpecToProto(run.spec);
+  recorded.set_run_id(NewIncarnation());  // A peer's run cannot be resumed.
+  PARLEY_RETURN_IF_ERROR(part.record_start(recorded));
   LastSaid said;
   run.node.log = said.log();
   run.node.on_unreachable = [&](const gossip_effect::Unreachable& report) {
@@ -435,6 +441,7 @@ absl::Status RunGossipPeer(GossipPart part, const TrainerFactory& factory,
           "coordinator: "
           "start all peers again, or use a coordinator or d_sgd");
     }
+    part.record_round(round.bytes_sent);
     reporter.OnRound(round, state,
                      running->machine().committed_average() > rounds);
   };

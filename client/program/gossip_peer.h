@@ -4,6 +4,7 @@
 #define PARLEY_CLIENT_PROGRAM_GOSSIP_PEER_H_
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 
@@ -46,6 +47,10 @@ struct GossipPart {
   DialOptions dial;
   int64_t max_model_bytes = 0;
   v1::Site site;
+  // Each is called on one thread at a time. The peer sends nothing before
+  // `record_start` has succeeded for the run with its columns.
+  std::function<absl::Status(const v1::Registered&)> record_start;
+  std::function<void(uint64_t bytes_sent)> record_round;
 };
 
 // Reads the files, and finds this peer by its index or `name`. `part` is the

@@ -45,6 +45,8 @@ void SiteFlags::AddLimitsTo(Flags* flags) {
              "max_epsilon: 8\n"
              "submitters: [\"alice\", \"*.lab.example\"]\n"
              "approval {}  # see `parley approve`\n"
+             "approve_exact_analyses: true  # outside max_epsilon\n"
+             "notify: [\"mail\", \"-s\", \"A run waits\", \"root\"]\n"
              "max_megabits_per_second: 20\n"
              "hours { days: \"mon-fri\" from: \"19:00\" to: \"7:00\" }\n"
              "dataset { name: \"cohort\" data: \"csv:cohort.csv\"\n"
@@ -79,7 +81,8 @@ absl::Status SiteFlags::Apply(std::vector<std::string>* servers,
   if (servers == nullptr && ReviewsRuns(*limits)) {
     return absl::InvalidArgumentError(absl::StrCat(
         site,
-        " sets submitters, approval, hours or similar_rows: HOLD, which cannot "
+        " sets submitters, approval, approve_exact_analyses, hours or "
+        "similar_rows: HOLD, which cannot "
         "be combined with --gossip: without a coordinator, a run has no "
         "submitter, and starts when you start its peers"));
   }
@@ -122,6 +125,15 @@ absl::Status SiteFlags::PrepareApprovals(const std::string& state,
                                          const std::string& name,
                                          v1::Site* limits,
                                          bool check_only) const {
+  if (state.empty() &&
+      (limits->approve_exact_analyses() ||
+       std::ranges::any_of(limits->dataset(), &v1::Site::approve_exact_analyses,
+                           &v1::SiteDataset::limits))) {
+    return absl::InvalidArgumentError(
+        absl::StrCat(site,
+                     " sets approve_exact_analyses, whose runs must be "
+                     "recorded: use --state DIR"));
+  }
   if (!limits->has_approval()) {
     for (v1::SiteDataset& dataset : *limits->mutable_dataset()) {
       if (state.empty() && dataset.limits().has_approval()) {
@@ -132,7 +144,10 @@ absl::Status SiteFlags::PrepareApprovals(const std::string& state,
       PARLEY_RETURN_IF_ERROR(
           PrepareApprovals(state, name, dataset.mutable_limits(), check_only));
     }
-    if (limits->similar_rows() != v1::Site::HOLD) return absl::OkStatus();
+    if (limits->similar_rows() != v1::Site::HOLD &&
+        !limits->approve_exact_analyses()) {
+      return absl::OkStatus();
+    }
     if (state.empty()) {
       return absl::InvalidArgumentError(
           absl::StrCat(site,

@@ -25,9 +25,11 @@ add_library(parley_client_session STATIC
   offer_review.cc
   personal_setup.cc
   session_driver.cc
+  request_text.cc
   requested_files.cc
   row_census.cc
   row_guard.cc
+  run_recorder.cc
   session_setup.cc
   site.cc
   site_hours.cc

@@ -13,11 +13,14 @@
 namespace parley {
 namespace {
 
-// Returns -1 if there is no charge.
+// Returns -1 if there is no charge. An exact analysis counts as one.
 int64_t LastChargeTime(const LedgerAccounts& accounts) {
   int64_t last = -1;
   for (const LedgerAccounts::Account& account : accounts.accounts()) {
     last = std::max(last, account.last_seconds);
+  }
+  for (const v1::LedgerEntry& entry : accounts.exceptions()) {
+    last = std::max(last, entry.unix_seconds());
   }
   return last;
 }

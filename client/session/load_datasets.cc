@@ -74,6 +74,7 @@ void CheckDatasetLimits(const v1::Site& site, const v1::Site& own,
       {"max_megabits_per_second", own.has_max_megabits_per_second()},
       {"hours[0]", !own.hours().empty()},
       {"time_zone", !own.time_zone().empty()},
+      {"notify[0]", !own.notify().empty()},
       {"approval.folder", !own.approval().folder().empty()},
       {"dataset[0]", !own.dataset().empty()}};
   for (const auto& [field, given] : of_site) {

@@ -106,6 +106,9 @@ void CheckSiteBudget(const v1::Site& site, Complaints& complaints) {
   if (!site.unit_column().empty()) {
     complaints.Conflict("unit_column", kNoEffect);
   }
+  if (site.approve_exact_analyses()) {
+    complaints.Conflict("approve_exact_analyses", kNoEffect);
+  }
 }
 
 // `path` is that of the site's file, followed by ".NAME" for a data set.
@@ -182,6 +185,14 @@ std::vector<Problem> CheckSite(const v1::Site& site) {
     complaints.NotEmpty(absl::StrCat("submitters[", i, "]"),
                         site.submitters(i));
   }
+  if (!site.notify().empty()) {
+    complaints.NotEmpty("notify[0]", site.notify(0));
+    if (!HoldsRuns(site)) {
+      complaints.Conflict("notify[0]",
+                          "has no effect, because this site holds no runs; add "
+                          "approval {}, or remove it");
+    }
+  }
   const TrainingHours hours(site, &complaints);
   CheckSiteSecureSum(site.secure_sum(), complaints);
   CheckSiteBudget(site, complaints);
@@ -243,6 +254,11 @@ absl::StatusOr<v1::Site> LoadSite(const std::string& path) {
   if (const std::string& folder = site.approval().folder(); !folder.empty()) {
     site.mutable_approval()->set_folder(
         (std::filesystem::path(path).parent_path() / folder).string());
+  }
+  if (!site.notify().empty() && site.notify(0).find('/') != std::string::npos) {
+    site.set_notify(
+        0,
+        (std::filesystem::path(path).parent_path() / site.notify(0)).string());
   }
   return site;
 }

@@ -20,6 +20,7 @@
 #include "common/base/status_macros.h"
 #include "common/config/survey_needs.h"
 #include "common/features/client_features.h"
+#include "common/wire/spec.h"
 
 namespace parley {
 namespace {
@@ -97,7 +98,8 @@ bool HasChangedSince(const std::string& path, absl::Time time) {
 
 // Checks the limits first, so that nobody is asked about a run in vain.
 absl::Status AllowsOffer(const v1::Site& site, int64_t max_model_bytes,
-                         const v1::Registered& offer, v1::RunRequest& request) {
+                         const v1::Registered& offer,
+                         const v1::RunRequest& request) {
   const v1::RunConfig& config = offer.config();
   PARLEY_RETURN_IF_ERROR(AllowsSubmitter(site, offer.submitted_by()));
   PARLEY_RETURN_IF_ERROR(CheckKnownFields(config));
@@ -106,8 +108,6 @@ absl::Status AllowsOffer(const v1::Site& site, int64_t max_model_bytes,
     PARLEY_ASSIGN_OR_RETURN(const ParameterSpec spec,
                             ReadSpec(offer, max_model_bytes));
     PARLEY_RETURN_IF_ERROR(AllowsRun(site, config, spec));
-    request.set_parameters(spec.elements());
-    request.set_spec_hash(offer.spec_hash());
   }
   if (site.has_approval() &&
       request.ByteSizeLong() > ApprovalFolder::kMaxRequestBytes) {
@@ -138,8 +138,36 @@ bool Covers(const v1::RunRequest& decided, v1::RunRequest offered) {
   return SerializeRequest(decided) == SerializeRequest(offered);
 }
 
+v1::RunRequest RequestFor(const SessionDriverOptions& options,
+                          const v1::Registered& run) {
+  v1::RunRequest request;
+  request.set_run_id(run.run_id());
+  request.set_submitted_by(run.submitted_by());
+  *request.mutable_config() = ConfigToApprove(run.config());
+  request.set_survey(!run.has_spec());
+  if (const auto spec = SpecFromProto(run.spec());
+      run.has_spec() && spec.ok()) {
+    request.set_parameters(spec->elements());
+    request.set_spec_hash(run.spec_hash());
+  }
+  request.set_client(options.name);
+  request.set_dataset(run.config().data().dataset());
+  request.set_evaluate_only(options.evaluate_only);
+  std::error_code ignored;
+  request.set_working_folder(std::filesystem::current_path(ignored).string());
+  if (const auto data =
+          DataForRun(options.site, options.own_data, run.config());
+      data.ok()) {
+    request.set_data(data->spec);
+    request.set_site_min_rows(data->site.min_rows());
+    request.set_outside_budget(IsOutsideBudget(data->site, run.config()));
+  }
+  return request;
+}
+
 OfferReview::OfferReview(const SessionDriverOptions& options,
-                         const v1::Registered& offer) {
+                         const v1::Registered& offer)
+    : on_request_(options.on_request), request_(RequestFor(options, offer)) {
   const absl::StatusOr<RunData> data =
       DataForRun(options.site, options.own_data, offer.config());
   if (!data.ok()) {
@@ -151,17 +179,6 @@ OfferReview::OfferReview(const SessionDriverOptions& options,
   folder_ = ApprovalFolder(
       holds_all_ ? site.approval().folder()
                  : absl::StrCat(options.state_folder, "/", kApprovalsFolder));
-  request_.set_run_id(offer.run_id());
-  request_.set_submitted_by(offer.submitted_by());
-  *request_.mutable_config() = ConfigToApprove(offer.config());
-  request_.set_survey(!offer.has_spec());
-  request_.set_client(options.name);
-  request_.set_data(data->spec);
-  request_.set_dataset(offer.config().data().dataset());
-  request_.set_evaluate_only(options.evaluate_only);
-  request_.set_site_min_rows(site.min_rows());
-  std::error_code ignored;
-  request_.set_working_folder(std::filesystem::current_path(ignored).string());
   allowed_ = AllowsOffer(site, options.max_model_bytes, offer, request_);
   awaits_holds_ = allowed_.ok() && site.similar_rows() == v1::Site::HOLD &&
                   ChecksRows(*data, offer.config());
@@ -207,6 +224,7 @@ bool OfferReview::IsCoveredBy(v1::RunRequest filed,
 }
 
 absl::StatusOr<std::string> OfferReview::Check() {
+  approved_.reset();
   if (!allowed_.ok()) return Marked(allowed_, kPublicMark);
   if (!needs_approval()) return std::string();
   FollowFiles();
@@ -225,7 +243,7 @@ absl::StatusOr<std::string> OfferReview::Check() {
                                                      : "");
 }
 
-absl::StatusOr<Decision> OfferReview::FindDecision() const {
+absl::StatusOr<Decision> OfferReview::FindDecision() {
   PARLEY_ASSIGN_OR_RETURN(const auto entries, folder_.List(request_.run_id()));
   std::optional<Decision> found;
   std::vector<ApprovalFolder::Entry> outdated;
@@ -238,6 +256,9 @@ absl::StatusOr<Decision> OfferReview::FindDecision() const {
     if (IsCoveredBy(*filed, entry)) {
       // A rejection outweighs an approval, and both outweigh a request.
       found = std::max(found.value_or(entry.decision), entry.decision);
+      if (entry.decision != Decision::kApproved) continue;
+      *approved_.emplace().mutable_request() = *filed;
+      *approved_->mutable_approval() = folder_.ApprovalOf(entry);
     } else if (entry.decision == Decision::kPending &&
                filed->client() == request_.client()) {
       outdated.push_back(entry);  // The run or the data has changed since.
@@ -246,6 +267,7 @@ absl::StatusOr<Decision> OfferReview::FindDecision() const {
   // In this order, `parley approve` always finds a request for the run.
   if (!found) PARLEY_RETURN_IF_ERROR(folder_.Add(request_));
   for (const ApprovalFolder::Entry& entry : outdated) folder_.Remove(entry);
+  if (!found && on_request_) on_request_(request_);
   return found.value_or(Decision::kPending);
 }
 

@@ -3,6 +3,8 @@
 #ifndef PARLEY_CLIENT_SESSION_OFFER_REVIEW_H_
 #define PARLEY_CLIENT_SESSION_OFFER_REVIEW_H_
 
+#include <functional>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -20,6 +22,11 @@ namespace parley {
 // are equal, except for what a survey that `decided` includes has filled in,
 // and `offered` has only files, columns and holds that `decided` has shown.
 bool Covers(const v1::RunRequest& decided, v1::RunRequest offered);
+
+// Returns what a run asks of this client, without its `files` and `holds`.
+// `run` is an offer or an admission, and has no `spec` before a survey.
+v1::RunRequest RequestFor(const SessionDriverOptions& options,
+                          const v1::Registered& run);
 
 // The review of one offer. Of the site's data it reads only the column names.
 // Not thread-safe.
@@ -40,11 +47,16 @@ class OfferReview {
   // Sets the result of RowGuard, which the request for approval then shows.
   void SetHolds(const std::vector<std::string>& holds);
   bool needs_approval() const {
-    return holds_all_ || !request_.holds().empty();
+    return holds_all_ || request_.outside_budget() || !request_.holds().empty();
   }
 
+  const v1::RunRequest& request() const { return request_; }
+  // The request as it was approved, and its approval, if the last Check found
+  // one.
+  const std::optional<v1::RecordedRun>& approved() const { return approved_; }
+
  private:
-  absl::StatusOr<Decision> FindDecision() const;
+  absl::StatusOr<Decision> FindDecision();
   // Reads the column names again if the data has changed.
   void FollowFiles();
   bool IsCoveredBy(v1::RunRequest filed,
@@ -53,7 +65,9 @@ class OfferReview {
   bool holds_all_ = false;  // The site sets `approval`.
   bool awaits_holds_ = false;
   ApprovalFolder folder_{""};
+  std::function<void(const v1::RunRequest&)> on_request_;
   v1::RunRequest request_;
+  std::optional<v1::RecordedRun> approved_;
   // When the data had last changed, as of request_.files.
   absl::Time data_changed_ = absl::InfinitePast();
   absl::Status allowed_;  // By the site's limits.

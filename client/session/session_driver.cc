@@ -13,7 +13,10 @@
 #include "client/session/machine/session_machine.h"
 #include "client/session/model_file.h"
 #include "client/session/offer_review.h"
+#include "client/session/requested_files.h"
 #include "client/session/row_guard.h"
+#include "client/session/run_recorder.h"
+#include "client/session/session_board.h"
 #include "client/session/session_setup.h"
 #include "client/session/site.h"
 #include "client/session/survey_job.h"
@@ -143,6 +146,8 @@ class SessionDriver::Impl {
   }
   void Handle(SessionEvent event) {
     Step(std::move(event));
+    if (options_.board && exit_) options_.board->Remove(this);
+    if (options_.board && !exit_) options_.board->Set(this, machine_.Status());
     SetTimer();
     FinishIfQuiet();
   }
@@ -158,6 +163,9 @@ class SessionDriver::Impl {
   void Perform(session_effect::HangUp&) { connection_.reset(); }
   void Perform(session_effect::Send& e) {
     if (!connection_) return;
+    const bool announces = e.message.has_update_ready();
+    const bool recorded = recorder_.Record(e.message);
+    if (announces) may_upload_ = recorded;
     ClientSession& session = *connection_->session;
     const SharedChunks chunks =
         e.message.has_update_ready() && job_ && !e.without_chunks
@@ -208,11 +216,17 @@ class SessionDriver::Impl {
                            e.registered->more_runs());
       }
       review_.emplace(options_, *e.registered);
+      recorder_.Expect(review_->request());
       reviewed_offer_ = e.offer;
       if (review_->awaits_holds()) return PreviewRows(*e.registered);
     }
-    Post(session_event::Reviewed{e.offer, review_->Check(),
-                                 options_.wall_clock()});
+    Post(CheckOffer(e.offer));
+  }
+  session_event::Reviewed CheckOffer(uint64_t offer) {
+    absl::StatusOr<std::string> awaits = review_->Check();
+    if (awaits.ok() && awaits->empty())
+      recorder_.SetApproved(review_->approved());
+    return {offer, std::move(awaits), options_.wall_clock()};
   }
   void Perform(session_effect::CancelReview&) { review_->Cancel(); }
   void PreviewRows(const v1::Registered& registered) {
@@ -228,8 +242,7 @@ class SessionDriver::Impl {
               return [this, offer, holds = std::move(holds)] {
                 if (offer != reviewed_offer_ || exit_) return FinishIfQuiet();
                 review_->SetHolds(holds);
-                Handle(session_event::Reviewed{offer, review_->Check(),
-                                               options_.wall_clock()});
+                Handle(CheckOffer(offer));
               };
             });
   }
@@ -239,8 +252,22 @@ class SessionDriver::Impl {
     if (!review_ || review_->awaits_holds()) return;
     if (offer == reviewed_offer_ && holds.ok()) review_->SetHolds(*holds);
     if (!review_->needs_approval()) return;
-    Step(session_event::Reviewed{reviewed_offer_, review_->Check(),
-                                 options_.wall_clock()});
+    Step(CheckOffer(reviewed_offer_));
+  }
+
+  // Tells the recorder of a run whose data is about to be read. Pass the result
+  // to DescribeFilesRead, and then to RunRecorder::Serve.
+  v1::RunRequest BeginRecord(const v1::Registered& run) {
+    if (!options_.keeps_record) return {};
+    v1::RunRequest request =
+        review_ ? review_->request() : RequestFor(options_, run);
+    recorder_.Expect(request);
+    return request;
+  }
+  // On `work`.
+  v1::RunRequest DescribeFilesRead(v1::RunRequest request) const {
+    if (options_.keeps_record) DescribeFiles(request);
+    return request;
   }
 
   // ---------------------------------------------------------- effects: work
@@ -252,6 +279,7 @@ class SessionDriver::Impl {
                          e.registered.more_runs());
     }
     const uint64_t trainer = e.trainer;
+    v1::RunRequest request = BeginRecord(e.registered);
     absl::StatusOr<ParameterSpec> spec =
         ReadSpec(e.registered, options_.max_model_bytes);
     const v1::RunConfig& config = e.registered.config();
@@ -270,7 +298,7 @@ class SessionDriver::Impl {
     site_ = std::make_shared<const v1::Site>(options->site);
     RunWork(Kind::kTrainer,
             [this, trainer, spec = spec_, options = *std::move(options),
-             offer = reviewed_offer_,
+             offer = reviewed_offer_, request = std::move(request),
              registered = std::move(e.registered)]() -> Closure {
               const absl::StatusOr<Holds> holds = guard_.Admit(
                   {options.own_data, options.site}, registered.config(),
@@ -286,7 +314,9 @@ class SessionDriver::Impl {
                     TrainWithin(options.site, seams_.clock, std::move(trainer));
               }
               return [this, trainer, offer, holds,
+                      served = DescribeFilesRead(request),
                       bench = std::move(bench)]() mutable {
+                recorder_.Serve(std::move(served));
                 const absl::Status status = bench.status();
                 if (bench.ok()) {
                   bench_ = *std::move(bench);
@@ -302,6 +332,11 @@ class SessionDriver::Impl {
   }
 
   void Perform(session_effect::Survey& e) {
+    v1::Registered run;
+    *run.mutable_config() = e.request.config();
+    run.set_run_id(e.request.run_id());
+    run.set_submitted_by(e.request.submitted_by());
+    v1::RunRequest request = BeginRecord(run);
     if (!options_.survey) {
       return Post(session_event::Surveyed{
           e.survey, Marked(absl::FailedPreconditionError(
@@ -310,11 +345,14 @@ class SessionDriver::Impl {
                            kPublicMark)});
     }
     RunWork(Kind::kSurvey,
-            [this, offer = reviewed_offer_, e = std::move(e)]() -> Closure {
+            [this, offer = reviewed_offer_, request = std::move(request),
+             e = std::move(e)]() -> Closure {
               Holds holds;
               auto answer = AnswerWithinLimits(e.request, holds);
               return [this, offer, holds, survey = e.survey,
+                      served = DescribeFilesRead(request),
                       answer = std::move(answer)]() mutable {
+                recorder_.Serve(std::move(served));
                 ReviewAfterReading(offer, holds);
                 Handle(session_event::Surveyed{survey, std::move(answer)});
               };
@@ -389,6 +427,9 @@ class SessionDriver::Impl {
   }
 
   void Perform(session_effect::StartPeer& e) {
+    if (const absl::Status status = recorder_.RecordGossip(0); !status.ok()) {
+      return Post(session_event::PeerEnded{status});
+    }
     next_peer_ = std::move(e);  // an earlier one is to end first
     peer_update_.reset();
     if (peer_ == Peer::kNone) StartNextPeer();
@@ -415,6 +456,7 @@ class SessionDriver::Impl {
     setup.trainer = bench_->trainer.get();
     setup.on_report = [this, number](v1::PeerReport report) {
       sequence_.Post([this, number, report = std::move(report)]() mutable {
+        recorder_.RecordGossip(report.bytes_sent()).IgnoreError();
         if (number != peer_number_) return;
         Handle(session_event::PeerReported{std::move(report)});
       });
@@ -554,6 +596,9 @@ class SessionDriver::Impl {
   void Perform(session_effect::StartUpload& e) {
     absl::StatusOr<std::unique_ptr<ChunkSource>> source =
         job_->Source(e.offset);
+    if (!may_upload_) {
+      source = absl::FailedPreconditionError("the result is not in the record");
+    }
     if (!source.ok()) {
       return Post(session_event::TransferEnded{e.transfer, source.status()});
     }
@@ -629,6 +674,8 @@ class SessionDriver::Impl {
   std::unique_ptr<Connection> connection_;
   std::optional<OfferReview> review_;  // Of the latest offer.
   uint64_t reviewed_offer_ = 0;
+  RunRecorder recorder_{&options_};
+  bool may_upload_ = true;  // The last announced result is in the record.
   ParameterSpec spec_;
   std::shared_ptr<const v1::Site> site_;  // The limits of the joined run.
   std::shared_ptr<SpareVectors> spares_;  // from the first task on

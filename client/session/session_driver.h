@@ -34,6 +34,7 @@
 namespace parley {
 
 class RowHistory;
+class SessionBoard;
 
 struct SessionDriverOptions {
   std::vector<std::string> servers;  // addresses; the first to respond wins
@@ -67,6 +68,13 @@ struct SessionDriverOptions {
   std::string own_data;
   // The rows of the site's earlier runs. If null, a session knows only its own.
   std::shared_ptr<RowHistory> row_history;
+  // Whether to record what leaves the site in `state_folder`, which must be
+  // set.
+  bool keeps_record = false;
+  // Called on the session's sequence when it has filed a request for approval.
+  std::function<void(const v1::RunRequest&)> on_request;
+  // If it is not null, the session shows there what it is doing.
+  std::shared_ptr<SessionBoard> board;
   // Returns the time of day, for the site's hours.
   std::function<absl::Time()> wall_clock = absl::Now;
   // Signs and verifies the keys of secure sums; null without a certificate.

@@ -156,11 +156,30 @@ class LimitedTrainer final : public Trainer {
   const std::unique_ptr<Trainer> trainer_;
 };
 
+bool IsExactAnalysis(const v1::RunConfig& config) {
+  return !config.privacy().has_dp() && !config.has_gossip() &&
+         (DescribesOnly(config) || FitsExactly(config));
+}
+
 }  // namespace
 
+bool HoldsRuns(const v1::Site& site) {
+  return site.has_approval() || site.similar_rows() == v1::Site::HOLD ||
+         site.approve_exact_analyses() ||
+         std::ranges::any_of(site.dataset(), HoldsRuns,
+                             &v1::SiteDataset::limits);
+}
+
+bool IsOutsideBudget(const v1::Site& site, const v1::RunConfig& config) {
+  return (site.approve_exact_analyses() && IsExactAnalysis(config)) ||
+         std::ranges::any_of(site.dataset(), [&](const auto& dataset) {
+           return IsOutsideBudget(dataset.limits(), config);
+         });
+}
+
 bool ReviewsRuns(const v1::Site& site) {
-  return site.has_approval() || !site.submitters().empty() ||
-         !site.hours().empty() || site.similar_rows() == v1::Site::HOLD ||
+  return HoldsRuns(site) || !site.submitters().empty() ||
+         !site.hours().empty() ||
          std::ranges::any_of(site.dataset(), ReviewsRuns,
                              &v1::SiteDataset::limits);
 }
@@ -202,6 +221,10 @@ absl::Status AllowsPrivacy(const v1::Site& site, const v1::RunConfig& config) {
   if (site.has_secure_sum() && (gossip || !privacy.has_secure_sum())) {
     return RefusedBySite(lacks("secure aggregation", "privacy.secure_sum"),
                          "secure_sum");
+  }
+  // OfferReview holds such a run.
+  if (site.approve_exact_analyses() && IsExactAnalysis(config)) {
+    return absl::OkStatus();
   }
   if (site.has_max_epsilon() && (gossip || !privacy.has_dp())) {
     return RefusedBySite(lacks("differential privacy", "privacy.dp"),

@@ -21,13 +21,19 @@ namespace parley {
 
 // Returns InvalidArgument with one line per problem in the file, in line order,
 // or a file system error if it cannot be read. Makes `ledger` an absolute path,
-// and resolves `approval.folder`. If `max_epsilon` is set, fills in the
-// defaults of `ledger` and `delta`; otherwise only a `ledger` that exists.
-// Does the same for each data set, and makes the paths of its `data` absolute.
+// and resolves `approval.folder` and `notify`. If `max_epsilon` is set, fills
+// in the defaults of `ledger` and `delta`; otherwise only a `ledger` that
+// exists. Does the same for each data set, and makes the paths of its `data`
+// absolute.
 absl::StatusOr<v1::Site> LoadSite(const std::string& path);
 
+// Returns whether the site may hold a run for approval.
+bool HoldsRuns(const v1::Site& site);
 // Returns whether the site must review a run before it joins.
 bool ReviewsRuns(const v1::Site& site);
+// Returns whether the run is a description or an exact fit without privacy.dp,
+// and the site approves such runs as exceptions to a budget. It must be held.
+bool IsOutsideBudget(const v1::Site& site, const v1::RunConfig& config);
 // Returns the bandwidth cap, or 0 if there is none.
 double MaxBytesPerSecond(const v1::Site& site);
 

@@ -8,6 +8,7 @@ add_library(parley_client_state STATIC
   ledger_history.cc
   local_tensors.cc
   row_history.cc
+  site_record.cc
   versioned_state.cc
 )
 target_link_libraries(parley_client_state PUBLIC

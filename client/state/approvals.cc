@@ -1,8 +1,10 @@
 #include "client/state/approvals.h"
 
+#include <fcntl.h>
 #include <google/protobuf/io/coded_stream.h>
 #include <google/protobuf/io/zero_copy_stream_impl_lite.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cstdio>
@@ -10,10 +12,14 @@
 #include <system_error>
 #include <tuple>
 
+#include "absl/cleanup/cleanup.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "absl/strings/strip.h"
+#include "absl/time/clock.h"
+#include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/files/file_io.h"
 #include "common/privacy/crypto.h"
@@ -22,6 +28,7 @@ namespace parley {
 namespace {
 
 constexpr size_t kRequestIdDigits = 32;
+constexpr char kApproverExtension[] = "by";
 
 std::string RequestId(absl::string_view bytes) {
   return absl::BytesToHexString(Sha256(bytes)).substr(0, kRequestIdDigits);
@@ -49,6 +56,22 @@ std::optional<ApprovalFolder::Entry> ParseRequestName(absl::string_view name) {
   return std::nullopt;
 }
 
+// The writer may be root, so it follows no link that the client's user has
+// left, and lets that user read the file whatever its umask is.
+absl::Status WriteApprover(const std::string& path, absl::string_view by) {
+  unlink(path.c_str());
+  const int fd =
+      open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
+  if (fd < 0) return FileError("write", path);
+  const absl::Cleanup closer = [fd] { close(fd); };
+  (void)fchmod(fd, 0644);
+  const std::string line =
+      absl::StrCat(absl::ToUnixSeconds(absl::Now()), " ", Printable(by), "\n");
+  const bool written =
+      write(fd, line.data(), line.size()) == std::ssize(line) && fsync(fd) == 0;
+  return written ? absl::OkStatus() : FileError("write", path);
+}
+
 }  // namespace
 
 absl::string_view DecisionName(Decision decision) {
@@ -72,9 +95,15 @@ std::string SerializeRequest(const v1::RunRequest& request) {
   return bytes;
 }
 
-std::string ApprovalFolder::PathOf(const Entry& entry) const {
-  return absl::StrCat(path_, "/", absl::Hex(entry.run_id, absl::kZeroPad16),
-                      ".", entry.id, ".", DecisionName(entry.decision));
+std::string IdOfRequest(const v1::RunRequest& request) {
+  return RequestId(SerializeRequest(request));
+}
+
+std::string ApprovalFolder::PathOf(const Entry& entry,
+                                   absl::string_view extension) const {
+  return absl::StrCat(
+      path_, "/", absl::Hex(entry.run_id, absl::kZeroPad16), ".", entry.id, ".",
+      extension.empty() ? DecisionName(entry.decision) : extension);
 }
 
 absl::StatusOr<std::vector<ApprovalFolder::Entry>> ApprovalFolder::List(
@@ -139,20 +168,41 @@ absl::Status ApprovalFolder::Add(const v1::RunRequest& request) const {
   return ReplaceFile(PathOf(entry), bytes);
 }
 
-absl::Status ApprovalFolder::Decide(const Entry& entry,
-                                    Decision decision) const {
-  Entry decided = entry;
-  decided.decision = decision;
+absl::Status ApprovalFolder::Decide(const Entry& entry, Decision decision,
+                                    absl::string_view by) const {
   const std::string from = PathOf(entry);
-  if (std::rename(from.c_str(), PathOf(decided).c_str()) != 0) {
+  const std::string to = PathOf(entry, DecisionName(decision));
+  if (decision == Decision::kApproved && from != to &&
+      access(from.c_str(), F_OK) == 0) {
+    PARLEY_RETURN_IF_ERROR(
+        WriteApprover(PathOf(entry, kApproverExtension), by));
+  }
+  if (std::rename(from.c_str(), to.c_str()) != 0) {
     return FileError("rename", from);
   }
   return SyncFolder(path_);
 }
 
+v1::Approval ApprovalFolder::ApprovalOf(const Entry& entry) const {
+  const std::string line =
+      ReadWhole(PathOf(entry, kApproverExtension)).value_or("");
+  const std::pair<absl::string_view, absl::string_view> words =
+      absl::StrSplit(absl::StripSuffix(line, "\n"), absl::MaxSplits(' ', 1));
+  int64_t seconds = 0;
+  const bool known = absl::SimpleAtoi(words.first, &seconds);
+  v1::Approval approval;
+  approval.set_request_id(entry.id);
+  if (known) approval.set_by(Printable(words.second));
+  approval.set_unix_seconds(known ? seconds
+                                  : absl::ToUnixSeconds(entry.changed));
+  return approval;
+}
+
 void ApprovalFolder::Remove(const Entry& entry) const {
   std::error_code ignored;  // A request that remains is only listed in vain.
-  std::filesystem::remove(PathOf(entry), ignored);
+  if (std::filesystem::remove(PathOf(entry), ignored)) {
+    std::filesystem::remove(PathOf(entry, kApproverExtension), ignored);
+  }
 }
 
 }  // namespace parley

@@ -15,6 +15,7 @@
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "parley/v1/site.pb.h"
+#include "parley/v1/site_record.pb.h"
 
 namespace parley {
 
@@ -31,6 +32,8 @@ bool IsRequestId(absl::string_view text);
 
 // Returns the same bytes for equal requests.
 std::string SerializeRequest(const v1::RunRequest& request);
+// Returns the ID under which the request is filed.
+std::string IdOfRequest(const v1::RunRequest& request);
 
 // Holds no state, and several processes may use one folder. A request never
 // changes, and a decision only renames its file. Errors are those of the file
@@ -57,12 +60,18 @@ class ApprovalFolder {
   absl::StatusOr<v1::RunRequest> Read(const Entry& entry) const;
   // Adds a pending request, and removes the oldest beyond kMaxPending.
   absl::Status Add(const v1::RunRequest& request) const;
-  // Returns NotFound if the entry has been removed or decided since List.
-  absl::Status Decide(const Entry& entry, Decision decision) const;
+  // Returns NotFound if the entry has been removed or decided since List. `by`
+  // names the person who approves.
+  absl::Status Decide(const Entry& entry, Decision decision,
+                      absl::string_view by = "") const;
+  // Returns who has approved an entry, and when.
+  v1::Approval ApprovalOf(const Entry& entry) const;
   void Remove(const Entry& entry) const;
 
  private:
-  std::string PathOf(const Entry& entry) const;
+  // The default extension is the entry's decision.
+  std::string PathOf(const Entry& entry,
+                     absl::string_view extension = "") const;
 
   std::string path_;
 };

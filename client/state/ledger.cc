@@ -78,6 +78,20 @@ absl::StatusOr<Ledger::Outcome> Ledger::Charge(const LedgerRequest& request,
   return outcome;
 }
 
+absl::Status Ledger::AddException(const v1::LedgerException& exception,
+                                  absl::Time now) {
+  return Update(exception.run(), now, [&] { return EntryOf(exception); });
+}
+
+v1::LedgerEntry Ledger::EntryOf(const v1::LedgerException& exception) const {
+  v1::LedgerEntry entry;
+  for (const v1::LedgerEntry& earlier : accounts_.exceptions()) {
+    if (IsSameRun(earlier.exception().run(), exception.run())) return entry;
+  }
+  *entry.mutable_exception() = exception;
+  return entry;
+}
+
 v1::LedgerEntry Ledger::RefusalOf(const v1::LedgerRun& run,
                                   absl::string_view reason) const {
   // A coordinator must not be able to fill the disk.

@@ -71,6 +71,10 @@ class Ledger {
   absl::StatusOr<Outcome> Charge(const LedgerRequest& request,
                                  const v1::LedgerCharge& charge,
                                  absl::Time now);
+  // Records an exact analysis, unless its run is there already. It is on the
+  // disk when this returns.
+  absl::Status AddException(const v1::LedgerException& exception,
+                            absl::Time now);
 
   // The source of the site's noise and batches.
   const std::string& secret() const { return secret_; }
@@ -87,6 +91,7 @@ class Ledger {
       absl::FunctionRef<absl::StatusOr<v1::LedgerEntry>()> decide);
   v1::LedgerEntry RefusalOf(const v1::LedgerRun& run,
                             absl::string_view reason) const;
+  v1::LedgerEntry EntryOf(const v1::LedgerException& exception) const;
   absl::Status CountEarlier();
   // Adds the entries of another ledger that this one lacks.
   absl::Status CopyFrom(LedgerFile& file);

@@ -125,7 +125,7 @@ absl::Status LedgerAccounts::Check(const v1::LedgerEntry& entry) const {
   if (!(budget.max_epsilon() >= 0 && budget.delta() > 0) ||
       (entry.has_admission() && !valid_admission) ||
       (entry.has_charge() && !valid_charge) ||
-      entry.has_charge() == entry.has_refusal()) {
+      entry.has_charge() + entry.has_refusal() + entry.has_exception() != 1) {
     return absl::DataLossError("the ledger's entry is malformed");
   }
   return absl::OkStatus();
@@ -153,6 +153,7 @@ absl::Status LedgerAccounts::Apply(const v1::LedgerEntry& entry) {
     answers_[charge.noise()] = charge.answer();
   }
   if (entry.has_refusal()) refusals_.push_back(entry);
+  if (entry.has_exception()) exceptions_.push_back(entry);
   return absl::OkStatus();
 }
 

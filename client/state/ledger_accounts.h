@@ -87,6 +87,7 @@ class LedgerAccounts {
   int order() const { return order_; }  // 0 until it is fixed.
   const std::vector<Account>& accounts() const { return accounts_; }
   const std::vector<v1::LedgerEntry>& refusals() const { return refusals_; }
+  const std::vector<v1::LedgerEntry>& exceptions() const { return exceptions_; }
 
  private:
   const Account* Find(const v1::LedgerPlan& plan) const;
@@ -114,6 +115,7 @@ class LedgerAccounts {
   double reserved_delta_ = 0;
   std::vector<Account> accounts_;
   std::vector<v1::LedgerEntry> refusals_;
+  std::vector<v1::LedgerEntry> exceptions_;
   std::map<std::string, std::string> answers_;  // By their noise.
 };
 

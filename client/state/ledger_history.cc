@@ -198,6 +198,7 @@ absl::Status Ledger::CopyFrom(LedgerFile& file) {
   int64_t copied = 0;
   for (const v1::LedgerEntry& entry : entries) {
     const auto copy = [&] {
+      if (entry.has_exception()) return EntryOf(entry.exception());
       return entry.has_charge()
                  ? CopyOfCharge(entry.charge(), from, accounts_,
                                 options_.budget)

@@ -395,9 +395,20 @@ class Machine(JobMachine):
             self._waiting = Waiting(on, self._now, self._now + REPORT_EVERY)
         elif self._now >= self._waiting.report_at:
             self._waiting.report_at = self._now + REPORT_EVERY
+            if self._stays_quiet():
+                return
+            self._waiting.reported_at, self._waiting.notice = self._now, self._notice
             works = self._job is not None and self._job.stage is Stage.WORKING
             self._say(logging.INFO if works else logging.WARNING,
                       f"{self._waits_for()} ({self._now - self._waiting.since:.1f} s so far)")
+
+    def _stays_quiet(self) -> bool:
+        """Without work or news, reports become rarer, and end if there is merely no run."""
+        if self._job is not None or self._waiting.notice != self._notice:
+            return False
+        lasted = self._waiting.reported_at - self._waiting.since
+        return self._link is Link.WAITING or (
+            lasted >= 60 and self._now - self._waiting.reported_at < min(lasted, 3600))
 
     def _waits_for(self) -> str:
         if self._link is Link.WAITING:

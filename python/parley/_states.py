@@ -74,6 +74,8 @@ class Waiting:
     on: tuple[Any, ...] = ()
     since: float = 0.0
     report_at: float = math.inf
+    reported_at: float = -math.inf
+    notice: str | None = None  # The coordinator's, as of the last report.
 
 
 def waits_for_job(job: Job | None, notice: str) -> str:

@@ -466,6 +466,14 @@ def test_waits_for_a_run_while_it_is_told_so():
     assert [d[0] for d in world.driver.take("hang_up", "dial")] == ["hang_up", "dial"]
 
 
+def test_an_idle_client_is_quiet() -> None:
+    world = World()
+    for _ in range(360):  # for an hour
+        notice(world)
+        world.pass_time(world.now + 10)
+    assert 1 <= len(world.driver.take("say")) <= 2
+
+
 def test_a_coordinator_of_an_earlier_term_is_taken_where_it_stays():
     world = World()
     world.join(term=5)

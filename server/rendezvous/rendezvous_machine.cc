@@ -42,6 +42,7 @@ v1::ServerMessage MakePeerWelcome(const RendezvousMachineOptions& options) {
   if (options.start_file) {
     *welcome.mutable_registered()->mutable_start_file() = *options.start_file;
   }
+  welcome.mutable_registered()->set_submitted_by(options.submitted_by);
   return welcome;
 }
 

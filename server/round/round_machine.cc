@@ -56,9 +56,7 @@ v1::ServerMessage WelcomeOf(const RoundMachineOptions& options) {
   if (options.start_file) {
     *welcome.mutable_registered()->mutable_start_file() = *options.start_file;
   }
-  if (options.config.privacy().has_dp()) {
-    welcome.mutable_registered()->set_submitted_by(options.submitted_by);
-  }
+  welcome.mutable_registered()->set_submitted_by(options.submitted_by);
   return welcome;
 }
 

@@ -142,11 +142,9 @@ bool SurveyMachine::TranslateOut(effect::Send& e) {
       task.clear_deadline_ms();  // A repeated task must be the same message.
       *survey.mutable_task() = std::move(task);
     }
-    if (config_.has_privacy()) {
-      survey.set_run_id(run_id_);
-      survey.set_submitted_by(submitted_by_);
-      survey.set_composes(composes_);
-    }
+    survey.set_run_id(run_id_);
+    survey.set_submitted_by(submitted_by_);
+    survey.set_composes(composes_);
   } else {
     return e.message.has_goodbye();
   }

@@ -82,6 +82,7 @@ parley_fuzz(session WORLD session/session_machine_fixture.cc
   LIBS parley_client_session parley_test_support)
 parley_fuzz(set_sketch LIBS parley_privacy)
 parley_fuzz(site LIBS parley_client_session)
+parley_fuzz(site_record LIBS parley_client_session)
 parley_fuzz(sites LIBS parley_server_host)
 parley_fuzz(survey LIBS parley_survey)
 parley_fuzz(description LIBS parley_statistics)

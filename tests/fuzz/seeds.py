@@ -61,6 +61,16 @@ def ledger() -> Iterable[bytes]:
     yield block(48, struct.pack("<Q", len(entry))) + block(64, entry)
 
 
+def site_record() -> Iterable[bytes]:
+    """A recorded run with a submitter and an error: alone, and as a file."""
+    def checked(content: bytes) -> bytes:
+        return struct.pack("<Q", xxhash.xxh3_64_intdigest(content)) + content
+
+    run = b"\x0a\x08\x12\x02a\x1b\x1a\x00\x20\x01\x22\x01e"
+    yield run
+    yield b"PRLYREC1" + checked(struct.pack("<4Q", 1, 2, 3, 4)) + checked(run)
+
+
 def idx() -> bytes:
     """Sixteen digits: how long the labels are, in eights; the labels; the images."""
     data = ROOT / "examples" / "data"
@@ -198,6 +208,7 @@ SEEDS: dict[str, Callable[[], Iterable[bytes]]] = {
     "site": lambda: [b'submitters: "a*" approval {} time_zone: "UTC"\n'
                      b'hours { days: "fri-mon" from: "19:00" to: "7:00" }',
                      b"\x1a\x02\x1a\x00 \x01"],
+    "site_record": site_record,
     "sites": lambda: [b'{"name":"north","state":"left","last_contact":"1800000000"}\n'
                       b'{"name":"south","certificate_end":"-1","last_error":"\\u001b"}\n{'],
     "survey": lambda: tapes(7),

@@ -15,6 +15,11 @@ parley_process_tests(compare data data_doubts decentralization newton provenance
 # Security, privacy and the operation of sites.
 parley_process_tests(access approval audit certs chain datasets epsilon machines prepare
   private_survey remembered_guards renewal roles security_page site sites)
+parley_process_tests(record)
+set(python_site integration.record.test_a_python_client)
+set_property(TEST ${python_site} APPEND PROPERTY FIXTURES_REQUIRED python_package)
+set_property(TEST ${python_site} APPEND PROPERTY
+  ENVIRONMENT PYTHONPATH=${PROJECT_BINARY_DIR}/tests/python/site)
 # What earlier releases wrote and sent.
 parley_process_tests(conversation released released_03)
 # These have cases with exported models.

@@ -66,7 +66,6 @@ add_library(parley_cli STATIC
   rm_command.cc
   round_time.cc
   run_files.cc
-  run_request_text.cc
   simulate_command.cc
   sites_command.cc
   stop_command.cc

@@ -1,7 +1,9 @@
+#include <pwd.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cstdio>
+#include <cstdlib>
 #include <iostream>
 #include <optional>
 #include <string>
@@ -13,6 +15,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/time/clock.h"
 #include "absl/time/time.h"
+#include "client/session/request_text.h"
 #include "client/session/requested_files.h"
 #include "client/session/site.h"
 #include "client/state/approvals.h"
@@ -27,7 +30,6 @@
 #include "common/files/file_io.h"
 #include "tools/cli/command.h"
 #include "tools/cli/progress.h"
-#include "tools/cli/run_request_text.h"
 
 namespace parley {
 namespace {
@@ -45,14 +47,18 @@ struct ApproveFlags {
   bool similar = false;
   bool settings = false;
   bool yes = false;
+  bool outside_budget = false;
   bool reject = false;
   bool withdraw = false;
 };
 
-bool HoldsRuns(const v1::Site& site) {
-  return site.has_approval() || site.similar_rows() == v1::Site::HOLD ||
-         std::ranges::any_of(site.dataset(), HoldsRuns,
-                             &v1::SiteDataset::limits);
+// Names the user who runs this command, for the record.
+std::string ApprovingUser() {
+  const passwd* const account = getpwuid(geteuid());
+  const std::string user =
+      account != nullptr ? account->pw_name : absl::StrCat("user ", geteuid());
+  const char* const caller = std::getenv("SUDO_USER");
+  return caller == nullptr ? user : absl::StrCat(caller, " (as ", user, ")");
 }
 
 // Errors are usage errors.
@@ -62,7 +68,8 @@ absl::StatusOr<std::string> FolderOfApprovals(const ApproveFlags& flags) {
     if (!HoldsRuns(site)) {
       return absl::InvalidArgumentError(
           absl::StrCat(flags.site,
-                       " does not set `approval` or `similar_rows: HOLD`, so "
+                       " does not set `approval`, `approve_exact_analyses` or "
+                       "`similar_rows: HOLD`, so "
                        "no run waits for approval at this site"));
     }
     if (!site.approval().folder().empty()) return site.approval().folder();
@@ -116,6 +123,7 @@ void ListRequests(const std::vector<FiledRequest>& requests, bool json) {
               .Set("model", RequestedModel(request))
               .Set("client", request.client())
               .Set("received", absl::ToUnixSeconds(entry.received))
+              .Set("outside_budget", request.outside_budget())
               .Set("id", entry.id);
       absl::PrintF("%s\n", line.ToString());
     }
@@ -168,7 +176,8 @@ absl::Status ListSimilarRuns(const ApproveFlags& flags) {
 
 absl::Status DecideRequest(const ApprovalFolder& folder,
                            const FiledRequest& filed, Decision decision) {
-  const absl::Status decided = folder.Decide(filed.entry, decision);
+  const absl::Status decided =
+      folder.Decide(filed.entry, decision, ApprovingUser());
   const std::string run = Printable(filed.request.config().name());
   if (absl::IsNotFound(decided)) {
     return absl::NotFoundError(absl::StrCat(
@@ -186,8 +195,9 @@ absl::Status DecideRequest(const ApprovalFolder& folder,
   return absl::OkStatus();
 }
 
-bool AdministratorAgrees() {
-  absl::PrintF("Approve this run? [y/N] ");
+bool AdministratorAgrees(bool outside_budget) {
+  absl::PrintF("Approve this run%s? [y/N] ",
+               outside_budget ? " outside the privacy budget" : "");
   std::fflush(stdout);
   std::string answer;
   std::getline(std::cin, answer);
@@ -214,13 +224,18 @@ absl::Status ReviewRequest(const ApprovalFolder& folder,
   v1::RunRequest shown = filed.request;
   // A client of Parley 0.3 records no files.
   if (shown.files().empty()) DescribeFiles(shown);
-  absl::PrintF("%s\n", ExplainRequest(shown));
+  absl::PrintF("%s\n", FormatRequest(DescribeRequest(shown)));
   if (flags.settings) {
     absl::PrintF("%s\n", VisibleText(PrintRun(filed.request.config()), "\n"));
   }
   const Decision decision = filed.entry.decision;
+  if (flags.yes && shown.outside_budget() && !flags.outside_budget) {
+    return absl::FailedPreconditionError(
+        "this run is an exact analysis outside the site's privacy budget; to "
+        "approve it, add --outside-budget");
+  }
   if (flags.yes || (decision == Decision::kPending && isatty(STDIN_FILENO) &&
-                    AdministratorAgrees())) {
+                    AdministratorAgrees(shown.outside_budget()))) {
     return DecideRequest(folder, filed, Decision::kApproved);
   }
   absl::PrintF("Request %s is %s.%s\n", filed.entry.id, DecisionName(decision),
@@ -291,10 +306,13 @@ int ApproveCommand(int argc, const char* const* argv) {
   Flags flags(
       {"parley approve", "[RUN|ID]",
        "Lists the runs that a client on this machine holds because its --site\n"
-       "file sets `approval` or `similar_rows: HOLD`. Given a run's name or a\n"
-       "request's ID, shows the submitter, the model, the rows, the columns\n"
-       "and what would leave the site, and asks for your approval if the\n"
-       "input is a terminal. The client acts on a decision within a second.\n",
+       "file sets `approval`, `approve_exact_analyses` or `similar_rows: "
+       "HOLD`.\n"
+       "Given a run's name or a request's ID, shows the submitter, the model,\n"
+       "the rows, the columns and what would leave the site, and asks for "
+       "your\n"
+       "approval if the input is a terminal. The client acts on a decision\n"
+       "within a second, and records the name of your account.\n",
        "Examples:\n"
        "  $ parley approve --state /var/lib/parley\n"
        "  $ parley approve --state /var/lib/parley clinics-1\n"
@@ -315,6 +333,9 @@ int ApproveCommand(int argc, const char* const* argv) {
   flags.Add("settings", &options.settings, "",
             "Also show all of the run's settings.");
   flags.Add("yes", &options.yes, "", "Approve the run without asking.");
+  flags.Add("outside-budget", &options.outside_budget, "",
+            "Let --yes approve an exact analysis that the site's\n"
+            "privacy budget does not cover.");
   flags.Add("reject", &options.reject, "",
             "Reject the run. The client leaves it.");
   flags.Add("withdraw", &options.withdraw, "",
@@ -326,6 +347,8 @@ int ApproveCommand(int argc, const char* const* argv) {
   const int decisions = options.yes + options.reject + options.withdraw;
   const char* wrong =
       decisions > 1 ? "give only one of --yes, --reject and --withdraw"
+      : options.outside_budget && !options.yes
+          ? "--outside-budget requires --yes"
       : name.empty() && (decisions > 0 || options.settings)
           ? "give the name of a run, or the ID of a request"
       : !name.empty() && (options.all || options.json || options.similar)

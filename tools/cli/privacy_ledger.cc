@@ -102,6 +102,12 @@ Json ReceiptJson(const Receipt& receipt) {
                     .Set("time", ReceiptTime(entry.unix_seconds()))
                     .Set("reason", entry.refusal().reason()));
   }
+  Json outside = Json::Array();
+  for (const v1::LedgerEntry& entry : receipt.accounts.exceptions()) {
+    outside.Add(ReceiptRunJson(entry.exception().run())
+                    .Set("time", ReceiptTime(entry.unix_seconds()))
+                    .Set("approved_by", entry.exception().approved_by()));
+  }
   Json json = Json::Object();
   json.Set("ledger", receipt.path);
   if (!receipt.dataset.empty()) json.Set("dataset", receipt.dataset);
@@ -113,6 +119,7 @@ Json ReceiptJson(const Receipt& receipt) {
       .Set("left_epsilon", if_limited(receipt.Left()))
       .Set("used_share", if_limited(receipt.UsedShare()))
       .Set("runs", std::move(runs))
+      .Set("outside_budget", std::move(outside))
       .Set("refused", std::move(refused));
   return json;
 }
@@ -173,6 +180,13 @@ void PrintReceipt(const Receipt& receipt) {
     PrintReceiptLine(
         "Left", absl::StrFormat("epsilon %.4g%s", receipt.Left(),
                                 share(std::max(1 - receipt.UsedShare(), 0.0))));
+  }
+  for (const v1::LedgerEntry& entry : receipt.accounts.exceptions()) {
+    const std::string& by = entry.exception().approved_by();
+    PrintReceiptRun("Exact analysis", entry.exception().run());
+    PrintReceiptLine("  when", ReceiptTime(entry.unix_seconds()));
+    PrintReceiptLine("  approved by", by.empty() ? "unknown" : Printable(by));
+    PrintReceiptLine("  cost", "outside the budget: no epsilon covers it");
   }
   for (const LedgerAccounts::Account& account : receipt.accounts.accounts()) {
     const v1::LedgerPlan& plan = account.admission.plan();
@@ -335,9 +349,9 @@ int PrivacyLedger(int argc, const char* const* argv) {
   Flags flags(
       {"parley privacy ledger", "[FILE]",
        "Prints a site's privacy ledger: its budget, what each run has used of\n"
-       "it, and the runs that were refused. Name the ledger's FILE, or give\n"
-       "the client's --site, --state or both to include its earlier ledgers\n"
-       "and those of its data sets.\n"
+       "it, the exact analyses outside it, and the runs that were refused.\n"
+       "Name the ledger's FILE, or give the client's --site, --state or both\n"
+       "to include its earlier ledgers and those of its data sets.\n"
        "The runs' shares of the budget add up, but their epsilons do not.\n",
        "Example:\n  $ parley privacy ledger --site site.textproto\n", 0, 1});
   std::string site, state;

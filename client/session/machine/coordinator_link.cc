@@ -118,6 +118,7 @@ void CoordinatorLink::OnOffer(const v1::ServerMessage& offer) {
 void CoordinatorLink::OnJoined() {
   OnResponse();
   logged_failures_.clear();
+  if (Is(LinkState::kWaiting)) notice_.clear();  // That wait is over.
   Enter(LinkState::kJoined);
   ScheduleHeartbeat();
 }

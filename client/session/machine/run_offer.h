@@ -51,6 +51,7 @@ class RunOffer {
 
   bool exists() const { return offer_.number > 0; }
   bool is_accepted() const { return offer_.accepted; }
+  const std::string& held_for() const { return offer_.held_for; }
   bool is_outside_hours() const { return offer_.closed_until.has_value(); }
   const v1::ServerMessage& message() const { return offer_.message; }
 

@@ -19,6 +19,7 @@
 #include "client/session/machine/survey_responder.h"
 #include "client/session/machine/task_runner.h"
 #include "client/session/machine/wait_reporter.h"
+#include "client/session/session_board.h"
 #include "client/session/site_hours.h"
 #include "common/base/random.h"
 #include "parley/v1/coordinator.pb.h"
@@ -60,6 +61,8 @@ class SessionMachine {
 
   // Returns when TimerFired is due. Early or repeated ones are harmless.
   absl::Time wake_at() const;
+
+  SessionStatus Status() const { return reporter_.Status(); }
 
  private:
   void On(const session_event::Started&);

@@ -20,10 +20,11 @@ void SurveyResponder::OnRequest(const std::string& run, v1::Survey request) {
       google::protobuf::util::MessageDifferencer::Equals(request, request_)) {
     return MaybeSendAnswer();
   }
-  run_ = run;
+  const bool is_new = std::exchange(run_, run) != run;
   request_ = std::move(request);
   answer_.reset();
-  if (!request_.has_task()) step_->Log(LogLevel::kInfo, Describe(run));
+  if (is_new || !request_.has_task())
+    step_->Log(LogLevel::kInfo, Describe(run));
   step_->Emit(session_effect::Survey{++number_, request_});
 }
 

@@ -1,5 +1,6 @@
 #include "client/session/machine/wait_reporter.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "absl/strings/str_cat.h"
@@ -14,7 +15,9 @@ std::string WithDetail(const std::string& text, const std::string& detail) {
 }  // namespace
 
 void WaitReporter::Report() {
-  if (!IsSpareSession()) step_->Log(LogLevel::kInfo, Describe());
+  if (IsSpareSession()) return;
+  step_->Log(LogLevel::kInfo, Describe());
+  reported_at_ = step_->now();
 }
 
 void WaitReporter::Poll() {
@@ -25,15 +28,43 @@ void WaitReporter::Poll() {
   const absl::Time now = step_->now();
   const Wait wait = CurrentWait();
   const bool is_new = std::exchange(wait_, wait) != wait;
+  if (is_new || notice_ != parts_.link->notice()) {
+    notice_ = parts_.link->notice();
+    changed_at_ = now;
+  }
   if (!is_new && now < next_report_) return;
   next_report_ = now + interval_;
   if (is_new || IsSpareSession()) {
     since_ = now;
     return;
   }
+  if (StaysQuiet()) return;
+  reported_at_ = now;
   step_->Log(
       LogLevel::kInfo,
       absl::StrCat(Describe(), " (", SecondsText(now - since_), " so far)"));
+}
+
+bool WaitReporter::StaysQuiet() const {
+  if (reported_at_ < changed_at_ || parts_.tasks->has_job() ||
+      parts_.peer->has_started()) {
+    return false;
+  }
+  if (parts_.link->Is(LinkState::kWaiting)) return true;
+  const absl::Duration lasted = reported_at_ - since_;
+  return lasted >= absl::Minutes(1) &&
+         step_->now() - reported_at_ < std::min(lasted, absl::Hours(1));
+}
+
+SessionStatus WaitReporter::Status() const {
+  const CoordinatorLink& link = *parts_.link;
+  const RunOffer& offer = *parts_.offer;
+  return {.server = link.server(),
+          .connected = !link.is_offline(),
+          .run = offer.exists() ? offer.message().run() : parts_.run->name(),
+          .activity = link.Is(LinkState::kWaiting) ? link.notice()
+                      : link.Is(LinkState::kHeld)  ? offer.held_for()
+                                                   : Describe()};
 }
 
 WaitReporter::Wait WaitReporter::CurrentWait() const {

@@ -10,6 +10,7 @@
 #include "client/session/machine/peer_relay.h"
 #include "client/session/machine/survey_responder.h"
 #include "client/session/machine/task_runner.h"
+#include "client/session/session_board.h"
 
 namespace parley::session_internal {
 
@@ -33,9 +34,13 @@ class WaitReporter {
 
   // Logs the current wait at once.
   void Report();
-  // Logs a wait after each `interval` that it lasts. Call it last in each step.
+  // Logs a wait after each `interval`. If the client has no work and no news,
+  // it logs ever more rarely after a minute, and not at all while it merely
+  // waits for a run. Call it last in each step.
   void Poll();
   absl::Time wake_at() const { return next_report_; }
+
+  SessionStatus Status() const;
 
  private:
   // A new wait begins whenever one of these changes.
@@ -44,6 +49,7 @@ class WaitReporter {
 
   Wait CurrentWait() const;
   bool IsSpareSession() const;
+  bool StaysQuiet() const;
   std::string Describe() const;
 
   StepContext* const step_;
@@ -51,6 +57,9 @@ class WaitReporter {
   const absl::Duration interval_;
   Wait wait_;
   absl::Time since_;
+  std::string notice_;     // As of the last step.
+  absl::Time changed_at_;  // Of the wait or the notice.
+  absl::Time reported_at_ = absl::InfinitePast();
   absl::Time next_report_ = absl::InfiniteFuture();
 };
 

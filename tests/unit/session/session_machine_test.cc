@@ -444,6 +444,26 @@ TEST_F(SessionMachineTest, WaitsForARunWhileItIsToldSo) {
   EXPECT_THAT(Pass(absl::Seconds(1)), ElementsAre("heartbeat"));
 }
 
+TEST_F(SessionMachineTest, AnIdleClientLogsOnlyNews) {
+  Start();
+  v1::ServerMessage notice = Notice();
+  for (int i = 0; i < 8640; ++i) {  // A day.
+    if (i == 100) notice.mutable_notice()->set_text("1 queued");
+    Receive(notice);
+    Pass(absl::Seconds(10));
+  }
+  EXPECT_THAT(said_, ElementsAre(HasSubstr("0 go on"), HasSubstr("1 queued")));
+}
+
+TEST_F(SessionMachineTest, ALongWaitIsLoggedOnceAnHour) {
+  Start();
+  Receive(Registered());
+  TrainerMade();
+  for (int i = 0; i < 8640; ++i) Pass(absl::Seconds(10));
+  EXPECT_GT(said_.size(), 24);
+  EXPECT_LT(said_.size(), 40);
+}
+
 TEST_F(SessionMachineTest, ACoordinatorThatFallsSilentIsDialledAgain) {
   Start();
   Receive(Notice());

@@ -1,4 +1,4 @@
-#include "tools/cli/run_request_text.h"
+#include "client/session/request_text.h"
 
 #include <algorithm>
 #include <set>
@@ -9,6 +9,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
+#include "absl/time/time.h"
 #include "client/session/requested_files.h"
 #include "common/base/printable.h"
 #include "common/base/visible_text.h"
@@ -23,33 +24,69 @@
 namespace parley {
 namespace {
 
-// Collects labelled paragraphs. Their lines are always indented, so no text of
-// the coordinator's can pass for a label.
+using RequestLines = google::protobuf::RepeatedPtrField<v1::RequestText::Line>;
+
+// Appends escaped paragraphs to a list, which it borrows.
 class RequestPage {
  public:
-  void Add(absl::string_view label, absl::string_view text) {
-    std::string line = absl::StrFormat("%-*s", kIndent - 1, label);
-    for (absl::string_view word : std::vector<std::string>(absl::StrSplit(
-             VisibleText(text), absl::ByAnyChar(" \t"), absl::SkipEmpty()))) {
+  explicit RequestPage(RequestLines* lines) : lines_(lines) {}
+  void Add(const char* label, absl::string_view text) {
+    v1::RequestText::Line& line = *lines_->Add();
+    line.set_label(label);
+    line.set_text(VisibleText(text));
+  }
+
+ private:
+  RequestLines* const lines_;
+};
+
+// A paragraph's lines are always indented, so no text of the coordinator's can
+// pass for a label.
+std::string FormatParagraphs(const RequestLines& paragraphs,
+                             const std::string& margin) {
+  constexpr int kIndent = 15;
+  constexpr size_t kWidth = 80;
+  std::string text;
+  for (const v1::RequestText::Line& paragraph : paragraphs) {
+    std::string line =
+        absl::StrFormat("%-*s", kIndent - 1, margin + paragraph.label());
+    for (const absl::string_view word : absl::StrSplit(
+             paragraph.text(), absl::ByAnyChar(" \t"), absl::SkipEmpty())) {
       if (line.size() >= kIndent && line.size() + word.size() >= kWidth) {
-        absl::StrAppend(&text_, line, "\n");
+        absl::StrAppend(&text, line, "\n");
         line.assign(kIndent - 1, ' ');
       }
       absl::StrAppend(&line, " ", word);
     }
-    absl::StrAppend(&text_, line, "\n");
+    absl::StrAppend(&text, line, "\n");
   }
-  void Heading(absl::string_view text) {
-    absl::StrAppend(&text_, "\n", text, "\n");
+  return text;
+}
+
+// Removes the paragraphs with these labels, or all, and returns them as one
+// cell. Only those with the first label go without it.
+std::string TakeCell(RequestLines& lines,
+                     const std::vector<std::string>& labels = {}) {
+  std::vector<std::string> parts;
+  for (auto line = lines.begin(); line != lines.end();) {
+    const auto label = std::ranges::find(labels, line->label());
+    if (!labels.empty() && label == labels.end()) {
+      ++line;
+      continue;
+    }
+    const bool plain = !labels.empty() && label == labels.begin();
+    parts.push_back((plain ? "" : line->label() + ": ") + line->text());
+    line = lines.erase(line);
   }
-  const std::string& text() const { return text_; }
+  return absl::StrJoin(parts, " | ");
+}
 
- private:
-  static constexpr int kIndent = 15;
-  static constexpr size_t kWidth = 80;
-
-  std::string text_;
-};
+std::string RecordTime(int64_t unix_seconds) {
+  if (unix_seconds == 0) return "";
+  return absl::FormatTime("%Y-%m-%dT%H:%M:%SZ",
+                          absl::FromUnixSeconds(unix_seconds),
+                          absl::UTCTimeZone());
+}
 
 std::string ModelOfRequest(const v1::RunRequest& request) {
   const v1::Model& model = request.config().model();
@@ -168,23 +205,23 @@ const char* LabelOfTopic(features::Topic topic) {
   using enum features::Topic;
   switch (topic) {
     case kSurvey:
-      return "  Survey";
+      return "Survey";
     case kStatistics:
-      return "  Statistics";
+      return "Statistics";
     case kDescription:
-      return "  Description";
+      return "Description";
     case kEachRound:
-      return "  Each round";
+      return "Each round";
     case kAfterFit:
-      return "  After fit";
+      return "After fit";
     case kStrategy:
-      return "  Strategy";
+      return "Strategy";
     case kEvaluation:
-      return "  Evaluation";
+      return "Evaluation";
     case kPersonal:
-      return "  Personal";
+      return "Personal";
     case kMetrics:
-      return "  Metrics";
+      return "Metrics";
   }
   return "";
 }
@@ -196,9 +233,10 @@ std::string RequestedModel(const v1::RunRequest& request) {
   return model.kind_case() == v1::Model::KIND_NOT_SET ? "none" : KindOf(model);
 }
 
-std::string ExplainRequest(const v1::RunRequest& request) {
+v1::RequestText DescribeRequest(const v1::RunRequest& request) {
   const v1::RunConfig& config = request.config();
-  RequestPage page;
+  v1::RequestText text;
+  RequestPage page(text.mutable_facts());
   page.Add("Run", config.name());
   page.Add("Submitter", request.submitted_by().empty()
                             ? "unknown"
@@ -209,22 +247,72 @@ std::string ExplainRequest(const v1::RunRequest& request) {
   AddRequestedData(request, page);
   AddQuestion(config, page);
   for (const std::string& hold : request.holds()) page.Add("Held", hold);
-  page.Heading("What would leave this site:");
+  if (request.outside_budget()) {
+    page.Add(
+        "Budget",
+        "OUTSIDE THE PRIVACY BUDGET. The results are exact, so max_epsilon "
+        "neither limits nor counts what they reveal.");
+  }
+  RequestPage leaves(text.mutable_leaves());
   for (const features::Paragraph& paragraph :
        features::WhatLeavesASite({.run = config,
        .surveys = request.survey(),
        .trains = !config.evaluation().only() && !request.evaluate_only(),
        .noised = config.privacy().has_dp(),
        .min_rows = request.site_min_rows()})) {
-    page.Add(LabelOfTopic(paragraph.topic), paragraph.text);
+    leaves.Add(LabelOfTopic(paragraph.topic), paragraph.text);
   }
   const std::vector<std::string> privacy = PrivacySentences(config);
-  page.Add("  Privacy",
-           privacy.empty() || config.has_gossip()
-               ? "No secure sum and no differential privacy: these values "
-                 "arrive unchanged, under this site's name."
-               : absl::StrJoin(privacy, " "));
-  return page.text();
+  leaves.Add("Privacy",
+             privacy.empty() || config.has_gossip()
+                 ? "No secure sum and no differential privacy: these values "
+                   "arrive unchanged, under this site's name."
+                 : absl::StrJoin(privacy, " "));
+  return text;
+}
+
+std::string FormatRequest(const v1::RequestText& text,
+                          absl::string_view heading) {
+  return absl::StrCat(FormatParagraphs(text.facts(), ""), "\n", heading, "\n",
+                      FormatParagraphs(text.leaves(), "  "));
+}
+
+Json RecordRow(const RecordEntry& entry) {
+  const v1::RunRequest& request = entry.run.request();
+  const v1::Approval& approval = entry.run.approval();
+  RequestLines facts = entry.run.text().facts();
+  RequestLines leaves = entry.run.text().leaves();
+  const bool answered = entry.counts.answers > 0;
+  if (!answered) leaves.Clear();
+  const std::string privacy = TakeCell(leaves, {"Privacy"});
+  Json row = Json::Object();
+  row.Set("first_sent", RecordTime(entry.counts.first_seconds))
+      .Set("last_sent", RecordTime(entry.counts.last_seconds))
+      .Set("run", TakeCell(facts, {"Run"}))
+      .Set("run_id",
+           absl::StrCat(absl::Hex(request.run_id(), absl::kZeroPad16)))
+      .Set("submitter", TakeCell(facts, {"Submitter"}))
+      .Set("client", TakeCell(facts, {"Client"}))
+      .Set("model", TakeCell(facts, {"Model"}))
+      .Set("work", TakeCell(facts, {"Work"}))
+      .Set("dataset", TakeCell(facts, {"Data set"}))
+      .Set("data", TakeCell(facts, {"Data", "File", "Test data", "Probe data"}))
+      .Set("columns",
+           TakeCell(facts, {"Columns", "Target", "Also reads", "Columns used"}))
+      .Set("filter", TakeCell(facts, {"Filter"}))
+      .Set("details", TakeCell(facts))
+      .Set("values", TakeCell(leaves))
+      .Set("privacy", privacy)
+      .Set("outside_budget", answered && request.outside_budget())
+      .Set("answers", entry.counts.answers)
+      .Set("bytes", entry.counts.bytes)
+      .Set("approved_by", entry.run.has_approval() && approval.by().empty()
+                              ? "unknown"
+                              : approval.by())
+      .Set("approved_at", RecordTime(approval.unix_seconds()))
+      .Set("request_id", approval.request_id())
+      .Set("errors", absl::StrJoin(entry.run.errors(), " | "));
+  return row;
 }
 
 }  // namespace parley

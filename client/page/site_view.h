@@ -1,0 +1,35 @@
+// What the site's page shows, and the decisions that it makes.
+#ifndef PARLEY_CLIENT_PAGE_SITE_VIEW_H_
+#define PARLEY_CLIENT_PAGE_SITE_VIEW_H_
+
+#include <string>
+
+#include "absl/status/status.h"
+#include "client/session/session_driver.h"
+#include "client/state/approvals.h"
+#include "common/base/json.h"
+
+namespace parley {
+
+// `client` must have a state folder and a board. Both functions are
+// thread-safe.
+
+// Reads the client's current state. Files that cannot be read are listed under
+// "problems".
+Json ViewSite(const SessionDriverOptions& client);
+
+struct PageDecision {
+  std::string id;
+  Decision decision = Decision::kRejected;
+  std::string by;               // Required for an approval.
+  bool outside_budget = false;  // Required to approve such a request.
+};
+
+// Returns NotFound unless the request is pending, InvalidArgument if a required
+// field is missing, or an error of the file system.
+absl::Status DecideOnPage(const SessionDriverOptions& client,
+                          const PageDecision& decision);
+
+}  // namespace parley
+
+#endif  // PARLEY_CLIENT_PAGE_SITE_VIEW_H_
