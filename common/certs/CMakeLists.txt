@@ -2,6 +2,8 @@ find_package(OpenSSL REQUIRED)
 
 add_library(parley_certs STATIC
   authority_folder.cc
+  invitation.cc
+  online_authority.cc
   private_file.cc
   request.cc
   signing.cc

@@ -433,10 +433,8 @@ absl::StatusOr<CertificateEntry> AuthorityFolder::Renew(
   return Reissue(before->entry, renewal, std::move(key));
 }
 
-absl::StatusOr<CertificateEntry> AuthorityFolder::Sign(const std::string& name,
-                                                       KeyPtr key,
-                                                       const Renewal& terms) {
-  const std::string fingerprint = KeyFingerprint(key.get());
+absl::Status AuthorityFolder::CheckKeyIsFree(
+    const std::string& name, const std::string& fingerprint) const {
   for (const Issued& one : issued_) {
     const CertificateEntry& other = one.entry;
     if (other.fingerprint != fingerprint) continue;
@@ -448,6 +446,14 @@ absl::StatusOr<CertificateEntry> AuthorityFolder::Sign(const std::string& name,
         "; the site must create a new key, with `parley certs request ", name,
         " --key NEW-FILE`"));
   }
+  return absl::OkStatus();
+}
+
+absl::StatusOr<CertificateEntry> AuthorityFolder::Sign(const std::string& name,
+                                                       KeyPtr key,
+                                                       const Renewal& terms) {
+  const std::string fingerprint = KeyFingerprint(key.get());
+  PARLEY_RETURN_IF_ERROR(CheckKeyIsFree(name, fingerprint));
   const std::optional<CertificateEntry> before = Find(name);
   const bool renews = before && !before->revoked;
   const bool replaces = before && before->fingerprint != fingerprint;

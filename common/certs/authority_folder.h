@@ -53,6 +53,7 @@ struct CertificateEntry {
 //   crl.pem             for --tls-crl: a revocation list of each of them
 //   NAME.pem, NAME.key  the latest certificate of a name, and its key, unless
 //                       the site made the key and sent a request
+//   NAME.invitation     see online_authority.h
 //   issued/SERIAL.pem   all certificates that can still be revoked
 //
 // Each file is replaced atomically, a key before its certificate. A reader may
@@ -75,6 +76,7 @@ class AuthorityFolder {
       const std::string& path, Access access, absl::Time now);
 
   const std::string& path() const { return path_; }
+  absl::Time now() const { return now_; }
   // Returns the path of `file` in the folder.
   std::string Path(const std::string& file) const;
 
@@ -94,6 +96,10 @@ class AuthorityFolder {
   // coordinator must not share a name. Returns AlreadyExists if they would.
   // Renew and Sign do this check; the caller of Add has to.
   absl::Status CheckHostsAreFree(const Subject& subject) const;
+  // Returns FailedPrecondition if the key is revoked or another name's. Sign
+  // does this check.
+  absl::Status CheckKeyIsFree(const std::string& name,
+                              const std::string& fingerprint) const;
 
   // Add, Renew and Sign issue a certificate that never outlasts its authority.
   absl::StatusOr<CertificateEntry> Add(const Subject& subject,

@@ -12,6 +12,7 @@
 #include "absl/time/time.h"
 #include "common/certs/subject.h"
 #include "common/rpc/openssl_ptr.h"
+#include "common/rpc/renewal_time.h"
 
 namespace parley {
 
@@ -24,9 +25,6 @@ struct Signer {
 struct Period {
   absl::Time begin, end;
 };
-
-// New certificates are backdated, for machines whose clocks are behind.
-inline constexpr absl::Duration kBackdate = absl::Minutes(5);
 
 // The functions below return Internal, with OpenSSL's message, if it fails.
 

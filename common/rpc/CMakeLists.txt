@@ -28,12 +28,13 @@ add_library(parley_rpc STATIC
   tls_identity.cc
   trust_store.cc
   trust_watch.cc
+  member_client.cc
 )
 target_link_libraries(parley_rpc PUBLIC
   parley_wire parley_proto parley_base gRPC::grpc++ absl::status absl::statusor
   absl::flat_hash_map absl::strings absl::time)
 target_link_libraries(parley_rpc PRIVATE
-  absl::synchronization gRPC::grpc++_reflection OpenSSL::SSL OpenSSL::Crypto)
+  parley_files parley_proto_grpc absl::synchronization gRPC::grpc++_reflection OpenSSL::SSL OpenSSL::Crypto)
 if(TARGET absl::log_initialize)
   target_link_libraries(parley_rpc PRIVATE absl::log_globals absl::log_initialize absl::log_sink_registry)
 endif()

@@ -1,8 +1,11 @@
-// Warns of expiring certificates even while a program opens no connections.
+// Renews certificates, and warns of those that expire, even while a program
+// opens no connections.
 #ifndef PARLEY_COMMON_RPC_CERTIFICATE_WATCH_H_
 #define PARLEY_COMMON_RPC_CERTIFICATE_WATCH_H_
 
+#include <atomic>
 #include <chrono>
+#include <functional>
 #include <optional>
 
 #include "common/base/executor.h"
@@ -11,21 +14,25 @@
 
 namespace parley {
 
-// Calls LoadKeys, which logs the warnings, periodically until destroyed.
+// Periodically renews the certificate and calls LoadKeys, which logs the
+// warnings, until it is destroyed.
 class CertificateWatch {
  public:
   static constexpr std::chrono::minutes kEvery{10};
 
-  explicit CertificateWatch(TlsFiles files);
+  // Without `renew`, only a kit that renews automatically is renewed.
+  explicit CertificateWatch(TlsFiles files,
+                            std::function<absl::Status()> renew = nullptr);
   ~CertificateWatch();
 
  private:
   void Watch();
 
   const TlsFiles files_;
+  const std::function<absl::Status()> renew_;
   Mutex mu_;
   CondVar changed_;
-  bool stopping_ GUARDED_BY(mu_) = false;
+  std::atomic<bool> stopping_ = false;
   std::optional<ThreadPool> thread_;  // absent if there are no files
 };
 

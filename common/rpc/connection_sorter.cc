@@ -9,6 +9,7 @@
 
 #include "absl/strings/match.h"
 #include "common/rpc/direct_ticket.h"
+#include "common/rpc/enrolment_tls.h"
 
 namespace parley {
 
@@ -52,9 +53,15 @@ ConnectionSorter::Verdict ConnectionSorter::Look(Waiting& waiting) {
   const int fd = waiting.connection.fd;
   std::string& read = waiting.read;
   char bytes[kDirectMagic.size() + DirectTicket::kIdBytes];
-  ssize_t count = recv(fd, bytes, 1, MSG_PEEK);
+  // OpenSSL puts the server name early in its hello, within the first segment.
+  char first[1024];
+  ssize_t count = recv(fd, first, sizeof(first), MSG_PEEK);
   if (count > 0) {
-    if (read.empty() && bytes[0] != kDirectMagic[0]) return Verdict::kKnown;
+    if (read.empty() && first[0] != kDirectMagic[0]) {
+      waiting.connection.enrols =
+          absl::StrContains(absl::string_view(first, count), kEnrolmentPrefix);
+      return Verdict::kKnown;
+    }
     count = recv(fd, bytes, sizeof(bytes) - read.size(), 0);
   }
   if (count < 0 && errno == EAGAIN) return Verdict::kWait;

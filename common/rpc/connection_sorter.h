@@ -1,4 +1,5 @@
-// Tells direct connections (DIRECT.md) from gRPC's by their first bytes.
+// Tells direct connections (DIRECT.md) and enrolments (enrolment_tls.h) from
+// other gRPC connections by their first bytes.
 #ifndef PARLEY_COMMON_RPC_CONNECTION_SORTER_H_
 #define PARLEY_COMMON_RPC_CONNECTION_SORTER_H_
 
@@ -18,6 +19,7 @@ class ConnectionSorter {
     int fd;
     int listener;             // that accepted it
     std::string ticket = {};  // its id; empty for gRPC, with nothing read
+    bool enrols = false;
   };
 
   explicit ConnectionSorter(std::chrono::milliseconds patience);

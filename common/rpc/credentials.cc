@@ -19,8 +19,10 @@
 #include "common/base/status_macros.h"
 #include "common/rpc/address.h"
 #include "common/rpc/certificate_name.h"
+#include "common/rpc/enrolment_tls.h"
 #include "common/rpc/key_material.h"
 #include "common/rpc/openssl_ptr.h"
+#include "common/rpc/public_key.h"
 #include "common/rpc/trust_watch.h"
 
 namespace parley {
@@ -57,14 +59,16 @@ using CoreServerCredentials = grpc::ServerCredentials;
 // together for a moment.
 class RenewedServerCredentials final : public CoreServerCredentials {
  public:
-  RenewedServerCredentials(TlsFiles files, Keys keys)
+  // If `enrols`, it asks for no certificate and also presents the authorities.
+  RenewedServerCredentials(TlsFiles files, Keys keys, bool enrols = false)
       : CoreServerCredentials(grpc_ssl_server_credentials_create_with_options(
             grpc_ssl_server_credentials_create_options_using_config_fetcher(
-                keys->ca.empty()
+                keys->ca.empty() || enrols
                     ? GRPC_SSL_DONT_REQUEST_CLIENT_CERTIFICATE
                     : GRPC_SSL_REQUEST_AND_REQUIRE_CLIENT_CERTIFICATE_AND_VERIFY,
                 &Fetch, this))),
         files_(std::move(files)),
+        enrols_(enrols),
         keys_(std::move(keys)) {}
 
  private:
@@ -82,8 +86,9 @@ class RenewedServerCredentials final : public CoreServerCredentials {
     if (now.ok()) keys_ = *std::move(now);
     if (given_ == keys_) return GRPC_SSL_CERTIFICATE_CONFIG_RELOAD_UNCHANGED;
     given_ = keys_;
-    const grpc_ssl_pem_key_cert_pair pair = {keys_->key.c_str(),
-                                             keys_->cert.c_str()};
+    const std::string chain =
+        enrols_ ? absl::StrCat(keys_->cert, "\n", keys_->ca) : keys_->cert;
+    const grpc_ssl_pem_key_cert_pair pair = {keys_->key.c_str(), chain.c_str()};
     // gRPC insists on authorities, also where it asks for no certificates.
     const std::string& ca = keys_->ca.empty() ? keys_->cert : keys_->ca;
     *config = grpc_ssl_server_certificate_config_create(ca.c_str(), &pair, 1);
@@ -91,17 +96,19 @@ class RenewedServerCredentials final : public CoreServerCredentials {
   }
 
   const TlsFiles files_;
+  const bool enrols_;
   Mutex mu_;
   Keys keys_ GUARDED_BY(mu_);
   Keys given_ GUARDED_BY(mu_);  // to gRPC
 };
 
-// Of a client, for one server.
+// Decides on the PEM chain that a server presents.
+using ChainCheck = std::function<absl::Status(const std::string& chain)>;
+
 class ServerVerifier final
     : public grpc::experimental::ExternalCertificateVerifier {
  public:
-  ServerVerifier(TlsFiles files, std::string host)
-      : files_(std::move(files)), host_(std::move(host)) {}
+  explicit ServerVerifier(ChainCheck check) : check_(std::move(check)) {}
 
   bool Verify(grpc::experimental::TlsCustomVerificationCheckRequest* request,
               std::function<void(grpc::Status)>,
@@ -110,14 +117,9 @@ class ServerVerifier final
       return absl::string_view(ref.data(), ref.size());
     };
     // What is shown beside it is of no use without the server's own.
-    const std::string chain =
-        absl::StrCat(text(request->peer_cert()), "\n",
-                     text(request->peer_cert_full_chain()));
-    const absl::StatusOr<Keys> keys = LatestKeys(files_);
     const absl::Status status =
-        keys.ok() ? (*keys)->trust->Verify(chain, TlsRole::kServer, absl::Now(),
-                                           host_)
-                  : keys.status();
+        check_(absl::StrCat(text(request->peer_cert()), "\n",
+                            text(request->peer_cert_full_chain())));
     *sync_status = status.ok() ? grpc::Status::OK
                                : grpc::Status(grpc::StatusCode::UNAUTHENTICATED,
                                               std::string(status.message()));
@@ -127,9 +129,30 @@ class ServerVerifier final
   }
 
  private:
-  const TlsFiles files_;
-  const std::string host_;
+  const ChainCheck check_;
 };
+
+std::shared_ptr<grpc::ChannelCredentials> CheckingCredentials(
+    const KeyMaterial& keys, ChainCheck check) {
+  // The options leak unless they reach TlsCredentials, so do not return early.
+  using grpc::experimental::ExternalCertificateVerifier;
+  using grpc::experimental::IdentityKeyCertPair;
+  grpc::experimental::TlsChannelCredentialsOptions options;
+  std::vector<IdentityKeyCertPair> pairs;
+  if (!keys.cert.empty()) pairs.push_back({keys.key, keys.cert});
+  const bool has_pair = !pairs.empty();
+  options.set_certificate_provider(
+      std::make_shared<grpc::experimental::StaticDataCertificateProvider>(
+          keys.ca, std::move(pairs)));
+  options.watch_root_certs();
+  if (has_pair) options.watch_identity_key_cert_pairs();
+  // The verifier checks all, and says what is wrong.
+  options.set_verify_server_certs(false);
+  options.set_check_call_host(false);
+  options.set_certificate_verifier(
+      ExternalCertificateVerifier::Create<ServerVerifier>(std::move(check)));
+  return grpc::experimental::TlsCredentials(options);
+}
 
 }  // namespace
 
@@ -171,24 +194,36 @@ MakeChannelCredentials(absl::string_view address, const Security& security,
     return absl::InvalidArgumentError(absl::StrCat(
         address, " has no host name to check the certificate against"));
   }
-  // The options leak unless they reach TlsCredentials, so do not return early.
-  using grpc::experimental::ExternalCertificateVerifier;
-  using grpc::experimental::IdentityKeyCertPair;
-  grpc::experimental::TlsChannelCredentialsOptions options;
-  std::vector<IdentityKeyCertPair> pairs;
-  if (!keys->cert.empty()) pairs.push_back({keys->key, keys->cert});
-  const bool has_pair = !pairs.empty();
-  options.set_certificate_provider(
-      std::make_shared<grpc::experimental::StaticDataCertificateProvider>(
-          keys->ca, std::move(pairs)));
-  options.watch_root_certs();
-  if (has_pair) options.watch_identity_key_cert_pairs();
-  // The verifier checks all, and says what is wrong.
-  options.set_verify_server_certs(false);
-  options.set_check_call_host(false);
-  options.set_certificate_verifier(
-      ExternalCertificateVerifier::Create<ServerVerifier>(files, host));
-  return grpc::experimental::TlsCredentials(options);
+  return CheckingCredentials(*keys, [files, host](const std::string& chain) {
+    const absl::StatusOr<Keys> now = LatestKeys(files);
+    if (!now.ok()) return now.status();
+    return (*now)->trust->Verify(chain, TlsRole::kServer, absl::Now(), host);
+  });
+}
+
+absl::StatusOr<std::shared_ptr<grpc::ServerCredentials>>
+MakeEnrolmentServerCredentials(const TlsFiles& files) {
+  PARLEY_ASSIGN_OR_RETURN(Keys keys, LoadKeys(files));
+  return std::make_shared<RenewedServerCredentials>(files, std::move(keys),
+                                                    /*enrols=*/true);
+}
+
+std::shared_ptr<grpc::ChannelCredentials> MakeEnrolmentChannelCredentials(
+    const std::string& host, const std::string& authority,
+    const std::string& placeholder) {
+  KeyMaterial keys;
+  keys.ca = placeholder;
+  return CheckingCredentials(keys, [host, authority](const std::string& chain) {
+    for (const CertificatePtr& shown : ParseCertificates(chain)) {
+      if (KeyFingerprint(X509_get0_pubkey(shown.get())) != authority) continue;
+      const BioPtr pem(BIO_new(BIO_s_mem()));
+      PEM_write_bio_X509(pem.get(), shown.get());
+      return TrustStore(ContentsOf(pem))
+          .Verify(chain, TlsRole::kServer, absl::Now(), host);
+    }
+    return absl::UnauthenticatedError(
+        "the server does not have the authority that the invitation names");
+  });
 }
 
 PeerCertificate CertificateOf(const grpc::ServerContextBase& context) {

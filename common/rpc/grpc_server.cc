@@ -1,5 +1,6 @@
 #include "common/rpc/grpc_server.h"
 
+#include <grpcpp/ext/health_check_service_server_builder_option.h>
 #include <grpcpp/ext/proto_server_reflection_plugin.h>
 #include <grpcpp/health_check_service_interface.h>
 #include <grpcpp/resource_quota.h>
@@ -7,8 +8,55 @@
 
 #include "absl/time/clock.h"
 #include "common/base/status_macros.h"
+#include "common/rpc/enrolment_tls.h"
 
 namespace parley {
+namespace {
+
+using ExternalType =
+    grpc::ServerBuilder::experimental_type::ExternalConnectionType;
+
+// Removes reflection, which gRPC adds to every server of the process.
+class WithoutPlugins final : public grpc::ServerBuilderOption {
+ public:
+  void UpdateArguments(grpc::ChannelArguments*) override {}
+  void UpdatePlugins(std::vector<std::unique_ptr<grpc::ServerBuilderPlugin>>*
+                         plugins) override {
+    plugins->clear();
+  }
+};
+
+}  // namespace
+
+// A separate server with small limits of its own, so that strangers can neither
+// call the other services nor use up their memory.
+absl::StatusOr<std::unique_ptr<Listener::Acceptor>> GrpcServer::StartEnrolment(
+    const Options& options) {
+  if (options.enrolment == nullptr) return nullptr;
+  PARLEY_ASSIGN_OR_RETURN(enrolment_credentials_,
+                          MakeEnrolmentServerCredentials(options.security.tls));
+  grpc::ServerBuilder builder;
+  builder.SetOption(std::make_unique<WithoutPlugins>());
+  builder.SetOption(
+      std::make_unique<grpc::HealthCheckServiceServerBuilderOption>(nullptr));
+  builder.SetResourceQuota(
+      grpc::ResourceQuota("enrolment").Resize(64 << 20).SetMaxThreads(64));
+  builder.SetMaxReceiveMessageSize(16 << 10);
+  builder.AddChannelArgument(GRPC_ARG_MAX_CONCURRENT_STREAMS, 1);
+  builder.AddChannelArgument(GRPC_ARG_ENABLE_CHANNELZ, 0);
+  for (const char* limit :
+       {GRPC_ARG_SERVER_HANDSHAKE_TIMEOUT_MS, GRPC_ARG_MAX_CONNECTION_AGE_MS,
+        GRPC_ARG_MAX_CONNECTION_AGE_GRACE_MS}) {
+    builder.AddChannelArgument(limit, kHandshakeTimeoutMs);
+  }
+  builder.RegisterService(options.enrolment);
+  auto acceptor = builder.experimental().AddExternalConnectionAcceptor(
+      ExternalType::FROM_FD, enrolment_credentials_);
+  enrolment_ = builder.BuildAndStart();
+  if (enrolment_ != nullptr) return acceptor;
+  return absl::UnavailableError(
+      "cannot start the enrolment service; see the log for details");
+}
 
 absl::StatusOr<std::unique_ptr<GrpcServer>> GrpcServer::Start(
     const Options& options, const std::vector<grpc::Service*>& services,
@@ -32,17 +80,18 @@ absl::StatusOr<std::unique_ptr<GrpcServer>> GrpcServer::Start(
       server->listener_,
       Listener::Open(options.address, options.max_connections,
                      options.owner_only));
-  using External = grpc::ServerBuilder::experimental_type;
   std::unique_ptr<Listener::Acceptor> acceptor =
       builder.experimental().AddExternalConnectionAcceptor(
-          External::ExternalConnectionType::FROM_FD, credentials);
+          ExternalType::FROM_FD, credentials);
   server->credentials_ = std::move(credentials);
   server->server_ = builder.BuildAndStart();
   if (server->server_ == nullptr) {
     return absl::UnavailableError(
         "cannot start the gRPC server; see the log for details");
   }
-  server->listener_->Start(std::move(acceptor), tickets, options.on_refusal);
+  PARLEY_ASSIGN_OR_RETURN(auto enrolment, server->StartEnrolment(options));
+  server->listener_->Start(std::move(acceptor), tickets, options.on_refusal,
+                           std::move(enrolment));
   return server;
 }
 
@@ -51,6 +100,10 @@ GrpcServer::~GrpcServer() { Shutdown(absl::ZeroDuration()); }
 void GrpcServer::Shutdown(absl::Duration grace) {
   if (server_ == nullptr) return;
   listener_->Stop();
+  if (enrolment_ != nullptr) {
+    enrolment_->Shutdown(absl::ToChronoTime(absl::Now()));
+    enrolment_.reset();
+  }
   server_->GetHealthCheckService()->SetServingStatus(false);
   server_->Shutdown(absl::ToChronoTime(absl::Now() + grace));
   server_->Wait();

@@ -33,6 +33,8 @@ class GrpcServer {
     // Whether its services offer direct connections (DIRECT.md).
     bool direct = DirectByDefault();
     Listener::OnRefusal on_refusal = nullptr;
+    // The only service for callers without a certificate (enrolment_tls.h).
+    grpc::Service* enrolment = nullptr;
   };
 
   // The services, and the tickets that they issue, must outlive the server.
@@ -52,9 +54,13 @@ class GrpcServer {
 
  private:
   GrpcServer() = default;
+  absl::StatusOr<std::unique_ptr<Listener::Acceptor>> StartEnrolment(
+      const Options& options);
 
   std::shared_ptr<grpc::ServerCredentials> credentials_;  // of server_
   std::unique_ptr<grpc::Server> server_;
+  std::shared_ptr<grpc::ServerCredentials> enrolment_credentials_;
+  std::unique_ptr<grpc::Server> enrolment_;  // may be null
   std::unique_ptr<Listener> listener_;
 };
 

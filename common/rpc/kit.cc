@@ -36,9 +36,14 @@ std::string KeyBesideKit(absl::string_view kit_path) {
   return absl::StrCat(absl::StripSuffix(kit_path, ".kit"), ".key");
 }
 
+std::string ListsBesideKit(absl::string_view kit_path) {
+  return absl::StrCat(absl::StripSuffix(kit_path, ".kit"), ".crl");
+}
+
 std::string PrintKit(const Kit& kit) {
   std::string text =
       absl::StrCat(kHead, kit.key.empty() ? kWithoutKey : kWithKey);
+  if (kit.renews) text += "renew automatically\n";
   for (const std::string& server : kit.servers) {
     absl::StrAppend(&text, "server ", server, "\n");
   }
@@ -101,6 +106,8 @@ absl::StatusOr<Kit> ParseKit(absl::string_view text) {
       kit.name = value;
     } else if (words.first == "key" && value == "separate") {
       separate_key = true;
+    } else if (words.first == "renew" && value == "automatically") {
+      kit.renews = true;
     } else {
       return wrong(
           "not a valid line of a `parley certs kit` file: expected \"server "
@@ -114,6 +121,9 @@ absl::StatusOr<Kit> ParseKit(absl::string_view text) {
   }
   if (separate_key && !kit.key.empty()) {
     return wrong("the kit has both \"key separate\" and <tls-key>; remove one");
+  }
+  if (kit.renews && !separate_key) {
+    return wrong("\"renew automatically\" requires \"key separate\"");
   }
   for (const Section& section : kSections) {
     if (!(kit.*section.text).empty()) continue;

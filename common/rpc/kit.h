@@ -22,17 +22,21 @@ namespace parley {
 //   </tls-ca>
 //
 // If the site made its own key, the kit has the line "key separate" in place of
-// <tls-key>. The line tells such a kit from a truncated one.
+// <tls-key>. The line tells such a kit from a truncated one. The kits of
+// `parley join` also have the line "renew automatically".
 struct Kit {
   std::vector<std::string> servers;  // HOST:PORT
   std::string name;                  // the client's, and its certificate's
   // PEM texts: the authorities, the client's certificate and its private key.
   // `key` is empty if it is in a separate file.
   std::string ca, cert, key;
+  bool renews = false;  // The coordinator keeps it current (member_client.h).
 };
 
 // Returns the default path of a kit's separate key: "a/b.key" for "a/b.kit".
 std::string KeyBesideKit(absl::string_view kit_path);
+// Returns the path of a renewing kit's revocation lists: "a/b.crl".
+std::string ListsBesideKit(absl::string_view kit_path);
 
 std::string PrintKit(const Kit& kit);
 

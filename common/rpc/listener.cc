@@ -190,7 +190,9 @@ Listener::~Listener() {
 }
 
 void Listener::Start(std::unique_ptr<Acceptor> acceptor, IssuedTickets* tickets,
-                     OnRefusal on_refusal) {
+                     OnRefusal on_refusal,
+                     std::unique_ptr<Acceptor> enrolment) {
+  enrolment_ = std::move(enrolment);
   on_refusal_ = std::move(on_refusal);
   tickets_ = tickets;
   acceptor_ = std::move(acceptor);
@@ -208,6 +210,7 @@ void Listener::Stop() {
   for (const int fd : std::exchange(listeners_, {})) close(fd);
   sorter_.reset();
   acceptor_.reset();
+  enrolment_.reset();
 }
 
 void Listener::Loop() {
@@ -275,7 +278,8 @@ void Listener::HandOver(const ConnectionSorter::Connection& connection) {
     Acceptor::NewConnectionParameters parameters;
     parameters.listener_fd = connection.listener;
     parameters.fd = connection.fd;
-    return acceptor_->HandleNewConnection(&parameters);
+    const bool enrols = connection.enrols && enrolment_ != nullptr;
+    return (enrols ? enrolment_ : acceptor_)->HandleNewConnection(&parameters);
   }
   if (tickets_ != nullptr) {
     const int moved = CopyForDirectUse(connection.fd, first_refused_);

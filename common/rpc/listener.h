@@ -46,9 +46,11 @@ class Listener {
   int room() const { return room_; }
 
   // Once the gRPC server that the acceptor is of has started. Direct
-  // connections go to `tickets`; null: they are closed.
+  // connections go to `tickets`; null: they are closed. Enrolments go to
+  // `enrolment` if it is not null.
   void Start(std::unique_ptr<Acceptor> acceptor, IssuedTickets* tickets,
-             OnRefusal on_refusal = nullptr);
+             OnRefusal on_refusal = nullptr,
+             std::unique_ptr<Acceptor> enrolment = nullptr);
   // Takes no connections any more, and removes a Unix socket's file;
   // connections that it took stay.
   void Stop();
@@ -64,7 +66,7 @@ class Listener {
   void HandOver(const ConnectionSorter::Connection& connection);
   void ReportRefusal(int fd, const std::string& reason) const;
 
-  std::unique_ptr<Acceptor> acceptor_;
+  std::unique_ptr<Acceptor> acceptor_, enrolment_;
   IssuedTickets* tickets_ = nullptr;
   OnRefusal on_refusal_;
   std::unique_ptr<ConnectionSorter> sorter_;
@@ -74,8 +76,8 @@ class Listener {
   std::string socket_file_;  // made by it; empty: none
   int first_refused_ = 0;    // descriptor
   int room_ = 0;
-  bool full_ = false;        // turned somebody away since it last said so
-  int wake_ = -1;            // an eventfd: stop
+  bool full_ = false;  // turned somebody away since it last said so
+  int wake_ = -1;      // an eventfd: stop
   std::thread thread_;
 };
 

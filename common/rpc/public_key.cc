@@ -36,6 +36,20 @@ std::string KeyFingerprint(const EVP_PKEY* key) {
   return absl::StrCat("sha256:", absl::BytesToHexString(digest));
 }
 
+std::string KeyTypeWarning(const EVP_PKEY* key) {
+  if (key == nullptr) return "";
+  const bool edwards = EVP_PKEY_get_base_id(key) == EVP_PKEY_ED25519;
+  if (!edwards && (EVP_PKEY_get_base_id(key) != EVP_PKEY_EC ||
+                   NamedCurveOf(key) != SN_secp521r1)) {
+    return "";
+  }
+  return absl::StrCat(
+      "the key is of type ", edwards ? "Ed25519" : "P-521",
+      ", which Python's grpcio from PyPI does not support, so parley.connect "
+      "and the pure-Python client cannot connect with this certificate or to "
+      "a coordinator that has it; use P-256, P-384 or RSA if you need them");
+}
+
 absl::Status CheckKeyType(const EVP_PKEY* key) {
   std::string found = "of an unsupported type";
   switch (key == nullptr ? EVP_PKEY_NONE : EVP_PKEY_get_base_id(key)) {

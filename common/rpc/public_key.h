@@ -19,6 +19,10 @@ std::string KeyFingerprint(const EVP_PKEY* key);
 // P-521, an RSA key of 2048 to 8192 bits, or an Ed25519 key. It may be null.
 absl::Status CheckKeyType(const EVP_PKEY* key);
 
+// Returns a warning if the Python package cannot connect with or to a
+// certificate for `key`, and otherwise an empty string.
+std::string KeyTypeWarning(const EVP_PKEY* key);
+
 }  // namespace parley
 
 #endif  // PARLEY_COMMON_RPC_PUBLIC_KEY_H_

@@ -10,6 +10,7 @@
 #include "common/base/log.h"
 #include "common/base/utf8.h"
 #include "common/rpc/address.h"
+#include "common/rpc/certificate_name.h"
 #include "common/rpc/key_material.h"
 #include "common/rpc/openssl_ptr.h"
 
@@ -158,14 +159,22 @@ absl::Status Access::CheckStop(const Caller& caller, const v1::RunStatus& run) {
 
 bool Access::MayView(absl::string_view name) {
   MutexLock lock(mu_);
-  return policy_ == nullptr || policy_->Check(name, Action::kView).ok();
+  // RoleMayView checks the certificate's real role.
+  return policy_ == nullptr ||
+         policy_->Check(name, Action::kView, "viewer").ok();
 }
 
 bool Access::RoleMayView(const std::string& certificate) {
   const std::string role = RoleOf(certificate);
+  const std::vector<CertificatePtr> chain = ParseCertificates(certificate);
+  const std::string name =
+      chain.empty() ? "" : NameInCertificate(chain[0].get());
   MutexLock lock(mu_);
-  return policy_ != nullptr ||
-         CheckCertificateRole("", role, Action::kView).ok();
+  if (policy_ == nullptr) {
+    return CheckCertificateRole("", role, Action::kView).ok();
+  }
+  return !policy_->UsesCertifiedRole(name) ||
+         policy_->Check(name, Action::kView, role).ok();
 }
 
 bool Access::RecordRefusal(const Caller& caller, absl::string_view run,

@@ -86,8 +86,8 @@ class Access {
 
   // Returns whether the certificate name `name` may view the live page.
   bool MayView(absl::string_view name);
-  // Returns false if there is no policy, and the role in this PEM certificate
-  // does not allow that.
+  // Returns false if the role in this PEM certificate decides, and does not
+  // allow that. A visitor must pass both checks.
   bool RoleMayView(const std::string& certificate);
 
   // Decides again on each open call. Expels those that are denied, and

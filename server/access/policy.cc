@@ -51,10 +51,20 @@ Demand DemandOf(Action action) {
       return {"remove runs other than their own", v1::OPERATOR, kOperators};
     case Action::kForgetSite:
       return {"remove sites from the list", v1::OPERATOR, kOperators};
+    case Action::kRenew:
+      return {"renew a certificate", v1::CLIENT, kClients | kViewers};
     case Action::kStopAny:
       break;
   }
   return {"stop runs other than their own", v1::OPERATOR, kOperators};
+}
+
+// Replaces FROM_CERTIFICATE in `roles` with the certificate's `role`.
+unsigned WithCertifiedRole(unsigned roles, absl::string_view role) {
+  if ((roles & Bit(v1::FROM_CERTIFICATE)) == 0) return roles;
+  v1::Role certified = v1::CLIENT;
+  v1::Role_Parse(absl::AsciiStrToUpper(role), &certified);
+  return (roles | Bit(certified)) & ~Bit(v1::FROM_CERTIFICATE);
 }
 
 std::string RolesText(unsigned roles) {
@@ -86,7 +96,8 @@ std::vector<Problem> ProblemsOf(const v1::AccessPolicy& policy) {
     }
     if (rule.role().empty()) {
       missing(path + ".role",
-              "expected CLIENT, VIEWER, RESEARCHER or OPERATOR");
+              "expected CLIENT, VIEWER, RESEARCHER or OPERATOR, or else "
+              "FROM_CERTIFICATE");
     }
     for (int k = 0; k < rule.role_size(); ++k) {
       if (rule.role(k) != v1::ROLE_UNSPECIFIED) continue;
@@ -157,6 +168,11 @@ const Policy::Rule* Policy::Find(absl::string_view name) const {
   return rule == rules_.end() ? nullptr : &*rule;
 }
 
+bool Policy::UsesCertifiedRole(absl::string_view name) const {
+  const Rule* const rule = Find(name);
+  return rule != nullptr && (rule->roles & Bit(v1::FROM_CERTIFICATE)) != 0;
+}
+
 absl::Status Policy::Check(absl::string_view name, Action action,
                            absl::string_view role) const {
   const Demand demand = DemandOf(action);
@@ -165,10 +181,11 @@ absl::Status Policy::Check(absl::string_view name, Action action,
     return Denied(name, demand,
                   "the coordinator's policy has no rule for this caller");
   }
-  if ((rule->roles & demand.roles) == 0) {
+  const unsigned roles = WithCertifiedRole(rule->roles, role);
+  if ((roles & demand.roles) == 0) {
     return Denied(name, demand,
                   absl::StrCat("the coordinator's policy grants only ",
-                               RolesText(rule->roles)));
+                               RolesText(roles)));
   }
   return role == "viewer" && !absl::c_linear_search(rule->patterns, name)
              ? CheckCertificateRole(name, role, action)

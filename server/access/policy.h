@@ -22,6 +22,7 @@ enum class Action {
   kForgetSite,
   kRemoveOwn,
   kRemoveAny,
+  kRenew,  // the caller's own certificate
 };
 
 // Decides for a coordinator without a policy, by the `role` that `parley certs`
@@ -43,6 +44,9 @@ class Policy {
   // the name can allow more than viewing.
   absl::Status Check(absl::string_view name, Action action,
                      absl::string_view role = "") const;
+
+  // Returns whether the rule for `name` has the role FROM_CERTIFICATE.
+  bool UsesCertifiedRole(absl::string_view name) const;
 
  private:
   struct Rule {

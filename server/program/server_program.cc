@@ -20,6 +20,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
+#include "absl/time/clock.h"
 #include "common/base/clock.h"
 #include "common/base/data_root.h"
 #include "common/base/executor.h"
@@ -29,6 +30,7 @@
 #include "common/base/status_macros.h"
 #include "common/base/stop_signals.h"
 #include "common/bridge/bridge.h"
+#include "common/certs/online_authority.h"
 #include "common/config/run_text.h"
 #include "common/features/rules/fault_rules.h"
 #include "common/files/file_io.h"
@@ -36,6 +38,7 @@
 #include "common/rpc/certificate_watch.h"
 #include "common/rpc/key_material.h"
 #include "common/rpc/process.h"
+#include "common/rpc/public_key.h"
 #include "common/setup/facts.h"
 #include "common/setup/load.h"
 #include "common/survey/probe_data.h"
@@ -120,6 +123,24 @@ int64_t CertificateEnd(const TlsFiles& files) {
   if (files.empty()) return 0;
   const auto keys = LatestKeys(files);
   return keys.ok() ? absl::ToUnixSeconds((*keys)->end) : 0;
+}
+
+void WarnOfKeyType(const TlsFiles& files) {
+  const auto keys = LatestKeys(files);
+  if (!keys.ok() || (*keys)->key.empty()) return;
+  const std::string warning =
+      KeyTypeWarning(ParsePrivateKey((*keys)->key).get());
+  if (!warning.empty()) LogWarning("--tls-key ", files.key, ": ", warning);
+}
+
+// Does nothing without --authority.
+absl::Status RenewOwnCertificate(const ServerSettings& settings) {
+  if (settings.authority.empty()) return absl::OkStatus();
+  PARLEY_ASSIGN_OR_RETURN(const auto keys,
+                          LatestKeys(settings.rpc.security.tls));
+  return RenewCoordinator(
+      settings.authority,
+      SubjectOf(ParseCertificates(keys->cert)[0].get()).name, absl::Now());
 }
 
 // The live view of the host's runs, where one is wanted.
@@ -213,9 +234,12 @@ absl::StatusOr<ServerExit> Run(ServerSettings settings,
   // What is wrong with these is told before the data is read, which may take
   // minutes.
   PARLEY_RETURN_IF_ERROR(CheckOutputFolder(settings.folder));
+  // The certificate may have expired while the coordinator was down.
+  PARLEY_RETURN_IF_ERROR(RenewOwnCertificate(settings));
   PARLEY_ASSIGN_OR_RETURN(
       const auto credentials,
       MakeServerCredentials(settings.rpc.address, settings.rpc.security));
+  WarnOfKeyType(settings.rpc.security.tls);
   PARLEY_RETURN_IF_ERROR(Listener::Open(settings.rpc.address, 0).status());
   std::optional<v1::RunConfig> config;
   std::string written;
@@ -301,13 +325,15 @@ absl::StatusOr<ServerExit> Run(ServerSettings settings,
       .certificate_end =
           [&settings] { return CertificateEnd(settings.rpc.security.tls); }});
   const SiteFile site_file(settings.folder, &sites);
-  PARLEY_ASSIGN_OR_RETURN(const std::unique_ptr<RpcServer> server,
-                          RpcServer::Start(settings.rpc, host.get(), host.get(),
-                                           access.access(), &sites));
+  PARLEY_ASSIGN_OR_RETURN(
+      const std::unique_ptr<RpcServer> server,
+      RpcServer::Start(settings.rpc, host.get(), host.get(), access.access(),
+                       &sites, settings.authority));
   const std::string address = AddressOf(settings.rpc.address, server->port());
   PARLEY_RETURN_IF_ERROR(settings.TellEndpoint(address));
   const AccessWatch access_watch(&access);
-  const CertificateWatch certificates(settings.rpc.security.tls);
+  const CertificateWatch certificates(
+      settings.rpc.security.tls, [&] { return RenewOwnCertificate(settings); });
   if (const int min = config ? config->cohort().min() : 0;
       server->room() < min) {
     return absl::FailedPreconditionError(absl::StrCat(
@@ -375,6 +401,11 @@ absl::StatusOr<std::unique_ptr<AccessFiles>> OpenAccess(
     return absl::InvalidArgumentError(
         "--tls-crl requires --tls-ca, without which clients present no "
         "certificates");
+  }
+  if (!settings.authority.empty() && (tls.crl.empty() || tls.cert.empty())) {
+    return absl::InvalidArgumentError(
+        "--authority requires --tls-ca, --tls-cert, --tls-key and --tls-crl; "
+        "`parley serve` sets them all");
   }
   if (!settings.policy.empty() && tls.ca.empty()) {
     LogWarning(

@@ -81,6 +81,10 @@ void ServerSettings::AddTo(Flags* flags) {
   flags->Add("tls-crl", &rpc.security.tls.crl, "FILE",
              "Revocation lists for --tls-ca (PEM). Revoked clients are\n"
              "disconnected within seconds of a change to the file.");
+  flags->Add("authority", &authority, "DIR",
+             "Folder of the authority that issued --tls-cert. With it,\n"
+             "the coordinator accepts the invitations of `parley invite`\n"
+             "and renews certificates. Requires --tls-ca and --tls-crl.");
   flags->Add("insecure", &rpc.security.allow_insecure, "",
              "Allow unencrypted connections from other machines.");
 

@@ -39,6 +39,7 @@ struct ServerSettings {
   std::vector<CustomStrategy> strategies;
   RpcServer::Options rpc;     // TakeUpEndpoint sets the default address
   std::string policy, audit;  // files; empty: none
+  std::string authority;      // a folder; empty: no enrolment or renewal
   std::string http;           // HOST:PORT of the live page; empty: none
   std::string http_token;     // a file
   std::vector<std::string> http_hosts;

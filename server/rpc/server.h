@@ -4,6 +4,7 @@
 #define PARLEY_SERVER_RPC_SERVER_H_
 
 #include <memory>
+#include <string>
 
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
@@ -22,10 +23,12 @@ class RpcServer {
   using Options = GrpcServer::Options;
 
   // All must outlive the server; without `admin` there is no Admin service,
-  // and without `sites` it lists no sites. Errors are those of GrpcServer.
+  // and without `sites` it lists no sites. With the folder of an `authority`,
+  // it enrols and renews members. Errors are those of GrpcServer.
   static absl::StatusOr<std::unique_ptr<RpcServer>> Start(
       const Options& options, Coordinator* coordinator, RunAdmin* admin,
-      Access* access = Access::Unrestricted(), SiteDirectory* sites = nullptr);
+      Access* access = Access::Unrestricted(), SiteDirectory* sites = nullptr,
+      const std::string& authority = "");
 
   int port() const { return server_->port(); }  // 0 at a Unix socket
   int room() const { return server_->room(); }  // for connections, about
@@ -44,6 +47,7 @@ class RpcServer {
   IssuedTickets tickets_;
   CoordinatorService coordinator_service_;
   AdminService admin_service_;
+  std::unique_ptr<grpc::Service> enrolment_, members_;  // may be null
   std::unique_ptr<GrpcServer> server_;
 };
 

@@ -35,7 +35,7 @@ COMMON = {
     "statistics": {"analysis", "base", "data", "expressions", "kernels", "measures", "model",
                    "prepare", "privacy"},
     "bridge": {"base", "model", "wire"},
-    "rpc": {"base", "privacy", "wire"},
+    "rpc": {"base", "files", "privacy", "wire"},
     "certs": {"base", "files", "privacy", "rpc"},
     "config": {"base", "expressions", "model"},
     "features": {"base", "config", "data", "expressions", "measures", "model", "onnx", "prepare",

@@ -91,6 +91,14 @@ add_library(parley_cli STATIC
   text_table.cc
   record_command.cc
 )
+target_sources(parley_cli PRIVATE
+  consortium_folder.cc
+  enrol_member.cc
+  invite_command.cc
+  join_command.cc
+  pin_command.cc
+  serve_command.cc
+)
 set_source_files_properties(topology_command.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 target_link_libraries(parley_cli PUBLIC
   parley_cli_run parley_study parley_study_compare parley_study_cross_site parley_study_decentralization parley_sim parley_server_host parley_server_store parley_client_rpc parley_client_session parley_client_state parley_certs parley_costs parley_measures parley_prepare parley_report parley_files parley_topology

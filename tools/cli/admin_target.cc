@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstdio>
 #include <filesystem>
 #include <fstream>
@@ -11,18 +12,21 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "absl/time/clock.h"
 #include "common/base/shell_word.h"
 #include "common/base/status_macros.h"
 #include "common/base/visible_text.h"
 #include "common/files/file_io.h"
 #include "common/report/run_status.h"
 #include "common/rpc/key_material.h"
-#include "common/rpc/kit.h"
+#include "common/rpc/member_client.h"
+#include "common/rpc/renewal_time.h"
 #include "server/host/endpoint.h"
 #include "server/host/queue_folder.h"
 #include "server/store/recorded_run.h"
 #include "server/store/run_store.h"
 #include "tools/cli/command.h"
+#include "tools/cli/consortium_folder.h"
 #include "tools/cli/progress.h"
 #include "tools/cli/run_folder.h"
 
@@ -80,9 +84,24 @@ QueuedRun QueuedIn(const std::string& target) {
 
 // What goes on with the queue in the folder.
 std::string QueueCommand(const std::string& folder) {
+  const std::string parent = FullPath(folder + "/..");
+  if (IsPresent(parent + kServeSettings)) {
+    return "parley serve " + ShellWord(parent);
+  }
   const absl::StatusOr<Endpoint> before = ReadEndpoint(folder);
   return absl::StrCat("parley-server --queue --dir ", ShellWord(folder),
                       before.ok() ? before->Flags() : "");
+}
+
+// Returns the kit with which this user has joined, if `target` is empty or is
+// that kit's coordinator. Otherwise the result is empty.
+std::string JoinedKitFor(const std::string& target) {
+  const std::string folder = PersonalFolder();
+  std::string path = folder + kMemberKit;
+  if (folder.empty() || !IsPresent(path)) return "";
+  if (target.empty()) return path;
+  const absl::StatusOr<Kit> kit = ReadKit(path);
+  return kit.ok() && std::ranges::count(kit->servers, target) > 0 ? path : "";
 }
 
 // A refusal is a response too.
@@ -173,7 +192,8 @@ void AddSecurityFlags(Flags& flags, Security* security) {
   flags.Add("kit", &security->tls.kit, "FILE",
             "Credentials file from `parley certs kit`. Replaces\n"
             "--tls-ca, --tls-cert and --tls-key, and provides the\n"
-            "coordinator's address if none is given.");
+            "coordinator's address if none is given. Default: the\n"
+            "credentials from `parley join`, for their coordinator.");
   flags.Add("tls-ca", &security->tls.ca, "FILE",
             "CA certificates for verifying the coordinator (PEM).");
   flags.Add("tls-cert", &security->tls.cert, "FILE",
@@ -186,19 +206,28 @@ void AddSecurityFlags(Flags& flags, Security* security) {
             "Allow unencrypted connections to other machines.");
 }
 
-absl::StatusOr<std::string> TargetOrKit(const std::string& given,
-                                        const Security& security) {
-  const TlsFiles& tls = security.tls;
+absl::StatusOr<std::string> TargetOrKit(const std::string& named,
+                                        Security& security) {
+  const std::string given = !named.empty() && IsPresent(named + kServeSettings)
+                                ? named + kServeQueue
+                                : named;
+  TlsFiles& tls = security.tls;
+  if (tls.empty() && !security.allow_insecure) tls.kit = JoinedKitFor(given);
   if (tls.kit.empty()) return given;
   if (!tls.ca.empty() || !tls.cert.empty()) {
     return absl::InvalidArgumentError(
         "--kit cannot be combined with --tls-ca or --tls-cert: the kit already "
         "contains those files");
   }
-  PARLEY_RETURN_IF_ERROR(LatestKeys(tls).status());
+  PARLEY_ASSIGN_OR_RETURN(const auto keys, LatestKeys(tls));
+  if (IsRenewalDue(keys->cert, absl::Now())) {
+    if (const absl::Status renewed = RefreshKit(tls); !renewed.ok()) {
+      absl::FPrintF(stderr, "warning: cannot renew the certificate: %s\n",
+                    renewed.message());
+    }
+  }
   if (!given.empty()) return given;
-  PARLEY_ASSIGN_OR_RETURN(const std::string text, ReadWhole(tls.kit));
-  PARLEY_ASSIGN_OR_RETURN(const Kit kit, ParseKit(text));
+  PARLEY_ASSIGN_OR_RETURN(const Kit kit, ReadKit(tls.kit));
   if (kit.servers.empty()) {
     return absl::InvalidArgumentError(absl::StrCat(
         "--kit ", tls.kit, " names no coordinator; specify HOST:PORT"));
@@ -212,12 +241,13 @@ absl::StatusOr<std::string> TargetOrKit(const std::string& given,
 }
 
 absl::StatusOr<std::string> TargetArgument(const Flags& flags,
-                                           const Security& security,
+                                           Security& security,
                                            absl::string_view usage,
                                            size_t others) {
   const std::vector<std::string>& arguments = flags.arguments();
   if (arguments.size() > others) return TargetOrKit(arguments[0], security);
-  if (!security.tls.kit.empty()) return TargetOrKit("", security);
+  absl::StatusOr<std::string> target = TargetOrKit("", security);
+  if (!target.ok() || !target->empty()) return target;
   return absl::InvalidArgumentError(absl::StrCat("missing argument: ", usage));
 }
 

@@ -46,14 +46,18 @@ void AddSecurityFlags(Flags& flags, Security* security);
 // Returns `given`, or if that is empty, the coordinator's address in --kit: the
 // first that responds, if the kit has several. Returns an empty string if there
 // is neither. All errors are usage errors, such as an unreadable kit.
+//
+// If no TLS flag is given, and no other coordinator, `security` gets the kit
+// with which this user has joined. A kit from `parley join` is renewed if that
+// is due. The folder of `parley serve` stands for its queue.
 absl::StatusOr<std::string> TargetOrKit(const std::string& given,
-                                        const Security& security);
+                                        Security& security);
 
 // Like TargetOrKit, for a target that is the command's first argument and is
 // followed by `others` more. `flags` must allow it to be left out. If it is and
 // there is no kit, the error says that `usage` is missing.
 absl::StatusOr<std::string> TargetArgument(
-    const Flags& flags, const Security& security,
+    const Flags& flags, Security& security,
     absl::string_view usage = "RUN_FOLDER|HOST:PORT", size_t others = 0);
 
 // As TargetOf and AdminClient::Create, by the socket where there is one and no

@@ -42,6 +42,10 @@ void PrintMade(const AuthorityFolder& folder, const CertificateEntry& made,
 // certificate or request.
 absl::StatusOr<std::string> ReadCredentialFile(const std::string& path);
 
+// Reports which it does. It never replaces a file, since a certificate may
+// depend on its key.
+absl::StatusOr<KeyPtr> ReadOrMakeKey(const std::string& path);
+
 // Returns `status`, with "PATH: " before the message of an error.
 absl::Status AboutFile(const std::string& path, const absl::Status& status);
 

@@ -15,6 +15,7 @@
 #include "common/base/flags.h"
 #include "common/base/status_macros.h"
 #include "common/certs/authority_folder.h"
+#include "common/certs/online_authority.h"
 #include "tools/cli/certs.h"
 #include "tools/cli/command.h"
 
@@ -300,7 +301,8 @@ int CertsRevoke(int argc, const char* const* argv) {
   std::string path;
   Flags flags(
       {"parley certs revoke", "NAME...",
-       "Permanently revokes all certificates issued to each NAME.\n",
+       "Permanently revokes all certificates issued to each NAME, and\n"
+       "withdraws its invitation.\n",
        "Revoked certificates are listed in crl.pem. A coordinator that runs\n"
        "with `--tls-crl certs/crl.pem` rejects them.\n"
        "\n"
@@ -314,7 +316,13 @@ int CertsRevoke(int argc, const char* const* argv) {
   if (!folder.ok()) return Complain(folder.status());
   int code = kExitOk;
   for (const std::string& name : flags.arguments()) {
+    const absl::StatusOr<bool> withdrawn = WithdrawInvitation(**folder, name);
+    if (!withdrawn.ok()) code = Complain(withdrawn.status());
     const absl::Status revoked = (*folder)->Revoke(name);
+    if (withdrawn.value_or(false)) {
+      absl::PrintF("withdrew the invitation of %s\n", name);
+      if (absl::IsNotFound(revoked)) continue;
+    }
     if (revoked.ok()) {
       absl::PrintF(
           "revoked %s and updated %s; this takes effect wherever that file is "

@@ -17,9 +17,7 @@
 #include "tools/cli/command.h"
 
 namespace parley {
-namespace {
 
-// Never replaces a file, since a certificate may depend on its key.
 absl::StatusOr<KeyPtr> ReadOrMakeKey(const std::string& path) {
   const absl::StatusOr<std::string> text = ReadWhole(path);
   if (absl::IsNotFound(text.status())) {
@@ -39,8 +37,12 @@ absl::StatusOr<KeyPtr> ReadOrMakeKey(const std::string& path) {
   }
   PARLEY_RETURN_IF_ERROR(AboutFile(path, CheckKeyType(key.get())));
   absl::PrintF("using the existing key in %s\n", path);
+  const std::string warning = KeyTypeWarning(key.get());
+  if (!warning.empty()) absl::FPrintF(stderr, "warning: %s\n", warning);
   return key;
 }
+
+namespace {
 
 absl::Status WriteRequest(const std::string& name, const std::string& key_path,
                           const std::string& out) {

@@ -90,11 +90,13 @@ absl::Status SignRequest(AuthorityFolder& folder, const std::string& text,
                        server, "; choose another name with --name or --san"));
     }
   }
+  const std::string warning = KeyTypeWarning(request.key.get());
   PARLEY_ASSIGN_OR_RETURN(
       const CertificateEntry made,
       folder.Sign(name, std::move(request.key), options.terms));
   PrintMade(folder, made, /*key=*/false);
   absl::PrintF("key of %s: %s\n", name, fingerprint);
+  if (!warning.empty()) absl::FPrintF(stderr, "warning: %s\n", warning);
   if (before && !before->revoked && before->fingerprint != fingerprint) {
     absl::PrintF("the certificate for the previous key stays valid until %s\n",
                  MinuteOf(before->period.end));

@@ -40,6 +40,16 @@ constexpr Command kStatisticsCommands[] = {
      SummaryCommand},
 };
 
+constexpr Command kConsortiumCommands[] = {
+    {"serve", "Set up and run a secure coordinator in one folder.",
+     ServeCommand},
+    {"invite", "Print a line with which a site or an analyst joins.",
+     InviteCommand},
+    {"join", "Join a coordinator, or restart a site that has joined.",
+     JoinCommand},
+    {"pin", "Pin the other sites' keys for secure sums.", PinCommand},
+};
+
 constexpr Command kRunCommands[] = {
     {"submit", "Submit a run file to a coordinator's queue.", SubmitCommand},
     {"ls", "List the runs in a folder or on a coordinator.", LsCommand},
@@ -82,6 +92,7 @@ constexpr Command kOtherCommands[] = {
 constexpr CommandGroup kCommandGroups[] = {
     {"Training commands", kTrainingCommands},
     {"Statistics commands", kStatisticsCommands},
+    {"Consortium commands", kConsortiumCommands},
     {"Run management commands", kRunCommands},
     {"Model and report commands", kResultCommands},
     {"Security and privacy commands", kSecurityCommands},

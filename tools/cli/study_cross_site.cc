@@ -139,7 +139,10 @@ int CrossSiteCommand(int argc, const char* const* argv) {
     return flags.UsageError(
         absl::InvalidArgumentError("--target needs CSV files"));
   }
-  const auto queue = TargetOrKit(to, security);
+  // The study runs on this machine unless a flag names a coordinator.
+  const auto queue = to.empty() && security.tls.kit.empty()
+                         ? absl::StatusOr<std::string>("")
+                         : TargetOrKit(to, security);
   if (!queue.ok()) return flags.UsageError(queue.status());
   to = *queue;
   const auto run =

@@ -78,7 +78,7 @@ int SubmitCommand(int argc, const char* const* argv) {
        1, 1});
   flags.Add("to", &to, "HOST:PORT",
             "Coordinator's address, or its queue folder. Required,\n"
-            "except with --kit.");
+            "except with --kit or after `parley join`.");
   flags.Add("set", &sets, "FIELD=VALUE",
             "Override a field of the run file; may be repeated.");
   flags.Add("name", &name, "NAME",

@@ -1,0 +1,43 @@
+// A member's calls to a coordinator's authority (enrolment.proto), and the kit
+// in which it keeps the results.
+#ifndef PARLEY_COMMON_RPC_MEMBER_CLIENT_H_
+#define PARLEY_COMMON_RPC_MEMBER_CLIENT_H_
+
+#include <atomic>
+#include <string>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "common/rpc/credentials.h"
+#include "common/rpc/kit.h"
+#include "parley/v1/enrolment.pb.h"
+
+namespace parley {
+
+// Returns the errors of ReadWhole and ParseKit, with the path.
+absl::StatusOr<Kit> ReadKit(const std::string& path);
+
+// Sends `request` only to a server that MakeEnrolmentChannelCredentials accepts
+// with these arguments.
+absl::StatusOr<v1::MemberCredentials> CallEnrol(
+    const std::string& address, const std::string& authority,
+    const std::string& placeholder, const v1::EnrolRequest& request);
+
+// Writes `kit` with these credentials to `path`, and their revocation lists
+// beside it. Changes nothing unless the certificate is valid and is for the key
+// in `key_file`.
+absl::Status StoreCredentials(const v1::MemberCredentials& credentials, Kit kit,
+                              const std::string& path,
+                              const std::string& key_file);
+
+// If `files` has a kit that renews automatically, stores the coordinator's
+// current credentials in it. Gives up soon after `stopping` becomes true.
+absl::Status RefreshKit(const TlsFiles& files,
+                        const std::atomic<bool>* stopping = nullptr);
+
+// Asks the coordinator of the kit in `files`.
+absl::StatusOr<v1::SiteKeys> FetchSiteKeys(const TlsFiles& files);
+
+}  // namespace parley
+
+#endif  // PARLEY_COMMON_RPC_MEMBER_CLIENT_H_

@@ -1,0 +1,93 @@
+#include "server/rpc/enrolment_service.h"
+
+#include "absl/strings/str_cat.h"
+#include "absl/time/clock.h"
+#include "common/base/log.h"
+#include "common/base/printable.h"
+#include "common/certs/online_authority.h"
+#include "common/rpc/address.h"
+#include "common/rpc/status.h"
+#include "server/rpc/caller.h"
+
+namespace parley {
+namespace {
+
+// Records the outcome of a request for a certificate, and answers it. `event`
+// is the audit log's name for success.
+grpc::Status AnswerWithGrant(absl::StatusOr<Granted> granted, Access& access,
+                             Caller caller, absl::string_view event,
+                             absl::string_view request,
+                             v1::MemberCredentials* reply) {
+  if (!granted.ok()) {
+    const absl::Status& why = granted.status();
+    const std::string reason = absl::StrCat(request, ": ", why.message());
+    if (access.RecordRefusal(caller, "", reason)) {
+      LogWarning(caller.address, " was refused: ", reason);
+    }
+    // Other errors are about this machine's files.
+    const bool is_callers =
+        absl::IsPermissionDenied(why) || absl::IsResourceExhausted(why) ||
+        absl::IsAlreadyExists(why) || absl::IsInvalidArgument(why);
+    return ToGrpc(
+        is_callers
+            ? why
+            : absl::InternalError("the authority cannot issue the certificate; "
+                                  "its operator finds the reason in the log"));
+  }
+  if (const auto& issued = granted->issued) {
+    caller.name = issued->subject.name;
+    const std::string terms = absl::StrCat(
+        "role ", issued->subject.role, ", key ", issued->fingerprint,
+        ", until ", UtcText(issued->period.end));
+    access.Record(event, caller, "", terms);
+    LogInfo(event, " ", caller.name, " from ", caller.address, ": ", terms);
+  }
+  *reply = std::move(granted->credentials);
+  return grpc::Status::OK;
+}
+
+}  // namespace
+
+grpc::Status EnrolmentService::Enrol(grpc::ServerContext* context,
+                                     const v1::EnrolRequest* request,
+                                     v1::MemberCredentials* reply) {
+  const Caller caller = {.address = AddressOfPeer(context->peer())};
+  const std::string host = SplitAddress(caller.address).host;
+  MutexLock lock(mu_);
+  const absl::Time now = absl::Now();
+  absl::StatusOr<Granted> granted = absl::ResourceExhaustedError(
+      "too many enrolments from this address were refused; try again in a "
+      "minute");
+  if (limit_.WaitOf(host, now) == absl::ZeroDuration()) {
+    granted = EnrolMember(authority_, *request, now);
+    if (!granted.ok()) limit_.AddWrong(host, now);
+  }
+  return AnswerWithGrant(
+      std::move(granted), *access_, caller, "enrolled",
+      absl::StrCat("enrolment of '", Printable(request->name(), 128), "'"),
+      reply);
+}
+
+grpc::Status MembersService::Refresh(grpc::ServerContext* context,
+                                     const v1::RefreshRequest*,
+                                     v1::MemberCredentials* reply) {
+  const Caller caller = CallerOf(*context);
+  const absl::Status allowed = access_->Check(caller, Action::kRenew);
+  if (!allowed.ok()) return ToGrpc(allowed);
+  return AnswerWithGrant(
+      RefreshMember(authority_, caller.certificate, absl::Now()), *access_,
+      caller, "renewed", "renewal", reply);
+}
+
+grpc::Status MembersService::ListSiteKeys(grpc::ServerContext* context,
+                                          const v1::ListSiteKeysRequest*,
+                                          v1::SiteKeys* reply) {
+  const absl::Status allowed =
+      access_->Check(CallerOf(*context), Action::kTakePart);
+  if (!allowed.ok()) return ToGrpc(allowed);
+  absl::StatusOr<v1::SiteKeys> keys = SiteKeysIn(authority_, absl::Now());
+  if (keys.ok()) *reply = *std::move(keys);
+  return ToGrpc(keys.status());
+}
+
+}  // namespace parley
