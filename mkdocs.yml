@@ -44,6 +44,7 @@ nav:
       - getting-started.md
       - hospital-study.md
       - first-pytorch-run.md
+      - consortium.md
       - machines.md
       - first-experiment.md
   - Guides:

@@ -38,9 +38,10 @@ install(FILES LICENSE RENAME copyright DESTINATION ${CMAKE_INSTALL_DATADIR}/doc/
 install(CODE "
   if(CMAKE_INSTALL_PREFIX STREQUAL \"/usr\")
     file(INSTALL ${units}/parley-server.service ${units}/parley-client@.service
+      ${units}/parley-coordinator.service ${units}/parley-site@.service
       DESTINATION /lib/systemd/system)
-    file(INSTALL ${units}/server.conf DESTINATION /etc/parley)
-    file(INSTALL ${units}/client.conf ${units}/../prometheus/alerts.yml
+    file(INSTALL ${units}/server.conf ${units}/coordinator.conf DESTINATION /etc/parley)
+    file(INSTALL ${units}/client.conf ${units}/site.conf ${units}/../prometheus/alerts.yml
          DESTINATION /usr/share/doc/parley/examples)
   endif()")
 include(CPack)

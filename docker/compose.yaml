@@ -5,7 +5,8 @@
 #   docker-compose exec coordinator parley submit --to . --watch \
 #     /usr/share/parley/examples/mixture_quick.textproto --set data.partition.parts=2
 #
-# Clients on other hosts use site.yaml. See docs/containers.md for what to change.
+# Clients on other hosts use site.yaml, with a line from the service `invite`.
+# See docs/containers.md for what to change.
 # In the images, /runs, /data and the examples are links into the data root /parley.
 # With SELinux, the option z makes Docker label a mounted folder for containers.
 
@@ -25,7 +26,7 @@ x-client: &client
     prepare: {condition: service_completed_successfully}
     coordinator: {condition: service_started}
 
-# Only these containers see the authority's key, and they have no network.
+# These containers manage the authority, and have no network.
 x-authority: &authority
   image: parley
   environment:
@@ -56,11 +57,21 @@ services:
     command: [list]
     profiles: [tools]
 
-  coordinator:
+  invite:  # docker-compose run --rm invite site-1, with any flags of `parley invite`
+    <<: *authority
+    entrypoint: [sh, /usr/share/parley/prepare.sh, --invite]
+    command: [--help]
+    profiles: [tools]
+
+  coordinator:  # accepts invitations and renews members, unless ca.key has been moved away
     <<: *service
     image: parley
-    command: >-
-      parley-server --queue --dir . --listen 0.0.0.0:7070
+    command:
+    - sh
+    - -c
+    - >-
+      exec parley-server --queue --dir . --listen 0.0.0.0:7070
+      $$(test -f /authority/ca.key && echo --authority /authority)
       --tls-ca /certificates/ca.pem --tls-cert /certificates/cert.pem --tls-key /certificates/key.pem
       --tls-crl /certificates/crl.pem --policy /config/policy.textproto --audit /audit/audit.jsonl
       --data-root /parley --http 0.0.0.0:8080 --http-token /certificates/tokens
@@ -70,6 +81,7 @@ services:
       - ./audit:/audit:z
       - ./config:/config:ro,z
       - ./certificates/coordinator:/certificates:ro,z
+      - ./certificates/authority:/authority:z
     ports: ["${LISTEN:-127.0.0.1:7070}:7070", "${LIVE:-127.0.0.1:8080}:8080"]
     depends_on:
       prepare: {condition: service_completed_successfully}

@@ -4,10 +4,11 @@
 #   prepare.sh [NAME[,HOST]...]...  creates the authority and each NAME's certificate if they
 #                                   are missing, and renews all that expire soon
 #   prepare.sh --certs COMMAND...   runs `parley certs COMMAND...` on the authority
+#   prepare.sh --invite NAME...     runs `parley invite NAME...` for the address SERVER
 #
-# The authority is in certificates/authority. Both forms then update certificates/NAME, which
-# holds all that NAME needs: ca.pem, cert.pem, key.pem, crl.pem and NAME.kit. The name
-# "coordinator" gets the live page's tokens instead of a kit. Renewals keep the keys.
+# The authority is in certificates/authority. The first two forms then update
+# certificates/NAME, which holds all that NAME needs: ca.pem, cert.pem, key.pem, crl.pem and NAME.kit.
+# The name "coordinator" gets the live page's tokens instead of a kit. Renewals keep the keys.
 #
 # A new kit has the address SERVER, by default the first of NAMES with the port of LISTEN.
 # The folders in FOLDERS are created too, and "config" gets the default policy and site file.
@@ -106,6 +107,8 @@ provide() {
 distribute() {
   from=$authority/$1 to=certificates/$1
   check_name "$1" && ! is_foreign "$1" || return 0
+  # An invited member fetches its own files.
+  [ ! -f "$from.invitation" ] || [ -d "$to" ] || return 0
   mkdir -p "$to"
   publish "$authority/crl.pem" "$to/crl.pem"
   if [ "$2" != coordinator ]; then
@@ -164,6 +167,13 @@ mkdir -p certificates
 exec 9<certificates
 flock 9
 trap 'chown -R --reference=. certificates' EXIT
+
+if [ "${1-}" = --invite ]; then
+  shift
+  case " $* " in *" --address"[\ =]*) ;; *) set -- --address "$server" "$@" ;; esac
+  parley invite --dir "$authority" "$@"
+  exit
+fi
 
 upgrade_authority
 if [ ! -f "$authority/ca.key" ] && ls certificates/*/cert.pem >/dev/null 2>&1; then

@@ -1,10 +1,15 @@
 #!/bin/sh
-# The two jobs of site.yaml, for the site that the variable NAME names.
+# The two jobs of site.yaml, whose variables it reads.
 #
 #   site.sh --prepare   in the site's folder, creates config/site.textproto if it is missing, and
-#                       a key and a certificate request unless the site has a certificate
-#   site.sh FLAG...     starts parley-client with the credentials in /certificates
+#                       a key and a certificate request unless the site has a certificate or an
+#                       invitation
+#   site.sh FLAG...     starts parley-client, with the invitation or else with the credentials
+#                       in /certificates
 set -eu
+
+invited=${PARLEY_INVITATION:+yes}
+[ -n "$invited" ] || : "${NAME:?set INVITATION in .env, or else COORDINATOR and NAME}"
 
 if [ "${1-}" = --prepare ]; then
   mkdir -p config
@@ -21,13 +26,23 @@ if [ "${1-}" = --prepare ]; then
     mv $site.new $site
     echo "wrote config/site.textproto, this site's limits${edit:+; each run needs your approval}"
   fi
-  if [ ! -f "$NAME.kit" ] && [ ! -f cert.pem ]; then
+  if [ -z "$invited" ] && [ ! -f "$NAME.kit" ] && [ ! -f cert.pem ]; then
     echo "certificates/$NAME.kit is missing, so this site needs a certificate. In certificates/:"
     parley certs request "$NAME"
   fi
   exit
 fi
 
+site=/config/site.textproto
+if [ -n "$invited" ]; then
+  [ "${1-}" != --check ] || { shift; check=--no-start; }
+  exec sh /usr/share/parley/entrypoint.sh parley join --dir=/state --data="$DATA" --site=$site \
+    ${check-} -- --data-root=/data "$@"
+fi
+
+# The site.yaml of version 0.3 passes these flags itself.
+[ -z "${DATA-}" ] || set -- --server="${COORDINATOR:?it is missing in .env}" --data="$DATA" \
+  --data-root=/data --site=$site --state=/state "$@"
 from=/certificates
 if [ -f "$from/$NAME.kit" ]; then
   set -- --kit="$from/$NAME.kit" "$@"

@@ -1,34 +1,30 @@
 # One client for a coordinator on another host. Save this file as compose.yaml in
-# its own folder, next to a .env file with four lines:
+# its own folder, next to a .env file with three lines:
 #
-#   COORDINATOR=coordinator.example:7070
-#   NAME=site-1
+#   INVITATION=parley://site-1@coordinator.example:7070/site/...
 #   FOLDER=/srv/visits
 #   DATA=csv:/data/visits.csv,target=outcome
 #
 # FOLDER is mounted read-only at /data in the container. See docs/containers.md for
-# how to get a certificate, check the setup and approve runs. With SELinux, the option
-# z makes Docker label a mounted folder, also FOLDER, for containers.
+# how to get the invitation and approve runs. A site whose credentials are files in
+# certificates/ sets COORDINATOR and NAME in place of INVITATION. With SELinux, the
+# option z makes Docker label a mounted folder, also FOLDER, for containers.
 services:
-  prepare:  # creates the site file, a key and a certificate request if needed, then exits
+  prepare:  # creates the site file and, without an invitation, a certificate request
     image: parley-client
     entrypoint: [sh, /usr/share/parley/site.sh, --prepare]
     environment: &environment
-      NAME: ${NAME:?NAME is missing in .env}
+      PARLEY_INVITATION: ${INVITATION:-}
+      COORDINATOR: ${COORDINATOR:-}
+      NAME: ${NAME:-}
+      DATA: ${DATA:?DATA is missing in .env}
     working_dir: /here
     volumes: [".:/here:z"]
     network_mode: none
 
   client:
     image: parley-client
-    entrypoint:  # so that `docker-compose run --rm client --check` has the same flags
-      - sh
-      - /usr/share/parley/site.sh
-      - --server=${COORDINATOR:?COORDINATOR is missing in .env}
-      - --data=${DATA:?DATA is missing in .env}
-      - --data-root=/data
-      - --site=/config/site.textproto
-      - --state=/state
+    entrypoint: [sh, /usr/share/parley/site.sh]
     environment: *environment
     volumes:
       - ${FOLDER:?FOLDER is missing in .env}:/data:ro,z
@@ -44,6 +40,13 @@ services:
     cap_drop: [ALL]
     cap_add: [DAC_OVERRIDE, SETGID, SETPCAP, SETUID]  # the entrypoint keeps only the first
     logging: {driver: json-file, options: {max-size: 20m, max-file: "5"}}
+
+  pin:  # docker-compose run --rm pin, to pin the other sites' keys in config/site.textproto
+    image: parley-client
+    entrypoint: [sh, /usr/share/parley/entrypoint.sh, parley, pin, /state]
+    working_dir: /config
+    volumes: ["./config:/config:z", "state:/state:ro"]
+    profiles: [tools]
 
 volumes:
   state:

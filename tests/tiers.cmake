@@ -25,6 +25,7 @@ set(PARLEY_QUICK_TESTS
   "secure sums: integration.secure_sum.test_run_equals_its_simulation_and_replays"
   "differential privacy: integration.private_survey.test_one_run_with_its_survey_may_use_a_whole_budget"
   "certificates: integration.certs.test_a_sites_key_never_leaves_it"
+  "joining: integration.consortium.test_the_manual_reaches_a_secure_fit_and_pins_the_keys"
   "roles and the audit log: integration.access.test_roles_revocations_and_audit"
   "approvals: integration.approval.test_one_approval_covers_each_kind_of_run"
   "a site's record: integration.record.test_the_record_has_the_approved_text_and_outlasts_crashes"

@@ -12,7 +12,7 @@ import grpc
 
 from . import _files, _proto
 from ._dial import Calls, Path, Tls, Unreachable, check_address, connection_hint, dial
-from ._kit import Kit
+from ._kit import Kit, joined_kit
 from ._run_file import RunFile, run_text
 from ._run_state import RunState
 from ._runs import Run, make_run
@@ -301,7 +301,8 @@ def connect(address: str = "", *, tls: Tls | None = None, kit: Path | None = Non
             insecure: bool = False, timeout: float = 10.0) -> Coordinator:
     """Open a connection to a coordinator, to submit, monitor and stop runs.
 
-    Nothing is sent until a method is called.
+    After `parley join`, no argument is needed: that coordinator is the default, and its
+    certificate is renewed if that is due. Otherwise nothing is sent until a method is called.
 
     Args:
         address: Coordinator address as "host:port". Default: the first address in `kit`.
@@ -318,6 +319,8 @@ def connect(address: str = "", *, tls: Tls | None = None, kit: Path | None = Non
     """
     if kit is not None and tls is not None:
         raise ValueError("kit cannot be combined with tls: the kit already contains those files")
+    if kit is None and tls is None and not insecure:
+        kit = joined_kit(address, timeout)
     keys = tls if kit is None else Kit(kit)
     credentials = keys and keys.credentials()
     if not address and isinstance(keys, Kit):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 import os
 import pathlib
+import re
 from dataclasses import dataclass
 from os import PathLike
 from typing import Any, Protocol, Union
@@ -75,11 +76,33 @@ def check_address(address: str, tls: Tls | None, insecure: bool) -> None:
                          "address; pass tls=parley.Tls(...), or insecure=True to allow it")
 
 
+def _unsupported_key_of(address: str) -> str:
+    """Return the type of the server's key if BoringSSL cannot use it, or an empty string."""
+    import socket
+    import ssl
+    host, _, port = address.rpartition(":")
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE  # Nothing is sent.
+    try:
+        with socket.create_connection((host.strip("[]"), int(port)), timeout=2) as plain:
+            with context.wrap_socket(plain) as secured:
+                certificate = secured.getpeercert(binary_form=True) or b""
+    except (OSError, ValueError):
+        return ""
+    # These are the DER encodings of the keys' algorithms.
+    kinds = {"Ed25519": "302a300506032b6570", "P-521": "2a8648ce3d020106052b81040023"}
+    return next((kind for kind, der in kinds.items() if bytes.fromhex(der) in certificate), "")
+
+
 def connection_hint(address: str, error: str) -> str:
     """Return advice to append to gRPC's text for a failed connection, or an empty string."""
     if "NO_COMMON_SIGNATURE_ALGORITHMS" in (error or ""):  # This comes from BoringSSL.
         return ("; the grpcio of PyPI supports neither P-521 nor Ed25519 keys, so request a "
                 "certificate for a new key with `parley certs request NAME --key NEW.key`")
+    if (re.search("failed to connect.*(Socket closed|handshake)", error or "", re.I)
+            and not goes_by_proxy(address) and (kind := _unsupported_key_of(address))):
+        return (f"; the coordinator's key is of type {kind}, which the grpcio of PyPI does not "
+                "support, so ask its operator to use P-256, P-384 or RSA")
     return proxy_hint(address, error)
 
 

@@ -37,7 +37,7 @@ def fit(formula: str, sites: Path | Iterable[Any] | Mapping[str, Any] | None = N
         formula: The model, as in R. With Surv(), it is a Cox regression.
         sites: The address of a queue; or a list of CSV files, one for each site; or a list or
             dict of pandas.DataFrames. The first category of a categorical column is its
-            reference. Default: the address in `kit`.
+            reference. Default: the address in `kit`, or else that of `parley join`.
         family: "gaussian" (the default), "binomial" or "poisson".
         dataset: The data set of a queue's sites. Default: their --data.
         where: An expression that selects the rows.

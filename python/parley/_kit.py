@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import contextlib
+import os
 import pathlib
 import re
+import subprocess
 import tempfile
 from typing import Any
 
 from ._dial import Path, Tls
+from ._programs import find
 
 
 class Kit:
@@ -54,3 +58,21 @@ class Kit:
             except ValueError as error:
                 raise ValueError(f"{path}: the kit's certificate or key is damaged, or they do "
                                  "not match") from error
+
+
+def joined_kit(address: str, timeout: float) -> pathlib.Path | None:
+    """Return this user's kit from `parley join`, if `address` is empty or is its coordinator's.
+
+    The kit is renewed first if that is due. The folders are those of PersonalFolder in
+    tools/cli/consortium_folder.h.
+    """
+    places = {"PARLEY_HOME": "", "XDG_CONFIG_HOME": "parley", "HOME": ".config/parley"}
+    path = next((pathlib.Path(os.environ[name], rest, "member.kit")
+                 for name, rest in places.items() if os.environ.get(name)), None)
+    if path is None or not os.path.exists(path) or (address and address not in Kit(path).servers):
+        return None
+    # If the coordinator cannot be reached, the first call reports that.
+    with contextlib.suppress(OSError, subprocess.TimeoutExpired):
+        subprocess.run([find("parley"), "ls", f"--kit={path}"], capture_output=True,
+                       timeout=timeout, check=False)
+    return path

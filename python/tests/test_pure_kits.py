@@ -7,6 +7,7 @@ import parley
 import pytest
 from conftest import BIN, wait_until
 from grpc._cython import cygrpc
+from parley._dial import connection_hint
 from test_client import CUSTOM
 
 # The grpcio of PyPI has BoringSSL built in. Debian's uses the system's OpenSSL.
@@ -92,3 +93,41 @@ def test_errors_name_the_problem(server):
     kit.write_text(text[:-40])
     with pytest.raises(ValueError, match="north.kit.*truncated"):
         parley.Client(keep).run(kit=kit, native=False)
+
+
+@pytest.mark.parametrize("kind, name", [("ed25519", "Ed25519"), ("p521", "P-521")])
+def test_an_unsupported_key_of_the_coordinator_is_named(serve, tmp_path, monkeypatch, kind, name):
+    monkeypatch.chdir(tmp_path)
+    certs("init")
+    certs("add", "bob", "--role", "researcher")
+    subprocess.run(["openssl", "genpkey", *KEYS[kind], "-out", "localhost.key"], check=True)
+    certs("request", "localhost")
+    warning = subprocess.run([f"{BIN}/parley", "certs", "sign", "localhost.csr", "--role",
+                              "coordinator"], check=True, capture_output=True, text=True).stderr
+    assert name in warning and "Python" in warning
+    address = address_of(serve(CUSTOM, "--set", "cohort.min=1", "--tls-ca", "certs/ca.pem",
+                               "--tls-cert", "certs/localhost.pem", "--tls-key", "localhost.key"))
+    assert name in connection_hint(address, "failed to connect to all addresses: Socket closed")
+    if HAS_BORINGSSL:
+        tls = parley.Tls("certs/ca.pem", "certs/bob.pem", "certs/bob.key")
+        with pytest.raises(parley.Unreachable, match=name), parley.connect(address, tls=tls) as hub:
+            hub.status()
+
+
+def test_connect_uses_the_kit_of_parley_join(serve, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("PARLEY_HOME", str(tmp_path / "home"))
+    certs("init")
+    certs("add", "localhost", "--role", "coordinator")
+    address = address_of(serve(
+        CUSTOM, "--set", "cohort.min=1", "--authority", "certs", "--tls-crl", "certs/crl.pem",
+        "--tls-ca", "certs/ca.pem", "--tls-cert", "certs/localhost.pem",
+        "--tls-key", "certs/localhost.key"))
+    line = subprocess.check_output([f"{BIN}/parley", "invite", "alice", "--role", "analyst",
+                                    "--dir", "certs", "--address", address])
+    subprocess.run([f"{BIN}/parley", "join", "-"], input=line, check=True)
+    for given in ("", address):
+        with parley.connect(given) as coordinator:
+            assert len(coordinator.runs()) == 1
+    with pytest.raises(ValueError, match="unencrypted"):
+        parley.connect("another.example:7070")

@@ -176,13 +176,15 @@ SEEDS: dict[str, Callable[[], Iterable[bytes]]] = {
     "gossip": lambda: tapes(1),
     "http": lambda: REQUESTS,
     "idx": lambda: [idx()],
+    "invitation": lambda: [b"parley://north@%s/site/%s/%s" % (address, b"a" * 64, b"0" * 32)
+                           for address in (b"hub.example:7070", b"[::1]:1")],
     "journal": lambda: files(RELEASED, "*/journal"),
     "fit": lambda: [b'{"format": 1, "model": "cox", "rows": 9, "terms": [{"name": "age", '
                     b'"coefficient": 0.5, "standard_error": 2, "covariance": [4]}]}', *tapes(6)],
     "json": lambda: [*files(RELEASED, "*/status.json"),
                      *(log.splitlines()[0] for log in files(RELEASED, "*/metrics.jsonl")),
                      rb'{"a": [1, -2.5e-3, true, null, "\ud83d\ude00\n"], "b": {}}'],
-    "kit": lambda: [KIT, KIT + KIT_END + b"key separate\n",
+    "kit": lambda: [KIT, KIT + KIT_END + b"key separate\nrenew automatically\n",
                     KIT + KIT_END + b"<tls-key>\nMIIB\n</tls-key>\n"],
     "ledger": ledger,
     "libsvm": lambda: [b"+1 1:0.5 3:-2 # first\n-1 qid:1 2:1e-3\n",

@@ -126,7 +126,7 @@ class DockerTest(unittest.TestCase):
         (one_host.folder / "runs/own.textproto").write_text(OWN_DATA)
         return site
 
-    def follow_the_page(self, *compose: str) -> None:
+    def follow_the_page(self, *compose: str, invited: bool = True) -> None:
         one_host = self.project(*compose, file=TOP / "docker/compose.yaml")
         one_host("up", "-d")
         one_host.await_coordinator()
@@ -141,11 +141,18 @@ class DockerTest(unittest.TestCase):
         self.assertEqual((one_host.folder / "runs" / run / "metrics.jsonl").stat().st_uid, OWNER)
 
         site = self.site(one_host, TOP / "docker/site.yaml")
-        fingerprint = site("run", "--rm", "prepare").split()[-1]
-        shutil.copy(site.folder / "certificates/site-1.csr", one_host.folder)
-        one_host("run", "--rm", "certs", "sign", "site-1.csr", "--fingerprint", fingerprint)
-        shutil.copytree(one_host.folder / "certificates/site-1", site.folder / "certificates",
-                        dirs_exist_ok=True)
+        if invited:
+            line = one_host("run", "--rm", "-T", "invite", "site-1", "--address",
+                            "coordinator:7070")
+            variables = (site.folder / ".env").read_text()
+            (site.folder / ".env").write_text(
+                f"INVITATION={line}\n{variables[variables.index('FOLDER'):]}")
+        else:
+            fingerprint = site("run", "--rm", "prepare").split()[-1]
+            shutil.copy(site.folder / "certificates/site-1.csr", one_host.folder)
+            one_host("run", "--rm", "certs", "sign", "site-1.csr", "--fingerprint", fingerprint)
+            shutil.copytree(one_host.folder / "certificates/site-1", site.folder / "certificates",
+                            dirs_exist_ok=True)
         site("run", "--rm", "client", "--check")
         site("up", "-d")
         client = site.inspect("client")
@@ -155,6 +162,10 @@ class DockerTest(unittest.TestCase):
         eventually(lambda: run in output_of(*approve))
         output_of(*approve, run, "--yes")
         self.assertIn("finished", one_host.parley("watch", ".", "--run", run))
+        if invited:
+            digest = site("run", "--rm", "-T", "pin").split("digest ")[1].split()[0]
+            site("run", "--rm", "-T", "pin", "--digest", digest)
+            self.assertIn("client-2", (site.folder / "config/site.textproto").read_text())
         self.revoke(one_host, site)
         eventually(
             lambda: one_host.inspect("coordinator")["State"]["Health"]["Status"] == "healthy")
@@ -171,11 +182,13 @@ class DockerTest(unittest.TestCase):
         eventually(lambda: (process / "comm").read_text().startswith("parley-"))
         command = (process / "cmdline").read_text()
         self.assertNotIn("--insecure", command)
-        for flag in ("--tls-crl", "--data-root", "--site" if "--server" in command else "--policy"):
+        for flag in ("--tls-crl", "--data-root", "--site" if "--state" in command else "--policy"):
             self.assertIn(flag, command)
         self.assertNotIn("\nUid:\t0", (process / "status").read_text())
         self.assertTrue(container["HostConfig"]["ReadonlyRootfs"])
         for mount in container["Mounts"]:
+            if mount["Destination"] == "/authority" and "--authority" in command:
+                continue
             self.assertEqual(mount["RW"], mount["Destination"] in ("/runs", "/audit", "/state"))
             self.assertEqual(list(pathlib.Path(mount["Source"]).rglob("ca.key")), [])
 
@@ -200,6 +213,10 @@ class DockerTest(unittest.TestCase):
     @unittest.skipUnless(answers("docker-compose", "version"), "there is no docker-compose")
     def test_docker_compose(self) -> None:
         self.follow_the_page("docker-compose")
+
+    @unittest.skipUnless(answers("docker-compose", "version"), "there is no docker-compose")
+    def test_a_site_whose_request_is_signed_by_hand(self) -> None:
+        self.follow_the_page("docker-compose", invited=False)
 
     @unittest.skipUnless(answers("docker", "compose", "version"), "there is no docker compose")
     def test_compose_as_a_plugin_of_docker(self) -> None:

@@ -71,7 +71,8 @@ class DebTest(unittest.TestCase):
         for script in ("postinst", "prerm", "postrm"):
             self.assertTrue(os.access(control / script, os.X_OK))
             output_of("sh", "-n", control / script)
-        for unit in ("parley-server.service", "parley-client@.service"):
+        for unit in ("parley-server.service", "parley-client@.service",
+                     "parley-coordinator.service", "parley-site@.service"):
             path = root / "lib/systemd/system" / unit
             self.assertIn("Type=notify\n", path.read_text())
             if shutil.which("systemd-analyze"):

@@ -3,7 +3,6 @@ owns their NOTIFY_SOCKET, and knows when they are to be started again."""
 
 from __future__ import annotations
 
-import os
 import pathlib
 import queue
 import re
@@ -42,15 +41,16 @@ class Service:
 
     def start(self) -> None:
         """Returns once it is ready."""
-        flags = subprocess.run(["sh", "-ec", '. "$0"; printf %s "$FLAGS"',
-                                self._settings["EnvironmentFile"]],
-                               stdout=subprocess.PIPE, text=True, check=True).stdout
+        listed = subprocess.check_output(
+            ["sh", "-eac", '. "$0"; env -0', self._settings["EnvironmentFile"]], text=True)
+        variables = dict(entry.split("=", 1) for entry in listed.split("\0") if entry)
+        flags = variables.get("FLAGS", "")
         words = shlex.split(self._settings["ExecStart"].replace("$FLAGS", flags))
         with open(f"{self.folder}.log", "a") as log:
             self.process = subprocess.Popen(
                 [self._bin_dir / pathlib.Path(words[0]).name, *words[1:]], stderr=log,
                 cwd=self._settings["WorkingDirectory"], stdin=subprocess.DEVNULL,
-                env={**os.environ, "WATCHDOG_USEC": "1000000",
+                env={**variables, "WATCHDOG_USEC": "1000000",
                      "NOTIFY_SOCKET": "@" + self._socket.getsockname()[1:].decode()})
         self.hear("READY=1")
 

@@ -54,7 +54,8 @@ struct JoinRequest {
 // may be a damaged invitation.
 absl::Status ReadJoinArgument(std::string argument, JoinRequest& request) {
   if (argument.empty()) {
-    argument = absl::NullSafeStringView(std::getenv(kInvitationVariable));
+    argument =
+        std::string(absl::NullSafeStringView(std::getenv(kInvitationVariable)));
   } else if (argument == "-") {
     std::getline(std::cin, argument);
     if (argument.empty()) return ParseInvitation("").status();

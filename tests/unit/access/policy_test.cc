@@ -53,6 +53,19 @@ TEST(PolicyTest, ARefusalSaysWhoWasRefusedWhatAndWhichRoleItTakes) {
             "CLIENT, but the coordinator's policy has no rule for this caller");
 }
 
+TEST(PolicyTest, ARuleCanGiveEachCertificateItsOwnRole) {
+  ASSERT_OK_AND_ASSIGN(
+      const Policy policy,
+      Policy::Parse("rule { name: '*' role: FROM_CERTIFICATE }", "policy"));
+  for (const std::string role : {"", "client", "researcher", "other"}) {
+    EXPECT_EQ(policy.Check("a", Action::kSubmit, role).ok(),
+              role == "researcher");
+    EXPECT_EQ(policy.Check("a", Action::kTakePart, role).ok(),
+              role != "researcher");
+    EXPECT_FALSE(policy.Check("a", Action::kStopAny, role).ok());
+  }
+}
+
 TEST(PolicyTest, AllErrorsAreToldWithTheirLines) {
   const auto errors = [](const char* text) {
     return std::string(Policy::Parse(text, "p").status().message());
