@@ -29,27 +29,27 @@ CertificateWatch::~CertificateWatch() {
 }
 
 void CertificateWatch::Watch() {
-  absl::Status before, renewed_before;
+  absl::Status before;
+  absl::StatusCode reported = absl::StatusCode::kOk;
   while (!stopping_) {
     const absl::Status renewed =
         renew_ ? renew_() : RefreshKit(files_, &stopping_);
-    const auto keys = LoadKeys(files_);
+    const absl::Status now = LoadKeys(files_).status();
     // Whoever needs files that were never in order says so.
-    if (absl::IsUnavailable(keys.status()) && keys.status() != before) {
-      LogWarning(keys.status().message());
-    }
-    before = keys.status();
+    if (absl::IsUnavailable(now) && now != before) LogWarning(now.message());
+    before = now;
     absl::Duration wait = absl::FromChrono(kEvery);
-    if (keys.ok()) {
-      if (!renewed.ok() && renewed.code() != renewed_before.code() &&
-          !stopping_ && IsRenewalDue((*keys)->cert, absl::Now())) {
-        LogWarning("cannot renew the certificate yet: ", renewed.message());
-        renewed_before = renewed;
+    if (const auto keys = LatestKeys(files_); keys.ok() && !stopping_) {
+      // A failure matters only once the renewal is due.
+      const bool failed =
+          !renewed.ok() && IsRenewalDue((*keys)->cert, absl::Now());
+      if (failed && renewed.code() != reported) {
+        LogWarning("cannot renew the certificate: ", renewed.message());
       }
-      wait =
-          std::clamp(((*keys)->end - absl::Now()) / 8, absl::Seconds(1), wait);
+      reported = failed ? renewed.code() : absl::StatusCode::kOk;
+      const absl::Duration left = absl::AbsDuration((*keys)->end - absl::Now());
+      wait = std::clamp(left / 8, absl::Seconds(1), wait);
     }
-    if (renewed.ok()) renewed_before = renewed;
     const auto next =
         std::chrono::steady_clock::now() + absl::ToChronoMilliseconds(wait);
     MutexLock lock(mu_);

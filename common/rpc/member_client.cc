@@ -21,6 +21,7 @@
 #include "common/rpc/address.h"
 #include "common/rpc/channel.h"
 #include "common/rpc/enrolment_tls.h"
+#include "common/rpc/key_material.h"
 #include "common/rpc/proxy.h"
 #include "common/rpc/status.h"
 #include "common/rpc/trust_store.h"
@@ -156,6 +157,13 @@ absl::Status RefreshKit(const TlsFiles& files,
   if (files.kit.empty()) return absl::OkStatus();
   PARLEY_ASSIGN_OR_RETURN(Kit kit, ReadKit(files.kit));
   if (!kit.renews) return absl::OkStatus();
+  PARLEY_ASSIGN_OR_RETURN(const auto keys, LatestKeys(files));
+  if (keys->end < absl::Now()) {
+    return absl::FailedPreconditionError(absl::StrCat(
+        "the certificate in ", files.kit, " expired on ", UtcText(keys->end),
+        "; ask the operator for a new invitation, and pass it to `parley "
+        "join`"));
+  }
   const v1::RefreshRequest request;
   v1::MemberCredentials reply;
   PARLEY_RETURN_IF_ERROR(CallMembers(

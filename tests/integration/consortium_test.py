@@ -31,10 +31,9 @@ SITES = ("north", "south", "east", "west")
 FIT = 'parley fit "died ~ age" --family binomial'
 GOSSIP = """
 model { logistic {} }
-data { prepare { auto {} } }
+data { prepare { auto {} } partition { parts: 2 } }
 local { sgd { batch_size: 32 steps: 1 } step_size { initial: 0.1 } }
-gossip { peers: 2 topology { ring {} } }
-
+gossip { topology { ring {} } }
 stop { rounds: 3 }
 """
 
@@ -230,7 +229,7 @@ class ConsortiumTest(unittest.TestCase):
 
     def test_certificates_renew_themselves(self) -> None:
         self.stop(self.serve())
-        self.call("parley certs renew hub.example --valid 16s --reuse-key --dir hub/certs")
+        self.call("parley certs renew hub.example --valid 24s --reuse-key --dir hub/certs")
         self.serve()
 
         def presented() -> object:
@@ -240,8 +239,8 @@ class ConsortiumTest(unittest.TestCase):
                     return secured.getpeercert(binary_form=True)
 
         first = presented()
-        self.site(f"parley join {self.invite('north --valid 16s')} --data csv:north.csv")
-        self.call(f"parley join {self.invite('alice --role analyst --valid 16s')}")
+        self.site(f"parley join {self.invite('north --valid 24s')} --data csv:north.csv")
+        self.call(f"parley join {self.invite('alice --role analyst --valid 24s')}")
         kits = {path: path.read_text() for path in self.folder.rglob("member.kit")}
         keys = {path: path.read_text() for path in self.folder.rglob("*.key")}
         wait_until(lambda: self.call("parley ls") and all(

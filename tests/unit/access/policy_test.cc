@@ -73,14 +73,14 @@ TEST(PolicyTest, AllErrorsAreToldWithTheirLines) {
   EXPECT_EQ(errors("rule { name: 'a' role: OPERATR }\n"
                    "rule { nam: 'b' role: CLIENT }\n"),
             "p:1: Role has no value OPERATR; did you mean OPERATOR? It has "
-            "CLIENT, VIEWER, RESEARCHER, OPERATOR\n"
+            "CLIENT, VIEWER, RESEARCHER, OPERATOR, FROM_CERTIFICATE\n"
             "p:2: AccessRule has no field nam; did you mean name? It has name, "
             "role");
   EXPECT_EQ(errors("rule {\n  name: 'a'\n}\n"
                    "rule { role: CLIENT }\n"
                    "rule { name: 'a' role: ROLE_UNSPECIFIED }\n"),
             "p:1: rule[0].role is missing: expected CLIENT, VIEWER, RESEARCHER "
-            "or OPERATOR\n"
+            "or OPERATOR, or else FROM_CERTIFICATE\n"
             "p:4: rule[1].name is missing: expected a certificate name or "
             "pattern (\"*\" matches every name)\n"
             "p:5: rule[2].role[0] is ROLE_UNSPECIFIED: must be CLIENT, VIEWER, "
