@@ -246,7 +246,7 @@ class ConsortiumTest(unittest.TestCase):
         wait_until(lambda: self.call("parley ls") and all(
             path.read_text() != text for path, text in kits.items()), "new kits", logs=self.folder)
         self.assertEqual({entry["name"] for entry in self.audit("renewed")}, {"north", "alice"})
-        self.assertNotEqual(presented(), first)
+        wait_until(lambda: presented() != first, "a new certificate", logs=self.folder)
         self.assertEqual({path: path.read_text() for path in keys}, keys)
         self.call(FIT)
 
