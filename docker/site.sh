@@ -37,7 +37,7 @@ site=/config/site.textproto
 if [ -n "$invited" ]; then
   [ "${1-}" != --check ] || { shift; check=--no-start; }
   exec sh /usr/share/parley/entrypoint.sh parley join --dir=/state --data="$DATA" --site=$site \
-    ${check-} -- --data-root=/data "$@"
+    ${check-} -- --data-root=/data --http= "$@"
 fi
 
 # The site.yaml of version 0.3 passes these flags itself.

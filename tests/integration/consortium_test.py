@@ -115,6 +115,9 @@ class ConsortiumTest(unittest.TestCase):
         self.assertRegex(self.call("parley ls hub"), r"fit-1 +finished")
         self.assertEqual([entry["name"] for entry in self.audit("enrolled")], [*SITES, "alice"])
         self.assertEqual([entry["name"] for entry in self.audit("submitted")], ["alice"])
+        link = (self.folder / "west/page-link").read_text().strip()
+        self.assertIn(link, self.log.read_text())
+        wait_until((self.folder / "north/results/fit-1.safetensors").exists, "the final model")
 
         # No key has left its site, and no secret is in a file, a log or a running command.
         self.assertEqual({path.name for path in self.folder.glob("hub/**/*.key")},

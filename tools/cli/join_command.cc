@@ -170,6 +170,7 @@ absl::Status StartSite(const JoinRequest& request, v1::JoinSettings& settings,
     absl::PrintF("To start this site from now on, run: %s\n", again);
   }
   if (request.no_start) return absl::OkStatus();
+  flags.AddDefault("--http", "127.0.0.1:0");
   return flags.Become("parley-client", folder);
 }
 
@@ -250,14 +251,17 @@ int JoinCommand(int argc, const char* const* argv) {
        "key, verifies the coordinator and obtains a certificate, which then\n"
        "renews itself. A site also runs the checks of `parley-client "
        "--check`,\n"
-       "and then serves runs until it is stopped.\n",
+       "prints the link to its administrator's page, and serves runs until it\n"
+       "is stopped.\n",
        "To keep LINE out of the process table, pass - and write it to "
        "standard\n"
        "input, or omit it and set PARLEY_INVITATION.\n"
        "\n"
        "Flags after -- go to parley-client, which runs in the member's "
        "folder.\n"
-       "That folder remembers all flags, so a restart needs only DIR.\n"
+       "That folder remembers all flags, so a restart needs only DIR. The\n"
+       "page has a free port unless you add `-- --http 127.0.0.1:PORT`, and\n"
+       "`-- --http=` turns it off.\n"
        "\n"
        "Once an analyst has joined, commands such as `parley fit` and\n"
        "`parley ls` use this coordinator unless they are given another.\n"
