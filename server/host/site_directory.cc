@@ -149,10 +149,7 @@ void SiteDirectory::OnSent(Id id, const v1::ServerMessage& message) {
   if (session.site.empty()) return;
   Site& site = SiteNamed(session.site);
   session.joined = session.joined || joins;
-  if (message.goodbye().run_over() && session.joined &&
-      !site.runs_at_error.contains(session.run)) {
-    ClearError(site);
-  }
+  if (message.goodbye().run_over()) OnFinished(session);
   if (rejects) {
     SetError(site, session.run,
              absl::StrCat("update refused: ", message.verdict().reason()));
@@ -230,6 +227,12 @@ void SiteDirectory::SetError(Site& site, absl::string_view run,
     site.runs_at_error.insert(sessions_[id].run);
   }
   ++version_;
+}
+
+void SiteDirectory::OnFinished(const Session& session) {
+  if (!session.joined) return;
+  Site& site = SiteNamed(session.site);
+  if (!site.runs_at_error.contains(session.run)) ClearError(site);
 }
 
 void SiteDirectory::ClearError(Site& site) {
@@ -380,12 +383,26 @@ absl::Status SiteDirectory::Forget(const std::string& name) {
 
 void SiteDirectory::Tick() {
   std::set<std::string> active;
+  std::map<std::string, v1::RunState> ended;
   // A run that is submitted after this call is too new to have notices.
   for (const v1::RunStatus& run : options_.runs()) {
-    if (!HasEnded(run.state())) active.insert(run.run());
+    if (HasEnded(run.state())) {
+      ended[run.run()] = run.state();
+    } else {
+      active.insert(run.run());
+    }
   }
   const absl::Time now = options_.now();
   MutexLock lock(mu_);
+  // If a run ends in its survey, as a description does, its sessions return to
+  // the lobby without a Goodbye.
+  for (auto& [id, session] : sessions_) {
+    const auto run = ended.find(session.run);
+    if (run == ended.end()) continue;
+    if (run->second == v1::FINISHED) OnFinished(session);
+    session.run.clear();
+    session.joined = false;
+  }
   for (auto& [name, site] : sites_) {
     site.notices.KeepRuns(active);
     LogNotice(site, now);

@@ -76,8 +76,8 @@ class SiteDirectory {
   // back. Returns NotFound, or FailedPrecondition if it is connected.
   absl::Status Forget(const std::string& name);
 
-  // Ends the notices of runs that are over, drops old errors, and logs the
-  // certificates that expire soon. Call it about once a second.
+  // Ends the notices and memberships of runs that are over, drops old errors,
+  // and logs the certificates that expire soon. Call it about once a second.
   void Tick();
 
   // Returns what a restarted coordinator needs, for Restore.
@@ -129,6 +129,8 @@ class SiteDirectory {
   void OnNotice(Id id, Site& site, const v1::SiteNotice& notice) REQUIRES(mu_);
   void SetError(Site& site, absl::string_view run, absl::string_view text)
       REQUIRES(mu_);
+  // Call this when the session's run has finished.
+  void OnFinished(const Session& session) REQUIRES(mu_);
   void ClearError(Site& site) REQUIRES(mu_);
   void LogNotice(Site& site, absl::Time now) REQUIRES(mu_);
   void DropExcess() REQUIRES(mu_);

@@ -152,7 +152,8 @@ class ResultsTest(GuardTest):
                 f"{site}.log", f"parley-client --server {self.address} --name {site} "
                 f"--data csv:{site}.csv,target=died {tls_flags(site)}"))
         fit.wait_for(ENDED)
-        self.assertRegex(fit.evaluate(f"{CARDS}[0].innerText"), r"(?s)^Logistic.*odds ratio.*<b>old")
+        self.assertRegex(fit.evaluate(f"{CARDS}[0].innerText"),
+                         r"(?s)^Logistic.*odds ratio.*<b>old")
         # Without a login, the page gives no more than gRPC does without a certificate.
         self.assertEqual(fit.evaluate(LINKS), ["/run/fit-1/report.html"])
         self.assertEqual(self.get("/run/fit-1/model.safetensors")[0], 403)
@@ -182,9 +183,17 @@ class ResultsTest(GuardTest):
         self.assertRegex(self.call("parley ls runs").stdout, f"fit-1 .* {date} .* ann")
 
         page = self.open("/")
-        page.wait_for("document.querySelector('#clients td') && document.querySelector('#summary td')")
+        page.wait_for("['#clients td', '#summary td'].every((one) => document.querySelector(one))")
         self.assertRegex(self.look_at(page, "list")[0],
                          rf"(?s)^Runs.*broken-1\s+failed\s+{date} UTC\s+ann\s+{date} UTC.*fit-1")
+
+        def sites():
+            return {(site["state"], site["last_error"][:12])
+                    for site in json.loads(self.get("/api/sites")[1])["site"]}
+
+        self.wait_until(lambda: sites() == {("idle", "run broken-1")})
+        self.submit("table")
+        self.wait_until(lambda: sites() == {("idle", "")})
         for client in self.clients:
             self.kill(client)
         return runs

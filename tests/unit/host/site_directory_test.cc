@@ -154,6 +154,14 @@ TEST_F(SiteDirectoryTest, ErrorEndsWithALaterRunOrAfterADay) {
   EXPECT_EQ(First().last_error(), "");
 }
 
+TEST_F(SiteDirectoryTest, SiteIsIdleAfterARunThatEndedWithoutAGoodbye) {
+  Join(Register("north"));
+  runs_[0].set_state(v1::FINISHED);
+  sites_.Tick();
+  EXPECT_EQ(First().state(), "idle");
+  EXPECT_THAT(First().runs(), IsEmpty());
+}
+
 TEST_F(SiteDirectoryTest, LeaveInOneSessionCountsForAll) {
   const Id lobby = Register("north");
   Leave(Register("north"), false);
