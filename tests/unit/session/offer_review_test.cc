@@ -206,7 +206,9 @@ TEST_F(OfferReviewTest, AnApprovalWithoutFilesHoldsUntilTheDataChanges) {
 
 TEST_F(OfferReviewTest, IgnoresADamagedApproval) {
   Approve();
-  WriteAll(std::filesystem::directory_iterator(path_)->path(), "");
+  for (const auto& file : std::filesystem::directory_iterator(path_)) {
+    WriteAll(file.path(), "");
+  }
   EXPECT_EQ(*Check(), "waiting for approval");
 }
 
