@@ -42,7 +42,12 @@ absl::StatusOr<std::string> ReadConfigFile(const std::string& path) {
   }
   text.resize(static_cast<size_t>(in.gcount()));
   if (text.size() > kMaxBytes) return text;
-  return DecodeMarkedText(std::move(text));
+  text = DecodeMarkedText(std::move(text));
+  // Only a line feed ends a comment, which would hide all settings after it.
+  for (size_t i = 0; i < text.size(); ++i) {
+    if (text[i] == '\r' && text[i + 1] != '\n') text[i] = '\n';
+  }
+  return text;
 }
 
 absl::Status CheckConfigText(absl::string_view text, const std::string& path) {

@@ -67,6 +67,12 @@ TEST_F(SitePrivacyTest, ValidatesTheFile) {
   }
 }
 
+TEST_F(SitePrivacyTest, ACommentEndsWithAnyKindOfLine) {
+  for (const std::string end : {"\n", "\r\n", "\r"}) {
+    EXPECT_EQ(Load("# Ours" + end + "min_rows: 5" + end).value().min_rows(), 5);
+  }
+}
+
 TEST_F(SitePrivacyTest, ResolvesTheLedger) {
   EXPECT_EQ(Load("min_rows: 5").value().ledger(), "");
   EXPECT_EQ(Load("ledger: 'a/b'").value().ledger(), folder_ + "/a/b");
