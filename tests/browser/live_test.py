@@ -365,7 +365,7 @@ def take_picture(run_file, out):
         for line in run.stdout:
             if line.startswith("live at "):
                 break
-        page = browser.open(line.removeprefix("live at ").strip() + "?theme=light&check", height=1562)
+        page = browser.open(line.removeprefix("live at ").strip() + "?theme=light&check", height=1255)
         # Half done, and in the middle of a round.
         page.wait_for(f"2 * {LIVE}.rounds > Number(document.querySelector('.tiles b').innerText"
                       ".split(' / ')[1]) && /: train [3-9]\\//.test(document.body.innerText)", 600)

@@ -22,6 +22,7 @@ from chromium import Chromium  # noqa: E402
 from guards import GuardTest, tls_flags  # noqa: E402
 
 PICTURES = pathlib.Path(sys.argv[3]) if sys.argv[2:3] == ["--pictures"] else None
+OLD = "old" if PICTURES else "<b>old"  # A category must stay text.
 TOKEN = "0123456789abcdef"
 LOGIN = {"Authorization": f"Bearer {TOKEN}"}
 SITES = ("north", "south", "west")
@@ -48,7 +49,7 @@ def rows(seed):
     for _ in range(200):
         age, new = draw.randint(30, 85), draw.random() < 0.5
         died = draw.random() < 1 / (1 + math.exp(1.2 * new - 0.5 - 0.04 * (age - 57)))
-        lines.append(f"{age},{'new' if new else '<b>old'},{draw.randint(1, 90)},"
+        lines.append(f"{age},{'new' if new else OLD},{draw.randint(1, 90)},"
                      f"{'yes' if died else 'no'}")
     return "\n".join(lines) + "\n"
 
@@ -153,7 +154,7 @@ class ResultsTest(GuardTest):
                 f"--data csv:{site}.csv,target=died {tls_flags(site)}"))
         fit.wait_for(ENDED)
         self.assertRegex(fit.evaluate(f"{CARDS}[0].innerText"),
-                         r"(?s)^Logistic.*odds ratio.*<b>old")
+                         f"(?s)^Logistic.*odds ratio.*vs {OLD}")
         # Without a login, the page gives no more than gRPC does without a certificate.
         self.assertEqual(fit.evaluate(LINKS), ["/run/fit-1/report.html"])
         self.assertEqual(self.get("/run/fit-1/model.safetensors")[0], 403)
@@ -216,7 +217,7 @@ class ResultsTest(GuardTest):
                 self.assertEqual(self.get(link)[0], 401)
                 self.assertEqual(self.get(link, LOGIN), (200, stored.read_bytes()))
             if PICTURES and name == "fit":  # For the manual.
-                page.call("Emulation.setDeviceMetricsOverride", width=1120, height=480,
+                page.call("Emulation.setDeviceMetricsOverride", width=1120, height=445,
                           deviceScaleFactor=1, mobile=False)
                 page.screenshot(PICTURES / "fit-top.png")
             cards[name] = self.look_at(page, name)
