@@ -130,6 +130,7 @@ class HttpServer::Impl {
       : max_viewers_(options.max_viewers),
         on_refusal_(options.on_refusal),
         anyone_may_read_models_(options.anyone_may_read_models),
+        tokens_read_models_(options.tokens_read_models),
         on_model_read_(options.on_model_read),
         tls_(std::move(tls)),
         login_(std::move(login)),
@@ -239,9 +240,11 @@ class HttpServer::Impl {
     return sites_ ? sites_() : v1::ListSitesReply();
   }
 
-  bool MayReadModels() const {
-    return login_ != nullptr || !anyone_may_read_models_ ||
-           anyone_may_read_models_();
+  bool MayReadModels(const Request& request) {
+    if (login_ == nullptr) {
+      return !anyone_may_read_models_ || anyone_may_read_models_();
+    }
+    return tokens_read_models_ || GateFor(request, /*by_token=*/false)().ok();
   }
 
   void ReportRefusal(const std::string& name, const std::string& host,
@@ -282,7 +285,7 @@ class HttpServer::Impl {
   // Says whether who asks may see the runs, or why not. Tokens and revocations
   // change, and with them the answer.
   using Gate = std::function<absl::Status()>;
-  Gate GateFor(const Request& request);
+  Gate GateFor(const Request& request, bool by_token = true);
   // The same for an open page, whose refusal has no response to be seen in.
   Gate ReportingGateFor(const Request& request);
   void Answer(const Request& request, Response& response);
@@ -293,7 +296,7 @@ class HttpServer::Impl {
   // Returns one of the `max_viewers_` places, which is free again when the last
   // copy is gone. If there is none, answers the request and returns null.
   std::shared_ptr<void> TakePlace(Response& response);
-  void SendEvents(std::string run, Gate gate, Response& response);
+  void SendEvents(std::string run, const Request& request, Response& response);
   void SendFile(const Request& request, const v1::RunStatus& run,
                 v1::RunFile file, Response& response);
   void SendMetrics(Response& response);
@@ -301,6 +304,7 @@ class HttpServer::Impl {
   const int max_viewers_;
   const decltype(Options::on_refusal) on_refusal_;
   const decltype(Options::anyone_may_read_models) anyone_may_read_models_;
+  const bool tokens_read_models_;
   const decltype(Options::on_model_read) on_model_read_;
   const std::unique_ptr<ServerTls> tls_;
   const std::unique_ptr<Login> login_;
@@ -327,8 +331,11 @@ class HttpServer::Impl {
 // Of one run, or of the list of them where `run` is empty. On one thread.
 class HttpServer::Impl::Viewer {
  public:
-  Viewer(Impl* server, std::string run, Gate gate)
-      : server_(*server), run_(std::move(run)), gate_(std::move(gate)) {}
+  Viewer(Impl* server, std::string run, Gate gate, bool reads_models)
+      : server_(*server),
+        run_(std::move(run)),
+        gate_(std::move(gate)),
+        reads_models_(reads_models) {}
 
   // Waits a while for something to tell, and tells it. False: the viewer is
   // gone, or may not see it any more.
@@ -379,8 +386,7 @@ class HttpServer::Impl::Viewer {
     }
     if (std::exchange(told_version_, version_) == version_) return events;
     if (HasEnded(run->state()) && server_.source_.has_queue()) {
-      events += Event("downloads",
-                      DownloadsJson(run->folder(), server_.MayReadModels()));
+      events += Event("downloads", DownloadsJson(run->folder(), reads_models_));
     }
     return events + Event("status", StatusLine(*run));
   }
@@ -403,6 +409,7 @@ class HttpServer::Impl::Viewer {
   Impl& server_;
   const std::string run_;
   const Gate gate_;
+  const bool reads_models_;
   uint64_t version_ = 0;
   uint64_t told_version_ = 0;
   RunFeed::Seen seen_;
@@ -410,7 +417,8 @@ class HttpServer::Impl::Viewer {
   SteadyClock::time_point next_, told_, rounds_told_, next_sites_;
 };
 
-HttpServer::Impl::Gate HttpServer::Impl::GateFor(const Request& request) {
+HttpServer::Impl::Gate HttpServer::Impl::GateFor(const Request& request,
+                                                 bool by_token) {
   if (login_ == nullptr) {
     const bool ours =
         request.get_header_value_count("Host") == 1 &&
@@ -426,7 +434,8 @@ HttpServer::Impl::Gate HttpServer::Impl::GateFor(const Request& request) {
   const PeerCertificate certificate = CertificateOf(request);
   return [this, certificate,
           visitor = Login::Visitor{
-              .authorization = request.get_header_value("Authorization"),
+              .authorization =
+                  by_token ? request.get_header_value("Authorization") : "",
               .has_certificate = !certificate.pem.empty(),
               .certificate_name = certificate.name,
               .address = request.remote_addr,
@@ -473,8 +482,7 @@ void HttpServer::Impl::Answer(const Request& request, Response& response) {
     return response.set_content(path == "/live.js" ? script_ : kChartJs,
                                 "text/javascript; charset=utf-8");
   }
-  if (path == "/events")
-    return SendEvents("", ReportingGateFor(request), response);
+  if (path == "/events") return SendEvents("", request, response);
   if (path == "/metrics") return SendMetrics(response);
   if (path == "/healthz") return Say(response, 200, "ok");
   if (path == "/api/sites") {
@@ -510,7 +518,7 @@ void HttpServer::Impl::AnswerAboutRun(const Request& request,
   if (what == "/run/") {
     response.set_content(page_, "text/html; charset=utf-8");
   } else if (what == "/run//events") {
-    SendEvents(run->run(), ReportingGateFor(request), response);
+    SendEvents(run->run(), request, response);
   } else if (what == "/api/runs/") {
     response.set_content(StatusLine(*run), "application/json");
   } else if (what == "/api/runs//rounds") {
@@ -568,14 +576,15 @@ std::shared_ptr<void> HttpServer::Impl::TakePlace(Response& response) {
           }};
 }
 
-void HttpServer::Impl::SendEvents(std::string run, Gate gate,
+void HttpServer::Impl::SendEvents(std::string run, const Request& request,
                                   Response& response) {
   const std::shared_ptr<void> place = TakePlace(response);
   if (place == nullptr) return;
   response.set_chunked_content_provider(
       "text/event-stream",
       [place, viewer = std::make_shared<Viewer>(this, std::move(run),
-                                                std::move(gate))](
+                                                ReportingGateFor(request),
+                                                MayReadModels(request))](
           size_t, httplib::DataSink& sink) { return viewer->Tell(sink); });
 }
 
@@ -583,11 +592,11 @@ void HttpServer::Impl::SendFile(const Request& request,
                                 const v1::RunStatus& run, v1::RunFile file,
                                 Response& response) {
   const bool is_model = file == v1::RUN_FILE_MODEL;
-  if (is_model && !MayReadModels()) {
+  if (is_model && !MayReadModels(request)) {
     return Say(response, 403,
-               "downloading a model requires the role VIEWER, but this page "
-               "has no login; use `parley model export`, or start the "
-               "coordinator with --http-token");
+               "downloading a model requires a certificate with the role "
+               "VIEWER, or a token if the coordinator was started with "
+               "--http-token and --http-models");
   }
   const std::shared_ptr<void> place = TakePlace(response);
   if (place == nullptr) return;

@@ -56,8 +56,11 @@ class HttpServer {
     std::function<void(const std::string& name, const std::string& host,
                        const std::string& reason)>
         on_refusal = nullptr;
-    // Whoever logs in may download models. If the page has no login, this says
-    // whether its visitors may. Thread-safe. If it is null, they may.
+    // Whoever logs in with a certificate may download models. This says whether
+    // a token allows it too.
+    bool tokens_read_models = false;
+    // If the page has no login, this says whether its visitors may download
+    // models. Thread-safe. If it is null, they may.
     std::function<bool()> anyone_may_read_models = nullptr;
     // Called for each download of a model. Thread-safe. May be null.
     std::function<void(const std::string& name, const std::string& host,

@@ -158,6 +158,7 @@ absl::StatusOr<LiveView> StartLiveView(const ServerSettings& settings,
   options.address = settings.http;
   options.security = settings.rpc.security;
   options.token_file = settings.http_token;
+  options.tokens_read_models = settings.http_models;
   options.host_names = settings.http_hosts;
   options.sites = [sites] { return sites->List(); };
   options.may_view = [access](const std::string& name) {

@@ -100,6 +100,9 @@ void ServerSettings::AddTo(Flags* flags) {
              "File of tokens that grant access to the live page, as a\n"
              "browser password or a bearer token: one per line, at least\n"
              "16 characters each. Keep it private (chmod 600).");
+  flags->Add("http-models", &http_models, "",
+             "Let the holders of a token download models from the live\n"
+             "page. --resume does not remember this flag.");
   flags->Add("data-root", &data_root, "DIR",
              "Refuse data files outside this folder, whatever a run file\n"
              "specifies. Default: no restriction.");
@@ -140,6 +143,9 @@ absl::Status ServerSettings::Check() const {
   }
   if (!http_token.empty() && http.empty() && !resume) {
     return absl::InvalidArgumentError("--http-token requires --http");
+  }
+  if (http_models && http_token.empty() && !resume) {
+    return absl::InvalidArgumentError("--http-models requires --http-token");
   }
   if (!http_hosts.empty() && http.empty() && !resume) {
     return absl::InvalidArgumentError("--http-host requires --http");

@@ -42,6 +42,7 @@ struct ServerSettings {
   std::string authority;      // a folder; empty: no enrolment or renewal
   std::string http;           // HOST:PORT of the live page; empty: none
   std::string http_token;     // a file
+  bool http_models = false;
   std::vector<std::string> http_hosts;
   std::string data_root;  // a folder; empty: unrestricted
   int64_t ready_fd = -1;

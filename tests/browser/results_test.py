@@ -130,10 +130,10 @@ class ResultsTest(GuardTest):
         self.start_queue("--http 127.0.0.1:0")
         self.check_open_pages_get_their_results()
         before = self.check_ended_runs_are_quiet()
-        self.restart("--http 127.0.0.1:0 --http-token tokens")
+        self.restart("--http 127.0.0.1:0 --http-token tokens --http-models")
         self.check_pages_after_a_restart(before)
         (self.cwd / "runs/fit-1/submit_time").unlink()  # Earlier releases wrote none.
-        self.restart("--http 0.0.0.0:0")
+        self.restart("--http 0.0.0.0:0 --http-token tokens")
         self.check_roles()
         listed = json.loads(self.get("/api/runs/fit-1", certificate="ann")[1])
         self.assertEqual((listed["submit_time"], listed["end_time"]),
@@ -233,6 +233,10 @@ class ResultsTest(GuardTest):
             self.assertEqual(self.get(path, certificate="north")[0], 401)
             self.assertEqual(self.get(path, certificate="ann")[0], 200)
         self.assertEqual(self.get(model, certificate="ann", method="HEAD")[0], 200)
+        # Without --http-models, a token shows the page but gives no model.
+        token = {"Authorization": f"Bearer {TOKEN}"}
+        self.assertEqual(self.get("/run/fit-1/report.html", token, "north")[0], 200)
+        self.assertEqual(self.get(model, token, "north")[0], 403)
         reads = [(entry["name"], entry["run"]) for entry in self.audited("read")]
         self.assertEqual((reads[0], reads[earlier:]), (("", "fit-1"), [("ann", "fit-1")]))
 

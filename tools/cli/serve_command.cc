@@ -129,6 +129,7 @@ absl::Status ServeFolder(const std::string& folder, v1::ServeSettings settings,
       settings.address(0), ShellWord(folder));
   if (!flags.Has("--http-token")) {
     absl::PrintF("The live page's password is in %s.\n", tokens);
+    flags.AddDefault("--http-models", "true");
   }
   flags.AddDefault("--queue", "true");
   flags.AddDefault("--dir", folder + kServeQueue);
