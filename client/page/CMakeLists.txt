@@ -11,5 +11,5 @@ add_library(parley_client_page STATIC
   ${CMAKE_CURRENT_BINARY_DIR}/page_files.cc
 )
 target_link_libraries(parley_client_page PRIVATE
-  parley_client_session parley_client_state parley_server_http parley_report PkgConfig::HTTPLIB)
+  parley_client_session parley_client_state parley_http parley_report PkgConfig::HTTPLIB)
 target_precompile_headers(parley_client_page REUSE_FROM parley_precompiled_messages)

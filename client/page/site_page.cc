@@ -17,12 +17,12 @@
 #include "common/base/executor.h"
 #include "common/base/status_macros.h"
 #include "common/files/file_io.h"
+#include "common/http/bounded_server.h"
+#include "common/http/host_names.h"
+#include "common/http/login.h"
 #include "common/privacy/crypto.h"
 #include "common/report/page.h"
 #include "common/rpc/address.h"
-#include "server/http/bounded_server.h"
-#include "server/http/host_names.h"
-#include "server/http/login.h"
 
 namespace parley {
 namespace {

@@ -1,20 +1,14 @@
 find_package(OpenSSL REQUIRED)
 
 add_library(parley_server_http STATIC
-  bounded_server.cc
-  connection.cc
   downloads.cc
-  guess_limit.cc
-  host_names.cc
   http_server.cc
-  login.cc
   prometheus_text.cc
   run_feed.cc
   scraped_runs.cc
-  server_tls.cc
 )
 target_link_libraries(parley_server_http
-  PUBLIC parley_proto parley_base parley_rpc absl::statusor
+  PUBLIC parley_http parley_proto parley_base parley_rpc absl::statusor
   PRIVATE parley_server_host parley_report parley_setup parley_files absl::strings OpenSSL::SSL
           PkgConfig::HTTPLIB PkgConfig::PROMETHEUS)
 target_precompile_headers(parley_server_http REUSE_FROM parley_precompiled_messages)

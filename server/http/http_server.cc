@@ -18,18 +18,18 @@
 #include "common/base/mutex.h"
 #include "common/base/status_macros.h"
 #include "common/files/file_io.h"
+#include "common/http/bounded_server.h"
+#include "common/http/host_names.h"
+#include "common/http/login.h"
+#include "common/http/server_tls.h"
 #include "common/report/page.h"
 #include "common/report/run_status.h"
 #include "common/rpc/address.h"
 #include "common/rpc/key_material.h"
-#include "server/http/bounded_server.h"
 #include "server/http/downloads.h"
-#include "server/http/host_names.h"
-#include "server/http/login.h"
 #include "server/http/prometheus_text.h"
 #include "server/http/run_feed.h"
 #include "server/http/scraped_runs.h"
-#include "server/http/server_tls.h"
 
 namespace parley {
 namespace {

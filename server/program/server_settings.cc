@@ -5,9 +5,9 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/machine.h"
 #include "common/base/status_macros.h"
+#include "common/http/host_names.h"
 #include "common/rpc/address.h"
 #include "server/host/endpoint.h"
-#include "server/http/host_names.h"
 #include "server/program/remembered_flags.h"
 
 namespace parley {

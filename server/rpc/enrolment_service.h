@@ -6,9 +6,9 @@
 #include <utility>
 
 #include "common/base/mutex.h"
+#include "common/http/guess_limit.h"
 #include "parley/v1/enrolment.grpc.pb.h"
 #include "server/access/access.h"
-#include "server/http/guess_limit.h"
 
 namespace parley {
 

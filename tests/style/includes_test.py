@@ -5,8 +5,7 @@
          <- features <- setup <- survey <- {costs, report <- curvature}
          <- {server, client} <- tools <- tests
 
-server and client never include each other, except for SHARED_HTTP;
-gRPC stays in */rpc and the mains;
+server and client never include each other; gRPC stays in */rpc and the mains;
 protobuf stays out of what users link against.
 """
 
@@ -36,6 +35,7 @@ COMMON = {
                    "prepare", "privacy"},
     "bridge": {"base", "model", "wire"},
     "rpc": {"base", "files", "privacy", "wire"},
+    "http": {"base", "rpc"},
     "certs": {"base", "files", "privacy", "rpc"},
     "config": {"base", "expressions", "model"},
     "features": {"base", "config", "data", "expressions", "measures", "model", "onnx", "prepare",
@@ -57,8 +57,6 @@ HEADERS = {"config": {"common/data/encoding.h", "common/data/image_shape.h",
 ABOVE_ROUND = ("server/aggregators/", "server/algorithms/", "server/assembly/", "server/observers/")
 ROUND_INTERFACES = {f"server/aggregators/{name}.h"
                     for name in ("accumulator", "aggregator", "step_filter")}
-# The site's page shares these with the live page. They know nothing of a coordinator.
-SHARED_HTTP = {f"server/http/{name}.h" for name in ("bounded_server", "host_names", "login")}
 NO_PROTO = {"common/analysis", "common/base", "common/kernels", "common/model", "common/data", "common/files", "common/topology"}
 NO_PROTO_FILES = {"client/sdk/trainer.h", "client/program/client_program.h"}
 MAY_INCLUDE_GRPC = re.compile(r"^(common/rpc|server/rpc|client/rpc|tests)/|/main\.cc$")
@@ -88,8 +86,6 @@ def wrong(path: str, include: str) -> str:
             return f"common/{parts[1]} stands below common/{other}, or beside it"
     if folder == "server/round" and include.startswith(ABOVE_ROUND):
         return "" if include in ROUND_INTERFACES else "server/assembly chooses the round's parts"
-    if folder == "client/page" and include in SHARED_HTTP:
-        return ""
     if parts[0] in ("server", "client") and top in ({"server", "client", "tools"} - {parts[0]}):
         return f"{parts[0]} does not include {top}"
     return ""

@@ -8,9 +8,9 @@
 #include <fstream>
 
 #include "absl/strings/str_cat.h"
-#include "server/http/connection.h"
+#include "common/http/connection.h"
+#include "common/http/server_tls.h"
 #include "server/http/http_server.h"
-#include "server/http/server_tls.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/http/live_runs.h"
 #include "tests/unit/rpc/test_certificates.h"

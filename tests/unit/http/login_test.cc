@@ -1,4 +1,4 @@
-#include "server/http/login.h"
+#include "common/http/login.h"
 
 #include <sys/stat.h>
 

@@ -1,7 +1,7 @@
 // cpp-httplib's server with bounds: what a peer can take of memory, time,
 // threads and descriptors.
-#ifndef PARLEY_SERVER_HTTP_BOUNDED_SERVER_H_
-#define PARLEY_SERVER_HTTP_BOUNDED_SERVER_H_
+#ifndef PARLEY_COMMON_HTTP_BOUNDED_SERVER_H_
+#define PARLEY_COMMON_HTTP_BOUNDED_SERVER_H_
 
 #include <httplib.h>
 
@@ -12,7 +12,7 @@
 #include <utility>
 
 #include "common/base/mutex.h"
-#include "server/http/server_tls.h"
+#include "common/http/server_tls.h"
 
 namespace parley {
 
@@ -60,4 +60,4 @@ class BoundedServer final : public httplib::Server {
 
 }  // namespace parley
 
-#endif  // PARLEY_SERVER_HTTP_BOUNDED_SERVER_H_
+#endif  // PARLEY_COMMON_HTTP_BOUNDED_SERVER_H_

@@ -1,6 +1,6 @@
 // An accepted socket, with or without TLS, whose operations have deadlines.
-#ifndef PARLEY_SERVER_HTTP_CONNECTION_H_
-#define PARLEY_SERVER_HTTP_CONNECTION_H_
+#ifndef PARLEY_COMMON_HTTP_CONNECTION_H_
+#define PARLEY_COMMON_HTTP_CONNECTION_H_
 
 #include <openssl/ssl.h>
 #include <sys/types.h>
@@ -51,4 +51,4 @@ class Connection {
 
 }  // namespace parley
 
-#endif  // PARLEY_SERVER_HTTP_CONNECTION_H_
+#endif  // PARLEY_COMMON_HTTP_CONNECTION_H_

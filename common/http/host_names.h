@@ -1,7 +1,7 @@
 // Guards a live page without a login against DNS rebinding, in which another
 // web page reaches it under a host name that the attacker controls.
-#ifndef PARLEY_SERVER_HTTP_HOST_NAMES_H_
-#define PARLEY_SERVER_HTTP_HOST_NAMES_H_
+#ifndef PARLEY_COMMON_HTTP_HOST_NAMES_H_
+#define PARLEY_COMMON_HTTP_HOST_NAMES_H_
 
 #include <string>
 #include <vector>
@@ -21,4 +21,4 @@ bool IsOwnHost(const std::string& header, const std::vector<std::string>& names,
 
 }  // namespace parley
 
-#endif  // PARLEY_SERVER_HTTP_HOST_NAMES_H_
+#endif  // PARLEY_COMMON_HTTP_HOST_NAMES_H_

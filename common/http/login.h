@@ -1,6 +1,6 @@
 // Authentication of visitors to the live page.
-#ifndef PARLEY_SERVER_HTTP_LOGIN_H_
-#define PARLEY_SERVER_HTTP_LOGIN_H_
+#ifndef PARLEY_COMMON_HTTP_LOGIN_H_
+#define PARLEY_COMMON_HTTP_LOGIN_H_
 
 #include <functional>
 #include <memory>
@@ -11,7 +11,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
 #include "common/base/mutex.h"
-#include "server/http/guess_limit.h"
+#include "common/http/guess_limit.h"
 
 namespace parley {
 
@@ -55,4 +55,4 @@ class Login {
 
 }  // namespace parley
 
-#endif  // PARLEY_SERVER_HTTP_LOGIN_H_
+#endif  // PARLEY_COMMON_HTTP_LOGIN_H_

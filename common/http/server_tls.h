@@ -1,6 +1,6 @@
 // The TLS configuration of the HTTPS server.
-#ifndef PARLEY_SERVER_HTTP_SERVER_TLS_H_
-#define PARLEY_SERVER_HTTP_SERVER_TLS_H_
+#ifndef PARLEY_COMMON_HTTP_SERVER_TLS_H_
+#define PARLEY_COMMON_HTTP_SERVER_TLS_H_
 
 #include <openssl/ssl.h>
 
@@ -43,4 +43,4 @@ PeerCertificate CertificateOf(const SSL* tls);
 
 }  // namespace parley
 
-#endif  // PARLEY_SERVER_HTTP_SERVER_TLS_H_
+#endif  // PARLEY_COMMON_HTTP_SERVER_TLS_H_

@@ -1,4 +1,4 @@
-#include "server/http/bounded_server.h"
+#include "common/http/bounded_server.h"
 
 #include <fcntl.h>
 #include <netinet/in.h>
@@ -14,7 +14,7 @@
 
 #include "common/base/executor.h"
 #include "common/base/log.h"
-#include "server/http/connection.h"
+#include "common/http/connection.h"
 
 namespace parley {
 namespace {

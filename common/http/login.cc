@@ -1,4 +1,4 @@
-#include "server/http/login.h"
+#include "common/http/login.h"
 
 #include <fcntl.h>
 #include <openssl/crypto.h>

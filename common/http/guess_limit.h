@@ -1,6 +1,6 @@
 // Rate-limits failed logins.
-#ifndef PARLEY_SERVER_HTTP_GUESS_LIMIT_H_
-#define PARLEY_SERVER_HTTP_GUESS_LIMIT_H_
+#ifndef PARLEY_COMMON_HTTP_GUESS_LIMIT_H_
+#define PARLEY_COMMON_HTTP_GUESS_LIMIT_H_
 
 #include <map>
 #include <string>
@@ -34,4 +34,4 @@ class GuessLimit {
 
 }  // namespace parley
 
-#endif  // PARLEY_SERVER_HTTP_GUESS_LIMIT_H_
+#endif  // PARLEY_COMMON_HTTP_GUESS_LIMIT_H_

@@ -1,4 +1,4 @@
-#include "server/http/host_names.h"
+#include "common/http/host_names.h"
 
 #include <arpa/inet.h>
 #include <openssl/x509v3.h>

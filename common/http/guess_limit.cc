@@ -1,4 +1,4 @@
-#include "server/http/guess_limit.h"
+#include "common/http/guess_limit.h"
 
 #include <arpa/inet.h>
 

@@ -1,4 +1,4 @@
-#include "server/http/connection.h"
+#include "common/http/connection.h"
 
 #include <openssl/err.h>
 #include <poll.h>

@@ -1,4 +1,4 @@
-#include "server/http/server_tls.h"
+#include "common/http/server_tls.h"
 
 #include <openssl/err.h>
 #include <openssl/pem.h>
