@@ -13,6 +13,7 @@ import pathlib
 import select
 import socket
 import socketserver
+import subprocess
 import sys
 import threading
 import unittest
@@ -122,7 +123,7 @@ class CheckTest(SiteTest):
         self.assertRegex(self.output, r"(?s)FAILED +connection.*\nCoordinator.*ok +upload")
 
     def test_http_proxy(self) -> None:
-        port = self.queue()
+        port = self.queue(f"{tls_flags(HOST)} --tls-crl certs/crl.pem --authority certs")
         down = f"http://user:secret@127.0.0.1:{reserve_port()}"
         self.assert_fails(self.check(site(port), https_proxy=down), "proxy", "refused.*https_proxy")
         self.assertNotIn("secret", self.output)
@@ -136,6 +137,13 @@ class CheckTest(SiteTest):
             self.assert_fails(self.check(site(reserve_port()), https_proxy=url), "connection",
                               "503.*running")
             self.assert_passes(self.check(site(port), https_proxy=url))
+            line = self.call(f"parley invite south --dir certs --address {HOST}:{port}").stdout
+            for through, code in ((down, 1), (url, 0)):
+                joined = subprocess.run([BIN / "parley", "join", line.split()[0], "--no-start"],
+                                        cwd=self.cwd, env=self.env | {"https_proxy": through},
+                                        capture_output=True, text=True, check=False)
+                self.assertEqual(joined.returncode, code, joined)
+                self.assertEqual("https_proxy" in joined.stderr, code == 1, joined)
             proxy.shutdown()
         # HAProxy as a forward proxy that allows nothing.
         closed = self.proxy("haproxy", "listen out\n mode http\n bind :443\n http-request deny", 0)

@@ -186,6 +186,11 @@ class ConsortiumTest(unittest.TestCase):
         self.assertIn("belongs to north",
                       self.call(f"parley join {self.invite('east')} --dir north", code=1))
 
+        # A data set does not silently leave the remembered --data on offer.
+        (self.folder / "own.textproto").write_text('dataset { name: "a" data: "csv:north.csv" }')
+        self.assertIn("--data none", self.call("parley join north --site own.textproto --no-start"))
+        self.assertNotIn("--data none", self.call("parley join north --data none --no-start"))
+
         # Revoking ends a site's connection, and it returns with a new key.
         site = self.site("parley join north")
         self.call("parley certs revoke north --dir hub/certs")

@@ -69,6 +69,14 @@ class ProxyTest(SiteTest):
             self.assertNotIn("retrying", self.read(f"client{i}.log"))
         return checks, ports
 
+    def test_invitations_work_if_tls_passes_through(self) -> None:
+        backend = self.queue(f"{tls_flags(HOST)} --tls-crl certs/crl.pem --authority certs")
+        for block in BLOCKS[:2]:
+            port = self.proxy(block.language, block.text, backend)
+            line = self.call(f"parley invite {block.language} --dir certs --address {HOST}:{port}")
+            subprocess.run([BIN / "parley", "join", line.stdout.split()[0], "--no-start"],
+                           cwd=self.cwd, env=self.env, timeout=PATIENCE, check=True)
+
     def test_passing_tls_through_keeps_certificates_and_direct_connections(self) -> None:
         checks, _ = self.run_through(BLOCKS[:2], self.coordinator(tls_flags(HOST)))
         for i, name in enumerate(("north", "south")):

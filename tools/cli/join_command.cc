@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <cstdio>
 #include <cstdlib>
 #include <filesystem>
 #include <iostream>
@@ -13,6 +14,7 @@
 #include "client/session/load_datasets.h"
 #include "client/session/site.h"
 #include "common/base/flags.h"
+#include "common/base/log.h"
 #include "common/base/shell_word.h"
 #include "common/base/status_macros.h"
 #include "common/certs/signing.h"
@@ -86,14 +88,11 @@ absl::Status ReadJoinArgument(std::string argument, JoinRequest& request) {
 
 // Returns the deepest folder that holds all the site's data, or an empty string
 // if it has none.
-absl::StatusOr<std::string> FolderOfSiteData(const v1::JoinSettings& settings,
-                                             const std::string& site_file) {
+absl::StatusOr<std::string> FolderOfSiteData(const std::string& own_data,
+                                             const v1::Site& site) {
   std::vector<std::string> specs;
-  if (!settings.data().empty()) specs.push_back(settings.data());
-  if (!settings.site().empty() || IsPresent(site_file)) {
-    PARLEY_ASSIGN_OR_RETURN(const v1::Site site, LoadSite(site_file));
-    for (const auto& dataset : site.dataset()) specs.push_back(dataset.data());
-  }
+  if (!own_data.empty()) specs.push_back(own_data);
+  for (const auto& dataset : site.dataset()) specs.push_back(dataset.data());
   std::filesystem::path root;
   for (const std::string& spec : specs) {
     PARLEY_ASSIGN_OR_RETURN(auto kind, ReadOwnDataForm(spec));
@@ -116,7 +115,9 @@ absl::StatusOr<FellowFlags> ConfigureSite(const JoinRequest& request,
                                           v1::JoinSettings& settings) {
   const std::string& folder = request.folder;
   const std::string before = settings.SerializeAsString();
-  if (!request.data.empty()) {
+  if (request.data == "none") {
+    settings.clear_data();
+  } else if (!request.data.empty()) {
     PARLEY_RETURN_IF_ERROR(ReadOwnDataForm(request.data).status());
     settings.set_data(SpecInFolder(request.data, FullPath(".")));
   }
@@ -127,8 +128,16 @@ absl::StatusOr<FellowFlags> ConfigureSite(const JoinRequest& request,
   if (settings.SerializeAsString() != before) settings.set_checked(false);
   const std::string site =
       settings.site().empty() ? folder + kDefaultSiteFile : settings.site();
+  v1::Site limits;
+  if (!settings.site().empty() || IsPresent(site)) {
+    PARLEY_ASSIGN_OR_RETURN(limits, LoadSite(site));
+  }
+  if (!limits.dataset().empty() && !settings.data().empty()) {
+    LogWarning("besides its data sets, this site offers all columns of ",
+               settings.data(), "; to stop that, start it with --data none");
+  }
   PARLEY_ASSIGN_OR_RETURN(const std::string root,
-                          FolderOfSiteData(settings, site));
+                          FolderOfSiteData(settings.data(), limits));
   FellowFlags flags(
       {settings.client_flags().begin(), settings.client_flags().end()});
   if (flags.Has("--site")) {
@@ -275,7 +284,7 @@ int JoinCommand(int argc, const char* const* argv) {
             "others, $PARLEY_HOME or else ~/.config/parley.");
   flags.Add("data", &request.data, "DATA",
             "The site's own data, in a form of parley-client's --data,\n"
-            "such as csv:FILE.");
+            "such as csv:FILE. The value none withdraws it.");
   flags.Add("site", &request.site, "FILE",
             "The site's limits and data sets. Default: site.textproto\n"
             "in its folder, which is created with basic limits.");
@@ -287,6 +296,7 @@ int JoinCommand(int argc, const char* const* argv) {
   status.Update(ReadJoinArgument(
       flags.arguments().empty() ? "" : flags.arguments()[0], request));
   if (status.ok()) status = JoinConsortium(request);
+  std::fflush(stdout);
   if (absl::IsInvalidArgument(status)) return flags.UsageError(status);
   return status.ok() ? kExitOk : Complain(status);
 }

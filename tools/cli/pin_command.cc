@@ -87,9 +87,12 @@ absl::Status WritePins(const std::string& path, const KeysByName& keys) {
         path, " has pins that were written by hand; remove them first"));
   }
   struct stat old = {};
-  if (status.ok() && (stat(path.c_str(), &old) != 0 ||
-                      chmod(trial.c_str(), old.st_mode & 0777) != 0 ||
-                      std::rename(trial.c_str(), path.c_str()) != 0)) {
+  if (status.ok() &&
+      (stat(path.c_str(), &old) != 0 ||
+       // Root must not take the file from the site's user.
+       (geteuid() == 0 && chown(trial.c_str(), old.st_uid, old.st_gid) != 0) ||
+       chmod(trial.c_str(), old.st_mode & 0777) != 0 ||
+       std::rename(trial.c_str(), path.c_str()) != 0)) {
     status = FileError("replace", path);
   }
   unlink(trial.c_str());
@@ -107,6 +110,10 @@ bool AgreesToPin() {
 }
 
 absl::Status PinSites(const std::string& folder, const std::string& expected) {
+  if (!IsPresent(folder + kMemberKit)) {
+    return absl::NotFoundError(
+        folder + " is not the folder of a site that has used `parley join`");
+  }
   v1::JoinSettings settings;
   PARLEY_RETURN_IF_ERROR(ReadFolderSettings(folder + kJoinSettings, settings));
   PARLEY_ASSIGN_OR_RETURN(const Kit kit, ReadKit(folder + kMemberKit));
