@@ -86,8 +86,9 @@ grpc::Status MembersService::ListSiteKeys(grpc::ServerContext* context,
       access_->Check(CallerOf(*context), Action::kTakePart);
   if (!allowed.ok()) return ToGrpc(allowed);
   absl::StatusOr<v1::SiteKeys> keys = SiteKeysIn(authority_, absl::Now());
-  if (keys.ok()) *reply = *std::move(keys);
-  return ToGrpc(keys.status());
+  if (!keys.ok()) return ToGrpc(keys.status());
+  *reply = *std::move(keys);
+  return grpc::Status::OK;
 }
 
 }  // namespace parley
