@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/certs/request.h"
 #include "common/rpc/public_key.h"
@@ -32,7 +33,7 @@ absl::StatusOr<v1::StoredInvitation> ReadInvitation(const std::string& file) {
 absl::Status WriteInvitation(const std::string& file,
                              const v1::StoredInvitation& stored) {
   std::string text;
-  google::protobuf::TextFormat::PrintToString(stored, &text);
+  PARLEY_CHECK(google::protobuf::TextFormat::PrintToString(stored, &text));
   return ReplaceFile(file, text);
 }
 

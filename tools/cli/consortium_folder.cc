@@ -14,6 +14,7 @@
 #include <system_error>
 
 #include "absl/strings/str_cat.h"
+#include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/config/config_errors.h"
 #include "common/config/config_text.h"
@@ -87,7 +88,7 @@ absl::Status ReadFolderSettings(const std::string& path,
 absl::Status WriteFolderSettings(const std::string& path,
                                  const google::protobuf::Message& settings) {
   std::string text;
-  google::protobuf::TextFormat::PrintToString(settings, &text);
+  PARLEY_CHECK(google::protobuf::TextFormat::PrintToString(settings, &text));
   // A restart needs no free disk space.
   if (ReadWhole(path).value_or("\n") == text) return absl::OkStatus();
   return ReplaceFile(path, text);

@@ -75,7 +75,7 @@ std::string WithPins(const std::string& text, const KeysByName& keys) {
 }
 
 absl::Status WritePins(const std::string& path, const KeysByName& keys) {
-  PARLEY_ASSIGN_OR_RETURN(const v1::Site before, LoadSite(path));
+  PARLEY_RETURN_IF_ERROR(LoadSite(path).status());
   PARLEY_ASSIGN_OR_RETURN(const std::string text, ReadWhole(path));
   // The site's file is replaced only by one that the client will accept.
   const std::string trial = path + ".pinned";
