@@ -141,8 +141,10 @@ TEST(ProgressTest, LinesTellAllNumbersOfTheStatus) {
         field->cpp_type() == field->CPPTYPE_ENUM ||
         field->cpp_type() == field->CPPTYPE_BOOL ||
         field->name() == "certificate_end" ||  // the live page tells it
-        field->name() == "delta" ||            // It is the run file's.
-        field->name() == "lost" ||  // Each lost client gets its own line.
+        field->name() == "submit_time" ||      // `parley ls` shows the dates.
+        field->name() == "end_time" ||
+        field->name() == "delta" ||  // It is the run file's.
+        field->name() == "lost" ||   // Each lost client gets its own line.
         field->name() == "clients" || field->name() == "awaited" ||
         field->name() == "models") {  // which `detail` tells of
       continue;
