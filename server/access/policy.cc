@@ -63,7 +63,9 @@ Demand DemandOf(Action action) {
 unsigned WithCertifiedRole(unsigned roles, absl::string_view role) {
   if ((roles & Bit(v1::FROM_CERTIFICATE)) == 0) return roles;
   v1::Role certified = v1::CLIENT;
-  v1::Role_Parse(absl::AsciiStrToUpper(role), &certified);
+  if (!v1::Role_Parse(absl::AsciiStrToUpper(role), &certified)) {
+    certified = v1::CLIENT;
+  }
   return (roles | Bit(certified)) & ~Bit(v1::FROM_CERTIFICATE);
 }
 
