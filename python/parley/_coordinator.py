@@ -75,6 +75,8 @@ class RunStatus:
         epsilon, delta: Privacy loss of the completed rounds, and the delta for which it holds.
             Requires privacy.dp.
         lost: Number of clients that have timed out and not returned.
+        submit_time, end_time: When the run was submitted and when it ended, as Unix time, or 0
+            if that is not known.
     """
 
     run: str
@@ -110,6 +112,8 @@ class RunStatus:
     epsilon: float | None = None
     delta: float | None = None
     lost: int = 0
+    submit_time: int = 0
+    end_time: int = 0
 
 
 def _status(m: Any) -> RunStatus:
@@ -130,7 +134,8 @@ def _status(m: Any) -> RunStatus:
         expected_contraction=known("expected_contraction"), no_client_fits=m.no_client_fits,
         blocked=m.blocked, awaited=m.awaited, models=m.models, submitted_by=m.submitted_by,
         certificate_end=m.certificate_end, measures=dict(m.measures),
-        epsilon=known("epsilon"), delta=m.delta or None, lost=m.lost)
+        epsilon=known("epsilon"), delta=m.delta or None, lost=m.lost,
+        submit_time=m.submit_time, end_time=m.end_time)
 
 
 class Coordinator:

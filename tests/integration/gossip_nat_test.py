@@ -37,7 +37,7 @@ class GossipNatTest(PeersTest):
             self.assertEqual(server.wait(), 0)
         self.parley("simulate", run, "--dir", "simulated")
         self.assertEqual(self.saved_models(range(4)),
-                         {(self.folder / "simulated/model.safetensors").read_bytes()})
+                         {self.tensors_in("simulated/model.safetensors")})
 
     def test_either_plan_of_the_average_gives_the_simulated_model(self):
         run = self.write(4, "exact_average {}", rounds=30, steps=1, lease=30)
@@ -52,7 +52,7 @@ class GossipNatTest(PeersTest):
                 self.assertEqual(server.wait(), 0)
             self.assertIn(plan, self.log(0))
             self.assertEqual(self.saved_models(range(4)),
-                             {(self.folder / "simulated/model.safetensors").read_bytes()})
+                             {self.tensors_in("simulated/model.safetensors")})
 
     def test_neighbours_without_a_link_say_so_before_they_train(self):
         addresses = [self.dead_address(), self.dead_address()]

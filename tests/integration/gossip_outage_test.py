@@ -122,8 +122,7 @@ class OutageTest(PeersTest):
                 self.assertEqual(len(models), 0 if len(alone) == len(run.living) else 1)
                 if moment in (Run.before_anybody_begins, Run.as_the_first_begins):
                     run.parley("simulate", run.file, "--dir", "sim")
-                    self.assertEqual(
-                        models, {(run.folder / "sim/model.safetensors").read_bytes()})
+                    self.assertEqual(models, {run.tensors_in("sim/model.safetensors")})
 
     def test_a_peer_that_stands_still_costs_its_edges_until_it_goes_on(self):
         last = 400

@@ -296,7 +296,7 @@ class GossipRunTest(PeersTest):
         models = self.saved_models(range(3))
         self.assertEqual(len(models), 1)
         self.parley("simulate", run, "--dir", "sim")
-        self.assertEqual((self.folder / "sim/model.safetensors").read_bytes(), models.pop())
+        self.assertEqual(self.tensors_in("sim/model.safetensors"), models.pop())
 
     def test_a_resumed_rendezvous_hears_all_that_it_has_missed(self):
         run = self.write(3, rounds=LONG, steps=100)

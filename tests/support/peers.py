@@ -185,7 +185,12 @@ class PeersTest(unittest.TestCase):
 
     def saved_models(self, indices):
         """The different ones that peers of a rendezvous have ended with."""
-        return {(self.folder / f"{i}.safetensors").read_bytes() for i in indices}
+        return {self.tensors_in(f"{i}.safetensors") for i in indices}
+
+    def tensors_in(self, file):
+        """A model without its header, which describes the model only outside a run's folder."""
+        data = (self.folder / file).read_bytes()
+        return data[8 + int.from_bytes(data[:8], "little"):]
 
     # -------------------------------------------------------------------- waiting
 

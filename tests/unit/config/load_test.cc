@@ -222,7 +222,7 @@ TEST(LoadTest, UnknownNamesAreErrorsWithASuggestion) {
             "too_few, clients, label, expected");
   EXPECT_EQ(ErrorsAdding("checkpoints { xyz { a: 1 } }"),
             "x.textproto:8: Checkpoints has no field xyz; it has every, keep, "
-            "best, best_by, best_by_metric");
+            "best, best_by, best_by_metric, withhold_final_model");
   EXPECT_EQ(ErrorsWith("softmax {}", "mlp { activation: RELO }"),
             "x.textproto:1: Mlp.Activation has no value RELO; did you mean "
             "RELU? It has RELU, TANH");
