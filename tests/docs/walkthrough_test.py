@@ -111,8 +111,9 @@ echo '{r}' | R_LIBS=. Rscript - > r.txt"""))
             self.assertEqual([r["round"] for r in rounds], list(range(1, last + 1)))
             self.assertEqual(sum(r["metrics"]["lost_edges"] for r in rounds), 0)
             self.assertLess(rounds[199]["train_loss"], rounds[0]["train_loss"] / 2)
-        models = {(folder / f"{file}.safetensors").read_bytes()
-                  for file in ("a", "b", "runs/a/model", "runs/b/model")}
+        files = [(folder / f"{file}.safetensors").read_bytes()
+                 for file in ("a", "b", "runs/a/model", "runs/b/model")]
+        models = {data[8 + int.from_bytes(data[:8], "little"):] for data in files}  # No header.
         self.assertEqual(len(models), 1)
 
     def test_the_mean_of_the_last_ensemble_is_the_model_of_the_run(self) -> None:
