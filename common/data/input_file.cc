@@ -25,6 +25,7 @@ namespace {
 constexpr int64_t kInputBlock = 1 << 20;
 // Images and numbers shrink less than this; what claims more is counted.
 constexpr uint64_t kUsualRatio = 16;
+constexpr char kGzipTruncated[] = "the gzip data is truncated";
 
 std::string FirstBytes(gzFile file) {
   std::string bytes(kFileKindBytes, '\0');
@@ -87,6 +88,10 @@ absl::StatusOr<std::unique_ptr<InputFile>> InputFile::Open(
   gzbuffer(file, 256 << 10);
   std::unique_ptr<InputFile> input(new InputFile(path, file, info.st_size));
   const std::string begin = FirstBytes(file);
+  // zlib 1.3.2 takes a file that ends within gzip's first four bytes as plain.
+  if (!input->compressed_ && absl::StartsWith(begin, "\x1f\x8b")) {
+    return absl::DataLossError(absl::StrCat(path, ": ", kGzipTruncated));
+  }
   if (const char* program = PackedWith(begin); program && !input->compressed_) {
     // The program's output cannot be rewound, so it runs once for a look.
     lseek(fd, 0, SEEK_SET);
@@ -147,19 +152,20 @@ absl::StatusOr<int64_t> InputFile::Read(char* out, int64_t n) {
     const int got =
         gzread(file_, out + done,
                static_cast<unsigned>(std::min(n - done, kInputBlock)));
-    if (got > 0) {
+    // Since zlib 1.3.2, the next gzread forgets that the data was truncated.
+    int code;
+    const char* text = gzerror(file_, &code);
+    if (got > 0 && code != Z_BUF_ERROR) {
       done += got;
       continue;
     }
-    int code;
-    const char* text = gzerror(file_, &code);
     if (code == Z_OK && got == 0) {
       const absl::Status end =
           unpacker_ ? unpacker_->Finish() : absl::OkStatus();
       if (end.ok()) break;
       return absl::DataLossError(absl::StrCat(path_, ": ", end.message()));
     }
-    if (code == Z_BUF_ERROR) text = "the gzip data is truncated";
+    if (code == Z_BUF_ERROR) text = kGzipTruncated;
     if (code == Z_ERRNO) text = std::strerror(errno);
     return absl::DataLossError(absl::StrCat(path_, ": ", text));
   }

@@ -45,7 +45,7 @@ def make_data(rng, rows):
 def write_libsvm(path, x, t):
     with open(path, "w") as out:
         for row, target in zip(x, t):
-            out.write(f"{target!r} " + " ".join(f"{i + 1}:{v!r}" for i, v in enumerate(row)) + "\n")
+            out.write(f"{target} " + " ".join(f"{i + 1}:{v}" for i, v in enumerate(row)) + "\n")
 
 
 def expected_model(rounds):

@@ -158,7 +158,8 @@ TEST(HalfMessagesTest, ManyTakeNoMoreMemoryThanTheyMay) {
       }
       ASSERT_LT(all, 3 * kQuota) << "it takes whatever comes";
     } while (greedy.Hear());
-    EXPECT_GT(all, kQuota / 4);
+    // How much gRPC accepts before it pushes back depends on its version.
+    EXPECT_GT(all, kMessage / 2);
   }
   // Others are served.
   CoordinatorClient client{DialOptions()};
