@@ -8,7 +8,6 @@ import csv
 import json
 import math
 import pathlib
-import signal
 import subprocess
 import sys
 import unittest
@@ -19,7 +18,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "support"))
 from folders import TestFolder  # noqa: E402
 from processes import Server, rounds_of  # noqa: E402
-from waiting import wait_until  # noqa: E402
+from waiting import suspend, wait_until  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 PATIENCE = 120  # seconds
@@ -250,7 +249,7 @@ class NewtonTest(unittest.TestCase):
         self.await_status(server, '"clients":4', "waiting for east, because")
 
         # A site that is lost in the middle of a round is waited for too.
-        north.send_signal(signal.SIGSTOP)
+        suspend(north)
         self.client(server, "east")
         self.await_status(server, '"clients":5')
         north.kill()

@@ -16,7 +16,7 @@ import unittest
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from folders import TestFolder  # noqa: E402
 from processes import rounds_of  # noqa: E402
-from waiting import wait_until  # noqa: E402
+from waiting import suspend, wait_until  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 PATIENCE = 300  # seconds, for what takes a few
@@ -118,7 +118,7 @@ class QueueTest(unittest.TestCase):
 
         with self.subTest("side by side"):
             # Neither ends without this one, whose session that waits gets a-2.
-            clients[2].send_signal(signal.SIGSTOP)
+            suspend(clients[2])
             self.assertEqual([self.submit(a), self.submit(b)], ["a-2", "b-2"])
             self.wait_until(lambda: [
                 self.ls()[run]["clients"] for run in ("a-2", "b-2")] == [3, 2])
@@ -192,7 +192,7 @@ class QueueTest(unittest.TestCase):
         self.submit(short)
         self.submit(short, "--name", "last")
         self.wait_until(lambda: len(self.metrics("long-1")) >= 5)
-        clients[1].send_signal(signal.SIGSTOP)  # no round ends from here on
+        suspend(clients[1])  # no round ends from here on
         self.assertLess(len(self.metrics("long-1")), LONG, "too fast to be disturbed")
         self.assertEqual((self.runs / "queue").read_text(), "long-1\nshort-1\nlast-1\n")
         server.kill()
@@ -315,7 +315,7 @@ class QueueTest(unittest.TestCase):
         self.small_disk(self.runs)
         server, clients = self.server(), self.clients()
         self.await_listening()
-        clients[0].send_signal(signal.SIGSTOP)
+        suspend(clients[0])
         self.submit(a)
         self.submit(b)
         # All but a few bytes are somebody else's before the first round ends.

@@ -15,7 +15,7 @@ import unittest
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from folders import TestFolder  # noqa: E402
 from processes import rounds_of  # noqa: E402
-from waiting import wait_for_text, wait_until  # noqa: E402
+from waiting import suspend, wait_for_text, wait_until  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 PATIENCE = 300  # seconds, for what takes a few
@@ -99,7 +99,7 @@ class RecoveryTest(unittest.TestCase):
     def stop_in_mid_round(self, run, server, client, rounds_in_all=200):
         """Leaves a round that cannot end without the client."""
         self.await_rounds(run, server, 5)
-        client.send_signal(signal.SIGSTOP)
+        suspend(client)
         rounds = len(self.metrics(run))
         self.assertLess(rounds, rounds_in_all - 10, "the run was too fast to be disturbed")
 
@@ -192,7 +192,7 @@ class RecoveryTest(unittest.TestCase):
             self.await_log("parts-client-" + str(i), f"term 1, partition {i} of 3")
         self.stop_in_mid_round("parts", server, clients[1])
         for client in clients:
-            client.send_signal(signal.SIGSTOP)
+            suspend(client)
         server.kill()
         server.wait()
         server = self.server("parts", "--resume")

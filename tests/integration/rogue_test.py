@@ -29,7 +29,7 @@ sys.path[:0] = [str(HERE.parent / "support"), str(HERE.parent / "conformance")]
 from conformance_test import FEATURES, make_data, make_stubs, write_libsvm  # noqa: E402
 from folders import TestFolder  # noqa: E402
 from processes import Server  # noqa: E402
-from waiting import wait_for_text, wait_until  # noqa: E402
+from waiting import suspend, wait_until  # noqa: E402
 
 BYTES = 4 * (FEATURES + 1)  # of the model
 PATIENCE = 60  # seconds, for what comes at once
@@ -450,11 +450,12 @@ def do_all_deeds(server, honest):
         idle.start()
         turned_away(address)
         # No round begins if a client is stopped before it has joined.
-        wait_for_text(server.folder / "log", "2 registered", PATIENCE)
+        wait_until(lambda: "2 registered" in (server.folder / "log").read_text().partition(
+            "starting the run")[2], "both clients to join after the survey", seconds=PATIENCE)
         for done, (name, deed) in enumerate(DEEDS.items()):
             print(name, flush=True)
             await_rounds(server, done)
-            honest["a"].send_signal(signal.SIGSTOP)
+            suspend(honest["a"])
             with Rogue(address) as rogue:
                 deed(rogue, rogue.join(features=getattr(deed, "features", [])))
                 if deed not in (another_ones_token, flood):  # they left

@@ -16,7 +16,7 @@ import numpy as np
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from folders import TestFolder
 from processes import rounds_of
-from waiting import wait_until  # noqa: E402
+from waiting import suspend, wait_until  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 EXAMPLES = pathlib.Path(__file__).resolve().parents[2] / "examples"
@@ -283,7 +283,7 @@ class RunTest(unittest.TestCase):
         wait_until(lambda: "client-0003" in self.metrics("run")[-1]["counted"], "client-0003")
         victim = next(pid for pid, command in processes_of(self.cwd) if "client-0003" in command)
         # Otherwise it could restart the client before the round has given up on it.
-        process.send_signal(signal.SIGSTOP)
+        suspend(process)
         self.addCleanup(process.send_signal, signal.SIGCONT)
         os.kill(victim, signal.SIGKILL)
         # A slow machine may cost another client a lease of 1 s, too, but not for long.

@@ -19,7 +19,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE.parent / "support"), str(HERE.parent / "conformance")]
 from folders import TestFolder  # noqa: E402
 from processes import Server  # noqa: E402
-from waiting import wait_until  # noqa: E402
+from waiting import suspend, wait_until  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 ALERTS = HERE.parents[1] / "packaging/prometheus/alerts.yml"
@@ -155,7 +155,7 @@ class SitesTest(unittest.TestCase):
         clients = [self.client(name) for name in ("north", "south", "west")]
         wait_until(lambda: re.match(r"endless: round \d+",
                                     self.sites().get("west", {}).get("task", "")))
-        clients[2].send_signal(signal.SIGSTOP)
+        suspend(clients[2])
         self.wait_for_states(north="active", south="active", west="lost")
         self.assertIn("heartbeat", self.sites()["west"]["last_error"])
         wait_until(lambda: 'parley_lost_clients{run="endless"} 1' in self.get("/metrics"))

@@ -14,7 +14,7 @@ import unittest
 from folders import TestFolder
 from ports import reserve_port
 from processes import Server, metrics_size, rounds_of
-from waiting import wait_until
+from waiting import suspend, wait_until
 
 PATIENCE = 300  # seconds, for what takes a few
 # Rounds of a run that has to be under way still when its third was seen: they
@@ -102,7 +102,7 @@ class PeersTest(unittest.TestCase):
     def held(self, i):
         """Peer i stands still meanwhile, and its neighbours with it, for an edge
         timeout at most: no machine is too fast for the test then."""
-        self.peers[i].send_signal(signal.SIGSTOP)
+        suspend(self.peers[i])
         try:
             yield
         finally:

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import os
 import pathlib
 import resource
+import signal
+import subprocess
 import time
 from collections.abc import Callable
 from typing import TypeVar
@@ -41,6 +44,16 @@ def wait_for_text(path: pathlib.Path, text: str, seconds: float = 120) -> None:
     """Waits until the file exists and contains the text."""
     wait_until(lambda: path.exists() and text in path.read_text(errors="replace"),
                f"{text!r} in {path.name}", seconds=seconds, logs=path.parent)
+
+
+def suspend(process: subprocess.Popen[bytes]) -> None:
+    """Sends SIGSTOP to a child process, and waits until all its threads have stopped.
+
+    On a busy machine, other threads keep running until the one that got the signal is scheduled.
+    """
+    process.send_signal(signal.SIGSTOP)
+    if process.returncode is None:
+        os.waitid(os.P_PID, process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
 
 def _cpu_seconds() -> float:
