@@ -48,6 +48,8 @@ absl::Status CheckDpRanges(const v1::RunConfig& config) {
       {"privacy.dp.evaluation_share",
        !config.evaluation().federated() ||
            within(dp.evaluation_share(), 0.001, 0.9)},
+      {"privacy.dp.max_loss",
+       !dp.has_max_loss() || within(dp.max_loss(), 1e-9, 1e30)},
       {"privacy.dp.target",
        !dp.has_target() || (within(dp.target().deviation(), 1e-9, 1e15) &&
                             within(dp.target().mean(), -1e30, 1e30))},

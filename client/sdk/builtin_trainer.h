@@ -45,7 +45,7 @@ struct BuiltinTrainerOptions {
   // The noised steps of a round with row-level differential privacy, or 0. If
   // it is set, the trainer works only through AsPrivate, and needs no rows.
   int64_t private_steps = 0;
-  double private_loss_scale = 1;  // It multiplies UnitEvaluation::kMaxLoss.
+  double private_max_loss = 4;  // See UnitEvaluation::loss.
   // If it is set, the trainer trains only through AsLikelihood; T must be
   // double.
   std::optional<FitShape> newton = {};

@@ -123,9 +123,8 @@ class DpSgd final : public PrivateTrainer {
       const EvalSums sums =
           model.Evaluate(parameters.As<T>(), source.Gather(rows), workspace);
       total.correct += FractionToCount(sums.correct / sums.examples);
-      total.loss += FractionToCount(
-          sums.loss / sums.examples /
-          (UnitEvaluation::kMaxLoss * options_.private_loss_scale));
+      total.loss += FractionToCount(sums.loss / sums.examples /
+                                    options_.private_max_loss);
     }
     return total;
   }

@@ -23,11 +23,9 @@ struct PrivateSteps {
 // Sums over the held-out units, in units of 1 / kCountScale. One unit adds at
 // most one whole count to each.
 struct UnitEvaluation {
-  // A unit's mean loss is cut off at this value, and then divided by it.
-  static constexpr double kMaxLoss = 4;
-
   int64_t units = 0;
   int64_t correct = 0;  // Always 0 for a regression.
+  // A unit's mean loss is cut off at MaxUnitLoss, and then divided by that.
   int64_t loss = 0;
 };
 

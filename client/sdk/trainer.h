@@ -104,7 +104,7 @@ class Trainer {
       const TrainTask& task, const ParameterVector& parameters) = 0;
 
   // Returns the trainer's row-level differential privacy, or null if it has
-  // none. Only Parley's built-in trainer has it; a wrapper passes the call on.
+  // none. Only Parley's own trainers have it; a wrapper passes the call on.
   virtual PrivateTrainer* AsPrivate() { return nullptr; }
   // The same for the exact derivatives that local.newton needs.
   virtual LikelihoodTrainer* AsLikelihood() { return nullptr; }

@@ -189,7 +189,7 @@ absl::StatusOr<BuiltinTrainerOptions<T>> BuiltinOptionsOf(
   if (ProtectsRows(config)) {
     PARLEY_ASSIGN_OR_RETURN(const DpPlan plan, PlanDp(config));
     options.private_steps = plan.steps;
-    options.private_loss_scale = TargetVariance(config.privacy().dp());
+    options.private_max_loss = MaxUnitLoss(config.privacy().dp());
   }
   return options;
 }

@@ -29,6 +29,11 @@ inline double TargetVariance(const v1::Dp& dp) {
   return target.has_deviation() ? target.deviation() * target.deviation() : 1;
 }
 
+// Returns the value at which a unit's loss is cut off in an evaluation.
+inline double MaxUnitLoss(const v1::Dp& dp) {
+  return dp.has_max_loss() ? dp.max_loss() : 4 * TargetVariance(dp);
+}
+
 // The way out that warnings about an unknown scale give.
 inline constexpr char kStateTarget[] =
     "unless the target is standardized, state its approximate scale with "

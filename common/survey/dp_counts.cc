@@ -184,11 +184,17 @@ absl::StatusOr<ExactCounts> CountOwn(const std::string& spec,
   if (const auto* csv = std::get_if<CsvOptions>(&source.kind)) {
     return CountCsv(*csv, config, question);
   }
+  PARLEY_ASSIGN_OR_RETURN(const SourceTargets targets, LoadTargets(source));
+  return CountOnlyUnits(ProtectsRows(config) ? std::ssize(targets.values) : 1,
+                        config, question);
+}
+
+absl::StatusOr<ExactCounts> CountOnlyUnits(int64_t units,
+                                           const v1::RunConfig& config,
+                                           const v1::SurveyQuestion& question) {
   PARLEY_RETURN_IF_ERROR(CheckDpQuestion(config, question));
   if (CountedColumns(question) > 0) return InvalidSurveyQuestion();
-  PARLEY_ASSIGN_OR_RETURN(const SourceTargets targets, LoadTargets(source));
-  return UnitCounter(question).Finish(
-      ProtectsRows(config) ? std::ssize(targets.values) : 1);
+  return UnitCounter(question).Finish(units);
 }
 
 }  // namespace parley

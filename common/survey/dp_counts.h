@@ -42,6 +42,11 @@ absl::StatusOr<ExactCounts> CountOwn(const std::string& spec,
                                      const v1::RunConfig& config,
                                      const v1::SurveyQuestion& question);
 
+// The same for data of which only the number of protected units is known.
+absl::StatusOr<ExactCounts> CountOnlyUnits(int64_t units,
+                                           const v1::RunConfig& config,
+                                           const v1::SurveyQuestion& question);
+
 }  // namespace parley
 
 #endif  // PARLEY_COMMON_SURVEY_DP_COUNTS_H_

@@ -24,7 +24,6 @@ namespace {
 
 // The tally's entry with the counts {units, correct, loss} of UnitEvaluation.
 constexpr char kNoisedCounts[] = "evaluation";
-constexpr double kMaxUnitLoss = 4;  // As UnitEvaluation::kMaxLoss.
 
 // evaluation.only: one round, in which the cohort evaluates the start model.
 class EvaluationProgram final : public RoundProgram {
@@ -162,8 +161,7 @@ void Evaluation::FinishNoised(Round& round, int32_t clients) {
   if (TargetKindOf(config.model()) != TargetKind::kReal) {
     report("accuracy", counts[1], 1);
   }
-  report("loss", counts[2],
-         kMaxUnitLoss * TargetVariance(config.privacy().dp()));
+  report("loss", counts[2], MaxUnitLoss(config.privacy().dp()));
   round.record.mutable_held_out()->insert(round.measures.begin(),
                                           round.measures.end());
 }

@@ -73,6 +73,9 @@ std::vector<Feature> PrivacyFeatures() {
                    {.by = By::kProgram,
                     .advice = ", or begin the run with "
                               "privacy.dp.compose_survey: false"}),
+      ClientOption({"privacy.dp.max_loss",
+                    [](Run r) { return r.privacy().dp().has_max_loss(); }},
+                   {.by = By::kProgram, .advice = kNativeClient}),
       ClientOption(
           {"privacy.dp.target",
            [](Run r) { return r.privacy().dp().target().has_deviation(); }},

@@ -10,7 +10,6 @@
 #include <string>
 #include <vector>
 
-#include "client/sdk/private_trainer.h"
 #include "common/config/defaults.h"
 #include "common/features/client_features.h"
 #include "common/privacy/noise.h"
@@ -177,7 +176,7 @@ TEST(DpRoundsTest, ReportsEpsilonAndThePooledEvaluation) {
           Pair("accuracy", 0.9),
           Pair("accuracy_dp_noise",
                testing::DoubleNear(noise * std::sqrt(1.81), 1e-9)),
-          Pair("loss", 0.1 * UnitEvaluation::kMaxLoss),
+          Pair("loss", 0.1 * 4),
           Pair("loss_dp_noise",
                testing::DoubleNear(4 * noise * std::sqrt(1.01), 1e-9))));
   EXPECT_EQ(world.end->reason, "all rounds are done");
