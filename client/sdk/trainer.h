@@ -68,6 +68,7 @@ struct TrainerStart {
 };
 
 class LikelihoodTrainer;
+class MessageResponder;
 class PrivateTrainer;
 
 // One call at a time. Results must depend on the arguments and the client's
@@ -108,6 +109,8 @@ class Trainer {
   virtual PrivateTrainer* AsPrivate() { return nullptr; }
   // The same for the exact derivatives that local.newton needs.
   virtual LikelihoodTrainer* AsLikelihood() { return nullptr; }
+  // The same for the replies in a run with `messages`.
+  virtual MessageResponder* AsResponder() { return nullptr; }
 };
 
 }  // namespace parley

@@ -36,6 +36,8 @@ class TaskDownload {
   absl::Status Finish(Workbench& bench);
 
   std::vector<ParameterVector>& payloads() { return payloads_; }
+  // Returns the body of a MESSAGE task, and nothing for other tasks.
+  absl::string_view message() const;
   // Returns the payloads' memory to the spare vectors.
   void Release();
 

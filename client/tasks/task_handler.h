@@ -78,6 +78,7 @@ struct TaskInput {
   Workbench& bench;
   SpareVectors& spares;
   TaskHandler handler = {};
+  absl::string_view message = {};  // The body of a MESSAGE task.
   bool state_lost = false;  // Set by ReadState.
   // Set by RunStages, even if the last stage's answer does not state them.
   int64_t local_steps = 0;
@@ -110,6 +111,7 @@ absl::StatusOr<TaskOutput> HandleEvaluation(TaskInput& input);
 
 absl::StatusOr<TaskOutput> HandleScaffold(TaskInput& input);
 absl::StatusOr<TaskOutput> HandleNewton(TaskInput& input);
+absl::StatusOr<TaskOutput> HandleMessage(TaskInput& input);
 
 // Returns all parameters, given the LOCAL tensors and the others.
 ParameterVector AssembleParameters(const ParameterSpec& spec,

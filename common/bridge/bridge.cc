@@ -108,7 +108,10 @@ absl::StatusOr<v1::BridgeResult> Bridge::Call(
   }
 }
 
-void Bridge::Notify(const v1::BridgeRequest& request) { Send(request, {}); }
+void Bridge::Notify(const v1::BridgeRequest& request,
+                    absl::Span<const ParameterVector* const> memory) {
+  Send(request, memory);
+}
 
 void Bridge::NotifyExit(const absl::Status& status) {
   v1::BridgeRequest request;

@@ -44,7 +44,8 @@ class Bridge {
                                         const BridgeCallOptions& options = {});
 
   // Sends a request that has no answer. Does nothing if the script is gone.
-  void Notify(const v1::BridgeRequest& request);
+  void Notify(const v1::BridgeRequest& request,
+              absl::Span<const ParameterVector* const> memory = {});
   // Tells the script with which status this program is about to exit.
   void NotifyExit(const absl::Status& status);
 

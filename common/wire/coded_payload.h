@@ -43,6 +43,14 @@ absl::Status CheckCodedPayload(const v1::Payload& payload,
                                const ParameterSpec& expected,
                                uint64_t max_bytes);
 
+// Returns the description of an opaque message, which travels like coded data.
+v1::Payload MessagePayload(uint64_t bytes);
+
+// Returns InvalidArgument unless `payloads` is one such description, of 1 byte
+// to 1 TiB.
+absl::Status CheckMessagePayload(
+    const google::protobuf::RepeatedPtrField<v1::Payload>& payloads);
+
 // A part of an immutable string, which it keeps alive.
 struct SharedBytes {
   std::shared_ptr<const std::string> owner;

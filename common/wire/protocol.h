@@ -28,6 +28,7 @@ inline constexpr int kMaxExceptRuns = 100;  // of a Register
 inline constexpr int64_t kInlineBytes = 512 << 10;
 inline constexpr char kModelPayload[] = "model";
 inline constexpr char kControlPayload[] = "control";  // SCAFFOLD's variate
+inline constexpr char kMessagePayload[] = "message";  // Opaque bytes.
 
 // In Register.features, of a client that
 inline constexpr char kGossipFeature[] = "gossip";  // can be a peer

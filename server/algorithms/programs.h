@@ -24,6 +24,7 @@ std::unique_ptr<RoundProgram> MakeEvaluationProgram(RoundContext* context);
 std::unique_ptr<RoundProgram> MakeFedBuffProgram(RoundContext* context);
 std::unique_ptr<RoundProgram> MakeNewtonProgram(RoundContext* context);
 std::unique_ptr<RoundProgram> MakeScaffoldProgram(RoundContext* context);
+std::unique_ptr<RoundProgram> MakeMessagesProgram(RoundContext* context);
 
 }  // namespace parley
 

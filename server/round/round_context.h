@@ -3,6 +3,7 @@
 #define PARLEY_SERVER_ROUND_ROUND_CONTEXT_H_
 
 #include <cstdint>
+#include <deque>
 #include <optional>
 #include <set>
 #include <string>
@@ -45,6 +46,7 @@ struct RoundContext {
   TransferScheduler transfers;
   std::optional<ModelHistory> history;  // Set if downloads are compressed.
   uint64_t max_coded_update = 0;  // In bytes; 0 unless uploads are compressed.
+  std::deque<event::AppStep> app_steps;  // Those that are still to be taken.
   absl::Time begun_at;  // The machine's first step.
   // When a client was lost or left last; of the first step, before any was.
   absl::Time gone_at = absl::InfinitePast();

@@ -315,6 +315,12 @@ void RoundDriver::Perform(effect::EvaluateCentrally& e) {
       });
 }
 
+// ------------------------------------------------------------------- messages
+
+void RoundDriver::Perform(effect::Deliver&) {}
+
+void RoundDriver::Perform(effect::Presence&) {}
+
 // ------------------------------------------------------------------ observers
 
 void RoundDriver::Compute(Closure job, Closure done) {

@@ -24,6 +24,8 @@
 
 namespace parley {
 
+class MessageRelay;
+
 // Evaluates the model after a round at the coordinator.
 using CentralEvaluation = absl::AnyInvocable<event::CentrallyEvaluated(
     int64_t round, const ParameterVector& model)>;
@@ -38,6 +40,7 @@ struct RoundDriverOptions : BasicDriverOptions {
   std::unique_ptr<ModelStore> model;
   std::unique_ptr<SumStore> sums;  // Null if the program seals no sums.
   FileNotes notes;                 // For the model's file.
+  std::shared_ptr<MessageRelay> relay;  // Null unless the run has `messages`.
 
   // All functions below may be null. The configuration that they get is the
   // driver's, and lives as long as it does.
@@ -111,6 +114,8 @@ class RoundDriver final : public BasicDriver,
   void Perform(effect::ReportRound& e);
   void Perform(effect::WriteCheckpoint& e);
   void Perform(effect::EndRun& e);
+  void Perform(effect::Deliver& e);
+  void Perform(effect::Presence& e);
   void Perform(effect::HandOver&) { PARLEY_CHECK(false); }  // a survey's
 
   // Calls the observers from `first` on, one after another, and then `done`.
@@ -133,6 +138,7 @@ class RoundDriver final : public BasicDriver,
   FileNotes notes_;                          // of the model's file
   const std::unique_ptr<ModelStore> model_;  // on compute_, read by downloads
   const std::unique_ptr<SumStore> sums_;     // may be null
+  const std::shared_ptr<MessageRelay> relay_;  // May be null.
   const v1::Encoding down_;
 
   // On the sequence only, down to compute_.

@@ -15,6 +15,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "absl/time/time.h"
 #include "common/privacy/shamir.h"
 #include "common/privacy/tally.h"
 #include "parley/v1/coordinator.pb.h"
@@ -30,6 +31,15 @@ struct StateRule {
   std::string name;
   double keep = 1;
   double add = 1;
+};
+
+// An opaque message for one client, in a run with `messages`.
+struct OutgoingMessage {
+  int64_t id = 0;  // Positive, and unique in the run.
+  std::string client;
+  std::string header;
+  SharedBytes body;
+  absl::Duration ttl = absl::InfiniteDuration();
 };
 
 // Returns whether work was cut short by a request to stop, and did not fail.
@@ -65,6 +75,13 @@ struct Observed {
 struct SumDone {
   absl::StatusOr<Tally> result = Tally();
 };
+// The app of a run with `messages` has taken these actions, in this order.
+struct AppStep {
+  // If it is set, the current round ends, and this is merged into its record.
+  std::optional<v1::RoundCommitted> end_round = {};
+  std::vector<OutgoingMessage> messages = {};
+  bool finish = false;  // The run ends with `end_round`.
+};
 
 }  // namespace event
 
@@ -73,7 +90,7 @@ using RoundEvent = std::variant<
     event::DownloadRequested, event::UploadRequested, event::TransferEnded,
     event::ChunksStaged, event::Aggregated, event::CentrallyEvaluated,
     event::Ready, event::Observed, event::TimerFired, event::MisfitNoted,
-    event::StopRequested, event::RunWritten, event::SumDone>;
+    event::StopRequested, event::RunWritten, event::SumDone, event::AppStep>;
 
 namespace effect {
 
@@ -129,6 +146,18 @@ struct HandOver {
   v1::RunConfig config;
   bool started = false;  // As in RoundMachineOptions.
 };
+// Tells the app the outcome of a message, once. The error is Unavailable if the
+// client is gone, DeadlineExceeded if the message has expired, and otherwise
+// Aborted.
+struct Deliver {
+  int64_t id;
+  absl::StatusOr<UpdateId> reply;  // It is whole, and the driver frees it.
+};
+// Tells the app that a client has registered, or is gone.
+struct Presence {
+  std::string client;
+  bool present;
+};
 // A round is over: a line of metrics.jsonl. What the machine knows of it.
 struct ReportRound {
   v1::RoundCommitted round;  // outcomes of all phases
@@ -158,7 +187,8 @@ using RoundEffect =
                  effect::Record, effect::ReportRound, effect::WriteCheckpoint,
                  effect::SetTimer, effect::StatusChanged, effect::Say,
                  effect::EndRun, effect::Dismissed, effect::SealSum,
-                 effect::OpenSum, effect::WriteResult>;
+                 effect::OpenSum, effect::WriteResult, effect::Deliver,
+                 effect::Presence>;
 
 }  // namespace parley
 

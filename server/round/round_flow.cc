@@ -140,6 +140,12 @@ void RoundFlow::Take(step::RunPhase& spec) {
   phase_ = buffered_.get();
 }
 
+void RoundFlow::Take(step::ContinuePhase& standing) {
+  phase_ = standing.phase;
+  if (progress_.phases++ == 0) OpenRound(phase_->spec());
+  stage_ = Stage::kPhase;
+}
+
 void RoundFlow::OpenRound(const step::RunPhase& first) {
   if (round_.number == 0) return;
   v1::RoundOpened& opened = progress_.report.opened;

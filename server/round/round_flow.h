@@ -82,6 +82,7 @@ class RoundFlow {
   bool AdvanceOnce();
   void Follow(ProgramStep step);
   void Take(step::RunPhase& spec);
+  void Take(step::ContinuePhase& standing);
   void Take(step::UpdateModel& update);
   void Take(step::Commit& commit);
   void Take(step::Wait& wait);

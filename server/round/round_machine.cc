@@ -114,6 +114,7 @@ class RoundMachine::Impl {
   void On(event::CentrallyEvaluated& e) { flow_.On(e); }
   void On(event::Ready& e) { flow_.On(e); }
   void On(event::SumDone& e) { flow_.On(e); }
+  void On(event::AppStep& e) { context_.app_steps.push_back(std::move(e)); }
   void On(event::Observed& e) { flow_.On(e); }
   void On(event::TimerFired&) {}
   void On(event::MisfitNoted& e) {

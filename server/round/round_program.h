@@ -19,6 +19,8 @@
 
 namespace parley {
 
+class Phase;
+
 // When a phase is complete, and what it does about clients that do not answer.
 struct PhasePolicy {
   int32_t needed = 0;  // Answers that complete the phase.
@@ -95,6 +97,11 @@ struct RunPhase {
   const RunPhase* serves = nullptr;
 };
 
+// Continues a phase that belongs to the program and outlives the rounds.
+struct ContinuePhase {
+  Phase* phase;
+};
+
 // Applies the aggregated payloads: "model" through the server optimizer, and
 // each of the others by its rule.
 struct UpdateModel {
@@ -133,7 +140,8 @@ using HandOver = effect::HandOver;
 
 using ProgramStep =
     std::variant<step::RunPhase, step::UpdateModel, step::Commit, step::Wait,
-                 step::End, step::HandOver, step::SealSum, step::OpenSum>;
+                 step::End, step::HandOver, step::SealSum, step::OpenSum,
+                 step::ContinuePhase>;
 
 // The round in progress, which the program and the flow fill in together.
 struct Round {

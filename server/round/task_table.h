@@ -44,6 +44,7 @@ class TaskTable final : private TransferScheduler::Listener {
     uint64_t chain_bytes = 0;
     bool reported_missing = false;         // See TaskFailed.model_missing.
     std::shared_ptr<const v1::Task> task;  // Shared by the tasks of one round.
+    std::optional<SharedBytes> message;    // The body of a MESSAGE task.
     int32_t attempt = 1;
     uint64_t incarnation = 0;  // Of the client that was asked.
     // How often the model changed before the client could download it.
@@ -90,6 +91,9 @@ class TaskTable final : private TransferScheduler::Listener {
 
   // Gives the client a task in a new slot.
   void Add(const std::string& client);
+  // Gives the client a MESSAGE task of its own, and returns its slot. If the
+  // client has a slot, that must be folded or closed, and is used again.
+  size_t Assign(const std::string& client, v1::Task task, SharedBytes body);
   // Starts the slot's task again, as a new attempt.
   void Restart(size_t i);
   // Fails the slot and blames its client.
@@ -143,6 +147,7 @@ class TaskTable final : private TransferScheduler::Listener {
   // Returns the slot whose current attempt has this id.
   std::optional<size_t> Match(const v1::TaskId& task) const;
   v1::Task TaskFor(size_t i) const;
+  size_t NewSlot(const std::string& client);
   void AskOrHold(size_t i);
   void PlanTransfers(size_t i, const Client& client);
   // Nothing travels inline unless this is the `first` time.

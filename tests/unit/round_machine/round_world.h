@@ -145,6 +145,8 @@ class RoundWorld {
   void On(const effect::SealSum& e);
   void On(const effect::OpenSum& e);
   void On(const effect::WriteResult&) {}
+  void On(const effect::Deliver&) {}
+  void On(const effect::Presence&) {}
   void On(const effect::Observe& e);
   void On(const effect::Record& e);
   void On(const effect::ReportRound& e);
