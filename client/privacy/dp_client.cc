@@ -348,7 +348,9 @@ absl::StatusOr<TaskOutput> DpClient::Evaluate(TaskInput& input,
     return Unplanned("LOCAL tensors unless privacy.dp.unit is CLIENT");
   }
   PrivateTrainer& trainer = *input.bench.trainer->AsPrivate();
-  const UnitEvaluation sums = trainer.EvaluateUnits(input.payloads[0]);
+  PARLEY_ASSIGN_OR_RETURN(
+      const UnitEvaluation sums,
+      trainer.EvaluateUnits(input.for_trainer, input.payloads[0]));
   Tally exact;
   exact.SetCounts("evaluation",
                   {sums.units, classifies_ ? sums.correct : 0, sums.loss});

@@ -108,7 +108,8 @@ class DpSgd final : public PrivateTrainer {
            step.mechanism.planned_units;
   }
 
-  UnitEvaluation EvaluateUnits(const ParameterVector& parameters) override {
+  absl::StatusOr<UnitEvaluation> EvaluateUnits(
+      const TrainTask&, const ParameterVector& parameters) override {
     const Model<T>& model = *options_.model;
     DatasetSource<T> source(options_.held_out);
     const Units units(source.rows(), options_.held_out.units());

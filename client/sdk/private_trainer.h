@@ -36,7 +36,9 @@ class PrivateTrainer {
  public:
   virtual ~PrivateTrainer() = default;
 
-  // Returns a SHA-256 of all rows and of the units that they belong to.
+  // Returns a SHA-256 of all rows and of the units that they belong to. Work
+  // that is repeated with the same digest gets the same key, and is free. If
+  // the trainer cannot promise the same result, it returns a new random digest.
   virtual const std::string& RowsDigest() = 0;
 
   // Takes the steps on `parameters` in place, each with all of its noise.
@@ -53,7 +55,8 @@ class PrivateTrainer {
                                            ParameterVector& change) = 0;
 
   // The result has no noise yet.
-  virtual UnitEvaluation EvaluateUnits(const ParameterVector& parameters) = 0;
+  virtual absl::StatusOr<UnitEvaluation> EvaluateUnits(
+      const TrainTask& task, const ParameterVector& parameters) = 0;
 };
 
 }  // namespace parley

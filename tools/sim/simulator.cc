@@ -92,8 +92,9 @@ class TimedTrainer final : public Trainer, private PrivateTrainer {
     EndWork(result.ok() ? 1 : 0);
     return result;
   }
-  UnitEvaluation EvaluateUnits(const ParameterVector& parameters) override {
-    return trainer_->AsPrivate()->EvaluateUnits(parameters);
+  absl::StatusOr<UnitEvaluation> EvaluateUnits(
+      const TrainTask& task, const ParameterVector& parameters) override {
+    return trainer_->AsPrivate()->EvaluateUnits(task, parameters);
   }
 
   TrainTask StartWork(TrainTask task) {

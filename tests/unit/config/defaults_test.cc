@@ -54,6 +54,7 @@ std::map<std::string, const char*> MeansSomething() {
           {"privacy.dp.rows", "from data.train, or from the survey"},
           {"privacy.dp.rounds_per_client", "stop.rounds"},
           {"privacy.dp.compose_survey", "decided by the survey"},
+          {"privacy.dp.max_loss", "MaxUnitLoss knows it"},
           {"privacy.dp.target.mean", "from the survey"},
           {"privacy.dp.target.deviation", "from the survey"},
           {"data.prepare.prepared[0].kind", kRequired},

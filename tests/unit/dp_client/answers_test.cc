@@ -306,7 +306,10 @@ class DriftingRows final : public Trainer, PrivateTrainer {
                                    ParameterVector&) override {
     return absl::InternalError("not shared");
   }
-  UnitEvaluation EvaluateUnits(const ParameterVector&) override { return {}; }
+  absl::StatusOr<UnitEvaluation> EvaluateUnits(
+      const TrainTask&, const ParameterVector&) override {
+    return UnitEvaluation();
+  }
 
   float drift = 0;
 

@@ -120,8 +120,9 @@ class FaultyRows final : public Trainer, PrivateTrainer {
                                    ParameterVector& change) override {
     return rows_.ShareStep(task, Planted(step), w, change);
   }
-  UnitEvaluation EvaluateUnits(const ParameterVector& w) override {
-    return rows_.EvaluateUnits(w);
+  absl::StatusOr<UnitEvaluation> EvaluateUnits(
+      const TrainTask& task, const ParameterVector& w) override {
+    return rows_.EvaluateUnits(task, w);
   }
 
  private:

@@ -201,7 +201,7 @@ TEST(DpSgdTest, EachUnitAddsAtMostOneCountToAnEvaluation) {
       {.kind = "softmax", .features = 1, .classes = 2, .bias = false});
   ParameterVector w(DType::kFloat64, 2);
   w.As<double>()[1] = 1;
-  EXPECT_EQ((*MakeDpSgd(options))->EvaluateUnits(w).units, 0);
+  EXPECT_EQ((*MakeDpSgd(options))->EvaluateUnits({}, w)->units, 0);
 
   const double nan = std::numeric_limits<double>::quiet_NaN();
   Examples<double> rows;
@@ -211,7 +211,7 @@ TEST(DpSgdTest, EachUnitAddsAtMostOneCountToAnEvaluation) {
   rows.target = {1, 0, 1, 1, nan};
   rows.unit = {1, 2, 1, 3, 4};
   options.held_out = Dataset<double>(std::move(rows));
-  const UnitEvaluation sums = (*MakeDpSgd(options))->EvaluateUnits(w);
+  const UnitEvaluation sums = *(*MakeDpSgd(options))->EvaluateUnits({}, w);
   EXPECT_EQ(sums.units, 4 * kCountScale);
   EXPECT_EQ(sums.correct, kCountScale / 2);
   const double mean_loss =

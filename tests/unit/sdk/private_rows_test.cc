@@ -159,8 +159,8 @@ TEST_F(PrivateRowsTest, RowsInMemoryFollowThePlanAndTheStableSplit) {
         MakeRowsTrainer(config,
                         {1, {rows.values.back()}, {rows.targets.back()}}));
     ASSERT_OK_AND_ASSIGN(const auto together, MakeRowsTrainer(config, rows));
-    held_out += alone->AsPrivate()->EvaluateUnits(w).units;
-    EXPECT_EQ(together->AsPrivate()->EvaluateUnits(w).units, held_out);
+    held_out += alone->AsPrivate()->EvaluateUnits({}, w)->units;
+    EXPECT_EQ(together->AsPrivate()->EvaluateUnits({}, w)->units, held_out);
     EXPECT_EQ(together->PlannedSteps(), 2 * 100 / 10);
   }
   EXPECT_GT(held_out, 0);
@@ -177,8 +177,8 @@ TEST_F(PrivateRowsTest, EqualRowsAreHeldOutIndependently) {
     return MakeRowsTrainer(config, rows, false, client)
                .value()
                ->AsPrivate()
-               ->EvaluateUnits(ParameterVector(DType::kFloat32, 2))
-               .units /
+               ->EvaluateUnits({}, ParameterVector(DType::kFloat32, 2))
+               ->units /
            kCountScale;
   };
   EXPECT_NEAR(held_out(1000, "a"), 300, 50);
