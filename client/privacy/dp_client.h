@@ -88,6 +88,8 @@ class DpClient final : public TaskStage {
                                          const NoiseSharing& sharing);
   absl::StatusOr<TaskOutput> Evaluate(TaskInput& input,
                                       const NoiseSharing& sharing);
+  absl::StatusOr<TaskOutput> NoiseSums(TaskInput& input, Earlier earlier,
+                                       const NoiseSharing& sharing);
 
   // These start the digest of everything that an answer depends on.
   Transcript DescribeWork(const GaussianMechanism& mechanism) const;

@@ -50,6 +50,7 @@ class SecureClient {
 
     SumMember member;
     OpenedSum opened;  // Once it is masked.
+    bool same_clients = false;  // As in TaskOutput.
   };
 
   SecureClient(PrivacySetup setup, OpenedSums opened)

@@ -18,6 +18,8 @@
 
 namespace parley {
 
+struct TreeSettings;
+
 // T is float or double.
 template <typename T>
 struct BuiltinTrainerOptions {
@@ -49,6 +51,8 @@ struct BuiltinTrainerOptions {
   // If it is set, the trainer trains only through AsLikelihood; T must be
   // double.
   std::optional<FitShape> newton = {};
+  // If it is set, the trainer trains only through AsTrees; T must be float.
+  std::shared_ptr<const TreeSettings> trees = {};
   // The run's spec, if it differs from the model's by marking personal layers.
   std::optional<ParameterSpec> spec = {};
   bool ditto = false;  // Some tasks have TrainTask::pull_towards.

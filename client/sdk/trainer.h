@@ -70,6 +70,7 @@ struct TrainerStart {
 class LikelihoodTrainer;
 class MessageResponder;
 class PrivateTrainer;
+class TreeTrainer;
 
 // One call at a time. Results must depend on the arguments and the client's
 // data only, where runs are to be repeatable.
@@ -111,6 +112,8 @@ class Trainer {
   virtual LikelihoodTrainer* AsLikelihood() { return nullptr; }
   // The same for the replies in a run with `messages`.
   virtual MessageResponder* AsResponder() { return nullptr; }
+  // The same for the sums from which model.trees is grown.
+  virtual TreeTrainer* AsTrees() { return nullptr; }
 };
 
 }  // namespace parley

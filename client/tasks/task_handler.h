@@ -61,6 +61,7 @@ struct TaskHandler {
   enum class Result {
     kUpdate,      // The trainer's change of the model, as the only payload.
     kEvaluation,  // The trainer's evaluation of the model.
+    kSums,        // Counts in the tally; see TaskOutput::sensitivity.
     kOther,
   };
 
@@ -112,6 +113,7 @@ absl::StatusOr<TaskOutput> HandleEvaluation(TaskInput& input);
 absl::StatusOr<TaskOutput> HandleScaffold(TaskInput& input);
 absl::StatusOr<TaskOutput> HandleNewton(TaskInput& input);
 absl::StatusOr<TaskOutput> HandleMessage(TaskInput& input);
+absl::StatusOr<TaskOutput> HandleTrees(TaskInput& input);
 
 // Returns all parameters, given the LOCAL tensors and the others.
 ParameterVector AssembleParameters(const ParameterSpec& spec,

@@ -31,6 +31,12 @@ struct TaskOutput {
   bool masked = false;  // As Payload.masked.
   // If it is not null, it is sent in place of the only payload's values.
   std::shared_ptr<const std::string> coded = {};
+  // If it is not 0, one protected unit changes the tally's counts by a norm of
+  // at most this many times kCountScale.
+  double sensitivity = 0;
+  // If it is set, all such results of the run must be in secure sums over the
+  // same clients, because their differences would reveal one client's part.
+  bool same_clients = false;
 };
 
 // Lists the output's payloads in its answer. `spec` is the run's.

@@ -10,7 +10,8 @@ namespace parley {
 // Returns whether the model is built in and has the squared loss.
 inline bool HasSquaredLoss(const v1::Model& model) {
   return model.has_linear_regression() ||
-         model.mlp().loss() == v1::Mlp::SQUARED;
+         model.mlp().loss() == v1::Mlp::SQUARED ||
+         model.trees().loss() == v1::Mlp::SQUARED;
 }
 
 // Returns whether such a model has an intercept, which is its last parameter.

@@ -36,6 +36,9 @@ TargetKind TargetKindOf(const v1::Model& model) {
     case v1::Model::kMlp:
       return model.mlp().loss() == v1::Mlp::SQUARED ? TargetKind::kReal
                                                     : TargetKind::kClass;
+    case v1::Model::kTrees:
+      return model.trees().loss() == v1::Mlp::SQUARED ? TargetKind::kReal
+                                                      : TargetKind::kClass;
     case v1::Model::kExported:  // the file tells them
       return model.has_classes() ? TargetKind::kClass : TargetKind::kReal;
     case v1::Model::kLinearRegression:
@@ -131,6 +134,10 @@ absl::StatusOr<ModelOptions> ModelOptionsOf(const v1::RunConfig& config,
       options.dimension = embedding.dimension();
       break;
     }
+    case v1::Model::kTrees:  // TreeSettingsOf has its other options.
+      options.kind = "trees";
+      options.classes = facts.classes;
+      break;
     case v1::Model::kExported:
       return absl::InvalidArgumentError(
           "expected a built-in model, got an exported model");

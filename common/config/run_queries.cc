@@ -21,6 +21,17 @@ bool FitsExactly(const v1::RunConfig& config) {
   return config.local().has_newton() && !config.evaluation().only();
 }
 
+bool GrowsTrees(const v1::RunConfig& config) {
+  return config.model().has_trees() && !config.evaluation().only();
+}
+
+bool NeedsSameClients(const v1::RunConfig& config) {
+  // The difference of two histograms would reveal a lost client's counts.
+  return FitsExactly(config) ||
+         (GrowsTrees(config) && config.privacy().has_secure_sum() &&
+          !config.privacy().has_dp());
+}
+
 bool Measures(const v1::RunConfig& config) {
   return !config.evaluation().has_measures() || config.evaluation().measures();
 }

@@ -21,6 +21,12 @@ bool ClientsDescribe(const v1::RunConfig& config);
 // Returns whether the run trains, and does so with local.newton.
 bool FitsExactly(const v1::RunConfig& config);
 
+// Returns whether the run trains model.trees.
+bool GrowsTrees(const v1::RunConfig& config);
+
+// Returns whether the run cannot go on without any of the clients of round 1.
+bool NeedsSameClients(const v1::RunConfig& config);
+
 // Returns whether the run measures more than loss and accuracy. FillDefaults
 // leaves this field unset, because Parley 0.1 also reads the run folder's file.
 bool Measures(const v1::RunConfig& config);

@@ -29,6 +29,7 @@ bool IsSmooth(const v1::Model& model) {
       return has_no_relu(model.mlp());
     case v1::Model::kEmbeddingMlp:
       return has_no_relu(model.embedding_mlp());
+    case v1::Model::kTrees:
     case v1::Model::kCnn:
     case v1::Model::kCustom:
     case v1::Model::kExported:

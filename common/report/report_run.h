@@ -32,6 +32,7 @@ struct ReportRun {
   std::optional<GossipFacts> gossip;  // of a gossip run
   Json description;                   // description.json, or null
   Json fit;                           // FitSummary::json, or null
+  Json trees;                         // trees.json, or null
   // Unless the run only describes, as the description has its own.
   std::optional<v1::Provenance> provenance;
   // What the model's classes are called; empty: it has none, or they are not

@@ -25,6 +25,7 @@ std::unique_ptr<RoundProgram> MakeFedBuffProgram(RoundContext* context);
 std::unique_ptr<RoundProgram> MakeNewtonProgram(RoundContext* context);
 std::unique_ptr<RoundProgram> MakeScaffoldProgram(RoundContext* context);
 std::unique_ptr<RoundProgram> MakeMessagesProgram(RoundContext* context);
+std::unique_ptr<RoundProgram> MakeTreesProgram(RoundContext* context);
 
 }  // namespace parley
 

@@ -63,9 +63,13 @@ void ModelStore::Discard() {
     aggregator->Reset();
 }
 
-uint64_t ModelStore::Assign(absl::Span<const double> values) {
-  PARLEY_CHECK(std::ssize(values) == spec_.elements());
-  std::ranges::copy(values, model_->As<double>().begin());
+uint64_t ModelStore::Assign(absl::Span<const double> values, int64_t first) {
+  PARLEY_CHECK(first + std::ssize(values) <= spec_.elements());
+  if (spec_.dtype() == DType::kFloat32) {
+    std::ranges::copy(values, model_->As<float>().begin() + first);
+  } else {
+    std::ranges::copy(values, model_->As<double>().begin() + first);
+  }
   return model_->Hash();
 }
 

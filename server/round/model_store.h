@@ -73,8 +73,9 @@ class ModelStore {
                                      absl::Span<const double> factors = {});
   // Returns the encoded step of the latest Aggregate once, if there is one.
   std::string TakeStep() { return std::exchange(step_, {}); }
-  // Replaces a float64 model with as many finite values, and returns its hash.
-  uint64_t Assign(absl::Span<const double> values);
+  // Replaces the model's numbers from `first` on with finite values, and
+  // returns its hash.
+  uint64_t Assign(absl::Span<const double> values, int64_t first = 0);
 
   // Continues with copies of the tensors, so that their readers can keep them.
   void LeaveToReaders();

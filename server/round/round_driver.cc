@@ -239,7 +239,7 @@ void RoundDriver::AggregateOnceUnread(bool patient) {
         *hash =
             wanted.values.empty()
                 ? model_->Aggregate(wanted.round, wanted.rules, wanted.factors)
-                : model_->Assign(wanted.values);
+                : model_->Assign(wanted.values, wanted.first_value);
       },
       [this, hash, held = std::exchange(pending_, {})]() mutable {
         held.clear();

@@ -111,8 +111,10 @@ struct Aggregate {
   // After a secure sum, these turn its integers into the mean of the updates:
   // one for each group of each payload.
   std::vector<double> factors = {};
-  // If it is not empty, it is the new model, and nothing was folded.
+  // If it is not empty, it replaces the model's numbers from `first_value` on,
+  // and nothing was folded.
   std::vector<double> values = {};
+  int64_t first_value = 0;
 };
 // Replaces a file in the run's folder, if the run has one, before all later
 // files and before the run's end.

@@ -202,7 +202,8 @@ void RoundFlow::Take(step::UpdateModel& update) {
   context_.out.Add(effect::Aggregate{round_.number, std::move(update.rules),
                                      /*in_use=*/buffered_ != nullptr,
                                      std::move(update.factors),
-                                     std::move(update.values)});
+                                     std::move(update.values),
+                                     update.first_value});
 }
 
 void RoundFlow::Take(step::SealSum& seal) {

@@ -108,6 +108,7 @@ struct UpdateModel {
   std::vector<StateRule> rules;
   std::vector<double> factors = {};  // As in effect::Aggregate.
   std::vector<double> values = {};   // As in effect::Aggregate.
+  int64_t first_value = 0;           // As in effect::Aggregate.
 };
 
 // The steps of a secure sum that the driver takes.

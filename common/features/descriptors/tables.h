@@ -18,6 +18,7 @@ std::vector<Feature> PrivacyFeatures();
 std::vector<Feature> GossipFeatures();
 std::vector<Feature> LocalFeatures();
 std::vector<Feature> FitFeatures();
+std::vector<Feature> TreeFeatures();
 std::vector<Feature> AggregationFeatures();
 std::vector<Feature> WireFeatures();
 std::vector<Feature> RoundFeatures();
