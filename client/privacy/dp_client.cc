@@ -146,7 +146,8 @@ absl::Status DpClient::Configure(const v1::RunConfig& config, Trainer* trainer,
   if (!survey && ProtectsRows(config) && trainer->AsPrivate() == nullptr) {
     return Unplanned(
         "this client's trainer, which cannot clip each row's gradient; use a "
-        "built-in model with parley-client, or privacy.dp.unit: CLIENT");
+        "built-in model with parley-client, parley.torch.client, or "
+        "privacy.dp.unit: CLIENT");
   }
   return Admit(config, survey ? Stage::kSurvey : Stage::kRounds, model_file);
 }
@@ -198,7 +199,8 @@ absl::Status DpClient::AdmitOwn(const v1::RunConfig& config, Stage stage,
   }
   request->others.clear();
   if (request->plan.shares_noise()) WarnOfUnpinnedSharers(setup_.site);
-  classifies_ = TargetKindOf(config.model()) != TargetKind::kReal;
+  classifies_ = config.model().has_custom() ||
+                TargetKindOf(config.model()) != TargetKind::kReal;
   settings_ = SettingsDigest(setup_, config, model_file);
   request_ = *std::move(request);
   return absl::OkStatus();

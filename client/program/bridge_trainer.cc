@@ -5,7 +5,9 @@
 #include <utility>
 #include <vector>
 
+#include "client/program/bridge_dp_sgd.h"
 #include "common/base/status_macros.h"
+#include "common/config/run_queries.h"
 #include "common/wire/spec.h"
 
 namespace parley {
@@ -108,7 +110,11 @@ class BridgeTrainer final : public Trainer {
 std::unique_ptr<Trainer> MakeBridgeTrainer(Bridge* bridge,
                                            v1::RunConfig config) {
   static std::atomic<uint64_t> runs = 0;
-  return std::make_unique<BridgeTrainer>(bridge, ++runs, std::move(config));
+  const uint64_t run = ++runs;
+  auto script = std::make_unique<BridgeTrainer>(bridge, run, config);
+  if (!ProtectsRows(config)) return script;
+  return MakePrivateBridgeTrainer(std::move(script), bridge, run,
+                                  std::move(config));
 }
 
 }  // namespace parley

@@ -19,6 +19,7 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_replace.h"
 #include "client/page/site_page.h"
+#include "client/program/bridge_dp_sgd.h"
 #include "client/program/bridge_trainer.h"
 #include "client/program/builtin_client.h"
 #include "client/program/check/checks.h"
@@ -156,6 +157,9 @@ absl::Status Run(const ClientProgram& program, ClientSettings settings,
   if (program.survey &&
       (settings.bridge == nullptr || !settings.own_data.empty())) {
     program.survey(settings.own_data, settings.session);
+  } else if (settings.bridge != nullptr) {
+    settings.session.count =
+        std::bind_front(CountScriptsUnits, settings.bridge.get());
   }
   PARLEY_ASSIGN_OR_RETURN(
       const std::unique_ptr<ClientRuns> runs,

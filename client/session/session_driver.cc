@@ -337,7 +337,7 @@ class SessionDriver::Impl {
     run.set_run_id(e.request.run_id());
     run.set_submitted_by(e.request.submitted_by());
     v1::RunRequest request = BeginRecord(run);
-    if (!options_.survey) {
+    if (!options_.survey && !options_.count) {
       return Post(session_event::Surveyed{
           e.survey, Marked(absl::FailedPreconditionError(
                                "this client cannot report column names or "

@@ -17,6 +17,20 @@
 namespace parley {
 namespace {
 
+absl::StatusOr<v1::DataSummary> SummaryOf(const v1::RunConfig& config,
+                                          const SessionDriverOptions& options) {
+  if (options.survey) return options.survey(config);
+  // This client can only count. If it refuses the run, it does so now, before
+  // any site has spent its budget.
+  v1::SurveyQuestion question;
+  question.mutable_magnitudes();
+  question.set_share(1);
+  PARLEY_RETURN_IF_ERROR(options.count(config, question).status());
+  v1::DataSummary summary;
+  summary.set_features(config.model().features());
+  return summary;
+}
+
 absl::StatusOr<Tally> TallyQuestion(const v1::Survey& survey,
                                     const SessionDriverOptions& options,
                                     DpClient* dp, const NoiseSharing& sharing) {
@@ -29,7 +43,7 @@ absl::StatusOr<Tally> TallyQuestion(const v1::Survey& survey,
   if (dp == nullptr) {
     if (!config.privacy().has_secure_sum()) return InvalidSurveyQuestion();
     PARLEY_ASSIGN_OR_RETURN(const v1::DataSummary summary,
-                            options.survey(config));
+                            SummaryOf(config, options));
     return TallySummary(question, summary);
   }
   if (options.count == nullptr) {
@@ -79,6 +93,12 @@ void AnswerSurveysFrom(const std::string& spec, SessionDriverOptions& options) {
   options.survey =
       [data_of](
           const v1::RunConfig& config) -> absl::StatusOr<v1::DataSummary> {
+    if (config.model().has_custom() && ProtectsRows(config)) {
+      return Marked(absl::FailedPreconditionError(
+                        "privacy.dp protects the rows of a custom model only "
+                        "in clients from parley.torch.client"),
+                    kPublicMark);
+    }
     PARLEY_ASSIGN_OR_RETURN(const RunData data, data_of(config));
     return SummarizeOwn(data.spec, AsAsked(data.site, config));
   };
@@ -125,7 +145,7 @@ absl::StatusOr<v1::Surveyed> AnswerSurvey(const v1::Survey& survey,
   v1::Surveyed surveyed;
   if (!survey.has_task()) {
     v1::DataSummary& summary = *surveyed.mutable_summary();
-    PARLEY_ASSIGN_OR_RETURN(summary, options.survey(config));
+    PARLEY_ASSIGN_OR_RETURN(summary, SummaryOf(config, options));
     if (config.has_privacy()) summary = WithoutStatistics(summary);
     if (stages.dp) summary.set_renyi_order(stages.dp->RenyiOrder());
     return surveyed;

@@ -34,6 +34,11 @@ std::vector<std::string> PrivacySentences(const v1::RunConfig& config) {
             ? ""
             : absl::StrCat(" (column ", dp.unit_column(), ")"),
         ", with a budget of ε = ", dp.epsilon(), " at δ = ", dp.delta(), "."));
+    if (config.model().has_custom() && dp.unit() != v1::Dp::CLIENT) {
+      sentences.push_back(
+          "The guarantee rests on each site's own Python code, which clips the "
+          "gradients.");
+    }
     if (dp.start().epsilon() > 0) {
       sentences.push_back(absl::StrCat(
           "The model's privacy loss also includes ε = ", dp.start().epsilon(),

@@ -29,8 +29,8 @@ bool HasUndeclaredColumns(const v1::Data& data) {
 
 bool NeedsSurvey(const v1::RunConfig& config) {
   const v1::Model& model = config.model();
-  if (config.data().has_train() || model.has_custom()) return false;
   if (NeedsRowCount(config)) return true;
+  if (config.data().has_train() || model.has_custom()) return false;
   if (config.data().has_prepare()) {
     return config.data().prepare().prepared().empty();
   }

@@ -145,9 +145,10 @@ std::string RunWarnings::JudgeNoised() const {
         "accuracy is %.1f ± %.1f %%, and guessing gives %.1f %%",
         100 * *last_.accuracy, 100 * margin, 100 * chance);
   } else if (has_squared_loss_ && last_.loss) {
-    // Without the target's scale, only a loss near its cap of 4 is suspect.
+    // Without the target's scale, only a loss near its cap is suspect.
     const double margin = NoiseMargin(last_.measures, "loss");
-    const double limit = dp_.has_target() ? TargetVariance(dp_) / 2 : 3;
+    const double limit =
+        dp_.has_target() ? TargetVariance(dp_) / 2 : 0.75 * MaxUnitLoss(dp_);
     if (*last_.loss + margin < limit) return "";
     doubt = absl::StrFormat(
         "loss is %.4g ± %.3g, and %s", *last_.loss, margin,
@@ -155,7 +156,7 @@ std::string RunWarnings::JudgeNoised() const {
             ? absl::StrFormat("predicting the mean gives about %.4g if the "
                               "rough deviation in privacy.dp.target is right",
                               limit)
-            : "each row's loss is cut off at 4");
+            : absl::StrCat("each row's loss is cut off at ", MaxUnitLoss(dp_)));
     if (!dp_.has_target()) advice = kStateTarget;
   } else {
     return "";

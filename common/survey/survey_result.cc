@@ -359,7 +359,9 @@ absl::StatusOr<std::unique_ptr<Questionnaire>> MakeQuestionnaire(
     const std::vector<ClientSummary>& clients, const v1::RunConfig& config) {
   PARLEY_ASSIGN_OR_RETURN(const bool named, HaveNames(clients));
   for (const ClientSummary& client : clients) {
-    if (named || client.summary.features() > 0) continue;
+    if (named || client.summary.features() > 0 || config.model().has_custom()) {
+      continue;
+    }
     return absl::InvalidArgumentError(absl::StrCat(
         "set model.features in the run file: with privacy.dp, ", client.client,
         " does not report the highest feature index in its data"));
@@ -404,6 +406,11 @@ absl::StatusOr<std::vector<std::string>> ApplySurvey(
   if (ComparesColumns(*config)) {
     PARLEY_RETURN_IF_ERROR(StateSharedNames(std::move(clients), config));
     return std::vector<std::string>();
+  }
+  if (config->model().has_custom() && answered != nullptr) {
+    // The survey has only counted rows. This marks the run as surveyed.
+    config->mutable_data()->set_by_name(true);
+    return answered->Complete(*config);
   }
   PARLEY_ASSIGN_OR_RETURN(const bool named, HaveNames(clients));
   std::vector<std::string> notes;

@@ -9,6 +9,7 @@ from typing import Any
 
 from ._client import Client
 from ._job import Evaluate, Task, Train
+from ._private import PrivateWork
 from ._wire import Parameters
 
 
@@ -24,7 +25,7 @@ class Adapter(Client):
                  start: Callable[[bool], Mapping[str, Any]] | None = None,
                  complete: Callable[[Parameters], Parameters] | None = None,
                  model_params: Mapping[str, str] | None = None, adds_noise: bool = False,
-                 **own: Any) -> None:
+                 private: PrivateWork | None = None, **own: Any) -> None:
         """
         options, own: the user's and the adapter's arguments for Client.
         sgd: the values that parley.run uses for fields that `local.sgd` leaves out.
@@ -36,6 +37,7 @@ class Adapter(Client):
         complete: adds the tensors that did not travel to a result of parley.run.
         model_params: what parley.run and parley.serve add to model.custom.params.
         adds_noise: the client is known to add noise for privacy, so parley.run seeds it secretly.
+        private: does the client's part of a run that protects rows.
         """
         for name in ("data", "target", "features", "check"):
             if name in options:
@@ -46,7 +48,8 @@ class Adapter(Client):
         self.layout = layout or {}
         self.start, self.complete = start, complete
         self.model_params, self.adds_noise = model_params or {}, adds_noise
-        self._bench = dataclasses.replace(self._bench, select=select)
+        self.private = private
+        self._bench = dataclasses.replace(self._bench, select=select, private=private)
 
 
 def default_start(clients: Sequence[Client]) -> Mapping[str, Any] | None:

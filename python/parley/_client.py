@@ -27,7 +27,8 @@ from ._wire import encodings
 # Parley's programs survey the rows of a client with data, and hold some out.
 _DATA_FEATURES = ("survey", "data.held_out_by_column", "data.held_out_by_class",
                   "data.prepare.codes")
-_NATIVE_ONLY_FEATURES = ("aggregation.scaffold",)
+_ROWS_FEATURE = "privacy.dp.rows"
+_NATIVE_ONLY_FEATURES = ("aggregation.scaffold", _ROWS_FEATURE)
 
 
 class _Session(Protocol):
@@ -264,7 +265,8 @@ class Client:
                 self._session.stop("the client was stopped")
 
     def _all_features(self) -> list[str]:
-        return [*self._features, *(_DATA_FEATURES if self._bench.data else ())]
+        return [*self._features, *(_DATA_FEATURES if self._bench.data else ()),
+                *([_ROWS_FEATURE] if self._bench.private else ())]
 
     def _flags(self, values: Mapping[str, Any]) -> list[str]:
         """Returns parley-client's flags for this client and for the `values` that are not None."""

@@ -175,6 +175,11 @@ Train = Callable[[Parameters, Task], Update]
 Evaluate = Callable[[Parameters, Task], Evaluation]
 
 
+def protects_rows(config: Any) -> bool:
+    """Returns whether the run has differential privacy for rows or persons."""
+    return bool(config.privacy.HasField("dp") and config.privacy.dp.unit != config.privacy.dp.CLIENT)
+
+
 class Request(NamedTuple):
     """The parts of a Task that change from call to call."""
 
@@ -203,12 +208,17 @@ class Workbench:
     # Returns the client's model for a run with these tensors, in place of `initial`.
     select: Optional[Callable[[Collection[str]], Mapping[str, Any]]] = None
     state: TaskState = field(default_factory=TaskState)
+    # Takes the place of train and evaluate if the run protects rows (see _private.py).
+    private: Optional[Callable[[Parameters, Task], Mapping[str, Any]]] = None
 
     def adopt(self, spec: Spec, config: Any, state_folder: str = "") -> Workbench:
         """For a run. Refused: its model is not this client's. ValueError: its settings
         do not suit this client."""
-        initial = (self.initial if self.select is None
-                   else self.select([tensor.name for tensor in spec.tensors]))
+        names, initial = [tensor.name for tensor in spec.tensors], self.initial
+        if initial is not None and protects_rows(config):  # Buffers do not travel.
+            initial = {name: initial[name] for name in names if name in initial}
+        elif self.select is not None:
+            initial = self.select(names)
         if initial is not None and (wrong := spec.difference(initial)):
             raise Refused(f"this client's model does not match the run's model: {wrong}")
         check_exact(initial or {}, spec.dtype)

@@ -15,6 +15,7 @@ from ._adapter import Adapter
 from ._client import Client
 from ._coordinator_process import CoordinatorProcess
 from ._dial import Path
+from ._job import protects_rows
 from ._progress import Progress
 from ._run_file import Asked, RunFile
 from ._run_state import RunState
@@ -63,6 +64,10 @@ class Launch:
                   clients: int | None, evaluates: bool,
                   client: Client | None = None) -> dict[str, object]:
         """Saves `start`, and returns the settings that clients like `client` need."""
+        private: dict[str, object] = {}
+        if isinstance(client, Adapter) and client.private is not None:
+            if protects_rows(config := self.asked.with_sets(self._sets)):
+                private, start = client.private.complete_run(config, start)
         # An .npz has no room for a privacy label. A resumed run keeps the file that it has.
         notes = {} if (folder / "start.npz").exists() else self.asked.start_privacy
         file = None if start is None else folder / ("start.safetensors" if notes else "start.npz")
@@ -74,7 +79,7 @@ class Launch:
             if self.asked.config.model.WhichOneof("kind") in (None, "custom"):
                 sets.update((f"model.custom.params.{key}", json.dumps(value, ensure_ascii=False))
                             for key, value in client.model_params.items())
-        return sets
+        return sets | private
 
     def coordinator(self, folder: pathlib.Path, flags: Sequence[str],
                     sets: Mapping[str, object]) -> CoordinatorProcess:
@@ -108,7 +113,10 @@ class Launch:
         if ended.state is RunState.FAILED:
             raise RuntimeError(f"the run failed: {ended.reason}; its files are in {folder}")
         if isinstance(client, Adapter) and client.complete is not None:
-            return dataclasses.replace(ended, _complete=client.complete)
+            # If a run protects rows, the buffers do not travel.
+            complete, own = client.complete, protects_rows(ended.config) and client.parameters
+            return dataclasses.replace(
+                ended, _complete=lambda parameters: complete({**(own or {}), **parameters}))
         return ended
 
 

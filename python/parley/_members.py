@@ -31,7 +31,7 @@ class Unsuitable(Refused, ValueError):
 @dataclasses.dataclass(frozen=True)
 class Member:
     name: str
-    functions: dict[str, Function]  # "train", "evaluate"
+    functions: dict[str, Function]  # "train", "evaluate", "private"
     given: Client  # has all other settings
     part: tuple[int, int]
 
@@ -45,10 +45,11 @@ class Member:
 
         bench = self.given._bench
         functions: dict[str, Any] = {kind: wrap(f) for kind, f in self.functions.items()}
+        private = functions.pop("private", None)
         client = Client(**functions, name=self.name, labels=self.given._labels,
                         parameters=bench.initial, part=self.part, data=bench.data,
                         features=self.given._features, check=check_both)
-        client._bench = dataclasses.replace(client._bench, select=bench.select)
+        client._bench = dataclasses.replace(client._bench, select=bench.select, private=private)
         return client
 
 
@@ -62,7 +63,8 @@ def members_of(train: Learner | Sequence[Learner] | None, evaluate: Evaluate | N
     clients = [one if isinstance(one, Client) else Client(one, evaluate) for one in learners]
     _check_layouts(clients)
     functions = [{name: f for name, f in (("train", client._bench.train),
-                                          ("evaluate", evaluate or client._bench.evaluate))
+                                          ("evaluate", evaluate or client._bench.evaluate),
+                                          ("private", None if evaluate else client._bench.private))
                   if f is not None} for client in clients]
     # A generator that several clients use would give each forked copy the same numbers.
     streams = [streams_in(*own.values()) for own in functions]

@@ -6,13 +6,14 @@ import functools
 import os
 import queue
 import subprocess
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from ._bridge import Bridge, Call, describe
 from ._dial import Refused, Unreachable
 from ._job import NoRows, Request, Workbench
 from ._patience import Patience
+from ._private import count_units, work_on_units
 from ._programs import find
 from ._shared_memory import Loan, store
 from ._unknown_fields import config_refusal
@@ -57,6 +58,7 @@ class NativeSession:
         self._patience = Patience(retries)
         self._bridge: Bridge | None = None
         self._stop_reason: str | None = None
+        self._discreet = False  # A run has privacy.dp, so no error's text may leave the site.
 
     def run(self) -> None:
         """Answers the program's calls on this thread until the program ends."""
@@ -65,8 +67,14 @@ class NativeSession:
             self._bridge = bridge
             if self._stop_reason is not None:
                 bridge.stop(self._stop_reason)
-            while (call := calls.get()) is not None:
-                self._answer(call)
+            try:
+                while (call := calls.get()) is not None:
+                    self._answer(call)
+            except BaseException:
+                if self._discreet:
+                    bridge.stop("the script has ended; with privacy.dp, the reason is only in its "
+                                "own log")
+                raise
             code = bridge.wait()
         if bridge.status is None:
             if self._stop_reason is not None or (code == 0 and not bridge.output()):
@@ -93,10 +101,25 @@ class NativeSession:
             self._begin(call, call.request.begin)
         elif call.kind == "end":
             self._runs.pop(call.request.end.run, None)
+        elif call.kind == "count_units":
+            self._count(call)
+        elif call.kind in ("sum_gradients", "evaluate_units"):
+            bench = self._runs[getattr(call.request, call.kind).task.run]
+            self._attempt(call, functools.partial(work_on_units, bench, call))
         else:
             self._work(call, getattr(call.request, call.kind))
 
+    def _count(self, call: Call) -> None:
+        self._discreet = True
+        try:
+            if why := config_refusal(call.request.count_units.config):
+                raise Refused(why)
+            call.result(**count_units(self._bench, call))
+        except (Refused, ValueError) as error:
+            call.fail(str(error))
+
     def _begin(self, call: Call, begin: Any) -> None:
+        self._discreet |= begin.config.privacy.HasField("dp")
         try:
             if why := config_refusal(begin.config):
                 raise Refused(why)
@@ -112,11 +135,14 @@ class NativeSession:
     def _work(self, call: Call, task: Any) -> None:
         bench = self._runs[task.run]
         request = Request(task.round, task.client, dict(task.values), call.cancelled, call.progress)
+        work = _train if call.kind == "train" else _evaluate
+        self._attempt(call, functools.partial(work, bench, request, call.memory))
+
+    def _attempt(self, call: Call, work: Callable[[], Mapping[str, Any]]) -> None:
         failure = None
         try:
             with self._patience.working():
-                work = _train if call.kind == "train" else _evaluate
-                ready = work(bench, request, call.memory)
+                ready = work()
         except NoRows:
             call.result()
         except Exception as error:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import pathlib
 import re
@@ -88,6 +89,17 @@ class Asked:
             self.start_privacy = read_privacy_notes(earlier.folder / "model.safetensors")
             return {**parameters, **last}
         return None
+
+    def with_sets(self, sets: Mapping[str, object]) -> Any:
+        """Returns the run file with those overrides merged in that can be read here."""
+        merged = _proto.RunConfig()
+        merged.CopyFrom(self.config)
+        for word in config.as_sets(sets):
+            path, _, value = word.partition("=")
+            with contextlib.suppress(text_format.ParseError):
+                text_format.Merge(f"{path.replace('.', ' { ')}: {value}" + " }" * path.count("."),
+                                  merged)
+        return merged
 
     def sgd_sets(self, sgd: Mapping[str, int],
                  sets: Mapping[str, object] | None) -> dict[str, object]:

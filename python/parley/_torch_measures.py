@@ -81,6 +81,15 @@ class Meter:
         self._right = None if right is None or self._right is None else self._right + right
 
 
+def cancels_class_weights(objective: Objective, batch: Any) -> bool:
+    """Returns whether the loss divides the one target of each row by its own class weight."""
+    recorder = _Recorder()
+    function, given = recorder.call_of(objective(batch, recorder))
+    return bool(function in _OF_CLASSES and given["weight"] is not None
+                and given["reduction"] == "mean" and not given["target"].is_floating_point()
+                and given["target"].numel() == rows_of(batch))
+
+
 class _Recorder(TorchFunctionMode):  # type: ignore[misc]
     """Remembers the last call of a loss function of torch.nn.functional."""
 

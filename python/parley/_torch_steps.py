@@ -73,6 +73,35 @@ def check_fed_nova(model: torch.nn.Module, make: MakeOptimizer, config: Any) -> 
                          "optimizer")
 
 
+def local_settings_of(model: torch.nn.Module, make: MakeOptimizer, config: Any) -> dict[str, float]:
+    """Returns, by path, the fields of `local` with which parley-client takes the optimizer's
+    steps. Raises ValueError if there are none, or if they contradict the run file."""
+    optimizer = _optimizer(model, make, config)
+    kind, (group, *others) = type(optimizer), optimizer.param_groups
+    keys = {torch.optim.SGD: ("momentum",), torch.optim.AdamW: ("betas", "eps"),
+            torch.optim.Adam: ("betas", "eps")}.get(kind)
+    unsupported = ["nesterov", "dampening", "maximize", "amsgrad",
+                   *["weight_decay"] * (kind is torch.optim.Adam)]
+    stepped = {p for one in optimizer.param_groups for p in one["params"]}
+    if keys is None:
+        fault = f"is {kind.__name__}; use SGD, Adam or AdamW"
+    elif key := next((key for key in unsupported
+                      if any(one.get(key) for one in optimizer.param_groups)), None):
+        fault = f"sets {key}; remove that" + ", or use AdamW" * (key == "weight_decay")
+    elif any(one[key] != group[key] for one in others for key in ("lr", "weight_decay", *keys)):
+        fault = "has groups with different settings; use one group"
+    elif any(p.requires_grad and p not in stepped for p in model.parameters()):
+        fault = "lacks some trainable parameters; freeze those with requires_grad_(False)"
+    else:
+        own = ({"momentum": group["momentum"]} if kind is torch.optim.SGD else
+               {"adam_w.beta1": group["betas"][0], "adam_w.beta2": group["betas"][1],
+                "adam_w.epsilon": group["eps"]})
+        own |= {"step_size.initial": group["lr"], "weight_decay": group["weight_decay"]}
+        return {f"local.{name}": float(value) for name, value in own.items()
+                if value or name.startswith("adam_w")}
+    raise ValueError(f"with privacy.dp, parley-client takes the steps, but the optimizer {fault}")
+
+
 def check_opacus(model: torch.nn.Module, make: MakeOptimizer, config: Any) -> None:
     """Raises ValueError if Opacus would add no noise, or would not honour a setting."""
     if any(hasattr(p, "grad_sample") for p in model.parameters()) and type(
@@ -251,7 +280,10 @@ def _optimizer(model: torch.nn.Module, make: MakeOptimizer, config: Any) -> torc
         optimizer = bound(model.parameters(), **{key: value for key, value in keywords.items()
                                                  if key in accepted and key not in bound.keywords})
     for key, (path, value) in settings.items():
-        if key != "lr" and not isinstance(optimizer, kind):
+        # Without weight decay, Adam and AdamW are the same.
+        same = (kind is torch.optim.AdamW and type(optimizer) is torch.optim.Adam
+                and not config.local.weight_decay)
+        if key != "lr" and not (same or isinstance(optimizer, kind)):
             raise ValueError(f"the run file sets {path}, which needs the optimizer "
                              f"{kind.__name__}, but the argument optimizer "
                              f"gives {type(optimizer).__name__}")

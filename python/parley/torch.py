@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import logging
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Any
 
 import torch
@@ -13,15 +13,17 @@ from torch.utils.data import DataLoader
 
 from ._adapter import Adapter, check_epochs, refuse_unsupported, require_measures, seed_of
 from ._client import Client
-from ._job import Evaluation, Task, Update
+from ._job import Evaluation, Task, Update, protects_rows
 from ._seeds import Secret, adds_noise, derive, seeded, streams_in
 from ._torch_batches import Batches, batch_size_of, divide
 from ._torch_measures import Meter
 from ._torch_objective import Loss, Objective, map_tensors
+from ._torch_private import PrivateRows
 from ._torch_reach import check_loss_parameters
 from ._torch_state import SharedState, Tensors, listed, to_array
 from ._torch_steps import (MakeOptimizer, Plan, Stepper, check_batches, check_fed_nova,
                            check_opacus, check_optimizer, check_scaffold, restoring)
+from ._torch_units import Units
 from ._wire import Parameters
 
 _UNSUPPORTED = ("local.exact_prox", "local.step_size.loss_normalised", "local.class_weight",
@@ -31,7 +33,8 @@ _UNSUPPORTED = ("local.exact_prox", "local.step_size.loss_normalised", "local.cl
 def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[Any] | None = None, *,
            test: Iterable[Any] | None = None, epochs: int | None = None,
            optimizer: MakeOptimizer = None, device: torch.device | str | int | None = None,
-           reproducible: bool = False, **options: Any) -> Client:
+           reproducible: bool = False, persons: Collection[Any] | None = None,
+           test_persons: Collection[Any] | None = None, **options: Any) -> Client:
     """Create a client that trains a PyTorch model.
 
     Only trainable parameters and buffers travel, tied ones once; the result's `parameters`
@@ -40,6 +43,10 @@ def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[An
     In Client.run, shuffling, dropout and noise come from a seed that only this client knows.
     parley.run uses the run's seed instead, unless the client uses Opacus. A run is refused if it
     contradicts an argument, or has a setting that this client cannot apply.
+
+    If the run file has privacy.dp for rows or persons, this client only sums clipped gradients.
+    parley-client draws the batches from the loader's data set, adds the noise and takes the
+    steps; see docs/private-pytorch.md.
 
     Args:
         model: The model to train. Its current state is the client's initial parameters.
@@ -59,6 +66,9 @@ def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[An
             Default: where the model is. Batches are moved to the model's device.
         reproducible: Use the run's seed in Client.run too. The coordinator can then compute
             every random number, so noise protects nothing. This is refused with Opacus.
+        persons: For each row of the loader's data set, the ID of its person. privacy.dp then
+            protects all rows of a person together. Other runs ignore it.
+        test_persons: The same for `test`.
         **options: Further arguments for parley.Client, such as name.
 
     Returns:
@@ -88,7 +98,9 @@ def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[An
 
     def check(config: Any) -> None:
         refuse_unsupported(config, "parley.torch.client", _UNSUPPORTED, ["step_size"])
-        if config.HasField("local"):
+        if protects_rows(config):  # The loader's batch size only bounds the memory.
+            check_batches(config.local, config.local.sgd.batch_size, epochs)
+        elif config.HasField("local"):
             check_batches(config.local, batch_size_of(loader), epochs)
         if config.data.held_out:
             _check_held_out(config, test is not None)
@@ -98,7 +110,7 @@ def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[An
             check_scaffold(model, optimizer, config)
         if config.aggregation.HasField("fed_nova"):
             check_fed_nova(model, optimizer, config)
-        if private:
+        if private and not protects_rows(config):
             check_opacus(model, optimizer, config)
         shared.check(config)
 
@@ -110,12 +122,15 @@ def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[An
                 Batches(rows, task, seed, streams) as batches:
             yield batches
 
-    def prepare(parameters: Parameters, training: bool) -> Meter:
+    def move() -> None:
         # Moving the model only now lets a forked client be the first to use the GPU.
         if place is not None:
             model.to(place)
             if isinstance(loss, torch.nn.Module):
                 loss.to(place)
+
+    def prepare(parameters: Parameters, training: bool) -> Meter:
+        move()
         shared.load(parameters)
         model.train(training)
         return Meter(objective, accuracy=not training)
@@ -158,11 +173,14 @@ def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[An
         return Evaluation(meter.examples, meter.metrics())
 
     sgd = {"batch_size": batch_size_of(loader), "epochs": epochs}
+    rows = PrivateRows(model, loss, optimizer, Units(loader, persons, "loader", "persons"),
+                       Units(test, test_persons, "test", "test_persons"), initial=shared.initial,
+                       epochs=epochs, streams=streams, move=move)
     return Adapter(train, None if test is None else evaluate, options, parameters=shared.initial,
                    features=["local.clip_norm", "local.adam_w", "aggregation.scaffold",
                              "aggregation.q_fed_avg"],
                    check=check, select=shared.select, start=shared.start, complete=shared.complete,
-                   model_params=shared.model_params(), adds_noise=private,
+                   model_params=shared.model_params(), adds_noise=private, private=rows,
                    sgd={name: value for name, value in sgd.items() if value is not None})
 
 
@@ -205,7 +223,7 @@ def write(model: torch.nn.Module, parameters: Mapping[str, Any]) -> None:
     if missing := [key for key in tensors.travelling() if key not in covered]:
         logging.getLogger("parley").warning(
             "these tensors keep their values, because the parameters lack them, as is expected "
-            "only of LOCAL tensors: %s", listed(missing))
+            "only of LOCAL tensors, or of buffers with privacy.dp: %s", listed(missing))
 
 
 def to(model: torch.nn.Module, batch: Any) -> Any:

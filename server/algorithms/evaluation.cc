@@ -158,7 +158,10 @@ void Evaluation::FinishNoised(Round& round, int32_t clients) {
         scale * std::hypot(1, mean) * deviation * kCountScale / units;
   };
   const v1::RunConfig& config = context_.options.config;
-  if (TargetKindOf(config.model()) != TargetKind::kReal) {
+  // If a custom model has no accuracy, its count is only noise.
+  if (config.model().has_custom()
+          ? static_cast<double>(counts[1]) > 3 * deviation * kCountScale
+          : TargetKindOf(config.model()) != TargetKind::kReal) {
     report("accuracy", counts[1], 1);
   }
   report("loss", counts[2], MaxUnitLoss(config.privacy().dp()));

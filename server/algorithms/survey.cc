@@ -260,6 +260,10 @@ class SurveyProgram final : public RoundProgram {
             ? "starting the run without comparing column names, because a "
               "client's data has no column names (set data.columns to "
               "require them)"
+        : config_.model().has_custom()
+            ? absl::StrCat("starting the run: the noisy count gives "
+                           "privacy.dp.rows ",
+                           hand_over.config.privacy().dp().rows())
             : absl::StrCat("starting the run: the clients' data has ",
                            hand_over.config.model().features(), " features"));
     return hand_over;

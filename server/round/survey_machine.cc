@@ -6,6 +6,7 @@
 #include "absl/algorithm/container.h"
 #include "common/base/printable.h"
 #include "common/config/goals.h"
+#include "common/config/survey_needs.h"
 #include "common/wire/offer.h"
 #include "common/wire/protocol.h"
 #include "server/run/farewell.h"
@@ -88,7 +89,9 @@ void SurveyMachine::TranslateIn(event::MessageReceived& e,
   v1::ClientMessage& message = e.message;
   if (message.has_register_()) {
     v1::Register& hello = *message.mutable_register_();
-    if (absl::c_linear_search(hello.features(), kSurveyFeature)) {
+    // Any client that can protect its rows can also count them.
+    if (NeedsRowCount(config_) ||
+        absl::c_linear_search(hello.features(), kSurveyFeature)) {
       hello.add_kinds(v1::SURVEY);
     }
     hello.add_features(kQuietFeature);

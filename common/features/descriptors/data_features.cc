@@ -16,6 +16,9 @@ static_assert(ReviewedForProperties(31));
 
 std::string SurveyAnswer(const Request& request) {
   if (!request.surveys) return "";
+  if (request.noised && request.run.model().has_custom()) {
+    return "A noisy number of rows or persons.";
+  }
   return request.noised
              ? "The names of the columns and the outcome, and a noisy number "
                "of rows."
@@ -48,6 +51,12 @@ std::string EvaluationResults(const Request& request) {
   const bool evaluates = !request.trains || r.data().held_out() > 0 ||
                          r.model().has_custom() || r.evaluation().federated();
   if (!evaluates) return "";
+  if (request.noised && r.model().has_custom()) {
+    return r.evaluation().federated()
+               ? "The loss, the accuracy and the number of held-out rows or "
+                 "persons, with noise."
+               : "";
+  }
   return absl::StrCat(
       "The loss and the accuracy",
       !r.evaluation().has_measures() || r.evaluation().measures()
@@ -141,8 +150,6 @@ bool HasCodeColumns(Run r) {
 }  // namespace
 
 std::vector<Feature> DataFeatures() {
-  static constexpr Claim kOpaqueRows = {
-      kRowGradients, "Parley can do that only in its built-in models"};
   std::vector<Feature> table = {
       {.setting = {"model", [](Run r) { return !DescribesOnly(r); }},
        .needs = kNone,
@@ -161,8 +168,7 @@ std::vector<Feature> DataFeatures() {
            Claims{{kBuiltinTrainer,
                    "a custom model's clients read their data and train with "
                    "your own code"},
-                  {kBuiltinLoss, "a custom model's clients compute their own"},
-                  kOpaqueRows},
+                  {kBuiltinLoss, "a custom model's clients compute their own"}},
        .capability = kNone,
        .sends = Disclosures{{Topic::kMetrics, OwnMetrics}},
        .keeps_state = kNone,
@@ -173,7 +179,10 @@ std::vector<Feature> DataFeatures() {
        .needs = kNone,
        .removes = Claims{{kBuiltinLoss, "an exported model includes its loss",
                           "add the weights to the loss before exporting"},
-                         kOpaqueRows},
+                         {kRowGradients,
+                          "an exported model gives only a batch's gradient",
+                          "train it with parley.torch.client, or protect whole "
+                          "clients with privacy.dp.unit: CLIENT"}},
        .capability = Capability{By::kTrainer, {kMeasuresFeature}},
        .sends = kNone,
        .keeps_state = kNone,

@@ -52,8 +52,11 @@ std::vector<Feature> PrivacyFeatures() {
                           "set privacy.dp.unit: CLIENT"}},
        .capability = Capability{.by = By::kTrainer,
                                 .name = "privacy.dp.rows",
-                                .advice = ", with --data instead of training "
-                                          "code of your own"},
+                                .advice = " with --data, or a client from "
+                                          "parley.torch.client without an "
+                                          "evaluate function of your own; any "
+                                          "other training code needs "
+                                          "privacy.dp.unit: CLIENT"},
        .sends = kNone,
        .keeps_state = kNone,
        .cost = kNone},

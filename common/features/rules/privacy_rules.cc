@@ -158,13 +158,17 @@ class PrivacyRules {
   }
 
   void CheckMeasures() {
+    constexpr char kNoEvaluation[] =
+        "must not be set, because the clients do not evaluate on held-out rows";
     const v1::Evaluation& evaluation = config_.evaluation();
     if (!evaluation.federated() &&
         dp_.evaluation_share() != kDefaultEvaluationShare &&
         complaints_.InRange("privacy.dp.evaluation_share")) {
-      complaints_.Conflict("privacy.dp.evaluation_share",
-                           "must not be set, because the clients do not "
-                           "evaluate on held-out rows");
+      complaints_.Conflict("privacy.dp.evaluation_share", kNoEvaluation);
+    }
+    if (!evaluation.federated() && dp_.has_max_loss() &&
+        complaints_.InRange("privacy.dp.max_loss")) {
+      complaints_.Conflict("privacy.dp.max_loss", kNoEvaluation);
     }
     if (!evaluation.federated() || EvaluatesCentrally(config_)) return;
     constexpr char kWhy[] =
@@ -195,6 +199,13 @@ class PrivacyRules {
                        "remove it"));
     }
     if (!column.empty()) CheckUnitColumn(column);
+    if (config_.model().has_custom() && !config_.has_local()) {
+      complaints_.Missing(
+          "local",
+          "privacy.dp protects the rows of clients from parley.torch.client, "
+          "and needs gd or sgd, and step_size, to plan their noise; any other "
+          "training code needs privacy.dp.unit: CLIENT");
+    }
   }
 
   void CheckUnitColumn(const std::string& column) {

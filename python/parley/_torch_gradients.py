@@ -1,0 +1,196 @@
+"""The sum of clipped gradients of a PyTorch model (Abadi et al. 2016, algorithm 1).
+
+The model sees each unit as a batch of its own, so no layer or loss can mix two units.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import warnings
+from collections.abc import Hashable, Iterator, Mapping, Sequence
+from typing import Any
+
+import torch
+from torch.overrides import TorchFunctionMode
+
+from ._torch_objective import Objective, map_tensors
+
+Gradients = Sequence[torch.Tensor]  # one for each parameter, with the units on the first axis
+
+_MOST_UNITS = 256  # in a sum of floats; kClippedFraction in clipped_sum.h depends on it
+_CPU_BYTES, _GPU_BYTES = 24 << 20, 1 << 30  # for the gradients that exist at one time
+_LONGEST_FLOAT_NORM = 1 << 14  # A longer sum of squares in float32 could come out too small.
+
+
+class _Host(torch.nn.Module):  # type: ignore[misc]
+    """Lets functional_call replace the model's parameters while the objective calls it."""
+
+    def __init__(self, model: torch.nn.Module, objective: Objective) -> None:
+        super().__init__()
+        self.model, self._objective = model, objective
+
+    def forward(self, batch: Any) -> torch.Tensor:
+        return self._objective(batch, contextlib.nullcontext()).reshape(())
+
+
+class _SharedBranches(TorchFunctionMode):  # type: ignore[misc]
+    """Lets vmap pass a test such as `if mask.all()`, which Hugging Face models make, if all units
+    take the same branch. The test may depend only on the inputs: repeating a random one after a
+    disagreement would let the units affect each other."""
+
+    _PLAIN = {"to", "bool", "long", "all", "any", "sum", "eq", "ne", "__eq__", "__ne__",
+              "__getitem__", "view", "reshape", "contiguous"}
+
+    def __init__(self, inputs: Sequence[torch.Tensor]) -> None:
+        super().__init__()
+        self._plain = {id(one): one for one in inputs if not one.is_floating_point()}
+
+    def __torch_function__(self, function: Any, types: Any, args: Any = (),
+                           kwargs: Any = None) -> Any:
+        if not (args and id(args[0]) in self._plain):
+            return function(*args, **kwargs or {})
+        name = getattr(function, "__name__", "")
+        if name == "__bool__" and args[0].numel() == 1:
+            (branch,) = set(torch.func.debug_unwrap(args[0]).bool().flatten().tolist())
+            return branch
+        result = function(*args, **kwargs or {})
+        if name in self._PLAIN:
+            others: list[torch.Tensor] = []
+            _layout_of([args[1:], kwargs], others)
+            if all(id(one) in self._plain for one in others):
+                self._plain[id(result)] = result
+        elif result is None or result is args[0]:  # It may have changed in place.
+            self._plain.clear()
+        return result
+
+
+class UnitGradients:
+    """Computes the gradients of units' batches at the model's present parameters."""
+
+    def __init__(self, model: torch.nn.Module, objective: Objective,
+                 parameters: Sequence[torch.Tensor]) -> None:
+        self._host, self._parameters = _Host(model, objective), parameters
+        self.buffers = ScratchBuffers(model)
+        names = {p: name for name, p in self._host.named_parameters()}
+        self._values = {names[p]: p.detach() for p in parameters}
+
+    def at_once(self) -> int:
+        """Returns the number of units whose gradients may be in memory together."""
+        room = _CPU_BYTES if self._parameters[0].device.type == "cpu" else _GPU_BYTES
+        size = sum(p.numel() * max(p.element_size(), 4) for p in self._parameters)
+        return int(max(1, min(_MOST_UNITS, room // size)))
+
+    def of_one(self, batch: Any) -> Gradients:
+        """Uses autograd, which works for every model."""
+        with self.buffers.fresh(), torch.enable_grad():
+            found = torch.autograd.grad(self._host(batch), self._parameters, materialize_grads=True)
+        return [gradient.to_dense().unsqueeze(0) for gradient in found]
+
+    def of_alike(self, batches: Sequence[Any]) -> Gradients:
+        """Vectorizes over batches that have the same layout. Raises an exception if torch.func
+        cannot do that, as for a model whose control flow depends on its input."""
+        def loss(values: Mapping[str, torch.Tensor], *tensors: torch.Tensor) -> torch.Tensor:
+            rest = iter(tensors)
+            batch = map_tensors(batches[0], lambda _: next(rest))
+            with _SharedBranches(tensors):
+                return torch.func.functional_call(self._host, values, (batch,))
+
+        columns: list[list[torch.Tensor]] = [[] for _ in batches]
+        for batch, tensors in zip(batches, columns):
+            _layout_of(batch, tensors)
+        stacked = [torch.stack(column) for column in zip(*columns)]
+        # The fused kernels of attention cannot be vectorized.
+        unfused = torch.nn.attention.sdpa_kernel(torch.nn.attention.SDPBackend.MATH)
+        with unfused, self.buffers.fresh(), torch.no_grad(), warnings.catch_warnings():
+            warnings.filterwarnings("ignore", "There is a performance drop")
+            found = torch.func.vmap(torch.func.grad(loss), (None, *[0] * len(stacked)),
+                                    randomness="different")(self._values, *stacked)
+        return list(found.values())
+
+
+class ScratchBuffers:
+    """Keeps a unit from reaching the next one through the model's buffers."""
+
+    def __init__(self, model: torch.nn.Module) -> None:
+        self._own = [(module._buffers, name, buffer) for module in model.modules()
+                     for name, buffer in module._buffers.items()]
+
+    @contextlib.contextmanager
+    def fresh(self) -> Iterator[None]:
+        """Gives the model copies of its buffers until the block ends."""
+        try:
+            for table, name, buffer in self._own:
+                table[name] = None if buffer is None else buffer.clone()
+            yield
+        finally:
+            for table, name, buffer in self._own:
+                table[name] = buffer
+
+
+class ClippedSum:
+    """Adds up gradients, each scaled down to a norm. One whose norm is not finite adds nothing."""
+
+    def __init__(self, parameters: Sequence[torch.Tensor], clip_norm: float) -> None:
+        self._clip_norm = clip_norm
+        self.totals = [torch.zeros(_as_floats(p.detach()).shape, dtype=torch.float64,
+                                   device="cpu" if p.device.type == "mps" else p.device)
+                       for p in parameters]
+
+    def add(self, gradients: Gradients) -> int:
+        """Returns the number of units that it has left out. It changes nothing if it raises."""
+        gradients = [_as_floats(gradient) for gradient in gradients]
+        norms = torch.cat([_part_norms(gradient).cpu() for gradient in gradients], 1).double()
+        norms = torch.linalg.vector_norm(norms, dim=1)
+        finite = norms.isfinite()
+        if left_out := len(finite) - int(finite.sum()):
+            norms, gradients = norms[finite], [gradient[finite] for gradient in gradients]
+        factors = (self._clip_norm / norms).clamp(max=1)
+        sums = [_weighted_sum(factors.to(gradient), gradient) for gradient in gradients]
+        for total, one in zip(self.totals, sums):
+            total += one.to(total.device)
+        return left_out
+
+
+def likeness_of(batch: Any) -> Hashable:
+    """Returns a key that is equal for batches that of_alike() takes together. It also tells masks
+    without padding from others, since models branch on that."""
+    tensors: list[torch.Tensor] = []
+    return _layout_of(batch, tensors), *(bool(one.all()) for one in tensors
+                                         if one.dim() > 1 and not one.is_floating_point())
+
+
+def _layout_of(batch: Any, tensors: list[torch.Tensor]) -> Hashable:
+    """Collects the batch's tensors. The results for two batches are equal only if the batches
+    differ in nothing but the values in these."""
+    if type(batch) is torch.Tensor and batch.layout == torch.strided and not batch.is_nested:
+        tensors.append(batch)
+        return batch.shape, batch.dtype, batch.device
+    if isinstance(batch, Mapping):
+        return type(batch), tuple((key, _layout_of(one, tensors)) for key, one in batch.items())
+    if isinstance(batch, (list, tuple)) and not hasattr(batch, "to"):
+        return type(batch), tuple(_layout_of(one, tensors) for one in batch)
+    return (type(batch), batch) if isinstance(batch, (str, int, type(None))) else object()
+
+
+def _as_floats(tensor: torch.Tensor) -> torch.Tensor:
+    if tensor.is_complex():
+        tensor = torch.view_as_real(tensor.resolve_conj())
+    return tensor if tensor.dtype == torch.float64 else tensor.float()
+
+
+def _memory_order(gradients: torch.Tensor) -> list[int]:
+    """Returns an order of the axes, with the units first, in which flattening copies nothing."""
+    return [0, *sorted(range(1, gradients.dim()), key=gradients.stride, reverse=True)]
+
+
+def _part_norms(gradients: torch.Tensor) -> torch.Tensor:
+    """Returns, for each unit, the norms of parts of its gradient."""
+    flat = gradients.permute(_memory_order(gradients)).reshape(len(gradients), -1)
+    return torch.stack([torch.linalg.vector_norm(part, dim=1)
+                        for part in flat.split(_LONGEST_FLOAT_NORM, 1)], 1)
+
+
+def _weighted_sum(factors: torch.Tensor, gradients: torch.Tensor) -> torch.Tensor:
+    order = _memory_order(gradients)
+    total = torch.tensordot(factors, gradients.permute(order), 1)
+    return total.permute([order.index(axis) - 1 for axis in range(1, gradients.dim())])

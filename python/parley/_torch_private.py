@@ -1,0 +1,258 @@
+"""A PyTorch client's part of a run that protects rows or persons. python/TORCH.md specifies it."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import logging
+import math
+import pickle
+import random
+import secrets
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
+from typing import Any
+
+import numpy as np
+import torch
+
+from . import _proto
+from ._adapter import require_measures
+from ._bridge import describe
+from ._job import Task
+from ._private import UnitTask
+from ._seeds import Secret, Stream, seeded
+from ._torch_gradients import ClippedSum, ScratchBuffers, UnitGradients, likeness_of
+from ._torch_measures import Meter, cancels_class_weights
+from ._torch_mixing import check_behaviour, check_layers
+from ._torch_objective import Loss, Objective
+from ._torch_reach import check_loss_parameters
+from ._torch_state import Tensors, listed, run_name, tensor_like, to_array
+from ._torch_steps import MakeOptimizer, local_settings_of
+from ._torch_units import Units
+from ._wire import Parameters
+
+_TRIED_UNITS = 32  # A run is refused if none of so many units works.
+_MOST_LAYOUTS = 64  # of the batches that wait in memory for others like them
+
+_log = logging.getLogger("parley")
+
+
+class PrivateRows:
+    """Implements PrivateWork. Once it has accepted a run, no unit's data makes it fail."""
+
+    def __init__(self, model: torch.nn.Module, loss: Loss | None, optimizer: MakeOptimizer,
+                 train: Units, test: Units, *, initial: Parameters, epochs: int | None,
+                 streams: Sequence[Stream], move: Callable[[], None]) -> None:
+        """`streams` are the user's generators, and `move` puts the model on its device."""
+        self._model, self._loss, self._optimizer = model, loss, optimizer
+        self._train, self._test = train, test
+        self._initial, self._epochs, self._streams, self._move = initial, epochs, streams, move
+        self._objective = Objective(model, loss)
+        self._vectorized: bool | None = None  # None until the model has been tried
+        self._warned = False
+
+    def __call__(self, parameters: Parameters, task: Task) -> Mapping[str, Any]:
+        assert isinstance(task, UnitTask)
+        self._move()
+        self._model.train(task.kind != "evaluate_units")
+        # A coordinator that knew the dropout masks could tell where a row is in its batch.
+        with seeded(Secret(secrets.randbits(256)), self._streams):
+            if task.kind == "count_units":
+                return self._count(task)
+            trainable = self._load(parameters)
+            if task.kind == "evaluate_units":
+                return self._evaluate(task)
+            return dict(zip(trainable, self._sum(list(trainable.values()), task)))
+
+    def complete_run(self, config: Any, start: Mapping[str, Any] | None
+                     ) -> tuple[dict[str, object], Mapping[str, Any] | None]:
+        sets: dict[str, object] = {**local_settings_of(self._model, self._optimizer, config)}
+        sgd = config.local.sgd
+        if config.local.WhichOneof("kind") in (None, "sgd"):
+            sets["local.sgd.batch_size"] = sgd.batch_size or self._train.batch_size()
+            if self._epochs and not (sgd.steps or sgd.epochs):
+                sets["local.sgd.epochs"] = self._epochs
+        if self._train.has_persons and not config.privacy.dp.unit_column:
+            sets["privacy.dp.unit_column"] = '"person"'
+        if start is not None:
+            tensors, trainable = Tensors(self._model), self._trainable()
+            start = {name: values for name, values in start.items()
+                     if name in trainable or name not in tensors.keys
+                     or not np.array_equal(values, to_array(tensors.dense[tensors.keys[name]]))}
+        return sets, start
+
+    def _trainable(self) -> dict[str, torch.Tensor]:
+        tensors = Tensors(self._model)
+        return {run_name(key): tensors.dense[key] for key in sorted(tensors.trainable())}
+
+    def _load(self, parameters: Parameters) -> dict[str, torch.Tensor]:
+        """Sets the trainable parameters, and returns them."""
+        trainable = self._trainable()
+        _check_tensors(list(parameters), trainable)
+        with torch.no_grad():
+            for name, own in trainable.items():
+                own.copy_(tensor_like(own, parameters[name]))
+        return trainable
+
+    def _count(self, task: Task) -> Mapping[str, Any]:
+        check_layers(self._model)
+        self._check_run(task.config)
+        counts = {"training_units": self._train.count(task), "held_out_units": 0}
+        if self._vectorized is None and counts["training_units"]:
+            self._try_training(task, counts["training_units"])
+        if task.config.evaluation.federated:
+            counts["held_out_units"] = self._test.count(task)
+        if counts["held_out_units"]:
+            self._load_initial()
+            self._model.eval()
+            buffers = ScratchBuffers(self._model)
+            _, metrics = _first_that_works(
+                "evaluate", counts["held_out_units"],
+                lambda unit: self._measure(buffers, self._test.rows_of(unit, task)))
+            require_measures(task.config, metrics)
+        return counts
+
+    def _check_run(self, config: Any) -> None:
+        tensors = config.model.custom.spec.tensors
+        if tensors:
+            _check_tensors([tensor.name for tensor in tensors], self._trainable())
+        if kept := [one.name for one in tensors if one.merge in (_proto.LOCAL, _proto.COPY)]:
+            raise ValueError(f"privacy.dp protects rows only if all tensors are averaged, but "
+                             f"these have the merge rule LOCAL or COPY: {listed(kept)}")
+        if self._optimizer is None:
+            return
+        for path, value in local_settings_of(self._model, self._optimizer, config).items():
+            if functools.reduce(getattr, path.split("."), config) != value:
+                raise ValueError(f"with privacy.dp, parley-client takes the steps that the run "
+                                 f"file describes, but the optimizer needs {path}: {value}; set "
+                                 "that, or remove the argument optimizer")
+
+    def _load_initial(self) -> dict[str, torch.Tensor]:
+        """Whether a trial succeeds is no secret, so it must not use a coordinator's weights."""
+        trainable = self._trainable()
+        return self._load({name: values for name, values in self._initial.items()
+                           if name in trainable})
+
+    def _try_training(self, task: Task, units: int) -> None:
+        """Raises ValueError for a mistake that would otherwise leave only noise to send."""
+        trainable = list(self._load_initial().values())
+        gradients = UnitGradients(self._model, self._objective, trainable)
+        quiet = contextlib.nullcontext()
+        # The objective's first batch tells it whether a list holds rows or several inputs.
+        with contextlib.suppress(Exception), gradients.buffers.fresh(), torch.no_grad():
+            self._objective(self._train.batch(self._train.rows_of(0, task)[:1] * 4), quiet)
+
+        def differentiate(unit: int) -> Any:
+            batch = self._train.batch(self._train.rows_of(unit, task))
+            total = ClippedSum(trainable, 1)
+            total.add(gradients.of_one(batch))
+            if not any(one.any() for one in total.totals):
+                raise ValueError("the gradient is 0 or not finite; a loss that compares the rows "
+                                 "of a batch, as contrastive and Cox losses do, cannot be used")
+            return batch
+
+        unit, batch = _first_that_works("train on", units, differentiate)
+        row = self._train.rows_of(unit, task)[:1]
+        check_behaviour(self._model, lambda copies: self._objective(
+            self._train.batch(row * copies) if copies > 1 else batch, quiet))
+        with gradients.buffers.fresh(), torch.enable_grad():
+            check_loss_parameters(self._model, self._loss, self._objective(batch, quiet))
+            if cancels_class_weights(self._objective, batch):
+                raise ValueError("privacy.dp computes the loss of each row alone, where a mean "
+                                 "cancels the class weights; give the loss reduction=\"sum\"")
+        # vmap would share the random numbers of Python and NumPy among units.
+        self._vectorized, before = False, self._random_states()
+        with contextlib.suppress(Exception):
+            gradients.of_alike([batch, batch])
+            self._vectorized = self._random_states() == before
+
+    def _random_states(self) -> bytes:
+        states = [stream.get_state() for stream in self._streams]
+        return pickle.dumps([random.getstate(), np.random.get_state(),
+                             *(state for state in states if not torch.is_tensor(state))])
+
+    def _sum(self, trainable: Sequence[torch.Tensor], task: UnitTask) -> list[Any]:
+        gradients = UnitGradients(self._model, self._objective, trainable)
+        total = ClippedSum(trainable, task.clip_norm)
+        for batches in self._groups(task, gradients.at_once() if self._vectorized else 1):
+            task.check()
+            left_out = None
+            if len(batches) > 1:
+                with contextlib.suppress(Exception):  # The loop below finds the unit at fault.
+                    left_out = total.add(gradients.of_alike(batches))
+            for batch in batches if left_out is None else ():
+                with self._skipping():
+                    left_out = total.add(gradients.of_one(batch)) or left_out
+            if left_out:
+                self._warn("its gradient is not finite")
+        return [one.cpu().numpy() for one in total.totals]
+
+    def _groups(self, task: UnitTask, most: int) -> Iterator[list[Any]]:
+        """Yields the units' batches in groups of one layout, with no more rows in a group than
+        in a batch of the loader, unless it is a single unit."""
+        waiting: dict[Hashable, list[Any]] = {}
+        for unit in task.units:
+            rows, full = self._train.rows_of(unit, task), None
+            with self._skipping():
+                batch = self._train.batch(rows)
+                group = waiting.setdefault(layout := likeness_of(batch), [])
+                group.append(batch)
+                if len(group) >= min(most, self._train.batch_size() // len(rows)):
+                    full = waiting.pop(layout)
+                elif len(waiting) > _MOST_LAYOUTS:
+                    full = waiting.pop(next(iter(waiting)))
+            if full:
+                yield full
+        yield from waiting.values()
+
+    def _evaluate(self, task: UnitTask) -> Mapping[str, Any]:
+        buffers, results = ScratchBuffers(self._model), []
+        for unit in task.units:
+            task.check()
+            results.append(dict[str, float]())
+            with self._skipping():
+                results[-1] = self._measure(buffers, self._test.rows_of(unit, task))
+        return {"unit_losses": [one.get("loss", math.inf) for one in results],
+                "unit_accuracies": [one.get("accuracy", 0) for one in results]}
+
+    def _measure(self, buffers: ScratchBuffers, rows: Sequence[int]) -> dict[str, float]:
+        meter = Meter(self._objective, accuracy=True)
+        with buffers.fresh(), torch.no_grad():
+            meter(self._test.batch(rows))
+        return meter.metrics()
+
+    @contextlib.contextmanager
+    def _skipping(self) -> Iterator[None]:
+        """A failure would tell the coordinator that a certain unit was drawn."""
+        try:
+            yield
+        except Exception as error:
+            self._warn(describe(error))
+
+    def _warn(self, why: str) -> None:
+        if not self._warned:
+            self._warned = True
+            _log.warning("skipping a row or person, and from now on all others that fail: %s", why)
+
+
+def _check_tensors(names: Sequence[str], trainable: Mapping[str, Any]) -> None:
+    if missing := sorted(set(trainable) - set(names)):
+        raise ValueError(f"the run lacks trainable tensors: {listed(missing)}")
+    if others := [name for name in names if name not in trainable]:
+        raise ValueError(
+            "with privacy.dp for rows, only trainable parameters travel, and tied ones once, but "
+            f"the run also has {listed(others)}; leave these out of the run's start")
+
+
+def _first_that_works(verb: str, units: int, attempt: Callable[[int], Any]) -> tuple[int, Any]:
+    """Returns a unit and its result, or raises ValueError with the first unit's error."""
+    errors = []
+    for unit in range(min(units, _TRIED_UNITS)):
+        try:
+            return unit, attempt(unit)
+        except Exception as error:
+            errors.append(error)
+    _log.error("cannot %s a single row or person", verb, exc_info=errors[0])
+    raise ValueError(f"privacy.dp passes each row or person to the model as a batch of its own, but "
+                     f"this client cannot {verb} any of its first {len(errors)}: "
+                     f"{describe(errors[0])}")

@@ -1,0 +1,303 @@
+"""What a PyTorch client computes for privacy.dp, without the programs."""
+
+import copy
+import dataclasses
+import logging
+import math
+import random
+
+import numpy as np
+import pytest
+
+import parley
+from parley._private import UnitTask
+from tasks import task_of
+
+torch = pytest.importorskip("torch", reason="PyTorch is not installed")
+nn, data, optim = torch.nn, torch.utils.data, torch.optim
+
+torch.manual_seed(0)
+X, Y = torch.randn(12, 6), torch.randint(3, (12,))
+ROWS = data.TensorDataset(X, Y)
+TOKENS = [torch.randint(1, 9, (3 + i % 3,)) for i in range(12)]
+RUN = ("local { sgd { batch_size: 4 } step_size { initial: 0.1 } %s } "
+       "privacy { dp { epsilon: 3 %s } } evaluation { federated: true }")
+PERSONS = RUN % ("", 'unit_column: "id"')
+BATCH = [7, 0, 3, 11, 4, 5, 9]
+
+
+def mlp(*middle):
+    torch.manual_seed(0)
+    return nn.Sequential(nn.Linear(6, 4), *middle, nn.Tanh(), nn.Linear(4, 3))
+
+
+def client(model, rows=ROWS, loss=nn.CrossEntropyLoss(), collate=None, **options):
+    loader = rows if isinstance(rows, data.DataLoader) else data.DataLoader(rows, 4, collate_fn=collate)
+    return parley.torch.client(model, loss, loader, **options)
+
+
+def ask(client, kind, run=RUN % ("", ""), part=0, parts=1, parameters=None, **fields):
+    task = task_of(run, part=part, parts=parts)
+    task = UnitTask(**vars(task), **fields)
+    counts = client.private({}, task)
+    if kind == "count_units":
+        return counts
+    trainable = client.private._trainable()
+    given = parameters or {name: client.parameters[name] for name in trainable}
+    return client.private(given, dataclasses.replace(task, kind=kind))
+
+
+def clipped_sum(client, units=BATCH, clip_norm=0.9, **options):
+    return ask(client, "sum_gradients", units=units, clip_norm=clip_norm, **options)
+
+
+def by_backward(model, losses, clip_norm=0.9):
+    """The reference: one backward pass for each unit, and PyTorch's own clipping."""
+    trainable = {name: p for name, p in model.named_parameters() if p.requires_grad}
+    sums = {name: torch.zeros_like(p) for name, p in trainable.items()}
+    for loss in losses:
+        model.zero_grad()
+        loss.backward()
+        nn.utils.clip_grad_norm_(trainable.values(), clip_norm)
+        for name, p in trainable.items():
+            sums[name] += 0 if p.grad is None else p.grad
+    return sums
+
+
+def of_rows(model, units, x=X):
+    return by_backward(model, (nn.functional.cross_entropy(model(x[rows].view(-1, 6)),
+                                                           Y[rows].view(-1)) for rows in units))
+
+
+def assert_close(found, expected):
+    assert sorted(found) == sorted(expected)
+    for name, values in expected.items():
+        np.testing.assert_allclose(found[name], values, rtol=2e-4, atol=2e-6, err_msg=name)
+
+
+class Lambda(nn.Module):
+    def __init__(self, function):
+        super().__init__()
+        self.function = function
+
+    def forward(self, x):
+        return self.function(x)
+
+
+def test_the_sum_equals_that_of_opacus():
+    opacus = pytest.importorskip("opacus", reason="PyTorch is not installed")
+    model = nn.Sequential(nn.Unflatten(1, (1, 2, 3)), nn.Conv2d(1, 4, 2), nn.GroupNorm(2, 4),
+                          nn.Flatten(), nn.Linear(8, 3))
+    theirs = opacus.GradSampleModule(copy.deepcopy(model))
+    optimizer = opacus.optimizers.DPOptimizer(optim.SGD(theirs.parameters(), 0), noise_multiplier=0,
+                                              max_grad_norm=3, expected_batch_size=1)
+    nn.functional.cross_entropy(theirs(X[BATCH]), Y[BATCH]).backward()
+    norms = torch.cat([g.flatten(1) for g in optimizer.grad_samples], 1).norm(dim=1)
+    assert norms.min() < 3 < norms.max()
+    optimizer.step()
+    ours = client(model)
+    assert_close(clipped_sum(ours, clip_norm=3),
+                 {name: p.grad for name, p in theirs._module.named_parameters()})
+    assert ours.private._vectorized
+
+
+def test_a_model_that_vmap_cannot_run_gives_the_same_sum():
+    model = mlp(Lambda(lambda x: x if x.sum() > 0 else -2 * x))
+    ours = client(model)
+    assert_close(clipped_sum(ours), of_rows(model, BATCH))
+    assert not ours.private._vectorized
+
+
+def test_an_empty_batch_gives_zeros():
+    assert all(not values.any() for values in clipped_sum(client(mlp()), []).values())
+
+
+def test_frozen_tied_and_unused_parameters():
+    model = mlp(nn.Linear(4, 4), nn.Tanh(), nn.Linear(4, 4))
+    model[3].weight = model[1].weight
+    model[0].requires_grad_(False)
+    model.unused = nn.Parameter(torch.ones(2))
+    found = clipped_sum(client(model))
+    assert sorted(found) == ["1.bias", "1.weight", "3.bias", "5.bias", "5.weight", "unused"]
+    assert_close(found, of_rows(model, BATCH))
+
+
+def test_a_person_has_one_clipped_gradient_and_stays_at_one_client():
+    model, ids = mlp(), list("abacbadeefgg")
+    ours = client(model, persons=ids)
+    assert ask(ours, "count_units", PERSONS)["training_units"] == 7
+    assert_close(clipped_sum(ours, [0, 1, 2, 4, 6], run=PERSONS),
+                 of_rows(model, [[0, 2, 5], [1, 4], [3], [7, 8], [10, 11]]))
+    assert ask(ours, "count_units", PERSONS, 1, 2)["training_units"] == 3
+    assert_close(clipped_sum(ours, [0, 2], run=PERSONS, part=1, parts=2),
+                 of_rows(model, [[1, 4], [9]]))
+
+
+@pytest.mark.parametrize("peft", [False, True], ids=["whole", "lora"])
+def test_a_language_model_with_a_padding_collator(peft):
+    transformers = pytest.importorskip("transformers", reason="PyTorch is not installed")
+    model = transformers.GPT2LMHeadModel(transformers.GPT2Config(
+        vocab_size=9, n_layer=1, n_head=2, n_embd=8, n_positions=8, bos_token_id=0, eos_token_id=0,
+        attn_pdrop=0, embd_pdrop=0, resid_pdrop=0))
+    if peft:
+        import peft
+        model = peft.get_peft_model(model, peft.LoraConfig(
+            task_type="CAUSAL_LM", fan_in_fan_out=True, init_lora_weights=False))
+
+    def collate(rows):
+        ids = nn.utils.rnn.pad_sequence(rows, batch_first=True)
+        return transformers.BatchEncoding({"input_ids": ids, "attention_mask": (ids > 0).long(),
+                                           "labels": ids.masked_fill(ids == 0, -100)})
+
+    assert_close(clipped_sum(client(model, TOKENS, None, collate), clip_norm=0.01), by_backward(
+        model, (model(TOKENS[i][None], labels=TOKENS[i][None]).loss for i in BATCH), 0.01))
+
+
+def test_a_row_that_fails_or_is_not_finite_adds_nothing(caplog):
+    x = X.clone()
+    x[3, 0], x[4, 1] = math.nan, math.inf
+
+    class Rows(data.Dataset):
+        def __len__(self):
+            return 12
+
+        def __getitem__(self, i):
+            if i == 0:
+                raise OSError("unreadable")
+            return (x[i, :5] if i == 9 else x[i]), (torch.tensor(77) if i == 5 else Y[i])
+
+    model = mlp()
+    with caplog.at_level(logging.WARNING, "parley"):
+        assert_close(clipped_sum(client(model, Rows())), of_rows(model, [7, 11]))
+    assert len(caplog.records) == 1 and "unreadable" in caplog.text
+    found = ask(client(model, test=data.DataLoader(Rows(), 4)), "evaluate_units", units=[0, 1, 5])
+    loss = nn.functional.cross_entropy(model(X[1]), Y[1]).item()
+    assert found == {"unit_losses": [math.inf, pytest.approx(loss), math.inf],
+                     "unit_accuracies": [0, model(X[1]).argmax() == Y[1], 0]}
+
+
+class Remembers(nn.Module):
+    """Passes each row on to the next through a buffer that no check looks at."""
+
+    def __init__(self):
+        super().__init__()
+        self.register_buffer("last", torch.zeros(4), persistent=False)
+
+    def forward(self, x):
+        out = x + self.last
+        self.last.data.copy_(x.detach()[0])
+        return out
+
+
+def mixup(rows):
+    x, y = data.default_collate(rows)
+    return (x + x.flip(0)) / 2, y
+
+
+@pytest.mark.parametrize("options", [
+    {"model": mlp(Remembers())},
+    {"model": mlp(), "collate": mixup},
+    {"model": mlp(), "loss": lambda out, y: nn.functional.cross_entropy(out + out.mean(0), y)},
+    {"model": mlp().bfloat16(), "rows": data.TensorDataset(X.bfloat16(), Y)},
+], ids=["buffer", "collate", "loss", "bfloat16"])
+def test_one_more_row_changes_the_sum_by_the_clipping_norm(options):
+    ours = client(**options)
+    without, more = (clipped_sum(ours, units, 0.01) for units in (BATCH, [2, *BATCH]))
+    change = math.hypot(*(np.linalg.norm(more[name] - without[name]) for name in more))
+    assert change == pytest.approx(0.01, rel=1e-2 if "rows" in options else 1e-5)
+
+
+def test_a_long_gradient_is_not_measured_too_short():
+    model = nn.Linear(3_000_000, 1, bias=False)
+    ours = client(model, [(torch.full((3_000_000,), 0.1), 0)], lambda out, _: out.sum())
+    assert np.linalg.norm(clipped_sum(ours, [0], 1)["weight"]) == pytest.approx(1, rel=1e-4)
+
+
+@pytest.mark.parametrize("layer", [nn.Dropout(0.5), Lambda(lambda x: x * (random.random() < 0.5))],
+                         ids=["dropout", "python"])
+def test_each_row_has_secret_random_numbers_of_its_own(layer):
+    model = nn.Sequential(nn.Linear(1, 1, bias=False), layer)
+    loader = data.DataLoader([(torch.ones(1), 0)] * 200, 200)
+    ours = client(model, loader, lambda out, _: out.sum(), reproducible=True)
+    kept = [clipped_sum(ours, range(200), 1)["0.weight"].item() for _ in range(6)]
+    assert all(55 < one < 145 for one in kept) and len(set(kept)) > 1
+
+
+def test_no_more_rows_are_in_memory_than_in_a_batch_of_the_loader(monkeypatch):
+    ours, sizes = client(mlp()), []
+    ask(ours, "count_units")
+    stack = torch.stack
+    monkeypatch.setattr(torch, "stack", lambda parts, *a, **k: sizes.append(len(parts))
+                        or stack(parts, *a, **k))
+    clipped_sum(ours, range(12))
+    assert max(sizes) == 4
+
+
+def test_a_sampler_selects_each_row_at_most_once():
+    model = mlp()
+    ours = client(model, data.DataLoader(ROWS, 8, sampler=[9, 2, 2, -3, 5], drop_last=True))
+    assert ask(ours, "count_units") == {"training_units": 3, "held_out_units": 0}
+    assert_close(clipped_sum(ours, [0, 1, 2]), of_rows(model, [2, 5, 9]))
+
+
+def test_batch_norm_may_keep_its_statistics():
+    class Frozen(nn.BatchNorm1d):
+        def train(self, mode=True):
+            return super().train(False)
+
+    model = mlp(Frozen(4))
+    assert_close(clipped_sum(client(model)), of_rows(model, BATCH))
+
+
+class Stream(data.IterableDataset):
+    def __iter__(self):
+        return iter(ROWS)
+
+
+def contrastive(out, _):
+    return nn.functional.cross_entropy(out @ out.T, torch.arange(len(out)))
+
+
+def groups(parameters):
+    first, *rest = parameters
+    return optim.SGD([{"params": [first], "lr": 0.5}, {"params": rest}], lr=0.1)
+
+
+@pytest.mark.parametrize("options, text", [
+    ({"model": mlp(nn.BatchNorm1d(4))}, r"layer 1 \(BatchNorm1d\) mixes.*GroupNorm"),
+    ({"model": mlp(nn.Sequential(Lambda(lambda x: x - x.mean(0) / 2)))}, r"1\.0 \(Lambda\) mixes"),
+    ({"model": mlp(nn.Unflatten(1, (2, 2)), nn.InstanceNorm1d(2, track_running_stats=True),
+                   nn.Flatten())}, r"layer 2 \(InstanceNorm1d\) updates its buffer"),
+    ({"model": nn.Embedding(3, 2, max_norm=1)}, "remove max_norm"),
+    ({"loss": contrastive}, "compares the rows"),
+    ({"loss": nn.CrossEntropyLoss(torch.tensor([1., 2, 3]))}, 'reduction="sum"'),
+    ({"rows": data.TensorDataset(X[:, :5], Y)}, "cannot train on any of its first 12: RuntimeError"),
+    ({"test": data.DataLoader(data.TensorDataset(X[:, :5], Y))}, "cannot evaluate any"),
+    ({"rows": Stream()}, "IterableDataset"),
+    ({"rows": data.DataLoader(ROWS, batch_sampler=[[0, 1]])}, "batch_sampler"),
+    ({"rows": data.DataLoader(ROWS, sampler=data.WeightedRandomSampler([1] * 12, 12))},
+     "WeightedRandomSampler"),
+    ({"test": [(X, Y)]}, "test must be a plain DataLoader"),
+    ({"persons": range(12)}, "set privacy.dp.unit_column"),
+    ({"persons": range(11)}, "each of the 12 rows"),
+    ({"persons": [1] * 11 + [math.nan]}, "missing"),
+    ({"run": PERSONS}, "the argument persons"),
+    ({"run": PERSONS, "persons": Y, "test": data.DataLoader(ROWS)}, "the argument test_persons"),
+    ({"optimizer": optim.RMSprop}, "is RMSprop"),
+    ({"optimizer": optim.AdamW}, "needs local.adam_w.beta1: 0.9"),
+    ({"optimizer": lambda p: optim.Adam(p, 0.1, weight_decay=1)}, "or use AdamW"),
+    ({"optimizer": lambda p: optim.SGD(p, 0.1, 0.9)}, "needs local.momentum: 0.9"),
+    ({"optimizer": lambda p: optim.SGD(list(p)[1:], 0.1)}, "freeze"),
+    ({"optimizer": groups}, "groups"),
+])
+def test_refusals(options, text):
+    options = {"model": mlp(), **options}
+    run = options.pop("run", RUN % ("", ""))
+    with pytest.raises(ValueError, match=text):
+        ask(client(**options), "count_units", run)
+
+
+def test_a_model_that_opacus_has_prepared_is_refused():
+    opacus = pytest.importorskip("opacus", reason="PyTorch is not installed")
+    with pytest.raises(ValueError, match="before Opacus"):
+        ask(client(opacus.GradSampleModule(mlp())), "count_units")
