@@ -68,6 +68,7 @@ nav:
       - privacy.md
       - secure-sum.md
       - differential-privacy.md
+      - private-pytorch.md
   - Operating:
       - queue.md
       - site-admin.md

@@ -111,7 +111,8 @@ TABLE = {
     "privacy.secure_sum": alike("privacy { secure_sum {} }",
                                 lambda run, _: run.config.privacy.HasField("secure_sum")
                                 and "held_out.loss" in run.metrics[-1]),
-    "privacy.dp": alike("privacy { dp { epsilon: 3 } }", "privacy.dp.unit: CLIENT"),
+    "privacy.dp": ("privacy { dp { epsilon: 3 } }", "privacy.dp.unit: CLIENT",
+                   lambda run, _: 2.9 < run.metrics[-1]["epsilon"] <= 3, "privacy.dp.unit: CLIENT"),
     "privacy.dp.unit": alike("privacy { dp { epsilon: 3 unit: CLIENT } } "
                              "evaluation { held_out: false }",
                              lambda run, _: 2.9 < run.metrics[-1]["epsilon"] <= 3),

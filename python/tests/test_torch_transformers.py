@@ -88,3 +88,26 @@ def test_the_lora_example(arguments, tmp_path, monkeypatch):
         assert run.loss == pytest.approx(loss)
     with model.disable_adapter():
         assert loss < model(**batch).loss.item() - 0.1
+
+
+def test_the_private_lora_example(tmp_path, monkeypatch):
+    example = TOP / "examples" / "python" / "lora_private.py"
+    assert len(example.read_text().splitlines()) < 25
+    # A folder with the model's name takes the place of the download.
+    folder = tmp_path / "sentence-transformers" / "all-MiniLM-L6-v2"
+    words = ["?", "-", "cough", "pain", "rash", "stroke", "itch", "seizure"]
+    tokenizer = tokenizers.Tokenizer(
+        tokenizers.models.WordLevel({word: i for i, word in enumerate(words)}, "?"))
+    tokenizer.pre_tokenizer = tokenizers.pre_tokenizers.Whitespace()
+    transformers.PreTrainedTokenizerFast(tokenizer_object=tokenizer,
+                                         pad_token="-").save_pretrained(folder)
+    transformers.BertModel(transformers.BertConfig(
+        vocab_size=8, hidden_size=8, num_hidden_layers=1, num_attention_heads=1,
+        intermediate_size=8)).save_pretrained(folder)
+    monkeypatch.chdir(tmp_path)
+
+    run = runpy.run_path(str(example))["run"]
+    assert run.rounds == 20 and run.config.privacy.HasField("secure_sum")
+    assert 2.9 < run.metrics[-1]["epsilon"] <= 3
+    assert all("lora_" in tensor.name or "classifier" in tensor.name
+               for tensor in run.config.model.custom.spec.tensors)

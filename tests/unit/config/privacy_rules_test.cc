@@ -195,7 +195,7 @@ TEST(PrivacyRulesTest, DpRefuses) {
       {{{"aggregation.scaffold={}"}, "aggregation.scaffold"},
        {{"evaluation.only=true", "stop.rounds=1", "start.file=\"none\""},
         "evaluation.only"},
-       {{custom}, "model.custom"},
+       {{no_held_out, "privacy.dp.max_loss=9"}, "privacy.dp.max_loss"},
        {{"local.class_weight=BALANCED"}, "local.class_weight"},
        {{"data.held_out_by_class=true"}, "data.held_out_by_class"},
        {{"data.held_out_by_column=\"id\""}, "data.held_out_by_column"},
@@ -221,6 +221,7 @@ TEST(PrivacyRulesTest, DpRefuses) {
            {"evaluation.every=1", "stop.auc=0.9",
             "data.test.mixture={rows: 9 features: 2}"},
            {"aggregation.median={}"},
+           {custom, "privacy.dp.max_loss=9"},
            {client, no_held_out, custom}}) {
     allowed.insert(allowed.begin(), kDp);
     EXPECT_EQ(ErrorsOf(kOwnData, allowed), "");
