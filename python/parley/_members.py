@@ -81,7 +81,8 @@ def members_of(train: Learner | Sequence[Learner] | None, evaluate: Evaluate | N
                   else client.adds_noise if isinstance(client, Adapter)
                   else adds_noise(*functions[i].values(), entries=100))
         members.append(Member(
-            name, {kind: partial(_call_seeded, f, kind, common, secret)
+            name, {kind: f if kind == "private"  # It seeds itself.
+                   else partial(_call_seeded, f, kind, common, secret)
                    for kind, f in functions[i].items()},
             client, (part + parts * i, parts * count) if shared else (part, parts)))
     if len({member.name for member in members}) < len(members):

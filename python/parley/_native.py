@@ -59,6 +59,7 @@ class NativeSession:
         self._bridge: Bridge | None = None
         self._stop_reason: str | None = None
         self._discreet = False  # A run has privacy.dp, so no error's text may leave the site.
+        self._refusal: str | None = None  # why the last call to count units failed
 
     def run(self) -> None:
         """Answers the program's calls on this thread until the program ends."""
@@ -86,6 +87,8 @@ class NativeSession:
             return
         if bridge.status.code == _UNAVAILABLE:
             raise Unreachable(bridge.status.message)
+        if self._refusal is not None:  # After a survey, the status has only the public reason.
+            raise Refused(self._refusal)
         refused = Refused(bridge.status.message.replace("--max-model-bytes", "max_model_bytes"))
         if self._patience.failure is not None:  # the cause, which the user can fix
             raise self._patience.failure from refused
@@ -110,16 +113,18 @@ class NativeSession:
             self._work(call, getattr(call.request, call.kind))
 
     def _count(self, call: Call) -> None:
-        self._discreet = True
+        self._discreet, self._refusal = True, None
         try:
             if why := config_refusal(call.request.count_units.config):
                 raise Refused(why)
             call.result(**count_units(self._bench, call))
         except (Refused, ValueError) as error:
-            call.fail(str(error))
+            self._refusal = str(error)
+            call.fail(self._refusal)
 
     def _begin(self, call: Call, begin: Any) -> None:
         self._discreet |= begin.config.privacy.HasField("dp")
+        self._refusal = None
         try:
             if why := config_refusal(begin.config):
                 raise Refused(why)

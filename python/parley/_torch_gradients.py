@@ -22,6 +22,32 @@ _CPU_BYTES, _GPU_BYTES = 24 << 20, 1 << 30  # for the gradients that exist at on
 _LONGEST_FLOAT_NORM = 1 << 14  # A longer sum of squares in float32 could come out too small.
 
 
+class UnitBatch:
+    """The batch of one unit.
+
+    Attributes:
+        tensors: The batch's tensors, in the order of map_tensors.
+        likeness: Equal for two batches only if they differ in nothing but their tensors' values.
+    """
+
+    def __init__(self, batch: Any) -> None:
+        self.batch = batch
+        self.tensors: list[torch.Tensor] = []
+        self.likeness = self._describe(batch)
+
+    def _describe(self, part: Any) -> Hashable:
+        if type(part) is torch.Tensor and part.layout == torch.strided and not part.is_nested:
+            self.tensors.append(part)
+            # Models branch on whether a mask has padding.
+            full = part.dim() > 1 and not part.is_floating_point() and bool(part.all())
+            return part.shape, part.dtype, part.device, full
+        if isinstance(part, (list, tuple)) and not hasattr(part, "to"):
+            return type(part), *map(self._describe, part)
+        if isinstance(part, Mapping):
+            return type(part), *((key, self._describe(one)) for key, one in part.items())
+        return (type(part), part) if isinstance(part, (str, int, type(None))) else object()
+
+
 class _Host(torch.nn.Module):  # type: ignore[misc]
     """Lets functional_call replace the model's parameters while the objective calls it."""
 
@@ -56,7 +82,7 @@ class _SharedBranches(TorchFunctionMode):  # type: ignore[misc]
         result = function(*args, **kwargs or {})
         if name in self._PLAIN:
             others: list[torch.Tensor] = []
-            _layout_of([args[1:], kwargs], others)
+            map_tensors([args[1:], kwargs], others.append)
             if all(id(one) in self._plain for one in others):
                 self._plain[id(result)] = result
         elif result is None or result is args[0]:  # It may have changed in place.
@@ -86,19 +112,16 @@ class UnitGradients:
             found = torch.autograd.grad(self._host(batch), self._parameters, materialize_grads=True)
         return [gradient.to_dense().unsqueeze(0) for gradient in found]
 
-    def of_alike(self, batches: Sequence[Any]) -> Gradients:
-        """Vectorizes over batches that have the same layout. Raises an exception if torch.func
+    def of_alike(self, units: Sequence[UnitBatch]) -> Gradients:
+        """Vectorizes over units that have the same likeness. Raises an exception if torch.func
         cannot do that, as for a model whose control flow depends on its input."""
         def loss(values: Mapping[str, torch.Tensor], *tensors: torch.Tensor) -> torch.Tensor:
             rest = iter(tensors)
-            batch = map_tensors(batches[0], lambda _: next(rest))
+            batch = map_tensors(units[0].batch, lambda _: next(rest))
             with _SharedBranches(tensors):
                 return torch.func.functional_call(self._host, values, (batch,))
 
-        columns: list[list[torch.Tensor]] = [[] for _ in batches]
-        for batch, tensors in zip(batches, columns):
-            _layout_of(batch, tensors)
-        stacked = [torch.stack(column) for column in zip(*columns)]
+        stacked = [torch.stack(column) for column in zip(*(unit.tensors for unit in units))]
         # The fused kernels of attention cannot be vectorized.
         unfused = torch.nn.attention.sdpa_kernel(torch.nn.attention.SDPBackend.MATH)
         with unfused, self.buffers.fresh(), torch.no_grad(), warnings.catch_warnings():
@@ -149,27 +172,6 @@ class ClippedSum:
         for total, one in zip(self.totals, sums):
             total += one.to(total.device)
         return left_out
-
-
-def likeness_of(batch: Any) -> Hashable:
-    """Returns a key that is equal for batches that of_alike() takes together. It also tells masks
-    without padding from others, since models branch on that."""
-    tensors: list[torch.Tensor] = []
-    return _layout_of(batch, tensors), *(bool(one.all()) for one in tensors
-                                         if one.dim() > 1 and not one.is_floating_point())
-
-
-def _layout_of(batch: Any, tensors: list[torch.Tensor]) -> Hashable:
-    """Collects the batch's tensors. The results for two batches are equal only if the batches
-    differ in nothing but the values in these."""
-    if type(batch) is torch.Tensor and batch.layout == torch.strided and not batch.is_nested:
-        tensors.append(batch)
-        return batch.shape, batch.dtype, batch.device
-    if isinstance(batch, Mapping):
-        return type(batch), tuple((key, _layout_of(one, tensors)) for key, one in batch.items())
-    if isinstance(batch, (list, tuple)) and not hasattr(batch, "to"):
-        return type(batch), tuple(_layout_of(one, tensors) for one in batch)
-    return (type(batch), batch) if isinstance(batch, (str, int, type(None))) else object()
 
 
 def _as_floats(tensor: torch.Tensor) -> torch.Tensor:

@@ -21,7 +21,7 @@ from ._bridge import describe
 from ._job import Task
 from ._private import UnitTask
 from ._seeds import Secret, Stream, seeded
-from ._torch_gradients import ClippedSum, ScratchBuffers, UnitGradients, likeness_of
+from ._torch_gradients import ClippedSum, ScratchBuffers, UnitBatch, UnitGradients
 from ._torch_measures import Meter, cancels_class_weights
 from ._torch_mixing import check_behaviour, check_layers
 from ._torch_objective import Loss, Objective
@@ -32,7 +32,7 @@ from ._torch_units import Units
 from ._wire import Parameters
 
 _TRIED_UNITS = 32  # A run is refused if none of so many units works.
-_MOST_LAYOUTS = 64  # of the batches that wait in memory for others like them
+_MOST_GROUPS = 64  # of units that wait in memory for others like them
 
 _log = logging.getLogger("parley")
 
@@ -163,7 +163,7 @@ class PrivateRows:
         # vmap would share the random numbers of Python and NumPy among units.
         self._vectorized, before = False, self._random_states()
         with contextlib.suppress(Exception):
-            gradients.of_alike([batch, batch])
+            gradients.of_alike([UnitBatch(batch)] * 2)
             self._vectorized = self._random_states() == before
 
     def _random_states(self) -> bytes:
@@ -174,44 +174,50 @@ class PrivateRows:
     def _sum(self, trainable: Sequence[torch.Tensor], task: UnitTask) -> list[Any]:
         gradients = UnitGradients(self._model, self._objective, trainable)
         total = ClippedSum(trainable, task.clip_norm)
-        for batches in self._groups(task, gradients.at_once() if self._vectorized else 1):
+        for units in self._groups(task, gradients.at_once() if self._vectorized else 1):
             task.check()
             left_out = None
-            if len(batches) > 1:
+            if len(units) > 1:
                 with contextlib.suppress(Exception):  # The loop below finds the unit at fault.
-                    left_out = total.add(gradients.of_alike(batches))
-            for batch in batches if left_out is None else ():
-                with self._skipping():
-                    left_out = total.add(gradients.of_one(batch)) or left_out
+                    left_out = total.add(gradients.of_alike(units))
+            for unit in units if left_out is None else ():
+                try:
+                    left_out = total.add(gradients.of_one(unit.batch)) or left_out
+                except Exception as error:
+                    self._skip(describe(error))
             if left_out:
-                self._warn("its gradient is not finite")
+                self._skip("its gradient is not finite")
         return [one.cpu().numpy() for one in total.totals]
 
-    def _groups(self, task: UnitTask, most: int) -> Iterator[list[Any]]:
-        """Yields the units' batches in groups of one layout, with no more rows in a group than
-        in a batch of the loader, unless it is a single unit."""
-        waiting: dict[Hashable, list[Any]] = {}
-        for unit in task.units:
-            rows, full = self._train.rows_of(unit, task), None
-            with self._skipping():
-                batch = self._train.batch(rows)
-                group = waiting.setdefault(layout := likeness_of(batch), [])
-                group.append(batch)
-                if len(group) >= min(most, self._train.batch_size() // len(rows)):
-                    full = waiting.pop(layout)
-                elif len(waiting) > _MOST_LAYOUTS:
-                    full = waiting.pop(next(iter(waiting)))
-            if full:
-                yield full
+    def _groups(self, task: UnitTask, most: int) -> Iterator[list[UnitBatch]]:
+        """Yields groups of up to `most` alike units. A group has no more rows than a batch of
+        the loader, unless it is a single unit."""
+        waiting: dict[Hashable, list[UnitBatch]] = {}
+        batch_size = self._train.batch_size()
+        for index in task.units:
+            rows = self._train.rows_of(index, task)
+            try:
+                unit = UnitBatch(self._train.batch(rows))
+            except Exception as error:
+                self._skip(describe(error))
+                continue
+            group = waiting.setdefault(unit.likeness, [])
+            group.append(unit)
+            if len(group) >= min(most, batch_size // len(rows)):
+                yield waiting.pop(unit.likeness)
+            elif len(waiting) > _MOST_GROUPS:
+                yield waiting.pop(next(iter(waiting)))
         yield from waiting.values()
 
     def _evaluate(self, task: UnitTask) -> Mapping[str, Any]:
         buffers, results = ScratchBuffers(self._model), []
         for unit in task.units:
             task.check()
-            results.append(dict[str, float]())
-            with self._skipping():
-                results[-1] = self._measure(buffers, self._test.rows_of(unit, task))
+            try:
+                results.append(self._measure(buffers, self._test.rows_of(unit, task)))
+            except Exception as error:
+                results.append({})
+                self._skip(describe(error))
         return {"unit_losses": [one.get("loss", math.inf) for one in results],
                 "unit_accuracies": [one.get("accuracy", 0) for one in results]}
 
@@ -221,15 +227,8 @@ class PrivateRows:
             meter(self._test.batch(rows))
         return meter.metrics()
 
-    @contextlib.contextmanager
-    def _skipping(self) -> Iterator[None]:
+    def _skip(self, why: str) -> None:
         """A failure would tell the coordinator that a certain unit was drawn."""
-        try:
-            yield
-        except Exception as error:
-            self._warn(describe(error))
-
-    def _warn(self, why: str) -> None:
         if not self._warned:
             self._warned = True
             _log.warning("skipping a row or person, and from now on all others that fail: %s", why)

@@ -11,7 +11,7 @@ import numpy as np
 import pytest
 
 import parley
-from conftest import BIN, wait_until
+from conftest import BIN, Server, wait_until
 
 torch = pytest.importorskip("torch", reason="PyTorch is not installed")
 nn, data = torch.nn, torch.utils.data
@@ -79,7 +79,7 @@ def test_one_line_trains_privately_and_sends_nothing_else():
     accuracy, last = (model(X).argmax(1) == Y).double().mean().item(), run.metrics[-1]
     assert accuracy > 0.85 and 2.9 < last["epsilon"] <= 3
     assert run.accuracy == pytest.approx(accuracy, abs=6 * last["held_out.accuracy_dp_noise"])
-    assert not [key for row in run.metrics for key in row if "loss" in key and "held_out" not in key]
+    assert all(row.get("train_loss") is None for row in run.metrics)
 
 
 def test_a_regression_of_persons_with_a_secure_sum_reports_no_accuracy():
@@ -168,7 +168,7 @@ def test_a_site_approves_records_and_charges_a_run(queue, clients, tmp_path):
 
     def submit(name, text):
         (tmp_path / "asked.textproto").write_text(f'name: "{name}" {RUN} stop {{ rounds: 3 }} {text}')
-        command("submit", "asked.textproto", "--server", server.address)
+        command("submit", "asked.textproto", "--to", server.address)
 
     approve = partial(command, "approve", "--state", "state", "--site", "site.textproto")
     submit("first", "cohort { min: 1 } privacy { dp { epsilon: 3 } }")
@@ -176,8 +176,8 @@ def test_a_site_approves_records_and_charges_a_run(queue, clients, tmp_path):
     shown = " ".join(approve(approve().split()[-1], "--yes").split())
     assert "A noisy number of rows" in shown and "rests on each site's own Python code" in shown
     assert "column" not in shown and "Evaluation" not in shown and "Metrics" not in shown
-    wait_until(lambda: (tmp_path / "runs/first/model.safetensors").exists(), "the first run")
-    assert "ε = 3" in command("record", "--state", "state")
+    wait_until(lambda: (tmp_path / "runs/first-1/model.safetensors").exists(), "the first run")
+    assert "ε = 3" in command("record", "--state", "state", "--csv")
     assert "first" in command("privacy", "ledger", "--site", "site.textproto")
 
     submit("second", "cohort { min: 1 } privacy { dp { epsilon: 3 rows: 1800 } }")
@@ -194,8 +194,8 @@ def test_a_resumed_run_charges_the_repeated_round(serve, clients):
     clients.start(before_each_sum(client(), lambda task: rounds.append(task.round) or (
         rounds == [1, 2] and server.process.send_signal(signal.SIGKILL))), server.address, state="state")
     server.wait()
-    resumed = serve(text, "--resume", "--listen", server.address)
-    assert resumed.wait() == 0 and list(clients.join().values()) == [None]
+    with Server(BIN, "run.textproto", "run", "--resume", listen=server.address) as resumed:
+        assert resumed.wait() == 0 and list(clients.join().values()) == [None]
     assert rounds[:2] == [1, 2] and len(rounds) in (4, 5)  # The first answer may not be complete.
     assert 2.9 < resumed.rounds()[-1]["epsilon"] <= 3
 

@@ -254,16 +254,18 @@ class SurveyProgram final : public RoundProgram {
         const std::vector<std::string> notes,
         ApplySurvey(summaries, &hand_over.config,
                     questions_ ? &questions_->questionnaire() : nullptr));
+    if (config_.model().has_custom()) {  // The survey has only counted rows.
+      context_.out.Say(absl::StrCat(
+          "starting the run: the noisy count gives privacy.dp.rows ",
+          hand_over.config.privacy().dp().rows()));
+      return hand_over;
+    }
     Record(summaries, hand_over.config, notes);
     context_.out.Say(
         ComparesColumns(hand_over.config)
             ? "starting the run without comparing column names, because a "
               "client's data has no column names (set data.columns to "
               "require them)"
-        : config_.model().has_custom()
-            ? absl::StrCat("starting the run: the noisy count gives "
-                           "privacy.dp.rows ",
-                           hand_over.config.privacy().dp().rows())
             : absl::StrCat("starting the run: the clients' data has ",
                            hand_over.config.model().features(), " features"));
     return hand_over;

@@ -306,7 +306,8 @@ void RoundMachine::Impl::OnRegister(SessionId id, Session& session,
       out_.Say(absl::StrCat(client.name, " joined, ", context_.registry.size(),
                             " registered"));
       if (const v1::Data& data = context_.options.config.data();
-          client.by_place && data.by_name() && !data.has_train()) {
+          client.by_place && data.by_name() && !data.has_train() &&
+          !context_.options.config.model().has_custom()) {
         out_.Say(absl::StrCat(
             client.name,
             " runs an older release, which reads CSV columns by position, not "

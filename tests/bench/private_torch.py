@@ -42,7 +42,7 @@ def fashion(kind: str) -> TensorDataset:
 
 
 def mlp() -> tuple[nn.Module, Any, int]:
-    """Returns a model, its rows and the batch size, as the next two do."""
+    """Returns a model, its rows and the batch size, as the next three do."""
     return nn.Sequential(nn.Linear(784, 200), nn.ReLU(), nn.Linear(200, 10)), fashion("t10k"), 200
 
 
@@ -51,6 +51,11 @@ def cnn() -> tuple[nn.Module, Any, int]:
         nn.Unflatten(1, (1, 28, 28)), nn.Conv2d(1, 16, 3), nn.ReLU(), nn.MaxPool2d(2),
         nn.Conv2d(16, 32, 3), nn.ReLU(), nn.MaxPool2d(2), nn.Flatten(),
         nn.Linear(800, 10)), fashion("t10k"), 200
+
+
+def tiny() -> tuple[nn.Module, Any, int]:
+    return (nn.Sequential(nn.Linear(20, 32), nn.ReLU(), nn.Linear(32, 2)),
+            TensorDataset(torch.randn(2000, 20), torch.randint(2, (2000,))), 64)
 
 
 def lora() -> tuple[nn.Module, Any, int]:
@@ -155,7 +160,7 @@ def main() -> None:
     warnings.filterwarnings("ignore", "Secure RNG|Full backward hook")
     kind, *rest = sys.argv[1:] or [""]
     if kind == "step":
-        for make in (mlp, cnn, lora):
+        for make in (mlp, cnn, lora, tiny):
             if make.__name__ in rest or not rest:
                 compare_steps(make)
     elif kind == "accuracy":
