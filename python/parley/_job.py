@@ -177,7 +177,8 @@ Evaluate = Callable[[Parameters, Task], Evaluation]
 
 def protects_rows(config: Any) -> bool:
     """Returns whether the run has differential privacy for rows or persons."""
-    return bool(config.privacy.HasField("dp") and config.privacy.dp.unit != config.privacy.dp.CLIENT)
+    privacy = config.privacy
+    return bool(privacy.HasField("dp") and privacy.dp.unit != privacy.dp.CLIENT)
 
 
 class Request(NamedTuple):

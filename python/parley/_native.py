@@ -22,6 +22,7 @@ from ._wire import Array, Parameters, Spec
 
 _USAGE_ERROR = 2  # an exit code
 _UNAVAILABLE = 14  # a status code
+_WITHHELD = "with privacy.dp, the reason is only in its own log"  # as in discretion.cc
 
 
 def find_client() -> str:
@@ -59,7 +60,7 @@ class NativeSession:
         self._bridge: Bridge | None = None
         self._stop_reason: str | None = None
         self._discreet = False  # A run has privacy.dp, so no error's text may leave the site.
-        self._refusal: str | None = None  # why the last call to count units failed
+        self._refusal = ""  # why the client last refused to count its units
 
     def run(self) -> None:
         """Answers the program's calls on this thread until the program ends."""
@@ -73,8 +74,7 @@ class NativeSession:
                     self._answer(call)
             except BaseException:
                 if self._discreet:
-                    bridge.stop("the script has ended; with privacy.dp, the reason is only in its "
-                                "own log")
+                    bridge.stop(f"the script has ended; {_WITHHELD}")
                 raise
             code = bridge.wait()
         if bridge.status is None:
@@ -87,7 +87,7 @@ class NativeSession:
             return
         if bridge.status.code == _UNAVAILABLE:
             raise Unreachable(bridge.status.message)
-        if self._refusal is not None:  # After a survey, the status has only the public reason.
+        if self._refusal and bridge.status.message.endswith(_WITHHELD):  # The coordinator's echo.
             raise Refused(self._refusal)
         refused = Refused(bridge.status.message.replace("--max-model-bytes", "max_model_bytes"))
         if self._patience.failure is not None:  # the cause, which the user can fix
@@ -113,7 +113,7 @@ class NativeSession:
             self._work(call, getattr(call.request, call.kind))
 
     def _count(self, call: Call) -> None:
-        self._discreet, self._refusal = True, None
+        self._discreet = True
         try:
             if why := config_refusal(call.request.count_units.config):
                 raise Refused(why)
@@ -124,7 +124,6 @@ class NativeSession:
 
     def _begin(self, call: Call, begin: Any) -> None:
         self._discreet |= begin.config.privacy.HasField("dp")
-        self._refusal = None
         try:
             if why := config_refusal(begin.config):
                 raise Refused(why)

@@ -77,7 +77,8 @@ def _mixing_layers(model: torch.nn.Module, run: Callable[[int], Any], rows: int)
         for module, given in calls:
             with contextlib.suppress(Exception), torch.enable_grad():
                 first = module(given.requires_grad_().clone())[0]
-                if torch.autograd.grad(first, given, torch.randn_like(first))[0][1:].abs().sum() > 0:
+                (reach,) = torch.autograd.grad(first, given, torch.randn_like(first))
+                if reach[1:].abs().sum() > 0:
                     mixing.append(names[module])
     return mixing
 

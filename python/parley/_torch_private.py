@@ -16,7 +16,7 @@ import numpy as np
 import torch
 
 from . import _proto
-from ._adapter import require_measures
+from ._adapter import _is_set, require_measures
 from ._bridge import describe
 from ._job import Task
 from ._private import UnitTask
@@ -66,20 +66,20 @@ class PrivateRows:
 
     def complete_run(self, config: Any, start: Mapping[str, Any] | None
                      ) -> tuple[dict[str, object], Mapping[str, Any] | None]:
-        sets: dict[str, object] = {**local_settings_of(self._model, self._optimizer, config)}
-        sgd = config.local.sgd
+        sets: dict[str, object] = {
+            **local_settings_of(self._model, self._optimizer, _proto.RunConfig())}
         if config.local.WhichOneof("kind") in (None, "sgd"):
-            sets["local.sgd.batch_size"] = sgd.batch_size or self._train.batch_size()
-            if self._epochs and not (sgd.steps or sgd.epochs):
+            sets["local.sgd.batch_size"] = self._train.batch_size()
+            if self._epochs and not config.local.sgd.steps:
                 sets["local.sgd.epochs"] = self._epochs
-        if self._train.has_persons and not config.privacy.dp.unit_column:
+        if self._train.has_persons:
             sets["privacy.dp.unit_column"] = '"person"'
         if start is not None:
             tensors, trainable = Tensors(self._model), self._trainable()
             start = {name: values for name, values in start.items()
                      if name in trainable or name not in tensors.keys
                      or not np.array_equal(values, to_array(tensors.dense[tensors.keys[name]]))}
-        return sets, start
+        return {path: value for path, value in sets.items() if not _is_set(config, path)}, start
 
     def _trainable(self) -> dict[str, torch.Tensor]:
         tensors = Tensors(self._model)
@@ -117,13 +117,15 @@ class PrivateRows:
         if tensors:
             _check_tensors([tensor.name for tensor in tensors], self._trainable())
         if kept := [one.name for one in tensors if one.merge in (_proto.LOCAL, _proto.COPY)]:
-            raise ValueError(f"privacy.dp protects rows only if all tensors are averaged, but "
+            raise ValueError("privacy.dp protects rows only if all tensors are averaged, but "
                              f"these have the merge rule LOCAL or COPY: {listed(kept)}")
         if self._optimizer is None:
             return
-        for path, value in local_settings_of(self._model, self._optimizer, config).items():
+        settings = local_settings_of(self._model, self._optimizer, config)
+        settings.pop("local.step_size.initial", None)  # That has been compared.
+        for path, value in settings.items():
             if functools.reduce(getattr, path.split("."), config) != value:
-                raise ValueError(f"with privacy.dp, parley-client takes the steps that the run "
+                raise ValueError("with privacy.dp, parley-client takes the steps that the run "
                                  f"file describes, but the optimizer needs {path}: {value}; set "
                                  "that, or remove the argument optimizer")
 
@@ -252,6 +254,6 @@ def _first_that_works(verb: str, units: int, attempt: Callable[[int], Any]) -> t
         except Exception as error:
             errors.append(error)
     _log.error("cannot %s a single row or person", verb, exc_info=errors[0])
-    raise ValueError(f"privacy.dp passes each row or person to the model as a batch of its own, but "
-                     f"this client cannot {verb} any of its first {len(errors)}: "
+    raise ValueError("privacy.dp passes each row or person to the model as a batch of its own, "
+                     f"but this client cannot {verb} any of its first {len(errors)}: "
                      f"{describe(errors[0])}")

@@ -42,7 +42,7 @@ class Units:
         column = task.config.privacy.dp.unit_column
         if column and not self.has_persons:
             raise ValueError(f"the run protects persons (privacy.dp.unit_column is \"{column}\"); "
-                             f"pass the ID of each row's person as the argument {self._persons_name}")
+                             f"pass each row's person as the argument {self._persons_name}")
         if self.has_persons and not column:
             raise ValueError(f"the argument {self._persons_name} groups rows into persons, but the "
                              "run protects only single rows; set privacy.dp.unit_column")
@@ -57,7 +57,7 @@ class Units:
     def rows_of(self, unit: int, task: Task) -> list[int]:
         """Returns the rows of one of this client's units, after count()."""
         rows = self._units[task.part + unit * task.parts]
-        return rows if self.has_persons else [rows]
+        return list(rows) if self.has_persons else [rows]
 
     def batch(self, rows: Sequence[int]) -> Any:
         """Reads and collates the rows."""
@@ -93,7 +93,7 @@ class Units:
             rows = range(len(loader.dataset))  # A negative index names the same row as another.
             return sorted({rows[operator.index(row)] for row in sampler})
         raise ValueError(
-            f"privacy.dp draws every row with the same probability, so it cannot follow the "
+            "privacy.dp draws every row with the same probability, so it cannot follow the "
             f"{type(sampler).__name__} of {self._name}; remove it, and select rows with a Subset")
 
 

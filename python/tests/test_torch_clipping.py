@@ -32,18 +32,19 @@ def mlp(*middle):
 
 
 def client(model, rows=ROWS, loss=nn.CrossEntropyLoss(), collate=None, **options):
-    loader = rows if isinstance(rows, data.DataLoader) else data.DataLoader(rows, 4, collate_fn=collate)
-    return parley.torch.client(model, loss, loader, **options)
+    if not isinstance(rows, data.DataLoader):
+        rows = data.DataLoader(rows, 4, collate_fn=collate)
+    return parley.torch.client(model, loss, rows, **options)
 
 
-def ask(client, kind, run=RUN % ("", ""), part=0, parts=1, parameters=None, **fields):
+def ask(client, kind, run=RUN % ("", ""), part=0, parts=1, **fields):
     task = task_of(run, part=part, parts=parts)
     task = UnitTask(**vars(task), **fields)
     counts = client.private({}, task)
     if kind == "count_units":
         return counts
     trainable = client.private._trainable()
-    given = parameters or {name: client.parameters[name] for name in trainable}
+    given = {name: client.parameters[name] for name in trainable}
     return client.private(given, dataclasses.replace(task, kind=kind))
 
 
@@ -86,6 +87,7 @@ class Lambda(nn.Module):
 
 def test_the_sum_equals_that_of_opacus():
     opacus = pytest.importorskip("opacus", reason="PyTorch is not installed")
+    torch.manual_seed(0)
     model = nn.Sequential(nn.Unflatten(1, (1, 2, 3)), nn.Conv2d(1, 4, 2), nn.GroupNorm(2, 4),
                           nn.Flatten(), nn.Linear(8, 3))
     theirs = opacus.GradSampleModule(copy.deepcopy(model))
@@ -122,6 +124,44 @@ def test_frozen_tied_and_unused_parameters():
     assert_close(found, of_rows(model, BATCH))
 
 
+def test_scalar_complex_and_sparse_gradients():
+    class Odd(nn.Module):
+        def __init__(self):
+            super().__init__()
+            self.table, self.scale = nn.Embedding(2, 3, sparse=True), nn.Parameter(torch.tensor(2.))
+            self.turn = nn.Parameter(torch.randn(6, 3, dtype=torch.cfloat))
+
+        def forward(self, x):
+            return self.scale * (x.cfloat() @ self.turn).abs() + self.table((x[:, 0] > 0).long())
+
+    model = Odd()
+    found = clipped_sum(client(model))
+    model.table.sparse = False
+    expected = of_rows(model, BATCH)
+    assert_close(found, {**expected, "turn": torch.view_as_real(expected["turn"])})
+
+
+def test_units_that_disagree_on_a_branch_each_take_their_own():
+    class Branches(nn.Embedding):
+        def forward(self, ids):
+            return super().forward(ids).mean(1) * (3 if ids[:, 0].eq(1).all() else -1)
+
+    ids, model = torch.randint(1, 3, (12, 2), generator=torch.manual_seed(0)), Branches(3, 3)
+    ours = client(model, data.TensorDataset(ids, Y))
+    assert_close(clipped_sum(ours, range(12)), by_backward(
+        model, (nn.functional.cross_entropy(model(ids[[i]]), Y[[i]]) for i in range(12))))
+    assert ours.private._vectorized
+
+
+def test_the_run_file_comes_before_the_clients_settings():
+    ours = client(mlp(), epochs=2, optimizer=lambda p: optim.AdamW(p, 0.5, weight_decay=0))
+    adam = {"local.adam_w.beta1": 0.9, "local.adam_w.beta2": 0.999, "local.adam_w.epsilon": 1e-8}
+    assert ours.private.complete_run(task_of("").config, None)[0] == {
+        **adam, "local.step_size.initial": 0.5, "local.sgd.batch_size": 4, "local.sgd.epochs": 2}
+    run = task_of("local { gd {} adam_w {} step_size { initial: 1 } }").config
+    assert ours.private.complete_run(run, None)[0] == adam
+
+
 def test_a_person_has_one_clipped_gradient_and_stays_at_one_client():
     model, ids = mlp(), list("abacbadeefgg")
     ours = client(model, persons=ids)
@@ -149,8 +189,10 @@ def test_a_language_model_with_a_padding_collator(peft):
         return transformers.BatchEncoding({"input_ids": ids, "attention_mask": (ids > 0).long(),
                                            "labels": ids.masked_fill(ids == 0, -100)})
 
-    assert_close(clipped_sum(client(model, TOKENS, None, collate), clip_norm=0.01), by_backward(
+    ours = client(model, TOKENS, None, collate)
+    assert_close(clipped_sum(ours, clip_norm=0.01), by_backward(
         model, (model(TOKENS[i][None], labels=TOKENS[i][None]).loss for i in BATCH), 0.01))
+    assert ours.private._vectorized
 
 
 def test_a_row_that_fails_or_is_not_finite_adds_nothing(caplog):
@@ -213,8 +255,9 @@ def test_a_long_gradient_is_not_measured_too_short():
     assert np.linalg.norm(clipped_sum(ours, [0], 1)["weight"]) == pytest.approx(1, rel=1e-4)
 
 
-@pytest.mark.parametrize("layer", [nn.Dropout(0.5), Lambda(lambda x: x * (random.random() < 0.5))],
-                         ids=["dropout", "python"])
+@pytest.mark.parametrize("layer", [
+    nn.Dropout(0.5), Lambda(lambda x: x * (random.random() < 0.5)),
+    Lambda(lambda x: x if torch.rand(()) < 0.5 else 0 * x)], ids=["dropout", "python", "branch"])
 def test_each_row_has_secret_random_numbers_of_its_own(layer):
     model = nn.Sequential(nn.Linear(1, 1, bias=False), layer)
     loader = data.DataLoader([(torch.ones(1), 0)] * 200, 200)
@@ -271,7 +314,7 @@ def groups(parameters):
     ({"model": nn.Embedding(3, 2, max_norm=1)}, "remove max_norm"),
     ({"loss": contrastive}, "compares the rows"),
     ({"loss": nn.CrossEntropyLoss(torch.tensor([1., 2, 3]))}, 'reduction="sum"'),
-    ({"rows": data.TensorDataset(X[:, :5], Y)}, "cannot train on any of its first 12: RuntimeError"),
+    ({"rows": data.TensorDataset(X[:, :5], Y)}, "train on any of its first 12: RuntimeError"),
     ({"test": data.DataLoader(data.TensorDataset(X[:, :5], Y))}, "cannot evaluate any"),
     ({"rows": Stream()}, "IterableDataset"),
     ({"rows": data.DataLoader(ROWS, batch_sampler=[[0, 1]])}, "batch_sampler"),

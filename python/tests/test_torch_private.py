@@ -2,6 +2,7 @@
 
 import dataclasses
 import math
+import os
 import signal
 import statistics
 import subprocess
@@ -25,6 +26,7 @@ model { custom { name: "small" spec {
   tensors { name: "weight" shape: [2, 4] } tensors { name: "bias" shape: 2 } } } }
 local { sgd { batch_size: 50 steps: 1 } step_size { initial: 1 } }
 """
+ALONE = RUN + "cohort { min: 1 } stop { rounds: 4 } privacy { dp { epsilon: 3 %s } }"
 
 
 @pytest.fixture(autouse=True)
@@ -86,7 +88,8 @@ def test_a_regression_of_persons_with_a_secure_sum_reports_no_accuracy():
     loader, ids = data.DataLoader(data.TensorDataset(X, 3 + X[:, :1] * 0), 50), np.arange(1800) // 3
     model = nn.Linear(4, 1)
     nn.init.zeros_(model.weight), nn.init.zeros_(model.bias)
-    ours = parley.torch.client(model, nn.MSELoss(), loader, test=loader, persons=ids, test_persons=ids)
+    ours = parley.torch.client(model, nn.MSELoss(), loader, test=loader, persons=ids,
+                               test_persons=ids)
     run = run_of(ours, "privacy { secure_sum {} dp { epsilon: 1000 max_loss: 20 } }", 3,
                  sets={"local.sgd.steps": 1, "local.step_size.initial": 1e-6})
     assert run.config.privacy.dp.unit_column == "person"
@@ -140,9 +143,9 @@ def test_the_canary_audit(shared, clips, monkeypatch, record_property):
     directions = nn.functional.normalize(torch.randn(canaries, dimensions))
     if not clips:
         original = parley._torch_private.ClippedSum
-        monkeypatch.setattr(parley._torch_private, "ClippedSum", lambda p, norm: original(p, 9 * norm))
-    run = run_of(linear_in(4 * directions), "local { gd {} } privacy { %s dp { epsilon: 3 rows: 300 } }"
-                 % ("secure_sum {}" * shared), clients=3 if shared else 1, rounds=2)
+        monkeypatch.setattr(parley._torch_private, "ClippedSum", lambda p, c: original(p, 9 * c))
+    text = "local { gd {} } privacy { %s dp { epsilon: 3 rows: 300 } }" % ("secure_sum {}" * shared)
+    run = run_of(linear_in(4 * directions), text, clients=3 if shared else 1, rounds=2)
     received = -torch.tensor(run.parameters["weight"][0])
     # The second is the deviation of the score of a random direction that took no part.
     mu = ((directions @ received).mean() / received.square().mean().sqrt()).item()
@@ -156,8 +159,8 @@ def test_the_canary_audit(shared, clips, monkeypatch, record_property):
 def test_batches_are_poisson_samples_that_the_seed_does_not_decide():
     text = "local { sgd { batch_size: 100 steps: 1 } step_size { initial: 100 } } " \
            "privacy { dp { epsilon: 1000 rows: 400 } }"
-    drawn = [run_of(linear_in(-torch.eye(400)), text, reproducible=True).parameters["weight"][0] > 0.5
-             for _ in range(2)]
+    runs = [run_of(linear_in(-torch.eye(400)), text, reproducible=True) for _ in range(2)]
+    drawn = [run.parameters["weight"][0] > 0.5 for run in runs]
     assert all(55 < one.sum() < 145 for one in drawn) and (drawn[0] & drawn[1]).sum() < 55
 
 
@@ -167,10 +170,16 @@ def test_a_site_approves_records_and_charges_a_run(queue, clients, tmp_path):
     clients.start(north, server.address, site="site.textproto", state="state")
 
     def submit(name, text):
-        (tmp_path / "asked.textproto").write_text(f'name: "{name}" {RUN} stop {{ rounds: 3 }} {text}')
-        command("submit", "asked.textproto", "--to", server.address)
+        (tmp_path / "asked.textproto").write_text(f"{RUN} stop {{ rounds: 3 }} {text}")
+        command("submit", "asked.textproto", "--name", name, "--to", server.address)
 
     approve = partial(command, "approve", "--state", "state", "--site", "site.textproto")
+    submit("refused", "cohort { min: 1 } data { held_out: 0.2 } privacy { dp { epsilon: 3 } }")
+    wait_until(lambda: "pending" in approve(), "a request that the client cannot serve")
+    approve(approve().split()[-1], "--yes")
+    wait_until(lambda: "only in its own log" in (tmp_path / "queue.log").read_text(), "its refusal")
+    command("stop", server.address, "--run", "refused-1")
+
     submit("first", "cohort { min: 1 } privacy { dp { epsilon: 3 } }")
     wait_until(lambda: "pending" in approve(), "the request")
     shown = " ".join(approve(approve().split()[-1], "--yes").split())
@@ -189,10 +198,14 @@ def test_a_site_approves_records_and_charges_a_run(queue, clients, tmp_path):
 
 
 def test_a_resumed_run_charges_the_repeated_round(serve, clients):
-    text = RUN + "cohort { min: 1 } stop { rounds: 4 } privacy { dp { epsilon: 3 } }"
-    server, rounds = serve(text), []
-    clients.start(before_each_sum(client(), lambda task: rounds.append(task.round) or (
-        rounds == [1, 2] and server.process.send_signal(signal.SIGKILL))), server.address, state="state")
+    server, rounds = serve(ALONE % ""), []
+
+    def crash_in_round_2(task):
+        rounds.append(task.round)
+        if rounds == [1, 2]:
+            os.kill(server.process.pid, signal.SIGKILL)
+
+    clients.start(before_each_sum(client(), crash_in_round_2), server.address, state="state")
     server.wait()
     with Server(BIN, "run.textproto", "run", "--resume", listen=server.address) as resumed:
         assert resumed.wait() == 0 and list(clients.join().values()) == [None]
@@ -221,16 +234,16 @@ def secret_failure(*_):
     (lambda: before_each_sum(client(), secret_failure), "rows: 9"),
     (lambda: parley.Client(secret_failure), "unit: CLIENT")])
 def test_the_text_of_an_error_stays_at_the_site(make, dp, serve, tmp_path):
-    server = serve(RUN + "cohort { min: 1 } stop { rounds: 2 } privacy { dp { epsilon: 3 %s } }" % dp)
+    server = serve(ALONE % dp)
     with pytest.raises((parley.Refused, RuntimeError), match="Meier"):
         make().run(server.address)
     wait_until(lambda: "only in its own log" in (tmp_path / "run.log").read_text(), "the departure")
-    assert not [path for path in tmp_path.rglob("*") if path.is_file() and b"Meier" in path.read_bytes()]
+    assert not any(b"Meier" in path.read_bytes() for path in tmp_path.rglob("*") if path.is_file())
 
 
 @pytest.mark.parametrize("rows", ["", "rows: 9"], ids=["survey", "declared"])
 def test_clients_that_cannot_protect_rows_are_refused(rows, serve):
-    server = serve(RUN + "cohort { min: 1 } stop { rounds: 1 } privacy { dp { epsilon: 3 %s } }" % rows)
+    server = serve(ALONE % rows)
     for features in ([], ["privacy.dp.rows"]):
         with pytest.raises(parley.Refused, match="parley.torch.client.*unit: CLIENT"):
             parley.Client(secret_failure, features=features).run(server.address)

@@ -2,11 +2,11 @@
 """Row-level differential privacy for PyTorch models. Needs parley, torch, opacus and peft.
 
     private_torch.py step [MODEL...]    a step, as a multiple of Opacus's
-    private_torch.py accuracy [RUNS]    the MLP of fashion_private.textproto, built in and in PyTorch
+    private_torch.py accuracy [RUNS]    fashion_private.textproto, in PyTorch and built in
 
 Both steps draw a Poisson batch, read its rows from a data set in memory, clip, add noise and take
-a step of SGD, on one thread. Parley's includes parley-client and the calls between the two
-processes. The steps take turns, and each figure is a median of wall times.
+a step of SGD, on one thread. They take turns, and each figure is a median of CPU times. Parley's
+includes that of parley-client.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from torch import nn
 from torch.utils.data import DataLoader, TensorDataset
 
 RUN_FILE = pathlib.Path(__file__).resolve().parents[2] / "examples/fashion_private.textproto"
-STEPS, WARM_UP = 24, 4
+STEPS, WARM_UP = 15, 2
 
 
 def fashion(kind: str) -> TensorDataset:
@@ -67,7 +67,8 @@ def lora() -> tuple[nn.Module, Any, int]:
     model = peft.get_peft_model(transformers.BertForSequenceClassification(config),
                                 peft.LoraConfig(task_type="SEQ_CLS"))
     masks = (torch.arange(64) < torch.randint(32, 65, (2000, 1))).long()
-    return model, TensorDataset(torch.randint(30000, (2000, 64)), masks, torch.randint(2, (2000,))), 32
+    rows = TensorDataset(torch.randint(30000, (2000, 64)), masks, torch.randint(2, (2000,)))
+    return model, rows, 32
 
 
 def loss_of(output: Any, target: torch.Tensor) -> torch.Tensor:
@@ -95,11 +96,15 @@ def compare_steps(make: Callable[[], tuple[nn.Module, Any, int]]) -> None:
     client = parley.torch.client(model, loss_of, DataLoader(rows, batch_size))
     work, times = client._bench.private, []
 
+    def cpu_time() -> float:
+        program = client._session._bridge.process.pid
+        return time.process_time() + time.clock_gettime(~program << 3 | 2)  # clock_getcpuclockid
+
     def taking_turns(parameters: Any, task: Any) -> Any:
         if task.kind == "sum_gradients":
-            times.append(time.perf_counter())
+            times.append(cpu_time())
             theirs()
-            times.append(time.perf_counter())
+            times.append(cpu_time())
         return work(parameters, task)
 
     client._bench = dataclasses.replace(client._bench, private=taking_turns)
@@ -110,8 +115,8 @@ def compare_steps(make: Callable[[], tuple[nn.Module, Any, int]]) -> None:
         sites[0].start()
 
     with tempfile.TemporaryDirectory() as folder:
-        parley.serve(client, clients=1, rounds=1, listen="127.0.0.1:0", on_listening=start_site,
-                     folder=folder, progress=False,
+        parley.serve(start=client, clients=1, rounds=1, listen="127.0.0.1:0",
+                     on_listening=start_site, folder=folder, progress=False,
                      run=f"local {{ sgd {{ steps: {WARM_UP + STEPS + 1} }} }} "
                          f"privacy {{ dp {{ epsilon: 3 rows: {len(rows)} }} }}")
         sites[0].join()
@@ -146,7 +151,7 @@ def pytorch_accuracy(seed: int, folder: str) -> float:
 
 
 def compare_accuracy(runs: int) -> None:
-    for accuracy in (built_in_accuracy, pytorch_accuracy):
+    for accuracy in (pytorch_accuracy, built_in_accuracy):
         found = []
         for seed in range(1, runs + 1):
             with tempfile.TemporaryDirectory() as folder:
