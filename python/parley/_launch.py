@@ -113,10 +113,10 @@ class Launch:
         if ended.state is RunState.FAILED:
             raise RuntimeError(f"the run failed: {ended.reason}; its files are in {folder}")
         if isinstance(client, Adapter) and client.complete is not None:
-            # If a run protects rows, the buffers do not travel.
-            complete, own = client.complete, protects_rows(ended.config) and client.parameters
-            return dataclasses.replace(
-                ended, _complete=lambda parameters: complete({**(own or {}), **parameters}))
+            complete, own = client.complete, client.parameters or {}
+            if protects_rows(ended.config):  # The buffers have not travelled.
+                return dataclasses.replace(ended, _complete=lambda sent: complete({**own, **sent}))
+            return dataclasses.replace(ended, _complete=client.complete)
         return ended
 
 
