@@ -6,7 +6,9 @@
 #include <vector>
 
 #include "client/program/bridge_dp_sgd.h"
+#include "client/sdk/message_responder.h"
 #include "common/base/status_macros.h"
+#include "common/bridge/shared_bytes.h"
 #include "common/config/run_queries.h"
 #include "common/wire/spec.h"
 
@@ -22,7 +24,7 @@ absl::StatusOr<const ParameterVector*> SharedOrCopy(
   return &copy;
 }
 
-class BridgeTrainer final : public Trainer {
+class BridgeTrainer final : public Trainer, private MessageResponder {
  public:
   BridgeTrainer(Bridge* bridge, uint64_t run, v1::RunConfig config)
       : bridge_(bridge), run_(run), config_(std::move(config)) {}
@@ -68,7 +70,27 @@ class BridgeTrainer final : public Trainer {
     return Call(task, *shared, *request.mutable_evaluate(), request);
   }
 
+  MessageResponder* AsResponder() override { return this; }
+
  private:
+  absl::StatusOr<std::string> Reply(const TrainTask& task,
+                                    absl::string_view header,
+                                    absl::string_view body) override {
+    v1::BridgeRequest request;
+    v1::BridgeMessage& message = *request.mutable_message();
+    message.set_run(run_);
+    message.set_client(task.client);
+    message.set_header(std::string(header));
+    message.set_bytes(body.size());
+    PARLEY_ASSIGN_OR_RETURN(const ParameterVector in, ShareBytes(body));
+    PARLEY_ASSIGN_OR_RETURN(const ParameterVector out, ShareBytes(""));
+    PARLEY_ASSIGN_OR_RETURN(
+        const v1::BridgeResult result,
+        bridge_->Call(request,
+                      {.memory = {&in, &out}, .cancelled = task.cancelled}));
+    return ReadSharedBytes(out, 0, result.reply_bytes());
+  }
+
   // Fills in `message`, which is a part of `request`, and makes the call.
   absl::StatusOr<TrainResult> Call(const TrainTask& task,
                                    const ParameterVector& parameters,

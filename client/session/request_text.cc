@@ -24,6 +24,9 @@
 namespace parley {
 namespace {
 
+// What a Flower app's run changes in the app's pyproject.toml.
+constexpr char kAppSettingsParam[] = "flower.run_config";
+
 using RequestLines = google::protobuf::RepeatedPtrField<v1::RequestText::Line>;
 
 // Appends escaped paragraphs to a list, which it borrows.
@@ -99,6 +102,9 @@ std::string ModelOfRequest(const v1::RunRequest& request) {
                     ". This client would run the submitter's ONNX file (",
                     model.exported().bytes(), " bytes, hash ",
                     model.exported().hash(), ").");
+  } else if (request.config().has_messages()) {
+    absl::StrAppend(&text, ". This site's own copy of the app \"",
+                    model.custom().name(), "\" would run.");
   } else if (model.has_custom()) {
     absl::StrAppend(&text, ". Your own code would train \"",
                     model.custom().name(), "\".");
@@ -109,6 +115,7 @@ std::string ModelOfRequest(const v1::RunRequest& request) {
 std::string WorkOfRequest(const v1::RunRequest& request) {
   const v1::RunConfig& config = request.config();
   if (DescribesOnly(config)) return "only a description of the data";
+  if (config.has_messages()) return "replies to any number of opaque messages";
   const bool evaluates = config.evaluation().only() || request.evaluate_only();
   return absl::StrCat("up to ", config.stop().rounds(), " rounds of ",
                       evaluates             ? "evaluation"
@@ -244,6 +251,10 @@ v1::RequestText DescribeRequest(const v1::RunRequest& request) {
   page.Add("Client", request.client());
   page.Add("Model", ModelOfRequest(request));
   page.Add("Work", WorkOfRequest(request));
+  if (const auto& params = config.model().custom().params();
+      params.contains(kAppSettingsParam)) {
+    page.Add("App settings", params.at(kAppSettingsParam));
+  }
   AddRequestedData(request, page);
   AddQuestion(config, page);
   for (const std::string& hold : request.holds()) page.Add("Held", hold);

@@ -30,8 +30,24 @@
 #include "common/base/status_macros.h"
 #include "common/base/wake_timer.h"
 #include "common/features/client_features.h"
+#include "common/wire/spec.h"
 
 namespace parley {
+namespace {
+
+// ReadSpec applies the same limit to a model.
+absl::Status CheckMessageSize(const v1::Task& task, int64_t max_bytes) {
+  const uint64_t bytes = BytesOf(task.payloads());
+  if (task.kind() != v1::MESSAGE || std::cmp_less_equal(bytes, max_bytes)) {
+    return absl::OkStatus();
+  }
+  return absl::InvalidArgumentError(
+      absl::StrCat("the message has ", bytes, " bytes, but this client's ",
+                   "limit is ", max_bytes, " (--max-model-bytes)"));
+}
+
+}  // namespace
+
 // All but Start, Stop, Leave and the destructor runs on the sequence, or on
 // `work` where it says so.
 class SessionDriver::Impl {
@@ -574,7 +590,9 @@ class SessionDriver::Impl {
     if (!deferred_download_ || training_) return;
     const session_effect::StartDownload e =
         *std::exchange(deferred_download_, std::nullopt);
-    const absl::Status taken = job_->TakeChunks(spec_);
+    absl::Status taken =
+        CheckMessageSize(job_->task(), options_.max_model_bytes);
+    if (taken.ok()) taken = job_->TakeChunks(spec_);
     if (!absl::IsNotFound(taken)) {
       return Post(session_event::TransferEnded{e.transfer, taken});
     }

@@ -64,7 +64,9 @@ absl::Status AllowsTransfers(const v1::Site& site, const v1::RunConfig& config,
   const bool gossip = config.has_gossip();
   // A transfer must complete a chunk within kStallLeases leases, and may have
   // to wait for another run's.
-  int64_t bytes = std::min(TravellingSpec(spec).bytes(), kChunkBytes);
+  int64_t bytes = config.has_messages()
+                      ? kChunkBytes
+                      : std::min(TravellingSpec(spec).bytes(), kChunkBytes);
   // A neighbour waits while the peer exchanges models with the others.
   if (RunCosts costs; gossip && CheckRun(config).ok() &&
                       CountGossip(config, spec.bytes(), &costs).ok()) {
@@ -156,6 +158,23 @@ class LimitedTrainer final : public Trainer {
   const std::unique_ptr<Trainer> trainer_;
 };
 
+// Refuses opaque messages if the site has a rule on what they would contain.
+absl::Status AllowsOpaqueMessages(const v1::Site& site) {
+  for (const auto& [field, is_set] :
+       {std::pair("secure_sum", site.has_secure_sum()),
+        std::pair("max_epsilon", site.has_max_epsilon()),
+        std::pair("unit_column", !site.unit_column().empty()),
+        std::pair("max_parameters", site.has_max_parameters()),
+        std::pair("max_local_steps", site.has_max_local_steps())}) {
+    if (!is_set) continue;
+    return RefusedBySite(
+        "the run's messages are opaque, so this site cannot apply its rule to "
+        "them; use Parley's own round",
+        field);
+  }
+  return absl::OkStatus();
+}
+
 bool IsExactAnalysis(const v1::RunConfig& config) {
   return !config.privacy().has_dp() && !config.has_gossip() &&
          (DescribesOnly(config) || FitsExactly(config));
@@ -210,6 +229,7 @@ absl::Status AllowsPrivacy(const v1::Site& site, const v1::RunConfig& config) {
   for (const v1::SiteDataset& dataset : site.dataset()) {
     PARLEY_RETURN_IF_ERROR(AllowsPrivacy(dataset.limits(), config));
   }
+  if (config.has_messages()) PARLEY_RETURN_IF_ERROR(AllowsOpaqueMessages(site));
   const v1::Privacy& privacy = config.privacy();
   // Gossip peers apply neither protection, whatever the run's `privacy` says.
   const bool gossip = config.has_gossip();
@@ -365,6 +385,10 @@ absl::StatusOr<v1::UpdateReady> WorkWithin(const v1::Site& site, Clock* clock,
   PARLEY_RETURN_IF_ERROR(time.Check());
   if (result.ok()) {
     PARLEY_RETURN_IF_ERROR(AllowsSteps(site, job.local_steps()));
+  }
+  if (result.ok() && task.kind() == v1::MESSAGE) {
+    PARLEY_RETURN_IF_ERROR(
+        AllowsUpdate(site, static_cast<int64_t>(BytesOf(result->payloads()))));
   }
   return result;
 }

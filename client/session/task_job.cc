@@ -51,8 +51,8 @@ SharedChunks TaskJob::ChunksFor(const v1::UpdateReady& announcement) {
 
 absl::StatusOr<TaskOutput> TaskJob::Compute(Workbench& bench) {
   discreet_ = HasPrivateStage(bench.stages);
-  TaskInput input{task_,   download_.payloads(), ForTrainer(), bench, *spares_,
-                  handler_};
+  TaskInput input{task_,    download_.payloads(), ForTrainer(), bench, *spares_,
+                  handler_, download_.message()};
   if (task_.kind() == v1::TRAIN) input.DropOldStates();
   absl::StatusOr<TaskOutput> output = RunStages(bench.stages, input);
   local_steps_ = input.local_steps;

@@ -1,6 +1,7 @@
 add_library(parley_client_tasks STATIC
   ditto.cc
   held_model.cc
+  message.cc
   newton.cc
   personal_state.cc
   scaffold.cc

@@ -20,6 +20,10 @@ bool TaskDownload::IsEmpty() const {
 absl::StatusOr<ChunkSink*> TaskDownload::Sink(const ParameterSpec& spec) {
   if (sink_) return &*sink_;
   if (chain_) return &*chain_;
+  if (task_.kind() == v1::MESSAGE) {
+    PARLEY_RETURN_IF_ERROR(CheckMessagePayload(task_.payloads()));
+    return &chain_.emplace(task_.payloads(0).bytes());
+  }
   elements_ = TravellingSpec(spec).elements();
   if (IsCoded()) {
     const v1::Payload& payload = task_.payloads(0);
@@ -44,7 +48,13 @@ uint64_t TaskDownload::received() const {
   return sink_ ? sink_->received() : 0;
 }
 
+absl::string_view TaskDownload::message() const {
+  if (task_.kind() != v1::MESSAGE || !chain_) return {};
+  return chain_->bytes();
+}
+
 absl::Status TaskDownload::Finish(Workbench& bench) {
+  if (task_.kind() == v1::MESSAGE) return absl::OkStatus();
   if (!chain_) {
     if (bench.held_model && !payloads_.empty()) {
       bench.held_model->Replace(task_, payloads_[0]);
@@ -65,6 +75,7 @@ absl::Status TaskDownload::Finish(Workbench& bench) {
 }
 
 void TaskDownload::Release() {
+  chain_.reset();
   for (ParameterVector& values : std::exchange(payloads_, {})) {
     spares_.Keep(std::move(values));
   }

@@ -59,6 +59,10 @@ absl::StatusOr<TaskHandler> FindTaskHandler(const v1::Task& task) {
       {v1::TRAIN,
        {kModelPayload, kControlPayload},
        {Result::kOther, HandleScaffold}},
+      {v1::MESSAGE,
+       {kMessagePayload},
+       {Result::kOther, HandleMessage},
+       /*question=*/true},
       {v1::EVALUATE, {kModelPayload}, {Result::kEvaluation, HandleEvaluation}}};
   std::vector<std::string> names;
   for (const v1::Payload& payload : task.payloads()) {

@@ -180,7 +180,8 @@ std::vector<absl::string_view> FieldsLeftUnset(const v1::RunConfig& config) {
 
 void DeriveModel(v1::RunConfig* config) {
   v1::Model* const model = config->mutable_model();
-  if (model->custom().has_spec()) {
+  if (model->custom().has_spec() ||
+      (model->has_custom() && config->has_messages())) {
     v1::ParameterSpec* spec = model->mutable_custom()->mutable_spec();
     DEFAULT_ENUM(spec, dtype, config->precision());
     for (v1::TensorSpec& tensor : *spec->mutable_tensors()) {

@@ -17,6 +17,7 @@ add_library(parley_features STATIC
   descriptors/fit_features.cc
   descriptors/gossip_features.cc
   descriptors/local_features.cc
+  descriptors/message_features.cc
   descriptors/privacy_features.cc
   descriptors/question_features.cc
   descriptors/round_features.cc
@@ -29,6 +30,7 @@ add_library(parley_features STATIC
   rules/image_rules.cc
   rules/ineffective_settings.cc
   rules/local_rules.cc
+  rules/message_rules.cc
   rules/newton_rules.cc
   rules/offered_datasets.cc
   rules/personal_rules.cc

@@ -81,6 +81,27 @@ absl::Status CheckCodedPayload(const v1::Payload& payload,
   return CheckPayload(plain, expected);
 }
 
+v1::Payload MessagePayload(uint64_t bytes) {
+  v1::Payload payload;
+  payload.set_name(kMessagePayload);
+  payload.set_encoding(v1::ENCODING_FLOAT32);
+  MarkCoded(bytes, payload);
+  return payload;
+}
+
+absl::Status CheckMessagePayload(
+    const google::protobuf::RepeatedPtrField<v1::Payload>& payloads) {
+  constexpr uint64_t kMaxBytes = uint64_t{1} << 40;
+  const uint64_t bytes = payloads.size() == 1 ? payloads[0].bytes() : 0;
+  if (bytes > 0 && bytes <= kMaxBytes &&
+      payloads[0].SerializeAsString() ==
+          MessagePayload(bytes).SerializeAsString()) {
+    return absl::OkStatus();
+  }
+  return CodedPayloadError("expected one message of 1 to ", kMaxBytes,
+                           " bytes");
+}
+
 absl::StatusOr<std::unique_ptr<ChunkSource>> CodedSource::Create(
     SharedBytes coded, uint64_t offset) {
   if (offset > coded.bytes.size()) {

@@ -98,6 +98,11 @@ bool ScriptAggregates(const v1::RunConfig& config,
 
 absl::Status CheckNeedsNoScript(const v1::RunConfig& config,
                                 absl::Span<const CustomStrategy> strategies) {
+  if (config.has_messages()) {
+    return absl::FailedPreconditionError(
+        "the run sets messages, so it needs its app, which is not available "
+        "here; start it with `parley run APP`");
+  }
   const bool aggregates = ScriptAggregates(config, strategies);
   if (!aggregates && !config.evaluation().custom()) return absl::OkStatus();
   const char* const function = aggregates ? "aggregate" : "evaluate_central";

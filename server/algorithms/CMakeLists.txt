@@ -6,6 +6,7 @@ add_library(parley_server_algorithms STATIC
   description.cc
   evaluation.cc
   fed_buff.cc
+  messages.cc
   newton.cc
   next_values.cc
   privacy_budget.cc

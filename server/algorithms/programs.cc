@@ -10,6 +10,7 @@ namespace {
 
 std::unique_ptr<RoundProgram> MakeNamedProgram(RoundContext* context) {
   const v1::RunConfig& config = context->options.config;
+  if (config.has_messages()) return MakeMessagesProgram(context);
   if (config.evaluation().only() && context->options.script.empty()) {
     return MakeEvaluationProgram(context);
   }

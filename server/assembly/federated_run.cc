@@ -24,9 +24,11 @@
 #include "server/algorithms/programs.h"
 #include "server/assembly/masked_sum_store.h"
 #include "server/observers/observers.h"
+#include "server/round/message_relay.h"
 #include "server/round/personal_start.h"
 #include "server/round/run_model.h"
 #include "server/selection/selection.h"
+#include "server/store/resumed_run.h"
 #include "server/store/sealed_sum_file.h"
 
 namespace parley {
@@ -50,7 +52,7 @@ absl::Status CheckStagingSpace(const FederatedRunOptions& options,
                                const ModelStore& store) {
   const v1::RunConfig& config = options.config;
   if (config.evaluation().only() || config.local().has_newton() ||
-      !options.script.empty()) {
+      config.has_messages() || !options.script.empty()) {
     return absl::OkStatus();
   }
   // A compressed update is decoded in its staging space.
@@ -168,11 +170,19 @@ absl::StatusOr<std::unique_ptr<RoundDriver>> AssembleFederatedRun(
   const bool replay = !options.script.empty();
   const bool needs_script = ScriptAggregates(config, options.strategies) ||
                             (config.evaluation().custom() && !replay);
-  if (needs_script && options.bridge == nullptr) {
+  if ((needs_script || config.has_messages()) && options.bridge == nullptr) {
     PARLEY_RETURN_IF_ERROR(CheckNeedsNoScript(config, options.strategies));
   }
 
   RoundDriverOptions driver;
+  if (config.has_messages()) {
+    if (HasBegun(options.folder)) {
+      return absl::FailedPreconditionError(
+          "a run with messages cannot be resumed, because its app's state is "
+          "in no checkpoint; use a new folder");
+    }
+    driver.relay = std::make_shared<MessageRelay>(options.bridge);
+  }
   std::unique_ptr<CheckpointReader> checkpoint;
   if (!options.folder.empty()) {
     PARLEY_ASSIGN_OR_RETURN(driver.store,
@@ -189,7 +199,7 @@ absl::StatusOr<std::unique_ptr<RoundDriver>> AssembleFederatedRun(
       MakeRunModel(config, checkpoint == nullptr || observes_start,
                    options.parallel));
   driver.notes = NotesFor(config, options.folder);
-  if (!replay) {
+  if (!replay && !config.has_messages()) {
     ObserverOptions observers = {.spec = model.shared,
                                  .folder = options.folder,
                                  .notes = driver.notes,

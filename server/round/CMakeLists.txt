@@ -2,6 +2,7 @@
 add_library(parley_server_round_machine STATIC
   buffered_phase.cc
   cohort_phase.cc
+  message_phase.cc
   metric_watch.cc
   model_history.cc
   phase.cc
@@ -23,6 +24,7 @@ set_target_properties(parley_server_round_machine PROPERTIES EXPORT_NAME parley_
 
 # What performs the machine's effects.
 add_library(parley_server_round STATIC
+  message_relay.cc
   model_store.cc
   personal_start.cc
   round_driver.cc
@@ -32,6 +34,6 @@ add_library(parley_server_round STATIC
   survey_driver.cc
 )
 target_link_libraries(parley_server_round PUBLIC
-  parley_server_round_machine parley_server_strategies)
+  parley_bridge parley_server_round_machine parley_server_strategies)
 target_precompile_headers(parley_server_round_machine REUSE_FROM parley_precompiled_messages)
 target_precompile_headers(parley_server_round REUSE_FROM parley_precompiled_messages)

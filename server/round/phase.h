@@ -47,7 +47,7 @@ class Phase : protected TaskTable::Listener {
   // Returns the clients that have failed kMaxFailures times.
   std::vector<std::string> Failing() const;
   // Whether no client is working on a task, other than hopeless ones.
-  bool Idle() const;
+  virtual bool Idle() const;
   bool IsBusy(const Client& client) const;
   // Whether there has been no space for a client's update kMaxFailures times.
   bool out_of_space() const { return out_of_space_; }
@@ -68,7 +68,7 @@ class Phase : protected TaskTable::Listener {
   // Whether the round proceeds then. If not, its program decides what follows.
   virtual bool proceeds() const { return true; }
   void DescribeClients(v1::RunStatus& status) const;
-  std::string WaitsFor() const;
+  virtual std::string WaitsFor() const;
 
  protected:
   using State = TaskTable::State;

@@ -32,7 +32,8 @@ RoundContext::RoundContext(RoundMachineOptions given,
 }
 
 bool IsLastRound(const v1::RunConfig& config, int64_t round) {
-  return round >= config.stop().rounds() && !FitsExactly(config);
+  return round >= config.stop().rounds() && !FitsExactly(config) &&
+         !config.has_messages();
 }
 
 bool EvaluationIsDue(const v1::RunConfig& config, const Round& round,
@@ -52,7 +53,7 @@ std::string ContinuesIn(absl::Duration left, bool proceeds) {
 
 std::string HowToResume(const RoundContext& context, int64_t round) {
   const std::string& folder = context.options.folder;
-  if (folder.empty()) return "";
+  if (folder.empty() || context.options.config.has_messages()) return "";
   return absl::StrCat(round > 1 ? ". The run folder has the latest model" : "",
                       ". To continue once this is resolved, run: "
                       "parley-server --resume --dir ",

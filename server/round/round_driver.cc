@@ -12,6 +12,7 @@
 #include "common/wire/encoding.h"
 #include "common/wire/spec.h"
 #include "server/registry/registry.h"
+#include "server/round/message_relay.h"
 #include "server/round/round_summary.h"
 
 namespace parley {
@@ -91,6 +92,7 @@ RoundDriver::RoundDriver(RoundDriverOptions& options)
       notes_(std::move(options.notes)),
       model_(std::move(options.model)),
       sums_(std::move(options.sums)),
+      relay_(std::move(options.relay)),
       down_(config().wire().down() == v1::ENCODING_UNSPECIFIED
                 ? NativeEncoding(model_->spec().dtype())
                 : config().wire().down()),
@@ -105,6 +107,7 @@ RoundDriver::RoundDriver(RoundDriverOptions& options)
 
 RoundDriver::~RoundDriver() {
   BeginClose();
+  if (relay_ != nullptr) relay_->Close();
   for (const auto& observer : observers_) observer->Cancel();
   compute_.Close();
   patience_timer_.Close();
@@ -317,9 +320,20 @@ void RoundDriver::Perform(effect::EvaluateCentrally& e) {
 
 // ------------------------------------------------------------------- messages
 
-void RoundDriver::Perform(effect::Deliver&) {}
+void RoundDriver::Perform(effect::Deliver& e) {
+  if (!e.reply.ok()) {
+    return compute_.Run([this, e] { relay_->Deliver(e.id, e.reply.status()); },
+                        [] {});
+  }
+  std::shared_ptr<StagedUpdate> staged = transfers_.Take(*e.reply);
+  const absl::string_view reply(staged->payload(0), staged->bytes());
+  RunFreeing([this, id = e.id, reply] { relay_->Deliver(id, reply); },
+             [staged = std::move(staged)]() mutable { staged.reset(); });
+}
 
-void RoundDriver::Perform(effect::Presence&) {}
+void RoundDriver::Perform(effect::Presence& e) {
+  compute_.Run([this, e] { relay_->Announce(e); }, [] {});
+}
 
 // ------------------------------------------------------------------ observers
 
@@ -353,6 +367,15 @@ void RoundDriver::CallObservers(size_t first, const ObserverCall& call,
 
 void RoundDriver::OnStart() {
   if (run_over()) return;
+  if (relay_ != nullptr) {
+    relay_->Start([this](absl::StatusOr<event::AppStep> step) {
+      OnSequence([this, step = std::move(step)]() mutable {
+        if (step.ok()) return Handle(*std::move(step));
+        Handle(event::StopRequested{std::string(step.status().message()),
+                                    v1::FAILED});
+      });
+    });
+  }
   if (!prepare_) return PrepareObservers();
   const auto begun = std::make_shared<absl::Status>();  // The job sets it.
   compute_.Run([this, begun] { *begun = prepare_(config()); },
@@ -447,7 +470,9 @@ void RoundDriver::Perform(effect::EndRun& e) {
 }
 
 absl::Status RoundDriver::WriteModel() {
-  if (store() == nullptr || !model_->whole()) return absl::OkStatus();
+  if (store() == nullptr || relay_ != nullptr || !model_->whole()) {
+    return absl::OkStatus();
+  }
   return WriteSafetensors(store()->Path(kModelFile), model_->spec(),
                           *model_->model(), notes_);
 }

@@ -375,6 +375,7 @@ std::optional<step::End> RoundFlow::StopCondition() const {
 }
 
 void RoundFlow::WriteCheckpoint(bool last) {
+  if (config_.has_messages()) return;
   unsaved_since_ = absl::InfiniteFuture();
   effect::WriteCheckpoint checkpoint{committed_, last};
   program_.Save(checkpoint.head);
@@ -479,6 +480,8 @@ v1::RunStatus RoundFlow::Status() const {
                      : stage_ == Stage::kAggregating ? "aggregate"
                                                      : kMeasuringSection);
   }
+  // Only the app knows how many rounds there will be.
+  if (config_.has_messages()) status.set_rounds(status.round());
   if (phase_ != nullptr && !ended()) {
     const Phase::Counts counts = phase_->counts();
     status.set_asked(counts.asked);

@@ -126,7 +126,8 @@ class RoundMachine::Impl {
       hurries_ = true;
       return reception_.Hurry();
     }
-    if (!flow_.ending()) resumes_ = e.resumes;
+    // The state of an app that sends messages is in no checkpoint.
+    if (!flow_.ending()) resumes_ = e.resumes && !has_messages();
     flow_.Stop(e.state, e.reason);
   }
 
@@ -141,6 +142,7 @@ class RoundMachine::Impl {
   }
   void RemoveClient(const std::string& name, absl::string_view reason,
                     bool lost);
+  bool has_messages() const { return context_.options.config.has_messages(); }
 
   void EndRun();
   void TellWaiting();
@@ -303,6 +305,7 @@ void RoundMachine::Impl::OnRegister(SessionId id, Session& session,
   }
   switch (admission->kind) {
     case Admission::Kind::kNew:
+      if (has_messages()) out_.Add(effect::Presence{client.name, true});
       out_.Say(absl::StrCat(client.name, " joined, ", context_.registry.size(),
                             " registered"));
       if (const v1::Data& data = context_.options.config.data();
@@ -373,6 +376,7 @@ void RoundMachine::Impl::RemoveClient(const std::string& name,
   YieldPart(name);
   context_.pool.Remove(name);
   context_.evaluators.erase(name);
+  if (has_messages()) out_.Add(effect::Presence{name, false});
   context_.gone_at = out_.now;
   out_.Say(absl::StrCat(name, " ", reason, "; ", context_.registry.size(),
                         " registered"));
@@ -413,7 +417,7 @@ void RoundMachine::Impl::EndRun() {
 void RoundMachine::Impl::On(event::RunWritten& e) {
   const bool waits = e.state != v1::STOPPED && !hurries_;
   v1::Goodbye goodbye = FarewellOf(e.state, e.reason, resumes_);
-  if (goodbye.run_over()) {
+  if (goodbye.run_over() && !has_messages()) {
     goodbye.set_final_model(
         context_.options.config.checkpoints().withhold_final_model()
             ? v1::Goodbye::WITHHELD

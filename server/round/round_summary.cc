@@ -60,13 +60,16 @@ RoundReport Summarize(const effect::ReportRound& round,
   }
   // Over-selection and replacement ask more than the draw that was recorded.
   std::set<std::string> asked(report.asked.begin(), report.asked.end());
+  std::set<std::string> replied;
   for (const v1::TaskOutcome& outcome : round.round.outcomes()) {
     if (asked.insert(outcome.client()).second) {
       report.asked.push_back(outcome.client());
     }
     if (!outcome.counted()) {
       report.refused.push_back({outcome.client(), outcome.reason()});
-    } else if (outcome.kind() == v1::TRAIN) {
+    } else if (outcome.kind() == v1::TRAIN ||
+               (outcome.kind() == v1::MESSAGE &&
+                replied.insert(outcome.client()).second)) {
       report.counted.push_back(outcome.client());
     }
   }

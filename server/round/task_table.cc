@@ -87,7 +87,22 @@ v1::TaskOutcome TaskTable::OutcomeOf(size_t i) const {
   return outcome;
 }
 
-void TaskTable::Add(const std::string& client) {
+void TaskTable::Add(const std::string& client) { AskOrHold(NewSlot(client)); }
+
+size_t TaskTable::Assign(const std::string& client, v1::Task task,
+                         SharedBytes body) {
+  const std::optional<size_t> used = Find(client);
+  const size_t i = used ? *used : NewSlot(client);
+  Slot& slot = slots_[i];
+  slot.task = std::make_shared<const v1::Task>(std::move(task));
+  slot.message = std::move(body);
+  slot.reason.clear();
+  slot.answer.Clear();
+  used ? Restart(i) : AskOrHold(i);
+  return i;
+}
+
+size_t TaskTable::NewSlot(const std::string& client) {
   if (free_.empty()) {
     free_.push_back(slots_.size());
     slots_.emplace_back();
@@ -97,7 +112,7 @@ void TaskTable::Add(const std::string& client) {
   slots_[i].client = client;
   slot_of_[client] = i;
   transfers_.Open(slots_[i].lane, this, i);
-  AskOrHold(i);
+  return i;
 }
 
 void TaskTable::Free(size_t i) {
@@ -113,7 +128,7 @@ void TaskTable::AskOrHold(size_t i) {
   Slot& slot = slots_[i];
   SetState(slot, State::kHeld);
   slot.progress.reset();
-  if (slot.task != task_) {
+  if (slot.task != task_ && !slot.message) {
     slot.task = task_;
     slot.attempt = 1;
   }
@@ -140,6 +155,11 @@ void TaskTable::PlanTransfers(size_t i, const Client& client) {
     return client.reads_inline && FitsInline(i, bytes, context_);
   };
   const uint64_t whole = BytesOf(task.payloads());
+  if (slot.message) {  // The size of the reply is not known.
+    slot.with_chunks = fits(context_.options.config.wire().inline_bytes());
+    slot.downloads = !fits(whole);
+    return;
+  }
   const uint64_t answer = context_.max_coded_update > 0
                               ? context_.max_coded_update
                               : task.payloads_size() *
@@ -183,6 +203,10 @@ void TaskTable::Send(size_t i, const Client& client, bool first) {
           context_.history->ChainSince(*slot.base_version), /*offset=*/0);
       *task.mutable_chunks() = ReadAll(**source);
     }
+  }
+  if (slot.message && with_model) {
+    *task.mutable_chunks() =
+        ReadAll(**CodedSource::Create(*slot.message, /*offset=*/0));
   }
   if (with_model) transfers_.CountInlineDownload(BytesOf(task.payloads()));
   const absl::Duration left = spec_.policy.deadline - context_.out.now;
@@ -295,6 +319,11 @@ void TaskTable::OnDownloadRequested(TransferId transfer,
                                     const v1::DownloadRequest& request) {
   const std::optional<size_t> i = Match(request.task());
   const bool asked = i && slots_[*i].state == State::kAsked;
+  if (asked && slots_[*i].message) {
+    Slot& slot = slots_[*i];
+    return transfers_.RequestDownload(slot.lane, transfer, *slot.task,
+                                      slot.message, request.offset());
+  }
   if (asked && slots_[*i].task == task_ && !holding_) {
     Slot& slot = slots_[*i];
     std::optional<SharedBytes> chain;

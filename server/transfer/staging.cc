@@ -146,7 +146,7 @@ absl::Status StagedUpdate::Write(uint64_t ticket, const ChunkHeader& chunk,
         "\" has a NaN or an infinity among elements ", offset_ / number, " to ",
         (offset_ + size) / number - 1, ": training diverged"));
   }
-  if (p.coded() && offset_ + size == p.bytes()) {
+  if (p.coded() && decoder_ != nullptr && offset_ + size == p.bytes()) {
     PARLEY_RETURN_IF_ERROR(
         decoder_->DecodeInPlace(region_.data() + begins_[payload_], p.bytes()));
   }

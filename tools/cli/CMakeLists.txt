@@ -13,6 +13,7 @@ add_custom_command(
 # `parley run`, and what it shares with the other commands.
 add_library(parley_cli_run STATIC
   fellow.cc
+  flower_app.cc
   local_run.cc
   progress.cc
   run_command.cc

@@ -66,6 +66,10 @@ int ExplainCommand(int argc, const char* const* argv) {
   if (const absl::Status matched = MatchStartModel(&*config); !matched.ok()) {
     return Complain(matched);
   }
+  if (config->has_messages()) {
+    return Complain(absl::FailedPreconditionError(
+        "the costs of a run with messages depend on its app, and are unknown"));
+  }
   if (link && (DescribesOnly(*config) || NeedsSurvey(*config))) {
     return Complain(absl::FailedPreconditionError(
         "--link needs the size of the run's model, which is not known before "

@@ -33,6 +33,7 @@
 #include "server/store/run_store.h"
 #include "tools/cli/command.h"
 #include "tools/cli/fellow.h"
+#include "tools/cli/flower_app.h"
 #include "tools/cli/local_run.h"
 #include "tools/cli/progress.h"
 #include "tools/cli/run_folder.h"
@@ -252,6 +253,9 @@ absl::Status FindPrograms(LocalRun::Options* options) {
 }  // namespace
 
 int RunCommand(int argc, const char* const* argv) {
+  if (const absl::Status app = MaybeRunFlowerApp(argc, argv); !app.ok()) {
+    return Complain(app);
+  }
   LocalRun::Options options;
   std::string folder;
   std::optional<int64_t> clients;
@@ -264,12 +268,15 @@ int RunCommand(int argc, const char* const* argv) {
        "coordinator and its clients as separate processes, shows their\n"
        "progress, and stops them all at the end.\n"
        "CLIENT is your own client program, to run instead of parley-client;\n"
-       "see examples/custom_trainer.\n",
+       "see examples/custom_trainer.\n"
+       "If FILE is the folder of a Flower app, runs that app instead;\n"
+       "`parley run APP --help` lists the flags for that.\n",
        "Examples:\n"
        "  $ parley run examples/fashion_fedavg.textproto\n"
        "  $ parley run mine.textproto --clients 20 --set stop.rounds=5\n"
        "  $ parley run mine.textproto --clients 4 -- ./my_trainer\n"
        "  $ parley run --resume runs/mine-1\n"
+       "  $ parley run ./my-flower-app --clients 10\n"
        "\n"
        "Exit codes:\n"
        "  0  the run finished\n"

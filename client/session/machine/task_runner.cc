@@ -83,8 +83,16 @@ void TaskRunner::StartJob(v1::Task task) {
   job_ = Job{.id = task.task(), .work = WorkOf(task)};
   transfers_.OnNewTask();
   const bool needs_model = task.kind() != v1::SECURE_SUM;
+  // A site has reviewed the run either for opaque messages or for models.
+  const bool is_message = task.kind() == v1::MESSAGE;
+  if (is_message != run_->config().has_messages()) {
+    return Fail(PublicFailure(
+        is_message ? "the coordinator sends a message in a run without messages"
+                   : "the coordinator sends a model in a run with messages"));
+  }
   if (needs_model) {
-    if (!absl::c_linear_search(run_->client().kinds(), task.kind())) {
+    if (!absl::c_linear_search(run_->client().kinds(),
+                               is_message ? v1::TRAIN : task.kind())) {
       return Fail(PublicFailure(absl::StrCat(
           "this client does not support the requested type of task (kind ",
           task.kind(), "); use the same Parley version as the coordinator")));
@@ -369,6 +377,7 @@ std::string TaskRunner::JobName() const {
   const v1::TaskKind kind = job_->work.kind();
   return absl::StrCat(kind == v1::SECURE_SUM ? "secure sum"
                       : kind == v1::EVALUATE ? "evaluation"
+                      : kind == v1::MESSAGE  ? "reply"
                       : job_->masks_only     ? "masking"
                                              : "training",
                       " of round ", job_->id.round());

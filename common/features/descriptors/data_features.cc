@@ -67,7 +67,8 @@ std::string EvaluationResults(const Request& request) {
 }
 
 std::string OwnMetrics(const Request& request) {
-  return request.noised ? "" : "Those that your own code returns.";
+  if (request.noised || request.run.has_messages()) return "";
+  return "Those that your own code returns.";
 }
 
 using Source = const v1::Source&;
@@ -151,7 +152,10 @@ bool HasCodeColumns(Run r) {
 
 std::vector<Feature> DataFeatures() {
   std::vector<Feature> table = {
-      {.setting = {"model", [](Run r) { return !DescribesOnly(r); }},
+      {.setting = {"model",
+                   [](Run r) {
+                     return !DescribesOnly(r) && !r.has_messages();
+                   }},
        .needs = kNone,
        .removes = kNone,
        .capability = kNone,

@@ -12,7 +12,7 @@ const std::vector<Feature>& AllFeatures() {
     for (const auto table :
          {PrivacyFeatures, GossipFeatures, LocalFeatures, FitFeatures,
           AggregationFeatures, WireFeatures, RoundFeatures, DescribeFeatures,
-          DataFeatures, QuestionFeatures}) {
+          MessageFeatures, DataFeatures, QuestionFeatures}) {
       for (Feature& feature : table()) features->push_back(std::move(feature));
     }
     return features;

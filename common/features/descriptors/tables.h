@@ -14,6 +14,7 @@ namespace parley::features {
 
 using enum Property;
 
+std::vector<Feature> MessageFeatures();
 std::vector<Feature> PrivacyFeatures();
 std::vector<Feature> GossipFeatures();
 std::vector<Feature> LocalFeatures();

@@ -20,6 +20,7 @@
 #include "common/features/rules/fault_rules.h"
 #include "common/features/rules/formula_rules.h"
 #include "common/features/rules/local_rules.h"
+#include "common/features/rules/message_rules.h"
 #include "common/features/rules/newton_rules.h"
 #include "common/features/rules/offered_datasets.h"
 #include "common/features/rules/personal_rules.h"
@@ -83,7 +84,7 @@ class Rules : private Complaints {
     CheckDatasetRules(config_, *this);
     CheckQuestionRules(config_, *this);
     CheckEvaluation();
-    if (trains) CheckStop();
+    if (trains && !config_.has_messages()) CheckStop();
     CheckCheckpoints();
     CheckStart();
     CheckRoundValues();
@@ -93,6 +94,7 @@ class Rules : private Complaints {
     CheckWire("wire.down", config_.wire().down());
     CheckWire("wire.up", config_.wire().up());
     CheckFaultRules(config_, *this);
+    CheckMessageRules(config_, *this);
   }
 
  private:
@@ -152,6 +154,7 @@ class Rules : private Complaints {
     if (model.has_custom()) {
       const v1::Custom& custom = model.custom();
       NotEmpty("model.custom.name", custom.name());
+      if (config_.has_messages()) return;  // The app holds the model.
       if (custom.spec().tensors().empty()) {
         Missing("model.custom.spec.tensors",
                 "list the custom model's tensors, or set start.file to a "

@@ -97,6 +97,20 @@ TEST(CombinationsTest, AValueOutOfRangeConflictsWithNothing) {
             "x.textproto:8: cohort.fraction is -1: must be > 0 and <= 1");
 }
 
+TEST(CombinationsTest, MessagesRefuseEverySettingThatTheyWouldIgnore) {
+  constexpr char kRun[] = "model { custom { name: 'm' } } messages {} ";
+  EXPECT_EQ(ErrorsOf(absl::StrCat(kRun, "cohort { min: 3 clients: 'a*' }")),
+            "");
+  for (const char* more :
+       {"privacy { secure_sum {} }", "wire { compress {} }", "seed: 2",
+        "stop { rounds: 3 }", "aggregation { median {} }",
+        "checkpoints { every: 1 }", "evaluation { held_out: true }"}) {
+    EXPECT_THAT(ErrorsOf(absl::StrCat(kRun, "cohort { min: 3 } ", more)),
+                testing::AllOf(HasSubstr("cannot be combined with"),
+                               HasSubstr("messages")));
+  }
+}
+
 TEST(CombinationsTest, RunningStatisticsAreRefusedByName) {
   constexpr char kRun[] =
       "model { custom { name: 'm' spec { tensors { name: 'bn.running_var' } } "
@@ -206,7 +220,7 @@ bool HasRow(const Feature& feature) {
   if (Examples().contains(name)) return true;
   for (const char* const family :
        {"checkpoints", "cohort.", "evaluation.held_out", "local.newton.",
-        "personal.batch_norm", "privacy.dp", "stop.", "wire"}) {
+        "messages", "personal.batch_norm", "privacy.dp", "stop.", "wire"}) {
     if (absl::StartsWith(name, family)) return false;
   }
   for (const char* const section :
@@ -321,6 +335,8 @@ Each row shows whether a run file may use a setting together with the most far-r
 
 The columns are `gossip`, `privacy.secure_sum`, `privacy.dp` for rows or persons and for whole clients, `wire.compress` for uploads, `wire.overlap`,
 `local.newton`, `evaluation.only` and `model.custom`. A setting that requires gossip is also refused with everything that gossip is.
+
+`messages` has no row, because it is refused with every setting for training. A [Flower app](flower.md) uses it.
 
 The tables assume default values, and these values change a verdict:
 

@@ -115,6 +115,7 @@ const std::map<std::string, Use>& Uses() {
       {"limits.max_weight", kWithoutEffect},
       {"privacy", kRefused},
       {"describe", kRefused},
+      {"messages", kRefused},
       {"tags", kHonoured},
       {"diagnostics.direction_gap", kRefused},
       {"diagnostics.average_direction", kHonoured},

@@ -449,6 +449,14 @@ void RoundWorld::On(const effect::Observe& e) {
   queue_.push_back(std::move(observed));
 }
 
+void RoundWorld::On(const effect::Deliver& e) {
+  absl::StrAppend(&delivered, e.id, " ",
+                  absl::StatusCodeToString(e.reply.status().code()), ", ");
+  if (!e.reply.ok()) return;
+  EXPECT_EQ(staged_.at(*e.reply).bytes, total_) << "not whole";
+  staged_.erase(*e.reply);
+}
+
 void RoundWorld::On(const effect::HandOver&) { ADD_FAILURE(); }
 void RoundWorld::On(const effect::SealSum&) { ADD_FAILURE(); }
 void RoundWorld::On(const effect::OpenSum&) { ADD_FAILURE(); }

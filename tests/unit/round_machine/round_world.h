@@ -106,6 +106,7 @@ class RoundWorld {
   std::optional<effect::EndRun> end;
   bool dismissed = false;
   std::vector<double> scales;  // of all folds
+  std::string delivered;       // Outcomes of messages: "1 OK, 2 ABORTED, ".
   int discards = 0;
   std::string log;  // every effect
   bool keep_log = false;
@@ -145,7 +146,7 @@ class RoundWorld {
   void On(const effect::SealSum& e);
   void On(const effect::OpenSum& e);
   void On(const effect::WriteResult&) {}
-  void On(const effect::Deliver&) {}
+  void On(const effect::Deliver& e);
   void On(const effect::Presence&) {}
   void On(const effect::Observe& e);
   void On(const effect::Record& e);

@@ -1,0 +1,112 @@
+#include "server/round/message_relay.h"
+
+#include <cmath>
+#include <memory>
+#include <utility>
+#include <vector>
+
+#include "common/base/status_macros.h"
+#include "common/bridge/bridge.h"
+#include "common/bridge/shared_bytes.h"
+
+namespace parley {
+namespace {
+
+constexpr size_t kMaxMessageHeaderBytes = 64 << 10;
+
+void AddRoundTotal(v1::TaskKind kind,
+                   const google::protobuf::Map<std::string, double>& metrics,
+                   v1::RoundCommitted& record) {
+  if (metrics.empty()) return;
+  v1::TaskOutcome& total = *record.add_totals();
+  total.set_kind(kind);
+  for (const auto& [name, value] : metrics) {
+    if (std::isfinite(value)) (*total.mutable_scalars())[name] = value;
+  }
+}
+
+}  // namespace
+
+void MessageRelay::Start(
+    std::function<void(absl::StatusOr<event::AppStep>)> on_step) {
+  thread_ = std::thread([this, on_step = std::move(on_step)] {
+    for (bool more = true; more;) {
+      absl::StatusOr<event::AppStep> step = Collect();
+      // If the script is gone, the bridge stops the program.
+      if (closing_ || absl::IsAborted(step.status())) return;
+      more = step.ok() && !step->finish;
+      on_step(std::move(step));
+    }
+  });
+}
+
+void MessageRelay::Close() {
+  closing_ = true;
+  if (thread_.joinable()) thread_.join();
+}
+
+absl::StatusOr<event::AppStep> MessageRelay::Collect() {
+  PARLEY_ASSIGN_OR_RETURN(const ParameterVector block, ShareBytes(""));
+  v1::BridgeRequest request;
+  request.mutable_collect();
+  PARLEY_ASSIGN_OR_RETURN(
+      const v1::BridgeResult result,
+      bridge_.Call(request, {.memory = {&block}, .cancelled = &closing_}));
+  const v1::BridgeStep& given = result.step();
+  event::AppStep step = {.finish = given.finish()};
+  if (given.has_end_round() || given.finish()) {
+    v1::RoundCommitted& record = step.end_round.emplace();
+    AddRoundTotal(v1::TRAIN, given.end_round().training(), record);
+    AddRoundTotal(v1::EVALUATE, given.end_round().evaluation(), record);
+  }
+  std::vector<SharedBytes> bodies;
+  uint64_t offset = 0;
+  for (const uint64_t size : given.body_bytes()) {
+    PARLEY_ASSIGN_OR_RETURN(std::string bytes,
+                            ReadSharedBytes(block, offset, size));
+    const auto owner = std::make_shared<const std::string>(std::move(bytes));
+    bodies.push_back({owner, *owner});
+    offset += size;
+  }
+  for (const v1::BridgeStep::Outgoing& message : given.messages()) {
+    if (message.id() <= std::exchange(last_id_, message.id()) ||
+        message.body() >= bodies.size() ||
+        bodies[message.body()].bytes.empty() || message.header().empty() ||
+        message.header().size() > kMaxMessageHeaderBytes ||
+        !(message.ttl_seconds() > 0)) {
+      return absl::InvalidArgumentError("the script sent an invalid message");
+    }
+    step.messages.push_back({message.id(), message.client(), message.header(),
+                             bodies[message.body()],
+                             absl::Seconds(message.ttl_seconds())});
+  }
+  return step;
+}
+
+void MessageRelay::Deliver(int64_t id,
+                           const absl::StatusOr<absl::string_view>& reply) {
+  v1::BridgeRequest request;
+  v1::BridgeDelivery& delivery = *request.mutable_delivery();
+  delivery.set_id(id);
+  const absl::StatusOr<ParameterVector> block =
+      reply.ok() ? ShareBytes(*reply) : reply.status();
+  if (block.ok()) {
+    delivery.set_bytes(reply->size());
+    return bridge_.Notify(request, {&*block});
+  }
+  delivery.set_outcome(
+      absl::IsUnavailable(reply.status())        ? v1::BridgeDelivery::GONE
+      : absl::IsDeadlineExceeded(reply.status()) ? v1::BridgeDelivery::EXPIRED
+                                                 : v1::BridgeDelivery::FAILED);
+  delivery.set_reason(std::string(block.status().message()));
+  bridge_.Notify(request);
+}
+
+void MessageRelay::Announce(const effect::Presence& presence) {
+  v1::BridgeRequest request;
+  request.mutable_presence()->set_client(presence.client);
+  request.mutable_presence()->set_present(presence.present);
+  bridge_.Notify(request);
+}
+
+}  // namespace parley

@@ -1,0 +1,49 @@
+// Connects a run with `messages` to its app, which runs in the script that
+// started the coordinator.
+#ifndef PARLEY_SERVER_ROUND_MESSAGE_RELAY_H_
+#define PARLEY_SERVER_ROUND_MESSAGE_RELAY_H_
+
+#include <atomic>
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <thread>
+
+#include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
+#include "server/round/round_events.h"
+
+namespace parley {
+
+class Bridge;
+
+// Call Start once, and Close before whatever its function uses is destroyed.
+// The other methods are thread-safe, and block until the script has read.
+class MessageRelay {
+ public:
+  // Borrows `bridge`.
+  explicit MessageRelay(Bridge* bridge) : bridge_(*bridge) {}
+  ~MessageRelay() { Close(); }
+
+  // Calls `on_step` with each step of the app, on a thread of its own. An error
+  // is the last call, and means that the app has failed.
+  void Start(std::function<void(absl::StatusOr<event::AppStep>)> on_step);
+  void Close();
+
+  // Tells the app a message's reply, or an error as in effect::Deliver.
+  void Deliver(int64_t id, const absl::StatusOr<absl::string_view>& reply);
+  void Announce(const effect::Presence& presence);
+
+ private:
+  // Waits for the app's next step. Returns Aborted if the script is gone.
+  absl::StatusOr<event::AppStep> Collect();
+
+  Bridge& bridge_;
+  std::atomic<bool> closing_ = false;
+  int64_t last_id_ = 0;  // Only thread_ uses it.
+  std::thread thread_;
+};
+
+}  // namespace parley
+
+#endif  // PARLEY_SERVER_ROUND_MESSAGE_RELAY_H_
