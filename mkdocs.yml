@@ -59,6 +59,7 @@ nav:
       - exported-models.md
       - python-strategies.md
       - flower.md
+      - flower-clients.md
       - own-code.md
       - final-model.md
       - personal-models.md

@@ -15,6 +15,7 @@ def main() -> None:
     if package is None or package.origin is None:
         sys.exit("cannot find the Python package parley; reinstall parley-fl")
     program = str(pathlib.Path(package.origin).parent / "bin" / pathlib.Path(sys.argv[0]).name)
+    os.environ.setdefault("PARLEY_APP_PYTHON", sys.executable)  # for `parley run APP`
     try:
         os.execv(program, [program, *sys.argv[1:]])
     except OSError as error:

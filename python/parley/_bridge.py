@@ -26,6 +26,7 @@ _MAX_DESCRIPTORS = 253  # Linux's limit for one message
 _MAX_TEXT = 4000
 _LOG_LINE = re.compile(r"\d{4}-\d\d-\d\d [\d:.]+ ([IWE]) (.*)")
 _LEVELS = {"I": logging.INFO, "W": logging.WARNING, "E": logging.ERROR}
+_NOTICES = ("end", "delivery", "presence")  # requests that have no answer
 
 _log = logging.getLogger("parley")
 _sockets: weakref.WeakSet[socket.socket] = weakref.WeakSet()
@@ -46,7 +47,7 @@ def _text(text: str) -> str:
 
 
 class Call:
-    """A request of the program. Unless it is `end`, answer it once, with result() or fail().
+    """A request of the program. Unless it is a notice, answer it once, with result() or fail().
 
     Attributes:
         request: The BridgeRequest.
@@ -79,7 +80,7 @@ class Call:
 
     def _answer(self, **fields: Any) -> None:
         """Only the first answer counts."""
-        if self.kind == "end" or not self._unanswered.acquire(blocking=False):
+        if self.kind in _NOTICES or not self._unanswered.acquire(blocking=False):
             return
         while self.memory:
             os.close(self.memory.pop())
@@ -216,7 +217,7 @@ class Bridge:
                         self._on_cancel()
                 else:
                     call = Call(request, memory, self._send)
-                    if call.kind != "end":
+                    if call.kind not in _NOTICES:
                         self._calls.append(call)
                     self._on_call(call)
         except (EOFError, OSError):

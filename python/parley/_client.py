@@ -242,7 +242,7 @@ class Client:
             values["name"] = self._given_name if kit or state or flags else self.name
             words = [program, *(f"--server={_host_and_port(address)}" for address in servers),
                      *self._flags(values), *(os.fspath(flag) for flag in flags)]
-            session = NativeSession(self._bench, words, retries)
+            session = self._native_session(words, retries)
         try:
             with self._lock:
                 if self._session is not None:
@@ -263,6 +263,9 @@ class Client:
         with self._lock:
             if self._session is not None:
                 self._session.stop("the client was stopped")
+
+    def _native_session(self, words: Sequence[str], retries: int | None) -> NativeSession:
+        return NativeSession(self._bench, words, retries)
 
     def _all_features(self) -> list[str]:
         return [*self._features, *(_DATA_FEATURES if self._bench.data else ()),

@@ -27,11 +27,12 @@ class CoordinatorProcess:
     """
 
     def __init__(self, flags: Sequence[str], functions: CoordinatorFunctions,
-                 folder: pathlib.Path) -> None:
+                 folder: pathlib.Path, receive: Callable[[Call], None] | None = None) -> None:
         """Starts the coordinator. Raises ValueError if it refuses the flags or the run file,
-        and RuntimeError if it cannot start for another reason."""
+        and RuntimeError if it cannot start for another reason. If `receive` is given, it gets
+        all requests at once, on another thread."""
         self.jobs: queue.SimpleQueue[Callable[[], None]] = queue.SimpleQueue()
-        self._functions, self._folder = functions, folder
+        self._functions, self._folder, self._receive_now = functions, folder, receive
         self._running = True
         log = folder / "server.log"
         ready, write = os.pipe()
@@ -55,6 +56,8 @@ class CoordinatorProcess:
     def _receive(self, call: Call | None) -> None:
         if call is None:
             self.jobs.put(partial(setattr, self, "_running", False))
+        elif self._receive_now is not None:
+            self._receive_now(call)
         else:
             self.jobs.put(partial(self._functions.answer, call))
 

@@ -17,9 +17,12 @@ from ._job import Evaluation, Update
 from ._wire import Parameters
 
 # The names that Flower apps commonly give to the measures that Parley reports.
-_TRAINING_NAMES = {"loss": r"train[_-]loss"}
-_EVALUATION_NAMES = {"loss": r"(eval|val|test)[_-]loss",
-                     "accuracy": r"((eval|val|test)[_-])?acc(uracy)?"}
+TRAINING_NAMES = {"loss": r"train[_-]loss"}
+EVALUATION_NAMES = {"loss": r"(eval|val|test)[_-]loss",
+                    "accuracy": r"((eval|val|test)[_-])?acc(uracy)?"}
+KEY_ARGUMENTS = ("arrayrecord_key", "configrecord_key", "weighted_by_key")
+# An update needs a positive weight. Beside one example, this one is lost in rounding.
+_NO_WEIGHT = 2.0 ** -64
 _SECURE_AGGREGATION_MODS = ("secagg_mod", "secaggplus_mod")
 
 _log = logging.getLogger("parley")
@@ -36,6 +39,14 @@ def read_arrays(record: Any) -> Parameters:
                              "Parley can aggregate only NumPy arrays")
         arrays[key] = common.bytes_to_ndarray(array.data)
     return arrays
+
+
+def add_measures(metrics: dict[str, float], names: Mapping[str, str]) -> None:
+    """Copies metrics to the `names` of Parley's measures, if just one matches the pattern."""
+    for measure, pattern in names.items():
+        matches = [name for name in metrics if re.fullmatch(pattern, name)]
+        if measure not in metrics and len(matches) == 1:
+            metrics[measure] = metrics[matches[0]]
 
 
 class App:
@@ -62,8 +73,9 @@ class App:
         """`keys` has those of FedAvg's arguments for the keys of records that the user set."""
         for mod in app._mods:
             if getattr(mod, "__name__", None) in _SECURE_AGGREGATION_MODS:
-                raise ValueError(f"the ClientApp uses {mod.__name__}, but Parley's coordinator "
-                                 "does not implement Flower's secure aggregation")
+                raise ValueError(f"the ClientApp uses {mod.__name__}, but Parley's own round "
+                                 "does not implement Flower's secure aggregation; run the whole "
+                                 "app with `parley run APP`")
         if app._call is None:
             return App(app, keys.get("arrayrecord_key", "arrays"),
                        keys.get("configrecord_key", "config"),
@@ -87,14 +99,14 @@ class App:
         content = _content(self._arrays_key, arrays, self._config_key, config)
         reply = self._send("train", content, context, round_)
         trained = read_arrays(_only(reply.array_records, "ArrayRecord", "train"))
-        return Update(trained, *self._weighted(reply, "train", _TRAINING_NAMES))
+        return _update(trained, *self._weighted(reply, "train", TRAINING_NAMES))
 
     def evaluate(self, arrays: Parameters, config: Mapping[str, Any], context: Any,
                  round_: int) -> Evaluation:
         """Returns an evaluation of 0 examples if the app turns out not to evaluate."""
         content = _content(self._arrays_key, arrays, self._config_key, config)
         reply = self._send("evaluate", content, context, round_)
-        return Evaluation(*self._weighted(reply, "evaluate", _EVALUATION_NAMES))
+        return Evaluation(*self._weighted(reply, "evaluate", EVALUATION_NAMES))
 
     def _weighted(self, reply: Any, kind: str,
                   names: Mapping[str, str]) -> tuple[float, dict[str, float]]:
@@ -120,10 +132,7 @@ class App:
             else:
                 self._warn(f"ignoring the Flower client's metric {name}, because values of type "
                            f"{type(value).__name__} cannot be averaged")
-        for measure, pattern in names.items():
-            matches = [name for name in found if re.fullmatch(pattern, name)]
-            if measure not in found and len(matches) == 1:
-                found[measure] = found[matches[0]]
+        add_measures(found, names)
         if "accuracy" in found and (self._in_percent or found["accuracy"] > 1):
             if found["accuracy"] > 100:
                 raise ValueError(f"the Flower client's accuracy is {found['accuracy']}; expected a "
@@ -179,8 +188,8 @@ class _ClientFnApp(App):
         trained = list(read_arrays(reply["fitres.parameters"]).values())
         if len(trained) != len(arrays):
             raise ValueError(f"fit received {len(arrays)} arrays, but returned {len(trained)}")
-        return Update(dict(zip(arrays, trained)), reply["fitres.num_examples"]["num_examples"],
-                      self._numbers(reply["fitres.metrics"], _TRAINING_NAMES))
+        return _update(dict(zip(arrays, trained)), reply["fitres.num_examples"]["num_examples"],
+                       self._numbers(reply["fitres.metrics"], TRAINING_NAMES))
 
     def evaluate(self, arrays: Parameters, config: Mapping[str, Any], context: Any,
                  round_: int) -> Evaluation:
@@ -192,7 +201,12 @@ class _ClientFnApp(App):
             return Evaluation(0, {})
         metrics = {**reply["evaluateres.metrics"], "loss": reply["evaluateres.loss"]["loss"]}
         return Evaluation(reply["evaluateres.num_examples"]["num_examples"],
-                          self._numbers(metrics, _EVALUATION_NAMES))
+                          self._numbers(metrics, EVALUATION_NAMES))
+
+
+def _update(arrays: Parameters, examples: float, metrics: Mapping[str, float]) -> Update:
+    """As in Flower, a client without examples answers, but has no weight in the mean."""
+    return Update(arrays, examples or _NO_WEIGHT, metrics)
 
 
 def _content(arrays_key: str, arrays: Parameters, config_key: str,

@@ -7,11 +7,12 @@ import dataclasses
 import json
 import pathlib
 import shutil
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Union
 
 from . import _proto
 from ._adapter import Adapter
+from ._bridge import Call
 from ._client import Client
 from ._coordinator_process import CoordinatorProcess
 from ._dial import Path
@@ -81,11 +82,11 @@ class Launch:
                             for key, value in client.model_params.items())
         return sets | private
 
-    def coordinator(self, folder: pathlib.Path, flags: Sequence[str],
-                    sets: Mapping[str, object]) -> CoordinatorProcess:
+    def coordinator(self, folder: pathlib.Path, flags: Sequence[str], sets: Mapping[str, object],
+                    receive: Callable[[Call], None] | None = None) -> CoordinatorProcess:
         return CoordinatorProcess(
             ["--run", str(self.asked.save(folder)), "--dir", str(folder), *flags,
-             *self.set_flags(sets), *["--resume"] * self._resume], self._functions, folder)
+             *self.set_flags(sets), *["--resume"] * self._resume], self._functions, folder, receive)
 
     @contextlib.contextmanager
     def running(self, folder: Path | None,

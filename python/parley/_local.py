@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import logging
 import pathlib
 import subprocess
 import tempfile
@@ -12,6 +13,7 @@ from typing import Any
 from . import _proto
 from ._adapter import Adapter, default_start
 from ._dial import Path
+from ._fork_safety import prevents_fork
 from ._job import Evaluate
 from ._launch import BestBy, Launch
 from ._members import Learner, Member, members_of, run_members
@@ -60,6 +62,7 @@ def run(train: Learner | Sequence[Learner] | None = None, evaluate: Evaluate | N
             Default: runs/NAME-N.
         simulate: Do not fork. The clients' functions are called one at a time on this
             thread, so they can use a debugger or a GPU. Built-in clients run in virtual time.
+            Functions are always called this way once JAX, TensorFlow or CUDA has been used.
         retries: Number of consecutive failures of a client's function to tolerate.
         progress: Show a progress bar in a terminal or a notebook.
         gossip: A topology, such as "ring". The clients then average their models with their
@@ -194,6 +197,11 @@ def _run_own(launch: Launch, folder: pathlib.Path, members: Sequence[Member],
                                  "or with evaluate_central")
 
     find_client()  # for its errors
+    if not simulate and (framework := prevents_fork()):
+        simulate = True
+        logging.getLogger("parley").warning(
+            "%s has been used in this process and does not survive a fork, so the clients take "
+            "turns in this process, as with simulate=True", framework)
     sets = launch.own_model(folder, start, len(members), evaluates, *adapters[:1])
     with launch.coordinator(folder, _LISTEN, sets) as coordinator:
         run_members(members, coordinator, folder, simulate=simulate, retries=retries,

@@ -22,8 +22,9 @@ from . import _proto
 from ._adapter import Adapter, refuse_unsupported, require_measures
 from ._client import Client
 from ._dial import Path
-from ._flower_app import App, read_arrays
+from ._flower_app import KEY_ARGUMENTS, App, read_arrays
 from ._flower_config import overrides
+from ._fork_safety import prevents_fork
 from ._job import Evaluation, Task, Update
 from ._seeds import derive
 from ._types import cast
@@ -32,7 +33,6 @@ from ._workers import Worker
 
 Config = Union[Mapping[str, Any], Callable[[int], Mapping[str, Any]], None]
 
-_KEY_ARGUMENTS = ("arrayrecord_key", "configrecord_key", "weighted_by_key")
 _STATE = "flower.state"  # the key of context.state in task.state
 
 # The name of the client that is using a Flower client object, by process and object id.
@@ -88,7 +88,7 @@ def client(app: Any, *, parameters: Any = None, config: Config = None,
         if not (value is None or isinstance(value, Mapping) or callable(value)):
             raise TypeError(f"{name} must be a dict or a function of the round's number, not "
                             f"{type(value).__name__}")
-    keys = {name: options.pop(name) for name in _KEY_ARGUMENTS if name in options}
+    keys = {name: options.pop(name) for name in KEY_ARGUMENTS if name in options}
     app = _client_app(app)
     site = _Site(App.of(app, keys), instance,
                  None if parameters is None else _named(parameters),
@@ -142,6 +142,7 @@ class _Site:
         self.given = given  # the user's initial model
         self._app, self._instance = app, instance
         self._configs, self._run_config, self._node_config = configs, run_config, node_config
+        self._reported: tuple[str, ...] = ()
 
     def handles(self, kind: str) -> bool:
         if self._instance is None:
@@ -157,7 +158,8 @@ class _Site:
                                 self._context(0, "", part, parts, {}, common.RecordDict()))
         # The number of clients is not known yet. A client_fn may cache data that it divided
         # by num-partitions, or initialize CUDA, and the clients must not inherit either.
-        return _forked(ask) if self._instance is None and sys.platform == "linux" else ask()
+        forks = self._instance is None and sys.platform == "linux" and not prevents_fork()
+        return _forked(ask) if forks else ask()
 
     def select(self, names: Collection[str]) -> Parameters:
         assert self.given is not None
@@ -172,6 +174,7 @@ class _Site:
                             "data.held_out", "data.images"],
                            [value.name for value in config.round_values])
         _users.pop((os.getpid(), id(self._instance)), None)
+        self._report_copies(config)
         if self.given is not None:
             return
         model = config.model.custom
@@ -197,6 +200,16 @@ class _Site:
         if evaluation.examples:
             require_measures(task.config, evaluation.metrics)
         return evaluation
+
+    def _report_copies(self, config: Any) -> None:
+        copied = tuple(tensor.name for tensor in config.model.custom.spec.tensors
+                       if tensor.merge == _proto.COPY)
+        if copied and copied != self._reported:
+            self._reported = copied
+            _log.warning("the arrays %s%s are taken from the first client, and rounded if they "
+                         "start as integers, whereas Flower averages them; to average them, make "
+                         "them floats in the initial model", ", ".join(copied[:3]),
+                         f" and {len(copied) - 3} more" if len(copied) > 3 else "")
 
     def _names(self, parameters: Parameters) -> dict[str, str]:
         """Returns the names of the run's tensors by Flower's keys, in the client's order."""

@@ -1,9 +1,10 @@
-"""parley.flower.client with the real Flower package, and the code of docs/flower.md."""
+"""parley.flower.client with the real Flower package, and the code of docs/flower-clients.md."""
 
 import os
 import re
 import subprocess
 import sys
+import types
 
 import numpy as np
 import pytest
@@ -26,7 +27,7 @@ from flwr.supercore import telemetry  # noqa: E402
 from flwr.supercore.task_identity import TaskIdentity  # noqa: E402
 
 EXAMPLE = TOP / "examples" / "python" / "flower_app"
-PAGE = (TOP / "docs" / "flower.md").read_text()
+PAGE = (TOP / "docs" / "flower-clients.md").read_text()
 ONE_MACHINE, OLD_LINE, NEW_LINE, APP_LINE = re.findall(
     r"```python by=test_flower.py\n(.*?)```", PAGE, re.S)
 RUN_FILE = re.search(r"# flower.textproto\n(.*?)```", PAGE, re.S)[1]
@@ -507,3 +508,37 @@ def test_a_pytorch_app_gives_the_model_of_flowers_fedavg():
         Grid(app, 2, {}), ArrayRecord(start), 3, train_config=ConfigRecord({"lr": 0.5})).arrays
     assert_close([run.parameters[key] for key in expected], expected.to_numpy_ndarrays())
     assert run.parameters["1.num_batches_tracked"].dtype == np.int64
+
+
+class Shifts(NumPyClient):
+    """Client 0 has no examples."""
+
+    def __init__(self, part):
+        self.part = part
+
+    def fit(self, parameters, config):
+        return [parameters[0] + (self.part or 1000)], self.part, {"pid": os.getpid()}
+
+
+def shifting_client(start):
+    return parley.flower.client(
+        lambda context: Shifts(context.node_config["partition-id"]).to_client(), parameters=start)
+
+
+def test_a_client_without_examples_has_no_weight():
+    run = run_here(shifting_client([np.zeros(2)]), clients=3)
+    assert run.parameters["0"] == pytest.approx([5 / 3] * 2, abs=1e-15)
+
+
+def test_integer_arrays_are_reported_once(caplog):
+    run_here(shifting_client([np.array([0, 0])]), clients=2)
+    assert caplog.text.count("the arrays 0 are taken from the first client") == 1
+
+
+@pytest.mark.parametrize("backends", [{}, {"cpu": None}], ids=["imported", "used"])
+def test_clients_are_not_forked_once_jax_has_been_used(monkeypatch, caplog, backends):
+    monkeypatch.setitem(sys.modules, "jax._src.xla_bridge",
+                        types.SimpleNamespace(_backends=backends))
+    run = parley.run(shifting_client(START), clients=2, rounds=1)
+    assert (run.metrics[0]["metrics.pid"] == os.getpid()) == bool(backends)
+    assert ("JAX has been used" in caplog.text) == bool(backends)

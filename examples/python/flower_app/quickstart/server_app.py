@@ -1,4 +1,4 @@
-"""The ServerApp. With Parley, a run file takes its place."""
+"""The ServerApp, which trains with FedAvg and saves the model."""
 
 import numpy as np
 from flwr.app import ArrayRecord, ConfigRecord, Context

@@ -1,0 +1,1 @@
+"""Runs whole Flower apps. command.py is the entry point; python/FLOWER.md is the specification."""

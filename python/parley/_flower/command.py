@@ -1,0 +1,154 @@
+"""`parley run APP`: a whole Flower app on this machine, at a coordinator, or at a site."""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import logging
+import pathlib
+import signal
+import traceback
+from collections.abc import Sequence
+from typing import Any
+
+from flwr.common.config import parse_config_args
+
+from .._dial import Refused, Unreachable
+from .._run_state import RunState
+from .host import Host, UsageError, say
+from .local_nodes import LocalNodes
+from .messages import run_with_messages
+from .node import Node
+from .own_round import run_own_round
+from .project import Project
+
+_FAILED, _USAGE, _STOPPED = 1, 2, 3  # the exit codes of `parley run`
+_MAX_CLIENTS = 10000
+_SITE_FLAGS = ("app", "kit", "server", "node_config")
+_NOTES = """\
+Other flags go to parley-server, such as --tls-cert, --http and --set, or at a
+site to parley-client, such as --site and --state.
+
+examples:
+  parley run ./app --clients 10 --run-config 'num-server-rounds=5 lr=0.1'
+  parley run ./app --clients 10 --secure-sum
+  parley run ./app --clients 2 --listen 0.0.0.0:7070 --tls-ca ca.pem \\
+    --tls-cert hub.pem --tls-key hub.key
+  parley run ./app --kit north.kit --node-config 'data-path="north.csv"'
+"""
+
+
+def _parser() -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(
+        prog="parley run", usage="%(prog)s APP [flags]", allow_abbrev=False, epilog=_NOTES,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+        description="Runs the ServerApp and the ClientApp of the Flower app in the folder APP.")
+    add = parser.add_argument
+    add("app", help=argparse.SUPPRESS)
+    add("-c", "--run-config", action="append", metavar="'KEY=VALUE ...'",
+        help="override the app's run config, as for `flwr run`; may also name a .toml file")
+    add("--clients", type=int, metavar="N",
+        help="number of nodes (default on this machine: the app's num-supernodes, or 2)")
+    add("--node-config", action="append", metavar="'KEY=VALUE ...'",
+        help="a node's config; on this machine, give it once for all nodes or once for each")
+    add("--workers", type=int, metavar="N",
+        help="number of processes that run the local nodes (default: one per core)")
+    add("--dir", type=pathlib.Path, metavar="FOLDER", help="run folder (default: runs/NAME-N)")
+    add("--live", action="store_true", help="serve a live page on a free localhost port")
+    add = parser.add_argument_group("Parley's own round, in place of a stock strategy").add_argument
+    add("--own-round", action="store_true", help="use it; the next three flags imply this")
+    add("--secure-sum", action="store_true", help="show the coordinator only the sum of updates")
+    add("--compress", action="store_true", help="compress models and updates")
+    add("--resume", action="store_true",
+        help="continue the run in --dir or the last runs/NAME-N, or start it if there is none")
+    add = parser.add_argument_group("across machines").add_argument
+    add("--listen", metavar="HOST:PORT", help="run only the ServerApp, for --clients sites")
+    add("--kit", metavar="FILE", help="run only the ClientApp, as the site of this kit")
+    add("--server", metavar="HOST:PORT", help="the same, for the coordinator at this address")
+    return parser
+
+
+def main(words: Sequence[str]) -> int:
+    """Returns the exit code."""
+    options, flags = _parser().parse_known_args(words)
+    signal.signal(signal.SIGTERM, lambda *_: signal.raise_signal(signal.SIGINT))
+    try:
+        try:
+            project = Project(options.app)
+            node_configs = [_parse(text) for text in options.node_config or ()]
+            run_config = project.run_config(_parse(*options.run_config or ()))
+        except (OSError, ValueError) as error:
+            raise UsageError(error) from None
+        if options.kit or options.server:
+            return _run_site(project, options, node_configs, flags)
+        return _run_server(project, options, run_config, node_configs, flags)
+    except (UsageError, FileExistsError) as error:
+        say(str(error))
+        return _USAGE
+    except KeyboardInterrupt:
+        say("stopped")
+        return _STOPPED
+    except Exception as error:
+        frames = traceback.extract_tb(error.__traceback__)
+        ours = pathlib.Path(__file__).parents[1] in pathlib.Path(frames[-1].filename).parents
+        if not (ours and isinstance(error, (RuntimeError, ValueError, Refused, Unreachable))):
+            traceback.print_exc()  # The app's author needs to see where.
+            return _FAILED
+        say(str(error))
+        return _USAGE if isinstance(error, ValueError) else _FAILED
+
+
+def _parse(*texts: str) -> dict[str, Any]:
+    if stray := [text for text in texts if "=" not in text and not text.endswith(".toml")]:
+        raise ValueError(f"expected KEY=VALUE pairs or a .toml file, but got {stray[0]!r}")
+    try:
+        return dict(parse_config_args(list(texts)))
+    except Exception as error:  # Flower raises those of its command-line library.
+        raise ValueError(f"cannot read {' '.join(texts)}: {error}") from None
+
+
+def _run_site(project: Project, options: argparse.Namespace, node_configs: Sequence[dict[str, Any]],
+              flags: Sequence[str]) -> int:
+    for name, value in vars(options).items():
+        if value not in (None, False) and name not in _SITE_FLAGS:
+            raise UsageError(f"--{name.replace('_', '-')} is for the coordinator, not for a site")
+    handler = logging.StreamHandler()
+    handler.setFormatter(logging.Formatter("%(asctime)s %(levelname).1s %(message)s"))
+    log = logging.getLogger("parley")
+    log.handlers, log.propagate = [handler], False
+    log.setLevel(logging.INFO)
+    node = Node(project, {key: value for config in node_configs for key, value in config.items()})
+    node.run(options.server, kit=options.kit, flags=flags, native=True)
+    return 0
+
+
+def _run_server(project: Project, options: argparse.Namespace, run_config: dict[str, Any],
+                node_configs: Sequence[dict[str, Any]], flags: Sequence[str]) -> int:
+    if options.listen and (options.clients is None or node_configs or options.workers):
+        raise UsageError("--listen needs --clients, the number of sites to wait for, and cannot "
+                         "be combined with --node-config or --workers")
+    clients = options.clients
+    if clients is None:
+        clients = len(node_configs) if len(node_configs) > 1 else project.nodes
+    for flag, count in (("--clients", clients), ("--workers", options.workers)):
+        if count is not None and not 1 <= count <= _MAX_CLIENTS:
+            raise UsageError(f"{flag} is {count}; it must be from 1 to {_MAX_CLIENTS}")
+    if len(node_configs) not in (0, 1, clients):
+        raise UsageError(f"--node-config is given {len(node_configs)} times for {clients} nodes")
+    if len(node_configs) != clients:
+        node_configs = [*(node_configs or [{}])] * clients
+    flags = ["--listen", options.listen or "127.0.0.1:0", *flags,
+             *["--http", "127.0.0.1:0"] * options.live]
+    with contextlib.ExitStack() as stack:
+        nodes = None if options.listen else stack.enter_context(
+            LocalNodes(project, node_configs, options.workers))
+        host = Host(project, run_config, clients, options.dir, options.resume, flags, nodes)
+        if options.own_round or options.secure_sum or options.compress or options.resume:
+            run_own_round(host, options.secure_sum, options.compress)
+        else:
+            run_with_messages(host)
+    run = host.result
+    assert run is not None
+    say(f"run {run.name} {run.state.name.lower()} after {run.rounds} "
+        f"round{'s' * (run.rounds != 1)}: {run.reason}; report: {run.folder / 'report.html'}")
+    return 0 if run.state is RunState.FINISHED else _STOPPED

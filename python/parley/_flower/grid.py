@@ -1,0 +1,274 @@
+"""Flower's Grid, over the bridge to a coordinator whose run has `messages`."""
+
+from __future__ import annotations
+
+import collections
+import dataclasses
+import itertools
+import logging
+import math
+import os
+import threading
+import time
+import uuid
+from collections.abc import Callable, Iterable
+from typing import Any
+
+from flwr import common
+from flwr.common.constant import ErrorCode
+from flwr.server import Grid
+
+from .. import _proto
+from .._bridge import Call
+from . import codec
+from .project import SERVER_NODE_ID, node_id
+from .rounds import Rounds
+
+try:
+    from flwr.supercore.run import Run, RunNotRunningException
+except ImportError:  # in older releases of Flower
+    from flwr.common.typing import Run, RunNotRunningException
+
+__all__ = ["ParleyGrid", "Run", "RunNotRunningException"]
+
+_MAX_STEP = 1000  # messages, so that a step fits a frame of the bridge
+_MAX_HEADER = 1000  # bytes
+_ERROR_CODES = {"FAILED": ErrorCode.CLIENT_APP_RAISED_EXCEPTION, "GONE": ErrorCode.NODE_UNAVAILABLE,
+                "EXPIRED": ErrorCode.MESSAGE_UNAVAILABLE}
+
+_log = logging.getLogger("parley")
+
+
+@dataclasses.dataclass
+class _Sent:
+    """A message whose reply has not been pulled."""
+
+    request: Any  # without its content
+    reply: Any = None
+    expires: float = math.inf  # of the reply, in monotonic time
+
+
+@dataclasses.dataclass
+class _Step:
+    """The parts of a BridgeStep."""
+
+    end_round: dict[str, Any] | None = None
+    finish: bool = False
+    messages: list[dict[str, Any]] = dataclasses.field(default_factory=list)
+    bodies: list[list[bytes]] = dataclasses.field(default_factory=list)
+    indices: dict[Any, int] = dataclasses.field(default_factory=dict)
+
+    def add(self, body: list[bytes], number: int, client: str, header: bytes, ttl: float) -> None:
+        # Messages with equal records and the very same arrays share one body.
+        index = self.indices.setdefault((body[0], *map(id, body[1:])), len(self.bodies))
+        if index == len(self.bodies):
+            self.bodies.append(body)
+        self.messages.append({"id": number, "client": client, "header": header, "body": index,
+                              "ttl_seconds": ttl})
+
+    def answer(self, call: Call) -> None:
+        codec.write_pieces(call.memory[0], (piece for body in self.bodies for piece in body))
+        call.result(step={"end_round": self.end_round, "finish": self.finish,
+                          "body_bytes": [sum(map(len, body)) for body in self.bodies],
+                          "messages": self.messages})
+
+
+class ParleyGrid(Grid):  # type: ignore[misc]
+    """Thread-safe. After close(), Flower's methods raise RunNotRunningException.
+
+    Attributes:
+        sent, failed: The numbers of messages, and of error replies.
+    """
+
+    def __init__(self, run: Any, min_nodes: int) -> None:
+        self.sent = self.failed = 0
+        self._run, self._min_nodes = run, min_nodes
+        self._ids = itertools.count(1)  # the bridge's
+        self._changed = threading.Condition()
+        self._closed = False
+        self._names: dict[int, str] = {}  # of all nodes that have ever registered
+        # A client registers before it decides to join, so it is a node only once it has answered.
+        self._ungreeted: set[int] = set()
+        self._greetings: dict[int, int] = {}  # nodes by the bridge's ID
+        self._present: set[int] = set()
+        self._awaited: dict[int, _Sent] = {}  # by the bridge's ID
+        self._unpulled: dict[str, _Sent] = {}  # by Flower's ID
+        self._rounds = Rounds()
+        self._collect: Call | None = None
+        self._answers: collections.deque[Callable[[Call], None]] = collections.deque()
+
+    # Flower's interface
+
+    @property
+    def run(self) -> Any:
+        return dataclasses.replace(self._run)
+
+    def set_run(self, run: Any) -> None:
+        raise NotImplementedError("Parley's Grid belongs to one run")
+
+    def create_message(self, content: Any, message_type: str, dst_node_id: int, group_id: str,
+                       ttl: float | None = None) -> Any:
+        return common.Message(content, dst_node_id, message_type, ttl=ttl, group_id=group_id)
+
+    def get_node_ids(self) -> list[int]:
+        with self._changed:
+            self._check_open()
+            return sorted(self._present, key=self._names.__getitem__)
+
+    def push_messages(self, messages: Iterable[Any]) -> list[str]:
+        # An invalid message raises before any is sent.
+        encoded = [self._encode(message) for message in messages]
+        ids, steps = [], [_Step()]
+        with self._changed:
+            self._check_open()
+            for message, header, body in encoded:
+                metadata = codec.decode_header(header)
+                if (client := self._names.get(metadata.dst_node_id)) is None:
+                    _log.error("a message is not sent, because there is no node %d",
+                               metadata.dst_node_id)
+                    continue
+                if self._rounds.begins_round(message):
+                    steps.append(_Step(self._rounds.end()))
+                elif len(steps[-1].messages) == _MAX_STEP:
+                    steps.append(_Step())
+                self.sent += 1
+                number = next(self._ids)
+                steps[-1].add(body, number, client, header, metadata.ttl)
+                ids.append(metadata.message_id)
+                self._awaited[number] = self._unpulled[metadata.message_id] = _Sent(
+                    common.Message(content=common.RecordDict(), metadata=metadata))
+            self._take(*(step.answer for step in steps if step.messages))
+        return ids
+
+    def pull_messages(self, message_ids: Iterable[str]) -> list[Any]:
+        replies = []
+        with self._changed:
+            self._check_open()
+            for message_id in dict.fromkeys(message_ids):
+                if (sent := self._unpulled.get(message_id)) is None:
+                    replies.append(self._unknown(message_id))
+                elif sent.reply is not None:
+                    del self._unpulled[message_id]
+                    replies.append(sent.reply if time.monotonic() < sent.expires else _error(
+                        sent.request, ErrorCode.REPLY_MESSAGE_UNAVAILABLE, "the reply has expired"))
+        return replies
+
+    def send_and_receive(self, messages: Iterable[Any], *,
+                         timeout: float | None = None) -> list[Any]:
+        ids = self.push_messages(messages)
+        with self._changed:
+            waiting = [self._unpulled[message_id] for message_id in ids]
+
+            def is_done() -> bool:
+                while waiting and waiting[-1].reply is not None:
+                    waiting.pop()
+                return self._closed or not waiting
+
+            self._changed.wait_for(is_done, timeout and min(timeout, threading.TIMEOUT_MAX))
+            return self.pull_messages(ids)
+
+    # Parley's side
+
+    def receive(self, call: Call) -> None:
+        """Handles a request of the coordinator."""
+        if call.kind == "delivery" and call.request.delivery.id not in self._greetings:
+            return self._deliver(call.request.delivery, call.memory)
+        with self._changed:
+            if call.kind == "collect":
+                self._collect = call
+                self._take()
+            elif call.kind == "presence":
+                self._note_presence(call.request.presence)
+            else:
+                node = self._greetings.pop(call.request.delivery.id)
+                if call.memory:
+                    os.close(call.memory.pop())
+                    self._present.add(node)
+                    self._changed.notify_all()
+
+    def wait_for_nodes(self) -> None:
+        with self._changed:
+            self._changed.wait_for(lambda: self._closed or len(self._present) >= self._min_nodes)
+            self._check_open()
+
+    def poll(self) -> None:
+        """Answers the coordinator if it has stopped waiting for the next step."""
+        with self._changed:
+            if self._collect is not None and self._collect.cancelled.is_set():
+                self._collect.result()
+
+    def finish(self, failure: str = "") -> None:
+        """Ends the run. All sites see the text of a `failure`."""
+        with self._changed:
+            last = _Step(self._rounds.end(), finish=True)
+            self._take(lambda call: call.fail(failure) if failure else last.answer(call))
+
+    def close(self) -> None:
+        with self._changed:
+            self._closed = True
+            self._changed.notify_all()
+
+    def _check_open(self) -> None:
+        if self._closed:
+            raise RunNotRunningException
+
+    def _take(self, *answers: Callable[[Call], None]) -> None:
+        self._answers.extend(answers)
+        if self._collect is not None and self._answers and not self._collect.cancelled.is_set():
+            call, self._collect = self._collect, None
+            self._answers.popleft()(call)
+
+    def _note_presence(self, presence: Any) -> None:
+        node = node_id(presence.client)
+        self._names[node] = presence.client
+        self._present.discard(node)
+        (self._ungreeted.add if presence.present else self._ungreeted.discard)(node)
+        # Until enough clients have come, the coordinator reports that it waits for them.
+        while self._ungreeted and len(self._names) >= self._min_nodes:
+            node, number, step = self._ungreeted.pop(), next(self._ids), _Step()
+            self._greetings[number] = node
+            step.add([codec.GREETING], number, self._names[node], codec.GREETING, math.inf)
+            self._take(step.answer)
+
+    def _encode(self, message: Any) -> tuple[Any, bytes, list[bytes]]:
+        metadata = message.metadata
+        if metadata.reply_to_message_id or not metadata.ttl > 0 or not message.has_content():
+            raise ValueError("a ServerApp can send only messages that have content and a positive "
+                             "time to live, and are not replies")
+        # Metadata has no setters for these, and Flower's own grids do the same.
+        vars(metadata).update(_message_id=str(uuid.uuid4()), _run_id=self._run.run_id,
+                              _src_node_id=SERVER_NODE_ID)
+        if len(header := codec.encode_header(metadata)) > _MAX_HEADER:
+            raise ValueError(f"a message's type and group_id must fit in {_MAX_HEADER} bytes")
+        return message, header, codec.encode_body(message)
+
+    def _deliver(self, delivery: Any, memory: list[int]) -> None:
+        sent = self._awaited.pop(delivery.id)
+        if not memory:
+            outcome = _proto.BridgeDelivery.Outcome.Name(delivery.outcome)
+            reply = _error(sent.request, _ERROR_CODES[outcome], delivery.reason)
+        else:
+            try:
+                body, ttl = codec.decode_body(memory[0], delivery.bytes)
+                # The metadata comes from the request, so no site can reply for another.
+                reply = common.Message(**body, reply_to=sent.request)
+                sent.expires = time.monotonic() + min(reply.metadata.ttl, ttl)
+            except ValueError as error:
+                reply = _error(sent.request, ErrorCode.UNKNOWN, str(error))
+            finally:
+                os.close(memory.pop())
+        with self._changed:
+            sent.reply = reply
+            self.failed += reply.has_error()
+            self._rounds.add(reply)
+            self._changed.notify_all()
+
+    def _unknown(self, message_id: str) -> Any:
+        request = common.Message(common.RecordDict(), SERVER_NODE_ID, "system")
+        vars(request.metadata).update(_message_id=message_id)
+        return _error(request, ErrorCode.MESSAGE_UNAVAILABLE,
+                      "there is no such message, or its reply has been pulled")
+
+
+def _error(request: Any, code: int, reason: str) -> Any:
+    return common.Message(common.Error(code, reason), reply_to=request)

@@ -1,0 +1,90 @@
+"""A Flower app's folder, and how a run file names the app."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import pathlib
+import pkgutil
+import sys
+from collections.abc import Mapping
+from typing import Any
+
+from flwr import common
+from flwr.common.config import flatten_dict, get_metadata_from_config, get_project_config
+
+try:
+    from flwr.supercore.task_identity import TaskIdentity
+except ImportError:  # Older releases of Flower have no such global state.
+    TaskIdentity = None
+
+SERVER_NODE_ID = 1  # as in Flower
+
+_DEFAULT_NODES = 2  # as in Flower's simulation
+_VERSION, _RUN_CONFIG = "flower.version", "flower.run_config"  # keys of model.custom.params
+
+
+class Project:
+    """The pyproject.toml of an app. Raises OSError or ValueError if it is missing or invalid.
+
+    Attributes:
+        name: "PUBLISHER/NAME".
+        nodes: The number of nodes of a local run, unless the user chooses one.
+    """
+
+    def __init__(self, folder: str) -> None:
+        self.folder = pathlib.Path(folder).absolute()
+        toml = get_project_config(self.folder)
+        self.name, self.version = get_metadata_from_config(toml)
+        flower = toml["tool"]["flwr"]
+        self._components = flower["app"]["components"]
+        self._defaults = flatten_dict(flower["app"].get("config"))
+        if not {"serverapp", "clientapp"} <= self._components.keys():
+            raise ValueError(f"{self.folder}/pyproject.toml must name a serverapp and a clientapp")
+        federations = flower.get("federations", {})
+        options = federations.get(federations.get("default"), {}).get("options", {})
+        self.nodes = int(options.get("num-supernodes", _DEFAULT_NODES))
+
+    def load(self, component: str) -> Any:
+        """Imports and returns the "serverapp" or the "clientapp"."""
+        if str(self.folder) not in sys.path:
+            sys.path.insert(0, str(self.folder))
+        return pkgutil.resolve_name(self._components[component])
+
+    def run_config(self, changes: Mapping[str, Any]) -> dict[str, Any]:
+        """Returns the run config. Raises ValueError if the app lacks a key of `changes`."""
+        if unknown := sorted(changes.keys() - self._defaults.keys()):
+            raise ValueError(f"the run config sets {', '.join(unknown)}, but the app's "
+                             f"[tool.flwr.app.config] has only: {', '.join(self._defaults)}")
+        return {**self._defaults, **changes}
+
+    def describe(self, run_config: Mapping[str, Any]) -> dict[str, Any]:
+        """Returns the run file's model.custom."""
+        return {"name": self.name,
+                "params": {_VERSION: self.version, _RUN_CONFIG: json.dumps(run_config)}}
+
+    def run_config_of(self, config: Any) -> dict[str, Any]:
+        """Returns the run config in a run file. Raises ValueError if it is for another app."""
+        app = config.model.custom
+        if (app.name, app.params.get(_VERSION)) != (self.name, self.version):
+            raise ValueError(
+                f"this site has the Flower app {self.name} {self.version}, but the run is for "
+                f"{app.name or 'a built-in model'} {app.params.get(_VERSION, '')}".rstrip())
+        changes = json.loads(app.params.get(_RUN_CONFIG, "{}"))
+        if not isinstance(changes, dict):
+            raise ValueError("the run config from the coordinator is not a JSON object")
+        return self.run_config(flatten_dict(changes))
+
+
+def node_id(client: str) -> int:
+    """Returns the node ID of a client's name, which is the same in every run."""
+    return int.from_bytes(hashlib.sha256(client.encode()).digest()[:8], "big") >> 1 | 2
+
+
+def enter_context(run_id: int, node: int, node_config: Mapping[str, Any],
+                  run_config: Mapping[str, Any], state: Any = None) -> Any:
+    """Returns a Context, and makes its node the sender of new messages in this process."""
+    if TaskIdentity is not None:
+        TaskIdentity.task_id, TaskIdentity.run_id, TaskIdentity.node_id = 1, run_id, node
+    return common.Context(run_id=run_id, node_id=node, node_config=dict(node_config),
+                          state=state or common.RecordDict(), run_config=dict(run_config))

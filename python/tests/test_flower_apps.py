@@ -1,0 +1,268 @@
+"""`parley run APP` with the real Flower package, and the commands of docs/flower.md."""
+
+import contextlib
+import json
+import os
+import pathlib
+import random
+import re
+import shlex
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+
+import numpy as np
+import pytest
+
+import parley
+from conftest import BIN, TOP, wait_until
+from ports import reserve_port
+
+os.environ.update(FLWR_TELEMETRY_ENABLED="0", PARLEY_APP_PYTHON=sys.executable)
+# Flower comes from PyPI together with PyTorch, and the build finds such tests by this reason.
+pytest.importorskip("flwr", reason="PyTorch is not installed")
+
+from flwr.app import ArrayRecord, ConfigRecord, Context, Message, RecordDict  # noqa: E402
+from flwr.supercore.task_identity import TaskIdentity  # noqa: E402
+
+from parley._flower import codec  # noqa: E402
+
+PROBE = pathlib.Path(__file__).parent / "flower_probe"
+PARLEY = f"{BIN}/parley"
+ONE_MACHINE, OWN_ROUND, COORDINATOR, SITES = re.findall(
+    r"```sh by=test_flower_apps.py\n(.*?)```", (TOP / "docs" / "flower.md").read_text(), re.S)
+
+
+@pytest.fixture(autouse=True)
+def in_a_new_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.syspath_prepend(PROBE)
+    (tmp_path / "examples").symlink_to(TOP / "examples")
+    TaskIdentity.task_id = TaskIdentity.run_id = TaskIdentity.node_id = 1
+
+
+@pytest.fixture
+def start():
+    """start(log, *words) starts `parley`, which is killed at the test's end."""
+    with contextlib.ExitStack() as stack:
+        def start(log, *words):
+            with open(log, "w") as out:
+                process = subprocess.Popen([PARLEY, *map(str, words)], stdout=out, stderr=out)
+            stack.enter_context(process)
+            stack.callback(process.kill)
+            return process
+        yield start
+
+
+def command(*words, code=0):
+    done = subprocess.run([PARLEY, *map(str, words)], stdout=subprocess.PIPE,
+                          stderr=subprocess.STDOUT, text=True, timeout=300)
+    assert done.returncode == code, done.stdout
+    return done.stdout
+
+
+def run(*flags, app=PROBE, code=0):
+    return command("run", app, "--workers=1", *flags, code=code)
+
+
+def lines(block):
+    return [shlex.split(line, comments=True)[1:] for line in block.replace("\\\n", "").splitlines()]
+
+
+def text(path):
+    return pathlib.Path(path).read_text()
+
+
+def variant(name, *changes):
+    """Returns a copy of the app with (old, new) changes to its pyproject.toml."""
+    toml = pathlib.Path(shutil.copytree(PROBE, name), "pyproject.toml")
+    for old, new in changes:
+        toml.write_text(text(toml).replace(old, new))
+    return toml.parent
+
+
+def flowers_result(strategy, nodes=4):
+    """Runs the app with nothing of Parley between its ServerApp and its ClientApp."""
+    import probe_client
+    import probe_server
+    config = {"strategy": strategy, "rounds": 3}
+    contexts = {i: Context(1, i, {"partition-id": i}, RecordDict(), config) for i in range(nodes)}
+
+    class Direct:
+        def get_node_ids(self):
+            return list(contexts)
+
+        def send_and_receive(self, messages, timeout):
+            return [probe_client.app(message, contexts[message.metadata.dst_node_id])
+                    for message in messages]
+
+    probe_server.strategy(Direct(), Context(1, 1, {}, RecordDict(), config))
+    return take_result()
+
+
+def take_result():
+    result = json.loads(text("result.json"))
+    os.remove("result.json")
+    return result
+
+
+def assert_close(ours, theirs, tolerance=1e-5):
+    for (key, values), (their_key, their_values) in zip(ours.pop("arrays"), theirs.pop("arrays"),
+                                                        strict=True):
+        assert key == their_key
+        np.testing.assert_allclose(values, their_values, atol=tolerance)
+    assert ours == {name: {number: pytest.approx(metrics, abs=tolerance)
+                           for number, metrics in rounds.items()}
+                    for name, rounds in theirs.items()}
+
+
+def test_the_grid_behaves_as_flowers():
+    said = command("run", PROBE, "--workers=2", "-c", 'scenario="messages" nested.value=2.5',
+                   "--node-config", 'site="a"', "--node-config", 'site="b"')
+    assert "3 of 19 messages got an error" in said and "there is no node 12345" in said
+
+
+def test_a_strategy_over_messages_gives_flowers_result_and_a_report():
+    said = run("--clients=4")
+    assert "opaque" in said and "FedAvg can also use Parley's own round" in said
+    assert_close(take_result(), flowers_result("FedAvg"))
+    ended = parley.load_run("runs/probe-1")
+    assert ended.rounds == 3 and ended.accuracy == pytest.approx(0.2)
+    assert ended.metrics[0]["train_loss"] == pytest.approx(20 / 6)
+    assert len(ended.metrics[0]["counted"]) == 4 and ended.metrics[0]["bytes_up"] > 4 * 8000
+    assert not list(ended.folder.glob("*.safetensors")) and "<html" in ended.report
+    assert "did not use Parley's own round" in run("--clients=4", "--resume", code=2)
+
+
+@pytest.mark.parametrize("strategy, flag", [
+    ("FedProx", "--secure-sum"), ("FedAvgM", "--own-round"), ("FedMedian", "--own-round"),
+    ("FedTrimmedAvg", "--own-round")])
+def test_parleys_own_round_gives_flowers_result(strategy, flag):
+    said = run("--clients=4", flag, "-c", f'strategy="{strategy}"')
+    assert f"Parley's own round replaces {strategy}" in said
+    assert_close(take_result(), flowers_result(strategy))
+    config = parley.load_run("runs/probe-1").config
+    assert config.privacy.HasField("secure_sum") == (flag == "--secure-sum")
+
+
+def test_compression_shortens_updates_and_stays_near_flowers_result():
+    run("--clients=4", "--compress", "--set", "wire.compress.ratio=4")
+    assert_close(take_result(), flowers_result("FedAvg"), tolerance=0.05)
+    assert parley.load_run("runs/probe-1").metrics[-1]["bytes_up"] < 4 * 8000 / 3
+
+
+def test_a_failed_run_resumes_with_the_nodes_state():
+    flags = ["--clients=4", "--resume", "-c", "fail-in-round=3"]
+    pathlib.Path("fail").touch()
+    assert "the disk is gone" in run(*flags, code=1)
+    os.remove("fail")
+    run(*flags)
+    resumed, expected = take_result(), flowers_result("FedAvg")
+    del expected["evaluate_metrics_serverapp"]["0"]
+    assert_close(resumed, expected)
+
+
+@pytest.mark.parametrize("flags, reason", [
+    (["--compress", "-c", 'strategy="Custom"'], "the app's strategy is Custom"),
+    (["--secure-sum", "-c", 'scenario="messages"'], "uses grid.get_node_ids itself"),
+    (["--set", "privacy.dp.epsilon=1", "--set", "privacy.dp.unit=CLIENT"], "opaque"),
+    (["-c", "epochs=3"], "sets epochs")])
+def test_what_a_path_cannot_give_is_refused(flags, reason):
+    assert reason in run(*flags, code=2)
+    assert not list(pathlib.Path().glob("runs/*"))
+
+
+@pytest.mark.parametrize("prefix", ["", "masking_"], ids=["server_fn", "SecAgg+"])
+def test_flowers_older_interface(prefix):
+    app = variant("legacy", ("probe_server:app", f"probe_legacy:{prefix}server"),
+                  ("probe_client:app", f"probe_legacy:{prefix}client"))
+    run("--clients=3", app=app)
+    metrics = parley.load_run("runs/probe-1").metrics
+    assert [row["held_out.loss"] for row in metrics] == pytest.approx([4 / 3, 8 / 3], abs=1e-3)
+    assert metrics.accuracy == 0.5
+
+
+def test_an_exception_of_the_serverapp_fails_the_run_without_its_text():
+    assert "KeyError: \"a site's value\"" in run("-c", 'scenario="raises"', code=1)
+    ended = parley.load_run("runs/probe-1")
+    assert (ended.state, ended.reason) == (parley.RunState.FAILED, "the ServerApp raised KeyError")
+
+
+@pytest.mark.parametrize("how", ["Ctrl-C", "parley stop"])
+def test_a_run_can_be_stopped_while_threads_wait_for_a_node(start, how):
+    process = start("log", "run", PROBE, "--workers=1", "-c", 'scenario="hangs"')
+    wait_until(pathlib.Path("waiting").exists)
+    process.send_signal(signal.SIGINT) if how == "Ctrl-C" else command("stop", "runs/probe-1")
+    assert process.wait(120) == 3, text("log")
+    assert parley.load_run("runs/probe-1").state is parley.RunState.STOPPED
+
+
+def test_sites_apply_their_rules(start):
+    address = f"127.0.0.1:{reserve_port()}"
+    coordinator = start("log", "run", PROBE, "--listen", address, "--clients=2", "-c",
+                        'scenario="sites"')
+
+    def site(name, limits="", app=PROBE):
+        pathlib.Path(f"{name}.site").write_text(limits)
+        return start(f"{name}.log", "run", app, "--server", address, "--name", name, "--state",
+                     name, "--site", f"{name}.site", "--node-config", f'path="{name}.csv"')
+
+    for name, process, reason in [
+            ("strict", site("strict", "secure_sum {}"), "opaque"),
+            ("other", site("other", app=variant("v2", ('"1.0"', '"2.0"'))), "probe 2.0, but")]:
+        assert process.wait(120) == 1 and reason in text(f"{name}.log")
+    with pytest.raises(parley.Refused, match="the run uses messages"):  # as any older client is
+        parley.Client(lambda *_: None).run(address, native=False)
+
+    north, south = site("north", "approval {} max_update_bytes: 1000"), site("south")
+    wait_until(lambda: "parley approve" in text("north.log"), logs=pathlib.Path())
+    shown = command("approve", "--state=north", "probe", "--yes")
+    assert "OPAQUE" in shown and '"scenario": "sites"' in " ".join(shown.split())
+    wait_until(pathlib.Path("waiting").exists, logs=pathlib.Path())
+    south.kill()
+    assert (coordinator.wait(120), north.wait(120)) == (0, 0), text("log")
+    record = command("record", "--state=north", "probe")
+    assert "OPAQUE" in record and "max_update_bytes" in record
+
+
+def test_the_manuals_commands(start):
+    def model():
+        return list(np.load("final_model.npz").values())
+
+    command(*lines(ONE_MACHINE)[0])
+    expected = model()
+    command(*lines(OWN_ROUND)[0])
+    assert all(np.allclose(a, b, atol=1e-5) for a, b in zip(model(), expected, strict=True))
+
+    address = f"localhost:{reserve_port()}"
+    for words in ("init", "add coordinator.example --role coordinator --san localhost",
+                  "add north south", f"kit north south --server {address}"):
+        command("certs", *words.split())
+    for name in ("north", "south"):
+        shutil.copy(f"certs/{name}.kit", ".")
+    programs = [start(f"{i}.log", *words) for i, words in enumerate(
+        lines(COORDINATOR.replace("0.0.0.0:7070", address) + SITES))]
+    assert all(program.wait(120) == 0 for program in reversed(programs)), text("0.log")
+    assert parley.load_run("runs/quickstart-3").accuracy > 0.8
+
+
+def test_damaged_bodies_raise_value_errors_only():
+    content = RecordDict({"a": ArrayRecord([np.arange(3)]), "c": ConfigRecord({"x": [1.5]})})
+    body, rng = b"".join(codec.encode_body(Message(content, 1, "query"))), random.Random(1)
+
+    def decode(data):
+        with tempfile.TemporaryFile(buffering=0) as file:
+            file.write(data + b"beyond the body")
+            return codec.decode_body(file.fileno(), len(data))[0]
+
+    assert decode(body) == {"content": content}
+    for size in range(len(body)):
+        with pytest.raises(ValueError):
+            decode(body[:size])
+    for _ in range(1000):
+        damaged = bytearray(body)
+        damaged[rng.randrange(100)] = rng.randrange(256)
+        with contextlib.suppress(ValueError):
+            assert len(decode(bytes(damaged))) == 1

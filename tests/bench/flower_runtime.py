@@ -1,0 +1,137 @@
+"""Times a round of one Flower app on Parley and on Flower's deployment runtime.
+
+    flower_runtime.py BIN_DIR [PARAMETERS...]
+
+Run it with a Python that has parley-fl and flwr. The app is FedAvg with training and evaluation
+on two nodes that compute nothing, over loopback without TLS. Prints each system's median round.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import pathlib
+import signal
+import socket
+import statistics
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator, Sequence
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
+from ports import reserve_port  # noqa: E402
+from waiting import wait_until  # noqa: E402
+
+NODES, ROUNDS = 2, 4  # The first round is not counted.
+PROJECT = """
+[project]
+name = "bench"
+version = "1.0.0"
+[tool.flwr.app]
+publisher = "bench"
+components = { serverapp = "bench:server", clientapp = "bench:client" }
+config = { parameters = 0, rounds = 0, out = "" }
+"""
+APP = """
+import json, os, pathlib, time
+import numpy as np
+from flwr.app import ArrayRecord, Message, MetricRecord, RecordDict
+from flwr.clientapp import ClientApp
+from flwr.serverapp import ServerApp
+from flwr.serverapp.strategy import FedAvg
+
+client, server = ClientApp(), ServerApp()
+
+@client.train()
+def train(message, context):
+    arrays = ArrayRecord([message.content["arrays"].to_numpy_ndarrays()[0] + 1])
+    metrics = MetricRecord({"num-examples": 1})
+    return Message(RecordDict({"arrays": arrays, "metrics": metrics}), reply_to=message)
+
+@client.evaluate()
+def evaluate(message, context):
+    metrics = MetricRecord({"num-examples": 1, "loss": 0.0})
+    return Message(RecordDict({"metrics": metrics}), reply_to=message)
+
+@server.main()
+def main(grid, context):
+    config, times = context.run_config, []
+    start = np.random.default_rng(1).random(config["parameters"], np.float32)
+    result = FedAvg().start(grid, ArrayRecord([start]), config["rounds"],
+                            evaluate_fn=lambda *_: times.append(time.monotonic()))
+    assert np.allclose(result.arrays.to_numpy_ndarrays()[0], start + config["rounds"])
+    pathlib.Path(config["out"] + ".new").write_text(json.dumps(np.diff(times).tolist()))
+    os.rename(config["out"] + ".new", config["out"])
+"""
+
+
+@contextlib.contextmanager
+def running(folder: pathlib.Path, *words: object) -> Iterator[None]:
+    """Runs a program, and ends it together with its children."""
+    with open(folder / "programs.log", "a") as log:
+        process = subprocess.Popen([str(word) for word in words], cwd=folder, stdout=log,
+                                   stderr=log, start_new_session=True)
+    try:
+        yield
+    finally:
+        for number in (signal.SIGINT, signal.SIGKILL):
+            with contextlib.suppress(ProcessLookupError, subprocess.TimeoutExpired):
+                os.killpg(process.pid, number)
+                process.wait(10)
+
+
+def listens(port: int) -> bool:
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
+
+
+def flower_programs(stack: contextlib.ExitStack, folder: pathlib.Path) -> Sequence[object]:
+    """Starts a SuperLink and its SuperNodes, and returns the command that runs the app."""
+    port = reserve_port()
+    os.environ["FLWR_HOME"] = str(folder)
+    (folder / "config.toml").write_text(
+        f'[superlink]\ndefault = "bench"\n[superlink.bench]\naddress = "127.0.0.1:{port}"\n'
+        "insecure = true\n")
+    stack.enter_context(running(folder, "flower-superlink", "--insecure", "--port", port,
+                                "--disable-runtime-dependency-installation"))
+    wait_until(lambda: listens(port), "the SuperLink", logs=folder)
+    for _ in range(NODES):
+        stack.enter_context(running(folder, "flower-supernode", "--insecure", "--superlink",
+                                    f"127.0.0.1:{port}", "--port", reserve_port()))
+    return ["flwr", "run", folder / "app", "bench"]
+
+
+def median_round(parameters: int, parley: Sequence[object]) -> float:
+    """`parley` has the program and its flags, and is empty for Flower's runtime."""
+    with tempfile.TemporaryDirectory() as name, contextlib.ExitStack() as stack:
+        folder = pathlib.Path(name)
+        app, out = folder / "app", folder / "seconds.json"
+        app.mkdir()
+        (app / "pyproject.toml").write_text(PROJECT)
+        (app / "bench.py").write_text(APP)
+        words = ([parley[0], "run", app, "--clients", NODES, *parley[1:]] if parley
+                 else flower_programs(stack, folder))
+        stack.enter_context(running(folder, *words, "--run-config",
+                                    f'parameters={parameters} rounds={ROUNDS} out="{out}"'))
+        wait_until(out.exists, "the app's result", seconds=600, logs=folder)
+        return float(statistics.median(json.loads(out.read_text())[1:]))
+
+
+def main() -> None:
+    parley = pathlib.Path(sys.argv[1], "parley").absolute()
+    os.environ.update(FLWR_TELEMETRY_ENABLED="0", FLWR_DISABLE_UPDATE_CHECK="1",
+                      PARLEY_APP_PYTHON=sys.executable,
+                      PATH=f"{os.path.dirname(sys.executable)}:{os.environ['PATH']}")
+    print("| parameters | Flower's runtime | Parley, the app's rounds | Parley's own round |")
+    print("|---|---|---|---|")
+    for parameters in map(int, sys.argv[2:] or ("100000", "10000000")):
+        flower = median_round(parameters, [])
+        ours = [median_round(parameters, [parley, *flags]) for flags in ([], ["--own-round"])]
+        print(f"| {parameters:,} | {flower:.1f} s |",
+              *(f"{seconds:.3f} s (1/{flower / seconds:.0f}) |" for seconds in ours), flush=True)
+
+
+if __name__ == "__main__":
+    main()
