@@ -381,7 +381,8 @@ v1::RunStatus BasicDriver::Status() {
   v1::RunStatus status = status_;
   status.set_seconds(Seconds());
   const int64_t over = status.round() - 1;
-  if (!IsStalled(status) && over > rounds_before_) {
+  if (!IsStalled(status) && over > rounds_before_ &&
+      !options_.config.has_messages()) {
     const double a_round =
         over_at_ / static_cast<double>(over - rounds_before_);
     // The round under way has taken a part of its time.

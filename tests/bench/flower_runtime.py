@@ -42,7 +42,8 @@ from flwr.clientapp import ClientApp
 from flwr.serverapp import ServerApp
 from flwr.serverapp.strategy import FedAvg
 
-client, server = ClientApp(), ServerApp()
+client = ClientApp()
+server = ServerApp()
 
 @client.train()
 def train(message, context):
@@ -68,13 +69,13 @@ def main(grid, context):
 
 
 @contextlib.contextmanager
-def running(folder: pathlib.Path, *words: object) -> Iterator[None]:
+def running(folder: pathlib.Path, *words: object) -> Iterator[subprocess.Popen[bytes]]:
     """Runs a program, and ends it together with its children."""
     with open(folder / "programs.log", "a") as log:
         process = subprocess.Popen([str(word) for word in words], cwd=folder, stdout=log,
                                    stderr=log, start_new_session=True)
     try:
-        yield
+        yield process
     finally:
         for number in (signal.SIGINT, signal.SIGKILL):
             with contextlib.suppress(ProcessLookupError, subprocess.TimeoutExpired):
@@ -113,13 +114,16 @@ def median_round(parameters: int, parley: Sequence[object]) -> float:
         (app / "bench.py").write_text(APP)
         words = ([parley[0], "run", app, "--clients", NODES, *parley[1:]] if parley
                  else flower_programs(stack, folder))
-        stack.enter_context(running(folder, *words, "--run-config",
-                                    f'parameters={parameters} rounds={ROUNDS} out="{out}"'))
-        wait_until(out.exists, "the app's result", seconds=600, logs=folder)
+        run = stack.enter_context(running(folder, *words, "--run-config",
+                                          f'parameters={parameters} rounds={ROUNDS} out="{out}"'))
+        wait_until(lambda: out.exists() or run.poll(), "the app's result", seconds=600, logs=folder)
+        if not out.exists():
+            sys.exit((folder / "programs.log").read_text())
         return float(statistics.median(json.loads(out.read_text())[1:]))
 
 
 def main() -> None:
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the programs are ended
     parley = pathlib.Path(sys.argv[1], "parley").absolute()
     os.environ.update(FLWR_TELEMETRY_ENABLED="0", FLWR_DISABLE_UPDATE_CHECK="1",
                       PARLEY_APP_PYTHON=sys.executable,

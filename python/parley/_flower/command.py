@@ -89,9 +89,10 @@ def main(words: Sequence[str]) -> int:
         say("stopped")
         return _STOPPED
     except Exception as error:
-        frames = traceback.extract_tb(error.__traceback__)
-        ours = pathlib.Path(__file__).parents[1] in pathlib.Path(frames[-1].filename).parents
-        if not (ours and isinstance(error, (RuntimeError, ValueError, Refused, Unreachable))):
+        ours = [pathlib.Path(__file__).parents[1] in pathlib.Path(frame.filename).parents
+                for frame in traceback.extract_tb(error.__traceback__)]
+        if not (isinstance(error, (OSError, ValueError)) and all(ours)
+                or isinstance(error, (RuntimeError, Refused, Unreachable)) and ours[-1]):
             traceback.print_exc()  # The app's author needs to see where.
             return _FAILED
         say(str(error))

@@ -49,6 +49,7 @@ class Host:
     nodes: LocalNodes | None
     result: Run | None = None
     _log_read: int = 0
+    _show_progress: Callable[[], None] | None = None
 
     @property
     def name(self) -> str:
@@ -73,7 +74,9 @@ class Host:
         its settings, and RuntimeError at the end if the run has failed."""
         launch = Launch(run, None, functions, rounds=None, gossip=None, patience=None,
                         best_by=None, resume=self.resume)
-        with launch.running(self.folder, progress=False) as (folder, _):
+        # Flower's strategies log their rounds themselves.
+        with launch.running(self.folder, progress=receive is None) as (folder, shown):
+            self._show_progress = shown.update
             self.folder, log = folder, folder / "server.log"
             self._log_read = log.stat().st_size if log.exists() else 0
             try:
@@ -93,6 +96,8 @@ class Host:
         while process.step():
             tick()
             self._show_log()
+            if self._show_progress is not None:
+                self._show_progress()
             if self.nodes is not None:
                 self.nodes.check()
 
