@@ -34,8 +34,9 @@ def _write(schema, name, indent, lines):
         if nested.rpartition(".")[0] == name:
             _write(schema, nested, inner, lines)
     for field in message.fields:
-        lines += [f"{inner}{field.name}: {_read_type(schema, field)}", *_doc(field.doc, inner)]
-    words = "".join(f", {field.name}: {_given_type(schema, field)} = {field.default!r}"
+        lines += [f"{inner}{field.attribute}: {_read_type(schema, field)}",
+                  *_doc(field.doc, inner)]
+    words = "".join(f", {field.attribute}: {_given_type(schema, field)} = {field.default!r}"
                     for field in message.fields)
     lines += [f"{inner}def __init__(self{', *' if words else ''}{words}) -> None: ...", ""]
 

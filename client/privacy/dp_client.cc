@@ -227,6 +227,10 @@ absl::StatusOr<TaskOutput> DpClient::Run(TaskInput& input, Earlier earlier) {
   if (result == TaskHandler::Result::kEvaluation && plan_.evaluations > 0 &&
       !plan_.per_client) {
     output = Evaluate(input, input.sharing);
+  } else if (input.bench.trainer->AsTrees() != nullptr) {
+    if (result == TaskHandler::Result::kSums && !plan_.per_client) {
+      output = NoiseSums(input, earlier, shared);
+    }
   } else if (result == TaskHandler::Result::kUpdate) {
     PARLEY_RETURN_IF_ERROR(CheckEncoding(input.task.update_encoding()));
     output = plan_.per_client ? TrainClient(input, earlier, shared)
@@ -370,6 +374,25 @@ absl::StatusOr<TaskOutput> DpClient::Evaluate(TaskInput& input,
   return output;
 }
 
+absl::StatusOr<TaskOutput> DpClient::NoiseSums(TaskInput& input,
+                                               Earlier earlier,
+                                               const NoiseSharing& sharing) {
+  PARLEY_ASSIGN_OR_RETURN(const TaskOutput sums, earlier());
+  if (sums.sensitivity == 0) return Unplanned("sums without a bound");
+  PARLEY_ASSIGN_OR_RETURN(const Tally exact,
+                          Tally::FromProto(sums.answer.tally()));
+  const GaussianMechanism mechanism = {sums.sensitivity, plan_.noise_multiplier,
+                                       1, sharing};
+  PARLEY_ASSIGN_OR_RETURN(
+      const Tally noised,
+      ReleaseCounts(DescribeTask(mechanism, input),
+                    ChargeFor(v1::LedgerCharge::UPDATE), &input, mechanism,
+                    exact));
+  TaskOutput output;
+  *output.answer.mutable_tally() = noised.ToProto();
+  return output;
+}
+
 absl::StatusOr<Tally> DpClient::Release(SurveyCounts exact,
                                         const NoiseSharing& sharing) {
   const bool counts = absl::c_all_of(exact.counts.entries(), [](auto& entry) {
@@ -429,7 +452,8 @@ Transcript DpClient::DescribeTask(const GaussianMechanism& mechanism,
       .Add(task.round)
       .Add(task.client)
       .Add(input.bench.spec.ToString())
-      .Add(AllBytes(input.payloads[0]))
+      .Add(input.payloads.empty() ? input.task.question()
+                                  : AllBytes(input.payloads[0]))
       .Add(task.values.size());
   for (const auto& [name, value] : task.values) {
     work.Add(name).Add(BitsOfNumber(value));

@@ -61,7 +61,7 @@ absl::Status CheckDpRanges(const v1::RunConfig& config) {
                           })},
       {"evaluation.every", within(config.evaluation().every(), 0, 1e9)},
       {"stop.rounds", within(config.stop().rounds(), 1, 1e9)},
-      {"local", steps || !ProtectsRows(config)}};
+      {"local", steps || !ProtectsRows(config) || config.model().has_trees()}};
   for (const auto& [path, valid] : rules) {
     if (valid) continue;
     return absl::InvalidArgumentError(absl::StrCat(
@@ -144,7 +144,8 @@ absl::StatusOr<LedgerRequest> RequestOf(const PrivacySetup& setup,
   rounds.set_epsilon(dp.epsilon() - (composed ? 0 : share.epsilon));
   rounds.set_delta(dp.delta() - (composed ? 0 : share.delta));
   const bool estimated =
-      survey && !composed && ProtectsRows(config) && !dp.has_rows();
+      survey && !composed && ProtectsRows(config) && !dp.has_rows() &&
+      !config.model().has_trees();
   if (survey && composed) {
     // The coordinator will keep the rounds within this Gaussian mechanism. For
     // another unit, sampled rounds may cost a quarter more than it does.

@@ -69,6 +69,12 @@ TaskDigests DigestsOf(const v1::Task& task,
   return digests;
 }
 
+// Stands for all sums of a run whose results have TaskOutput::same_clients.
+OpenedSum SumOfWholeRun(const OpenedSum& sum) {
+  return {Transcript("parley same clients").Digest(), sum.survivors,
+          /*round=*/1};
+}
+
 TaskOutput CopyOf(const TaskOutput& output) {
   TaskOutput copy = {output.answer, {}, output.step_size, output.unit};
   for (const NamedPayload& payload : output.payloads) {
@@ -250,6 +256,10 @@ absl::StatusOr<TaskOutput> SecureClient::Mask(
   }
   // The others could open the sum without this client's help.
   PARLEY_RETURN_IF_ERROR(opened_.Allows(opened));
+  sum->same_clients = output.same_clients;
+  if (sum->same_clients) {
+    PARLEY_RETURN_IF_ERROR(opened_.Allows(SumOfWholeRun(opened)));
+  }
   sum->opened = std::move(opened);
 
   Transcript context("parley context");
@@ -345,6 +355,9 @@ absl::Status SecureClient::Reveal(const v1::SecureTask& task,
                           Find(survivors.roster(), /*masked=*/true));
   PARLEY_RETURN_IF_ERROR(sum->member.Accept(survivors));
   sum->opened.survivors = survivors.digest();
+  if (sum->same_clients) {
+    PARLEY_RETURN_IF_ERROR(opened_.Record(SumOfWholeRun(sum->opened)));
+  }
   PARLEY_RETURN_IF_ERROR(opened_.Record(sum->opened));
   if (task.has_unmask()) return sum->member.Unmask(survivors, answer);
   sum->member.Confirm(answer);

@@ -35,6 +35,10 @@ class SharedTrainer final : public Trainer {
     MutexLock lock(mu_);
     return trainer_->AsLikelihood();
   }
+  TreeTrainer* AsTrees() override {
+    MutexLock lock(mu_);
+    return trainer_->AsTrees();
+  }
 
  private:
   mutable Mutex mu_;

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "client/sdk/boosting_trainer.h"
 #include "client/sdk/dp_sgd.h"
 #include "client/sdk/local_method.h"
 #include "client/sdk/start_loss_method.h"
@@ -162,8 +163,9 @@ absl::StatusOr<std::unique_ptr<Trainer>> MakeBuiltinTrainer(
   if (options.private_steps > 0) {
     PARLEY_ASSIGN_OR_RETURN(std::unique_ptr<PrivateTrainer> trainer,
                             MakeDpSgd(options));
-    return std::make_unique<PrivateOnlyTrainer>(
-        options.model->spec(), options.private_steps, std::move(trainer));
+    return WithTrees(options, std::make_unique<PrivateOnlyTrainer>(
+                                  options.model->spec(), options.private_steps,
+                                  std::move(trainer)));
   }
   if (!options.model->HasLoss(options.train.All())) {
     return absl::InvalidArgumentError(
@@ -181,8 +183,9 @@ absl::StatusOr<std::unique_ptr<Trainer>> MakeBuiltinTrainer(
     options.margin_loss.reset();
     PARLEY_ASSIGN_OR_RETURN(personal_method, MakeLocalMethod(options));
   }
-  return std::make_unique<BuiltinTrainer<T>>(
-      std::move(options), std::move(method), std::move(personal_method));
+  return WithTrees(options,
+                   std::make_unique<BuiltinTrainer<T>>(
+                       options, std::move(method), std::move(personal_method)));
 }
 
 template absl::StatusOr<std::unique_ptr<Trainer>> MakeBuiltinTrainer(

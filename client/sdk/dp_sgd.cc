@@ -170,7 +170,8 @@ int64_t FractionToCount(double fraction) {
 template <typename T>
 absl::StatusOr<std::unique_ptr<PrivateTrainer>> MakeDpSgd(
     const BuiltinTrainerOptions<T>& options) {
-  if (options.model->clipping() == nullptr) {
+  // With trees, the result only evaluates.
+  if (options.model->clipping() == nullptr && !options.trees) {
     return absl::InvalidArgumentError(
         "privacy.dp cannot protect rows with this model, because it cannot "
         "clip each row's gradient; use a built-in model, or unit: CLIENT");

@@ -16,6 +16,7 @@
 #include "common/features/dp_plan.h"
 #include "common/features/personal.h"
 #include "common/features/rules/validate.h"
+#include "common/features/tree_options.h"
 #include "common/setup/build.h"
 #include "common/setup/layout_check.h"
 #include "common/setup/own_data.h"
@@ -167,6 +168,9 @@ absl::StatusOr<BuiltinTrainerOptions<T>> BuiltinOptionsOf(
         MarkPersonalLayers(config.personal(), options.model->spec()));
   }
   options.ditto = config.personal().has_ditto();
+  if (config.model().has_trees()) {
+    options.trees = std::make_shared<TreeSettings>(TreeSettingsOf(config));
+  }
   options.exact_prox = ExactProxOptionsOf(config.local());
   if (FitsExactly(config)) {
     options.newton = FitShapeOf(config);

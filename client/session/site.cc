@@ -23,6 +23,7 @@
 #include "common/features/rules/validate.h"
 #include "common/model/local_solver.h"
 #include "common/setup/question.h"
+#include "common/trees/tree_trainer.h"
 #include "common/wire/encoding.h"
 #include "common/wire/protocol.h"
 #include "common/wire/spec.h"
@@ -151,6 +152,7 @@ class LimitedTrainer final : public Trainer {
   LikelihoodTrainer* AsLikelihood() override {
     return trainer_->AsLikelihood();
   }
+  TreeTrainer* AsTrees() override { return trainer_->AsTrees(); }
 
  private:
   const v1::Site site_;
@@ -242,6 +244,14 @@ absl::Status AllowsPrivacy(const v1::Site& site, const v1::RunConfig& config) {
     return RefusedBySite(lacks("secure aggregation", "privacy.secure_sum"),
                          "secure_sum");
   }
+  if (const int64_t rows = config.model().trees().min_rows();
+      GrowsTrees(config) && !privacy.has_dp() && rows < site.min_rows()) {
+    return RefusedBySite(
+        absl::StrCat("the bins of the trees may hold as few as ", rows,
+                     " rows; set model.trees.min_rows to at least ",
+                     site.min_rows()),
+        "min_rows");
+  }
   // OfferReview holds such a run.
   if (site.approve_exact_analyses() && IsExactAnalysis(config)) {
     return absl::OkStatus();
@@ -311,6 +321,7 @@ absl::Status AllowsRun(const v1::Site& site, const v1::RunConfig& config,
         absl::StrCat("the run's model has ", spec.elements(), " parameters"),
         "max_parameters", absl::StrCat(site.max_parameters()));
   }
+  if (config.model().has_trees()) return absl::OkStatus();  // See AllowsFit.
   if (const auto codec = UploadCodec(config, spec)) {
     return AllowsUpdate(site, static_cast<int64_t>(codec->max_bytes()));
   }
@@ -346,6 +357,16 @@ absl::Status AllowsSteps(const v1::Site& site, int64_t local_steps) {
 }
 
 absl::Status AllowsFit(const v1::Site& site, Trainer& trainer) {
+  if (const TreeTrainer* const trees = trainer.AsTrees();
+      trees != nullptr && !trees->settings().evaluates_only) {
+    if (!trees->settings().privacy && trees->rows() < site.min_rows()) {
+      return RefusedBySite(
+          absl::StrCat("the run leaves this site fewer than ", site.min_rows(),
+                       " training rows"),
+          "min_rows");
+    }
+    return AllowsUpdate(site, TreeBytesPerRound(trees->settings()));
+  }
   const LikelihoodTrainer* const fit = trainer.AsLikelihood();
   if (fit == nullptr) return absl::OkStatus();
   const FitShape& shape = fit->shape();

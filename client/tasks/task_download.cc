@@ -14,7 +14,8 @@ bool TaskDownload::IsCoded() const {
 }
 
 bool TaskDownload::IsEmpty() const {
-  return IsCoded() && task_.payloads(0).bytes() == 0;
+  return task_.payloads().empty() ||
+         (IsCoded() && task_.payloads(0).bytes() == 0);
 }
 
 absl::StatusOr<ChunkSink*> TaskDownload::Sink(const ParameterSpec& spec) {

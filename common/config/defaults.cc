@@ -110,6 +110,32 @@ void OverrideForNewton(v1::RunConfig* config) {
   DEFAULT(config->mutable_checkpoints(), best, false);
 }
 
+void OverrideForTrees(v1::RunConfig* config) {
+  v1::Data* const data = config->mutable_data();
+  const auto may_be_csv = [](const v1::Source& source) {
+    return source.has_csv() || source.kind_case() == v1::Source::KIND_NOT_SET;
+  };
+  // An earlier model brings its own preparation.
+  if (!data->has_prepare() && !config->model().has_features() &&
+      !config->start().has_run() && !config->start().has_file() &&
+      may_be_csv(data->train()) && may_be_csv(data->test())) {
+    data->mutable_prepare()->mutable_auto_();
+  }
+  v1::Trees* const trees = config->mutable_model()->mutable_trees();
+  DEFAULT(trees, min_rows,
+          data->prepare().has_min_rows() ? data->prepare().min_rows() : 10);
+  DEFAULT(trees, max_rounds,
+          std::clamp<int64_t>(config->stop().rounds(), 1, 1'000'000));
+  if (config->privacy().has_dp()) {
+    DEFAULT(trees, depth, 4);
+    DEFAULT(trees, bins, 32);
+  }
+  DefaultToZeros(config->mutable_start());
+  if (NeedsSameClients(*config) && !config->has_gossip()) {
+    DEFAULT_ENUM(config->mutable_cohort(), too_few, v1::Cohort::WAIT);
+  }
+}
+
 void OverrideForRounds(v1::RunConfig* config) {
   const bool custom = config->model().has_custom();
   v1::Evaluation* evaluation = config->mutable_evaluation();
@@ -267,6 +293,7 @@ void FillDefaults(v1::RunConfig* config) {
   // These take the place of the defaults that run.proto states as values.
   if (!config->data().formula().empty()) DeriveFromFormula(config);
   if (config->local().has_newton()) OverrideForNewton(config);
+  if (config->model().has_trees()) OverrideForTrees(config);
   OverrideForRounds(config);
   OverrideTextContext(config);
 

@@ -40,7 +40,7 @@ bool NeedsSurvey(const v1::RunConfig& config) {
 
 bool NeedsRowCount(const v1::RunConfig& config) {
   return ProtectsRows(config) && !config.data().has_train() &&
-         !config.privacy().dp().has_rows();
+         !config.privacy().dp().has_rows() && !config.model().has_trees();
 }
 
 std::vector<std::string> ColumnsToRead(const v1::Data& data) {
@@ -77,9 +77,7 @@ bool NeedsColumnStatistics(const v1::RunConfig& config) {
 
 double DefaultSurveyShare(const v1::RunConfig& config) {
   if (NeedsColumnStatistics(config)) return 0.25;
-  const bool counts = ProtectsRows(config) && !config.data().has_train() &&
-                      !config.privacy().dp().has_rows();
-  return counts ? 0.05 : 0;
+  return NeedsRowCount(config) ? 0.05 : 0;
 }
 
 bool CanMeasureTarget(const v1::RunConfig& config) {

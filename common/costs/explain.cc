@@ -22,6 +22,7 @@
 #include "common/features/descriptors/feature.h"
 #include "common/features/rules/strategy_rules.h"
 #include "common/features/rules/wanted_clients.h"
+#include "common/features/tree_options.h"
 #include "common/setup/facts.h"
 #include "common/setup/sources.h"
 #include "common/setup/start.h"
@@ -168,12 +169,19 @@ absl::StatusOr<RunCosts> ComputeCosts(const v1::RunConfig& given) {
   if (FitsExactly(config)) {
     costs.bytes_up_per_client = DerivativesBytes(FitShapeOf(config));
   }
+  if (GrowsTrees(config)) {
+    // A client gets each tree about twice: in the questions, and when it is done.
+    costs.bytes_down_per_client =
+        model_down / config.model().trees().max_rounds();
+    costs.bytes_up_per_client = TreeBytesPerRound(TreeSettingsOf(config));
+  }
   costs.bytes_down_per_round = Times(costs.asked, costs.bytes_down_per_client);
   costs.bytes_up_per_round = Times(costs.asked, costs.bytes_up_per_client);
   const int64_t rounds = config.stop().rounds();
   costs.bytes_in_all =
       Times(rounds, Plus(costs.bytes_down_per_round, costs.bytes_up_per_round));
-  if (config.evaluation().federated()) {
+  if (config.evaluation().federated() &&
+      (!GrowsTrees(config) || config.privacy().has_dp())) {
     costs.evaluation_bytes_down = Times(costs.asked, model_down);
     costs.bytes_in_all =
         Plus(costs.bytes_in_all,
@@ -411,7 +419,8 @@ std::string Explain(const v1::RunConfig& config, const RunCosts& costs) {
   const int64_t disk = config.limits().staging_disk_bytes();
   const int64_t update = CompressesUploads(config) ? costs.uncompressed_bytes
                                                    : costs.bytes_up_per_client;
-  if (update > std::max(memory, disk) && !config.local().has_newton()) {
+  if (update > std::max(memory, disk) && !config.local().has_newton() &&
+      !config.model().has_trees()) {
     line("space for one update",
          absl::StrCat(FormatBytes(update),
                       ", which does not fit: raise limits.staging_disk_bytes"));

@@ -93,7 +93,9 @@ std::string WayToShareNoise(const v1::RunConfig& config) {
 
 Json PlanToJson(const v1::RunConfig& config, const DpPlan& plan) {
   Json json = Json::Object();
-  if (!plan.per_client) json.Set("rows", config.privacy().dp().rows());
+  if (const v1::Dp& dp = config.privacy().dp(); dp.has_rows()) {
+    json.Set("rows", dp.rows());
+  }
   json.Set("sampling_rate", plan.sampling_rate)
       .Set("steps_per_round", plan.steps)
       .Set("noise_multiplier", plan.noise_multiplier)
@@ -128,7 +130,7 @@ void ExplainBudget(const v1::Dp& dp, const DpPlan& plan, std::string& text) {
 }
 
 void ExplainNoise(const v1::Dp& dp, const DpPlan& plan, std::string& text) {
-  if (!plan.per_client) {
+  if (dp.has_rows()) {
     AddFact(
         text, "sampling rate",
         absl::StrFormat("%.4g, or %g of %d %ss per client", plan.sampling_rate,
@@ -169,7 +171,8 @@ absl::StatusOr<Json> ExplainDp(v1::RunConfig config, std::string& text) {
   if (NeedsSurvey(config) && !dp.has_compose_survey()) {
     dp.set_compose_survey(true);
   }
-  const bool counts_rows = ProtectsRows(config) && !dp.has_rows();
+  const bool counts_rows =
+      ProtectsRows(config) && !dp.has_rows() && !config.model().has_trees();
   v1::RunConfig sized = config;  // The budget's split is the same for any size.
   if (counts_rows) sized.mutable_privacy()->mutable_dp()->set_rows(100);
   PARLEY_ASSIGN_OR_RETURN(const DpPlan plan, PlanDp(sized));

@@ -10,6 +10,8 @@ add_library(parley_features STATIC
   pooled_answer.cc
   run_gossip.cc
   run_topology.cc
+  tree_options.cc
+  tree_summary.cc
   descriptors/aggregation_features.cc
   descriptors/data_features.cc
   descriptors/describe_features.cc
@@ -21,6 +23,7 @@ add_library(parley_features STATIC
   descriptors/privacy_features.cc
   descriptors/question_features.cc
   descriptors/round_features.cc
+  descriptors/tree_features.cc
   descriptors/wire_features.cc
   rules/data_rules.cc
   rules/describe_rules.cc
@@ -39,10 +42,11 @@ add_library(parley_features STATIC
   rules/question_rules.cc
   rules/rules.cc
   rules/strategy_rules.cc
+  rules/tree_rules.cc
   rules/validate.cc
   rules/wanted_clients.cc
 )
 target_link_libraries(parley_features
   PUBLIC parley_config parley_data parley_measures parley_onnx parley_prepare parley_privacy
-         parley_statistics parley_topology parley_wire)
+         parley_statistics parley_topology parley_trees parley_wire)
 target_precompile_headers(parley_features REUSE_FROM parley_precompiled_messages)

@@ -24,7 +24,7 @@ double RoundNoiseUp(double multiplier) {
 // Returns 0 if they depend on privacy.dp.rows and that is not known.
 int64_t NoisedSteps(const v1::RunConfig& config) {
   const v1::LocalAlgorithm& local = config.local();
-  if (!ProtectsRows(config)) return 1;
+  if (!ProtectsRows(config) || config.model().has_trees()) return 1;
   if (local.has_gd()) return local.gd().steps();
   if (!local.sgd().has_epochs()) return local.sgd().steps();
   if (!config.privacy().dp().has_rows()) return 0;
@@ -94,7 +94,9 @@ void FindNoise(const v1::Dp& dp, DpPlan& plan) {
 // stable at the same step sizes.
 double ClipNormOf(const v1::RunConfig& config) {
   const v1::Dp& dp = config.privacy().dp();
-  if (!dp.target().has_deviation()) return dp.clip_norm();
+  if (!dp.target().has_deviation() || config.model().has_trees()) {
+    return dp.clip_norm();
+  }
   const double offset = HasIntercept(config.model()) ? 0 : dp.target().mean();
   return dp.clip_norm() * std::sqrt(TargetVariance(dp) + offset * offset) / 4;
 }
@@ -129,7 +131,8 @@ absl::StatusOr<DpPlan> PlanDp(const v1::RunConfig& config) {
   const v1::Dp& dp = config.privacy().dp();
   DpPlan plan;
   plan.per_client = !ProtectsRows(config);
-  if (!plan.per_client) {
+  // Trees sum over all rows, however many there are.
+  if (!plan.per_client && !config.model().has_trees()) {
     if (!dp.has_rows()) {
       return absl::FailedPreconditionError(
           "the noise cannot be planned until the clients' rows have been "

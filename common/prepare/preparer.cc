@@ -1,6 +1,7 @@
 #include "common/prepare/preparer.h"
 
 #include <algorithm>
+#include <cmath>
 
 #include "common/prepare/column_summarizer.h"
 #include "common/prepare/reference.h"
@@ -46,7 +47,8 @@ const char* Preparer::Make(size_t column, absl::string_view field,
       if (wrong != nullptr && !lenient_) return wrong;
       missing = wrong != nullptr;
     }
-    out[0] = Scaled(as, missing ? as.fill() : x);
+    out[0] = as.keep_missing() ? (missing ? NAN : x)
+                               : Scaled(as, missing ? as.fill() : x);
     if (as.indicator()) out[1] = missing ? 1 : 0;
     return nullptr;
   }

@@ -15,7 +15,7 @@ add_custom_command(
           ${page}/charts.js ${page}/direction.js ${page}/gossip.js ${page}/matrix.js
           ${page}/disagreement.js ${page}/measures.js ${page}/frame.js ${page}/fit.js
           ${page}/description.js ${page}/page.js ${page}/report.js ${page}/live.js
-          ${page}/sites.js
+          ${page}/sites.js ${page}/trees.js
   VERBATIM)
 
 # metrics.jsonl: all that writes and reads it; the audit, and what is made of

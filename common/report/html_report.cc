@@ -53,7 +53,8 @@ std::string ReportJson(absl::Span<const ReportRun> runs) {
         ",\"privacy\":", Json::Array(run.privacy).ToString(),
         ",\"warnings\":", Json::Array(run.warnings).ToString(),
         ",\"description\":", run.description.ToString(),
-        ",\"fit\":", run.fit.ToString(), ",\"provenance\":",
+        ",\"trees\":", run.trees.ToString(), ",\"fit\":", run.fit.ToString(),
+        ",\"provenance\":",
         run.provenance ? ProvenanceToJson(*run.provenance).ToString() : "null",
         ",\"gossip\":", run.gossip ? ToJsonText(*run.gossip) : "null", ",",
         run.history.ToJsonMembers(), "}");

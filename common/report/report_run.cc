@@ -10,6 +10,8 @@
 #include "common/config/privacy_text.h"
 #include "common/config/run_queries.h"
 #include "common/config/run_text.h"
+#include "common/features/tree_summary.h"
+#include "common/files/file_io.h"
 #include "common/measures/class_measures.h"
 #include "common/report/description_file.h"
 #include "common/report/direction_facts.h"
@@ -99,6 +101,22 @@ absl::Status ReadFitAndProvenance(const std::string& folder,
   return absl::OkStatus();
 }
 
+// Returns null if the run has not saved any trees.
+absl::StatusOr<Json> ReadTreeSummary(const std::string& folder) {
+  const std::string path = absl::StrCat(folder, "/", kTreeSummaryFile);
+  const absl::StatusOr<std::string> text = ReadWhole(path);
+  if (absl::IsNotFound(text.status())) return Json();
+  PARLEY_RETURN_IF_ERROR(text.status());
+  absl::StatusOr<Json> json = Json::Parse(*text);
+  const auto lists = [&json](const char* name) {
+    const Json* const list = json.ok() ? json->Find(name) : nullptr;
+    return list != nullptr && list->is_array() && !list->items().empty();
+  };
+  if (lists("importance") && lists("sites")) return json;
+  return absl::InvalidArgumentError(
+      absl::StrCat(path, " is damaged; remove it for a report without it"));
+}
+
 }  // namespace
 
 ReportRun DescribeRun(const v1::RunConfig& config) {
@@ -119,6 +137,9 @@ ReportRun DescribeRun(const v1::RunConfig& config) {
 
 absl::Status ReadResults(const std::string& folder, const v1::RunConfig& config,
                          const std::set<std::string>& sites, ReportRun* run) {
+  if (config.model().has_trees()) {
+    PARLEY_ASSIGN_OR_RETURN(run->trees, ReadTreeSummary(folder));
+  }
   if (config.has_describe()) {
     absl::StatusOr<Json> found = ReadDescription(folder);
     if (!found.ok() && !absl::IsNotFound(found.status())) return found.status();

@@ -336,6 +336,10 @@ absl::Status MatchAll(const EarlierModel& earlier, v1::RunConfig* config) {
   PARLEY_RETURN_IF_ERROR(MatchColumns(then.data(), config->mutable_data()));
   PARLEY_RETURN_IF_ERROR(MatchQuestion(then, config->mutable_data()));
   PARLEY_RETURN_IF_ERROR(MatchAlphabet(then.data(), config->mutable_data()));
+  // These settings say how to read the parameters.
+  if (config->model().has_trees() && then.model().has_trees()) {
+    *config->mutable_model()->mutable_trees() = then.model().trees();
+  }
   if (!config->model().has_features() && then.model().has_features()) {
     config->mutable_model()->set_features(then.model().features());
   }

@@ -18,7 +18,10 @@ namespace {
 
 void StateDpRows(const DataFacts& facts, v1::RunConfig* config) {
   const v1::Dp& dp = config->privacy().dp();
-  if (!ProtectsRows(*config) || dp.has_rows() || facts.parts == 0) return;
+  if (!ProtectsRows(*config) || dp.has_rows() || facts.parts == 0 ||
+      config->model().has_trees()) {
+    return;
+  }
   const int64_t units = dp.unit_column().empty() ? facts.rows : facts.persons;
   const double rows = static_cast<double>(units) *
                       (1 - config->data().held_out()) /

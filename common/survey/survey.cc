@@ -198,7 +198,10 @@ absl::StatusOr<v1::DataSummary> SummarizeUnnamed(const DataSource& source,
                                                  const v1::RunConfig& config) {
   if (config.data().has_prepare()) {
     return absl::InvalidArgumentError(
-        "the run sets data.prepare, which requires CSV data");
+        config.model().has_trees()
+            ? "the run expects CSV data, as model.trees does unless the run "
+              "file sets model.features and no data.prepare"
+            : "the run sets data.prepare, which requires CSV data");
   }
   const bool dp = config.privacy().has_dp();
   if (std::holds_alternative<TextOptions>(source.kind)) {

@@ -333,6 +333,8 @@ absl::StatusOr<std::vector<std::string>> StateColumns(
       PARLEY_RETURN_IF_ERROR(formula->Finish(way, fitted));
     } else if (config->local().has_newton()) {
       PARLEY_RETURN_IF_ERROR(UseReference(way, fitted));
+    } else if (config->model().has_trees() && fitted.prepared.has_number()) {
+      fitted.prepared.mutable_number()->set_keep_missing(true);
     }
     if (!fitted.note.empty()) notes.push_back(std::move(fitted.note));
     if (fitted.prepared.kind_case() == v1::PreparedColumn::KIND_NOT_SET) {

@@ -6,6 +6,7 @@ package is built. The top of run.proto describes the form of its comments.
 
 from __future__ import annotations
 
+import keyword
 import re
 from collections import defaultdict
 from collections.abc import Iterator
@@ -38,6 +39,11 @@ class Field:
     default: Any  # None if there is none, or if it depends on other settings
     description: str  # its own or, failing that, its message's
     spec: str  # such as "1..1e9, default 32"
+
+    @property
+    def attribute(self) -> str:
+        """The name in Python, where `lambda` is `lambda_`."""
+        return f"{self.name}_" if keyword.iskeyword(self.name) else self.name
 
     @property
     def doc(self) -> str:

@@ -53,7 +53,7 @@ class Message:
     __hash__ = None  # type: ignore[assignment]
 
     def __repr__(self) -> str:
-        given = (f"{field.name}={getattr(self, field.name)!r}"
+        given = (f"{field.attribute}={getattr(self, field.attribute)!r}"
                  for field in _fields(self).values() if _is_given(self._proto, field.name))
         return f"{self._name}({', '.join(given)})"
 
@@ -99,6 +99,7 @@ def _wrap(name: str, proto: Any) -> Message:
 
 def _set(message: Message, name: str, value: Any) -> None:
     fields, owner = _fields(message), message._name
+    name = next((field.name for field in fields.values() if field.attribute == name), name)
     if name not in fields:
         near = difflib.get_close_matches(name, fields, 1)
         hint = f"; did you mean {near[0]}?" if near else ""
@@ -196,12 +197,12 @@ def _make(name: str) -> type[Message]:
                             "__qualname__": name}
     lines = [described.doc, ""]
     for field in described.fields:
-        body[field.name] = property(
+        body[field.attribute] = property(
             partial(_get, field), partial(_put, field), doc=field.doc)
-        lines.append(f"{field.name}: {field.doc}".replace("\n", "\n    "))
+        lines.append(f"{field.attribute}: {field.doc}".replace("\n", "\n    "))
     body["__doc__"] = "\n".join(lines).strip()
     body["__signature__"] = inspect.Signature([
-        inspect.Parameter(field.name, inspect.Parameter.KEYWORD_ONLY, default=field.default,
+        inspect.Parameter(field.attribute, inspect.Parameter.KEYWORD_ONLY, default=field.default,
                           annotation=field.type) for field in described.fields])
     return type(name.rpartition(".")[2], (Message,), body)
 

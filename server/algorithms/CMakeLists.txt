@@ -21,6 +21,7 @@ add_library(parley_server_algorithms STATIC
   survey.cc
   survey_questions.cc
   training.cc
+  trees.cc
 )
 target_link_libraries(parley_server_algorithms PUBLIC
   parley_analysis parley_server_aggregators parley_server_round_machine)

@@ -7,6 +7,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "common/config/round_values.h"
+#include "common/config/run_queries.h"
 #include "common/features/rules/strategy_rules.h"
 #include "common/features/rules/wanted_clients.h"
 #include "common/privacy/sum_graph.h"
@@ -31,8 +32,8 @@ AlgorithmRequirements RequirementsOf(const v1::RunConfig& config) {
               {config.aggregation().fed_buff().size(),
                MinUpdates(config.aggregation()),
                config.privacy().has_secure_sum() ? kMinSumClients : 1}),
-          .same_clients = exact_fit,
-          .accepts_start = !exact_fit};
+          .same_clients = exact_fit || NeedsSameClients(config),
+          .accepts_start = !exact_fit && !config.model().has_trees()};
 }
 
 std::optional<step::Wait> AwaitExpected(RoundContext& context, int64_t round) {

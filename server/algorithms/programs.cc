@@ -15,6 +15,7 @@ std::unique_ptr<RoundProgram> MakeNamedProgram(RoundContext* context) {
     return MakeEvaluationProgram(context);
   }
   if (FitsExactly(config)) return MakeNewtonProgram(context);
+  if (GrowsTrees(config)) return MakeTreesProgram(context);
   if (config.aggregation().has_scaffold()) return MakeScaffoldProgram(context);
   if (config.aggregation().has_fed_buff()) return MakeFedBuffProgram(context);
   return std::make_unique<TrainingProgram>(context);

@@ -52,7 +52,8 @@ absl::Status CheckStagingSpace(const FederatedRunOptions& options,
                                const ModelStore& store) {
   const v1::RunConfig& config = options.config;
   if (config.evaluation().only() || config.local().has_newton() ||
-      config.has_messages() || !options.script.empty()) {
+      config.has_messages() || config.model().has_trees() ||
+      !options.script.empty()) {
     return absl::OkStatus();
   }
   // A compressed update is decoded in its staging space.

@@ -209,6 +209,10 @@ void TaskTable::Send(size_t i, const Client& client, bool first) {
         ReadAll(**CodedSource::Create(*slot.message, /*offset=*/0));
   }
   if (with_model) transfers_.CountInlineDownload(BytesOf(task.payloads()));
+  if (!task.history().empty()) {  // With the question, it replaces the model.
+    transfers_.CountInlineDownload(task.history().size() +
+                                   task.question().size());
+  }
   const absl::Duration left = spec_.policy.deadline - context_.out.now;
   if (left > absl::ZeroDuration() && left < absl::InfiniteDuration()) {
     task.set_deadline_ms(std::max<int64_t>(1, absl::ToInt64Milliseconds(left)));

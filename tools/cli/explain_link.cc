@@ -132,6 +132,7 @@ std::string WhyUntimed(const v1::RunConfig& config) {
   if (config.model().has_custom()) return "its model has a trainer of its own";
   if (!config.data().has_train()) return "it has no data.train";
   if (config.local().has_newton()) return "it sets local.newton";
+  if (config.model().has_trees()) return "it sets model.trees";
   if (ProtectsRows(config)) return "it sets privacy.dp for rows";
   return "";
 }

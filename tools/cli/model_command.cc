@@ -15,13 +15,16 @@
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/base/visible_text.h"
+#include "common/features/tree_options.h"
 #include "common/files/file_io.h"
 #include "common/files/output.h"
 #include "common/files/parameter_file.h"
 #include "common/files/safetensors.h"
 #include "common/onnx/exported_file.h"
 #include "common/setup/model_notes.h"
+#include "common/setup/start.h"
 #include "common/topology/topology.h"
+#include "common/trees/xgboost_json.h"
 #include "tools/cli/admin_target.h"
 #include "tools/cli/command.h"
 #include "tools/cli/model_source.h"
@@ -190,6 +193,32 @@ absl::Status SavePredictor(const std::string& path, const SourcedModel& model) {
   return ReplaceFile(path, file->Predictor(model.parameters.values));
 }
 
+absl::Status SaveXgboost(const std::string& path, const SourcedModel& model) {
+  if (!model.model || !model.model->model().has_trees()) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        path,
+        ": only model.trees can be written as .json; use .safetensors or "
+        ".npz"));
+  }
+  const v1::RunConfig& run = *model.model;
+  PARLEY_ASSIGN_OR_RETURN(const ParameterSpec spec, ModelSpecOf(run));
+  if (spec != model.parameters.spec) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        model.file, " does not have the tensors of its model.trees"));
+  }
+  std::vector<std::string> names;
+  for (TreeFeature& feature : TreeFeaturesOf(run)) {
+    if (!run.data().columns().empty()) names.push_back(std::move(feature.name));
+  }
+  FileNotes notes = model.privacy;
+  notes.merge(ModelNotes(run));
+  PARLEY_ASSIGN_OR_RETURN(
+      const std::string json,
+      ForestToXgboost(TreeSettingsOf(run), model.parameters.values.As<float>(),
+                      std::move(names), {notes.begin(), notes.end()}));
+  return ReplaceFile(path, json);
+}
+
 int Export(int argc, const char* const* argv) {
   ModelChoice choice;
   Flags flags(
@@ -197,7 +226,8 @@ int Export(int argc, const char* const* argv) {
        absl::StrCat(
            "Writes a model to OUT, a .safetensors or .npz file. For a model\n"
            "that was exported from PyTorch, OUT may also be an .onnx file\n"
-           "for inference with ONNX Runtime.\n",
+           "for inference with ONNX Runtime. For boosted trees, it may be a\n"
+           ".json file, which xgboost and shap load.\n",
            kSources, kElsewhere),
        "Examples:\n"
        "  $ parley model export runs/fashion_fedavg-1 model.npz\n"
@@ -211,14 +241,16 @@ int Export(int argc, const char* const* argv) {
   if (!source.ok()) return flags.UsageError(source.status());
   const std::string& path = flags.arguments().back();
   const bool onnx = absl::EndsWith(path, ".onnx");
-  if (const absl::Status out = onnx ? CheckOutputFile(path) : CheckOut(path);
+  const bool other = onnx || absl::EndsWith(path, ".json");
+  if (const absl::Status out = other ? CheckOutputFile(path) : CheckOut(path);
       !out.ok()) {
     return Complain(out);
   }
   const auto model = ReadModel(*source, choice);
   if (!model.ok()) return Complain(model.status());
-  if (onnx) {
-    const absl::Status written = SavePredictor(path, *model);
+  if (other) {
+    const absl::Status written =
+        onnx ? SavePredictor(path, *model) : SaveXgboost(path, *model);
     if (!written.ok()) return Complain(written);
     absl::PrintF("wrote %s\n", path);
     return kExitOk;
@@ -316,6 +348,10 @@ int Average(int argc, const char* const* argv) {
   const auto read = [&](int i) -> absl::StatusOr<WeightedModel> {
     PARLEY_ASSIGN_OR_RETURN(SourcedModel model, ReadModel(sources[i]));
     NamedParameters& found = model.parameters;
+    if (model.model && model.model->model().has_trees()) {
+      return absl::InvalidArgumentError(
+          absl::StrCat(model.file, " has trees, which cannot be averaged"));
+    }
     if (!spec) spec = found.spec;
     if (!of) of = std::move(model.model);
     if (const std::string differs = DifferenceOf(*spec, found.spec);
@@ -337,7 +373,7 @@ int Average(int argc, const char* const* argv) {
 
 constexpr Command kModelCommands[] = {
     {"show", "List the tensors of a model, with shapes and norms.", Show},
-    {"export", "Write a run's model as .safetensors, .npz or .onnx.", Export},
+    {"export", "Write a model as .safetensors, .npz, .onnx or .json.", Export},
     {"import", "Convert a parameter file into a run's initial model.", Import},
     {"average", "Average several models, such as those of gossip peers.",
      Average},

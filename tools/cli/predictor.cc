@@ -14,12 +14,14 @@
 #include "common/base/status_macros.h"
 #include "common/config/model_options.h"
 #include "common/expressions/formula.h"
+#include "common/features/tree_options.h"
 #include "common/measures/pooled_predictions.h"
 #include "common/measures/uncertainty_measures.h"
 #include "common/setup/build.h"
 #include "common/setup/own_data.h"
 #include "common/statistics/fit_options.h"
 #include "common/survey/data_warnings.h"
+#include "common/trees/forest.h"
 #include "tools/cli/batch_prediction.h"
 #include "tools/cli/csv_argument.h"
 #include "tools/cli/csv_writer.h"
@@ -149,11 +151,21 @@ absl::StatusOr<std::unique_ptr<Model<T>>> Prepare(const SourcedModel& source,
                      "not match its model description: expected ",
                      model->spec().ToString(), ", got ", has.spec.ToString()));
   }
-  return model;
+  if (!run.model().has_trees()) return model;
+  const TreeSettings settings = TreeSettingsOf(run);
+  const absl::Status valid = Forest(settings, has.values.As<float>()).Check();
+  if (valid.ok()) return model;
+  return absl::InvalidArgumentError(
+      absl::StrCat(source.file, ": ", valid.message()));
 }
 
 absl::StatusOr<ParameterVector> MeanModelOf(
     absl::Span<const SourcedModel> members) {
+  if (members[0].model && members[0].model->model().has_trees()) {
+    return absl::InvalidArgumentError(
+        "this needs the mean of the models, but trees cannot be averaged; "
+        "evaluate one model at a time");
+  }
   const auto member = [&](int i) -> absl::StatusOr<WeightedModel> {
     const NamedParameters& parameters = members[i].parameters;
     return WeightedModel{parameters.values.Clone(), parameters.weight};

@@ -94,7 +94,7 @@ RoundTime FederatedRoundTime(const v1::RunConfig& config, const RunCosts& costs,
   const double plain_down = elements * EncodedSize(wire.down());
   const double payloads = TraitsOf(config.aggregation()).payloads;
   double model = plain_down;
-  double up = config.local().has_newton()
+  double up = config.local().has_newton() || config.model().has_trees()
                   ? static_cast<double>(costs.bytes_up_per_client)
                   : payloads * elements * EncodedSize(wire.up());
   double coding = 0;
@@ -140,7 +140,14 @@ RoundTime FederatedRoundTime(const v1::RunConfig& config, const RunCosts& costs,
   const bool keeps =
       CompressesDownloads(config) && costs.asked == costs.clients;
   const double down = payloads * model * (keeps ? 1 - held_out : 1);
-  const double training = add(1, down, up, work.training + coding);
+  // Without privacy.dp, each level of a tree takes a sum of its own.
+  const bool trees = config.model().has_trees();
+  const double sums = trees && !config.privacy().has_dp()
+                          ? config.model().trees().depth()
+                          : 1;
+  const double training =
+      sums * add(sums, trees ? 0 : down, up / sums,
+                 (work.training + coding) / sums);
   time.round = training + held_out * evaluation + test_set;
 
   if (wire.overlap()) {

@@ -152,6 +152,20 @@ std::string SurvivalHint(const StarterPlan& plan) {
   return "";
 }
 
+// Trees seldom beat a linear model on a small table.
+std::string TreesHint(const StarterPlan& plan) {
+  constexpr int64_t kFewRows = 1000;
+  int64_t rows = 0;
+  for (const DataProfile& file : plan.files) rows += file.rows;
+  if (rows < kFewRows) return "";
+  return absl::StrCat(
+      "# With this many rows, boosted trees often predict better. To try them,\n"
+      "# keep only `data` and any `cohort` below, and add\n"
+      "#   model { trees {",
+      plan.files[0].real ? " loss: SQUARED " : "",
+      "} } stop { rounds: 100 }\n");
+}
+
 std::string ModelSettings(const StarterPlan& plan) {
   switch (plan.kind) {
     case StarterPlan::Kind::kLinear:
@@ -254,8 +268,8 @@ absl::StatusOr<std::string> RunFileFor(std::vector<DataProfile> profiles) {
     }
     text += "\n";
   }
-  absl::StrAppend(&text, SurvivalHint(plan), ModelSettings(plan),
-                  DataSettings(plan, clients));
+  absl::StrAppend(&text, SurvivalHint(plan), TreesHint(plan),
+                  ModelSettings(plan), DataSettings(plan, clients));
   if (clients) {
     absl::StrAppend(&text, "cohort { min: ", plan.files.size(), " }\n");
   }

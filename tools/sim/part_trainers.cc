@@ -53,8 +53,8 @@ bool LeavesPartsUnused(const v1::RunConfig& config, const DataPlan& plan) {
   return PathsOf(plan.source).empty() && plan.held_out == 0 &&
          !config.has_gossip() && !ProtectsRows(config) &&
          !config.has_faults() && !config.local().has_newton() &&
-         config.cohort().max() < parts && tasks > 0 &&
-         tasks < 2.0 * static_cast<double>(parts);
+         !config.model().has_trees() && config.cohort().max() < parts &&
+         tasks > 0 && tasks < 2.0 * static_cast<double>(parts);
 }
 
 template <typename T>

@@ -71,6 +71,7 @@ class TimedTrainer final : public Trainer, private PrivateTrainer {
   LikelihoodTrainer* AsLikelihood() override {
     return trainer_->AsLikelihood();
   }
+  TreeTrainer* AsTrees() override { return trainer_->AsTrees(); }
 
  private:
   const std::string& RowsDigest() override {

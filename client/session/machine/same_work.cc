@@ -26,6 +26,7 @@ v1::Task WorkOf(const v1::Task& task) {
   work.set_state_round(task.state_round());
   work.set_update_encoding(task.update_encoding());
   *work.mutable_secure() = task.secure();
+  work.set_question(task.question());
   return work;
 }
 

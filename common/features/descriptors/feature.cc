@@ -11,8 +11,8 @@ const std::vector<Feature>& AllFeatures() {
     auto* const features = new std::vector<Feature>;
     for (const auto table :
          {PrivacyFeatures, GossipFeatures, LocalFeatures, FitFeatures,
-          AggregationFeatures, WireFeatures, RoundFeatures, DescribeFeatures,
-          MessageFeatures, DataFeatures, QuestionFeatures}) {
+          TreeFeatures, AggregationFeatures, WireFeatures, RoundFeatures,
+          DescribeFeatures, MessageFeatures, DataFeatures, QuestionFeatures}) {
       for (Feature& feature : table()) features->push_back(std::move(feature));
     }
     return features;

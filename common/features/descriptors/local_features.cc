@@ -214,6 +214,8 @@ std::vector<Feature> LocalFeatures() {
                 "set local.newton.intercept_per_site to give each site "
                 "its own intercept",
                 FitsExactly},
+               {kGradientSteps, "clients train their personal models", "",
+                GrowsTrees},
                {kRawRows, "it trains personal models without noise"}},
        .removes = kNone,
        .capability = kNone,

@@ -31,7 +31,8 @@ std::vector<Feature> PrivacyFeatures() {
       {.setting = {"privacy.dp", [](Run r) { return r.privacy().has_dp(); }},
        .needs = Claims{{kTraining, "it plans its budget for a run that trains",
                         "evaluate on data.test, or remove privacy.dp"},
-                       {kGradientSteps, "it clips gradient steps"}},
+                       {kGradientSteps, "it clips gradient steps", "",
+                        [](Run r) { return !r.model().has_trees(); }}},
        .removes =
            Claims{{kNoiselessReports,
                    "only clipped and noised values may leave a client"},

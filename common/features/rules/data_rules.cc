@@ -255,7 +255,8 @@ class DataRules {
   void CheckPositiveClassApplies() {
     const v1::Model& model = config_.model();
     const bool classifies = model.has_logistic() || model.has_softmax() ||
-                            model.has_mlp() || model.has_cnn();
+                            model.has_mlp() || model.has_cnn() ||
+                            model.has_trees();
     const bool symbols =
         config_.data().train().has_text() || config_.data().test().has_text();
     if (model.positive_class().empty() ||
@@ -264,7 +265,7 @@ class DataRules {
     }
     complaints_.Conflict(
         "model.positive_class",
-        "requires a logistic, softmax, mlp or cnn model of two "
+        "requires a logistic, softmax, mlp, cnn or trees model of two "
         "classes; other models take the second class, or the "
         "label 1, as positive");
   }
@@ -431,7 +432,8 @@ class DataRules {
     if (StatedBy(source).real) {
       complaints_.Conflict(absl::StrCat(path, ".", KindOf(source)),
                            "has real-valued targets and requires "
-                           "linear_regression or an mlp with loss SQUARED");
+                           "linear_regression, or mlp or trees with loss "
+                           "SQUARED");
     }
     const int64_t classes = StatedClasses(path, source);
     if (classes == 0) return;

@@ -66,6 +66,11 @@ class SettingWarnings {
       CheckSchedules();
       CheckSingleStep();
     }
+    if (config_.model().has_trees() && config_.privacy().has_dp()) {
+      WarnIfSet({"model.trees.min_rows", "model.trees.min_child_weight",
+                 "privacy.dp.rows"},
+                "on the random trees of privacy.dp");
+    }
     CheckEvaluation();
     config_.has_gossip() ? CheckGossip() : CheckRounds();
     return std::move(warnings_);

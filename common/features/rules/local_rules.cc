@@ -95,6 +95,8 @@ void CheckLocalRules(const v1::RunConfig& config, Complaints& complaints) {
   if (config.aggregation().has_schedule()) {
     CheckServerSchedule(config.aggregation(), complaints);
   }
+  // See tree_rules.cc.
+  if (config.model().has_trees()) return CheckClassWeights(config, complaints);
   if (!config.has_local()) {
     if (!config.model().has_custom() && !config.evaluation().only()) {
       complaints.Missing("local", config.model().has_cox()

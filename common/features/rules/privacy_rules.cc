@@ -148,7 +148,7 @@ class PrivacyRules {
     if (!HasSquaredLoss(config_.model())) {
       complaints_.Conflict("privacy.dp.target",
                            "requires model.linear_regression, or model.mlp "
-                           "with loss: SQUARED");
+                           "or model.trees with loss: SQUARED");
     } else if (target.has_mean() != target.has_deviation() ||
                !(target.has_mean() || CanMeasureTarget(config_))) {
       complaints_.Conflict("privacy.dp.target",

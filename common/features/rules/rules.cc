@@ -28,6 +28,7 @@
 #include "common/features/rules/program_rules.h"
 #include "common/features/rules/question_rules.h"
 #include "common/features/rules/strategy_rules.h"
+#include "common/features/rules/tree_rules.h"
 #include "common/features/rules/wanted_clients.h"
 #include "common/features/run_gossip.h"
 #include "common/features/run_topology.h"
@@ -73,6 +74,7 @@ class Rules : private Complaints {
     if (trains) CheckLocalRules(config_, *this);
     CheckCombinations(config_, *this);
     CheckNewtonRules(config_, *this);
+    CheckTreeRules(config_, *this);
     CheckAggregation();
     CheckStrategyRules(config_, *this);
     CheckProgramRules(config_, *this);

@@ -217,7 +217,7 @@ class Planner {
   bool AddStepSizeGrid(Candidate* candidate) {
     const v1::LocalAlgorithm& local = candidate->run.local();
     if (!compare_.tune_step_size() || sets_step_size_ || local.has_newton() ||
-        local.has_exact_prox()) {
+        local.has_exact_prox() || candidate->run.model().has_trees()) {
       return true;
     }
     Grid grid = {kStepSizeField,
@@ -344,7 +344,8 @@ class Planner {
           compare_.measure() != v1::Checkpoints::MEASURE_UNSPECIFIED
               ? compare_.measure()
           : classifies ? v1::Checkpoints::ACCURACY
-          : run.model().has_linear_regression() || run.model().has_mlp()
+          : run.model().has_linear_regression() || run.model().has_mlp() ||
+                  run.model().has_trees()
               ? v1::Checkpoints::RMSE
               : v1::Checkpoints::LOSS);
       plan_.measure = RankingMeasure(ranked);

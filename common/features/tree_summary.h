@@ -1,0 +1,21 @@
+// What a run's trees were grown from, and how much each column matters to them.
+#ifndef PARLEY_COMMON_FEATURES_TREE_SUMMARY_H_
+#define PARLEY_COMMON_FEATURES_TREE_SUMMARY_H_
+
+#include <string>
+
+#include "parley/v1/run.pb.h"
+#include "parley/v1/trees.pb.h"
+
+namespace parley {
+
+// In the run's folder. common/trees/FORMAT.md lists its fields.
+inline constexpr char kTreeSummaryFile[] = "trees.json";
+
+// `state` is that of a Booster with the run's settings.
+std::string TreeSummaryToJson(const v1::RunConfig& config,
+                              const v1::TreesState& state);
+
+}  // namespace parley
+
+#endif  // PARLEY_COMMON_FEATURES_TREE_SUMMARY_H_

@@ -1,0 +1,25 @@
+// Writes a forest in XGBoost's JSON model format, which shap also reads.
+#ifndef PARLEY_COMMON_TREES_XGBOOST_JSON_H_
+#define PARLEY_COMMON_TREES_XGBOOST_JSON_H_
+
+#include <map>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "absl/types/span.h"
+#include "common/trees/settings.h"
+
+namespace parley {
+
+// `features` is empty or has each feature's name. Characters that XGBoost
+// refuses become "_", and repeated names get a suffix. Returns the errors of
+// Forest::Check, or FailedPrecondition if there are no trees.
+absl::StatusOr<std::string> ForestToXgboost(
+    const TreeSettings& settings, absl::Span<const float> parameters,
+    std::vector<std::string> features,
+    const std::map<std::string, std::string>& attributes);
+
+}  // namespace parley
+
+#endif  // PARLEY_COMMON_TREES_XGBOOST_JSON_H_
