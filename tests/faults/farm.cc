@@ -270,6 +270,9 @@ class Farm final : private NetworkTap {
             const v1::RunConfig& config, std::optional<int32_t>)
             -> absl::StatusOr<std::unique_ptr<Trainer>> {
           charges_.OnRun(config);
+          if (config.model().has_trees()) {
+            return MakeFarmTreeTrainer(&world_, post->client, config);
+          }
           return std::make_unique<FarmTrainer>(
               &world_, post->client, &post->lies,
               plan_.repeatable ? 0 : static_cast<float>(number) / 64,

@@ -70,6 +70,15 @@ inline constexpr FarmRun kFarmRuns[] = {
         cohort { min: 3 too_few: WAIT } evaluation { only: true }
         start { file: 'start.safetensors' })",
      1, false, 0},
+    {"trees",
+     R"(model { trees { depth: 2 min_rows: 15 } features: 2 classes: 2 }
+        data { held_out: 0.2 } cohort { min: 3 too_few: WAIT }
+        checkpoints { every: 2 } stop { rounds: 4 })",
+     4, true},
+    {"patient-trees",
+     R"(model { trees { depth: 2 min_rows: 15 } features: 2 classes: 2 }
+        data { held_out: 0.2 } cohort { min: 3 } stop { rounds: 4 })",
+     4, false},
 };
 
 // A secure sum of five clients survives the loss of one, and of seven, two.
@@ -122,6 +131,11 @@ inline constexpr FarmRun kPrivateRuns[] = {
         cohort { min: 4 } limits { unfit_seconds: 600 } stop { rounds: 2 }
         privacy { secure_sum {} dp { epsilon: 3 unit: CLIENT } })",
      2, false, 3, 4, true},
+    {"trees",
+     R"(model { trees { depth: 2 min_rows: 45 } features: 2 classes: 2 }
+        data { held_out: 0.2 } cohort { min: 5 } privacy { secure_sum {} }
+        limits { unfit_seconds: 6000 } stop { rounds: 3 })",
+     3, true, 5, 5},
 };
 
 // What a schedule plays, besides its faults.

@@ -3,7 +3,47 @@
 #include <cmath>
 #include <limits>
 
+#include "client/session/config_trainer.h"
+#include "common/base/status_macros.h"
+
 namespace parley {
+namespace {
+
+class SlowTreeTrainer final : public Trainer {
+ public:
+  SlowTreeTrainer(World* world, int client, std::unique_ptr<Trainer> trainer)
+      : world_(world), client_(client), trainer_(std::move(trainer)) {}
+
+  absl::StatusOr<TrainResult> Train(const TrainTask& task,
+                                    ParameterVector& w) override {
+    return trainer_->Train(task, w);
+  }
+  TreeTrainer* AsTrees() override {
+    world_->Spend(absl::Seconds(1 + client_));
+    return trainer_->AsTrees();
+  }
+
+ private:
+  World* const world_;
+  const int client_;
+  const std::unique_ptr<Trainer> trainer_;
+};
+
+}  // namespace
+
+absl::StatusOr<std::unique_ptr<Trainer>> MakeFarmTreeTrainer(
+    World* world, int client, const v1::RunConfig& config) {
+  RowsInMemory rows = {.features = 2};
+  for (int row = 0; row < 20; ++row) {
+    // Values that lie far apart need only a few sums to find their bins.
+    const auto x = static_cast<float>(std::pow(-4000, row - 9));
+    rows.values.insert(rows.values.end(), {x, (row + client) % 4 < 2 ? -x : x});
+    rows.targets.push_back((row + client / 2) % 4 == 0 ? 1 : 0);
+  }
+  PARLEY_ASSIGN_OR_RETURN(std::unique_ptr<Trainer> trainer,
+                          MakeRowsTrainer(config, rows));
+  return std::make_unique<SlowTreeTrainer>(world, client, std::move(trainer));
+}
 
 absl::StatusOr<TrainResult> FarmTrainer::Train(const TrainTask& task,
                                                ParameterVector& w) {

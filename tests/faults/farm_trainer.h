@@ -49,6 +49,11 @@ class FarmTrainer final : public Trainer {
   int lie_ = 0;
 };
 
+// Returns the built-in trainer of model.trees, with 20 rows that depend only on
+// the client. Each of its answers takes a few seconds.
+absl::StatusOr<std::unique_ptr<Trainer>> MakeFarmTreeTrainer(
+    World* world, int client, const v1::RunConfig& config);
+
 }  // namespace parley
 
 #endif  // PARLEY_TESTS_FAULTS_FARM_TRAINER_H_

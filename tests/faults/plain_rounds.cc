@@ -92,10 +92,12 @@ absl::Status CheckPlainRounds(const v1::RunStatus& run,
       const JournalContents journal,
       ReadJournal(absl::StrCat(run.folder(), "/", kJournalFile)));
   v1::Privacy privacy;
+  bool trees = false;
   std::map<int64_t, uint64_t> models;  // By round.
   for (const v1::JournalRecord& record : journal.records) {
     if (record.has_run_opened()) {
       privacy = record.run_opened().config().privacy();
+      trees = record.run_opened().config().model().has_trees();
     }
     if (!record.has_round_committed() || !privacy.has_secure_sum()) continue;
     const v1::RoundCommitted& round = record.round_committed();
@@ -115,6 +117,7 @@ absl::Status CheckPlainRounds(const v1::RunStatus& run,
         return HasPlainModel(round, *sum, previous, total.weight());
       };
       if (sums.empty()) return wrong("no sum has the clients that it names");
+      if (trees) continue;  // They are compared with an undisturbed run's.
       if (total.kind() == v1::EVALUATE || privacy.has_dp()) {
         if (total.weight() != static_cast<double>(sums[0]->survivors.size())) {
           return wrong("the total weight is wrong");

@@ -10,6 +10,7 @@ parley_process_tests(direct gossip gossip_diagnostics gossip_end gossip_nat goss
 parley_process_tests(gossip_run BUT test_64_peers_on_an_exponential_graph)
 # Data, statistics and studies.
 parley_process_tests(expressions)
+parley_process_tests(trees)
 parley_process_tests(compare data data_doubts decentralization newton provenance study study_paper
   table_checks)
 # Security, privacy and the operation of sites.
@@ -59,6 +60,12 @@ add_test(NAME event_file_tensorboard_test
           ${CMAKE_RUNTIME_OUTPUT_DIRECTORY} tensorboard)
 set_tests_properties(event_file_tensorboard_test PROPERTIES TIMEOUT 600)
 parley_needs_pypi(event_file_tensorboard_test)
+
+add_test(NAME xgboost_test
+  COMMAND ${PARLEY_TEST_VENV}/bin/python -B ${CMAKE_CURRENT_SOURCE_DIR}/xgboost_test.py
+          ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+set_tests_properties(xgboost_test PROPERTIES TIMEOUT 600)
+parley_needs_pypi(xgboost_test)
 
 # It needs root, for network namespaces. It measures times, so it runs alone.
 parley_script_test(relay_test PROPERTIES TIMEOUT 120 RUN_SERIAL TRUE)

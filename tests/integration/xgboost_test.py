@@ -1,0 +1,121 @@
+"""Boosted trees beside XGBoost on the pooled rows, and their export in xgboost and shap.
+
+usage: xgboost_test.py BIN_DIR, with a Python that has the packages of install_pypi.sh
+"""
+
+from __future__ import annotations
+
+import io
+import json
+import pathlib
+import subprocess
+import sys
+import tempfile
+import unittest
+from typing import Any
+
+import numpy as np
+import pandas as pd
+import shap
+import xgboost as xgb
+
+from tree_rows import COLUMNS, patients, write
+
+BIN = pathlib.Path(sys.argv.pop(1)).resolve()
+ROUNDS = 20
+OBJECTIVES: dict[str, dict[str, Any]] = {
+    "ill": {"objective": "binary:logistic"}, "cost": {"objective": "reg:squarederror"},
+    "stage": {"objective": "multi:softprob", "num_class": 4}}
+
+
+class XgboostTest(unittest.TestCase):
+    def setUp(self) -> None:
+        self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        write(self.folder / "rows.csv", patients(1000))
+        write(self.folder / "new.csv", patients(300, seed=2))
+        self.table = pd.read_csv(self.folder / "rows.csv")
+        self.runs = 0
+
+    def parley(self, *words: str) -> str:
+        return subprocess.check_output([BIN / "parley", *words], cwd=self.folder, text=True)
+
+    def train(self, target: str, trees: str = "", rest: str = "", data: str = "") -> xgb.Booster:
+        """Returns the exported model of a run over four sites."""
+        self.runs += 1
+        self.name = f"run-{self.runs}"
+        (self.folder / "x.textproto").write_text(
+            f'model {{ trees {{ {trees} {"loss: SQUARED" if target == "cost" else ""} }} }} '
+            f'data {{ train {{ csv {{ path: "rows.csv" target: "{target}" }} }} {data} '
+            f'partition {{ by_column {{ column: "site" }} }} columns: {json.dumps(COLUMNS)} }} '
+            f"stop {{ rounds: {ROUNDS} }} {rest}")
+        self.parley("simulate", "x.textproto", "--dir", self.name)
+        self.parley("model", "export", self.name, "model.json")
+        return xgb.Booster(model_file=self.folder / "model.json")
+
+    @staticmethod
+    def features(table: pd.DataFrame, model: xgb.Booster) -> pd.DataFrame:
+        """Encodes the columns as docs/trees.md does."""
+        wide = pd.get_dummies(table, columns=["ward"], prefix_sep="=", dtype=float)
+        wide.columns = wide.columns.str.replace(r"[\[\]<]", "_", regex=True)
+        return wide.reindex(columns=model.feature_names, fill_value=0)
+
+    def check_margins(self, target: str, trees: str = "", rest: str = "",
+                      weights: list[float] | None = None, **settings: float) -> None:
+        ours = self.train(target, "min_rows: 1 bins: 1000 " + trees, rest)
+        labels = self.table[target].replace({"no": 0, "yes": 1}).astype(float)
+        rows = xgb.DMatrix(self.features(self.table, ours), labels,
+                           weight=weights and np.take(weights, labels.astype(int)))
+        pooled = xgb.train({"tree_method": "hist", "max_bin": 4000, "nthread": 1, **settings,
+                            **OBJECTIVES[target]}, rows, ROUNDS)
+        new = xgb.DMatrix(self.features(self.table.sample(frac=1), ours))
+        for matrix in (rows, new):
+            np.testing.assert_allclose(ours.predict(matrix, output_margin=True),
+                                       pooled.predict(matrix, output_margin=True), atol=1e-4)
+        summary = json.loads((self.folder / self.name / "trees.json").read_text())
+        gains = {column["column"]: column["gain"] for column in summary["importance"]}
+        expected: Any = pooled.get_score(importance_type="total_gain")
+        np.testing.assert_allclose(gains["age"], expected["age"], rtol=0.02)
+
+    def test_margins_equal_those_of_the_pooled_rows(self) -> None:
+        for target in OBJECTIVES:
+            with self.subTest(target):
+                self.check_margins(target)
+
+    def test_the_settings_mean_the_same(self) -> None:
+        for target in OBJECTIVES:
+            with self.subTest(target):
+                self.check_margins(
+                    target, "depth: 3 learning_rate: 0.7 lambda: 5 min_child_weight: 4",
+                    max_depth=3, eta=0.7, reg_lambda=5, min_child_weight=4)
+
+    def test_class_weights_are_sample_weights(self) -> None:
+        self.check_margins("ill", rest="local { class_weights: [0.5, 3] }", weights=[0.5, 3])
+        counts = np.bincount(self.table.stage)
+        self.check_margins("stage", rest="local { class_weight: BALANCED }",
+                           weights=list(counts.sum() / 4 / counts))
+
+    def check_export(self, target: str, **run: str) -> None:
+        model = self.train(target, **run)
+        rows = self.features(pd.read_csv(self.folder / "new.csv"), model)
+        ours = pd.read_csv(io.StringIO(self.parley("predict", self.name, "new.csv")))
+        theirs = model.predict(xgb.DMatrix(rows)).reshape(len(rows), -1)
+        np.testing.assert_allclose(ours.iloc[:, -theirs.shape[1]:], theirs, atol=2e-5)
+        wrapper = xgb.XGBRegressor() if target == "cost" else xgb.XGBClassifier()
+        wrapper.load_model(self.folder / "model.json")
+        explained = shap.TreeExplainer(wrapper)(rows)
+        np.testing.assert_allclose(explained.values.sum(axis=1) + explained.base_values,
+                                   model.predict(xgb.DMatrix(rows), output_margin=True), atol=1e-4)
+        if target == "ill":
+            self.assertEqual(json.loads(str(model.attr("class_names"))), ["no", "yes"])
+
+    def test_xgboost_and_shap_predict_as_parley_does(self) -> None:
+        for target in OBJECTIVES:
+            with self.subTest(target):
+                self.check_export(target)
+
+    def test_private_trees_are_exported_too(self) -> None:
+        self.check_export("cost", rest="privacy { dp { epsilon: 5 } }")
+
+
+if __name__ == "__main__":
+    unittest.main()
