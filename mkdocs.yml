@@ -53,6 +53,7 @@ nav:
       - pictures.md
       - describe.md
       - fits.md
+      - trees.md
       - run-files.md
       - choosing.md
       - pytorch-in-python.md

@@ -5,6 +5,7 @@ usage: xgboost_test.py BIN_DIR, with a Python that has the packages of install_p
 
 from __future__ import annotations
 
+import contextlib
 import io
 import json
 import pathlib
@@ -14,6 +15,7 @@ import tempfile
 import unittest
 from typing import Any
 
+import matplotlib
 import numpy as np
 import pandas as pd
 import shap
@@ -22,6 +24,7 @@ import xgboost as xgb
 from tree_rows import COLUMNS, patients, write
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
+matplotlib.use("agg")
 ROUNDS = 20
 OBJECTIVES: dict[str, dict[str, Any]] = {
     "ill": {"objective": "binary:logistic"}, "cost": {"objective": "reg:squarederror"},
@@ -112,6 +115,19 @@ class XgboostTest(unittest.TestCase):
         for target in OBJECTIVES:
             with self.subTest(target):
                 self.check_export(target)
+
+    def test_the_manual_explains_the_model(self) -> None:
+        self.train("ill")
+        (self.folder / "new.csv").rename(self.folder / "north.csv")
+        page = pathlib.Path(__file__).resolve().parents[2] / "docs/trees.md"
+        code = page.read_text().split("by=xgboost_test.py\n")[1].split("```")[0]
+        names: dict[str, Any] = {}
+        with contextlib.chdir(self.folder):
+            exec(code, names)
+        np.testing.assert_allclose(
+            names["model"].predict_proba(names["rows"])[:, 1],
+            pd.read_csv(io.StringIO(self.parley("predict", self.name, "north.csv"))).iloc[:, -1],
+            atol=2e-5)
 
     def test_private_trees_are_exported_too(self) -> None:
         self.check_export("cost", rest="privacy { dp { epsilon: 5 } }")
