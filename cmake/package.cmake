@@ -27,7 +27,7 @@ set(libraries
   parley_proto parley_onnx_proto parley_proto_grpc
   parley_base parley_kernels parley_topology parley_measures parley_model parley_onnx parley_expressions
   parley_data parley_prepare
-  parley_analysis parley_files parley_wire parley_privacy parley_statistics parley_bridge parley_rpc parley_http parley_certs
+  parley_analysis parley_files parley_wire parley_privacy parley_statistics parley_trees parley_bridge parley_rpc parley_http parley_certs
   parley_config parley_features parley_setup parley_survey parley_costs parley_metrics parley_report parley_curvature
   parley_client_sdk parley_client_state parley_client_session parley_client_gossip parley_client_rpc
   parley_client_tasks parley_client_privacy parley_client_stages parley_client_page parley_client_program

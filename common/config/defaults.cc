@@ -115,9 +115,7 @@ void OverrideForTrees(v1::RunConfig* config) {
   const auto may_be_csv = [](const v1::Source& source) {
     return source.has_csv() || source.kind_case() == v1::Source::KIND_NOT_SET;
   };
-  // An earlier model brings its own preparation.
   if (!data->has_prepare() && !config->model().has_features() &&
-      !config->start().has_run() && !config->start().has_file() &&
       may_be_csv(data->train()) && may_be_csv(data->test())) {
     data->mutable_prepare()->mutable_auto_();
   }

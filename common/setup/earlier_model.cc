@@ -327,6 +327,11 @@ absl::Status MatchClasses(const EarlierModel& earlier, v1::RunConfig* config) {
 
 absl::Status MatchAll(const EarlierModel& earlier, v1::RunConfig* config) {
   const v1::RunConfig& then = earlier.part;
+  // The defaults of the trees must give way to the earlier model's settings.
+  if (config->model().has_trees() && then.model().has_trees()) {
+    *config->mutable_model()->mutable_trees() = then.model().trees();
+    if (!then.data().has_prepare()) config->mutable_data()->clear_prepare();
+  }
   PARLEY_RETURN_IF_ERROR(MatchFeatures(then.data(), config));
   // No survey will measure columns that the earlier model has prepared.
   if (then.data().has_prepare() && MeasuresTarget(config->privacy().dp())) {
@@ -336,10 +341,6 @@ absl::Status MatchAll(const EarlierModel& earlier, v1::RunConfig* config) {
   PARLEY_RETURN_IF_ERROR(MatchColumns(then.data(), config->mutable_data()));
   PARLEY_RETURN_IF_ERROR(MatchQuestion(then, config->mutable_data()));
   PARLEY_RETURN_IF_ERROR(MatchAlphabet(then.data(), config->mutable_data()));
-  // These settings say how to read the parameters.
-  if (config->model().has_trees() && then.model().has_trees()) {
-    *config->mutable_model()->mutable_trees() = then.model().trees();
-  }
   if (!config->model().has_features() && then.model().has_features()) {
     config->mutable_model()->set_features(then.model().features());
   }

@@ -370,6 +370,14 @@ absl::StatusOr<WrittenRun> ReadWrittenRun(
 
 std::vector<Problem> CompleteRun(v1::RunConfig* config) {
   std::vector<Problem> problems;
+  // TakeParts must know whether the trees' columns are prepared by default.
+  if (config->model().has_trees() && !config->data().has_prepare()) {
+    v1::RunConfig filled = *config;
+    FillDefaults(&filled);
+    if (filled.data().has_prepare()) {
+      config->mutable_data()->mutable_prepare()->mutable_auto_();
+    }
+  }
   TakeParts(config, &problems);
   if (absl::Status status = TakeSpec(config); !status.ok()) {
     problems.push_back({Problem::Kind::kValue, "start.file",

@@ -108,7 +108,7 @@ def speed(args: argparse.Namespace, folder: pathlib.Path) -> None:
         seconds, rounds = federate(args.bin, files,
                                    f"model {{ trees {{}} }} stop {{ rounds: 100 }} {privacy}")
         row(name, f"{seconds:.1f}", f"{seconds / (end - start):.2f}",
-            f"{seconds / (end - read):.2f}", f"{rounds[-1]['train']['loss']:.4f}")
+            f"{seconds / (end - read):.2f}", f"{rounds[-1]['train_loss']:.4f}")
 
 
 def trips(args: argparse.Namespace, folder: pathlib.Path) -> None:

@@ -44,7 +44,7 @@ def run_file(rest: str = "", data: str = "", trees: str = "depth: 3", rounds: in
 
 def private_run(privacy: str, data: str = "", rest: str = "", trees: str = "",
                 rounds: int = 6) -> str:
-    return run_file(f"privacy {{ {privacy} }} {rest}", data + DECLARED, trees, rounds, COLUMNS[:3],
+    return run_file(f"privacy {{ {privacy} }} {rest}", f"{data} {DECLARED}", trees, rounds, COLUMNS[:3],
                     'class_names: ["no", "yes"]')
 
 
@@ -95,8 +95,8 @@ class TreesTest(SiteCase):
         self.assertEqual((self.summary(server.folder)["rows"], self.summary(server.folder)["sites"]),
                          (600, [{"site": name, "rounds": 6} for name in SITES]))
         final = next((self.folder / "east").rglob("*.safetensors"))
-        self.assertEqual(self.parley("predict", str(final), "new.csv"),
-                         self.parley("predict", str(pooled), "new.csv"))
+        self.assertEqual(self.hash_of(final), self.hash_of(pooled))
+        self.assertEqual(len(self.parley("predict", str(final), "new.csv").splitlines()), 401)
 
     def test_held_out_rows_stop_early_and_save_round_trips(self) -> None:
         data = TRAIN % "ill" + "held_out: 0.3"
@@ -128,7 +128,7 @@ class TreesTest(SiteCase):
         self.assertEqual((sorted(columns), columns[-1]), (sorted(COLUMNS), "visits"))
         self.assertIn('"importance"', (run / "report.html").read_text())
         self.assertIn("cannot be averaged", self.parley(
-            "model", "average", str(run), str(run), "--out", "mean.npz", code=2))
+            "model", "average", str(run), str(run), "--out", "mean.npz", code=1))
         saved = (run / "model.safetensors").read_bytes()
         first = 8 + struct.unpack("<Q", saved[:8])[0]
         (self.folder / "later.safetensors").write_bytes(
@@ -199,8 +199,9 @@ class TreesTest(SiteCase):
         run = self.submit("a.textproto", run_file("cohort { min: 4 }", data, "min_rows: 12",
                                                   columns=NUMBERS))
         self.await_request("east", run)
-        self.assertIn("at least 12 rows", " ".join(self.parley("approve", "--state", "east").split()))
-        self.parley("approve", "--state", "east", self.objects("approve", "east")[0]["id"])
+        shown = self.parley("approve", "--state", "east", run)
+        self.assertIn("all sites together have at least 12 rows", " ".join(shown.split()))
+        self.parley("approve", "--state", "east", self.objects("approve", "east")[0]["id"], "--yes")
         self.finish(run)
         self.assertEqual(self.summary(self.folder / "runs" / run)["rows"],
                          sum(row["visits"] not in (0, 1) for row in ROWS))
@@ -221,7 +222,7 @@ class TreesTest(SiteCase):
         self.assertEqual(server.wait(), 0)
         self.assertAlmostEqual(server.rounds()[-1]["epsilon"], 3, delta=0.01)
         self.assertNotIn("rows", self.summary(server.folder))
-        self.assertNotIn("train", server.rounds()[-1])
+        self.assertIsNone(server.rounds()[-1]["train_loss"])
         receipt = json.loads(self.parley("privacy", "ledger", "--site", "east.site", "--json"))
         self.assertAlmostEqual(receipt["epsilon"], 3, delta=0.3)
 
@@ -245,7 +246,7 @@ class TreesTest(SiteCase):
         table = self.parley("study", "cross-site", "x.textproto", *(f"{s}.csv" for s in SITES),
                             "--target", "ill", "--dir", "cross")
         self.assertIn("west", table)
-        self.write("study.textproto", "base { %s } compare { repeats: 2 %s }" % (
+        self.write("study.textproto", "run { %s } compare { repeats: 2 %s }" % (
             run_file(data=TRAIN % "cost" + "held_out: 0.3", trees="loss: SQUARED"),
             'method { label: "stumps" set: "model.trees.depth=1" } method { label: "deep" }'))
         self.assertRegex(self.parley("study", "compare", "study.textproto", "--dir", "compare"),

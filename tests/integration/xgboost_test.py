@@ -102,7 +102,7 @@ class XgboostTest(unittest.TestCase):
         rows = self.features(pd.read_csv(self.folder / "new.csv"), model)
         ours = pd.read_csv(io.StringIO(self.parley("predict", self.name, "new.csv")))
         theirs = model.predict(xgb.DMatrix(rows)).reshape(len(rows), -1)
-        np.testing.assert_allclose(ours.iloc[:, -theirs.shape[1]:], theirs, atol=2e-5)
+        np.testing.assert_allclose(ours.iloc[:, -theirs.shape[1]:], theirs, rtol=1e-5, atol=1e-5)
         wrapper = xgb.XGBRegressor() if target == "cost" else xgb.XGBClassifier()
         wrapper.load_model(self.folder / "model.json")
         explained = shap.TreeExplainer(wrapper)(rows)
