@@ -17,6 +17,13 @@ void AddNumbers(absl::Span<const uint64_t> other, bool subtract,
                 Tally::Entry& entry) {
   PARLEY_CHECK(other.size() == entry.words.size());
   const uint64_t flip = subtract ? ~uint64_t{0} : 0;
+  if (entry.width == 1) {  // Histograms are long, and need no carries.
+    uint64_t* const words = entry.words.data();
+    for (size_t i = 0; i < other.size(); ++i) {
+      words[i] += (other[i] ^ flip) - flip;
+    }
+    return;
+  }
   for (size_t first = 0; first < other.size(); first += entry.width) {
     unsigned __int128 sum = subtract;
     for (size_t i = first; i < first + entry.width; ++i) {

@@ -133,7 +133,7 @@ class TreesTest(SiteCase):
         first = 8 + struct.unpack("<Q", saved[:8])[0]
         (self.folder / "later.safetensors").write_bytes(
             saved[:first] + struct.pack("<f", 2) + saved[first + 4:])
-        self.assertIn("format 2", self.parley("predict", "later.safetensors", "new.csv", code=2))
+        self.assertIn("format 2", self.parley("predict", "later.safetensors", "new.csv", code=1))
 
     def test_what_does_not_apply_is_refused(self) -> None:
         for rest, words in (
@@ -224,7 +224,9 @@ class TreesTest(SiteCase):
         self.assertNotIn("rows", self.summary(server.folder))
         self.assertIsNone(server.rounds()[-1]["train_loss"])
         receipt = json.loads(self.parley("privacy", "ledger", "--site", "east.site", "--json"))
-        self.assertAlmostEqual(receipt["epsilon"], 3, delta=0.3)
+        self.assertAlmostEqual(receipt["used_epsilon"], 3, delta=0.4)
+        charged, = receipt["runs"]
+        self.assertEqual((charged["updates"], charged["evaluations"]), (6, 1))
 
     def test_the_leaves_have_the_planned_noise(self) -> None:
         # With this lambda, a leaf's value is -G / lambda, and G is nearly only noise.

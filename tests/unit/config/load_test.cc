@@ -116,7 +116,8 @@ TEST(LoadTest, AnEmptyFileLacksAllThatIsRequired) {
   EXPECT_EQ(
       ErrorsOf(""),
       "x.textproto: model is missing: must have one of linear_regression, "
-      "logistic, poisson, cox, softmax, mlp, cnn, embedding_mlp, exported, "
+      "logistic, poisson, cox, softmax, mlp, cnn, embedding_mlp, trees, "
+      "exported, "
       "custom\n"
       "x.textproto: local is missing: must have gd or sgd, and step_size\n"
       "x.textproto: cohort.min is missing: without data.train, set it to the "
@@ -192,7 +193,7 @@ TEST(LoadTest, MissingFieldsHaveTheLineOfTheMessageAroundThem) {
   EXPECT_EQ(ErrorsWith("softmax {}", ""),
             "x.textproto:1: model is missing: must have one of "
             "linear_regression, logistic, poisson, cox, softmax, mlp, cnn, "
-            "embedding_mlp, exported, custom");
+            "embedding_mlp, trees, exported, custom");
   EXPECT_EQ(
       ErrorsWith("sgd {} ", ""),
       "x.textproto:6: local is missing: must have one of gd, sgd, exact_prox, "

@@ -56,7 +56,7 @@ TEST(RulesTest, FieldsMustGoTogether) {
             "x.textproto:4: data.test has 3 classes, but data.train has 2");
   EXPECT_EQ(ErrorsWith("mixture", "regression"),
             "x.textproto:3: data.train.regression has real-valued targets and "
-            "requires linear_regression or an mlp with loss SQUARED");
+            "requires linear_regression, or mlp or trees with loss SQUARED");
   EXPECT_EQ(
       ErrorsWith("initial: 0.1", "initial: 1 step_decay { at_rounds: [5, 5] }"),
       "x.textproto:6: local.step_size.step_decay.at_rounds[1] is 5: must be > "

@@ -195,8 +195,9 @@ TEST(TreesTest, BinsKeepToMinRows) {
       // Each range that is asked about is the half of one with enough rows.
       v1::TreeQuestion::Ranges whole = finder.question();
       whole.set_bits(std::min(whole.bits() + 1, 31));
-      for (const int64_t rows : site.Count(whole).value()) {
-        if (sums > 0) EXPECT_GE(rows, settings.min_rows);
+      if (sums > 0) {
+        ASSERT_GE(std::ranges::min(site.Count(whole).value()),
+                  settings.min_rows);
       }
       ASSERT_OK(finder.Take(site.Count(finder.question()).value()));
     }
