@@ -29,10 +29,9 @@ absl::Status EvaluateTrees(const TreeTrainer& trainer,
     return absl::UnimplementedError(
         "this client has no held-out rows to evaluate on (data.held_out)");
   }
-  const auto metrics =
-      LossAndAccuracy(sums, trainer.settings().classes == 0
-                                ? TargetKind::kReal
-                                : TargetKind::kClass);
+  const auto metrics = LossAndAccuracy(sums, trainer.settings().classes == 0
+                                                 ? TargetKind::kReal
+                                                 : TargetKind::kClass);
   answer.set_weight(sums.examples);
   answer.mutable_scalars()->insert(metrics.begin(), metrics.end());
   if (trainer.measures() && sums.measurable) {

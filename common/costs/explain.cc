@@ -170,7 +170,7 @@ absl::StatusOr<RunCosts> ComputeCosts(const v1::RunConfig& given) {
     costs.bytes_up_per_client = DerivativesBytes(FitShapeOf(config));
   }
   if (GrowsTrees(config)) {
-    // A client gets each tree about twice: in the questions, and when it is done.
+    // A client gets each tree about twice: in questions, and when it is done.
     costs.bytes_down_per_client =
         model_down / config.model().trees().max_rounds();
     costs.bytes_up_per_client = TreeBytesPerRound(TreeSettingsOf(config));

@@ -102,7 +102,8 @@ absl::StatusOr<std::unique_ptr<Model<T>>> MakeModelOf(
     if constexpr (std::is_same_v<T, float>) {
       return MakeForestModel(TreeSettingsOf(config, facts));
     }
-    return absl::InvalidArgumentError("model.trees requires precision: FLOAT32");
+    return absl::InvalidArgumentError(
+        "model.trees requires precision: FLOAT32");
   }
   PARLEY_ASSIGN_OR_RETURN(const ModelOptions options,
                           ModelOptionsOf(config, facts));

@@ -163,8 +163,8 @@ absl::Status Booster::TakeTargets(const Tally& sum) {
   }
   start_.add_base(static_cast<float>(mean));
   // The residuals are at least as large as the rounding of that mean.
-  start_.set_gradient_exponent(ExponentFor(std::sqrt(
-      std::max({square - mean * mean, 0x1p-46 * square, 0x1p-250}))));
+  start_.set_gradient_exponent(ExponentFor(
+      std::sqrt(std::max({square - mean * mean, 0x1p-46 * square, 0x1p-250}))));
   start_.set_hessian_exponent(ExponentFor(1));
   return absl::OkStatus();
 }
@@ -230,9 +230,9 @@ Booster::Change Booster::Finish(absl::Span<const std::string> sites,
     v1::TreeOutline& outline = *round.add_trees() = tree.outline;
     for (int i = 0; i < settings_.nodes(); ++i) {
       const TreeNode& node = tree.nodes[i];
-      change.values.insert(change.values.end(), {node.kind, node.feature,
-                                                 node.value, node.gain,
-                                                 node.cover});
+      change.values.insert(
+          change.values.end(),
+          {node.kind, node.feature, node.value, node.gain, node.cover});
       if (node.kind == TreeNode::kLeaf) {
         outline.add_nodes(i);
         outline.add_values(node.value);

@@ -1,5 +1,5 @@
-// The coordinator's side of model.trees: which sums it needs from the sites, and
-// what it makes of them.
+// The coordinator's side of model.trees: which sums it needs from the sites,
+// and what it makes of them.
 #ifndef PARLEY_COMMON_TREES_BOOSTER_H_
 #define PARLEY_COMMON_TREES_BOOSTER_H_
 

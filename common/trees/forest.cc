@@ -87,10 +87,9 @@ bool Forest::IsSplit(const TreeNode& node, int index) const {
 absl::Status Forest::Check() const {
   const int64_t grown = rounds();
   if (numbers_[0] != kForestFormat && (numbers_[0] != 0 || grown > 0)) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("the trees have the format ", numbers_[0],
-                     ", but this release of Parley reads only format ",
-                     kForestFormat));
+    return absl::InvalidArgumentError(absl::StrCat(
+        "the trees have the format ", numbers_[0],
+        ", but this release of Parley reads only format ", kForestFormat));
   }
   bool valid =
       std::ranges::all_of(numbers_, [](float x) { return std::isfinite(x); });
@@ -99,13 +98,13 @@ absl::Status Forest::Check() const {
       for (int i = 0; i < settings_.nodes() && valid; ++i) {
         const TreeNode at = node(round, output, i);
         const int parent = (i - 1) / 2;
-        const bool reached =
-            i == 0 ? round < grown
-                   : IsSplit(node(round, output, parent), parent);
-        valid = reached ? (at.kind == TreeNode::kLeaf || IsSplit(at, i)) &&
-                              at.feature == std::floor(at.feature) &&
-                              at.cover > 0
-                        : at.kind == TreeNode::kAbsent;
+        const bool reached = i == 0
+                                 ? round < grown
+                                 : IsSplit(node(round, output, parent), parent);
+        valid = reached
+                    ? (at.kind == TreeNode::kLeaf || IsSplit(at, i)) &&
+                          at.feature == std::floor(at.feature) && at.cover > 0
+                    : at.kind == TreeNode::kAbsent;
       }
     }
   }
@@ -129,8 +128,8 @@ absl::Status Forest::AddMargins(int64_t first, const Batch<float>& batch,
         TreeNode at = node(round, output, 0);
         for (int i = 0; IsSplit(at, i); at = node(round, output, i)) {
           const float x = features[static_cast<int>(at.feature)];
-          const bool left = std::isnan(x) ? at.kind == TreeNode::kMissingLeft
-                                          : x < at.value;
+          const bool left =
+              std::isnan(x) ? at.kind == TreeNode::kMissingLeft : x < at.value;
           i = 2 * i + (left ? 1 : 2);
         }
         valid &= at.kind == TreeNode::kLeaf;

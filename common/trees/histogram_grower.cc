@@ -68,7 +68,8 @@ class HistogramGrower final : public Grower {
   const std::vector<GrownTree>& trees() const override { return trees_; }
 
  private:
-  // A node whose histogram is needed. Its sibling's is the rest of the parent's.
+  // A node whose histogram is needed. Its sibling's is the rest of the
+  // parent's.
   struct Open {
     int output;
     int node;

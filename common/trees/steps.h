@@ -15,7 +15,7 @@ namespace parley {
 
 // The entries of an answer's tally.
 inline constexpr char kTreeSumsEntry[] = "sums";
-inline constexpr char kTreeRowsEntry[] = "rows";  // By class, or all.
+inline constexpr char kTreeRowsEntry[] = "rows";        // By class, or all.
 inline constexpr char kTreeTargetsEntry[] = "targets";  // Σy and Σy².
 
 // Returns the digest of a history, given that of all but its last step.

@@ -126,7 +126,8 @@ absl::StatusOr<Tally> TreeTrainer::Sum(const v1::TreeQuestion& question) {
     return CountRanges(question.ranges());
   }
   if (!has_bins || !Divide(question.round(), train_)) {
-    return absl::InvalidArgumentError("it asks for other sums than the run has");
+    return absl::InvalidArgumentError(
+        "it asks for other sums than the run has");
   }
   return settings_.privacy ? SumLeaves() : SumHistograms(question.round());
 }

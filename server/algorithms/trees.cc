@@ -203,19 +203,20 @@ class TreesProgram final : public TrainingProgram {
       task.set_history(booster_.HistoryFrom(
           held.session == SessionOf(site) ? held.steps : 0));
     };
-    phase.observe = [this, next = std::move(phase.observe)](
-                        const v1::UpdateReady& answer) {
-      const std::string& site = answer.task().client();
-      held_[site] = {SessionOf(site), booster_.steps()};
-      if (next) next(answer);
-    };
+    phase.observe =
+        [this, next = std::move(phase.observe)](const v1::UpdateReady& answer) {
+          const std::string& site = answer.task().client();
+          held_[site] = {SessionOf(site), booster_.steps()};
+          if (next) next(answer);
+        };
     phase.is_final = [this, next = std::move(phase.is_final)](
                          const v1::TaskFailed& failure) {
       held_.erase(failure.task().client());
       return next && next(failure);
     };
     if (booster_.done()) return;
-    phase.check = [this, next = std::move(phase.check)](v1::UpdateReady& answer) {
+    phase.check = [this,
+                   next = std::move(phase.check)](v1::UpdateReady& answer) {
       PARLEY_RETURN_IF_ERROR(booster_.CheckAnswer(answer.tally()));
       return next ? next(answer) : absl::OkStatus();
     };

@@ -18,7 +18,6 @@ import resource
 import subprocess
 import tempfile
 import threading
-import time
 from collections.abc import Sequence
 from typing import Any
 
@@ -78,7 +77,8 @@ def federate(programs: str, files: Sequence[pathlib.Path], settings: str,
     used = cpu_seconds(resource.RUSAGE_CHILDREN)
     with tempfile.TemporaryDirectory() as temp:
         pathlib.Path(temp, "x.textproto").write_text(f"cohort {{ min: {SITES} }} {settings}")
-        with Server(programs, f"{temp}/x.textproto", f"{temp}/run", "--log", f"{temp}/log") as server:
+        with Server(programs, f"{temp}/x.textproto", f"{temp}/run",
+                    "--log", f"{temp}/log") as server:
             address = delayed(server.address, delay) if delay else server.address
             clients = [subprocess.Popen(
                 [f"{programs}/parley-client", "--server", address, "--name", file.stem, "--data",

@@ -44,8 +44,8 @@ def run_file(rest: str = "", data: str = "", trees: str = "depth: 3", rounds: in
 
 def private_run(privacy: str, data: str = "", rest: str = "", trees: str = "",
                 rounds: int = 6) -> str:
-    return run_file(f"privacy {{ {privacy} }} {rest}", f"{data} {DECLARED}", trees, rounds, COLUMNS[:3],
-                    'class_names: ["no", "yes"]')
+    return run_file(f"privacy {{ {privacy} }} {rest}", f"{data} {DECLARED}", trees, rounds,
+                    COLUMNS[:3], 'class_names: ["no", "yes"]')
 
 
 class TreesTest(SiteCase):
@@ -85,14 +85,16 @@ class TreesTest(SiteCase):
         pooled = self.simulate(run_file(data=TRAIN.split(" partition")[0] % "ill" +
                                         "partition { parts: 1 }", columns=NUMBERS))
         for rest, threads in (("", "1"), (SECURE, "2")):
-            run = self.simulate(run_file(rest, TRAIN % "ill", columns=NUMBERS), "--threads", threads)
+            run = self.simulate(run_file(rest, TRAIN % "ill", columns=NUMBERS),
+                                "--threads", threads)
             self.assertEqual(self.hash_of(run), self.hash_of(pooled))
             self.assertIn("bit for bit", self.parley("replay", str(run)))
         server = self.coordinator(run_file(SECURE + "cohort { min: 4 }", columns=NUMBERS))
         sites = [self.site(name) for name in SITES]
         self.assertEqual([server.wait()] + [site.wait() for site in sites], [0] * 5)
         self.assertEqual(self.hash_of(server.folder), self.hash_of(pooled))
-        self.assertEqual((self.summary(server.folder)["rows"], self.summary(server.folder)["sites"]),
+        summary = self.summary(server.folder)
+        self.assertEqual((summary["rows"], summary["sites"]),
                          (600, [{"site": name, "rounds": 6} for name in SITES]))
         final = next((self.folder / "east").rglob("*.safetensors"))
         self.assertEqual(self.hash_of(final), self.hash_of(pooled))

@@ -159,7 +159,8 @@ std::string TreesHint(const StarterPlan& plan) {
   for (const DataProfile& file : plan.files) rows += file.rows;
   if (rows < kFewRows) return "";
   return absl::StrCat(
-      "# With this many rows, boosted trees often predict better. To try them,\n"
+      "# With this many rows, boosted trees often predict better. To try "
+      "them,\n"
       "# keep only `data` and any `cohort` below, and add\n"
       "#   model { trees {",
       plan.files[0].real ? " loss: SQUARED " : "",

@@ -36,12 +36,12 @@ std::vector<Feature> TreeFeatures() {
        .needs = Claims{{kCoordinator, "a coordinator must sum the histograms"},
                        {kAllSelected, kSameSites, "", NeedsSameClients},
                        {kAllAnswers, kSameSites, "", NeedsSameClients}},
-       .removes = Claims{{kGradientSteps, kNoSteps},
-                         {kAdjustableSteps, kNoSteps,
-                          "use model.trees.learning_rate"},
-                         {kModelUpdates, kIntegers},
-                         {kUploadEncoding, kIntegers},
-                         {kDownloadEncoding, kIntegers}},
+       .removes =
+           Claims{{kGradientSteps, kNoSteps},
+                  {kAdjustableSteps, kNoSteps, "use model.trees.learning_rate"},
+                  {kModelUpdates, kIntegers},
+                  {kUploadEncoding, kIntegers},
+                  {kDownloadEncoding, kIntegers}},
        .capability =
            Capability{.by = By::kTrainer,
                       .advice = kNativeClient,
@@ -49,8 +49,9 @@ std::vector<Feature> TreeFeatures() {
        .sends = Disclosures{{Topic::kEachRound, TreeSums}},
        .keeps_state = kNone,
        .cost = kNone,
-       .excludes = {{"privacy.dp.unit CLIENT",
-                     "its noise protects rows or persons, not whole clients"}}}};
+       .excludes = {
+           {"privacy.dp.unit CLIENT",
+            "its noise protects rows or persons, not whole clients"}}}};
 }
 
 }  // namespace parley::features

@@ -28,10 +28,10 @@ Examples<float> DrawRows(int64_t rows, int classes, double scale = 1) {
     const double a = rng.Normal();
     const double b = 1e6 * rng.Normal();
     const auto c = static_cast<double>(rng.Below(4));
-    all.dense.insert(all.dense.end(),
-                     {static_cast<float>(a),
-                      rng.Below(5) == 0 ? NAN : static_cast<float>(b),
-                      static_cast<float>(c)});
+    all.dense.insert(
+        all.dense.end(),
+        {static_cast<float>(a), rng.Below(5) == 0 ? NAN : static_cast<float>(b),
+         static_cast<float>(c)});
     const double y = std::abs(a * c + b / 1e6 + rng.Normal() / 2);
     all.target.push_back(static_cast<float>(
         classes == 0 ? scale * y : std::min<int>(y, classes - 1)));
@@ -58,8 +58,8 @@ struct TreeSites {
     int64_t begin = 0;
     for (const int64_t end : ends) {
       parts.push_back(all.Slice(std::exchange(begin, end), end));
-      sites.push_back(std::make_unique<TreeTrainer>(settings, parts.back(),
-                                                    parts.back()));
+      sites.push_back(
+          std::make_unique<TreeTrainer>(settings, parts.back(), parts.back()));
     }
   }
 
@@ -93,17 +93,21 @@ struct TreeSites {
 };
 
 TreeSettings SettingsFor(int classes) {
-  return {.features = kFeatures, .classes = classes, .depth = 3, .bins = 16,
+  return {.features = kFeatures,
+          .classes = classes,
+          .depth = 3,
+          .bins = 16,
           .max_rounds = 3};
 }
 
 TEST(TreesTest, AStumpFollowsTheFormulas) {
-  TreeSites run({.features = 1, .depth = 1, .min_rows = 1, .learning_rate = 0.5},
-                {.rows = 4,
-                 .features = 1,
-                 .dense = {1, 2, 3, NAN},
-                 .target = {0, 2, 10, 12}},
-                {1, 4});
+  TreeSites run(
+      {.features = 1, .depth = 1, .min_rows = 1, .learning_rate = 0.5},
+      {.rows = 4,
+       .features = 1,
+       .dense = {1, 2, 3, NAN},
+       .target = {0, 2, 10, 12}},
+      {1, 4});
   const Forest forest(run.settings, run.Grow());
   EXPECT_EQ(forest.base(0), 6);
   // The gradients are 6 + 4 on the left and −4 − 6 on the right.
@@ -124,8 +128,8 @@ TEST(TreesTest, NoBitDependsOnTheDivisionOfRowsOrOnRestarts) {
     EXPECT_OK(Forest(settings, pooled).Check());
     TreeSites run(settings, rows, {1, 170, 171, 500});
     EXPECT_EQ(pooled, run.Grow([&run] {
-      run.sites[1] =
-          std::make_unique<TreeTrainer>(run.settings, run.parts[1], Dataset<float>());
+      run.sites[1] = std::make_unique<TreeTrainer>(run.settings, run.parts[1],
+                                                   Dataset<float>());
     }));
   }
 }
@@ -133,8 +137,10 @@ TEST(TreesTest, NoBitDependsOnTheDivisionOfRowsOrOnRestarts) {
 TEST(TreesTest, ASiteEvaluatesAsTheModelDoes) {
   TreeSites run(SettingsFor(4), DrawRows(300, 4), {300});
   Workspace<float> workspace;
-  const EvalSums expected = MakeForestModel(run.settings).value()->Evaluate(
-      run.Grow(), run.parts[0].All(), workspace, nullptr);
+  const EvalSums expected =
+      MakeForestModel(run.settings)
+          .value()
+          ->Evaluate(run.Grow(), run.parts[0].All(), workspace, nullptr);
   AnswerOf(*run.sites[0], run.booster).IgnoreError();  // It follows.
   EXPECT_EQ(run.sites[0]->Evaluate(nullptr).loss, expected.loss);
   EXPECT_LT(expected.loss / 300, 1.0);
@@ -184,8 +190,9 @@ TEST(TreesTest, BinsKeepToMinRows) {
         .min_rows = 2 + static_cast<int64_t>(rng.Below(20))};
     std::vector<float> values(30 + rng.Below(500));
     for (float& x : values) {  // Frequent values, single ones, and outliers.
-      x = static_cast<float>(rng.Below(3) == 0 ? static_cast<double>(rng.Below(5))
-                                               : std::pow(rng.Normal(), 7));
+      x = static_cast<float>(rng.Below(3) == 0
+                                 ? static_cast<double>(rng.Below(5))
+                                 : std::pow(rng.Normal(), 7));
     }
     const SortedFeatures site(
         {.rows = std::ssize(values), .features = 1, .dense = values.data()});
@@ -284,8 +291,8 @@ TEST(TreesTest, DamagedForestsAreRefused) {
   TreeSites run(SettingsFor(2), DrawRows(200, 2), {200});
   const int64_t root = Forest::OffsetOf(run.settings, 1);
   const std::pair<int64_t, float> changes[] = {
-      {0, 2},        {1, NAN},         {root, 0},    {root, 1},
-      {root, 7},     {root + 1, 3},    {root + 1, 0.5}, {root + 4, 0}};
+      {0, 2},    {1, NAN},      {root, 0},       {root, 1},
+      {root, 7}, {root + 1, 3}, {root + 1, 0.5}, {root + 4, 0}};
   for (const auto& [index, value] : changes) {
     std::vector<float> damaged = run.Grow();
     damaged[index] = value;
