@@ -67,7 +67,7 @@ class BuiltinDpSgd final : public DpSgd<T> {
     UnitEvaluation total = {.units = units.size() * kCountScale};
     for (int64_t unit = 0; unit < units.size(); ++unit) {
       const absl::Span<const int64_t> rows = units.RowsOf(unit);
-      if (!options_.trees && !TakesUnit(model, source.All(), rows)) {
+      if (!options().trees && !TakesUnit(model, source.All(), rows)) {
         total.loss += kCountScale;
         continue;
       }

@@ -187,6 +187,7 @@ const std::map<std::string, Texts>& Examples() {
        {"model { custom { name: 'a' spec { tensors { name: 'w' } } } }"}},
       {"model.exported",
        {"model { exported { path: 'a' } classes: 2 } precision: FLOAT32"}},
+      {"model.trees", {"model { trees {} } precision: FLOAT32"}},
       {"personal.tensors", {"personal { tensors: 'w' }"}},
       {"privacy.dp for rows", {"privacy { dp { epsilon: 1 unit: ROW } }"}},
       {"privacy.dp.unit CLIENT",
@@ -252,8 +253,12 @@ v1::RunConfig RunOf(const Texts& texts) {
            data { train { csv { path: "a" target: "y" } }
                   test { csv { path: "b" target: "y" } }
                   partition { parts: 9 } }
-           local { gd {} } stop { rounds: 1 })");
+           stop { rounds: 1 })");
   for (const std::string& text : texts) merge(text);
+  if (run.local().kind_case() == v1::LocalAlgorithm::KIND_NOT_SET &&
+      !run.model().has_trees()) {
+    merge("local { gd {} }");
+  }
   if (run.local().has_gd() || run.local().has_sgd()) {
     merge("local { step_size { initial: 0.1 } }");
   }
@@ -344,6 +349,7 @@ The tables assume default values, and these values change a verdict:
 - `wire.overlap` works with any server optimizer that has no momentum (`momentum` or `beta1` is 0), unless `plain` or `momentum` has a step size above 1.
 - `local.newton` works with a deadline if `cohort.too_few` is `FAIL`. With `by_site`, it is refused with `privacy.secure_sum`.
 - `aggregation.fed_nova` works with `local.momentum` or `local.proximal`, but not with both.
+- `model.trees` with `privacy.secure_sum` and without `privacy.dp` needs every client in every round, as `local.newton` does.
 
 `aggregation.plain` means a step size other than 1, and `wire.up` and `wire.down` an encoding narrower than the model's precision. `stop.loss` stands for all
 goals of `stop`, `checkpoints.best_by` also for `best_by_metric`, `personal.tensors` also for `batch_norm`, and `faults` alone for `flip_labels`.
