@@ -160,10 +160,9 @@ Phase::Counts MessagePhase::counts() const {
 
 std::string MessagePhase::WaitsFor() const {
   if (!pending_.empty()) return Phase::WaitsFor();
-  return absl::StrCat("waiting for the app's next message (",
-                      context().registry.size(), " of ",
-                      context().options.config.cohort().min(),
-                      " clients registered)");
+  return absl::StrCat(
+      "waiting for the app's next message (", context().registry.size(), " of ",
+      context().options.config.cohort().min(), " clients registered)");
 }
 
 }  // namespace parley

@@ -56,6 +56,13 @@ USERS = {"[Aa]nchored": {"common/features/rules/diagnostics_rules.cc"},
          "brier": {"common/report/run_warnings.cc", "server/observers/best_model.cc"}}
 
 
+def flower_app_flags() -> list[str]:
+    """Returns the flags of `parley run APP`, whose help needs flwr, and those that it passes on."""
+    source = (TOP / "python/parley/_flower/command.py").read_text()
+    return re.findall(r'"(--[\w-]+)"', source) + re.findall(
+        r"^  (--[\w-]+)", help_of("parley-server") + help_of("parley-client"), re.M)
+
+
 def links_of(page: Page) -> list[tuple[pathlib.Path, str]]:
     """The file and anchor of each link within the repository."""
     urls = [urllib.parse.urlsplit(urllib.parse.unquote(link)) for link in page.links]
@@ -146,6 +153,8 @@ class PagesTest(unittest.TestCase):
                 if called:
                     with self.subTest(f"{page.name}: {part}"):
                         known = re.findall(r"^  (--[\w-]+)", help_of(*called[0].split()), re.M)
+                        if re.match(r"parley run (APP|\S*[/_-]app)\b", part):
+                            known = flower_app_flags()
                         self.assertEqual(set(re.findall(r" (--[\w-]+)", part)) - set(known), set())
 
     def test_pieces_of_run_files_parse(self) -> None:
