@@ -5,8 +5,8 @@
     private_torch.py accuracy [RUNS]    fashion_private.textproto, in PyTorch and built in
 
 Both steps draw a Poisson batch, read its rows from a data set in memory, clip, add noise and take
-a step of SGD, on one thread. They take turns, and each figure is a median of CPU times. Parley's
-includes that of parley-client.
+a step of SGD, on one thread. They take turns, and each figure is a median of CPU times, scaled
+to the expected batch size. Parley's includes that of parley-client.
 """
 
 from __future__ import annotations
@@ -75,18 +75,20 @@ def loss_of(output: Any, target: torch.Tensor) -> torch.Tensor:
     return nn.functional.cross_entropy(getattr(output, "logits", output), target)
 
 
-def opacus_step(model: nn.Module, rows: Any, batch_size: int) -> Callable[[], None]:
+def opacus_step(model: nn.Module, rows: Any, batch_size: int) -> Callable[[], int]:
+    """Returns a function that takes a step, and returns the rows of its batch."""
     import opacus
     model, optimizer, loader = opacus.PrivacyEngine().make_private(
         module=model.train(), optimizer=torch.optim.SGD(model.parameters(), 0.1),
         data_loader=DataLoader(rows, batch_size), noise_multiplier=1, max_grad_norm=1)
     batches = itertools.chain.from_iterable(itertools.repeat(loader))
 
-    def step() -> None:
+    def step() -> int:
         *inputs, target = next(batches)
         optimizer.zero_grad()
         loss_of(model(*inputs), target).backward()
         optimizer.step()
+        return len(target)
     return step
 
 
@@ -94,7 +96,7 @@ def compare_steps(make: Callable[[], tuple[nn.Module, Any, int]]) -> None:
     model, rows, batch_size = make()
     theirs = opacus_step(*make())
     client = parley.torch.client(model, loss_of, DataLoader(rows, batch_size))
-    work, times = client._bench.private, []
+    work, times, drawn = client._bench.private, [], []
 
     def cpu_time() -> float:
         program = client._session._bridge.process.pid
@@ -103,7 +105,7 @@ def compare_steps(make: Callable[[], tuple[nn.Module, Any, int]]) -> None:
     def taking_turns(parameters: Any, task: Any) -> Any:
         if task.kind == "sum_gradients":
             times.append(cpu_time())
-            theirs()
+            drawn.extend([theirs(), len(task.units)])
             times.append(cpu_time())
         return work(parameters, task)
 
@@ -120,7 +122,7 @@ def compare_steps(make: Callable[[], tuple[nn.Module, Any, int]]) -> None:
                      run=f"local {{ sgd {{ steps: {WARM_UP + STEPS + 1} }} }} "
                          f"privacy {{ dp {{ epsilon: 3 rows: {len(rows)} }} }}")
         sites[0].join()
-    spans = 1000 * np.diff(times)[2 * WARM_UP:]
+    spans = (1000 * batch_size * np.diff(times) / drawn[:-1])[2 * WARM_UP:]
     opacus_ms, parley_ms = np.median(spans[0::2]), np.median(spans[1::2])
     print(f"{make.__name__}: Parley {parley_ms:.1f} ms, Opacus {opacus_ms:.1f} ms, "
           f"ratio {parley_ms / opacus_ms:.2f}", flush=True)
