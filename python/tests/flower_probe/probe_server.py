@@ -115,6 +115,8 @@ def sites(grid: Grid, context: Context) -> None:
         [query(north, arrays=ArrayRecord([np.zeros(2000)])), query(north)])
     assert "max_update_bytes" in large.error.reason
     assert small.content["seen"]["path"] == "north.csv"
-    lost = grid.send_and_receive([wait_for(south, "never"), query(south)])
-    assert [reply.error.code for reply in lost] == [ErrorCode.NODE_UNAVAILABLE] * 2
+    # Its parley-client may report the first message's failure before it leaves.
+    current, queued = grid.send_and_receive([wait_for(south, "never"), query(south)])
+    assert "has ended" in current.error.reason
+    assert queued.error.code == ErrorCode.NODE_UNAVAILABLE
     assert grid.get_node_ids() == [north]
