@@ -18,6 +18,10 @@ class SlowTreeTrainer final : public Trainer {
                                     ParameterVector& w) override {
     return trainer_->Train(task, w);
   }
+  absl::StatusOr<TrainResult> Evaluate(const TrainTask& task,
+                                       const ParameterVector& w) override {
+    return trainer_->Evaluate(task, w);
+  }
   TreeTrainer* AsTrees() override {
     world_->Spend(absl::Seconds(1 + client_));
     return trainer_->AsTrees();
