@@ -51,7 +51,10 @@ USERS = {"[Aa]nchored": {"common/features/rules/diagnostics_rules.cc"},
          # privacy.dp has a clip_norm of its own.
          "clip_norm": {str(path.relative_to(TOP)) for pattern in (
              "*/privacy/*", "*/*/dp_*", "*/*/clipped_sum.*", "*/*/survey*", "*/*/*_privacy.cc",
-             "common/features/rules/privacy_rules.cc", "common/setup/load.cc")
+             "common/features/rules/privacy_rules.cc", "common/setup/load.cc",
+             "common/features/tree_options.cc", "common/trees/settings.h",
+             "common/trees/random_grower.cc", "common/trees/tree_trainer.cc",
+             "client/program/bridge_dp_sgd.cc")
              for path in TOP.glob(pattern)},
          "brier": {"common/report/run_warnings.cc", "server/observers/best_model.cc"}}
 
