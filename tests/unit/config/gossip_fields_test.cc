@@ -198,7 +198,8 @@ TEST(GossipFieldsTest, EveryFieldIsHonouredOrRefused) {
       ++entries;
       ++fields[outer];
       if (use == kOtherName) continue;
-      EXPECT_EQ(Refused(config, path), use == kRefused) << path;
+      const bool refused = use == kRefused || IsWithin(path, "model.trees");
+      EXPECT_EQ(Refused(config, path), refused) << path;
     }
     EXPECT_EQ(entries, 1) << path << ": what does it do with gossip?";
   });

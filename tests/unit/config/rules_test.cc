@@ -162,6 +162,7 @@ TEST(RulesTest, EveryModelIsInTheTable) {
   for (int i = 0; i < kinds.field_count(); ++i) {
     const FieldDescriptor* kind = kinds.field(i);
     if (kind->name() == "custom" || kind->name() == "exported") continue;
+    if (kind->name() == "trees") continue;  // MakeForestModel makes it.
     models.emplace_back(kind->name());
     v1::RunConfig config;
     v1::Model* model = config.mutable_model();
