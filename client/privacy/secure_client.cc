@@ -218,6 +218,7 @@ absl::StatusOr<TaskOutput> SecureClient::Mask(
     kept.reset();
     PARLEY_ASSIGN_OR_RETURN(output, compute(SharingOf(member)));
   }
+  sum->same_clients = output.same_clients;
   TaskOutput masked;
   if (output.answer.has_privacy_use()) {
     *masked.answer.mutable_privacy_use() = output.answer.privacy_use();
@@ -256,7 +257,6 @@ absl::StatusOr<TaskOutput> SecureClient::Mask(
   }
   // The others could open the sum without this client's help.
   PARLEY_RETURN_IF_ERROR(opened_.Allows(opened));
-  sum->same_clients = output.same_clients;
   if (sum->same_clients) {
     PARLEY_RETURN_IF_ERROR(opened_.Allows(SumOfWholeRun(opened)));
   }

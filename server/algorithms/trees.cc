@@ -129,7 +129,8 @@ class TreesProgram final : public TrainingProgram {
     // The first histograms of the next round need no round trip of their own.
     // Sites may have no held-out rows, which only an evaluation tells.
     ahead_ = round.number < config_.stop().rounds() && round.finished.empty() &&
-             evaluated_ == sites_ && context().pool.size() == sites_.size() &&
+             evaluated_ == sites_ &&
+             context().pool.size() == std::ssize(sites_) &&
              std::ranges::is_permutation(phase->members, sites_) &&
              booster_.RootWords() <= kMaxWordsInEvaluation;
     if (ahead_) Restart();

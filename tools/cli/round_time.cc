@@ -142,12 +142,10 @@ RoundTime FederatedRoundTime(const v1::RunConfig& config, const RunCosts& costs,
   const double down = payloads * model * (keeps ? 1 - held_out : 1);
   // Without privacy.dp, each level of a tree takes a sum of its own.
   const bool trees = config.model().has_trees();
-  const double sums = trees && !config.privacy().has_dp()
-                          ? config.model().trees().depth()
-                          : 1;
-  const double training =
-      sums * add(sums, trees ? 0 : down, up / sums,
-                 (work.training + coding) / sums);
+  const double sums =
+      trees && !config.privacy().has_dp() ? config.model().trees().depth() : 1;
+  const double training = sums * add(sums, trees ? 0 : down, up / sums,
+                                     (work.training + coding) / sums);
   time.round = training + held_out * evaluation + test_set;
 
   if (wire.overlap()) {
