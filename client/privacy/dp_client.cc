@@ -383,11 +383,10 @@ absl::StatusOr<TaskOutput> DpClient::NoiseSums(TaskInput& input,
                           Tally::FromProto(sums.answer.tally()));
   const GaussianMechanism mechanism = {sums.sensitivity, plan_.noise_multiplier,
                                        1, sharing};
-  PARLEY_ASSIGN_OR_RETURN(
-      const Tally noised,
-      ReleaseCounts(DescribeTask(mechanism, input),
-                    ChargeFor(v1::LedgerCharge::UPDATE), &input, mechanism,
-                    exact));
+  PARLEY_ASSIGN_OR_RETURN(const Tally noised,
+                          ReleaseCounts(DescribeTask(mechanism, input),
+                                        ChargeFor(v1::LedgerCharge::UPDATE),
+                                        &input, mechanism, exact));
   TaskOutput output;
   *output.answer.mutable_tally() = noised.ToProto();
   return output;

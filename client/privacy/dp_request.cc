@@ -143,9 +143,8 @@ absl::StatusOr<LedgerRequest> RequestOf(const PrivacySetup& setup,
       (survey ? stage == Stage::kComposedSurvey : dp.compose_survey());
   rounds.set_epsilon(dp.epsilon() - (composed ? 0 : share.epsilon));
   rounds.set_delta(dp.delta() - (composed ? 0 : share.delta));
-  const bool estimated =
-      survey && !composed && ProtectsRows(config) && !dp.has_rows() &&
-      !config.model().has_trees();
+  const bool estimated = survey && !composed && ProtectsRows(config) &&
+                         !dp.has_rows() && !config.model().has_trees();
   if (survey && composed) {
     // The coordinator will keep the rounds within this Gaussian mechanism. For
     // another unit, sampled rounds may cost a quarter more than it does.

@@ -49,7 +49,7 @@ class SecureClient {
     explicit Sum(uint32_t min_clients) : member(min_clients) {}
 
     SumMember member;
-    OpenedSum opened;  // Once it is masked.
+    OpenedSum opened;           // Once it is masked.
     bool same_clients = false;  // As in TaskOutput.
   };
 

@@ -360,10 +360,9 @@ absl::Status AllowsFit(const v1::Site& site, Trainer& trainer) {
   if (const TreeTrainer* const trees = trainer.AsTrees();
       trees != nullptr && !trees->settings().evaluates_only) {
     if (!trees->settings().privacy && trees->rows() < site.min_rows()) {
-      return RefusedBySite(
-          absl::StrCat("the run leaves this site fewer than ", site.min_rows(),
-                       " training rows"),
-          "min_rows");
+      return RefusedBySite(absl::StrCat("the run leaves this site fewer than ",
+                                        site.min_rows(), " training rows"),
+                           "min_rows");
     }
     return AllowsUpdate(site, TreeBytesPerRound(trees->settings()));
   }

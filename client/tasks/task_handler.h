@@ -80,7 +80,7 @@ struct TaskInput {
   SpareVectors& spares;
   TaskHandler handler = {};
   absl::string_view message = {};  // The body of a MESSAGE task.
-  bool state_lost = false;  // Set by ReadState.
+  bool state_lost = false;         // Set by ReadState.
   // Set by RunStages, even if the last stage's answer does not state them.
   int64_t local_steps = 0;
 
