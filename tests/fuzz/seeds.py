@@ -216,7 +216,7 @@ SEEDS: dict[str, Callable[[], Iterable[bytes]]] = {
     "survey": lambda: tapes(7),
     "description": lambda: tapes(7),
     "survey_questions": lambda: [b"\0", b"\1", *tapes(12)],
-    "trees": lambda: [bytes([kind, dp]) for kind in range(3) for dp in range(2)] + tapes(6),
+    "trees": lambda: [*(bytes([kind, dp]) for kind in range(3) for dp in range(2)), *tapes(6)],
     "versioned_state": lambda: [
         b"PRLYSTA1" + xxhash.xxh3_64_intdigest(bytes(28)).to_bytes(8, "little") + bytes(28)],
 }
