@@ -196,6 +196,8 @@ class ReferenceTest(unittest.TestCase):
             block_at(run, path)
             if run.local.HasField("exact_prox"):
                 run.local.ClearField("step_size")
+            if run.model.HasField("trees"):
+                run.ClearField("local")
             done = self.explain(str(run))
             self.assertEqual(done.returncode, 0, f"extend NEEDS in this test: {done.stderr}")
             return block_at(text_format.Parse(done.stdout, run_config()), path)
