@@ -21,8 +21,6 @@ parley_test(gossip_test OPTIMIZED
   MORE */TwoDeathsTest.AllThatLive* */FaultsTest.APeerMayDieAtAnyStep/*
   TIMEOUT 1800)  # a sanitizer takes minutes
 set_tests_properties(gossip_test gossip_test.more PROPERTIES COST 100 LABELS networks)
-# Four of about equal size, for as many or half as many cores.
-set_target_properties(gossip_test PROPERTIES UNITY_BUILD_BATCH_SIZE 7)
 
 parley_test(between_rounds_test MACHINES
   SOURCES ensemble_test.cc meeting_machine_test.cc
