@@ -14,5 +14,9 @@ endforeach()
 # CI runs the first after ./check.
 set_tests_properties(clang_tidy clang_analyzer PROPERTIES
   LABELS "style;slow" TIMEOUT 5400 PROCESSORS 2)
+# CI runs this too. It downloads the release build's environment.
+add_test(NAME current_libraries COMMAND sh ${CMAKE_CURRENT_SOURCE_DIR}/current_libraries_test.sh)
+set_tests_properties(current_libraries PROPERTIES
+  LABELS "style;slow" TIMEOUT 3600 SKIP_RETURN_CODE 77 PROCESSORS 2)
 
 parley_label_quick_tests()
