@@ -20,11 +20,10 @@
 namespace parley {
 namespace {
 
-TEST(ProcessTest, WhatProtobufSaysIsInTheLogAndDoesNotFillIt) {
+void MakeProtobufComplain() {
   TuneProcess();
   v1::RunStatus latin1;
   latin1.set_detail("\xE9");
-  testing::internal::CaptureStderr();
   for (int i = 0; i < 1000; ++i) (void)latin1.SerializeAsString();
   for (int i = 0; i < 1000; ++i) {
 #ifdef GOOGLE_LOG
@@ -33,11 +32,15 @@ TEST(ProcessTest, WhatProtobufSaysIsInTheLogAndDoesNotFillIt) {
     ABSL_LOG(WARNING).AtLocation("google/protobuf/a.cc", 1) << "number " << i;
 #endif
   }
-  const std::string log = testing::internal::GetCapturedStderr();
-  EXPECT_THAT(log, testing::HasSubstr(" W protobuf: "));
-  EXPECT_THAT(log, testing::HasSubstr("parley.v1.RunStatus.detail"));
-  EXPECT_THAT(log, testing::HasSubstr("number 3\n"));
-  EXPECT_EQ(std::count(log.begin(), log.end(), '\n'), 5);
+  _exit(0);
+}
+
+// The limit on lines applies to the whole process, so this needs a new one.
+TEST(ProcessTest, WhatProtobufSaysIsInTheLogAndDoesNotFillIt) {
+  GTEST_FLAG_SET(death_test_style, "threadsafe");
+  EXPECT_EXIT(MakeProtobufComplain(), testing::ExitedWithCode(0),
+              "^[^\n]* W protobuf: [^\n]*parley.v1.RunStatus.detail[^\n]*\n"
+              "([^\n]* W protobuf: number [0-3]\n){4}$");
 }
 
 TEST(ProcessTest, FindsFailedHandshakesInTheLogsOfOldAndNewGrpc) {
