@@ -3,7 +3,8 @@
 # conda-forge's current versions, whose interfaces differ from Debian's. It generates no code.
 set -eu
 
-# CMake calls the compiler through this, in the build folder. Other sources are left out.
+# CMake calls the compiler through this, in the build folder. Sources that are not selected
+# get an empty object.
 if [ "${1-}" = --compile ]; then
   shift
   previous=
@@ -22,6 +23,7 @@ command -v micromamba >/dev/null || { echo "skipped: this needs micromamba"; exi
 . packaging/dependencies.sh
 use_conda build
 rm -rf build/current
+# CMake has no flags for the build type Check, so nothing is optimized.
 cmake --preset portable -B build/current -DCMAKE_UNITY_BUILD=OFF -DCMAKE_BUILD_TYPE=Check \
   "-DCMAKE_CXX_COMPILER_LAUNCHER=sh;$PWD/tests/style/current_libraries_test.sh;--compile" >/dev/null
 grep -rlE --include='*.cc' '#include .grpc|httplib::|[dD]escriptor\(\)|FieldDescriptor|GetTypeName' \
