@@ -1,4 +1,5 @@
 add_library(parley_files STATIC
+  fence.cc
   file_io.cc
   npz.cc
   number_type.cc

@@ -16,15 +16,19 @@
 #include "absl/memory/memory.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/cord.h"
+#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_split.h"
 #include "common/base/data_root.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
+#include "common/files/fence.h"
 
 namespace parley {
 namespace {
 
 constexpr char kLockFile[] = "/lock";
+constexpr char kTermOfOwner[] = ", term ";
 // Without waiting for the other end of a pipe.
 constexpr int kReading = O_RDONLY | O_CLOEXEC | O_NONBLOCK;
 constexpr char kDiskFull[] = "parley/disk-full";  // a status's payload
@@ -81,6 +85,9 @@ void SetDisk(Disk* disk) { other_disk = disk; }
 
 absl::Status FileError(absl::string_view what, const std::string& path) {
   const int error = errno;
+  if (const Fence* const fence = Fence::Around(path)) {
+    PARLEY_RETURN_IF_ERROR(fence->Check());
+  }
   absl::Status status =
       absl::ErrnoToStatus(error, absl::StrCat("cannot ", what, " ", path));
   if (error == ENOSPC || error == EDQUOT) {
@@ -147,6 +154,33 @@ absl::StatusOr<std::string> SetAside(const std::string& path) {
   }
 }
 
+absl::Status RemoveFile(const std::string& path) {
+  const Fence* const fence = Fence::Around(path);
+  const std::string moved = fence == nullptr ? path : fence->NewPath();
+  if ((moved != path && TheDisk().Rename(path, moved) != 0) ||
+      unlink(moved.c_str()) != 0) {
+    return FileError("remove", path);
+  }
+  return absl::OkStatus();
+}
+
+absl::Status RenameFile(const std::string& from, const std::string& to) {
+  const Fence* const fence = Fence::Around(to);
+  const std::string linked = fence == nullptr ? from : fence->NewPath();
+  if ((linked != from && link(from.c_str(), linked.c_str()) != 0) ||
+      rename(linked.c_str(), to.c_str()) != 0) {
+    return FileError("rename", from);
+  }
+  return linked == from ? absl::OkStatus() : RemoveFile(from);
+}
+
+int64_t FolderLock::TermOfOwner(const std::string& folder) {
+  const std::pair<std::string, std::string> owner =
+      absl::StrSplit(OwnerOf(folder), kTermOfOwner);
+  int64_t term = 0;
+  return absl::SimpleAtoi(owner.second, &term) ? term : 0;
+}
+
 absl::StatusOr<std::unique_ptr<FolderLock>> FolderLock::Take(
     const std::string& folder) {
   PARLEY_RETURN_IF_ERROR(MakeFolders(folder));
@@ -161,15 +195,24 @@ absl::StatusOr<std::unique_ptr<FolderLock>> FolderLock::Take(
   // server what is locked of files that are open for writing.
   lock->folder_ = open(folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
   if (lock->folder_ < 0) return FileError("open", folder);
-  PARLEY_RETURN_IF_ERROR(take(lock->folder_, folder));
+  const Fence* const fence = Fence::Around(folder);
   const std::string path = folder + kLockFile;
+  // A paused owner keeps the folder's own lock, but its file can be replaced.
+  if (const absl::Status own = take(lock->folder_, folder); fence == nullptr) {
+    PARLEY_RETURN_IF_ERROR(own);
+  } else if (const int64_t term = TermOfOwner(folder);
+             term > 0 && term < fence->term()) {
+    PARLEY_RETURN_IF_ERROR(RemoveFile(path));
+  }
   lock->file_ = TheDisk().Open(path, O_RDWR | O_CREAT);
   if (lock->file_ < 0) return FileError("write", path);
+  if (fence != nullptr) PARLEY_RETURN_IF_ERROR(fence->Check());
   PARLEY_RETURN_IF_ERROR(take(lock->file_, path));
   char host[256] = "";
   gethostname(host, sizeof(host) - 1);
-  const std::string owner =
-      absl::StrCat("process ", getpid(), " on ", host, "\n");
+  const std::string owner = absl::StrCat(
+      "process ", getpid(), " on ", host,
+      fence ? absl::StrCat(kTermOfOwner, fence->term()) : "", "\n");
   // A full disk may leave it empty: the lock holds all the same.
   if (ftruncate(lock->file_, 0) == 0) {
     (void)WriteAll(lock->file_, path, owner);
@@ -261,17 +304,19 @@ absl::Status FileReader::Invalid(absl::string_view what) const {
 
 absl::StatusOr<std::unique_ptr<FileReplacer>> FileReplacer::Create(
     const std::string& path) {
-  const int fd = TheDisk().Open(path + ".part", O_WRONLY | O_CREAT | O_TRUNC);
+  const Fence* const fence = Fence::Around(path);
+  std::string part = fence == nullptr ? path + ".part" : fence->NewPath();
+  const int fd = TheDisk().Open(part, O_WRONLY | O_CREAT | O_TRUNC);
   if (fd < 0) return FileError("write", path);
-  return absl::WrapUnique(new FileReplacer(path, fd));
+  return absl::WrapUnique(new FileReplacer(path, std::move(part), fd));
 }
 
-FileReplacer::FileReplacer(std::string path, int fd)
-    : path_(std::move(path)), fd_(fd) {}
+FileReplacer::FileReplacer(std::string path, std::string part, int fd)
+    : path_(std::move(path)), part_(std::move(part)), fd_(fd) {}
 
 FileReplacer::~FileReplacer() {
   close(fd_);
-  if (!committed_) unlink(Part().c_str());
+  if (!committed_) unlink(part_.c_str());
 }
 
 absl::Status FileReplacer::Write(absl::string_view bytes) {
@@ -282,7 +327,7 @@ absl::Status FileReplacer::Write(absl::string_view bytes) {
 
 absl::Status FileReplacer::Commit(bool durable) {
   if ((durable && TheDisk().Sync(fd_) != 0) ||
-      TheDisk().Rename(Part(), path_) != 0) {
+      TheDisk().Rename(part_, path_) != 0) {
     return FileError("write", path_);
   }
   committed_ = true;
@@ -308,8 +353,17 @@ absl::StatusOr<std::unique_ptr<FileAppender>> FileAppender::Open(
     close(fd);
     return status;
   }
-  return absl::WrapUnique(new FileAppender(path, fd, info.st_size));
+  auto file = absl::WrapUnique(new FileAppender(path, fd, info.st_size));
+  // A successor replaces only the files that were opened before its takeover.
+  if (file->fence_ != nullptr) PARLEY_RETURN_IF_ERROR(file->fence_->Check());
+  return file;
 }
+
+FileAppender::FileAppender(std::string path, int fd, uint64_t size)
+    : path_(std::move(path)),
+      fence_(Fence::Around(path_)),
+      fd_(fd),
+      size_(size) {}
 
 FileAppender::~FileAppender() { close(fd_); }
 
@@ -332,7 +386,8 @@ absl::Status FileAppender::Append(absl::string_view bytes) {
     torn_ = true;
     (void)Cut(size_);
   }
-  return status;
+  // The caller must not act on a record that a successor does not have.
+  return status.ok() && fence_ != nullptr ? fence_->Check() : status;
 }
 
 absl::Status FileAppender::Sync() {
@@ -343,6 +398,19 @@ absl::Status FileAppender::Sync() {
 absl::StatusOr<std::string> ReadWhole(const std::string& path) {
   PARLEY_ASSIGN_OR_RETURN(const auto file, FileReader::Open(path));
   return file->Read(0, file->size());
+}
+
+absl::Status ReplaceWithCopy(const std::string& path, const std::string& from) {
+  constexpr uint64_t kCopyBlock = 1 << 20;
+  PARLEY_ASSIGN_OR_RETURN(const auto source, FileReader::Open(from));
+  PARLEY_ASSIGN_OR_RETURN(const auto file, FileReplacer::Create(path));
+  for (uint64_t at = 0; at < source->size(); at += kCopyBlock) {
+    PARLEY_ASSIGN_OR_RETURN(
+        const std::string block,
+        source->Read(at, std::min(kCopyBlock, source->size() - at)));
+    PARLEY_RETURN_IF_ERROR(file->Write(block));
+  }
+  return file->Commit();
 }
 
 absl::Status ReplaceFile(const std::string& path, absl::string_view text) {

@@ -17,6 +17,8 @@
 
 namespace parley {
 
+class Fence;
+
 // Numbers lie little-endian in both formats, and are read and written as they
 // lie in memory.
 static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__);
@@ -61,6 +63,11 @@ absl::Status SyncFolder(const std::string& path);
 // links it stays until then, so that a crash leaves no gap.
 absl::StatusOr<std::string> SetAside(const std::string& path);
 
+// As unlink(2) and rename(2), but subject to a Fence. Under one, only files can
+// be renamed, and that needs hard links.
+absl::Status RemoveFile(const std::string& path);
+absl::Status RenameFile(const std::string& from, const std::string& to);
+
 // Keeps a folder to one program, on all machines that see it, while it lives.
 class FolderLock {
  public:
@@ -71,6 +78,10 @@ class FolderLock {
   ~FolderLock();
   FolderLock(const FolderLock&) = delete;
   FolderLock& operator=(const FolderLock&) = delete;
+
+  // Returns the term of the Fence under which the folder was last locked, or 0.
+  // A later term overrides such a lock, whose owner may be paused for good.
+  static int64_t TermOfOwner(const std::string& folder);
 
  private:
   FolderLock() = default;
@@ -117,8 +128,9 @@ class FileReader {
   const uint64_t size_;
 };
 
-// Writes "PATH.part" and renames it to PATH at the end, so that nobody sees
-// half a file. Removes it when destroyed before Commit. Thread-compatible.
+// Writes "PATH.part", or a file of the Fence, and renames it to PATH at the
+// end, so that nobody sees half a file. Removes it when destroyed before
+// Commit. Thread-compatible.
 class FileReplacer {
  public:
   static absl::StatusOr<std::unique_ptr<FileReplacer>> Create(
@@ -134,10 +146,10 @@ class FileReplacer {
   absl::Status Commit(bool durable = true);
 
  private:
-  FileReplacer(std::string path, int fd);
-  std::string Part() const { return path_ + ".part"; }
+  FileReplacer(std::string path, std::string part, int fd);
 
   const std::string path_;
+  const std::string part_;
   const int fd_;
   uint64_t written_ = 0;
   bool committed_ = false;
@@ -163,10 +175,10 @@ class FileAppender {
   absl::Status Sync();
 
  private:
-  FileAppender(std::string path, int fd, uint64_t size)
-      : path_(std::move(path)), fd_(fd), size_(size) {}
+  FileAppender(std::string path, int fd, uint64_t size);
 
   const std::string path_;
+  const Fence* const fence_;  // May be null.
   const int fd_;
   uint64_t size_;
   bool torn_ = false;  // there is more in the file, which has to go
@@ -174,6 +186,9 @@ class FileAppender {
 
 // Writes `text` to the file, whole or not at all.
 absl::Status ReplaceFile(const std::string& path, absl::string_view text);
+
+// The same with the contents of the file `from`, which may be `path` itself.
+absl::Status ReplaceWithCopy(const std::string& path, const std::string& from);
 
 // Returns the file's contents, or the errors of FileReader.
 absl::StatusOr<std::string> ReadWhole(const std::string& path);

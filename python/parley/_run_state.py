@@ -61,11 +61,13 @@ def _is_running(folder: pathlib.Path) -> bool:
         import fcntl
     except ImportError:  # no coordinator runs on Windows
         return False
-    opened = os.open(folder, os.O_RDONLY)
-    try:
-        fcntl.flock(opened, fcntl.LOCK_SH | fcntl.LOCK_NB)
-        return False
-    except BlockingIOError:
-        return True
-    finally:
-        os.close(opened)
+    # A coordinator that has taken over from a paused one holds only the file's lock.
+    for path in filter(os.path.exists, (folder, folder / "lock")):
+        opened = os.open(path, os.O_RDONLY)
+        try:
+            fcntl.flock(opened, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        except BlockingIOError:
+            return True
+        finally:
+            os.close(opened)
+    return False

@@ -2,8 +2,6 @@
 #ifndef PARLEY_SERVER_HOST_ADDRESS_FILE_H_
 #define PARLEY_SERVER_HOST_ADDRESS_FILE_H_
 
-#include <unistd.h>
-
 #include <string>
 #include <utility>
 
@@ -19,7 +17,7 @@ class AddressFile {
  public:
   AddressFile(const std::string& folder, absl::string_view name)
       : path_(absl::StrCat(folder, "/", name)) {}
-  ~AddressFile() { unlink(path_.c_str()); }
+  ~AddressFile() { RemoveFile(path_).IgnoreError(); }
   AddressFile(const AddressFile&) = delete;
   AddressFile& operator=(const AddressFile&) = delete;
 

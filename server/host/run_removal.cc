@@ -20,6 +20,7 @@
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/features/rules/rules.h"
+#include "common/files/fence.h"
 #include "common/files/file_io.h"
 #include "server/host/queue_folder.h"
 #include "server/host/run_names.h"
@@ -179,7 +180,10 @@ absl::StatusOr<RemovedRun> RemoveRun(const std::string& parent,
                      " has a run file, but no results of a run; delete it "
                      "yourself"));
   }
-  const fs::path removed = fs::path(parent) / (kRemovedPrefix + name);
+  const Fence* const fence = Fence::Around(parent);
+  const fs::path removed = fence != nullptr
+                               ? fs::path(fence->NewPath())
+                               : fs::path(parent) / (kRemovedPrefix + name);
   RemovedRun run = {.summary = SummaryOfRun(folder)};
   {
     // Deleting runs is the remedy for a full disk, so that is no obstacle.

@@ -132,8 +132,7 @@ BestModel::BestModel(std::string folder, int64_t committed, FileNotes notes,
     best_ = *best;
     best_.by = by;
     // Where it cannot, it stays for the next start.
-    kept_before_ =
-        path == before_ && rename(before_.c_str(), path_.c_str()) != 0;
+    kept_before_ = path == before_ && !RenameFile(before_, path_).ok();
     return;
   }
 }
@@ -152,7 +151,7 @@ bool BestModel::Take(const RoundReport& report) {
 absl::Status BestModel::Write(const BestRound& best, const ParameterSpec& spec,
                               const ParameterVector& model) {
   if (!kept_before_) {
-    unlink(before_.c_str());
+    RemoveFile(before_).IgnoreError();
     // A file system without links has none for a moment.
     if (link(path_.c_str(), before_.c_str()) != 0 && errno != ENOENT &&
         rename(path_.c_str(), before_.c_str()) != 0) {
@@ -181,7 +180,7 @@ absl::Status BestModel::Sync() {
 }
 
 void BestModel::Settle() {
-  unlink(before_.c_str());
+  RemoveFile(before_).IgnoreError();
   kept_before_ = false;
 }
 

@@ -29,9 +29,7 @@ absl::Status RunLog::Open() {
 absl::Status RunLog::Append(const std::string& line) {
   if (file_ != nullptr && file_->size() > 0 &&
       file_->size() + line.size() > max_bytes_) {
-    std::error_code error;
-    std::filesystem::rename(path_, absl::StrCat(path_, ".1"), error);
-    if (error) {
+    if (!RenameFile(path_, absl::StrCat(path_, ".1")).ok()) {
       PARLEY_RETURN_IF_ERROR(file_->Cut(0));
     } else {
       file_.reset();

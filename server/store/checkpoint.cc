@@ -219,8 +219,7 @@ std::vector<std::string> ListCheckpoints(const std::string& folder) {
 void PruneCheckpoints(const std::string& folder, int keep) {
   const std::vector<std::string> paths = ListCheckpoints(folder);
   for (size_t i = keep; i < paths.size(); ++i) {
-    std::error_code error;  // one too many is no harm
-    std::filesystem::remove(paths[i], error);
+    RemoveFile(paths[i]).IgnoreError();  // one too many is no harm
   }
 }
 

@@ -33,13 +33,18 @@ namespace {
 
 namespace fs = std::filesystem;
 
-// True while a coordinator holds the lock of the folder.
+// True while a coordinator holds the lock of the folder. One that has taken
+// over from a paused coordinator holds only that of the file.
 bool IsLocked(const std::string& folder) {
-  const int fd = open(folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  if (fd < 0) return false;
-  const bool locked = flock(fd, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK;
-  close(fd);
-  return locked;
+  for (const std::string& path : {folder, folder + "/lock"}) {
+    const int fd = open(path.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    if (fd < 0) return false;
+    const bool locked =
+        flock(fd, LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK;
+    close(fd);
+    if (locked) return true;
+  }
+  return false;
 }
 
 // A coordinator that has written its last word may still be saying goodbye.

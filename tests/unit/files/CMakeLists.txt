@@ -1,5 +1,5 @@
 parley_test(files_test
-  SOURCES file_io_test.cc npz_test.cc output_test.cc peer_models_test.cc python_test.cc
+  SOURCES fence_test.cc file_io_test.cc npz_test.cc output_test.cc peer_models_test.cc python_test.cc
   APART parameter_file_test.cc safetensors_test.cc zip_test.cc
   LIBS parley_files parley_test_support)
 
