@@ -14,11 +14,13 @@
 #include "client/program/site_flags.h"
 #include "client/session/abandoned_ledgers.h"
 #include "client/session/load_datasets.h"
+#include "client/session/session_setup.h"
 #include "client/session/site.h"
 #include "client/state/identity.h"
 #include "common/base/machine.h"
 #include "common/base/status_macros.h"
 #include "common/rpc/address.h"
+#include "common/wire/check_in.h"
 
 namespace parley {
 namespace {
@@ -48,10 +50,11 @@ constexpr char kNotes[] =
     "round and tells the other peers that it is leaving; a second signal\n"
     "stops it immediately.\n"
     "\n"
-    "Exit codes: 0 the run finished, or a signal stopped the client; 1 the\n"
-    "run failed or was stopped, the client cannot take part in it, no\n"
-    "coordinator was reachable for --max-offline seconds, or the final\n"
-    "average of a gossip run failed; 2 usage error.\n";
+    "Exit codes: 0 the run finished, a signal stopped the client, or --once\n"
+    "has nothing more to do; 1 the run failed or was stopped, the client\n"
+    "cannot take part in it, no coordinator was reachable for --max-offline\n"
+    "seconds or at the check-in of --once, or the final average of a gossip\n"
+    "run failed; 2 usage error.\n";
 
 // No argument can have this value.
 constexpr absl::string_view kNoDataFlag("\0", 1);
@@ -99,6 +102,23 @@ absl::Status CheckPageFlags(const ClientSettings& settings) {
   return absl::InvalidArgumentError(
       "--http requires --state DIR, which keeps the page's token and the "
       "record");
+}
+
+absl::Status CheckOnceFlags(const ClientSettings& settings) {
+  if (!settings.session.once) return absl::OkStatus();
+  if (settings.state.empty()) {
+    return absl::InvalidArgumentError(
+        "--once requires --state DIR, which keeps the device's name, its "
+        "privacy ledger and the time of its next check-in");
+  }
+  if (!settings.gossip.any() && settings.http.empty() &&
+      IsDevice(MachineOptions(settings.session, /*gossips=*/false).hello)) {
+    return absl::OkStatus();
+  }
+  return absl::InvalidArgumentError(
+      "--once cannot be combined with --gossip, --http, --evaluate-only, or a "
+      "--site file with approval, submitters, hours or data sets: such a "
+      "client stays connected");
 }
 
 // Errors are wrong usage.
@@ -155,6 +175,8 @@ absl::Status ReadSettings(const ClientProgram& program, const std::string& data,
     }
   }
   PARLEY_RETURN_IF_ERROR(CheckPageFlags(*settings));
+  PARLEY_RETURN_IF_ERROR(CheckOnceFlags(*settings));
+  if (settings->session.once && !max_offline) max_offline = 600;
   if (!settings->session.name.empty()) {
     PARLEY_RETURN_IF_ERROR(CheckClientName(settings->session.name));
   }
@@ -262,8 +284,13 @@ std::optional<int> ParseClientFlags(int argc, char** argv,
              "one that responds is used.");
   flags->Add("max-offline", &max_offline, "SECONDS",
              "Exit if no coordinator is reachable for this long.\n"
-             "Default: no limit, or 600 if the coordinator was\n"
-             "stopped by SIGTERM.");
+             "Default: no limit, or 600 with --once or if the\n"
+             "coordinator was stopped by SIGTERM.");
+  flags->Add("once", &settings->session.once, "",
+             "Check in, take part in a round if it is selected,\n"
+             "and exit. Exits without connecting if it is not due\n"
+             "yet. Requires --state, and a run with\n"
+             "cohort.check_in_seconds.");
   flags->Add("lookahead", &lookahead, "BYTES",
              "Receive window for downloads over gRPC. On a fast,\n"
              "distant link, raise it to the bandwidth times the\n"

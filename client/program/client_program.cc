@@ -18,6 +18,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_replace.h"
+#include "absl/time/clock.h"
 #include "client/page/site_page.h"
 #include "client/program/bridge_dp_sgd.h"
 #include "client/program/bridge_trainer.h"
@@ -26,6 +27,7 @@
 #include "client/program/client_flags.h"
 #include "client/program/gossip_peer.h"
 #include "client/program/last_said.h"
+#include "client/program/next_check_in.h"
 #include "client/program/outcome.h"
 #include "client/program/rendezvous_peer.h"
 #include "client/program/request_notifier.h"
@@ -116,6 +118,22 @@ absl::StatusOr<std::unique_ptr<SitePage>> StartPage(ClientSettings& settings) {
   return page;
 }
 
+// Returns false if the coordinator has told the device to return later.
+bool PrepareCheckIn(ClientSettings& settings) {
+  const NextCheckIn next = ReadNextCheckIn(settings.state, absl::Now());
+  if (next.wait > absl::ZeroDuration()) {
+    LogInfo("the next check-in is due in ",
+            absl::FormatDuration(absl::Ceil(next.wait, absl::Seconds(1))));
+    return false;
+  }
+  settings.session.pace = next.pace;
+  settings.session.on_away = [state = settings.state](const CheckInPace& pace) {
+    const absl::Status written = WriteNextCheckIn(state, absl::Now(), pace);
+    if (!written.ok()) LogWarning(written.message());
+  };
+  return true;
+}
+
 absl::Status Run(const ClientProgram& program, ClientSettings settings,
                  StopSignals* signals, ServiceManager* manager) {
   const std::string& state = settings.state;
@@ -127,6 +145,9 @@ absl::Status Run(const ClientProgram& program, ClientSettings settings,
   }
   PARLEY_ASSIGN_OR_RETURN(settings.session.name,
                           ClientName(settings.session.name, state));
+  if (settings.session.once && !PrepareCheckIn(settings)) {
+    return absl::OkStatus();
+  }
   for (const std::string& warning : DatasetWarnings(settings)) {
     LogWarning(warning);
   }

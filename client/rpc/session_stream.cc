@@ -62,7 +62,11 @@ void SessionStream::OnReadDone(bool ok) {
     const absl::Status read = DecodeSessionMessage(&in_, &message);
     in_.Clear();
     if (call_.OnMessage() && read.ok()) {
-      if (ticket_request_ && SendingBandwidth() == nullptr) {
+      // A device that is not selected needs no second connection.
+      const bool may_transfer = !message.has_goodbye() &&
+                                !message.has_pulse() &&
+                                message.notice().check_in_ms() == 0;
+      if (ticket_request_ && may_transfer && SendingBandwidth() == nullptr) {
         if (auto ticket = ticket_request_->Answer()) direct_->Open(*ticket);
         ticket_request_.reset();
       }

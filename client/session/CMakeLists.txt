@@ -7,6 +7,7 @@ add_library(parley_client_session STATIC
   final_model.cc
   load_datasets.cc
   load_site.cc
+  machine/check_in.cc
   machine/coordinator_link.cc
   machine/join_request.cc
   machine/joined_run.cc

@@ -7,9 +7,12 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/session/machine/session_machine.h"
+#include "client/session/session_setup.h"
 #include "common/base/lifetime.h"
 #include "common/base/mutex.h"
 #include "common/base/status_macros.h"
+#include "common/config/run_queries.h"
+#include "common/wire/check_in.h"
 #include "common/wire/protocol.h"
 
 namespace parley {
@@ -43,9 +46,20 @@ class ClientRuns::Impl {
     }
     // Of the session's sequence: its run, for the log.
     const auto run = std::make_shared<std::string>();
-    options.on_joined = [this, id, run](const std::string& name, bool more) {
+    // A device has only one session, so that it can be without a connection.
+    const bool may_check_in = IsDevice(MachineOptions(options, false).hello);
+    options.on_joined = [this, id, run, may_check_in](const v1::Registered& r) {
+      const std::string& name = r.config().name();
+      const bool more = r.more_runs() && !options_.once;
+      const bool alone = may_check_in && ChecksIn(r.config());
       if (more) *run = name;
-      sequence_.Post([this, id, name, more] { OnJoined(id, name, more); });
+      sequence_.Post(
+          [this, id, name, more, alone] { OnJoined(id, name, more, alone); });
+    };
+    options.pace = pace_;
+    options.on_away = [this](const CheckInPace& pace) {
+      if (options_.on_away) options_.on_away(pace);
+      sequence_.Post([this, pace] { pace_ = pace; });
     };
     options.log = [this, run](LogLevel level, absl::string_view text) {
       Say(level,
@@ -110,13 +124,15 @@ class ClientRuns::Impl {
     TellWaiting();
   }
 
-  void OnJoined(uint64_t id, const std::string& run, bool more_runs) {
+  void OnJoined(uint64_t id, const std::string& run, bool more_runs,
+                bool alone) {
     const auto part = parts_.find(id);
     if (part == parts_.end()) return;
     std::erase(declined_, run);  // it was taken up again
     part->second.run = run;
     part->second.more_runs = more_runs;
-    if (waiting_ != id || !more_runs) return;
+    if (waiting_ != id || !more_runs || alone) return;
+    pace_ = {};
     waiting_ = 0;
     OpenNext();
   }
@@ -128,6 +144,7 @@ class ClientRuns::Impl {
     if (replaced_.erase(id) > 0) {
       OpenNext();
     } else if (part.more_runs) {
+      if (waiting_ == id) waiting_ = 0;
       if (!status.ok()) Decline(part.run, status);
       // The waiting session still excludes the run, so it has to be replaced.
       if (MayBeTemporary(status) && waiting_ != 0) {
@@ -152,7 +169,7 @@ class ClientRuns::Impl {
     if (waiting == parts_.end()) return;
     std::vector<std::string> runs;
     for (const auto& [id, part] : parts_) {
-      if (!part.run.empty()) runs.push_back(part.run);
+      if (!part.run.empty() && id != waiting_) runs.push_back(part.run);
     }
     waiting->second.session->SetInRuns(std::move(runs));
   }
@@ -210,6 +227,7 @@ class ClientRuns::Impl {
   bool stopping_ = false;
   uint64_t last_part_ = 0;
   uint64_t waiting_ = 0;  // for its run; 0: none
+  CheckInPace pace_ = options_.pace;
   std::map<uint64_t, Part> parts_;
   std::deque<std::string> declined_;  // runs
   std::set<std::string> temporary_;   // of these, the ones to try again

@@ -177,6 +177,11 @@ class SessionDriver::Impl {
         seams_.transport->OpenSession(e.address, &connection_->listener);
   }
   void Perform(session_effect::HangUp&) { connection_.reset(); }
+
+  void Perform(session_effect::Away& e) {
+    if (options_.once) joined_.reset();  // There is no final model yet.
+    if (options_.on_away) options_.on_away(e.pace);
+  }
   void Perform(session_effect::Send& e) {
     if (!connection_) return;
     const bool announces = e.message.has_update_ready();
@@ -227,10 +232,7 @@ class SessionDriver::Impl {
 
   void Perform(session_effect::Review& e) {
     if (e.registered) {
-      if (options_.on_joined) {
-        options_.on_joined(e.registered->config().name(),
-                           e.registered->more_runs());
-      }
+      if (options_.on_joined) options_.on_joined(*e.registered);
       review_.emplace(options_, *e.registered);
       recorder_.Expect(review_->request());
       reviewed_offer_ = e.offer;
@@ -290,10 +292,7 @@ class SessionDriver::Impl {
 
   void Perform(session_effect::MakeTrainer& e) {
     bench_.reset();
-    if (options_.on_joined) {
-      options_.on_joined(e.registered.config().name(),
-                         e.registered.more_runs());
-    }
+    if (options_.on_joined) options_.on_joined(e.registered);
     const uint64_t trainer = e.trainer;
     v1::RunRequest request = BeginRecord(e.registered);
     absl::StatusOr<ParameterSpec> spec =

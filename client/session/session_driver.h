@@ -19,6 +19,7 @@
 #include "absl/time/clock.h"
 #include "absl/time/time.h"
 #include "client/sdk/trainer.h"
+#include "client/session/check_in_pace.h"
 #include "client/session/coordinator_transport.h"
 #include "client/session/peer_host.h"
 #include "common/base/clock.h"
@@ -111,8 +112,15 @@ struct SessionDriverOptions {
   // Receives log lines, on the session's sequence. Defaults to Log().
   std::function<void(LogLevel, absl::string_view)> log;
   // Called on the session's sequence each time it joins a run or is offered
-  // one. `more_runs` is true if the coordinator may have other runs.
-  std::function<void(const std::string& run, bool more_runs)> on_joined;
+  // one.
+  std::function<void(const v1::Registered&)> on_joined;
+
+  // Whether the session ends as soon as no round needs the client. It then
+  // joins only runs with cohort.check_in_seconds.
+  bool once = false;
+  CheckInPace pace;  // From an earlier session.
+  // Called on the session's sequence each time that the device goes away.
+  std::function<void(const CheckInPace&)> on_away;
 };
 
 // A session's dependencies. All are borrowed and must outlive it.

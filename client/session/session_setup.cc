@@ -24,6 +24,7 @@
 #include "common/files/file_io.h"
 #include "common/privacy/sum_names.h"
 #include "common/setup/start.h"
+#include "common/wire/check_in.h"
 #include "common/wire/final_model.h"
 #include "common/wire/offer.h"
 #include "common/wire/protocol.h"
@@ -134,6 +135,10 @@ SessionMachineOptions MachineOptions(const SessionDriverOptions& options,
   if (gossips) hello.add_features(kPeerModelsFeature);
   hello.add_features(kPartChangeFeature);
   hello.add_features(kVoidSumsFeature);
+  hello.add_features(kCheckInFeature);
+  hello.add_features(kPulseFeature);
+  hello.set_once(options.once);
+  result.pace = options.pace;
   if (options.saves_final_model) hello.add_features(kFinalModelFeature);
   for (const auto& names :
        {all ? ClientFeatureNames() : TrainerIndependentFeatureNames(),

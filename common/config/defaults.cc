@@ -154,7 +154,9 @@ void OverrideForRounds(v1::RunConfig* config) {
   // roll their state back by one round only.
   const bool repeats = evaluation->custom() || config->stop().has_patience() ||
                        config->checkpoints().has_best_by_metric();
-  if (!config->has_gossip() && (repeats || config->has_privacy())) {
+  // The devices of earlier rounds have left, so those cannot be repeated.
+  if (!config->has_gossip() &&
+      (repeats || config->has_privacy() || ChecksIn(*config))) {
     DEFAULT(config->mutable_checkpoints(), every, 1);
   }
 }
@@ -250,7 +252,13 @@ void DeriveServer(v1::RunConfig* config) {
     DEFAULT(config->mutable_aggregation()->mutable_q_fed_avg(), lipschitz,
             1 / step_size);
   }
-  if (config->data().has_train() && config->data().partition().has_parts()) {
+  const bool has_parts =
+      config->data().has_train() && config->data().partition().has_parts();
+  if (ChecksIn(*config) && (has_parts || !config->data().has_train())) {
+    const int32_t asked = CheckInCohort(config->cohort());
+    DEFAULT(config->mutable_cohort(), min,
+            has_parts ? std::min(asked, ValidParts(*config)) : asked);
+  } else if (has_parts) {
     DEFAULT(config->mutable_cohort(), min, ValidParts(*config));
   }
 }

@@ -56,6 +56,16 @@ bool ProbesTrainingRows(const v1::RunConfig& config) {
              config.data().train().SerializeAsString();
 }
 
+bool ChecksIn(const v1::RunConfig& config) {
+  return config.cohort().check_in_seconds() > 0;
+}
+
+int32_t CheckInCohort(const v1::Cohort& cohort) {
+  const double asked =
+      std::ceil((1 + cohort.over_selection()) * cohort.max() - 1e-9);
+  return static_cast<int32_t>(std::fmin(std::fmax(asked, 1), 1e6));
+}
+
 PlannedCohort PlanCohort(const v1::RunConfig& config) {
   const v1::Cohort& cohort = config.cohort();
   PlannedCohort planned;

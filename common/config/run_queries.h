@@ -27,6 +27,13 @@ bool GrowsTrees(const v1::RunConfig& config);
 // Returns whether the run cannot go on without any of the clients of round 1.
 bool NeedsSameClients(const v1::RunConfig& config);
 
+// Returns whether the run's clients check in and leave.
+bool ChecksIn(const v1::RunConfig& config);
+
+// Returns how many clients a round of such a run selects, including the extra
+// ones. It is at least 1, even if the values are invalid.
+int32_t CheckInCohort(const v1::Cohort& cohort);
+
 // Returns whether the run measures more than loss and accuracy. FillDefaults
 // leaves this field unset, because Parley 0.1 also reads the run folder's file.
 bool Measures(const v1::RunConfig& config);

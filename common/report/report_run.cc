@@ -23,6 +23,7 @@
 #include "common/statistics/fit_file.h"
 #include "common/statistics/fit_summary.h"
 #include "common/statistics/provenance.h"
+#include "common/wire/checksum.h"
 
 namespace parley {
 namespace {
@@ -73,10 +74,10 @@ std::vector<std::string> ClassTitles(const v1::Model& model) {
   return titles;
 }
 
-// Reads the provenance and any fit of a run whose rounds used `sites`.
+// Reads the provenance and any fit of a run whose rounds used `counted`.
 absl::Status ReadFitAndProvenance(const std::string& folder,
                                   const v1::RunConfig& config,
-                                  const std::set<std::string>& sites,
+                                  const CountedClients& counted,
                                   ReportRun* run) {
   const auto fit = ReadFitFile(absl::StrCat(folder, "/", kFitFile));
   if (fit.ok()) {
@@ -84,8 +85,14 @@ absl::Status ReadFitAndProvenance(const std::string& folder,
     run->provenance = ProvenanceOfFit(fit->provenance, fit->fit);
   } else if (absl::IsNotFound(fit.status())) {
     PARLEY_ASSIGN_OR_RETURN(const v1::Provenance found, ReadProvenance(folder));
-    run->provenance =
-        ProvenanceOfSites(found, sites, config.data().partition().parts());
+    run->provenance = ProvenanceOfSites(found, counted.sites(),
+                                        config.data().partition().parts());
+    if (counted.devices() > 0) {
+      run->provenance->clear_flow();
+      run->provenance->set_flow_unknown(
+          absl::StrCat("the model is from a sample of a fleet: the updates of ",
+                       counted.devices(), " devices"));
+    }
   } else {
     return fit.status();
   }
@@ -135,8 +142,19 @@ ReportRun DescribeRun(const v1::RunConfig& config) {
   return run;
 }
 
+void CountedClients::Add(const v1::RunConfig& config,
+                         const RoundReport& round) {
+  for (const std::string& name : round.counted) {
+    if (ChecksIn(config)) {
+      devices_.insert(Checksum(name));
+    } else {
+      sites_.insert(name);
+    }
+  }
+}
+
 absl::Status ReadResults(const std::string& folder, const v1::RunConfig& config,
-                         const std::set<std::string>& sites, ReportRun* run) {
+                         const CountedClients& counted, ReportRun* run) {
   if (config.model().has_trees()) {
     PARLEY_ASSIGN_OR_RETURN(run->trees, ReadTreeSummary(folder));
   }
@@ -146,19 +164,19 @@ absl::Status ReadResults(const std::string& folder, const v1::RunConfig& config,
     if (found.ok()) run->description = *std::move(found);
   }
   if (DescribesOnly(config)) return absl::OkStatus();
-  return ReadFitAndProvenance(folder, config, sites, run);
+  return ReadFitAndProvenance(folder, config, counted, run);
 }
 
 absl::StatusOr<ReportRun> ReadReportRun(const std::string& folder,
                                         const v1::RunConfig& config) {
   ReportRun run = DescribeRun(config);
   RunWarnings warnings(config);
-  std::set<std::string> counted;
+  CountedClients counted;
   const absl::Status read = ForEachRound(
       absl::StrCat(folder, "/", kMetricsFile), [&](RoundReport round) {
         run.history.Add(round);
         warnings.Add(round);
-        counted.insert(round.counted.begin(), round.counted.end());
+        counted.Add(config, round);
       });
   if (!read.ok() && !absl::IsNotFound(read)) return read;
   run.warnings = warnings.Get();

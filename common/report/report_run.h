@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "absl/container/flat_hash_set.h"
 #include "absl/status/statusor.h"
 #include "common/base/json.h"
 #include "common/data/partition.h"
@@ -52,10 +53,24 @@ inline constexpr int64_t kMaxLabelCells = 50'000;
 // read for the labels; if it cannot be, labels_why says so.
 ReportRun DescribeRun(const v1::RunConfig& config);
 
+// The clients whose updates have counted in a run.
+class CountedClients {
+ public:
+  // A run with cohort.check_in_seconds keeps only a hash of each name.
+  void Add(const v1::RunConfig& config, const RoundReport& round);
+
+  const std::set<std::string>& sites() const { return sites_; }
+  size_t devices() const { return devices_.size(); }
+
+ private:
+  std::set<std::string> sites_;
+  absl::flat_hash_set<uint64_t> devices_;
+};
+
 // Reads the description, fit and provenance that `folder` has so far, for a run
-// whose rounds used `sites`. Adds their warnings to those of `run`.
+// whose rounds used `counted`. Adds their warnings to those of `run`.
 absl::Status ReadResults(const std::string& folder, const v1::RunConfig& config,
-                         const std::set<std::string>& sites, ReportRun* run);
+                         const CountedClients& counted, ReportRun* run);
 
 // DescribeRun with the results, and the history from `folder`/metrics.jsonl,
 // which may be missing. Errors as ForEachRound.

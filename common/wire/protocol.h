@@ -44,6 +44,8 @@ inline constexpr char kPeerModelsFeature[] = "peer_models";
 
 // The client accepts a second Registered with another part before round 1.
 inline constexpr char kPartChangeFeature[] = "part_change";
+// The client understands Pulse.
+inline constexpr char kPulseFeature[] = "pulse";
 
 }  // namespace parley
 

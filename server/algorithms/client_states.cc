@@ -3,8 +3,10 @@
 namespace parley {
 
 ClientStates::ClientStates(const v1::Checkpoint& checkpoint,
-                           absl::Span<const v1::RoundOpened> script)
-    : current_(checkpoint.client_states().begin(),
+                           absl::Span<const v1::RoundOpened> script,
+                           DeviceTable* devices)
+    : devices_(devices),
+      current_(checkpoint.client_states().begin(),
                checkpoint.client_states().end()),
       saved_{current_, {}} {
   for (const v1::RoundOpened& round : script) {
@@ -16,6 +18,11 @@ ClientStates::ClientStates(const v1::Checkpoint& checkpoint,
 }
 
 void ClientStates::Describe(const std::string& client, v1::Task& task) const {
+  if (devices_ != nullptr) {
+    if (const auto round = devices_->StateRoundOf(client)) {
+      return task.set_state_round(*round);
+    }
+  }
   if (const auto it = current_.find(client); it != current_.end()) {
     // No client has a state of round -1.
     const bool lost = lost_.contains({task.task().round(), client});
@@ -32,7 +39,11 @@ void ClientStates::Describe(const std::string& client, v1::Task& task) const {
 void ClientStates::Advance(int64_t round, const v1::RoundCommitted& record) {
   for (const v1::TaskOutcome& task : record.outcomes()) {
     if (!task.counted() || task.kind() != v1::TRAIN) continue;
-    current_[task.client()].set_round(round - task.staleness());
+    const int64_t version = round - task.staleness();
+    if (devices_ == nullptr ||
+        !devices_->SetStateRound(task.client(), version)) {
+      current_[task.client()].set_round(version);
+    }
   }
 }
 

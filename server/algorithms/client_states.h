@@ -12,6 +12,7 @@
 #include "absl/types/span.h"
 #include "parley/v1/coordinator.pb.h"
 #include "parley/v1/journal.pb.h"
+#include "server/round/fleet/device_table.h"
 
 namespace parley {
 
@@ -22,8 +23,10 @@ class ClientStates {
   using ByClient = std::map<std::string, v1::Checkpoint::ClientState>;
 
   // Continues from `checkpoint`. `script` has the recorded rounds of a replay.
+  // The versions of devices are kept in `devices`, which may be null.
   ClientStates(const v1::Checkpoint& checkpoint,
-               absl::Span<const v1::RoundOpened> script);
+               absl::Span<const v1::RoundOpened> script,
+               DeviceTable* devices = nullptr);
 
   // Names the version to start from, and for training also those to keep.
   void Describe(const std::string& client, v1::Task& task) const;
@@ -38,6 +41,7 @@ class ClientStates {
   ByClient& current() { return current_; }
 
  private:
+  DeviceTable* const devices_;
   ByClient current_;
   // As in the last two checkpoints; the newer one may not be on disk yet.
   std::array<ByClient, 2> saved_;

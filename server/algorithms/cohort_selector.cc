@@ -19,8 +19,6 @@
 namespace parley {
 namespace {
 
-// Clients redial a restarted coordinator within this time.
-constexpr absl::Duration kReturnTime = absl::Seconds(20);
 // The share of a cohort that suffices by default if the others never return.
 constexpr double kEnough = 0.5;
 
@@ -106,6 +104,7 @@ std::optional<step::Wait> CohortSelector::Gate(int64_t round) {
       return wait;
     }
   }
+  if (context_.fleet) return AwaitDevices(round);
   const int32_t min = std::max(1, cohort_.min());
   wait.started = round > 1 || context_.options.started;
   const int32_t floor = wait.started ? Floor() : min;
@@ -146,6 +145,21 @@ std::optional<step::Wait> CohortSelector::Gate(int64_t round) {
   return wait;
 }
 
+std::optional<step::Wait> CohortSelector::AwaitDevices(int64_t round) const {
+  const int32_t min =
+      std::max(cohort_.min(), context_.requirements.min_clients);
+  if (context_.pool.size() >= min) return std::nullopt;
+  const int64_t have = context_.pool.size() + context_.fleet->waiting;
+  const auto missing = static_cast<int32_t>(std::max<int64_t>(min - have, 1));
+  return step::Wait{
+      .reason = absl::StrCat("waiting for ", missing, " more device",
+                             missing == 1 ? "" : "s",
+                             WantedText(context_.options.config), " (", have,
+                             " of ", min, " checked in)"),
+      .awaited = missing,
+      .started = round > 1};
+}
+
 bool CohortSelector::HasTrainers() const {
   return std::cmp_greater_equal(
       context_.pool.size(), MinUpdates(context_.options.config.aggregation()));
@@ -182,6 +196,13 @@ void CohortSelector::Select(int64_t round, step::RunPhase& phase,
     size.needed = earlier->needed() > 0
                       ? earlier->needed()
                       : std::min(size.needed, earlier->cohort_size());
+  } else if (context_.fleet) {
+    // The devices have been selected already, and others fill the rest.
+    phase.members = DrawCohort(context_.pool, left, config.seed(), round);
+    absl::c_stable_partition(phase.members, [this](const std::string& name) {
+      return context_.registry.Find(name)->is_device;
+    });
+    phase.members.resize(size.asked);
   } else {
     phase.members = DrawCohort(context_.pool, size.asked,
                                context_.options.config.seed(), round);

@@ -48,6 +48,7 @@ class CohortSelector {
   int64_t MissingFrom(const v1::RoundOpened& earlier) const;
   // Returns how many clients a started run needs if the others do not return.
   int32_t Floor() const;
+  std::optional<step::Wait> AwaitDevices(int64_t round) const;
 
   RoundContext& context_;
   const v1::Cohort& cohort_;

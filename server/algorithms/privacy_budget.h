@@ -2,6 +2,7 @@
 #ifndef PARLEY_SERVER_ALGORITHMS_PRIVACY_BUDGET_H_
 #define PARLEY_SERVER_ALGORITHMS_PRIVACY_BUDGET_H_
 
+#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <optional>
@@ -29,6 +30,10 @@ class PrivacyBudget {
   // Makes Epsilon cover one more update, and evaluation if `evaluated`, that
   // the client may have sent unobserved. Its budget stays as it is.
   void AssumeRound(const std::string& client, bool evaluated);
+  // Makes Epsilon cover a device that has taken part in so many rounds.
+  void Cover(int64_t rounds) {
+    AddPeak({rounds, std::min(rounds, plan_.evaluations)});
+  }
   // The clients that have no update left.
   const std::set<std::string>& exhausted() const { return exhausted_; }
   bool MayEvaluate(const std::string& client) const;

@@ -1,5 +1,7 @@
 #include "server/algorithms/private_rounds.h"
 
+#include <algorithm>
+
 #include "absl/strings/match.h"
 
 namespace parley {
@@ -12,6 +14,7 @@ constexpr char kNoUpdateLeftText[] = "this client has sent all the updates";
 
 PrivateRounds::PrivateRounds(const DpPlan& plan, RoundContext* context)
     : context_(*context), budget_(plan, context->options.checkpoint) {
+  if (context_.fleet) context_.fleet->devices.Limit(plan.updates);
   // A stored secure sum is opened without its clients answering again.
   for (const v1::SealedSum& sum : context->options.sealed) {
     if (sum.round() <= context->options.committed_rounds) continue;
@@ -23,14 +26,14 @@ PrivateRounds::PrivateRounds(const DpPlan& plan, RoundContext* context)
 
 void PrivateRounds::Watch(Round& round, step::RunPhase& phase) {
   // A run that is stopped commits its round without asking the program again.
-  round.record.set_epsilon(budget_.Epsilon());
+  RecordEpsilon(round);
   // An asynchronous phase draws from the pool at any time.
   const bool draws = phase.buffering.has_value();
   phase.observe = [this, &round, draws](const v1::UpdateReady& answer) {
     if (!answer.has_privacy_use()) return;
     const std::string& client = answer.task().client();
-    budget_.Observe(client, answer.privacy_use());
-    round.record.set_epsilon(budget_.Epsilon());
+    Observe(client, answer.privacy_use());
+    RecordEpsilon(round);
     if (draws && budget_.exhausted().contains(client)) {
       context_.pool.Remove(client);
     }
@@ -42,6 +45,37 @@ void PrivateRounds::Watch(Round& round, step::RunPhase& phase) {
   };
 }
 
+void PrivateRounds::Observe(const std::string& client,
+                            const v1::PrivacyUse& use) {
+  if (!IsDevice(client)) return budget_.Observe(client, use);
+  // Its selection has counted one update. A device without a ledger file counts
+  // from 0 each time, so only the increase since its first report adds to that.
+  DeviceTable& devices = context_.fleet->devices;
+  int64_t& before = context_.registry.Find(client)->reported_updates;
+  const int64_t updates =
+      std::clamp(use.updates(), before, budget_.plan().updates);
+  const int64_t further = before > 0 ? updates - before : 0;
+  before = updates;
+  devices.RaiseRounds(client,
+                      std::max(updates, devices.RoundsOf(client) + further));
+}
+
+void PrivateRounds::RecordEpsilon(Round& round) {
+  if (context_.fleet) budget_.Cover(context_.fleet->devices.most_rounds());
+  round.record.set_epsilon(budget_.Epsilon());
+}
+
+bool PrivateRounds::FleetIsSpent() const {
+  if (!context_.fleet) return false;
+  const DeviceTable& devices = context_.fleet->devices;
+  const v1::Cohort& cohort = context_.options.config.cohort();
+  return devices.exhausted() > 0 &&
+         devices.size() - devices.exhausted() + context_.pool.size() <
+             cohort.min() &&
+         context_.out.now - context_.begun_at >
+             devices.grown_at() + 2 * absl::Seconds(cohort.check_in_seconds());
+}
+
 // Counts the client's lost answers in its latest record.
 void PrivateRounds::Exhaust(const std::string& client, Round& round) {
   v1::Checkpoint known;
@@ -49,10 +83,14 @@ void PrivateRounds::Exhaust(const std::string& client, Round& round) {
   const auto& records = (*known.mutable_privacy_uses())[client].uses();
   v1::PrivacyUse use = records.empty() ? v1::PrivacyUse() : *records.rbegin();
   use.set_updates(budget_.plan().updates);
-  budget_.Observe(client, use);
+  if (IsDevice(client)) {
+    context_.fleet->devices.RaiseRounds(client, use.updates());
+  } else {
+    budget_.Observe(client, use);
+  }
   context_.pool.Remove(client);
   refused_in_ = round.number;
-  round.record.set_epsilon(budget_.Epsilon());
+  RecordEpsilon(round);
 }
 
 int32_t PrivateRounds::NoteDeparted(Round& round) {

@@ -32,9 +32,18 @@ class PrivateRounds {
   // Returns whether a client has refused this round for lack of budget, which
   // happens if an earlier answer of that client was lost.
   bool WasRefused(int64_t round) const { return refused_in_ == round; }
+  // Returns whether the known devices have too little budget for a round, and
+  // all others have had the time to check in twice.
+  bool FleetIsSpent() const;
 
  private:
   void Exhaust(const std::string& client, Round& round);
+  void Observe(const std::string& client, const v1::PrivacyUse& use);
+  void RecordEpsilon(Round& round);
+  // Returns whether DeviceTable counts the client's rounds, instead of budget_.
+  bool IsDevice(const std::string& client) const {
+    return context_.fleet && context_.fleet->devices.StateRoundOf(client);
+  }
 
   RoundContext& context_;
   PrivacyBudget budget_;

@@ -27,7 +27,8 @@ TrainingProgram::TrainingProgram(RoundContext* context)
     : context_(*context),
       config_(context->options.config),
       selector_(context),
-      states_(context->options.checkpoint, context->options.script),
+      states_(context->options.checkpoint, context->options.script,
+              context->fleet ? &context->fleet->devices : nullptr),
       evaluation_(context),
       next_values_(context->options.committed_rounds == 0
                        ? FirstValues(config_)
@@ -69,7 +70,7 @@ void TrainingProgram::NameClientStates(step::RunPhase& phase) const {
 
 bool TrainingProgram::BudgetIsSpent() {
   const int64_t retired = privacy_ ? privacy_->RetireExhausted() : 0;
-  return retired > 0 && !selector_.SufficesWithout(retired);
+  return retired > 0 && !context_.fleet && !selector_.SufficesWithout(retired);
 }
 
 std::optional<ProgramStep> TrainingProgram::SelectCohort(
@@ -77,10 +78,14 @@ std::optional<ProgramStep> TrainingProgram::SelectCohort(
   const int64_t round = current.number;
   const int32_t spent = privacy_ ? privacy_->NoteDeparted(current) : 0;
   // Clients that have left for lack of budget are not waited for.
-  const bool complete = spent > 0 && selector_.HasTrainers() &&
+  const bool complete = spent > 0 && !context_.fleet &&
+                        selector_.HasTrainers() &&
                         std::cmp_greater_equal(context_.registry.size() + spent,
                                                config_.cohort().min());
   if (auto wait = selector_.Gate(round); wait && !complete) {
+    if (privacy_ && privacy_->FleetIsSpent()) {
+      return step::End{v1::FINISHED, NoBudgetFor(round, privacy_->budget())};
+    }
     // The gate waits for a client that can train if all are exhausted.
     if (selector_.HasTrainers() || !BudgetIsSpent()) return *std::move(wait);
   }

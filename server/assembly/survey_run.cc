@@ -29,8 +29,7 @@ absl::StatusOr<std::unique_ptr<SurveyDriver>> AssembleSurvey(
   if (DescribesOnly(options.config)) machine.finished = store.finished();
   // An earlier attempt may have left a description.
   if (options.config.has_describe() && machine.finished.empty()) {
-    std::error_code ignored;
-    std::filesystem::remove(store.Path(kDescriptionFile), ignored);
+    RemoveFile(store.Path(kDescriptionFile)).IgnoreError();
   }
   if (options.config.has_privacy()) {
     // A survey that is repeated with the same settings keeps its id and sums.

@@ -171,8 +171,12 @@ absl::StatusOr<std::unique_ptr<RunDriver>> RunHost::DriverFor(
   if (fresh) PARLEY_RETURN_IF_ERROR(MatchStartModel(&config));
   const bool describes =
       DescribesOnly(config) || (fresh && ClientsDescribe(config));
-  const bool compares =
-      fresh && !DescribesOnly(config) && ComparesColumns(config);
+  bool compares = fresh && !DescribesOnly(config) && ComparesColumns(config);
+  if (ChecksIn(config) && std::exchange(compares, false)) {
+    LogWarning(has_queue() ? absl::StrCat(run->name, ": ") : "",
+               "the column names of devices are not compared; if they read CSV "
+               "files, list the columns in data.columns");
+  }
   // Reports a bad start or test set before clients come.
   if (compares && !config.has_gossip()) {
     const bool reads = config.start().has_file() || config.start().has_run();

@@ -7,6 +7,7 @@
 #include "absl/time/clock.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
+#include "common/config/run_queries.h"
 #include "common/features/rules/fault_rules.h"
 #include "common/features/rules/validate.h"
 #include "common/files/file_io.h"
@@ -209,7 +210,10 @@ absl::StatusOr<v1::SubmitReply> RunHost::Enqueue(
 void RunHost::ExpectSitesWithDataset(v1::RunConfig& config) {
   const std::string& dataset = config.data().dataset();
   const v1::Cohort& cohort = config.cohort();
-  if (dataset.empty() || cohort.expected() > 0 || config.has_gossip()) return;
+  if (dataset.empty() || cohort.expected() > 0 || config.has_gossip() ||
+      ChecksIn(config)) {
+    return;
+  }
   MutexLock lock(mu_);
   const int32_t expected =
       std::min(CountAsked(cohort, dataset), config.limits().clients());

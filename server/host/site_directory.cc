@@ -5,9 +5,11 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "common/config/run_queries.h"
 #include "common/features/rules/offered_datasets.h"
 #include "common/report/run_status.h"
 #include "common/report/site_status.h"
+#include "common/wire/check_in.h"
 #include "server/registry/registry.h"
 #include "server/run/dismissal.h"
 
@@ -84,6 +86,8 @@ void SiteDirectory::OnRegister(Id id, Session& session,
   site.sessions.insert(id);
   site.notices.KeepSessions(site.sessions);
   site.returns = false;
+  site.is_device = hello.returning() || hello.once();
+  session.may_check_in = IsDevice(hello);
   site.status.set_state(kSiteDisconnected);
   site.status.clear_detail();
   site.status.set_software(SiteText(hello.software(), kMaxSoftwareBytes));
@@ -131,7 +135,9 @@ void SiteDirectory::OnReceived(Id id, const v1::ClientMessage& message) {
 void SiteDirectory::OnSent(Id id, const v1::ServerMessage& message) {
   const bool joins = message.has_registered() || message.has_survey();
   const bool rejects = message.has_verdict() && !message.verdict().accepted();
-  if (!joins && !rejects && !message.has_goodbye()) return;
+  const bool paces =
+      message.notice().check_in_ms() > 0 || message.goodbye().check_in_ms() > 0;
+  if (!joins && !rejects && !paces && !message.has_goodbye()) return;
   MutexLock lock(mu_);
   const auto it = sessions_.find(id);
   if (it == sessions_.end()) return;
@@ -149,6 +155,10 @@ void SiteDirectory::OnSent(Id id, const v1::ServerMessage& message) {
   if (session.site.empty()) return;
   Site& site = SiteNamed(session.site);
   session.joined = session.joined || joins;
+  if (joins || paces) {
+    site.is_device = paces || (session.may_check_in &&
+                               ChecksIn(message.registered().config()));
+  }
   if (message.goodbye().run_over()) OnFinished(session);
   if (rejects) {
     SetError(site, session.run,
@@ -179,6 +189,10 @@ void SiteDirectory::Close(Id id, const absl::Status& why) {
   if (status.state() == kSiteForgotten) return;
 
   site.sessions.erase(id);
+  if (site.is_device) {
+    if (site.sessions.empty()) sites_.erase(std::string(status.name()));
+    return;
+  }
   const absl::Time now = options_.now();
   const std::string reason = session.farewell.empty()
                                  ? SiteText(why.message(), kMaxReasonBytes)
@@ -344,7 +358,7 @@ v1::ListSitesReply SiteDirectory::List() {
     size_t column_bytes = 0;
     MutexLock lock(mu_);
     for (const auto& [name, site] : sites_) {
-      if (site.status.state() == kSiteForgotten) continue;
+      if (site.is_device || site.status.state() == kSiteForgotten) continue;
       v1::SiteStatus& status = *reply.add_site() = Describe(site, now);
       for (v1::OfferedDataset& dataset : *status.mutable_datasets()) {
         column_bytes += dataset.ByteSizeLong();
@@ -433,6 +447,7 @@ std::vector<v1::SiteStatus> SiteDirectory::Snapshot() {
   std::vector<v1::SiteStatus> sites;
   MutexLock lock(mu_);
   for (const auto& [name, site] : sites_) {
+    if (site.is_device) continue;
     v1::SiteStatus& status = sites.emplace_back(site.status);
     if (site.sessions.empty() || status.state() == kSiteLost) continue;
     status.set_state(kSiteDisconnected);

@@ -102,6 +102,9 @@ class SiteDirectory {
     SiteNotices notices;
     absl::Time closed_at = absl::InfinitePast();  // Of its latest session.
     bool returns = false;  // That session was closed on Leave.temporary.
+    // It checks in and leaves, so it is not listed, and is dropped with its
+    // last session.
+    bool is_device = false;
     absl::Time warned_at = absl::InfinitePast();  // Of its certificate.
     std::string logged, unlogged;                 // Lines about notices.
     LineCount lines;
@@ -120,6 +123,7 @@ class SiteDirectory {
     bool holds = false;   // It sent Leave.temporary, and no Register since.
     bool retry = false;   // It is expected to reconnect.
     bool joined = false;  // The run has admitted it.
+    bool may_check_in = false;
   };
 
   // Returns the site, which is added if it is new.

@@ -133,6 +133,23 @@ constexpr Number kNumbers[] = {
     {"parley_lost_clients",
      "Number of clients that have timed out and not returned.",
      MetricType::Gauge, Always<&v1::RunStatus::lost>},
+    {"parley_devices",
+     "Number of known devices, if cohort.check_in_seconds is set.",
+     MetricType::Gauge,
+     [](const v1::RunStatus& s) {
+       return If(s.has_fleet(), static_cast<double>(s.fleet().known()));
+     }},
+    {"parley_waiting_devices",
+     "Number of devices that have checked in and wait for a round.",
+     MetricType::Gauge,
+     [](const v1::RunStatus& s) {
+       return If(s.has_fleet(), s.fleet().waiting());
+     }},
+    {"parley_check_ins_total",
+     "Number of check-ins since the coordinator started.", MetricType::Counter,
+     [](const v1::RunStatus& s) {
+       return If(s.has_fleet(), static_cast<double>(s.fleet().check_ins()));
+     }},
     {"parley_asked",
      "Number of clients asked to train or evaluate in the current phase of the "
      "round.",

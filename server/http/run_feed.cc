@@ -52,7 +52,7 @@ absl::Status RunFeed::RefreshRounds() {
   const auto take = [this](RoundReport round, int64_t begin) REQUIRES(mu_) {
     run_.history.Add(round);
     if (warnings_) warnings_->Add(round);
-    counted_.insert(round.counted.begin(), round.counted.end());
+    counted_.Add(config_, round);
     lines_.emplace_back(round.round, begin);
     last_seconds_ = std::move(round.seconds);
   };

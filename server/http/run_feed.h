@@ -69,7 +69,7 @@ class RunFeed {
   int64_t edition_ GUARDED_BY(mu_) = 0;  // Counts the readings of results.
   bool ended_ GUARDED_BY(mu_) = false;
   std::optional<RunWarnings> warnings_ GUARDED_BY(mu_);
-  std::set<std::string> counted_ GUARDED_BY(mu_);  // The sites of all rounds.
+  CountedClients counted_ GUARDED_BY(mu_);
   MetricsPosition position_ GUARDED_BY(mu_);
   std::vector<std::pair<int64_t, int64_t>> lines_
       GUARDED_BY(mu_);  // round, begin

@@ -108,6 +108,11 @@ absl::Status CheckIdentity(const v1::Register& request,
 absl::Status CheckAsked(const v1::Cohort& cohort, const std::string& dataset,
                         const v1::Register& client) {
   PARLEY_RETURN_IF_ERROR(CheckHasDataset(dataset, client));
+  if (client.once() && cohort.check_in_seconds() == 0) {
+    return absl::FailedPreconditionError(
+        "the client was started with --once, but the run needs its clients to "
+        "stay connected, because it does not set cohort.check_in_seconds");
+  }
   return CheckWanted(cohort, client.name(), client.labels());
 }
 
@@ -355,7 +360,16 @@ void Registry::Disconnect(Client& client, absl::Time now) {
   if (client.quiet) Renew(client, now);
 }
 
-void Registry::Remove(const std::string& name) { clients_.erase(name); }
+void Registry::Remove(const std::string& name) {
+  const Client* const client = Find(name);
+  if (client != nullptr && client->is_device && client->part &&
+      !client->part_may_change) {
+    part_of_.erase(name);
+    owner_of_.erase(*client->part);
+    lowest_free_part_ = std::min(lowest_free_part_, *client->part);
+  }
+  clients_.erase(name);
+}
 
 const Client* Registry::NextExpired(absl::Time now) {
   while (!expiries_.empty() && expiries_.top().when <= now) {
@@ -381,7 +395,7 @@ void Registry::MarkLost(const std::string& name) {
 void Registry::TellCertificates(v1::RunStatus* status) {
   for (v1::ClientStatus& row : *status->mutable_client()) {
     const Client* const client = Find(row.name());
-    if (client != nullptr && client->session != 0 &&
+    if (client != nullptr && client->session != 0 && !client->is_device &&
         client->certificate_end < absl::InfiniteFuture()) {
       row.set_certificate_end(absl::ToUnixSeconds(client->certificate_end));
     }

@@ -44,6 +44,9 @@ struct Client {
   bool part_may_change = false;
   bool voids_sums = false;         // It has kVoidSumsFeature.
   bool wants_final_model = false;  // It has kFinalModelFeature.
+  bool is_device = false;          // It has checked in, and leaves again.
+  // Of a device: the latest PrivacyUse.updates since it registered.
+  int64_t reported_updates = 0;
   std::string token;
 
   // Refusals and failures in a row, and the back-off that they bring.
@@ -143,7 +146,7 @@ class Registry {
   void Renew(Client& client, absl::Time now);
   // Its session is over.
   void Disconnect(Client& client, absl::Time now);
-  // Its part stays with the name.
+  // Its part stays with the name, unless a device has named the part itself.
   void Remove(const std::string& name);
   // Its part, if it has one, may go to another client from then on, until it is
   // back.

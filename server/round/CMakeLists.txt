@@ -2,6 +2,10 @@
 add_library(parley_server_round_machine STATIC
   buffered_phase.cc
   cohort_phase.cc
+  fleet/check_in_desk.cc
+  fleet/device_table.cc
+  fleet/return_schedule.cc
+  fleet/waiting_room.cc
   message_phase.cc
   metric_watch.cc
   model_history.cc

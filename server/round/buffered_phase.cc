@@ -141,6 +141,11 @@ Phase::Counts BufferedPhase::counts() const {
           open_ ? std::max(0, policy().needed - asked) : 0};
 }
 
+int32_t BufferedPhase::Vacancies() const {
+  return open_ ? std::max(0, spec().buffering->concurrency - counts().asked)
+               : 0;
+}
+
 void BufferedPhase::Close(v1::RoundCommitted& record) {
   open_ = false;
   for (const size_t i : counted_) *record.add_outcomes() = tasks().OutcomeOf(i);

@@ -29,6 +29,7 @@ class BufferedPhase final : public Phase {
   void Abandon(absl::string_view reason, v1::RoundCommitted& record) override;
   void TellCounted() override;
   Counts counts() const override;
+  int32_t Vacancies() const override;
 
  private:
   void OnComplete(size_t i) override;

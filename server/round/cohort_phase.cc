@@ -222,6 +222,11 @@ Phase::Counts CohortPhase::counts() const {
           needed_, closed_ ? 0 : std::max(0, short_by)};
 }
 
+int32_t CohortPhase::Vacancies() const {
+  if (closed_ || !policy().wait || !policy().replace) return 0;
+  return std::max(0, quorum_ - tasks().complete() - tasks().open());
+}
+
 void CohortPhase::Close(v1::RoundCommitted& record) {
   const int32_t complete = tasks().complete();
   Finish(complete >= needed_ ? absl::StrCat("not needed: ", complete,

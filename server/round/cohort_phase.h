@@ -25,6 +25,7 @@ class CohortPhase final : public Phase {
   void Abandon(absl::string_view reason, v1::RoundCommitted& record) override;
   void TellCounted() override;
   Counts counts() const override;
+  int32_t Vacancies() const override;
   absl::Time continues_at() const override {
     return idle_since_ + std::min(kPatience, policy().patience);
   }

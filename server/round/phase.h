@@ -63,6 +63,8 @@ class Phase : protected TaskTable::Listener {
     int32_t awaited;  // The number of additional clients required.
   };
   virtual Counts counts() const = 0;
+  // Returns how many further clients would get a task if they registered now.
+  virtual int32_t Vacancies() const { return 0; }
   // When the phase will continue without the missing clients.
   virtual absl::Time continues_at() const { return absl::InfiniteFuture(); }
   // Whether the round proceeds then. If not, its program decides what follows.

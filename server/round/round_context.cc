@@ -26,6 +26,9 @@ RoundContext::RoundContext(RoundMachineOptions given,
     history.emplace(options.committed_rounds, codec->spec().bytes(),
                     ClientsDeriveStart(options.config));
   }
+  if (ChecksIn(options.config) && options.script.empty()) {
+    fleet.emplace(options.checkpoint.devices());
+  }
   if (const auto codec = UploadCodec(options.config, options.spec)) {
     max_coded_update = codec->max_bytes();
   }

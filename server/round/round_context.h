@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <optional>
 #include <set>
 #include <string>
@@ -12,6 +13,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/strings/string_view.h"
 #include "server/registry/registry.h"
+#include "server/round/fleet/device_table.h"
 #include "server/round/model_history.h"
 #include "server/round/round_machine.h"
 #include "server/run/outbox.h"
@@ -31,6 +33,21 @@ struct AlgorithmRequirements {
   bool accepts_start = true;  // It can start from an earlier run's model.
 };
 
+// Clients redial a restarted coordinator within this time.
+inline constexpr absl::Duration kReturnTime = absl::Seconds(20);
+
+// What the programs need to know about devices (see CheckInDesk).
+struct Fleet {
+  explicit Fleet(absl::string_view saved) : devices(saved) {}
+
+  DeviceTable devices;
+  int32_t waiting = 0;
+  uint64_t check_ins = 0;
+  // They are in a secure sum of this round that has been given up, and must not
+  // be in the next attempt.
+  std::set<std::string> barred;
+};
+
 // Owned by the machine; outlives its parts.
 struct RoundContext {
   RoundContext(RoundMachineOptions given, RegistryOptions registry_options);
@@ -45,6 +62,10 @@ struct RoundContext {
   Outbox out;
   TransferScheduler transfers;
   std::optional<ModelHistory> history;  // Set if downloads are compressed.
+  std::optional<Fleet> fleet;           // Set if devices check in.
+  // If it is set, the flow calls it before each RoundProgram::Begin, and waits
+  // for the next event if it returns false.
+  std::function<bool()> prepare_round;
   uint64_t max_coded_update = 0;  // In bytes; 0 unless uploads are compressed.
   std::deque<event::AppStep> app_steps;  // Those that are still to be taken.
   absl::Time begun_at;  // The machine's first step.

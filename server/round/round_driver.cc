@@ -6,6 +6,7 @@
 #include "common/base/json.h"
 #include "common/base/status_macros.h"
 #include "common/config/goals.h"
+#include "common/config/run_queries.h"
 #include "common/files/safetensors.h"
 #include "common/report/evaluations.h"
 #include "common/setup/model_notes.h"
@@ -100,7 +101,7 @@ RoundDriver::RoundDriver(RoundDriverOptions& options)
       next_values_(options.machine.next_values),
       compute_(sequence(), options.control, options.work),
       patience_timer_(options.clock, sequence()) {
-  if (store() != nullptr) parts_ = store()->parts();
+  if (store() != nullptr && !ChecksIn(config())) parts_ = store()->parts();
   if (options.upload_codec)
     transfers_.ExpectCoded(*std::move(options.upload_codec));
 }
@@ -416,7 +417,8 @@ void RoundDriver::Perform(effect::Record& e) {
     next_values_ = {e.record.round_committed().next_values().begin(),
                     e.record.round_committed().next_values().end()};
   }
-  parts_.Take(e.record);
+  // Checkpoints would grow with each device. The journal has the parts too.
+  if (!ChecksIn(config())) parts_.Take(e.record);
   Append(e.record);
   if (e.record.has_round_committed()) SyncJournal();
 }
@@ -430,7 +432,11 @@ void RoundDriver::Perform(effect::ReportRound& e) {
 }
 
 void RoundDriver::Perform(effect::WriteCheckpoint& e) {
-  if (store() == nullptr) return;
+  const auto done = [this, round = e.round](const absl::Status& written) {
+    if (!written.ok()) return Fail(written);
+    if (ChecksIn(config())) Handle(event::Checkpointed{round});
+  };
+  if (store() == nullptr) return done(absl::OkStatus());
   v1::Checkpoint& head = e.head;
   head.set_run(config().name());
   head.set_term(store()->term());
@@ -451,7 +457,7 @@ void RoundDriver::Perform(effect::WriteCheckpoint& e) {
         for (const auto& observer : observers_) observer->AfterCheckpoint();
         return absl::OkStatus();
       },
-      nullptr);
+      done);
 }
 
 void RoundDriver::Perform(effect::EndRun& e) {

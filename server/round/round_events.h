@@ -75,6 +75,11 @@ struct Observed {
 struct SumDone {
   absl::StatusOr<Tally> result = Tally();
 };
+// Answers effect::WriteCheckpoint in a run with cohort.check_in_seconds.
+struct Checkpointed {
+  int64_t round;
+};
+
 // The app of a run with `messages` has taken these actions, in this order.
 struct AppStep {
   // If it is set, the current round ends, and this is merged into its record.
@@ -90,7 +95,8 @@ using RoundEvent = std::variant<
     event::DownloadRequested, event::UploadRequested, event::TransferEnded,
     event::ChunksStaged, event::Aggregated, event::CentrallyEvaluated,
     event::Ready, event::Observed, event::TimerFired, event::MisfitNoted,
-    event::StopRequested, event::RunWritten, event::SumDone, event::AppStep>;
+    event::StopRequested, event::RunWritten, event::SumDone, event::AppStep,
+    event::Checkpointed>;
 
 namespace effect {
 

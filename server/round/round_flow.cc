@@ -54,7 +54,7 @@ void RoundFlow::On(const event::Ready& ready) {
     return EndRun({v1::FAILED, std::string(ready.status.message())});
   }
   ready_ = true;
-  Follow(program_.Begin(round_));
+  BeginProgram();
   if (wait() != nullptr) context_.out.Say(wait_.reason);
 }
 
@@ -88,7 +88,7 @@ bool RoundFlow::AdvanceOnce() {
   context_.transfers.Pump();
   for (Phase* phase : phases()) phase->Pump();
   if (stage_ == Stage::kWaiting && ready_) {
-    Follow(program_.Begin(round_));
+    BeginProgram();
     return stage_ != Stage::kWaiting;
   }
   if (stage_ == Stage::kPhase && phase_->out_of_space()) {
@@ -107,6 +107,13 @@ bool RoundFlow::AdvanceOnce() {
     return true;
   }
   return false;
+}
+
+void RoundFlow::BeginProgram() {
+  if (context_.prepare_round && !context_.prepare_round()) {
+    return Follow(step::Wait{.reason = "waiting for the checkpoint"});
+  }
+  Follow(program_.Begin(round_));
 }
 
 void RoundFlow::Follow(ProgramStep step) {
@@ -157,6 +164,7 @@ void RoundFlow::OpenRound(const step::RunPhase& first) {
     member.set_client(name);
     const Client* client = context_.registry.Find(name);
     if (client != nullptr && client->part) member.set_part(*client->part);
+    member.set_device(client != nullptr && client->is_device);
   }
   v1::JournalRecord record;
   *record.mutable_round_opened() = opened;
@@ -379,6 +387,8 @@ void RoundFlow::WriteCheckpoint(bool last) {
   unsaved_since_ = absl::InfiniteFuture();
   effect::WriteCheckpoint checkpoint{committed_, last};
   program_.Save(checkpoint.head);
+  if (context_.fleet)
+    checkpoint.head.set_devices(context_.fleet->devices.Save());
   context_.out.Add(std::move(checkpoint));
 }
 
@@ -501,6 +511,11 @@ v1::RunStatus RoundFlow::Status() const {
   status.set_bytes_down(context_.transfers.bytes_down());
   status.set_clients(static_cast<int32_t>(context_.registry.size()));
   status.set_lost(context_.registry.lost());
+  if (const std::optional<Fleet>& fleet = context_.fleet) {
+    status.mutable_fleet()->set_known(fleet->devices.size());
+    status.mutable_fleet()->set_waiting(ended() ? 0 : fleet->waiting);
+    status.mutable_fleet()->set_check_ins(fleet->check_ins);
+  }
   return status;
 }
 

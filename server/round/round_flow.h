@@ -80,6 +80,7 @@ class RoundFlow {
   };
 
   bool AdvanceOnce();
+  void BeginProgram();
   void Follow(ProgramStep step);
   void Take(step::RunPhase& spec);
   void Take(step::ContinuePhase& standing);

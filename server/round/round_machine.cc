@@ -1,13 +1,17 @@
 #include "server/round/round_machine.h"
 
 #include <algorithm>
+#include <functional>
 #include <iterator>
+#include <optional>
 
 #include "absl/algorithm/container.h"
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/printable.h"
+#include "common/wire/check_in.h"
 #include "server/registry/welcome.h"
+#include "server/round/fleet/check_in_desk.h"
 #include "server/round/phase.h"
 #include "server/round/round_context.h"
 #include "server/round/round_flow.h"
@@ -85,14 +89,23 @@ class RoundMachine::Impl {
             {options.first_run_id, options.submitted_by}),
         flow_(&context_, program_.get()),
         reporter_(&context_, &flow_),
-        stall_(&context_, &flow_) {}
+        stall_(&context_, &flow_) {
+    if (!context_.fleet) return;
+    desk_.emplace(&context_, &reception_, &flow_,
+                  CheckInDesk::Host{std::bind_front(&Impl::OnRegister, this),
+                                    std::bind_front(&Impl::Forget, this)});
+    context_.prepare_round = [this] { return desk_->PrepareRound(); };
+  }
 
   std::vector<RoundEffect> Step(RoundEvent event, absl::Time now);
 
  private:
   void On(event::SessionOpened& e) { reception_.Open(e); }
   void On(event::MessageReceived& e);
-  void On(event::SessionClosed& e) { reception_.Forget(e.session); }
+  void On(event::SessionClosed& e) {
+    if (desk_) desk_->EndWait(e.session);
+    reception_.Forget(e.session);
+  }
   // Returns the table of a transfer's task, or refuses the transfer.
   TaskTable* Authorize(TransferId transfer, const v1::TaskId& task,
                        const std::string& token);
@@ -117,6 +130,9 @@ class RoundMachine::Impl {
   void On(event::AppStep& e) { context_.app_steps.push_back(std::move(e)); }
   void On(event::Observed& e) { flow_.On(e); }
   void On(event::TimerFired&) {}
+  void On(event::Checkpointed& e) {
+    if (desk_) desk_->OnCheckpointed(e.round);
+  }
   void On(event::MisfitNoted& e) {
     context_.registry.misfits().Add(e.client, e.reason, /*asked=*/false);
   }
@@ -142,6 +158,8 @@ class RoundMachine::Impl {
   }
   void RemoveClient(const std::string& name, absl::string_view reason,
                     bool lost);
+  // Removes a client that has no open task.
+  void Forget(const std::string& name);
   bool has_messages() const { return context_.options.config.has_messages(); }
 
   void EndRun();
@@ -155,6 +173,7 @@ class RoundMachine::Impl {
   RoundFlow flow_;
   StatusReporter reporter_;
   StallWatch stall_;
+  std::optional<CheckInDesk> desk_;
 
   bool begun_ = false;
   bool ended_ = false;
@@ -198,12 +217,15 @@ std::vector<RoundEffect> RoundMachine::Impl::Step(RoundEvent event,
   const bool expects = flow_.wait() != nullptr &&
                        flow_.wait()->expects_return &&
                        out_.now < flow_.wait()->until;
-  misfits.Look(context_.registry.size() + (expects ? 1 : 0), out_.now);
+  const int32_t waiting = context_.fleet ? context_.fleet->waiting : 0;
+  misfits.Look(context_.registry.size() + waiting + (expects ? 1 : 0),
+               out_.now);
   if (out_.now >= misfits.gives_up_at()) {
     flow_.Stop(v1::FAILED, misfits.Text());
   }
   MaybeSortParts();
   flow_.Advance();
+  if (desk_ && desk_->Poll()) flow_.Advance();
   if (auto reason = stall_.Look()) flow_.Stop(v1::FAILED, *std::move(reason));
   reporter_.ReportStatus();
   if (flow_.ended()) {
@@ -225,13 +247,19 @@ std::vector<RoundEffect> RoundMachine::Impl::Step(RoundEvent event,
 // ------------------------------------------------------------------ sessions
 
 void RoundMachine::Impl::On(event::MessageReceived& e) {
+  // A device that waits sends nothing but Leave.
+  if (desk_ && desk_->EndWait(e.session)) {
+    return reception_.End(e.session, absl::OkStatus());
+  }
   const Reception::Heard heard = reception_.Hear(e);
   Session* const session = heard.session;
   Client* const client = heard.client;
   if (session == nullptr) return;
   const v1::ClientMessage& message = e.message;
   if (client == nullptr) {
-    return OnRegister(e.session, *session, message.register_());
+    const v1::Register& hello = message.register_();
+    if (desk_ && desk_->CheckIn(e.session, *session, hello)) return;
+    return OnRegister(e.session, *session, hello);
   }
   if (ended_ && !message.has_leave()) return;
   const auto owns = [&](const v1::TaskId& task) {
@@ -296,8 +324,11 @@ void RoundMachine::Impl::OnRegister(SessionId id, Session& session,
   if (!admission) return;
   Client& client = *admission->client;
   if (admission->part_is_new) RecordPart(client);
+  client.is_device = desk_ && IsDevice(request);
   if (client.Can(v1::TRAIN) || context_.options.config.evaluation().only()) {
-    context_.pool.Add(client.name);
+    if (!desk_ || !context_.fleet->barred.contains(client.name)) {
+      context_.pool.Add(client.name);
+    }
     context_.evaluators.erase(client.name);
   } else {
     context_.pool.Remove(client.name);
@@ -306,8 +337,10 @@ void RoundMachine::Impl::OnRegister(SessionId id, Session& session,
   switch (admission->kind) {
     case Admission::Kind::kNew:
       if (has_messages()) out_.Add(effect::Presence{client.name, true});
-      out_.Say(absl::StrCat(client.name, " joined, ", context_.registry.size(),
-                            " registered"));
+      if (!client.is_device) {
+        out_.Say(absl::StrCat(client.name, " joined, ",
+                              context_.registry.size(), " registered"));
+      }
       if (const v1::Data& data = context_.options.config.data();
           client.by_place && data.by_name() && !data.has_train() &&
           !context_.options.config.model().has_custom()) {
@@ -349,10 +382,10 @@ void RoundMachine::Impl::RecordPart(const Client& client) {
 }
 
 // Parts are sorted once, when enough clients are there for the first round. A
-// run that has opened a round before, and a replay, keep their parts.
+// run that has opened a round before, a replay and a fleet keep their parts.
 void RoundMachine::Impl::MaybeSortParts() {
   const RoundMachineOptions& options = context_.options;
-  if (parts_sorted_ || options.committed_rounds > 0 ||
+  if (parts_sorted_ || desk_ || options.committed_rounds > 0 ||
       !options.opened.empty() || !options.script.empty() ||
       std::cmp_less(context_.registry.size(),
                     std::max(1, options.config.cohort().min()))) {
@@ -370,14 +403,18 @@ void RoundMachine::Impl::OnLeave(SessionId id, const std::string& name,
   reception_.OnLeave(id, leave);
 }
 
-void RoundMachine::Impl::RemoveClient(const std::string& name,
-                                      absl::string_view reason, bool lost) {
+void RoundMachine::Impl::Forget(const std::string& name) {
   context_.registry.Remove(name);
   YieldPart(name);
   context_.pool.Remove(name);
   context_.evaluators.erase(name);
   if (has_messages()) out_.Add(effect::Presence{name, false});
   context_.gone_at = out_.now;
+}
+
+void RoundMachine::Impl::RemoveClient(const std::string& name,
+                                      absl::string_view reason, bool lost) {
+  Forget(name);
   out_.Say(absl::StrCat(name, " ", reason, "; ", context_.registry.size(),
                         " registered"));
   for (Phase* phase : flow_.phases()) phase->tasks().OnGone(name, reason, lost);
@@ -423,16 +460,22 @@ void RoundMachine::Impl::On(event::RunWritten& e) {
             ? v1::Goodbye::WITHHELD
             : v1::Goodbye::OFFERED);
   }
-  reception_.Close(std::move(goodbye),
-                   {waits ? context_.options.linger : absl::ZeroDuration(),
-                    /*anybody=*/was_over_});
+  Linger linger = {waits ? context_.options.linger : absl::ZeroDuration(),
+                   /*anybody=*/was_over_};
+  // Absent devices learn of the end only if all of them return soon enough.
+  if (const absl::Duration all_return = absl::Seconds(
+          context_.options.config.cohort().check_in_seconds() + 1);
+      desk_ && all_return <= linger.time) {
+    linger = {all_return, /*anybody=*/true};
+  }
+  reception_.Close(std::move(goodbye), linger);
   if (reception_.Delivers()) {
     out_.Say("waiting for the sites to download the final model");
   }
   if (!reception_.Lingers()) return;
-  out_.Say(absl::StrCat(
-      "waiting up to ", absl::FormatDuration(context_.options.linger),
-      " to notify disconnected clients that the run has ended"));
+  out_.Say(
+      absl::StrCat("waiting up to ", absl::FormatDuration(linger.time),
+                   " to notify disconnected clients that the run has ended"));
 }
 
 void RoundMachine::Impl::TellWaiting() {
@@ -455,6 +498,7 @@ void RoundMachine::Impl::SetTimer() {
   absl::Time next = std::min(flow_.NextTimer(), reporter_.NextTimer());
   next = std::min({next, reception_.NextTimer(),
                    context_.registry.misfits().gives_up_at()});
+  if (desk_) next = std::min(next, desk_->NextTimer());
   // One that fires too early does no harm; moving it at each message would.
   if (next >= timer_) return;
   timer_ = next;

@@ -453,7 +453,11 @@ void TaskTable::Fail(size_t i, absl::string_view reason, bool lost) {
   }
   SetState(slot, State::kFailed);
   slot.reason = last_failure_ = std::string(reason);
-  context_.out.Warn(absl::StrCat(spec_.title, ": ", slot.client, ": ", reason));
+  // Dropouts are routine in a fleet, and the log has a line for each already.
+  if (!lost || !context_.fleet) {
+    context_.out.Warn(
+        absl::StrCat(spec_.title, ": ", slot.client, ": ", reason));
+  }
   if (Client* client = context_.registry.Find(slot.client)) {
     SendTaskOver(context_.out, *client, IdOf(i), false, reason);
   }

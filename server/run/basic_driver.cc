@@ -87,16 +87,7 @@ absl::Status BasicDriver::KeepExported(v1::Model* model) {
   const std::string kept = store_->Path(kExportedFile);
   std::error_code error;
   if (!std::filesystem::equivalent(from.place(), kept, error)) {
-    const std::string part = kept + ".part";
-    std::filesystem::copy_file(
-        from.place(), part, std::filesystem::copy_options::overwrite_existing,
-        error);
-    if (!error) std::filesystem::rename(part, kept, error);
-    if (error) {
-      return absl::ErrnoToStatus(
-          error.value(),
-          absl::StrCat("cannot copy ", from.name(), " to ", kept));
-    }
+    PARLEY_RETURN_IF_ERROR(ReplaceWithCopy(kept, from.place()));
   }
   model->mutable_exported()->set_path(kExportedFile);
   return absl::OkStatus();

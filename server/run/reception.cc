@@ -292,6 +292,7 @@ void Reception::Expire(
   while (const Client* client = registry_->NextExpired(out_->now)) {
     const std::string name = client->name;
     const SessionId session = client->session;
+    const bool is_device = client->is_device;
     if (session != 0) {
       out_->Goodbye(session,
                     "timed out: no heartbeat arrived from the client within "
@@ -301,7 +302,7 @@ void Reception::Expire(
           absl::DeadlineExceededError("no heartbeat arrived from the client "
                                       "within limits.lease_seconds"));
     }
-    registry_->MarkLost(name);
+    if (!is_device) registry_->MarkLost(name);  // A device need not return.
     lose(name, absl::StrCat("is lost: no heartbeat for ",
                             absl::FormatDuration(lease_)));
     registry_->misfits().Restart();

@@ -51,6 +51,12 @@ class Reception {
   // Removes a session that the transport has already closed.
   void Forget(SessionId id);
   void PayForTask(SessionId id) { sessions_.PayForTask(id); }
+  // Returns null if there is no such session.
+  Session* Find(SessionId id) { return sessions_.Find(id); }
+  // Keeps a session from timing out although its client is not registered.
+  void Identify(Session& session, const std::string& client) {
+    sessions_.Register(session, client);
+  }
 
   struct Heard {
     Session* session = nullptr;  // Null if the message needs no more handling.

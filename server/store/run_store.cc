@@ -15,6 +15,7 @@
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/config/defaults.h"
+#include "common/config/run_queries.h"
 #include "common/report/metrics_log.h"
 #include "parley/v1/admin.pb.h"
 #include "server/store/recorded_run.h"
@@ -40,6 +41,7 @@ v1::RunConfig Decisive(v1::RunConfig config) {
     config.mutable_cohort()->clear_too_few();
     config.mutable_cohort()->clear_clients();
     config.mutable_cohort()->clear_label();
+    if (ChecksIn(config)) config.mutable_cohort()->set_check_in_seconds(1);
     if (config.has_gossip()) config.clear_cohort();  // has no more
   }
   // Its hash says which file it is, wherever that lies.
@@ -60,8 +62,7 @@ v1::RunConfig Decisive(v1::RunConfig config) {
 }
 
 void Remove(const std::string& path) {
-  std::error_code error;  // whoever looks for the file will see it
-  std::filesystem::remove(path, error);
+  RemoveFile(path).IgnoreError();  // whoever looks for the file will see it
 }
 
 // Gives it another name, and says so.

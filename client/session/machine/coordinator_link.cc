@@ -27,6 +27,7 @@ CoordinatorLink::CoordinatorLink(StepContext* step, const JoinedRun* run,
 void CoordinatorLink::Enter(LinkState state, absl::Duration timeout) {
   state_ = state;
   deadline_ = step_->now() + timeout;
+  silent_at_ = absl::InfiniteFuture();
 }
 
 void CoordinatorLink::Dial(v1::ClientMessage registration) {
@@ -35,6 +36,7 @@ void CoordinatorLink::Dial(v1::ClientMessage registration) {
     if (!Is(LinkState::kIdle)) step_->Emit(session_effect::HangUp{});
   }
   Enter(LinkState::kDialing, kDialTimeout);
+  hears_pulses_ = false;
   step_->Emit(session_effect::Dial{++connection_, server()});
   site_notices_.Restart();
   site_notices_.AddTo(registration, step_->now());
@@ -70,6 +72,28 @@ void CoordinatorLink::Disconnect(absl::string_view why, bool try_next_server) {
              absl::StrCat(
                  text, server() == lost ? "; retrying" : "; trying " + server(),
                  " in ", SecondsText(delay)));
+}
+
+void CoordinatorLink::GoAway(absl::Duration absence) {
+  step_->Emit(session_effect::HangUp{});
+  ++connection_;
+  notice_.clear();
+  failures_ = 0;
+  restart_within_ = absl::InfiniteDuration();
+  Enter(LinkState::kAway, absence);
+}
+
+void CoordinatorLink::OnHeard(bool is_pulse) {
+  hears_pulses_ |= is_pulse;
+  silent_at_ = absl::InfiniteFuture();
+}
+
+void CoordinatorLink::SendHeartbeat(v1::ClientMessage message) {
+  // A lease lasts for three heartbeats.
+  if (hears_pulses_) {
+    silent_at_ = std::min(silent_at_, step_->now() + 3 * HeartbeatInterval());
+  }
+  Send(std::move(message));
 }
 
 void CoordinatorLink::ExpectRestart(absl::Duration within,
@@ -138,12 +162,15 @@ void CoordinatorLink::SetSiteNotice(v1::SiteNotice::Kind kind,
   site_notices_.Set(kind, WithoutValues(text), run, until);
 }
 
-void CoordinatorLink::ScheduleHeartbeat() {
+absl::Duration CoordinatorLink::HeartbeatInterval() const {
   const int64_t ms = Is(LinkState::kHeld) ? offered_heartbeat_ms_
                                           : run_->registered().heartbeat_ms();
-  next_heartbeat_ =
-      ms > 0 ? step_->now() + std::max(kMinHeartbeat, absl::Milliseconds(ms))
-             : absl::InfiniteFuture();
+  return ms > 0 ? std::max(kMinHeartbeat, absl::Milliseconds(ms))
+                : absl::InfiniteDuration();
+}
+
+void CoordinatorLink::ScheduleHeartbeat() {
+  next_heartbeat_ = step_->now() + HeartbeatInterval();
 }
 
 absl::Time CoordinatorLink::heartbeat_at() const {
@@ -154,7 +181,10 @@ absl::Time CoordinatorLink::heartbeat_at() const {
 
 void CoordinatorLink::Leave(absl::string_view reason,
                             const absl::Status& status) {
-  if (Is(LinkState::kIdle) || Is(LinkState::kBackingOff)) return Exit(status);
+  if (Is(LinkState::kIdle) || Is(LinkState::kBackingOff) ||
+      Is(LinkState::kAway)) {
+    return Exit(status);
+  }
   const bool dialing = Is(LinkState::kDialing);
   BeginLeaving(reason, status);
   if (!dialing) return SendLeave(run_->name(), run_->term());

@@ -24,6 +24,7 @@ enum class LinkState {
   kHeld,        // The client has an offer that it has not accepted.
   kJoined,      // The client is in a run.
   kBackingOff,  // There is no connection until the next Dial.
+  kAway,        // The same, for a device between two check-ins.
   kLeaving,     // The client waits for the coordinator's Goodbye.
   kExited,
 };
@@ -54,6 +55,15 @@ class CoordinatorLink {
   void Dial(v1::ClientMessage registration);
   // Closes the connection and enters kBackingOff.
   void Disconnect(absl::string_view why, bool try_next_server);
+  // Closes the connection and enters kAway.
+  void GoAway(absl::Duration absence);
+
+  // Call it for each message. After a Pulse, the coordinator must respond to
+  // heartbeats by silent_at().
+  void OnHeard(bool is_pulse);
+  void SendHeartbeat(v1::ClientMessage message);
+  absl::Time silent_at() const { return silent_at_; }
+
   // Records that the coordinator has ended, and expects to be back `within`
   // this time. That limits the time offline unless the client has a limit.
   void ExpectRestart(absl::Duration within, const std::string& last_message);
@@ -119,6 +129,7 @@ class CoordinatorLink {
              absl::Duration timeout = absl::InfiniteDuration());
   void OnResponse();
   void ScheduleHeartbeat();
+  absl::Duration HeartbeatInterval() const;
   void BeginLeaving(absl::string_view reason, const absl::Status& status);
   void SendLeave(const std::string& run, uint64_t term);
 
@@ -145,6 +156,8 @@ class CoordinatorLink {
   uint64_t offered_term_ = 0;
   int64_t offered_heartbeat_ms_ = 0;
   absl::Time next_heartbeat_ = absl::InfiniteFuture();
+  bool hears_pulses_ = false;
+  absl::Time silent_at_ = absl::InfiniteFuture();
   NoticeOutbox site_notices_;
 
   std::string leave_reason_;

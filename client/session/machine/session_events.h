@@ -11,6 +11,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
+#include "client/session/check_in_pace.h"
 #include "common/base/log.h"
 #include "parley/v1/coordinator.pb.h"
 
@@ -189,6 +190,11 @@ struct LeavePeer {
 };
 // Stops the peer, which sends no more events. Another StartPeer may follow.
 struct EndPeer {};
+// The device has closed its connection, and is due again after `pace.absence`.
+struct Away {
+  CheckInPace pace;
+};
+
 // Writes a line to the log.
 struct Say {
   LogLevel level;
@@ -216,7 +222,7 @@ using SessionEffect =
                  session_effect::EndPeer, session_effect::Say,
                  session_effect::Review, session_effect::CancelReview,
                  session_effect::TrainAhead, session_effect::CancelAhead,
-                 session_effect::Exit>;
+                 session_effect::Away, session_effect::Exit>;
 
 }  // namespace parley
 

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "client/session/machine/message_check.h"
 #include "client/tasks/failure_marks.h"
+#include "common/config/run_queries.h"
 #include "common/wire/offer.h"
 
 namespace parley {
@@ -22,6 +23,7 @@ SessionMachine::SessionMachine(SessionMachineOptions options, Rng jitter)
     : options_(std::move(options)),
       step_(jitter),
       request_(&step_, options_.hello, options_.retry_runs),
+      check_in_(&step_, options_.hello, options_.pace),
       run_(&step_, &options_.hello),
       link_(&step_, &run_, options_.servers, options_.max_offline),
       offer_(&step_, &run_, &link_, &options_.hours),
@@ -51,6 +53,8 @@ void SessionMachine::On(const session_event::Started&) {
 void SessionMachine::On(session_event::Received& event) {
   if (event.connection != link_.connection()) return;
   v1::ServerMessage& message = event.message;
+  link_.OnHeard(message.has_pulse());
+  if (message.has_pulse()) return;
   if (link_.is_ending()) return link_.OnMessageWhileLeaving(message);
   if (const std::string error = WhyNotTaken(&message); !error.empty()) {
     return Disconnect(
@@ -63,8 +67,15 @@ void SessionMachine::On(session_event::Received& event) {
     const bool admits = message.has_registered() || message.has_survey();
     if (admits && !CheckAccepted(message)) return;
   }
+  if (check_in_.once() && (message.has_registered() || message.has_survey()) &&
+      !ChecksIn(message.registered().config())) {
+    return Refuse(message, Marked(absl::FailedPreconditionError(
+                                      "--once requires a run with "
+                                      "cohort.check_in_seconds"),
+                                  kPublicMark));
+  }
   if (message.has_registered()) return OnRegistered(std::move(message));
-  if (message.has_notice()) return OnNotice(message.notice().text());
+  if (message.has_notice()) return OnCoordinatorNotice(message);
   if (message.has_survey()) {
     OnNotice(session_internal::SurveyResponder::Describe(message.run()));
     return survey_.OnRequest(message.run(),
@@ -221,6 +232,7 @@ void SessionMachine::OnRegistered(v1::ServerMessage message) {
   if (peer_.has_started() && run_.NeedsNewTrainer(message)) {
     return DisconnectFromOtherRun(message.run());
   }
+  check_in_.OnRegistered(message.registered());
   using Change = session_internal::JoinedRun::Change;
   const Change change = run_.Join(std::move(message), server);
   link_.OnJoined();
@@ -236,8 +248,24 @@ void SessionMachine::OnNotice(std::string text) {
   if (is_first_response) reporter_.Report();
 }
 
+void SessionMachine::OnCoordinatorNotice(const v1::ServerMessage& message) {
+  const v1::Notice& notice = message.notice();
+  if (link_.is_joining() && !peer_.has_started()) {
+    if (check_in_.OnNotice(notice)) tasks_.Cancel();  // Its round is over.
+    // A queue has no run for the device.
+    if (message.run().empty() && !check_in_.wants_to_stay()) {
+      check_in_.BackOff();
+      return GoAway(notice.text());
+    }
+  }
+  OnNotice(notice.text());
+}
+
 void SessionMachine::OnGoodbye(const std::string& run,
                                const v1::Goodbye& goodbye) {
+  if (!peer_.has_started() && check_in_.OnGoodbye(goodbye)) {
+    return GoAway(goodbye.reason());
+  }
   const std::string text = absl::StrCat("the coordinator at ", link_.server(),
                                         " says: ", goodbye.reason());
   if (offer_.exists() && !goodbye.retry()) {
@@ -303,14 +331,22 @@ void SessionMachine::Poll() {
     return Exit(peer_.has_started() ? peer_.GiveUp()
                                     : link_.UnreachableError());
   }
-  if (link_.Is(LinkState::kBackingOff) && link_.timed_out()) Dial();
+  if (step_.now() >= link_.silent_at()) {
+    Disconnect("the coordinator has stopped responding to heartbeats");
+  }
+  if ((link_.Is(LinkState::kBackingOff) || link_.Is(LinkState::kAway)) &&
+      link_.timed_out()) {
+    Dial();
+  }
   if (link_.is_ending() && link_.timed_out()) Exit(link_.exit_status());
   PollOffer();
   if (link_.Is(LinkState::kJoined)) {
     peer_.Poll();
     tasks_.Poll();
   }
-  if (step_.now() >= link_.heartbeat_at()) link_.Send(tasks_.Heartbeat());
+  if (step_.now() >= link_.heartbeat_at()) {
+    link_.SendHeartbeat(tasks_.Heartbeat());
+  }
 }
 
 void SessionMachine::PollOffer() {
@@ -341,14 +377,15 @@ absl::Time SessionMachine::GiveUpTime() const {
 absl::Time SessionMachine::wake_at() const {
   if (link_.Is(LinkState::kExited)) return absl::InfiniteFuture();
   return std::min({request_.wake_at(), link_.deadline(), link_.heartbeat_at(),
-                   GiveUpTime(), offer_.wake_at(), tasks_.wake_at(),
-                   peer_.wake_at(), reporter_.wake_at()});
+                   link_.silent_at(), GiveUpTime(), offer_.wake_at(),
+                   tasks_.wake_at(), peer_.wake_at(), reporter_.wake_at()});
 }
 
 // -------------------------------------------------------------- transitions
 
 v1::Register SessionMachine::Registration() const {
   v1::Register message = request_.message();
+  message.set_returning(check_in_.is_paced());
   // A restarted coordinator may not know which partition the peer trains on.
   if (peer_.has_started() && run_.registered().has_part()) {
     message.set_part(run_.registered().part());
@@ -370,8 +407,29 @@ void SessionMachine::Dial() {
 }
 
 void SessionMachine::Disconnect(absl::string_view why, bool try_next_server) {
+  if (try_next_server && check_in_.OnFailure(options_.servers.size())) {
+    const std::string text =
+        absl::StrCat("no connection to ", link_.server(), ": ", why);
+    check_in_.BackOff();
+    return GoAway(text, absl::UnavailableError(text));
+  }
   tasks_.OnDisconnected();
   link_.Disconnect(why, try_next_server);
+}
+
+void SessionMachine::GoAway(absl::string_view why, const absl::Status& error) {
+  const absl::Duration absence = check_in_.pace().absence;
+  const bool ends =
+      check_in_.once() ||
+      step_.now() - check_in_.unreachable_since() >= options_.max_offline;
+  tasks_.Cancel();
+  link_.GoAway(absence);
+  step_.Emit(session_effect::Away{check_in_.pace()});
+  if (ends && !error.ok()) return Exit(error);
+  step_.Log(error.ok() ? LogLevel::kInfo : LogLevel::kWarning,
+            absl::StrCat(why, "; the next check-in is due in ",
+                         session_internal::SecondsText(absence)));
+  if (ends) Exit(error);
 }
 
 void SessionMachine::DisconnectFromOtherRun(const std::string& run) {

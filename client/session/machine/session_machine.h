@@ -9,6 +9,7 @@
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
+#include "client/session/machine/check_in.h"
 #include "client/session/machine/coordinator_link.h"
 #include "client/session/machine/join_request.h"
 #include "client/session/machine/joined_run.h"
@@ -36,6 +37,7 @@ struct SessionMachineOptions {
   // Whether `hello` has kReviewsFeature: a run must be offered first.
   bool reviews = false;
   TrainingHours hours = {};  // Requires `reviews`.
+  CheckInPace pace = {};     // From an earlier session of the device.
 };
 
 // Whether a client that could not join a run for this reason should try again:
@@ -87,6 +89,7 @@ class SessionMachine {
   bool CheckAccepted(const v1::ServerMessage& message);
   void OnRegistered(v1::ServerMessage message);
   void OnNotice(std::string text);
+  void OnCoordinatorNotice(const v1::ServerMessage& message);
   void OnGoodbye(const std::string& run, const v1::Goodbye& goodbye);
   void OnRunMessage(v1::ServerMessage message);
 
@@ -98,6 +101,8 @@ class SessionMachine {
   void Dial();
   void Disconnect(absl::string_view why, bool try_next_server = true);
   void DisconnectFromOtherRun(const std::string& run);
+  // With an error, the device has reached no coordinator.
+  void GoAway(absl::string_view why, const absl::Status& error = {});
   void Refuse(const v1::ServerMessage& message, const absl::Status& error);
   void Leave(absl::string_view reason, const absl::Status& status);
   void LeaveIfError(const absl::Status& status);
@@ -106,6 +111,7 @@ class SessionMachine {
   const SessionMachineOptions options_;
   session_internal::StepContext step_;
   session_internal::JoinRequest request_;
+  session_internal::CheckIn check_in_;
   session_internal::JoinedRun run_;
   session_internal::CoordinatorLink link_;
   session_internal::RunOffer offer_;

@@ -46,6 +46,8 @@ class StepContext {
     Emit(session_effect::Say{level, std::move(line)});
   }
 
+  double Uniform() { return jitter_.Uniform(); }
+
   // Returns a random delay that doubles with each earlier failure.
   absl::Duration Backoff(int failures, absl::Duration limit = kMaxBackoff) {
     const absl::Duration full = std::min(

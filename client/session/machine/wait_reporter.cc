@@ -21,7 +21,7 @@ void WaitReporter::Report() {
 }
 
 void WaitReporter::Poll() {
-  if (parts_.link->is_ending()) {
+  if (parts_.link->is_ending() || parts_.link->Is(LinkState::kAway)) {
     next_report_ = absl::InfiniteFuture();
     return;
   }
@@ -60,7 +60,7 @@ SessionStatus WaitReporter::Status() const {
   const CoordinatorLink& link = *parts_.link;
   const RunOffer& offer = *parts_.offer;
   return {.server = link.server(),
-          .connected = !link.is_offline(),
+          .connected = !link.is_offline() && !link.Is(LinkState::kAway),
           .run = offer.exists() ? offer.message().run() : parts_.run->name(),
           .activity = link.Is(LinkState::kWaiting) ? link.notice()
                       : link.Is(LinkState::kHeld)  ? offer.held_for()
@@ -86,6 +86,7 @@ bool WaitReporter::IsSpareSession() const {
 std::string WaitReporter::Describe() const {
   const CoordinatorLink& link = *parts_.link;
   if (link.Is(LinkState::kHeld)) return parts_.offer->Describe();
+  if (link.Is(LinkState::kAway)) return "waiting for its next check-in";
   if (link.Is(LinkState::kWaiting)) {
     return absl::StrCat("the coordinator at ", link.server(),
                         " has no task yet: ", link.notice());

@@ -31,6 +31,23 @@ bool NeedsClientCounts(const MeasureKind& kind, Run r) {
   return !kind.always && !EvaluatesCentrally(r) && !r.model().has_custom();
 }
 
+void DescribeCheckIn(Feature& feature) {
+  static constexpr char kOtherDevices[] = "each round has other devices";
+  static constexpr char kUnknownSize[] =
+      "the size of a fleet is not known; set cohort.max instead";
+  feature.removes =
+      Claims{{kAllSelected, kOtherDevices}, {kAllAnswers, kOtherDevices}};
+  feature.excludes = {
+      {"cohort.fraction below 1", kUnknownSize},
+      {"cohort.expected", kUnknownSize},
+      {"cohort.min_to_continue", "every round waits for cohort.min devices"},
+      {"aggregation.scaffold",
+       "it needs a current control variate of every client, but a device may "
+       "never return; use fed_avg"},
+      {"model.trees", "its sites must stay connected for all levels of a tree"},
+      {"describe", "the same sites must answer all of its questions"}};
+}
+
 void AddCohortFeatures(std::vector<Feature>& table) {
   // The clients' names and labels are all that gossip lets a run choose.
   const google::protobuf::Descriptor& cohort = *v1::Cohort::descriptor();
@@ -47,6 +64,8 @@ void AddCohortFeatures(std::vector<Feature>& table) {
         {{kCoordinator, "it says how a coordinator fills its rounds"}}));
     if (field->name() == "min_to_continue") {
       table.back().removes = Claims{kLeavesClientsOut};
+    } else if (field->name() == "check_in_seconds") {
+      DescribeCheckIn(table.back());
     }
   }
   table.insert(

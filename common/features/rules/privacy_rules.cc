@@ -317,9 +317,11 @@ void WarnOfDp(const v1::RunConfig& config, std::vector<std::string>& warnings) {
         "privacy.dp.rounds_per_client has no effect because it exceeds "
         "stop.rounds");
   }
+  const bool knows_clients = !ChecksIn(config) || config.data().has_train();
   if (const int64_t rounds =
           dp.rounds_per_client() * cohort.registered / cohort.asked;
-      dp.has_rounds_per_client() && rounds < config.stop().rounds()) {
+      dp.has_rounds_per_client() && knows_clients &&
+      rounds < config.stop().rounds()) {
     warnings.push_back(absl::StrCat(
         "with privacy.dp.rounds_per_client, ", cohort.registered,
         " clients have budget for about ", rounds, " of the ",

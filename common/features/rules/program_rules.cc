@@ -3,6 +3,8 @@
 #include <string>
 
 #include "absl/strings/str_cat.h"
+#include "common/config/run_queries.h"
+#include "common/config/survey_needs.h"
 
 namespace parley {
 namespace {
@@ -23,6 +25,27 @@ void CheckEvaluationOnly(const v1::RunConfig& config, Complaints& complaints) {
   }
 }
 
+void CheckFleet(const v1::RunConfig& config, Complaints& complaints) {
+  constexpr char kPath[] = "cohort.check_in_seconds";
+  if (config.cohort().max() == 0) {
+    complaints.Missing("cohort.max",
+                       "with cohort.check_in_seconds, set it to the number of "
+                       "devices in a round");
+  }
+  if (NeedsSurvey(config)) {
+    complaints.Incompatible(
+        kPath, "a survey",
+        "its clients must all be connected at once; set model.features, "
+        "model.classes and any privacy.dp.rows, and remove data.prepare");
+  }
+  if (config.privacy().has_secure_sum() && config.checkpoints().every() != 1) {
+    complaints.Conflict("checkpoints.every",
+                        "must be 1 with cohort.check_in_seconds and "
+                        "privacy.secure_sum: devices leave after their round, "
+                        "so its sum cannot be opened again");
+  }
+}
+
 // A limit of 0 is one that is not set.
 void CheckAtMost(const std::string& path, int64_t value,
                  const std::string& limit_path, int64_t limit,
@@ -40,6 +63,7 @@ void CheckProgramRules(const v1::RunConfig& config, Complaints& complaints) {
   if (config.evaluation().only()) CheckEvaluationOnly(config, complaints);
   if (config.has_gossip()) return;  // It refuses all the other settings.
   const v1::Cohort& cohort = config.cohort();
+  if (ChecksIn(config)) CheckFleet(config, complaints);
   CheckAtMost("cohort.min_to_continue", cohort.min_to_continue(), "cohort.min",
               cohort.min(), complaints);
   if (!config.aggregation().has_fed_buff()) return;

@@ -141,6 +141,7 @@ SecureSum::Step SecureSum::Continue(Round& round) {
 }
 
 bool SecureSum::KeepsWaiting() const {
+  if (context_.fleet) return false;
   return context_.options.config.cohort().too_few() == v1::Cohort::WAIT ||
          std::cmp_less(context_.registry.size(), kMinSumClients) ||
          !context_.registry.misfits().HoldsText().empty();
@@ -190,6 +191,7 @@ std::optional<SecureSum::Step> SecureSum::AwaitMembers(const Round& round) {
     return std::nullopt;
   }
   if (request_.phase->policy.optional) return Fail(/*retry=*/false);
+  if (context_.fleet) return StartWithOthers(round);
   const absl::Time now = context_.out.now;
   // StallWatch limits the wait of a survey.
   const bool waits = round.recorded != nullptr || round.number == 0 ||
@@ -211,6 +213,24 @@ std::optional<SecureSum::Step> SecureSum::AwaitMembers(const Round& round) {
           ", because the secure sum can be repeated only with the same clients",
           ContinuesIn(until - now, /*proceeds=*/false)),
       until);
+}
+
+// Two sums of one model reveal nothing more than each of them does if they have
+// no client in common, and a fleet has enough others.
+SecureSum::Step SecureSum::StartWithOthers(const Round& round) {
+  context_.out.Warn(absl::StrCat(request_.phase->title,
+                                 ": devices of the secure sum have left, so it "
+                                 "starts again with other devices only"));
+  for (const std::string& name : members_) {
+    context_.fleet->barred.insert(name);
+    context_.pool.Remove(name);
+  }
+  std::erase_if(bindings_, [&](const Binding& binding) {
+    return binding.purpose == request_.purpose &&
+           binding.model_hash == round.model_hash;
+  });
+  converged_ = false;
+  return Fail(/*retry=*/true);
 }
 
 // A smaller roster has a lower threshold, which the other clients can meet.

@@ -94,6 +94,7 @@ class SecureSum {
   step::End GiveUp(const Round& round, absl::string_view why,
                    bool may_resume) const;
   void LeaveOutFailing();
+  Step StartWithOthers(const Round& round);
   // Returns a phase in which `members` answer without their data.
   step::RunPhase PhaseOf(Round& round, Stage stage,
                          std::vector<std::string> members);

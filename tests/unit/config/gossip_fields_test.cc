@@ -71,6 +71,7 @@ const std::map<std::string, Use>& Uses() {
       {"evaluation.only", kRefused},
       {"evaluation.custom", kRefused},
       {"cohort.expected", kRefused},
+      {"cohort.check_in_seconds", kRefused},
       {"cohort.max", kRefused},
       {"cohort.over_selection", kRefused},
       {"cohort.deadline_seconds", kRefused},

@@ -159,6 +159,7 @@ class Federation {
   void Perform(session_effect::EndPeer&) { ADD_FAILURE(); }
   void Perform(session_effect::TrainAhead&) { ADD_FAILURE(); }
   void Perform(session_effect::CancelAhead&) { ADD_FAILURE(); }
+  void Perform(session_effect::Away&) { ADD_FAILURE(); }
   void Perform(session_effect::Review&) { ADD_FAILURE(); }
   void Perform(session_effect::CancelReview&) { ADD_FAILURE(); }
   void Perform(session_effect::Say&) {}

@@ -8,6 +8,7 @@ std::string Word(const SessionEffect& effect) {
       return absl::StrCat("dial ", e.address);
     }
     std::string operator()(const session_effect::HangUp&) { return "hang up"; }
+    std::string operator()(const session_effect::Away&) { return "away"; }
     std::string operator()(const session_effect::Send& e) {
       const v1::ClientMessage& m = e.message;
       switch (m.kind_case()) {

@@ -1,0 +1,132 @@
+#!/usr/bin/python3
+"""Devices that check in and leave, as real processes.
+
+usage: fleet_test.py BIN_DIR
+"""
+
+import concurrent.futures
+import json
+import os
+import pathlib
+import signal
+import subprocess
+import sys
+import unittest
+import urllib.request
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
+from ports import reserve_port  # noqa: E402
+from processes import Server, rounds_of  # noqa: E402
+from site_case import SiteCase  # noqa: E402
+from waiting import wait_for_text, wait_until  # noqa: E402
+
+SiteCase.bin = pathlib.Path(sys.argv.pop(1)).resolve()
+RUN = """
+model { softmax {} }
+data { train { mixture { rows: 240 features: 30 classes: 3 } } partition { parts: 6 } }
+local { gd { steps: 2 } step_size { initial: 0.2 } }
+cohort { check_in_seconds: 0.2 max: 3 } stop { rounds: 6 }
+"""
+
+
+class FleetTest(SiteCase):
+    def host(self, text, *flags):
+        server = self.enterContext(Server(
+            self.bin, self.write("run.textproto", text), self.folder / "run", "--log",
+            self.folder / "server.log", *flags, listen=self.address))
+        self.address = server.address
+        return server
+
+    def device(self, i, *flags):
+        return self.client(f"device{i}", f"--data=part:{i}", *flags, own_data=False)
+
+    def test_devices_that_check_in_once_train_a_model(self):
+        server = self.host(RUN + "wire { compress { ratio: 4 } }")
+
+        def start_again_and_again(i):
+            while not (server.folder / "status.json").exists():
+                code = self.device(i, "--once").wait(100)
+                self.assertTrue(code == 0 or (server.folder / "status.json").exists())
+                due = self.folder / f"device{i}/check-in.json"
+                if due.exists():
+                    self.assertLessEqual(json.loads(due.read_text())["absence_ms"], 200)
+
+        with concurrent.futures.ThreadPoolExecutor(4) as pool:
+            list(pool.map(start_again_and_again, range(4)))
+        self.assertEqual(server.wait(), 0)
+        self.assertEqual([len(one["counted"]) for one in server.rounds()], [3] * 6)
+        self.assertIn("bit for bit", self.parley("replay", "run"))
+        self.assertNotIn("joined", (self.folder / "server.log").read_text())
+        self.assertIn("sample of a fleet", (server.folder / "provenance.json").read_text())
+
+    def test_once_does_not_connect_before_it_is_due(self):
+        server = self.host(RUN, "--set", "cohort.max=1", "--set", "cohort.check_in_seconds=3600")
+        self.assertEqual(self.device(0, "--once").wait(100), 0)
+        self.assertEqual(len(wait_until(server.rounds)), 1)
+        server.__exit__()
+        due = self.folder / "device0/check-in.json"
+        record = json.loads(due.read_text())
+        for change, code in (({"absence_ms": 3_000_000}, 0),
+                             ({"absence_ms": 3_000_000, "left_unix_ms": 2**42}, 1),
+                             ({"absence_ms": "soon"}, 1), ({"absence_ms": 0}, 1)):
+            due.write_text(json.dumps(record | change))
+            self.assertEqual(self.device(0, "--once").wait(100), code, change)
+        self.assertGreaterEqual(json.loads(due.read_text())["absence_ms"], 1500)
+        for flags, reason in ((["--once"], "--state"),
+                              (["--once", "--state=x", "--evaluate-only"], "stays connected")):
+            self.assertIn(reason, self.parley("--server", self.address, *flags, code=2,
+                                              program="parley-client"))
+
+    def test_a_queue_lists_its_site_but_no_device(self):
+        self.serve("--http", "127.0.0.1:0")
+        self.write("site.textproto", 'hours { days: "mon-sun" }')
+        devices = [self.device(i) for i in range(3)]
+        self.device(5, "--site", "site.textproto")
+        run = self.submit("fleet.textproto", RUN.replace("rounds: 6", "rounds: 1000000"))
+        wait_until(lambda: len({name for one in rounds_of(self.folder / "runs" / run)
+                                for name in one["counted"]}) == 4, logs=self.folder)
+        page = (self.folder / "runs/http-address").read_text().strip()
+        wait_until(lambda: f'parley_devices{{run="{run}"}} 3' in self.metrics(page))
+        self.assertNotIn("device0", self.metrics(page))
+        self.assertIn("device5", self.metrics(page))
+        self.assertNotIn("next check-in", (self.folder / "device5.log").read_text())
+
+        # Without a run, they go on checking in, and so find the next one.
+        self.parley("stop", self.address)
+        for i in range(3):
+            wait_for_text(self.folder / f"device{i}.log", "0 queued; the next check-in is due")
+        self.assertEqual(self.device(4, "--once").wait(100), 0)
+        self.finish(self.submit("sites.textproto",
+                                RUN.replace("check_in_seconds: 0.2 max: 3", "min: 4")))
+        self.assertEqual([device.poll() for device in devices], [None] * 3)
+
+    def metrics(self, address):
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        with opener.open(f"http://{address}/metrics") as response:
+            return response.read().decode()
+
+    def test_parley_run_ends_its_devices(self):
+        self.write("run.textproto", RUN + "personal { ditto {} }")
+        self.parley("run", "run.textproto", "--dir", "run", "--set", "data.held_out=0.2")
+        self.assertIn("bit for bit", self.parley("replay", "run"))
+
+    def test_devices_stay_until_their_secure_sum_is_in_a_checkpoint(self):
+        self.address = f"127.0.0.1:{reserve_port()}"
+        text = RUN + "privacy { secure_sum {} }"
+        killed = subprocess.Popen(
+            [self.bin / "parley-server", "--run", self.write("run.textproto", text), "--dir", "run",
+             "--listen", self.address, "--log", "server.log"], cwd=self.folder,
+            env=os.environ | {"LD_PRELOAD": str(self.bin / "stop-at.so"),
+                              "STOP_AT": "rename=checkpoint-",
+                              "STOP_SIGNAL": str(int(signal.SIGKILL)),
+                              "ASAN_OPTIONS": "verify_asan_link_order=0"})
+        self.addCleanup(killed.kill)
+        wait_for_text(self.folder / "server.log", "is listening")
+        devices = [self.device(i, "--once") for i in range(3)]
+        self.assertEqual(killed.wait(100), -signal.SIGKILL)
+        server = self.host(text, "--resume", "--set", "stop.rounds=1")
+        self.assertEqual([server.wait()] + [device.wait(100) for device in devices], [0] * 4)
+
+
+if __name__ == "__main__":
+    unittest.main()
