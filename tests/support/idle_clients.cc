@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "absl/strings/str_format.h"
+#include "absl/time/clock.h"
 #include "client/rpc/coordinator_client.h"
 #include "client/session/session_driver.h"
 #include "common/base/clock.h"
@@ -25,14 +26,20 @@ namespace {
 // Leaves the parameters as they are.
 class IdleTrainer final : public Trainer {
  public:
+  explicit IdleTrainer(absl::Duration time) : time_(time) {}
+
   absl::StatusOr<TrainResult> Train(const TrainTask&,
                                     ParameterVector&) override {
+    absl::SleepFor(time_);
     return TrainResult{.examples = 1, .local_steps = 0, .metrics = {}};
   }
   absl::StatusOr<TrainResult> Evaluate(const TrainTask&,
                                        const ParameterVector&) override {
     return absl::UnimplementedError("nothing to evaluate on");
   }
+
+ private:
+  const absl::Duration time_;
 };
 
 int Main(int argc, char** argv) {
@@ -48,6 +55,8 @@ int Main(int argc, char** argv) {
   flags.Add("first", &first, "I", "number of the first, for their names");
   flags.Add("threads", &threads, "N", "for all of them together");
   flags.Add("certs", &certs, "DIR", "folder of `parley certs`, for TLS");
+  double seconds = 0;
+  flags.Add("seconds", &seconds, "S", "for which a task sleeps on its thread");
   if (const auto code = flags.ParseMain(argc, argv)) return *code;
 
   auto clock = MakeRealClock();
@@ -83,9 +92,9 @@ int Main(int argc, char** argv) {
          .clock = clock.get(),
          .control = &control,
          .work = &work},
-        [](const v1::RunConfig&,
-           std::optional<int32_t>) -> absl::StatusOr<std::unique_ptr<Trainer>> {
-          return std::make_unique<IdleTrainer>();
+        [seconds](const v1::RunConfig&, std::optional<int32_t>)
+            -> absl::StatusOr<std::unique_ptr<Trainer>> {
+          return std::make_unique<IdleTrainer>(absl::Seconds(seconds));
         });
     if (!session.ok()) {
       LogError(session.status().ToString());

@@ -76,8 +76,8 @@ int SimulateCommand(int argc, const char* const* argv) {
       {"parley simulate", "FILE",
        "Simulates the run file FILE in a single process, in virtual time.\n"
        "Uses the same protocol as parley run and produces the same model,\n"
-       "bit for bit. The exception is ad_psgd, whose real runs depend on\n"
-       "timing.\n",
+       "bit for bit. The exceptions are ad_psgd and cohort.check_in_seconds,\n"
+       "whose real runs depend on timing.\n",
        "Examples:\n"
        "  $ parley simulate examples/fashion_softmax.textproto --clients 1000\n"
        "  $ parley simulate mine.textproto --json > metrics.jsonl\n"
@@ -107,11 +107,31 @@ int SimulateCommand(int argc, const char* const* argv) {
             "Default: write no files.");
   flags.Add("json", &json, "",
             "Print one line of JSON per round, as in metrics.jsonl.");
+  DeviceBehaviour devices;
+  double train_seconds = 0;
+  flags.Section("Devices, with cohort.check_in_seconds");
+  flags.Add("availability", &devices.availability, "SHARE",
+            "Mean share of the day for which a device is available,\n"
+            "mostly at night. Default: 1.");
+  flags.Add("dropout", &devices.dropout, "SHARE",
+            "Share of the selected devices that vanish while they\n"
+            "train. Default: 0.");
+  flags.Add("train-seconds", &train_seconds, "SECONDS",
+            "Virtual time that an average device needs to train,\n"
+            "besides a millisecond for each step. Default: 0.");
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   if (spread != 0 && !(spread >= 1 && spread <= 1e6)) {
     return flags.UsageError(
         absl::InvalidArgumentError("--speed-spread must be from 1 to 1e6"));
   }
+  if (!(devices.availability >= 0.001 && devices.availability <= 1 &&
+        devices.dropout >= 0 && devices.dropout <= 0.9 && train_seconds >= 0 &&
+        train_seconds <= 86400)) {
+    return flags.UsageError(absl::InvalidArgumentError(
+        "--availability must be from 0.001 to 1, --dropout from 0 to 0.9, and "
+        "--train-seconds from 0 to 86400"));
+  }
+  devices.train_time = absl::Seconds(train_seconds);
   if (threads < 1) {
     return Complain(absl::InvalidArgumentError("--threads must be at least 1"),
                     kExitUsage);
@@ -126,6 +146,13 @@ int SimulateCommand(int argc, const char* const* argv) {
                         flags.arguments()[0],
                         " has no data.train to split among simulated clients")),
                     kExitUsage);
+  }
+  const bool is_fleet = ChecksIn(run->config);
+  if (!is_fleet &&
+      (devices.availability < 1 || devices.dropout > 0 || train_seconds > 0)) {
+    return flags.UsageError(absl::InvalidArgumentError(
+        "--availability, --dropout and --train-seconds require a run with "
+        "cohort.check_in_seconds"));
   }
   if (!folder.empty()) {
     if (const absl::Status s = MakeEmptyFolder(folder); !s.ok()) {
@@ -151,6 +178,12 @@ int SimulateCommand(int argc, const char* const* argv) {
   options.config = run->config;
   options.written = PrintWritten(*run);
   options.speed_spread = spread;
+  options.devices = devices;
+  if (is_fleet) {
+    absl::StrAppend(&options.written, "# Simulated with --availability ",
+                    devices.availability, " --dropout ", devices.dropout,
+                    " --train-seconds ", train_seconds, "\n");
+  }
   options.threads = static_cast<int>(threads);
   options.folder = folder;
   options.save_personal = true;
@@ -170,6 +203,10 @@ int SimulateCommand(int argc, const char* const* argv) {
   const auto result = Simulate(std::move(options));
   if (!result.ok()) return Complain(result.status());
   const v1::RunStatus& status = result->status;
+  if (!json && is_fleet) {
+    absl::PrintF("%d devices checked in %d times\n", status.fleet().known(),
+                 status.fleet().check_ins());
+  }
   if (!json) {
     absl::PrintF("%s in %s of virtual time, model %016x\n",
                  status.detail().empty() ? "done" : status.detail(),

@@ -12,11 +12,13 @@ target_link_libraries(parley_sim_gossip PUBLIC
   parley_sim_world parley_client_gossip parley_topology parley_proto)
 
 add_library(parley_sim STATIC
+  availability.cc
   consensus_meter.cc
   faulty_trainer.cc
   gossip_simulator.cc
   in_process_transport.cc
   part_trainers.cc
+  simulated_fleet.cc
   simulator.cc
 )
 target_link_libraries(parley_sim PUBLIC

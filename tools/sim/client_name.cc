@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "common/config/run_queries.h"
 #include "common/features/rules/wanted_clients.h"
 
 namespace parley {
@@ -40,7 +41,8 @@ absl::StatusOr<std::vector<int64_t>> AskedHere(const v1::RunConfig& config,
 
 bool ShouldExpect(const v1::RunConfig& config, int64_t clients) {
   const v1::Cohort& cohort = config.cohort();
-  return cohort.has_min() && cohort.min() < clients && cohort.expected() == 0;
+  return cohort.has_min() && cohort.min() < clients && cohort.expected() == 0 &&
+         !ChecksIn(config);
 }
 
 }  // namespace parley

@@ -4,6 +4,7 @@
 #include <atomic>
 #include <cmath>
 #include <deque>
+#include <functional>
 #include <map>
 #include <optional>
 #include <utility>
@@ -19,6 +20,7 @@
 #include "common/config/measured_rounds.h"
 #include "common/config/run_queries.h"
 #include "common/config/run_text.h"
+#include "common/features/client_state.h"
 #include "common/features/personal.h"
 #include "common/files/file_io.h"
 #include "common/setup/facts.h"
@@ -30,6 +32,7 @@
 #include "tools/sim/client_name.h"
 #include "tools/sim/gossip_simulator.h"
 #include "tools/sim/part_trainers.h"
+#include "tools/sim/simulated_fleet.h"
 #include "tools/sim/world.h"
 
 namespace parley {
@@ -45,13 +48,15 @@ struct WorkMeter {
 // Trains as another does, and takes virtual time for it.
 class TimedTrainer final : public Trainer, private PrivateTrainer {
  public:
-  // `interrupted` breaks off what it does. It and `meter` are borrowed.
+  // `interrupted` breaks off what it does. It and `meter` are borrowed. A task
+  // takes `task` besides the time of its steps.
   TimedTrainer(std::unique_ptr<Trainer> trainer, World* world,
-               absl::Duration step, const std::atomic<bool>* interrupted,
-               WorkMeter* meter)
+               absl::Duration step, absl::Duration task,
+               const std::atomic<bool>* interrupted, WorkMeter* meter)
       : trainer_(std::move(trainer)),
         world_(world),
         step_(step),
+        task_(task),
         interrupted_(interrupted),
         meter_(meter) {}
 
@@ -109,12 +114,13 @@ class TimedTrainer final : public Trainer, private PrivateTrainer {
   }
   void EndWork(int64_t steps) {
     meter_->share = 1;
-    if (steps > 0) world_->Spend(step_ * steps);
+    if (steps > 0) world_->Spend(task_ + step_ * steps);
   }
 
   const std::unique_ptr<Trainer> trainer_;
   World* const world_;
   const absl::Duration step_;
+  const absl::Duration task_;
   const std::atomic<bool>* const interrupted_;
   WorkMeter* const meter_;
 };
@@ -123,6 +129,12 @@ struct Member {
   std::string name;
   std::optional<int32_t> part;
 };
+
+Member MemberOf(const v1::RunConfig& config, int64_t index, int64_t parts) {
+  Member member = {ClientNameOf(index, parts), std::nullopt};
+  if (config.data().has_train()) member.part = static_cast<int32_t>(index);
+  return member;
+}
 
 // All parts in turn, or who took part in a recorded run.
 absl::StatusOr<std::vector<Member>> MembersOf(const SimulatorOptions& options,
@@ -133,8 +145,7 @@ absl::StatusOr<std::vector<Member>> MembersOf(const SimulatorOptions& options,
     PARLEY_ASSIGN_OR_RETURN(const std::vector<int64_t> asked,
                             AskedHere(options.config, parts));
     for (const int64_t i : asked) {
-      members.push_back({ClientNameOf(i, parts), std::nullopt});
-      if (has_parts) members.back().part = static_cast<int32_t>(i);
+      members.push_back(MemberOf(options.config, i, parts));
     }
     return members;
   }
@@ -165,6 +176,12 @@ struct SimulatedClient {
 struct Federation {
   explicit Federation(int threads) : pool(threads), world(&pool) {}
 
+  // The others could wait for a failed client in virtual time without end.
+  void Fail(const absl::Status& error) {
+    client_error.Update(error);
+    driver->Stop("a client failed");
+  }
+
   std::atomic<bool> interrupted = false;
   std::deque<WorkMeter> meters;  // one a client
   ThreadPool pool;
@@ -172,6 +189,7 @@ struct Federation {
   std::unique_ptr<RoundDriver> driver;
   std::shared_ptr<const ParameterVector> personal_start;  // May be null.
   std::vector<SimulatedClient> clients;
+  std::optional<SimulatedFleet> fleet;  // It takes the place of `clients`.
   int64_t clients_running = 0;
   bool driver_running = true;
   absl::Status client_error;  // the first
@@ -242,24 +260,16 @@ class Watcher {
   absl::Time ask_after_ = absl::InfinitePast();
 };
 
-absl::Status AddClient(const SimulatorOptions& options,
-                       const MakeTrainer& make_trainer, int64_t index,
-                       int clients, const Member& member,
-                       Federation* federation) {
+// `session` has at least the incarnation.
+absl::StatusOr<std::unique_ptr<SessionDriver>> MakeSession(
+    const SimulatorOptions& options, const MakeTrainer& make_trainer,
+    int64_t index, int64_t clients, const Member& member,
+    SessionDriverOptions session, CoordinatorTransport* transport,
+    Federation* federation) {
   const std::string& name = member.name;
   World* world = &federation->world;
-  SimulatedClient client;
-  client.transport =
-      std::make_unique<InProcessTransport>(InProcessTransport::Options{
-          .world = world,
-          .coordinator = federation->driver.get(),
-          .client = name,
-          .faults = options.faults ? options.faults(index) : nullptr});
-
-  SessionDriverOptions session;
   session.servers = {"coordinator"};
   session.name = name;
-  session.incarnation = static_cast<uint64_t>(index) + 1;
   session.software = "parley simulate";
   session.wants_part = member.part.has_value();
   session.part = member.part;
@@ -275,32 +285,75 @@ absl::Status AddClient(const SimulatorOptions& options,
     const std::string line = absl::StrCat(name, ": ", text);
     say ? say(level, line) : Log(level, line);
   };
-  const double place =
-      static_cast<double>(index) / std::max(1.0, clients - 1.0);
+  const double place = static_cast<double>(index) /
+                       std::max(1.0, static_cast<double>(clients) - 1);
   const double speed =
       options.speed_spread > 0
           ? std::pow(options.speed_spread, place)
           : 0.5 + Rng(options.config.seed(), name, 0, "speed").Uniform();
+  return SessionDriver::Create(
+      std::move(session),
+      {.transport = transport,
+       .clock = world,
+       .control = world->control(),
+       .work = world->work()},
+      [&make_trainer, data = member.part.value_or(index), world, speed,
+       task = options.devices.train_time * speed,
+       interrupted = &federation->interrupted,
+       meter = &federation->meters.back()](
+          const v1::RunConfig&,
+          std::optional<int32_t>) -> absl::StatusOr<std::unique_ptr<Trainer>> {
+        PARLEY_ASSIGN_OR_RETURN(std::unique_ptr<Trainer> trainer,
+                                make_trainer(data));
+        return std::make_unique<TimedTrainer>(std::move(trainer), world,
+                                              absl::Milliseconds(speed), task,
+                                              interrupted, meter);
+      });
+}
+
+absl::Status AddClient(const SimulatorOptions& options,
+                       const MakeTrainer& make_trainer, int64_t index,
+                       int64_t clients, const Member& member,
+                       Federation* federation) {
+  SimulatedClient client;
+  client.transport =
+      std::make_unique<InProcessTransport>(InProcessTransport::Options{
+          .world = &federation->world,
+          .coordinator = federation->driver.get(),
+          .client = member.name,
+          .faults = options.faults ? options.faults(index) : nullptr});
+  SessionDriverOptions session;
+  session.incarnation = static_cast<uint64_t>(index) + 1;
+  federation->meters.emplace_back();
   PARLEY_ASSIGN_OR_RETURN(
       client.session,
-      SessionDriver::Create(
-          std::move(session),
-          {.transport = client.transport.get(),
-           .clock = world,
-           .control = world->control(),
-           .work = world->work()},
-          [&make_trainer, data = member.part.value_or(index), world, speed,
-           interrupted = &federation->interrupted,
-           meter = &federation->meters.emplace_back()](const v1::RunConfig&,
-                                                       std::optional<int32_t>)
-              -> absl::StatusOr<std::unique_ptr<Trainer>> {
-            PARLEY_ASSIGN_OR_RETURN(std::unique_ptr<Trainer> trainer,
-                                    make_trainer(data));
-            return std::make_unique<TimedTrainer>(std::move(trainer), world,
-                                                  absl::Milliseconds(speed),
-                                                  interrupted, meter);
-          }));
+      MakeSession(options, make_trainer, index, clients, member,
+                  std::move(session), client.transport.get(), federation));
   federation->clients.push_back(std::move(client));
+  return absl::OkStatus();
+}
+
+absl::Status StartFleet(const SimulatorOptions& options,
+                        const MakeTrainer& make_trainer, int64_t parts,
+                        Federation* federation) {
+  PARLEY_ASSIGN_OR_RETURN(const std::vector<int64_t> devices,
+                          AskedHere(options.config, parts));
+  federation->meters.emplace_back();
+  federation->fleet.emplace(SimulatedFleet::Options{
+      .world = &federation->world,
+      .coordinator = federation->driver.get(),
+      .config = &options.config,
+      .behaviour = options.devices,
+      .make_session =
+          [&options, &make_trainer, parts, federation](
+              int64_t device, SessionDriverOptions session,
+              CoordinatorTransport* transport) {
+            return MakeSession(options, make_trainer, device, parts,
+                               MemberOf(options.config, device, parts),
+                               std::move(session), transport, federation);
+          },
+      .on_error = std::bind_front(&Federation::Fail, federation)});
+  federation->fleet->Start(devices);
   return absl::OkStatus();
 }
 
@@ -332,6 +385,12 @@ absl::StatusOr<SimulatorResult> Simulate(SimulatorOptions options) {
         "--speed-spread is not supported for gossip runs");
   }
   if (options.config.has_gossip()) return SimulateGossip(std::move(options));
+  const bool is_fleet = ChecksIn(options.config) && options.script.empty();
+  if (is_fleet && HasPersonalModels(options.config)) {
+    return absl::InvalidArgumentError(
+        "personal models cannot be simulated with cohort.check_in_seconds, "
+        "because simulated devices keep no state between their check-ins");
+  }
   MakeTrainer make_trainer = options.make_trainer;
   Federation federation(options.threads);
   int64_t parts = options.config.cohort().min();
@@ -343,8 +402,10 @@ absl::StatusOr<SimulatorResult> Simulate(SimulatorOptions options) {
                             PartTrainers(options.config, &federation.pool));
   }
 
-  PARLEY_ASSIGN_OR_RETURN(const std::vector<Member> members,
-                          MembersOf(options, parts));
+  std::vector<Member> members;
+  if (!is_fleet) {
+    PARLEY_ASSIGN_OR_RETURN(members, MembersOf(options, parts));
+  }
   if (const auto count = static_cast<int32_t>(members.size());
       options.script.empty() && ShouldExpect(options.config, count)) {
     options.config.mutable_cohort()->set_expected(count);
@@ -369,6 +430,7 @@ absl::StatusOr<SimulatorResult> Simulate(SimulatorOptions options) {
   driver.on_end = [&federation](const v1::RunStatus& status) {
     federation.status = status;
     federation.driver_running = false;
+    if (federation.fleet) federation.fleet->Stop();
     for (SimulatedClient& client : federation.clients) {
       client.session->Stop("the run is over");
     }
@@ -385,26 +447,28 @@ absl::StatusOr<SimulatorResult> Simulate(SimulatorOptions options) {
   federation.clients.reserve(members.size());
   for (size_t i = 0; i < members.size(); ++i) {
     PARLEY_RETURN_IF_ERROR(AddClient(options, make_trainer, i,
-                                     static_cast<int>(members.size()),
-                                     members[i], &federation));
+                                     std::ssize(members), members[i],
+                                     &federation));
   }
 
+  if (is_fleet) {
+    PARLEY_RETURN_IF_ERROR(
+        StartFleet(options, make_trainer, parts, &federation));
+  }
   federation.driver->Start();
   federation.clients_running = static_cast<int64_t>(members.size());
   for (SimulatedClient& client : federation.clients) {
     client.session->Start([&federation](absl::Status status) {
       --federation.clients_running;
-      if (status.ok()) return;
-      // The others could wait for it in vain, in virtual time without end.
-      federation.client_error.Update(status);
-      federation.driver->Stop("a client failed");
+      if (!status.ok()) federation.Fail(status);
     });
   }
   if (options.keep_going || options.on_share) {
     federation.world.set_poll([&watcher] { watcher.Look(); });
   }
   const bool over = federation.world.Run([&federation] {
-    return !federation.driver_running && federation.clients_running == 0;
+    return !federation.driver_running && federation.clients_running == 0 &&
+           !(federation.fleet && federation.fleet->has_sessions());
   });
   federation.world.Finish();
   if (!over) {

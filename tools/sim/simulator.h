@@ -20,6 +20,7 @@
 #include "parley/v1/admin.pb.h"
 #include "parley/v1/journal.pb.h"
 #include "parley/v1/run.pb.h"
+#include "tools/sim/availability.h"
 #include "tools/sim/in_process_transport.h"
 
 namespace parley {
@@ -42,6 +43,7 @@ struct SimulatorOptions {
   // The slowest client's steps take this many times as long as the fastest's,
   // and the others lie in between, evenly on a logarithmic scale. 0: see below.
   double speed_spread = 0;
+  DeviceBehaviour devices;  // With cohort.check_in_seconds.
 
   std::function<void(const RoundReport&)> on_round;       // may be null
   std::function<void(LogLevel, const std::string&)> say;  // null: the log
