@@ -16,6 +16,8 @@ set(PARLEY_QUICK_TESTS
   "resuming: integration.run_resume.test_with_state_at_the_clients"
   "queues: integration.queue.test_runs_share_the_clients_and_come_to_the_same_models"
   "round programs: integration.programs.test_fed_buff_replays_bit_for_bit"
+  "devices: integration.fleet.test_devices_that_check_in_once_train_a_model"
+  "a standby: integration.standby.test_a_queue_goes_on_with_its_standby"
   "compression: integration.compression.test_messages_and_transfers_give_the_simulator_s_model"
   "direct transfers: integration.direct.test_clients_on_either_path_make_the_simulators_model"
   "personal models: integration.personal.test_ditto_follows_the_paper"
@@ -73,7 +75,8 @@ function(parley_finish_tiers)
   endif()
   # No quick test needs these, so only the target `test_programs` builds them.
   add_custom_target(test_programs)
-  foreach(target fuzz_test parley_fuzz_support idle-clients idle-peer packet-relay rows-client)
+  foreach(target fuzz_test parley_fuzz_support idle-clients idle-peer packet-relay rows-client
+      stop-at)
     if(TARGET ${target})
       set_target_properties(${target} PROPERTIES EXCLUDE_FROM_ALL ON)
       add_dependencies(test_programs ${target})

@@ -141,4 +141,20 @@ absl::Status InheritFlags(ServerSettings* settings) {
   return absl::OkStatus();
 }
 
+absl::Status CheckNoNewGuards(ServerSettings settings) {
+  ServerSettings inherited = settings;
+  if (absl::Status status = InheritFlags(&inherited); !status.ok()) {
+    return status;
+  }
+  const std::vector<Guard> own = GuardsOf(&settings);
+  const std::vector<Guard> wanted = GuardsOf(&inherited);
+  for (size_t i = 0; i < own.size(); ++i) {
+    if (*own[i].value == *wanted[i].value) continue;
+    return absl::FailedPreconditionError(absl::StrCat(
+        "the previous leader had --", own[i].flag,
+        ", which this standby lacks; start it again to inherit that setting"));
+  }
+  return absl::OkStatus();
+}
+
 }  // namespace parley

@@ -16,6 +16,10 @@ namespace parley {
 // would weaken remembered TLS.
 absl::Status InheritFlags(ServerSettings* settings);
 
+// Returns FailedPrecondition if the folder has come to remember a guard that
+// `settings` lack, as it may while a standby waits.
+absl::Status CheckNoNewGuards(ServerSettings settings);
+
 }  // namespace parley
 
 #endif  // PARLEY_SERVER_PROGRAM_REMEMBERED_FLAGS_H_

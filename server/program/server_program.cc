@@ -49,6 +49,8 @@
 #include "server/host/run_host.h"
 #include "server/host/site_file.h"
 #include "server/http/http_server.h"
+#include "server/program/leadership.h"
+#include "server/program/remembered_flags.h"
 #include "server/program/server_settings.h"
 #include "server/program/service_status.h"
 #include "server/round/run_model.h"
@@ -241,6 +243,16 @@ absl::StatusOr<ServerExit> Run(ServerSettings settings,
       const auto credentials,
       MakeServerCredentials(settings.rpc.address, settings.rpc.security));
   WarnOfKeyType(settings.rpc.security.tls);
+  std::unique_ptr<Leadership> leadership;
+  if (settings.standby) {
+    PARLEY_ASSIGN_OR_RETURN(auto election, settings.MakeElection());
+    PARLEY_ASSIGN_OR_RETURN(
+        leadership, Leadership::Await(settings.folder, std::move(election),
+                                      signals, &manager));
+    if (leadership == nullptr) return ServerExit{};
+    PARLEY_RETURN_IF_ERROR(CheckNoNewGuards(settings));
+    PARLEY_RETURN_IF_ERROR(RenewOwnCertificate(settings));
+  }
   PARLEY_RETURN_IF_ERROR(Listener::Open(settings.rpc.address, 0).status());
   std::optional<v1::RunConfig> config;
   std::string written;
@@ -329,7 +341,7 @@ absl::StatusOr<ServerExit> Run(ServerSettings settings,
   PARLEY_ASSIGN_OR_RETURN(
       const std::unique_ptr<RpcServer> server,
       RpcServer::Start(settings.rpc, host.get(), host.get(), access.access(),
-                       &sites, settings.authority));
+                       &sites, settings.authority, settings.standby));
   const std::string address = AddressOf(settings.rpc.address, server->port());
   PARLEY_RETURN_IF_ERROR(settings.TellEndpoint(address));
   const AccessWatch access_watch(&access);
@@ -369,10 +381,13 @@ absl::StatusOr<ServerExit> Run(ServerSettings settings,
   ServiceBeat beat(&manager, &control,
                    [&] { return ServiceStatus(host->Runs(), !config); });
 
+  if (leadership != nullptr) leadership->OnServing();
+  bool suspended = false;
   WaitForEnd(over, signals, beat, [&](int signal) {
     const std::string reason = StopSignals::Reason(signal);
     if (config && signal != SIGINT) {
       // As service managers do it, who start it again.
+      suspended = true;
       host->Suspend(absl::StrCat("stopped: ", reason));
     } else if (config) {
       (void)host->Stop("", absl::StrCat("stopped: ", reason));  // is there
@@ -389,6 +404,9 @@ absl::StatusOr<ServerExit> Run(ServerSettings settings,
   if (live.server != nullptr) live.server->Shutdown();
   server->Shutdown(kGrace);
   if (admin.ok()) (*admin)->Shutdown(kGrace);
+  if (leadership != nullptr && config && !suspended) {
+    PARLEY_RETURN_IF_ERROR(leadership->DismissStandbys());
+  }
   if (!config || end.state() == v1::FINISHED) return ServerExit{};
   return end.state() == v1::STOPPED
              ? ServerExit{kExitStopped, absl::CancelledError(end.detail())}
@@ -430,8 +448,10 @@ ServerExit SetUpAndRun(const Flags& flags, ServerSettings& settings,
     return ServerExit{flags.UsageError(status),
                       absl::InvalidArgumentError(status.message())};
   };
-  if (settings.resume && settings.run_file.empty() &&
-      !settings.folder.empty()) {
+  if (settings.standby) {
+    settings.resume |= !settings.queue;
+  } else if (settings.resume && settings.run_file.empty() &&
+             !settings.folder.empty()) {
     settings.run_file = absl::StrCat(settings.folder, "/", kRunFile);
   }
   if (absl::Status status = settings.Check(); !status.ok()) {
@@ -473,7 +493,7 @@ ServerExit SetUpAndRun(const Flags& flags, ServerSettings& settings,
 
   // By now, an empty flag has the value that the folder remembers, if any.
   if (absl::Status status = flags.CheckNotEmpty(
-          {"policy", "tls-ca", "tls-crl", "data-root", "http-token"});
+          {"policy", "tls-ca", "tls-crl", "data-root", "http-token", "lease"});
       !status.ok()) {
     return usage_error(status);
   }

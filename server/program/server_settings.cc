@@ -17,6 +17,32 @@ constexpr int kMaxAtOnce = 64;
 constexpr int kMaxClients = 1000000;
 constexpr char kDefaultListen[] = "127.0.0.1:7070";
 
+absl::Status CheckStandby(const ServerSettings& settings) {
+  const char* problem = nullptr;
+  if (settings.lease.empty() &&
+      (settings.lease_seconds || !settings.lease_account.empty())) {
+    problem = "--lease-seconds and --lease-account require --lease";
+  } else if (!settings.standby) {
+    if (!settings.lease.empty()) problem = "--lease requires --standby";
+  } else if (settings.folder.empty()) {
+    problem = "--standby requires --dir, the folder that coordinators share";
+  } else if (!settings.queue && settings.run_file.empty()) {
+    problem = "--standby requires --queue or --run FILE";
+  } else if (settings.bridge_fd) {
+    problem =
+        "--standby cannot be combined with --bridge-fd: a script serves one "
+        "coordinator";
+  } else if (settings.lease.find_first_not_of(
+                 "abcdefghijklmnopqrstuvwxyz0123456789.-") !=
+             std::string::npos) {
+    problem = "--lease may contain only lower-case letters, digits, . and -";
+  } else if (const int64_t seconds = settings.lease_seconds.value_or(1);
+             seconds < 1 || seconds > 3600) {
+    problem = "--lease-seconds must be from 1 to 3600";
+  }
+  return problem ? absl::InvalidArgumentError(problem) : absl::OkStatus();
+}
+
 }  // namespace
 
 ServerSettings::ServerSettings() : threads(UsableCores()) {
@@ -52,6 +78,22 @@ void ServerSettings::AddTo(Flags* flags) {
              "Keep only the N runs that ended last, and delete the others\n"
              "with their models, as `parley rm` does. Requires --queue.\n"
              "Default: keep all runs.");
+
+  flags->Section("Standby");
+  flags->Add("standby", &standby, "",
+             "Wait until no other coordinator leads in the folder, and\n"
+             "then take over. Give all of them the same flags. Requires\n"
+             "--dir, and --queue or --run. Implies --resume.");
+  flags->Add("lease", &lease, "NAME",
+             "Elect the leader by this Kubernetes Lease instead of a file\n"
+             "lock, so that a leader that hangs is replaced too. Requires\n"
+             "--standby.");
+  flags->Add("lease-seconds", &lease_seconds, "N",
+             "Time after which a Lease that is not renewed expires.\n"
+             "Default: 15.");
+  flags->Add("lease-account", &lease_account, "DIR",
+             "Folder with the ca.crt, namespace and token of a service\n"
+             "account. Default: that of the pod.");
 
   flags->Section("Network");
   flags->Add("listen", &rpc.address, "HOST:PORT",
@@ -132,6 +174,7 @@ void ServerSettings::AddTo(Flags* flags) {
 }
 
 absl::Status ServerSettings::Check() const {
+  PARLEY_RETURN_IF_ERROR(CheckStandby(*this));
   const std::string& listen = rpc.address;
   if (absl::Status status = CheckAddress(listen);
       !listen.empty() && !status.ok()) {
@@ -201,6 +244,16 @@ absl::Status ServerSettings::TakeUpEndpoint() {
   PARLEY_RETURN_IF_ERROR(InheritFlags(this));
   if (rpc.address.empty()) rpc.address = kDefaultListen;
   return absl::OkStatus();
+}
+
+absl::StatusOr<std::unique_ptr<Election>> ServerSettings::MakeElection() const {
+  if (lease.empty()) return MakeLockElection(folder);
+  return MakeLeaseElection(
+      {.name = lease,
+       .duration = absl::Seconds(lease_seconds.value_or(15)),
+       .account = lease_account.empty()
+                      ? "/var/run/secrets/kubernetes.io/serviceaccount"
+                      : lease_account});
 }
 
 absl::Status ServerSettings::TellEndpoint(const std::string& address) const {

@@ -3,12 +3,15 @@
 #define PARLEY_SERVER_PROGRAM_SERVER_SETTINGS_H_
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "absl/status/status.h"
+#include "absl/status/statusor.h"
 #include "common/base/flags.h"
+#include "server/program/election.h"
 #include "server/program/server_program.h"
 #include "server/rpc/server.h"
 
@@ -24,6 +27,9 @@ struct ServerSettings {
 
   // Inherits flags (remembered_flags.h), and fills in the default address.
   absl::Status TakeUpEndpoint();
+  // Returns the election of --standby.
+  absl::StatusOr<std::unique_ptr<Election>> MakeElection() const;
+
   // Writes `address` and the guards to endpoint.json in the folder.
   absl::Status TellEndpoint(const std::string& address) const;
 
@@ -32,6 +38,10 @@ struct ServerSettings {
   std::string folder;
   bool resume = false;
   std::vector<std::string> forget;  // remembered guards to remove
+  bool standby = false;
+  std::string lease;
+  std::optional<int64_t> lease_seconds;
+  std::string lease_account;
   bool queue = false;
   std::optional<int64_t> at_once;
   std::optional<int64_t> max_clients;

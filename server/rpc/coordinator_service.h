@@ -23,17 +23,18 @@ class CoordinatorService final
                   v1::Coordinator::Service>>> {
  public:
   CoordinatorService(Coordinator* coordinator, Access* access,
-                     IssuedTickets* tickets, SiteDirectory* sites)
+                     IssuedTickets* tickets, SiteDirectory* sites, bool pulses)
       : coordinator_(coordinator),
         access_(access),
         tickets_(tickets),
-        sites_(sites) {}
+        sites_(sites),
+        pulses_(pulses) {}
 
   grpc::ServerBidiReactor<grpc::ByteBuffer, grpc::ByteBuffer>* Session(
       grpc::CallbackServerContext* context) override {
     if (IsProbe(*context)) return AnswerSessionProbe(context, access_);
     return SessionReactor::Open(context, coordinator_, access_, tickets_,
-                                &calls_, sites_);
+                                &calls_, sites_, pulses_);
   }
   grpc::ServerWriteReactor<grpc::ByteBuffer>* Download(
       grpc::CallbackServerContext* context,
@@ -56,6 +57,7 @@ class CoordinatorService final
   Access* const access_;
   IssuedTickets* const tickets_;
   SiteDirectory* const sites_;  // May be null.
+  const bool pulses_;
   LiveCalls calls_;
 };
 

@@ -10,9 +10,10 @@ namespace parley {
 
 absl::StatusOr<std::unique_ptr<RpcServer>> RpcServer::Start(
     const Options& options, Coordinator* coordinator, RunAdmin* admin,
-    Access* access, SiteDirectory* sites, const std::string& authority) {
+    Access* access, SiteDirectory* sites, const std::string& authority,
+    bool pulses) {
   std::unique_ptr<RpcServer> server(
-      new RpcServer(options, coordinator, admin, access, sites));
+      new RpcServer(options, coordinator, admin, access, sites, pulses));
   std::vector<grpc::Service*> services = {&server->coordinator_service_};
   if (admin != nullptr) services.push_back(&server->admin_service_);
   Options audited = options;

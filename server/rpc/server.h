@@ -24,11 +24,12 @@ class RpcServer {
 
   // All must outlive the server; without `admin` there is no Admin service,
   // and without `sites` it lists no sites. With the folder of an `authority`,
-  // it enrols and renews members. Errors are those of GrpcServer.
+  // it enrols and renews members. With `pulses`, it responds to heartbeats, so
+  // that clients soon turn to a standby. Errors are those of GrpcServer.
   static absl::StatusOr<std::unique_ptr<RpcServer>> Start(
       const Options& options, Coordinator* coordinator, RunAdmin* admin,
       Access* access = Access::Unrestricted(), SiteDirectory* sites = nullptr,
-      const std::string& authority = "");
+      const std::string& authority = "", bool pulses = false);
 
   int port() const { return server_->port(); }  // 0 at a Unix socket
   int room() const { return server_->room(); }  // for connections, about
@@ -38,9 +39,9 @@ class RpcServer {
 
  private:
   RpcServer(const Options& options, Coordinator* coordinator, RunAdmin* admin,
-            Access* access, SiteDirectory* sites)
+            Access* access, SiteDirectory* sites, bool pulses)
       : tickets_(options.direct, !options.security.tls.empty()),
-        coordinator_service_(coordinator, access, &tickets_, sites),
+        coordinator_service_(coordinator, access, &tickets_, sites, pulses),
         admin_service_(admin, absl::Minutes(1), access,
                        AdminService::For::kAnybody, sites) {}
 

@@ -3,6 +3,7 @@
 #include <string>
 #include <utility>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "common/rpc/openssl_ptr.h"
 #include "common/rpc/status.h"
@@ -16,10 +17,11 @@ namespace parley {
 SessionReactor* SessionReactor::Open(grpc::CallbackServerContext* context,
                                      Coordinator* coordinator, Access* access,
                                      IssuedTickets* tickets, LiveCalls* calls,
-                                     SiteDirectory* sites) {
+                                     SiteDirectory* sites, bool pulses) {
   auto reactor = std::make_shared<SessionReactor>(context, coordinator, access,
                                                   tickets, calls);
   reactor->self_ = reactor;
+  reactor->pulses_ = pulses;
   const Caller& caller = reactor->caller();
   PeerIdentity peer = {.address = context->peer(),
                        .certificate_name = caller.name};
@@ -239,6 +241,16 @@ void SessionReactor::OnReadDone(bool ok) {
     RecordRefusal(
         absl::StrCat("the client declined the run: ", message.leave().reason(),
                      message.surveyed().failure()));
+  }
+  if (message.has_register_()) {
+    pulses_ &=
+        absl::c_linear_search(message.register_().features(), kPulseFeature);
+  }
+  if (pulses_ && (message.has_register_() || message.has_heartbeat() ||
+                  message.has_progress())) {
+    v1::ServerMessage pulse;
+    pulse.mutable_pulse();
+    Send(std::move(pulse));
   }
   if (sites_ != nullptr) sites_->OnReceived(site_session_, message);
   coordinator_->Receive(id_, std::move(message));

@@ -36,11 +36,11 @@ class SessionReactor final
   // Fewer may be longer: those of a model with very many tensors are.
   static constexpr size_t kFewMessages = 8;
 
-  // To be returned to gRPC. `sites` may be null.
+  // To be returned to gRPC. `sites` may be null. `pulses` is as in RpcServer.
   static SessionReactor* Open(grpc::CallbackServerContext* context,
                               Coordinator* coordinator, Access* access,
                               IssuedTickets* tickets, LiveCalls* calls,
-                              SiteDirectory* sites);
+                              SiteDirectory* sites, bool pulses);
 
   void Send(v1::ServerMessage message) override {
     Audit(message);
@@ -109,6 +109,7 @@ class SessionReactor final
   SessionId id_ = 0;
   SiteDirectory* sites_ = nullptr;
   SiteDirectory::Id site_session_ = 0;
+  bool pulses_ = false;   // Only the reactions use it, one after another.
   grpc::ByteBuffer in_;   // being read
   grpc::ByteBuffer out_;  // being written
 

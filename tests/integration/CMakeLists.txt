@@ -1,8 +1,8 @@
 # The programs as a user runs them. tests/tiers.cmake says which of these ./check runs.
 
 # Federated runs and queues.
-parley_process_tests(cohort divergence expected_clients faulty folder memory_limit programs queue
-  recovery remote run run_resume service slow_links status strategies upkeep usage vanished)
+parley_process_tests(cohort divergence expected_clients faulty fleet folder memory_limit programs queue
+  recovery remote run run_resume service slow_links standby status strategies upkeep usage vanished)
 parley_process_tests(direction WITH ${PROJECT_SOURCE_DIR}/examples)
 # Gossip.
 parley_process_tests(direct gossip gossip_diagnostics gossip_end gossip_nat gossip_outage pairwise

@@ -14,3 +14,7 @@ endif()
 
 add_executable(packet-relay packet_relay.cc)
 target_link_libraries(packet-relay PRIVATE parley_base)
+
+add_library(stop-at MODULE stop_at.cc)
+set_target_properties(stop-at PROPERTIES PREFIX "" LIBRARY_OUTPUT_DIRECTORY ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}
+  CXX_VISIBILITY_PRESET default)
