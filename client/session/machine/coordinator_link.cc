@@ -33,7 +33,9 @@ void CoordinatorLink::Enter(LinkState state, absl::Duration timeout) {
 void CoordinatorLink::Dial(v1::ClientMessage registration) {
   if (!is_offline()) {
     offline_since_ = step_->now();
-    if (!Is(LinkState::kIdle)) step_->Emit(session_effect::HangUp{});
+    if (!Is(LinkState::kIdle) && !Is(LinkState::kAway)) {
+      step_->Emit(session_effect::HangUp{});
+    }
   }
   Enter(LinkState::kDialing, kDialTimeout);
   hears_pulses_ = false;

@@ -145,6 +145,7 @@ const std::map<std::string, Texts>& Examples() {
         "checkpoints { best_by: LOSS } evaluation { every: 1 custom: true }",
         "checkpoints { best_by: LOSS } evaluation { every: 1 } "
         "data { held_out: 0.2 }"}},
+      {"cohort.check_in_seconds", {"cohort { check_in_seconds: 9 max: 8 }"}},
       {"cohort.deadline_seconds above 0", {"cohort { deadline_seconds: 9 }"}},
       {"cohort.fraction below 1", {"cohort { fraction: 0.8 }"}},
       {"cohort.max above 0", {"cohort { max: 8 }"}},

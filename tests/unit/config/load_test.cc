@@ -220,7 +220,7 @@ TEST(LoadTest, UnknownNamesAreErrorsWithASuggestion) {
             "x.textproto:8: Cohort has no field quorm; did you mean quorum? It "
             "has fraction, min, min_to_continue, max, over_selection, "
             "deadline_seconds, quorum, "
-            "too_few, clients, label, expected");
+            "too_few, clients, label, expected, check_in_seconds");
   EXPECT_EQ(ErrorsAdding("checkpoints { xyz { a: 1 } }"),
             "x.textproto:8: Checkpoints has no field xyz; it has every, keep, "
             "best, best_by, best_by_metric, withhold_final_model");
@@ -258,7 +258,7 @@ stop { rounds: 0 }
             "--set cohort.foo=1: Cohort has no field foo; it has fraction, "
             "min, min_to_continue, max, over_selection, deadline_seconds, "
             "quorum, too_few, "
-            "clients, label, expected\n"
+            "clients, label, expected, check_in_seconds\n"
             "--set cohort.quorum=1.5: cohort.quorum is 1.5: must be > 0 and <= "
             "1");
 }

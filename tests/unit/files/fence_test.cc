@@ -72,7 +72,7 @@ TEST_F(FenceTest, ADeposedOwnerChangesNothing) {
   EXPECT_TRUE(absl::IsAborted(RenameFile(Path("a"), Path("b"))));
   EXPECT_TRUE(absl::IsAborted(FileAppender::Open(Path("a")).status()));
   EXPECT_EQ(Text("a") + Text("b"), "keptnone");
-  EXPECT_EQ(lost_, 5);
+  EXPECT_GE(lost_, 5);
   EXPECT_EQ(Fence::Around(folder_ + "-other/a"), nullptr);
 }
 

@@ -58,7 +58,7 @@ class DirectTest : public testing::TestWithParam<bool> {
   void Serve(bool admits = true, bool keys = GetParam()) {
     tickets_.emplace(options_.direct, keys);
     service_.emplace(&coordinator_, Access::Unrestricted(), &*tickets_,
-                     /*sites=*/nullptr);
+                     /*sites=*/nullptr, /*pulses=*/false);
     server_ = *GrpcServer::Start(options_, {&*service_},
                                  admits ? &*tickets_ : nullptr);
     address_ = server_->port() == 0

@@ -52,8 +52,9 @@ class FleetRunTest : public ::testing::Test {
     return *std::move(result);
   }
   int MostAsked() const {
-    return std::ranges::max(asked_, {}, [](auto& one) { return one.second; })
-        .second;
+    return std::ranges::max_element(asked_, {},
+                                    [](auto& one) { return one.second; })
+        ->second;
   }
 
   const std::string folder_ =
@@ -94,17 +95,18 @@ TEST_F(FleetRunTest, TheResultDoesNotDependOnTheThreads) {
 
 TEST_F(FleetRunTest, AnAsynchronousDeviceTrainsOncePerCheckIn) {
   options_.devices.availability = 1;
-  Run("aggregation { fed_buff { size: 3 } }");
+  Run("aggregation { fed_buff { size: 3 } }", {"cohort.check_in_seconds=1"});
   EXPECT_EQ(MostAsked(), 1);
   EXPECT_GE(asked_.size(), 36);
 }
 
-TEST_F(FleetRunTest, DevicesThatAreSeldomAvailableTakePartAsOften) {
+TEST_F(FleetRunTest, SelectionFavoursDevicesThatAreSeldomAvailable) {
   options_.devices = {0.3, 0, absl::Minutes(10)};
   Run("limits { lease_seconds: 600 } evaluation { every: 0 }",
       {"data.partition.parts=300", "cohort.max=3", "stop.rounds=200",
        "cohort.check_in_seconds=3600"});
-  // Their mean shares of the day are 0.11 and 0.49.
+  // Their mean shares of the day are 0.11 and 0.49, a ratio of 0.22. Equality
+  // is impossible, because only the latter are available in the afternoon.
   std::map<bool, std::pair<double, int>> by_kind;
   for (int device = 0; device < 300; ++device) {
     const double share = DailyWindow(1, device, 0.3).share();
@@ -115,7 +117,7 @@ TEST_F(FleetRunTest, DevicesThatAreSeldomAvailableTakePartAsOften) {
   const auto mean = [&](bool seldom) {
     return by_kind[seldom].first / by_kind[seldom].second;
   };
-  EXPECT_GT(mean(true), 0.75 * mean(false));
+  EXPECT_GT(mean(true), 0.5 * mean(false));
 }
 
 TEST_F(FleetRunTest, NoDeviceExceedsItsRoundsEvenAfterAResume) {
