@@ -52,7 +52,7 @@ absl::Status CheckMessageSize(const v1::Task& task, int64_t max_bytes) {
 // `work` where it says so.
 class SessionDriver::Impl {
  public:
-  Impl(SessionDriverOptions options, SessionDriverSeams seams,
+  Impl(SessionDriverOptions&& options, SessionDriverSeams seams,
        TrainerFactory factory)
       : options_(std::move(options)),
         seams_(seams),

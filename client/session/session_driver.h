@@ -90,6 +90,9 @@ struct SessionDriverOptions {
   // The run-file options that the trainer implements (client_features.h). If
   // this is not set, it implements all.
   std::optional<std::vector<std::string>> trainer_features;
+  // If it is set, the client announces only these options. The full list would
+  // be half of the cost of a simulated check-in.
+  std::optional<std::vector<std::string>> only_features;
 
   // Summarizes this client's data for a run's survey. If null, the client
   // declines runs that have a survey. Called on `work`.

@@ -141,7 +141,9 @@ SessionMachineOptions MachineOptions(const SessionDriverOptions& options,
   result.pace = options.pace;
   if (options.saves_final_model) hello.add_features(kFinalModelFeature);
   for (const auto& names :
-       {all ? ClientFeatureNames() : TrainerIndependentFeatureNames(),
+       {options.only_features ? *options.only_features
+        : all                 ? ClientFeatureNames()
+                              : TrainerIndependentFeatureNames(),
         options.trainer_features.value_or(std::vector<std::string>())}) {
     hello.mutable_features()->Add(names.begin(), names.end());
   }

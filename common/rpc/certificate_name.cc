@@ -5,6 +5,7 @@
 
 #include <utility>
 
+#include "common/base/mutex.h"
 #include "common/rpc/openssl_ptr.h"
 
 namespace parley {
@@ -46,6 +47,26 @@ std::string NameInCertificate(const X509* certificate) {
   const std::string name =
       TextOf(X509_NAME_ENTRY_get_data(X509_NAME_get_entry(subject, at)));
   return name.empty() ? kNameless : name;
+}
+
+std::vector<CertificatePtr> ParsePeerChain(absl::string_view pem) {
+  struct Latest {
+    Mutex mu;
+    std::string pem GUARDED_BY(mu);
+    std::vector<CertificatePtr> chain GUARDED_BY(mu);
+  };
+  static Latest& latest = *new Latest;  // Threads may outlive main.
+  MutexLock lock(latest.mu);
+  if (latest.pem != pem) {
+    latest.chain = ParseCertificates(pem);
+    latest.pem = std::string(pem);
+  }
+  std::vector<CertificatePtr> shared;
+  for (const CertificatePtr& certificate : latest.chain) {
+    X509_up_ref(certificate.get());
+    shared.emplace_back(certificate.get());
+  }
+  return shared;
 }
 
 }  // namespace parley

@@ -7,7 +7,14 @@
 #include <string>
 #include <vector>
 
+#include "common/rpc/openssl_ptr.h"
+
 namespace parley {
+
+// As ParseCertificates, but the result must not be changed. Several layers look
+// at the chain of a new caller, and OpenSSL 3.0 needs 0.3 ms per certificate,
+// so this remembers the latest chain. Thread-safe.
+std::vector<CertificatePtr> ParsePeerChain(absl::string_view pem);
 
 // Returns the alternative names that are text or IP addresses, in order.
 std::vector<std::string> AlternativeNamesIn(const X509* certificate);

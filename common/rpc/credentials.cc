@@ -6,6 +6,7 @@
 #include <grpcpp/security/tls_certificate_verifier.h>
 #include <grpcpp/security/tls_credentials_options.h>
 #include <grpcpp/version_info.h>
+#include <openssl/ssl.h>
 
 #include <functional>
 #include <utility>
@@ -102,6 +103,20 @@ class RenewedServerCredentials final : public CoreServerCredentials {
   Keys given_ GUARDED_BY(mu_);  // to gRPC
 };
 
+// No client resumes a TLS session, but gRPC has no option to omit the session
+// tickets. With OpenSSL 3.0, they are a tenth of the cost of a check-in.
+void OmitSessionTickets() {
+#if OPENSSL_VERSION_NUMBER < 0x30200000L
+  // OpenSSL calls this function for each new connection of the process.
+  [[maybe_unused]] static const int index = SSL_get_ex_new_index(
+      0, nullptr,
+      [](void* tls, auto...) {
+        SSL_set_num_tickets(static_cast<SSL*>(tls), 0);
+      },
+      nullptr, nullptr);
+#endif
+}
+
 // Decides on the PEM chain that a server presents.
 using ChainCheck = std::function<absl::Status(const std::string& chain)>;
 
@@ -169,6 +184,7 @@ absl::StatusOr<std::shared_ptr<grpc::ServerCredentials>> MakeServerCredentials(
         "--tls-cert is missing: a TLS server requires both --tls-cert and "
         "--tls-key");
   }
+  OmitSessionTickets();
   return std::make_shared<RenewedServerCredentials>(files, std::move(keys));
 }
 
@@ -230,9 +246,9 @@ PeerCertificate CertificateOf(const grpc::ServerContextBase& context) {
   // Not IsPeerAuthenticated, which is false for a certificate without a name.
   std::string chain = ChainOf(context.auth_context().get());
   if (chain.empty()) return {};
-  const CertificatePtr own(
-      PEM_read_bio_X509(ReadingBio(chain).get(), nullptr, nullptr, nullptr));
-  if (own == nullptr) return {};
+  const std::vector<CertificatePtr> parsed = ParsePeerChain(chain);
+  if (parsed.empty()) return {};
+  const CertificatePtr& own = parsed[0];
   return {.name = NameInCertificate(own.get()),
           .pem = std::move(chain),
           .end = TimeOf(X509_get0_notAfter(own.get()))};

@@ -213,7 +213,7 @@ TrustStore::Verdict TrustStore::Judge(absl::string_view chain, TlsRole role,
   const auto refuse = [now](absl::Status why) {
     return Verdict{std::move(why), now, now + absl::Seconds(1)};
   };
-  const std::vector<CertificatePtr> shown = ParseCertificates(chain);
+  const std::vector<CertificatePtr> shown = ParsePeerChain(chain);
   if (shown.empty()) return refuse(Untrusted("no certificate was presented"));
   // OpenSSL takes the first issuer that fits, so ours precede the peer's.
   const StackPtr candidates(sk_X509_new_null());

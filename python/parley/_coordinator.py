@@ -77,6 +77,8 @@ class RunStatus:
         lost: Number of clients that have timed out and not returned.
         submit_time, end_time: When the run was submitted and when it ended, as Unix time, or 0
             if that is not known.
+        fleet: With cohort.check_in_seconds, the numbers of "known" and "waiting" devices, and of
+            their "check_ins".
     """
 
     run: str
@@ -114,6 +116,7 @@ class RunStatus:
     lost: int = 0
     submit_time: int = 0
     end_time: int = 0
+    fleet: Mapping[str, int] | None = None
 
 
 def _status(m: Any) -> RunStatus:
@@ -135,7 +138,9 @@ def _status(m: Any) -> RunStatus:
         blocked=m.blocked, awaited=m.awaited, models=m.models, submitted_by=m.submitted_by,
         certificate_end=m.certificate_end, measures=dict(m.measures),
         epsilon=known("epsilon"), delta=m.delta or None, lost=m.lost,
-        submit_time=m.submit_time, end_time=m.end_time)
+        submit_time=m.submit_time, end_time=m.end_time,
+        fleet={name: getattr(m.fleet, name) for name in ("known", "waiting", "check_ins")}
+        if m.HasField("fleet") else None)
 
 
 class Coordinator:

@@ -102,6 +102,7 @@ def test_a_status_has_every_field_of_the_protocol():
     ours = {names.get(field.name, field.name) for field in dataclasses.fields(parley.RunStatus)}
     assert ours == {field.name for field in _proto.RunStatus.DESCRIPTOR.fields}
     assert _coordinator._status(_proto.RunStatus(measures={"auc": 0.75})).measures == {"auc": 0.75}
+    assert _coordinator._status(_proto.RunStatus(fleet={"known": 7})).fleet["known"] == 7
 
 
 def test_load_run_reads_what_is_there(tmp_path):

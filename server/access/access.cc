@@ -24,7 +24,7 @@ constexpr size_t kMaxCachedRoles = 16384;
 // `parley certs` writes the subject "OU=ROLE, CN=NAME", and omits a long name.
 // The units in other subjects are not roles.
 std::string RoleInCertificate(const std::string& pem) {
-  const std::vector<CertificatePtr> chain = ParseCertificates(pem);
+  const std::vector<CertificatePtr> chain = ParsePeerChain(pem);
   if (chain.empty()) return "";
   const X509_NAME* const subject = X509_get_subject_name(chain[0].get());
   const bool named =

@@ -11,10 +11,20 @@
 #include "server/round/round_program.h"
 
 namespace parley {
+namespace {
+
+std::optional<Fleet> TakeFleet(RoundMachineOptions& options) {
+  if (!ChecksIn(options.config) || !options.script.empty()) return std::nullopt;
+  const std::string saved = std::move(*options.checkpoint.mutable_devices());
+  return Fleet(saved);
+}
+
+}  // namespace
 
 RoundContext::RoundContext(RoundMachineOptions given,
                            RegistryOptions registry_options)
-    : options(std::move(given)),
+    : fleet(TakeFleet(given)),
+      options(std::move(given)),
       registry(std::move(registry_options)),
       out(options.run, options.term),
       transfers(std::max(1, options.config.limits().transfers()), &registry,
@@ -25,9 +35,6 @@ RoundContext::RoundContext(RoundMachineOptions given,
   if (const auto codec = DownloadCodec(options.config, options.spec)) {
     history.emplace(options.committed_rounds, codec->spec().bytes(),
                     ClientsDeriveStart(options.config));
-  }
-  if (ChecksIn(options.config) && options.script.empty()) {
-    fleet.emplace(options.checkpoint.devices());
   }
   if (const auto codec = UploadCodec(options.config, options.spec)) {
     max_coded_update = codec->max_bytes();

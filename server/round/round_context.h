@@ -52,6 +52,7 @@ struct Fleet {
 struct RoundContext {
   RoundContext(RoundMachineOptions given, RegistryOptions registry_options);
 
+  std::optional<Fleet> fleet;  // Set if devices check in.
   const RoundMachineOptions options;
   AlgorithmRequirements requirements;  // The ProgramFactory sets them.
   Registry registry;
@@ -62,7 +63,6 @@ struct RoundContext {
   Outbox out;
   TransferScheduler transfers;
   std::optional<ModelHistory> history;  // Set if downloads are compressed.
-  std::optional<Fleet> fleet;           // Set if devices check in.
   // If it is set, the flow calls it before each RoundProgram::Begin, and waits
   // for the next event if it returns false.
   std::function<bool()> prepare_round;

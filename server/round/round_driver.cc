@@ -449,11 +449,13 @@ void RoundDriver::Perform(effect::WriteCheckpoint& e) {
     given.set_part(part);
   }
   Write(
-      [this, head = std::move(head), sections = model_->Sections()] {
+      // The job is copied, and the head of a fleet is large.
+      [this, head = std::make_shared<const v1::Checkpoint>(std::move(head)),
+       sections = model_->Sections()] {
         for (const auto& observer : observers_) {
           PARLEY_RETURN_IF_ERROR(observer->BeforeCheckpoint());
         }
-        PARLEY_RETURN_IF_ERROR(store()->WriteCheckpoint(head, sections));
+        PARLEY_RETURN_IF_ERROR(store()->WriteCheckpoint(*head, sections));
         for (const auto& observer : observers_) observer->AfterCheckpoint();
         return absl::OkStatus();
       },

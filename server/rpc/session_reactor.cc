@@ -5,6 +5,7 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
+#include "common/rpc/certificate_name.h"
 #include "common/rpc/openssl_ptr.h"
 #include "common/rpc/status.h"
 #include "common/wire/offer.h"
@@ -26,8 +27,7 @@ SessionReactor* SessionReactor::Open(grpc::CallbackServerContext* context,
   PeerIdentity peer = {.address = context->peer(),
                        .certificate_name = caller.name};
   SiteDirectory::Certificate certificate = {.name = caller.name};
-  if (const auto chain = ParseCertificates(caller.certificate);
-      !chain.empty()) {
+  if (const auto chain = ParsePeerChain(caller.certificate); !chain.empty()) {
     peer.certificate_end = TimeOf(X509_get0_notAfter(chain[0].get()));
     certificate.end = absl::ToUnixSeconds(peer.certificate_end);
     certificate.begin =

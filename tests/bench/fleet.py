@@ -7,7 +7,6 @@ import datetime
 import json
 import os
 import pathlib
-import random
 import re
 import struct
 import subprocess
@@ -15,6 +14,7 @@ import tempfile
 import time
 
 import xxhash
+from check_ins import check_in_all, credentials_of, field
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
@@ -25,7 +25,9 @@ from processes import Server, idle_clients, idle_run_file, rounds_of
 from waiting import wait_until
 
 DEVICES = 1_000_000
-CONNECTING = 3500  # Real devices, which check in often to stand for all.
+PARAMETERS = 100_000
+TRAINING = 450  # Parley's own clients, which take turns in the rounds.
+RATE, SECONDS = 310, 60  # Of the check-ins of all other devices.
 
 
 def peak_mb(pid: int) -> float:
@@ -58,7 +60,7 @@ def simulated_day(bin_dir: str, folder: pathlib.Path) -> None:
         row(path.name, f"{path.stat().st_size / 1e6:.1f} MB")
 
 
-def issue_certificates(bin_dir: str, folder: pathlib.Path) -> None:
+def issue_certificates(bin_dir: str, folder: pathlib.Path, names: list[str]) -> None:
     """Signs the devices' certificates here, because `parley certs add` syncs each to disk."""
     for words in (["init"], ["add", "127.0.0.1", "--role", "coordinator"]):
         subprocess.run([f"{bin_dir}/parley", "certs", *words], cwd=folder, check=True,
@@ -68,8 +70,8 @@ def issue_certificates(bin_dir: str, folder: pathlib.Path) -> None:
     signer = serialization.load_pem_private_key((certs / "ca.key").read_bytes(), None)
     assert isinstance(signer, ec.EllipticCurvePrivateKey)
     now = datetime.datetime.now(datetime.timezone.utc)
-    for i in range(1, CONNECTING + 1):
-        name, key = f"idle-{i:05}", ec.generate_private_key(ec.SECP256R1())
+    for i, name in enumerate(names, 1):
+        key = ec.generate_private_key(ec.SECP256R1())
         certificate = x509.CertificateBuilder(
             authority.subject, x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, name)]),
             key.public_key(), i, now - datetime.timedelta(1), now + datetime.timedelta(365),
@@ -82,12 +84,15 @@ def issue_certificates(bin_dir: str, folder: pathlib.Path) -> None:
 
 
 def add_absent_devices(checkpoint: pathlib.Path) -> None:
-    """Makes the checkpoint remember DEVICES others (server/store/SCHEMA.md)."""
+    """Makes the checkpoint remember DEVICES others (server/store/SCHEMA.md).
+
+    They have been selected so often that the rounds go to the devices that can train.
+    """
     data = checkpoint.read_bytes()
     end = 20 + struct.unpack_from("<I", data, 8)[0]
-    records = b"".join(struct.pack("<QII", random.getrandbits(64), 1, 0) for _ in range(DEVICES))
-    length = bytes(len(records) >> 7 * i & 127 | (i < 3) << 7 for i in range(4))
-    header = data[20:end] + bytes([15 << 3 | 2]) + length + records
+    header = data[20:end] + field(15, b"".join(
+        struct.pack("<QII", xxhash.xxh3_64_intdigest(f"device-{i}"), 1000, 0)
+        for i in range(DEVICES)))
     size = struct.pack("<I", len(header))
     checkpoint.write_bytes(data[:8] + size + struct.pack("<Q", xxhash.xxh3_64_intdigest(
         size + header)) + header + data[end:])
@@ -103,18 +108,20 @@ def status_of(bin_dir: str, server: Server) -> dict[str, int]:
 
 
 def real_check_ins(bin_dir: str, folder: pathlib.Path) -> None:
-    issue_certificates(bin_dir, folder)
+    names = [f"device-{i}" for i in range(RATE * SECONDS)]
+    issue_certificates(bin_dir, folder, names + [f"idle-{i + 1:05}" for i in range(TRAINING)])
     certs = folder / "certs"
-    tls = ("--tls-ca", certs / "ca.pem", "--tls-cert", certs / "127.0.0.1.pem",
-           "--tls-key", certs / "127.0.0.1.key", "--log", folder / "log")
-    run = idle_run_file(folder / "run.textproto", 100_000, 200, 10**6)
-    flags = (*tls, "--set", "cohort.check_in_seconds=10", "--set", "cohort.max=200",
+    devices = {name: credentials_of(certs / f"{name}.pem", certs / f"{name}.key") for name in names}
+    run = idle_run_file(folder / "run.textproto", PARAMETERS, 200, 10**6)
+    flags = ("--tls-ca", certs / "ca.pem", "--tls-cert", certs / "127.0.0.1.pem",
+             "--tls-key", certs / "127.0.0.1.key", "--log", folder / "log",
+             "--set", "cohort.check_in_seconds=15", "--set", "cohort.max=200",
              "--set", "checkpoints.every=1")
     first, *others = sorted(os.sched_getaffinity(0))
-    os.sched_setaffinity(0, others)
     with Server(bin_dir, run, folder / "run", *flags) as server:
-        load = idle_clients(bin_dir, server.address, CONNECTING, 1, "--certs", str(certs),
-                            "--threads", "200", "--seconds", "15")[0]
+        os.sched_setaffinity(0, others)
+        load = idle_clients(bin_dir, server.address, TRAINING, 1, "--certs", str(certs),
+                            "--threads", "200", "--seconds", "15", "--spread", "5")[0]
         try:
             wait_until(lambda: list(server.folder.glob("checkpoint-*[0-9]")), seconds=300)
             server.process.terminate()
@@ -125,20 +132,21 @@ def real_check_ins(bin_dir: str, folder: pathlib.Path) -> None:
                         listen=server.address) as resumed:
                 os.sched_setaffinity(0, others)
                 wait_until(lambda: len(resumed.rounds()) > 1, seconds=300)
-                pid, begun = resumed.process.pid, time.monotonic()
-                before, cpu = status_of(bin_dir, resumed), usage(pid)[0]
-                time.sleep(60)
-                after, cpu = status_of(bin_dir, resumed), usage(pid)[0] - cpu
-                seconds, memory = time.monotonic() - begun, peak_mb(pid)
+                pid, before = resumed.process.pid, status_of(bin_dir, resumed)
+                begun, cpu = time.monotonic(), usage(pid)[0]
+                waits = check_in_all(int(server.address.rpartition(":")[2]), devices, RATE)
+                seconds, cpu = time.monotonic() - begun, usage(pid)[0] - cpu
+                after, memory = status_of(bin_dir, resumed), peak_mb(pid)
         finally:
             load.kill()
             load.wait()
             os.sched_setaffinity(0, [first, *others])
     check_ins = after["check_ins"] - before["check_ins"]
     head("A coordinator on one core, with mutual TLS", "known devices", "check-ins per second",
-         "rounds", "share of the core", "CPU per check-in", "peak memory")
-    row(f"{after['known']:,}", f"{check_ins / seconds:.0f}", after["round"] - before["round"],
-        f"{cpu / seconds:.0%}", f"{1000 * cpu / check_ins:.2f} ms", f"{memory:.0f} MB")
+         "median and longest wait", "rounds", "share of the core", "peak memory")
+    row(f"{after['known']:,}", f"{check_ins / seconds:.0f}",
+        f"{1000 * waits[len(waits) // 2]:.0f} and {1000 * waits[-1]:.0f} ms",
+        after["round"] - before["round"], f"{cpu / seconds:.0%}", f"{memory:.0f} MB")
 
 
 def table(setup: Setup) -> None:

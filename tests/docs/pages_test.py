@@ -46,6 +46,7 @@ USERS = {"[Aa]nchored": {"common/features/rules/diagnostics_rules.cc"},
                           "common/features/rules/ineffective_settings.cc",
                           "common/costs/explain_privacy.cc", "client/sdk/dp_sgd.cc"},
          "[Ss]caffold": {"common/features/descriptors/local_features.cc",
+                         "common/features/descriptors/round_features.cc",
                          "common/features/rules/ineffective_settings.cc",
                          "client/sdk/dp_sgd.cc"},
          # privacy.dp has a clip_norm of its own.

@@ -55,8 +55,9 @@ int Main(int argc, char** argv) {
   flags.Add("first", &first, "I", "number of the first, for their names");
   flags.Add("threads", &threads, "N", "for all of them together");
   flags.Add("certs", &certs, "DIR", "folder of `parley certs`, for TLS");
-  double seconds = 0;
+  double seconds = 0, spread = 0;
   flags.Add("seconds", &seconds, "S", "for which a task sleeps on its thread");
+  flags.Add("spread", &spread, "S", "over which the clients start");
   if (const auto code = flags.ParseMain(argc, argv)) return *code;
 
   auto clock = MakeRealClock();
@@ -101,6 +102,7 @@ int Main(int argc, char** argv) {
       return 1;
     }
     all[i].session = *std::move(session);
+    absl::SleepFor(absl::Seconds(spread) / clients);
     all[i].session->Start([&](absl::Status status) {
       MutexLock lock(mu);
       if (!status.ok()) {

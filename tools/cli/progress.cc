@@ -68,6 +68,11 @@ std::string PrivacyLoss(const v1::RunStatus& status) {
   return FormatEpsilon(ValueIf(status.has_epsilon(), status.epsilon()));
 }
 
+std::string KnownDevices(const v1::RunStatus& status) {
+  return status.has_fleet() ? absl::StrCat("devices ", status.fleet().known())
+                            : "";
+}
+
 std::string Direction(const v1::RunStatus& status) {
   return FormatDirection(
       ValueIf(status.has_direction_gap(), status.direction_gap()),
@@ -145,8 +150,9 @@ std::string Compose(const v1::RunStatus& status, int cells, bool with_phase) {
   } else if (const auto loss = FindValue(status.measures(), kPersonalLoss)) {
     parts.push_back(absl::StrFormat("personal %.4f", *loss));
   }
-  for (std::string text : {PrivacyLoss(status), Spread(status),
-                           Direction(status), Mixing(status)}) {
+  for (std::string text :
+       {PrivacyLoss(status), Spread(status), Direction(status), Mixing(status),
+        KnownDevices(status)}) {
     if (!text.empty()) parts.push_back(std::move(text));
   }
   if (Waits(status)) {
@@ -297,7 +303,8 @@ std::string FormatRoundLine(const v1::RunStatus& status) {
   for (const std::string& part :
        {Quality(status), PersonalQuality(status.measures()),
         PrivacyLoss(status), Spread(status), Direction(status), Mixing(status),
-        Traffic(status), FormatSpan(absl::Seconds(status.seconds()))}) {
+        KnownDevices(status), Traffic(status),
+        FormatSpan(absl::Seconds(status.seconds()))}) {
     if (!part.empty()) absl::StrAppend(&line, "  ", part);
   }
   return line;

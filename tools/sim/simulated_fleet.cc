@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "absl/strings/str_cat.h"
+#include "common/features/client_features.h"
 
 namespace parley {
 namespace {
@@ -16,7 +17,14 @@ SimulatedFleet::SimulatedFleet(Options options)
     : options_(std::move(options)),
       world_(*options_.world),
       longest_(absl::Seconds(options_.config->cohort().check_in_seconds())),
-      rng_(options_.config->seed(), "fleet") {}
+      rng_(options_.config->seed(), "fleet") {
+  // The file of an exported model may require further features.
+  if (options_.config->model().has_exported()) return;
+  features_.emplace();
+  for (const ClientFeature& feature : RequiredFeatures(*options_.config)) {
+    features_->push_back(feature.name);
+  }
+}
 
 void SimulatedFleet::Start(const std::vector<int64_t>& devices) {
   for (const int64_t device : devices) {
@@ -75,6 +83,7 @@ void SimulatedFleet::CheckIn(int64_t device) {
   SessionDriverOptions options;
   options.incarnation = ++incarnations_;
   options.once = true;
+  options.only_features = features_;
   options.on_away = [&present](const CheckInPace& pace) {
     present.absence = pace.absence;
   };

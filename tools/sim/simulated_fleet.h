@@ -6,7 +6,9 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <queue>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -35,7 +37,7 @@ class SimulatedFleet {
     DeviceBehaviour behaviour;
     // Completes the options, and makes the session of that device.
     std::function<absl::StatusOr<std::unique_ptr<SessionDriver>>(
-        int64_t device, SessionDriverOptions, CoordinatorTransport*)>
+        int64_t device, SessionDriverOptions&&, CoordinatorTransport*)>
         make_session;
     // Called if a session fails, or if no device has been selected for days.
     std::function<void(const absl::Status&)> on_error;
@@ -74,6 +76,7 @@ class SimulatedFleet {
   World& world_;
   const absl::Duration longest_;
   Rng rng_;
+  std::optional<std::vector<std::string>> features_;
   std::priority_queue<Due, std::vector<Due>, std::greater<>> due_;
   std::map<int64_t, Present> present_;
   TimerId timer_ = 0;

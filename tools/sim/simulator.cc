@@ -264,7 +264,7 @@ class Watcher {
 absl::StatusOr<std::unique_ptr<SessionDriver>> MakeSession(
     const SimulatorOptions& options, const MakeTrainer& make_trainer,
     int64_t index, int64_t clients, const Member& member,
-    SessionDriverOptions session, CoordinatorTransport* transport,
+    SessionDriverOptions&& session, CoordinatorTransport* transport,
     Federation* federation) {
   const std::string& name = member.name;
   World* world = &federation->world;
@@ -346,7 +346,7 @@ absl::Status StartFleet(const SimulatorOptions& options,
       .behaviour = options.devices,
       .make_session =
           [&options, &make_trainer, parts, federation](
-              int64_t device, SessionDriverOptions session,
+              int64_t device, SessionDriverOptions&& session,
               CoordinatorTransport* transport) {
             return MakeSession(options, make_trainer, device, parts,
                                MemberOf(options.config, device, parts),

@@ -20,6 +20,7 @@ static_assert(sizeof(SavedDevice) == 16);
 
 DeviceTable::DeviceTable(absl::string_view saved) {
   SavedDevice device = {};
+  records_.reserve(saved.size() / sizeof device);
   for (; saved.size() >= sizeof device; saved.remove_prefix(sizeof device)) {
     std::memcpy(&device, saved.data(), sizeof device);
     records_[device.hash] = {device.rounds, device.state_round};
@@ -76,6 +77,7 @@ void DeviceTable::Limit(int64_t rounds) {
 
 std::string DeviceTable::Save() const {
   std::string saved;
+  saved.reserve(records_.size() * sizeof(SavedDevice));
   for (const auto& [hash, record] : records_) {
     if (record.rounds == 0) continue;
     const SavedDevice device = {hash, record.rounds, record.state_round};

@@ -132,6 +132,7 @@ TEST(ProgressTest, LinesTellAllNumbersOfTheStatus) {
   status.set_contraction(0.7);
   status.set_expected_contraction(0.8);
   status.set_epsilon(1.5);
+  status.mutable_fleet()->set_known(1000);
   const auto lines = [](const v1::RunStatus& status) {
     return FormatLiveLine(status, 1000) + FormatRoundLine(status);
   };

@@ -56,7 +56,7 @@ std::map<std::string, FieldClass> FieldClasses() {
       {"Register", "peer_address", kNever},
       // The site's file and the headers of its data decide these.
       {"Register", "datasets", kInside},
-      {"Register", "only_datasets", kOpen},
+      {"Register", "only_datasets returning once", kOpen},
       {"OfferedDataset", "name columns", kOpen},
       {"TaskId", "run term round phase client attempt", kOpen},
       {"TaskProgress", "task", kInside},
