@@ -4,7 +4,7 @@
 # `docker save`, with the image parley-test-pause.
 #
 # The cluster has its own network, mount and process namespaces, and no route to the outside.
-# That is why it can do without authorization. It changes no setting of the host.
+# That is why its kubelet can do without authorization. It changes no setting of the host.
 #
 # Needs root, Debian's containerd, containernetworking-plugins, dnsmasq-base, iptables and
 # nftables, and conda-forge's kubernetes-server, kubernetes-node, kubernetes-client and etcd.
@@ -94,12 +94,13 @@ start containerd --config containerd.toml
 start etcd --data-dir etcd
 start kube-apiserver --etcd-servers http://127.0.0.1:2379 --advertise-address $node --cert-dir . \
   --watch-cache=false --token-auth-file tokens.csv --service-cluster-ip-range 10.96.0.0/16 \
-  --service-account-issuer test --service-account-key-file accounts.key \
+  --authorization-mode RBAC --service-account-issuer test --service-account-key-file accounts.key \
   --service-account-signing-key-file accounts.key --kubelet-preferred-address-types InternalIP
 await ctr version
 ctr --namespace k8s.io images import "$folder/images.tar" >/dev/null
 await kubectl get --raw /readyz
-start kube-controller-manager --kubeconfig kubeconfig --leader-elect=false --secure-port 0
+start kube-controller-manager --kubeconfig kubeconfig --leader-elect=false --secure-port 0 \
+  --root-ca-file apiserver.crt
 start kube-scheduler --kubeconfig kubeconfig --leader-elect=false --secure-port 0
 start kubelet --kubeconfig kubeconfig --config kubelet.yaml --node-ip $node
 start kube-proxy --kubeconfig kubeconfig --proxy-mode nftables --conntrack-max-per-core 0 \
@@ -116,7 +117,7 @@ kind: PersistentVolume
 metadata: {name: volume-$volume}
 spec:
   capacity: {storage: 10Gi}
-  accessModes: [ReadWriteOnce]
+  accessModes: [ReadWriteOnce, ReadWriteMany]
   local: {path: "$folder/volume-$volume"}
   nodeAffinity:
     required:

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
-"""docker/kubernetes.yaml on a real cluster of one node. Prints the recovery times.
+"""The manifests in docker/ on a real cluster of one node. Prints the recovery times.
 
-usage: cluster_test.py BIN_DIR
+usage: cluster_test.py BIN_DIR [TEST...]
 
 It needs Docker to build the images, and what cluster.sh needs in PATH:
 
@@ -36,19 +36,19 @@ RELEASED = TOP / "tests/released/0.2.0/docker"
 RUN = ("/usr/share/parley/examples/digits.textproto", "--set", "data.partition.parts=2",
        "--set", "stop.rounds=1500")
 HERE = pathlib.Path.cwd()
-PARLEY = ("kubectl", "exec", "coordinator-0", "--", "parley")
+PARLEY = ("kubectl", "exec", "service/coordinator", "--", "parley")
 
 
-def apply(manifest: pathlib.Path) -> None:
-    text = manifest.read_text().replace("image: parley", f"image: {IMAGE}")
+def apply(manifest: str, awaited: tuple[str, ...] = ("coordinator", "client")) -> None:
+    text = manifest.replace("image: parley", f"image: {IMAGE}")
     output_of("kubectl", "apply", "--validate=strict", "-f", "-", input=text)
-    for name in ("coordinator", "client"):
+    for name in awaited:
         output_of("kubectl", "rollout", "status", f"statefulset/{name}")
 
 
 def last_round(run: str) -> int:
     """Reads the coordinator's volume, which is also possible while it has no pod."""
-    texts = [path.read_text() for path in HERE.glob(f"volume-*/{run}/metrics.jsonl")]
+    texts = [path.read_text() for path in HERE.glob(f"volume-*/**/{run}/metrics.jsonl")]
     return max(map(int, re.findall(r'"round":(\d+)', "".join(texts))), default=0)
 
 
@@ -57,8 +57,24 @@ def final_hash(run: str) -> str:
     return re.findall(r"hash (\w+)", output_of(*PARLEY, "model", "show", run))[0]
 
 
-def coordinator_process() -> int:
-    return int(output_of("pgrep", "-x", "parley-server"))  # This namespace has only ours.
+def coordinator_processes() -> dict[str, int]:
+    """By the names of their pods. This namespace has only ours."""
+    found = {}
+    for process in subprocess.getoutput("pgrep -x parley-server").split():
+        environment = pathlib.Path(f"/proc/{process}/environ").read_bytes()
+        if pod := re.search(rb"HOSTNAME=([\w-]+)", environment):
+            found[pod[1].decode()] = int(process)
+    return found
+
+
+def leading_pod() -> str:
+    return output_of("kubectl", "get", "leases", "--output",
+                     "jsonpath={.items[*].spec.holderIdentity}").partition("_")[0]
+
+
+def stands_by(pod: str) -> bool:
+    lines = subprocess.getoutput(f"kubectl logs {pod} --tail 1")
+    return pod in coordinator_processes() and "standing by for" in lines
 
 
 class ClusterTest(unittest.TestCase):
@@ -69,13 +85,13 @@ class ClusterTest(unittest.TestCase):
         output_of(*create, "coordinator", "--from-file=certificates/coordinator")
         output_of(*create, "clients", *(f"--from-file={path.parent.name}.{path.name}={path}"
                                         for path in HERE.glob("certificates/client-*/*.pem")))
-        apply(RELEASED / "kubernetes.yaml")
+        apply((RELEASED / "kubernetes.yaml").read_text())
         return final_hash(output_of(*PARLEY, "submit", "--to", ".", *RUN))
 
     def interrupt(self, run: str, crash: bool) -> None:
         reached = last_round(run)
         eventually(lambda: last_round(run) > reached + 20)
-        process = coordinator_process()
+        process = coordinator_processes()["coordinator-0"]
         start = time.monotonic()
         if crash:
             os.kill(process, signal.SIGKILL)
@@ -87,12 +103,51 @@ class ClusterTest(unittest.TestCase):
         print(f"{'killed the process' if crash else 'deleted the pod'} in round {reached}: the next"
               f" new round ended after {time.monotonic() - start:.1f} s", flush=True)
 
+    def depose(self, run: str, how: signal.Signals | None) -> None:
+        leader = leading_pod()
+        eventually(lambda: stands_by("coordinator-" + "10"[int(leader[-1])]))
+        reached = last_round(run)
+        eventually(lambda: last_round(run) > reached + 20)
+        process = coordinator_processes()[leader]
+        start = time.monotonic()
+        if how:
+            os.kill(process, how)
+        else:
+            output_of("kubectl", "delete", "pod", leader, "--wait=false")
+        term = max(int(path.name) for path in HERE.glob("volume-*/runs/.terms/[0-9]*"))
+        eventually(lambda: any(HERE.glob(f"volume-*/runs/.terms/{term + 1}")))
+        led, reached = time.monotonic() - start, last_round(run)
+        eventually(lambda: last_round(run) > reached)
+        print(f"{how.name if how else 'deleted the pod'} in round {reached}: a new leader after"
+              f" {led:.1f} s, a new round after {time.monotonic() - start:.1f} s", flush=True)
+        if how == signal.SIGSTOP:
+            os.kill(process, signal.SIGCONT)
+        eventually(lambda: not os.path.exists(f"/proc/{process}"))
+
+    def test_standby(self) -> None:
+        output_of("kubectl", "label", "namespace", "default",
+                  "pod-security.kubernetes.io/enforce=restricted")
+        output_of("sh", TOP / "docker/kubernetes-secrets.sh")
+        apply(output_of("kubectl", "kustomize", TOP / "docker"), ("client",))
+        eventually(lambda: answers(*PARLEY, "ls", "."))
+        run = output_of(*PARLEY, "submit", "--to", ".", *RUN, "--set", "stop.rounds=1000000")
+        for how in 3 * (None, signal.SIGKILL, signal.SIGSTOP):
+            self.depose(run, how)
+        eventually(lambda: answers(*PARLEY, "stop", "."))
+        rounds = eventually(lambda: any(HERE.glob(f"volume-*/runs/{run}/status.json"))
+                            and last_round(run))
+        calm = output_of(*PARLEY, "submit", "--to", ".", *RUN, "--set", f"stop.rounds={rounds}")
+        output_of(*PARLEY, "watch", ".", "--run", calm)
+        self.assertEqual(*(re.findall(r'"model_hash":"\w+"', path.read_text())
+                           for name in (run, calm)
+                           for path in HERE.glob(f"volume-*/runs/{name}/metrics.jsonl")))
+
     def test_upgrade_guards_and_failover(self) -> None:
         expected = self.start_as_version_0_2()
         output_of("kubectl", "label", "namespace", "default",
                   "pod-security.kubernetes.io/enforce=restricted")
         output_of("sh", TOP / "docker/kubernetes-secrets.sh")
-        apply(TOP / "docker/kubernetes.yaml")
+        apply((TOP / "docker/kubernetes.yaml").read_text())
 
         run = output_of(*PARLEY, "submit", "--to", ".", *RUN)
         for crash in (False, False, False, False, False, True):
@@ -126,8 +181,14 @@ def run_in_cluster() -> int:
         output_of("docker", "save", "-o", folder / "images.tar",
                   IMAGE, f"{IMAGE}-client", f"{IMAGE}-pause")
         here = pathlib.Path(__file__).resolve()
-        return subprocess.call([here.parent / "cluster.sh", folder, sys.executable, here, BIN],
-                               env={**os.environ, "PATH": f"{BIN}:{os.environ['PATH']}"})
+        for test in sys.argv[1:] or unittest.defaultTestLoader.getTestCaseNames(ClusterTest):
+            (folder / test).mkdir()
+            (folder / test / "images.tar").hardlink_to(folder / "images.tar")
+            if subprocess.call([here.parent / "cluster.sh", folder / test, sys.executable, here,
+                                BIN, f"ClusterTest.{test}"],
+                               env={**os.environ, "PATH": f"{BIN}:{os.environ['PATH']}"}):
+                return 1
+    return 0
 
 
 if __name__ == "__main__":

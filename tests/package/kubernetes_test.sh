@@ -1,5 +1,5 @@
 #!/bin/sh
-# Holds docker/kubernetes.yaml against the schemas of Kubernetes' API, with
+# Holds the given manifests against the schemas of Kubernetes' API, with
 # kubernetes-validate from PyPI.
 set -eu
-kubernetes-validate --strict "$1"
+kubernetes-validate --strict "$@"
