@@ -67,6 +67,7 @@ nav:
       - faulty-clients.md
       - slow-links.md
       - gossip.md
+      - fleets.md
       - privacy.md
       - secure-sum.md
       - differential-privacy.md
@@ -80,6 +81,7 @@ nav:
       - monitoring.md
       - service.md
       - containers.md
+      - standby.md
       - proxies.md
       - packages.md
   - Reference:

@@ -67,7 +67,7 @@ def credentials_of(certificate: pathlib.Path, key: pathlib.Path) -> ssl.SSLConte
 
 def check_in_all(port: int, devices: dict[str, ssl.SSLContext], rate: float) -> list[float]:
     """Returns the sorted times until the answers. Raises if any device gets none."""
-    with concurrent.futures.ThreadPoolExecutor(300) as pool:
+    with concurrent.futures.ThreadPoolExecutor(50) as pool:
         begun, answers = time.monotonic(), []
         for i, (name, context) in enumerate(devices.items()):
             time.sleep(max(0, begun + i / rate - time.monotonic()))
