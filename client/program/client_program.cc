@@ -59,6 +59,7 @@
 #include "common/files/output.h"
 #include "common/onnx/onnx_session.h"
 #include "common/rpc/certificate_watch.h"
+#include "common/rpc/member_client.h"
 #include "common/rpc/process.h"
 #include "common/rpc/tls_identity.h"
 #include "common/setup/own_data_form.h"
@@ -126,6 +127,14 @@ bool PrepareCheckIn(ClientSettings& settings) {
             absl::FormatDuration(absl::Ceil(next.wait, absl::Seconds(1))));
     return false;
   }
+  // The process would not last for a refresh in the background.
+  const TlsFiles& tls = settings.dial.security.tls;
+  if (IsNewDay(settings.session.name, next.left, absl::Now()) ||
+      IsRenewalDue(tls)) {
+    const absl::Status refreshed = RefreshKit(tls, nullptr);
+    if (!refreshed.ok())
+      LogWarning("cannot refresh the kit: ", refreshed.message());
+  }
   settings.session.pace = next.pace;
   settings.session.on_away = [state = settings.state](const CheckInPace& pace) {
     const absl::Status written = WriteNextCheckIn(state, absl::Now(), pace);
@@ -182,6 +191,18 @@ absl::Status Run(const ClientProgram& program, ClientSettings settings,
     settings.session.count =
         std::bind_front(CountScriptsUnits, settings.bridge.get());
   }
+  // A device refreshes its kit once a day, as that needs another connection.
+  std::atomic<bool> is_device = settings.session.once;
+  if (!is_device) {
+    settings.session.on_away = [&is_device](const CheckInPace&) {
+      is_device = true;
+    };
+  }
+  auto wants_refresh = [&is_device, name = settings.session.name,
+                        asked = absl::Now()]() mutable {
+    const absl::Time earlier = std::exchange(asked, absl::Now());
+    return !is_device || IsNewDay(name, earlier, asked);
+  };
   PARLEY_ASSIGN_OR_RETURN(
       const std::unique_ptr<ClientRuns> runs,
       ClientRuns::Create(
@@ -192,7 +213,8 @@ absl::Status Run(const ClientProgram& program, ClientSettings settings,
            clock.get(), &control, &work,
            [peer = settings.peer] { return MakeRendezvousPeer(peer); }},
           std::move(factory)));
-  const CertificateWatch certificates(settings.dial.security.tls);
+  const CertificateWatch certificates(settings.dial.security.tls, nullptr,
+                                      std::move(wants_refresh));
   Outcome outcome(signals);
   runs->Start(
       [&outcome](absl::Status status) { outcome.Set(std::move(status)); });

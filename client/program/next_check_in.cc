@@ -7,6 +7,7 @@
 #include "common/base/json.h"
 #include "common/base/log.h"
 #include "common/files/file_io.h"
+#include "common/wire/checksum.h"
 
 namespace parley {
 namespace {
@@ -32,7 +33,7 @@ NextCheckIn ReadNextCheckIn(const std::string& state_folder, absl::Time now) {
     return {};
   }
   const absl::Time due = left > now ? now : left + pace.absence;
-  return {std::max(due - now, absl::ZeroDuration()), pace};
+  return {std::max(due - now, absl::ZeroDuration()), pace, left};
 }
 
 absl::Status WriteNextCheckIn(const std::string& state_folder, absl::Time now,
@@ -42,6 +43,13 @@ absl::Status WriteNextCheckIn(const std::string& state_folder, absl::Time now,
       .Set("absence_ms", absl::ToInt64Milliseconds(pace.absence))
       .Set("longest_ms", absl::ToInt64Milliseconds(pace.longest));
   return ReplaceFile(state_folder + kCheckInFile, json.ToString() + "\n");
+}
+
+bool IsNewDay(const std::string& name, absl::Time earlier, absl::Time now) {
+  constexpr int64_t kDay = 86400;
+  const auto shift = static_cast<int64_t>(Checksum(name) % kDay);
+  return (absl::ToUnixSeconds(earlier) + shift) / kDay !=
+         (absl::ToUnixSeconds(now) + shift) / kDay;
 }
 
 }  // namespace parley

@@ -11,9 +11,18 @@
 
 namespace parley {
 
+bool IsRenewalDue(const TlsFiles& files) {
+  if (files.empty()) return false;
+  const auto keys = LatestKeys(files);
+  return keys.ok() && IsRenewalDue((*keys)->cert, absl::Now());
+}
+
 CertificateWatch::CertificateWatch(TlsFiles files,
-                                   std::function<absl::Status()> renew)
-    : files_(std::move(files)), renew_(std::move(renew)) {
+                                   std::function<absl::Status()> renew,
+                                   std::function<bool()> is_wanted)
+    : files_(std::move(files)),
+      renew_(std::move(renew)),
+      is_wanted_(std::move(is_wanted)) {
   if (files_.empty()) return;
   thread_.emplace(1);
   thread_->Post([this] { Watch(); });
@@ -32,8 +41,10 @@ void CertificateWatch::Watch() {
   absl::Status before;
   absl::StatusCode reported = absl::StatusCode::kOk;
   while (!stopping_) {
-    const absl::Status renewed =
-        renew_ ? renew_() : RefreshKit(files_, &stopping_);
+    const bool skips = is_wanted_ && !is_wanted_() && !IsRenewalDue(files_);
+    const absl::Status renewed = renew_  ? renew_()
+                                 : skips ? absl::OkStatus()
+                                         : RefreshKit(files_, &stopping_);
     const absl::Status now = LoadKeys(files_).status();
     // Whoever needs files that were never in order says so.
     if (absl::IsUnavailable(now) && now != before) LogWarning(now.message());

@@ -14,15 +14,20 @@
 
 namespace parley {
 
+// Returns false if the files have no readable certificate.
+bool IsRenewalDue(const TlsFiles& files);
+
 // Periodically renews the certificate and calls LoadKeys, which logs the
 // warnings, until it is destroyed.
 class CertificateWatch {
  public:
   static constexpr std::chrono::minutes kEvery{10};
 
-  // Without `renew`, only a kit that renews automatically is renewed.
+  // Without `renew`, only a kit that renews automatically is renewed. If
+  // `is_wanted` returns false, a kit is refreshed only if its renewal is due.
   explicit CertificateWatch(TlsFiles files,
-                            std::function<absl::Status()> renew = nullptr);
+                            std::function<absl::Status()> renew = nullptr,
+                            std::function<bool()> is_wanted = nullptr);
   ~CertificateWatch();
 
  private:
@@ -30,6 +35,7 @@ class CertificateWatch {
 
   const TlsFiles files_;
   const std::function<absl::Status()> renew_;
+  const std::function<bool()> is_wanted_;
   Mutex mu_;
   CondVar changed_;
   std::atomic<bool> stopping_ = false;

@@ -266,6 +266,26 @@ class ConsortiumTest(unittest.TestCase):
                          (self.folder / "hub/certs/crl.pem").read_text())
         self.call(f"parley join {self.invite('bob --role analyst')} --dir bob")
 
+    def test_a_device_refreshes_its_kit_daily_or_to_renew_it(self) -> None:
+        self.serve()
+        for name, valid in (("north", "30d"), ("south", "24s")):
+            self.call(f"parley join {self.invite(f'{name} --valid {valid}')} --data csv:north.csv"
+                      " --no-start")
+
+        def check_in(name: str) -> str:
+            self.call(f"parley-client --once --kit {name}/member.kit --state {name}/device")
+            return (self.folder / name / "member.kit").read_text()
+
+        first = check_in("south")
+        wait_until(lambda: check_in("south") != first, "a new kit", logs=self.folder)
+        first = check_in("north")
+        self.call("parley certs renew ca --dir hub/certs")
+        record = self.folder / "north/device/check-in.json"
+        # This is the next check-in on the same day, unless the device's midnight has just passed.
+        self.assertEqual(check_in("north"), first)
+        record.write_text('{"left_unix_ms": 1, "absence_ms": 0, "longest_ms": 0}')
+        self.assertIn((self.folder / "hub/certs/ca.pem").read_text(), check_in("north"))
+
     def test_an_existing_kit_gossips_with_a_site_that_has_joined(self) -> None:
         for words in ("init", "add hub.example --role coordinator", "add south",
                       f"kit south --server {self.address}"):

@@ -21,8 +21,9 @@ class FenceTest : public ::testing::Test {
   absl::Status Begin(int64_t term) {
     fence_.reset();
     auto fence = Fence::Create(folder_, term, [this] { ++lost_; });
-    if (fence.ok()) fence_ = *std::move(fence);
-    return fence.status();
+    if (!fence.ok()) return fence.status();
+    fence_ = *std::move(fence);
+    return absl::OkStatus();
   }
   // What another process does first when it takes over from term 1.
   void Depose() {
