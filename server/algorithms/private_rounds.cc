@@ -69,6 +69,12 @@ bool PrivateRounds::FleetIsSpent() const {
   if (!context_.fleet) return false;
   const DeviceTable& devices = context_.fleet->devices;
   const v1::Cohort& cohort = context_.options.config.cohort();
+  // The remaining devices may never be available at the same time.
+  if (2 * devices.exhausted() > devices.size() &&
+      context_.out.now - std::max(context_.gone_at, context_.begun_at) >
+          absl::Hours(24) + 2 * absl::Seconds(cohort.check_in_seconds())) {
+    return true;
+  }
   return devices.exhausted() > 0 &&
          devices.size() - devices.exhausted() + context_.pool.size() <
              cohort.min() &&

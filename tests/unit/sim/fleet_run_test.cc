@@ -138,6 +138,16 @@ TEST_F(FleetRunTest, NoDeviceExceedsItsRoundsEvenAfterAResume) {
   EXPECT_NEAR(*reports_.back().epsilon, 5, 0.05);
 }
 
+TEST_F(FleetRunTest, APrivateRunEndsIfTheLastDevicesNeverMeet) {
+  options_.devices = {0.1, 0, absl::Seconds(20)};
+  const SimulatorResult result =
+      Run("privacy { secure_sum {} dp { unit: CLIENT epsilon: 5 "
+          "rounds_per_client: 1 } }",
+          {"stop.rounds=50", "cohort.max=4"});
+  EXPECT_THAT(result.status.detail(), HasSubstr("privacy budget"));
+  EXPECT_LE(asked_.size(), 60 - 4);
+}
+
 TEST_F(FleetRunTest, OtherDevicesReplaceASecureSumThatCannotBeOpened) {
   options_.devices = {};
   options_.folder = folder_;
