@@ -8,6 +8,7 @@ import threading
 from collections import Counter
 from collections.abc import Callable, Sequence
 from concurrent import futures
+from contextlib import AbstractContextManager, nullcontext
 from functools import partial
 from typing import Any, Union
 
@@ -36,11 +37,14 @@ class Member:
     part: tuple[int, int]
 
     def client(self, check: Callable[[Any], None],
-               wrap: Callable[[Function], Function] = lambda function: function) -> Client:
-        """Returns a client that calls its functions through `wrap`, and also applies `check`."""
+               wrap: Callable[[Function], Function] = lambda function: function,
+               turn: AbstractContextManager[Any] | None = None) -> Client:
+        """Returns a client that calls its functions through `wrap`, and also applies `check`.
+        Its own check, which may look at a model that others use, runs within `turn`."""
         def check_both(config: Any) -> None:
             if bench.check is not None:
-                bench.check(config)
+                with turn or nullcontext():
+                    bench.check(config)
             check(config)
 
         bench = self.given._bench
@@ -112,9 +116,11 @@ def run_members(members: Sequence[Member], coordinator: CoordinatorProcess, fold
     function, or Unsuitable if a client or `check` refuses the run file."""
     workers: list[Worker | _Thread] = []
     refusal, late = None, []
+    turn = threading.Lock()
     try:
         for member in members:
-            client = (member.client(check, lambda f: partial(_call_as_job, coordinator, f))
+            client = (member.client(check, lambda f: partial(_call_as_job, coordinator, turn, f),
+                                    turn)
                       if simulate else member.client(check))
             work = partial(client.run, coordinator.address, retries=retries, native=True,
                            state=folder / "clients" / member.name, flags=["--no-results"],
@@ -173,14 +179,15 @@ def _settle(result: futures.Future[Any], work: Callable[[], Any]) -> None:
         raise
 
 
-def _call_as_job(coordinator: CoordinatorProcess, function: Function, parameters: Parameters,
-                 task: Task) -> Any:
+def _call_as_job(coordinator: CoordinatorProcess, turn: AbstractContextManager[Any],
+                 function: Function, parameters: Parameters, task: Task) -> Any:
     """Has the thread that called parley.run call the function."""
     result: futures.Future[Any] = futures.Future()
 
     def job() -> None:
         if result.set_running_or_notify_cancel():
-            _settle(result, partial(function, parameters, task))
+            with turn:
+                _settle(result, partial(function, parameters, task))
 
     coordinator.jobs.put(job)
     while not futures.wait([result], timeout=0.1).done:

@@ -365,3 +365,23 @@ def test_a_default_socket_timeout_does_not_end_the_client():
         assert parley.run(step, start={"w": np.zeros(7)}, clients=1, rounds=2).rounds == 2
     finally:
         socket.setdefaulttimeout(None)
+
+
+def test_simulated_clients_are_not_checked_while_another_trains():
+    checks, overlaps, second, trained = [], [], threading.Event(), threading.Event()
+
+    def check(config):
+        checks.append(config)
+        if len(checks) == 1:
+            second.wait(1)
+        elif not trained.is_set():
+            second.set()
+            overlaps.append(trained.wait(1))
+
+    def train(parameters, task):
+        trained.set()
+        return parley.Update(parameters, examples=1)
+
+    clients = [parley.Client(train, check=check) for _ in range(2)]
+    parley.run(clients, start={"w": np.zeros(1)}, rounds=1, simulate=True)
+    assert len(checks) == 2 and not any(overlaps)
