@@ -105,6 +105,19 @@ class FleetTest(SiteCase):
         with opener.open(f"http://{address}/metrics") as response:
             return response.read().decode()
 
+    def test_devices_bring_their_own_columns_in_any_order(self):
+        server = self.host("""
+            model { softmax {} features: 2 classes: 2 } data { columns: ["a", "b"] }
+            local { gd { steps: 3 } step_size { initial: 0.5 } }
+            cohort { check_in_seconds: 0.2 max: 2 } stop { rounds: 20 }""")
+        # If the columns were read by position, the two devices would contradict each other.
+        for i, text in enumerate(("a,b,y\n" + "1,-1,1\n-1,1,0\n" * 10,
+                                  "b,a,y\n" + "-1,1,1\n1,-1,0\n" * 10)):
+            self.write(f"{i}.csv", text)
+            self.client(f"device{i}", f"--data=csv:{i}.csv,target=y", own_data=False)
+        self.assertEqual(server.wait(), 0)
+        self.assertLess(server.rounds()[-1]["train_loss"], 0.1)
+
     def test_parley_run_ends_its_devices(self):
         self.write("run.textproto", RUN + "personal { ditto {} }")
         self.parley("run", "run.textproto", "--dir", "run", "--set", "data.held_out=0.2")
