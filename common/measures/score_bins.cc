@@ -54,6 +54,7 @@ void ScoreBins::Blur() {
 
 void ScoreBins::CoarsenTo(uint32_t shift) {
   const Bins finer = std::exchange(bins_, {});
+  bins_.reserve(finer.size());
   for (const auto& [key, counts] : finer) {
     Counts& sum = bins_[Coarser(key, shift - shift_)];
     sum.of_class += counts.of_class;
@@ -63,20 +64,38 @@ void ScoreBins::CoarsenTo(uint32_t shift) {
 }
 
 void ScoreBins::Limit() {
-  while (bins_.size() > kMostBins) CoarsenTo(shift_ + 1);
+  if (bins_.size() <= 4 * kMostBins) return;
+  const Histogram limited = Limited();
+  shift_ = limited.shift;
+  bins_ = Bins(2 * kMostBins);
+  for (const Bin& bin : limited.bins) bins_.emplace(bin.key, bin.counts);
 }
 
-std::vector<ScoreBins::Bin> ScoreBins::Sorted() const {
+ScoreBins::Histogram ScoreBins::Limited() const {
   std::vector<Bin> sorted;
   sorted.reserve(bins_.size());
   for (const auto& [key, counts] : bins_) sorted.push_back({key, counts});
   std::sort(sorted.begin(), sorted.end(),
             [](const Bin& a, const Bin& b) { return a.key < b.key; });
-  return sorted;
+  uint32_t shift = shift_;
+  for (; sorted.size() > kMostBins; ++shift) {
+    size_t kept = 0;
+    for (const Bin& bin : sorted) {
+      const uint64_t key = Coarser(bin.key, 1);
+      if (kept > 0 && sorted[kept - 1].key == key) {
+        sorted[kept - 1].counts.of_class += bin.counts.of_class;
+        sorted[kept - 1].counts.others += bin.counts.others;
+      } else {
+        sorted[kept++] = {key, bin.counts};
+      }
+    }
+    sorted.resize(kept);
+  }
+  return {shift, std::move(sorted)};
 }
 
 std::map<int64_t, ScoreBins::Areas> ScoreBins::Measure() const {
-  const std::vector<Bin> bins = Sorted();
+  const auto [shift, bins] = Limited();
   std::map<int64_t, Areas> areas;
   // From the highest probability down, class by class.
   for (size_t end = bins.size(); end > 0;) {
@@ -114,7 +133,7 @@ std::map<int64_t, ScoreBins::Areas> ScoreBins::Measure() const {
       Areas& area = areas[static_cast<int64_t>(of_class)];
       area.roc.value = pairs / (all * all_others);
       area.average_precision.value = precision / all;
-      if (shift_ > 0) {
+      if (shift > 0) {
         area.roc.error = unsure_pairs / (all * all_others);
         area.average_precision.error =
             std::max(most - precision, precision - least) / all;
@@ -126,9 +145,10 @@ std::map<int64_t, ScoreBins::Areas> ScoreBins::Measure() const {
 }
 
 void ScoreBins::WriteTo(v1::ClassMeasures* message) const {
-  message->set_shift(shift_);
+  const auto [shift, bins] = Limited();
+  message->set_shift(shift);
   uint64_t last = 0;
-  for (const Bin& bin : Sorted()) {
+  for (const Bin& bin : bins) {
     message->add_bin(bin.key - last);
     message->add_of_class(bin.counts.of_class);
     message->add_of_others(bin.counts.others);

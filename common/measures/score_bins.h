@@ -53,11 +53,18 @@ class ScoreBins {
     uint64_t key;
     Counts counts;
   };
+  struct Histogram {
+    uint32_t shift;
+    std::vector<Bin> bins;  // Sorted by key.
+  };
   using Bins = absl::flat_hash_map<uint64_t, Counts>;
 
   void CoarsenTo(uint32_t shift);
+  // Rebuilding the table is costly, so it may have several times kMostBins
+  // entries before this merges them.
   void Limit();
-  std::vector<Bin> Sorted() const;
+  // Returns the finest histogram that has at most kMostBins.
+  Histogram Limited() const;
 
   uint32_t shift_ = 0;
   Bins bins_;  // by class · 2^32 + (place >> shift)
