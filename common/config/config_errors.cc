@@ -34,13 +34,16 @@ absl::StatusOr<std::string> ReadConfigFile(const std::string& path) {
         absl::StrCat(path, ": expected a run file, got a folder"));
   }
   std::ifstream in(path, std::ios::binary);
-  std::string text(kMaxBytes + 1, '\0');
-  in.read(text.data(), static_cast<std::streamsize>(text.size()));
+  std::string text;
+  char block[1 << 14];
+  while (in && text.size() <= kMaxBytes) {
+    in.read(block, sizeof block);
+    text.append(block, static_cast<size_t>(in.gcount()));
+  }
   if (!in.is_open() || in.bad() || !fs::is_regular_file(path, ignored)) {
     return absl::FailedPreconditionError(
         absl::StrCat(path, ": not a readable regular file"));
   }
-  text.resize(static_cast<size_t>(in.gcount()));
   if (text.size() > kMaxBytes) return text;
   text = DecodeMarkedText(std::move(text));
   // Only a line feed ends a comment, which would hide all settings after it.
