@@ -193,17 +193,18 @@ class GossipRunTest(PeersTest):
         self.assertEqual(len(rounds_of(folder)[-1]["counted"]), 2)
 
     def test_a_peer_that_was_killed_may_be_started_anew_elsewhere(self):
-        run = self.write(3, rounds=3 * LONG, steps=20, edge=10)
+        run = self.write(3, rounds=LONG, steps=20, lease=PATIENCE, edge=10)
         folder = self.folder / "run"
         with self.serve(run, folder) as server:
             self.join_all(3, server.address)
             self.wait_for_rounds(folder, 3)
-            self.kill(1)
-            self.join(1, server.address)  # at another port
+            with self.slowed(0, 2):
+                self.kill(1)
+                self.join(1, server.address)  # at another port
+                self.wait_for_log(1, "joining gossip with 3 peers")
             self.finish(server, range(3))
         self.assertEqual(status_of(folder)["reason"], "all rounds are done")
         self.assertEqual(len(rounds_of(folder)[-1]["counted"]), 3)
-        self.assertIn("joining gossip with 3 peers", self.log(1))
         for told in rounds_of(folder):
             self.assertLess(told["metrics"]["conservation_error"], 1e-6)
             self.assertLess(told["metrics"]["balance_error"], 1e-6)
@@ -247,26 +248,30 @@ class GossipRunTest(PeersTest):
         self.assertIn(name(3), (folder / "report.html").read_text())
 
     def test_without_a_rendezvous_a_dead_peer_costs_its_edges_until_it_is_back(self):
-        run = self.write(3, rounds=2 * LONG, steps=100, lease=3, edge=2)
+        # The lease must outlast the restart, or the resumed rendezvous would drop the peer.
+        run = self.write(3, rounds=2 * LONG, steps=20, lease=PATIENCE, edge=2)
         folder = self.folder / "run"
         with self.serve(run, folder, back=True) as server:
             self.join_all(3, server.address)
             self.wait_for_rounds(folder, 3)
             server.process.kill()
             server.wait()
-        for i in range(3):
-            self.wait_for_log(i, "no connection to")
-        self.kill(1)
-        for i in (0, 2):
-            self.wait_for_log(i, f"lost the connection to {name(1)}: ")
-        # It tells of rounds that a peer says nothing of once 256 later ones wait.
-        with self.serve(run, folder, "--resume", back=True) as server:
+        with self.slowed(0, 2):
+            for i in range(3):
+                self.wait_for_log(i, "no connection to")
+            self.kill(1)
+            for i in (0, 2):
+                self.wait_for_log(i, f"lost the connection to {name(1)}: ")
+            server = self.serve(run, folder, "--resume", back=True)
+            self.addCleanup(server.__exit__)
+            # It tells of rounds that a peer says nothing of once 256 later ones wait.
             self.wait_until(lambda: any(r["metrics"]["lost_edges"] == 2
                                         for r in rounds_of(folder)), "a round without it")
             for i in (0, 2):
                 self.assertNotIn("uses a new peer list", self.log(i))
             self.join(1, server.address)
-            self.finish(server, range(3))
+            self.wait_for_log(1, "joining gossip with")
+        self.finish(server, range(3))
         self.assertIn(f"{name(1)} was restarted; {name(1)} rejoins", self.rendezvous_log())
         self.assertIn("joining gossip with 3 peers (peer list version 1) at round ", self.log(1))
         self.assertEqual(len(self.saved_models(range(3))), 1)
@@ -284,7 +289,7 @@ class GossipRunTest(PeersTest):
         self.assertEqual(lost[-2], 0)
 
     def test_a_killed_rendezvous_does_not_stop_its_peers(self):
-        run = self.write(3, rounds=LONG, steps=100)
+        run = self.write(3, rounds=LONG, steps=20)
         with self.serve(run, self.folder / "run") as server:
             self.join_all(3, server.address)
             self.wait_for_rounds(self.folder / "run", 3)
@@ -299,7 +304,7 @@ class GossipRunTest(PeersTest):
         self.assertEqual(self.tensors_in("sim/model.safetensors"), models.pop())
 
     def test_a_resumed_rendezvous_hears_all_that_it_has_missed(self):
-        run = self.write(3, rounds=LONG, steps=100)
+        run = self.write(3, rounds=LONG, steps=20)
         folder = self.folder / "run"
         with self.serve(run, folder, back=True) as server:
             self.join_all(3, server.address)

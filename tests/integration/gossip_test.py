@@ -134,7 +134,7 @@ class GossipTest(PeersTest):
 
     def test_a_dead_peer_costs_its_edges_until_it_is_back(self):
         # The first one dials the others, so that it is back as soon as it is there.
-        self.write(3, rounds=LONG, steps=300, edge=2)
+        self.write(3, rounds=LONG, steps=20, edge=2)
         self.start_list(3)
         self.wait_for_rounds(self.folder_of(0), 3)
         self.kill(0)
@@ -143,11 +143,13 @@ class GossipTest(PeersTest):
         def lost(i):
             return [r["round"] for r in self.metrics(i) if r["metrics"]["lost_edges"] > 0]
 
-        for i in (1, 2):
-            self.wait_until(lambda: len(lost(i)) >= 10, "ten rounds without it")
-            self.assertIn(f"lost the connection to {name(0)}: ", self.log(i))
         again = self.folder / "again"
-        self.start_listed(0, folder=again)
+        with self.slowed(1, 2):
+            for i in (1, 2):
+                self.wait_until(lambda: len(lost(i)) >= 10, "ten rounds without it")
+                self.assertIn(f"lost the connection to {name(0)}: ", self.log(i))
+            self.start_listed(0, folder=again)
+            self.wait_for_rounds(again, 1)
         self.ends_well(0, 1, 2)
         # It began where the others were.
         rounds = rounds_of(again)

@@ -70,18 +70,19 @@ class PairwiseTest(PeersTest):
         self.assertEqual(rounds_of(folder)[-1]["round"], LONG)
 
     def test_a_peer_that_was_killed_comes_back_under_its_name(self):
-        run = self.write(4, rounds=LONG, steps=300, edge=2)
+        run = self.write(4, rounds=LONG, steps=20, edge=2)
         folder = self.folder / "run"
         with self.serve(run, folder) as server:
             self.join_all(4, server.address)
             self.wait_for_rounds(folder, 3)
-            self.kill(2)
-            for i in (1, 3):  # its neighbours
-                self.wait_for_log(i, f"lost the connection to {name(2)}: ")
-            before = self.log(2)
-            self.join(2, server.address)
-            self.wait_for_log(2, "starting gossip with 4 peers", after=before)
-            self.wait_for_rendezvous(f"{name(2)} is now at 127.0.0.1:")
+            with self.slowed(0, 1, 3):
+                self.kill(2)
+                for i in (1, 3):  # its neighbours
+                    self.wait_for_log(i, f"lost the connection to {name(2)}: ")
+                before = self.log(2)
+                self.join(2, server.address)
+                self.wait_for_log(2, "starting gossip with 4 peers", after=before)
+                self.wait_for_rendezvous(f"{name(2)} is now at 127.0.0.1:")
             self.ends_well(*range(4))
             self.assertEqual(server.wait(), 0)
         # The membership has not changed, and the average is of all.

@@ -9,6 +9,7 @@ import random
 import shutil
 import signal
 import subprocess
+import threading
 import unittest
 
 from folders import TestFolder
@@ -107,6 +108,29 @@ class PeersTest(unittest.TestCase):
             yield
         finally:
             self.peers[i].send_signal(signal.SIGCONT)
+
+    @contextlib.contextmanager
+    def slowed(self, *numbers):
+        """Meanwhile, these peers run for only a tenth of the time, in slices that are too short
+        for any timeout. That keeps a run from ending early, and costs no CPU time."""
+        over = threading.Event()
+        processes = [self.peers[i] for i in numbers]
+
+        def throttle():
+            while not over.wait(0.005):
+                for process in processes:
+                    process.send_signal(signal.SIGSTOP)
+                over.wait(0.045)
+                for process in processes:
+                    process.send_signal(signal.SIGCONT)
+
+        thread = threading.Thread(target=throttle)
+        thread.start()
+        try:
+            yield
+        finally:
+            over.set()
+            thread.join()
 
     def popen(self, *words, **more):
         process = subprocess.Popen(words, **more)
