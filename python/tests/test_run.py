@@ -73,8 +73,11 @@ def test_what_a_function_raises_is_raised_at_once(simulate):
 
 
 SCRIPT = """
+import signal
 import numpy as np
 import parley
+
+signal.signal(signal.SIGINT, signal.default_int_handler)  # A shell's background jobs ignore it.
 
 def train(parameters, task):
     if task.part == 0 and task.round == 3:
