@@ -14,8 +14,14 @@ if(NOT PARLEY_SANITIZE)  # It computes for minutes, so sanitizer builds optimize
 endif()
 target_link_libraries(play-schedules PRIVATE GTest::gmock parley_sim parley_server_host)
 # ./check plays the first seeds, and CI continues from there.
-add_test(NAME faults.schedules COMMAND play-schedules --schedules 200)
-add_test(NAME faults.private_schedules COMMAND play-schedules --private --schedules 150)
+set(plain 200)
+set(private 150)
+if(PARLEY_SANITIZE_OPTIMIZATION STREQUAL -O0)  # There, a schedule takes about a second.
+  set(plain 60)
+  set(private 30)
+endif()
+add_test(NAME faults.schedules COMMAND play-schedules --schedules ${plain})
+add_test(NAME faults.private_schedules COMMAND play-schedules --private --schedules ${private})
 set_tests_properties(faults.schedules faults.private_schedules
   PROPERTIES TIMEOUT 1200 PROCESSORS 2 LABELS "machines;quick")
 add_test(NAME faults.schedules.more COMMAND play-schedules --seed 201 --schedules 800)

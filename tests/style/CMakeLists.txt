@@ -18,5 +18,7 @@ set_tests_properties(clang_tidy clang_analyzer PROPERTIES
 add_test(NAME current_libraries COMMAND sh ${CMAKE_CURRENT_SOURCE_DIR}/current_libraries_test.sh)
 set_tests_properties(current_libraries PROPERTIES
   LABELS "style;slow" TIMEOUT 3600 SKIP_RETURN_CODE 77 PROCESSORS 2)
+set_property(TEST clang_tidy current_libraries APPEND PROPERTY LABELS compilers)
+set_tests_properties(clang_tidy current_libraries PROPERTIES COST 200)
 
 parley_label_quick_tests()

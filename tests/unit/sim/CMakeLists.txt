@@ -17,6 +17,7 @@ parley_test(direction_gap_test
   LIBS parley_sim parley_analysis parley_test_support)
 parley_test(programs_run_test MACHINES OPTIMIZED
   SOURCES absent_sites_test.cc fleet_run_test.cc programs_run_test.cc secure_run_test.cc
+  MORE All/AbsentSite.*  # Each case trains until it converges.
   LIBS parley_sim parley_analysis parley_test_support Eigen3::Eigen)
 parley_test(overlap_test MACHINES
   SOURCES overlap_test.cc
