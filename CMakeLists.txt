@@ -24,19 +24,23 @@ if(PARLEY_SANITIZE)  # Optimizing instrumented code takes longer than it saves.
   set(CMAKE_CXX_FLAGS_RELEASE ${PARLEY_SANITIZE_OPTIMIZATION})
 endif()
 
-# For code that is never hot. Newer GCCs use a header that was precompiled with -O2 only
-# if the machine options that -O2 implies are set.
-set(PARLEY_COLD_OPTIONS -O1)
+# For code that is never hot: see cmake/compile_time.cmake. Newer GCCs use a header that was
+# precompiled with -O2 only if the machine options that -O2 implies are set.
+set(implied)
 set(target ${CMAKE_CXX_COMPILER_ID}-${CMAKE_SYSTEM_PROCESSOR})
 if(target STREQUAL "GNU-x86_64" AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 13)
-  list(APPEND PARLEY_COLD_OPTIONS -munroll-only-small-loops -mvzeroupper)
+  set(implied -munroll-only-small-loops -mvzeroupper)
 elseif(target STREQUAL "GNU-aarch64" AND CMAKE_CXX_COMPILER_VERSION VERSION_GREATER_EQUAL 14)
-  list(APPEND PARLEY_COLD_OPTIONS -mearly-ra=all)
+  set(implied -mearly-ra=all)
 endif()
-list(TRANSFORM PARLEY_COLD_OPTIONS REPLACE ".+" "$<$<CONFIG:Release>:\\0>")
+set(PARLEY_WARM_OPTIONS -O1 ${implied})
+set(PARLEY_COLD_OPTIONS -Og ${implied})
+foreach(options PARLEY_WARM_OPTIONS PARLEY_COLD_OPTIONS)
+  list(TRANSFORM ${options} REPLACE ".+" "$<$<CONFIG:Release>:\\0>")
+endforeach()
 
-find_program(CCACHE ccache)
-if(CCACHE AND NOT CMAKE_CXX_COMPILER_LAUNCHER)
+# ccache is looked for at each call, so that installing it later recompiles nothing.
+if(NOT CMAKE_CXX_COMPILER_LAUNCHER)
   # Paths below this folder count as relative, so that another clone hits too.
   set(CMAKE_CXX_COMPILER_LAUNCHER ${CMAKE_COMMAND} -E env
       CCACHE_BASEDIR=${PROJECT_SOURCE_DIR} CCACHE_NOHASHDIR=1 CCACHE_PCH_EXTSUM=1
@@ -51,6 +55,7 @@ endif()
 
 # -pthread everywhere: a precompiled header serves only sources with its flags.
 add_compile_options(-Wall -Wextra -Werror=return-type -Werror=switch -pthread)
+add_compile_options(-fno-exceptions)  # cmake/compile_time.cmake lists the libraries that have them.
 # Designated initializers omit members on purpose, which get their defaults.
 add_compile_options(-Wno-missing-field-initializers)
 # No fused multiply-adds but those that a kernel asks for: the same numbers
@@ -89,6 +94,7 @@ if(TARGET absl::log)  # The older libraries, which we also support, lack the rep
   add_compile_options(-Wno-deprecated-declarations)
 endif()
 find_package(Eigen3 REQUIRED NO_MODULE)
+find_package(OpenSSL REQUIRED)
 find_package(ZLIB REQUIRED)
 find_package(JPEG REQUIRED)
 find_package(PNG REQUIRED)

@@ -1,16 +1,83 @@
-# Options that shorten the build where the speed of the code does not matter.
+# Options that shorten the build without slowing rounds, training steps or the simulator.
 
-# These libraries read files and flags, or write reports. No round spends its time in them,
-# so they are compiled with -O1, which takes a third less time than -O2.
-set(cold_libraries
-  parley_proto_grpc parley_onnx_proto parley_http parley_certs parley_report
-  parley_config parley_features parley_setup parley_survey parley_costs
-  parley_server_access parley_server_host parley_server_http parley_server_program
-  parley_client_page parley_client_program parley_cli_run parley_cli
-  parley_study parley_study_compare parley_study_cross_site parley_study_decentralization)
+# Parley throws and catches nothing, so it is compiled without exceptions, which is quicker.
+# These libraries keep them, because gRPC, cpp-httplib or a user's program calls them directly
+# and may catch what the standard library throws.
+foreach(target parley_precompiled_rpc parley_proto_grpc parley_rpc parley_http parley_server_rpc
+    parley_server_http parley_server_program parley_client_rpc parley_client_page
+    parley_client_program parley_cli_run parley_cli)
+  target_compile_options(${target} PRIVATE -fexceptions)
+endforeach()
+
+# parley_compile_together(HOST LIBRARY...): in a unity build, compiles the libraries' sources
+# in one unit of HOST, with its options. Each unit spends about four seconds on templates that
+# all the others have too. Sources that are generated or have options of their own stay where
+# they are. No library outside a group may both use it and be used by it.
+function(parley_compile_together host)
+  if(NOT CMAKE_UNITY_BUILD)
+    return()
+  endif()
+  set_target_properties(${host} PROPERTIES UNITY_BUILD_BATCH_SIZE 0)
+  foreach(library IN LISTS ARGN)
+    get_target_property(folder ${library} SOURCE_DIR)
+    get_target_property(sources ${library} SOURCES)
+    set(staying ${PROJECT_BINARY_DIR}/common/precompiled/empty.cc)
+    foreach(source IN LISTS sources)
+      cmake_path(ABSOLUTE_PATH source BASE_DIRECTORY ${folder})
+      foreach(property GENERATED SKIP_UNITY_BUILD_INCLUSION COMPILE_OPTIONS)
+        get_property(${property} SOURCE ${source} DIRECTORY ${folder} PROPERTY ${property})
+      endforeach()
+      if(GENERATED OR SKIP_UNITY_BUILD_INCLUSION OR COMPILE_OPTIONS)
+        list(APPEND staying ${source})
+      else()
+        target_sources(${host} PRIVATE ${source})
+      endif()
+    endforeach()
+    set_target_properties(${library} PROPERTIES SOURCES "${staying}" UNITY_BUILD OFF)
+    set_property(SOURCE ${PROJECT_BINARY_DIR}/common/precompiled/empty.cc DIRECTORY ${folder}
+      PROPERTY SKIP_PRECOMPILE_HEADERS ON)
+    get_target_property(needed ${library} LINK_LIBRARIES)
+    list(REMOVE_ITEM needed ${host})
+    target_link_libraries(${host} PRIVATE ${library} ${needed})
+    target_link_libraries(${library} PRIVATE ${host})
+  endforeach()
+endfunction()
+
+parley_compile_together(parley_onnx parley_files parley_expressions)
+parley_compile_together(parley_analysis parley_topology)
+parley_compile_together(parley_privacy parley_measures parley_wire parley_trees parley_bridge
+  parley_metrics parley_prepare)
+parley_compile_together(parley_setup parley_config parley_features)
+parley_compile_together(parley_report parley_survey parley_costs)
+parley_compile_together(parley_http parley_certs)
+parley_compile_together(parley_server_run parley_server_strategies parley_server_selection
+  parley_server_registry parley_server_store parley_server_aggregators)
+parley_compile_together(parley_server_round_machine parley_server_transfer parley_server_rendezvous)
+parley_compile_together(parley_server_assembly parley_server_round parley_server_observers
+  parley_server_algorithms)
+parley_compile_together(parley_server_rpc parley_server_access)
+parley_compile_together(parley_server_program parley_server_http)
+parley_compile_together(parley_client_stages parley_client_sdk parley_client_state
+  parley_client_tasks parley_client_privacy)
+parley_compile_together(parley_client_program parley_client_page)
+parley_compile_together(parley_study_compare parley_study_cross_site parley_study_decentralization)
+
 if(PARLEY_SANITIZE)  # These builds set one level for everything.
   return()
 endif()
-foreach(library IN LISTS cold_libraries)
+
+# No round spends its time in these libraries, but they do some work in each round or for each
+# row. They get -O1.
+foreach(library parley_report parley_survey parley_server_host parley_client_program parley_cli
+    parley_study parley_study_compare parley_study_cross_site parley_study_decentralization)
+  target_compile_options(${library} PRIVATE ${PARLEY_WARM_OPTIONS})
+endforeach()
+
+# These read and check settings, or serve pages. They get -Og, which compiles in about two thirds
+# of -O2's time. The linker keeps one copy of each template instance, and it may be this slower
+# one, so code that uses Eigen does not belong here.
+foreach(library parley_proto_grpc parley_onnx_proto parley_http parley_certs parley_config
+    parley_features parley_setup parley_costs parley_server_access parley_server_http
+    parley_server_program parley_client_page parley_cli_run)
   target_compile_options(${library} PRIVATE ${PARLEY_COLD_OPTIONS})
 endforeach()

@@ -3,7 +3,6 @@
 pkg_check_modules(HTTPLIB QUIET IMPORTED_TARGET cpp-httplib)
 if(NOT TARGET PkgConfig::HTTPLIB)
   find_path(HTTPLIB_FOLDER httplib.h REQUIRED)
-  find_package(OpenSSL REQUIRED)
   add_library(PkgConfig::HTTPLIB INTERFACE IMPORTED)
   target_include_directories(PkgConfig::HTTPLIB INTERFACE ${HTTPLIB_FOLDER})
   target_compile_definitions(PkgConfig::HTTPLIB INTERFACE

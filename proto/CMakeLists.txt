@@ -52,13 +52,34 @@ add_custom_command(
 add_library(parley_proto STATIC ${message_sources} ${notes})
 target_include_directories(parley_proto SYSTEM PUBLIC $<BUILD_INTERFACE:${out}>)
 target_link_libraries(parley_proto PUBLIC protobuf::libprotobuf)
-# Generated sources have names in common.
-set_target_properties(parley_proto PROPERTIES UNITY_BUILD OFF)
-target_precompile_headers(parley_proto PRIVATE ${PROJECT_SOURCE_DIR}/common/precompiled/protobuf.h)
 # No round reads or writes these messages.
 set(cold run admin event_file study decentralization access site survey fit description provenance
-    row_history site_record enrolment)
-list(TRANSFORM cold REPLACE ".+" "${out}/parley/v1/\\0.pb.cc")
+    row_history site_record enrolment summary ledger)
+set(hot ${messages})
+list(REMOVE_ITEM hot ${cold})
+# Generated sources have names in common. Those of protobuf 3.21 are known, so a unity build
+# can rename them and compile the sources as two units.
+set_target_properties(parley_proto PROPERTIES UNITY_BUILD OFF)
+set(precompiled common/precompiled/protobuf.h)
+if(CMAKE_UNITY_BUILD AND Protobuf_VERSION MATCHES "^3\\.21\\.")
+  foreach(unit hot cold)
+    list(TRANSFORM ${unit} REPLACE ".+" [[
+#define schemas schemas_\0
+#define file_default_instances file_default_instances_\0
+#include "parley/v1/\0.pb.cc"
+#undef schemas
+#undef file_default_instances
+]])
+    string(CONCAT text "#include \"${precompiled}\"\n" ${${unit}})
+    file(CONFIGURE OUTPUT ${out}/${unit}.cc CONTENT "${text}")
+    target_sources(parley_proto PRIVATE ${out}/${unit}.cc)
+  endforeach()
+  set_source_files_properties(${message_sources} PROPERTIES HEADER_FILE_ONLY ON)
+  set(cold ${out}/cold.cc)
+else()
+  target_precompile_headers(parley_proto PRIVATE ${PROJECT_SOURCE_DIR}/${precompiled})
+  list(TRANSFORM cold REPLACE ".+" "${out}/parley/v1/\\0.pb.cc")
+endif()
 if(NOT PARLEY_SANITIZE)
   set_source_files_properties(${cold} PROPERTIES COMPILE_OPTIONS "${PARLEY_COLD_OPTIONS}")
 endif()

@@ -6,3 +6,4 @@ endforeach()
 
 add_executable(parley-server main.cc)
 target_link_libraries(parley-server PRIVATE parley_server_program)
+target_precompile_headers(parley-server REUSE_FROM parley_precompiled_messages)

@@ -6,10 +6,10 @@ if(DEFINED ENV{PARLEY_PYTHON})
 endif()
 include(tiers.cmake)
 
-# Most tests compute little themselves, and compile in half the time without optimization
-# and exceptions. Each set of options needs a precompiled header of its own.
-set(PARLEY_plain_test_OPTIONS -fno-exceptions $<$<CONFIG:Release>:-O0>)
-set(PARLEY_optimized_test_OPTIONS -fno-exceptions $<$<CONFIG:Release>:-O1>)
+# Most tests compute little themselves, and compile in half the time without optimization.
+# Each set of options needs a precompiled header of its own.
+set(PARLEY_plain_test_OPTIONS $<$<CONFIG:Release>:-O0>)
+set(PARLEY_optimized_test_OPTIONS $<$<CONFIG:Release>:-O1>)
 file(CONFIGURE OUTPUT ${CMAKE_CURRENT_BINARY_DIR}/empty.cc CONTENT "")
 foreach(kind plain optimized)
   set(target parley_precompiled_${kind}_tests)

@@ -12,4 +12,4 @@ add_library(parley_client_page STATIC
 )
 target_link_libraries(parley_client_page PRIVATE
   parley_client_session parley_client_state parley_http parley_report PkgConfig::HTTPLIB)
-target_precompile_headers(parley_client_page REUSE_FROM parley_precompiled_messages)
+target_precompile_headers(parley_client_page REUSE_FROM parley_precompiled_rpc)

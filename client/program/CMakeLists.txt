@@ -1,7 +1,6 @@
 add_library(parley_client_program STATIC bridge_dp_sgd.cc bridge_trainer.cc client_flags.cc client_program.cc gossip_peer.cc
   next_check_in.cc outcome.cc peer_evaluator.cc peer_watcher.cc rendezvous_peer.cc request_notifier.cc site_flags.cc
   check/check_report.cc check/checks.cc check/coordinator_checks.cc check/tcp_check.cc)
-set_source_files_properties(rendezvous_peer.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 target_link_libraries(parley_client_program
   PUBLIC parley_client_sdk absl::statusor
   PRIVATE parley_client_gossip parley_client_page parley_client_rpc parley_client_session parley_client_state

@@ -45,7 +45,7 @@ namespace {
 
 constexpr char kSketchSeed[] = "sketch";
 // Connections beside the peers' own: health checks, and peers that dial again.
-constexpr int kFurtherConnections = 1000;
+constexpr int kSpareConnections = 1000;
 // A rendezvous that was started anew gives its peers 20 s to come back, and
 // begins an epoch without those that have not a moment later.
 constexpr absl::Duration kComeBack = absl::Seconds(22);
@@ -149,7 +149,7 @@ class RendezvousPeer final : public PeerHost {
         PeerServer::Start({.address = listen,
                            .security = options_.dial.security,
                            .lookahead_bytes = options_.dial.lookahead_bytes,
-                           .max_connections = kFurtherConnections},
+                           .max_connections = kSpareConnections},
                           &gate_));
     const HostAndPort own = SplitAddress(listen),
                       told = options_.address.empty()

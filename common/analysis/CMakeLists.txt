@@ -17,8 +17,7 @@ add_library(parley_analysis STATIC
   signed_rows.cc
   span_steps.cc
 )
-set_source_files_properties(prox_newton.cc prox_primal.cc row_products.cc
-  PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+set_source_files_properties(prox_primal.cc row_products.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 target_link_libraries(parley_analysis
   PUBLIC parley_base parley_data absl::function_ref absl::span absl::status
          absl::statusor

@@ -21,10 +21,10 @@ constexpr double kClose = 1e-6;    // of a gradient, as a share of its scale
 constexpr double kSettled = 1e-6;  // moves of margins at a minimum
 
 // The loss around one w.
-class Point {
+class Iterate {
  public:
-  Point(const SignedRows& rows, absl::Span<const double> weights,
-        std::vector<double> w)
+  Iterate(const SignedRows& rows, absl::Span<const double> weights,
+          std::vector<double> w)
       : rows_(&rows), w_(std::move(w)), gradient_(rows.features()) {
     const int64_t n = rows.rows();
     margins_ = rows.Margins(w_);
@@ -116,7 +116,7 @@ absl::StatusOr<LogisticMinimum> FindLogisticMinimum(
   for (int64_t n = 0; n < rows.rows(); ++n) {
     rows.AddSquares(n, weights[n] / 4, absl::MakeSpan(most));
   }
-  Point point(rows, weights, std::vector<double>(rows.features()));
+  Iterate point(rows, weights, std::vector<double>(rows.features()));
   double damping = kFirstDamping;
   const auto small = [&] {
     return point.norm() <= options.tolerance * point.scale();
@@ -136,7 +136,7 @@ absl::StatusOr<LogisticMinimum> FindLogisticMinimum(
         k.dot(rows.features(), point.gradient().data(), step.data());
     std::vector<double> w = point.w();
     k.axpy(rows.features(), 1, step.data(), w.data());
-    Point next(rows, weights, std::move(w));
+    Iterate next(rows, weights, std::move(w));
     // Near the minimum the losses agree but for rounding, and the gradient
     // tells.
     const bool close = point.norm() <= kClose * point.scale();

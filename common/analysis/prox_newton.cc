@@ -14,7 +14,7 @@ namespace {
 using Eigen::MatrixXd;
 using Eigen::VectorXd;
 
-constexpr int kMostSteps = 200;
+constexpr int kMaxNewtonSteps = 200;
 constexpr int kMostHalvings = 8;
 // What an a_n that matters may lose or gain in a step, as a share of itself.
 constexpr double kShrink = 0.9, kGrow = 4;
@@ -24,21 +24,21 @@ constexpr int64_t kMostUnknowns = 2048;    // of the linear system
 // Rows of less a_n·‖z_n‖² change the system by less than rounding does.
 constexpr double kMatters = 1e-15;
 
-constexpr double kRounding = 1e-13;  // of the objective, relative
+constexpr double kDualRounding = 1e-13;  // of the objective, relative
 
 // Below it a_n may change by any factor without w moving by much.
 constexpr double kSmall = 1e-6;
 
-struct Point {
+struct DualPoint {
   std::vector<double> residuals;  // r_n; 0 where a_n is
   double gap = 0;                 // infinite, where it overflows
   double dual = 0;                // the dual objective, to be made small
 };
 
-Point PointAt(const SignedRows& rows, double log_lambda,
-              absl::Span<const double> v, absl::Span<const double> a) {
+DualPoint PointAt(const SignedRows& rows, double log_lambda,
+                  absl::Span<const double> v, absl::Span<const double> a) {
   std::vector<double> w = CombineRows(rows, a);
-  Point point;
+  DualPoint point;
   for (size_t j = 0; j < w.size(); ++j) {
     point.dual += (w[j] / 2 + v[j]) * w[j];
     w[j] += v[j];
@@ -99,8 +99,8 @@ std::vector<double> StepOfW(const SignedRows& rows, absl::Span<const double> a,
 void ProxNewton(const SignedRows& rows, double log_lambda,
                 absl::Span<const double> v, absl::Span<double> a) {
   std::vector<double> next(a.begin(), a.end());
-  Point here = PointAt(rows, log_lambda, v, a);
-  for (int i = 0; i < kMostSteps; ++i) {
+  DualPoint here = PointAt(rows, log_lambda, v, a);
+  for (int i = 0; i < kMaxNewtonSteps; ++i) {
     const std::vector<double> step = StepOfW(rows, a, here.residuals);
     if (step.empty()) return;
     std::vector<double> change = rows.Margins(step);  // of a_n, as a share
@@ -112,7 +112,7 @@ void ProxNewton(const SignedRows& rows, double log_lambda,
             share, (change[n] < 0 ? kShrink : kGrow) / std::abs(change[n]));
       }
     }
-    Point there;
+    DualPoint there;
     for (int halvings = 0;; ++halvings) {
       for (int64_t n = 0; n < rows.rows(); ++n) {
         const double x = share * change[n];
@@ -121,7 +121,7 @@ void ProxNewton(const SignedRows& rows, double log_lambda,
       }
       there = PointAt(rows, log_lambda, v, next);
       if (there.gap < here.gap / 2 ||
-          there.dual < here.dual - kRounding * std::abs(here.dual)) {
+          there.dual < here.dual - kDualRounding * std::abs(here.dual)) {
         break;
       }
       if (halvings == kMostHalvings) return;

@@ -20,6 +20,8 @@ add_library(parley_base STATIC
 )
 set_source_files_properties(flags.cc PROPERTIES
   COMPILE_DEFINITIONS PARLEY_VERSION="${PROJECT_VERSION}")
+set_source_files_properties(out_of_memory.cc PROPERTIES
+  COMPILE_OPTIONS -fexceptions SKIP_PRECOMPILE_HEADERS ON)
 target_link_libraries(parley_base PUBLIC
   absl::flat_hash_map absl::span absl::status absl::statusor absl::str_format
   absl::strings absl::time absl::any_invocable PkgConfig::XXHASH Threads::Threads)

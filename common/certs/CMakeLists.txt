@@ -1,5 +1,3 @@
-find_package(OpenSSL REQUIRED)
-
 add_library(parley_certs STATIC
   authority_folder.cc
   invitation.cc

@@ -48,9 +48,9 @@ void Convert(const char* in, int64_t elements, To* out) {
 }
 
 template <typename From>
-constexpr NumberType Type(absl::string_view name, absl::string_view npy,
-                          absl::string_view safetensors, DType dtype,
-                          bool whole) {
+constexpr NumberType Entry(absl::string_view name, absl::string_view npy,
+                           absl::string_view safetensors, DType dtype,
+                           bool whole) {
   return {.name = name,
           .npy = npy,
           .safetensors = safetensors,
@@ -65,20 +65,20 @@ constexpr DType k32 = DType::kFloat32;
 
 // A bool is a byte, 0 or 1.
 constexpr NumberType kTypes[] = {
-    Type<float>("float32", "<f4", "F32", k32, false),
-    Type<double>("float64", "<f8", "F64", DType::kFloat64, false),
-    Type<Half>("float16", "<f2", "F16", k32, false),
+    Entry<float>("float32", "<f4", "F32", k32, false),
+    Entry<double>("float64", "<f8", "F64", DType::kFloat64, false),
+    Entry<Half>("float16", "<f2", "F16", k32, false),
     // NumPy has none.
-    Type<Brain>("bfloat16", "bfloat16", "BF16", k32, false),
-    Type<int64_t>("int64", "<i8", "I64", k32, true),
-    Type<int32_t>("int32", "<i4", "I32", k32, true),
-    Type<int16_t>("int16", "<i2", "I16", k32, true),
-    Type<int8_t>("int8", "|i1", "I8", k32, true),
-    Type<uint64_t>("uint64", "<u8", "U64", k32, true),
-    Type<uint32_t>("uint32", "<u4", "U32", k32, true),
-    Type<uint16_t>("uint16", "<u2", "U16", k32, true),
-    Type<uint8_t>("uint8", "|u1", "U8", k32, true),
-    Type<uint8_t>("bool", "|b1", "BOOL", k32, true),
+    Entry<Brain>("bfloat16", "bfloat16", "BF16", k32, false),
+    Entry<int64_t>("int64", "<i8", "I64", k32, true),
+    Entry<int32_t>("int32", "<i4", "I32", k32, true),
+    Entry<int16_t>("int16", "<i2", "I16", k32, true),
+    Entry<int8_t>("int8", "|i1", "I8", k32, true),
+    Entry<uint64_t>("uint64", "<u8", "U64", k32, true),
+    Entry<uint32_t>("uint32", "<u4", "U32", k32, true),
+    Entry<uint16_t>("uint16", "<u2", "U16", k32, true),
+    Entry<uint8_t>("uint8", "|u1", "U8", k32, true),
+    Entry<uint8_t>("bool", "|b1", "BOOL", k32, true),
 };
 
 const NumberType* Find(absl::string_view NumberType::*format,

@@ -1,6 +1,4 @@
 # What the live page and the site's page share: a bounded HTTP server and its login.
-find_package(OpenSSL REQUIRED)
-
 add_library(parley_http STATIC
   bounded_server.cc
   connection.cc
@@ -12,4 +10,4 @@ add_library(parley_http STATIC
 target_link_libraries(parley_http
   PUBLIC parley_base parley_rpc absl::statusor
   PRIVATE absl::strings OpenSSL::SSL PkgConfig::HTTPLIB)
-target_precompile_headers(parley_http REUSE_FROM parley_precompiled_messages)
+target_precompile_headers(parley_http REUSE_FROM parley_precompiled_rpc)

@@ -7,7 +7,7 @@ target_link_libraries(parley_kernels PRIVATE $<BUILD_INTERFACE:Eigen3::Eigen>)
 # The same loops three times. Always optimised, and without exceptions, so that
 # no function shared with the rest of the program is compiled for more than it
 # may use: tests/unit/kernels checks the symbols.
-set(kernel_options -O3 -fno-exceptions -fno-math-errno -fno-trapping-math
+set(kernel_options -O3 -fno-math-errno -fno-trapping-math
   -Wno-uninitialized)  # in the compiler's own AVX-512 header
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   list(APPEND kernel_options -Wno-maybe-uninitialized)

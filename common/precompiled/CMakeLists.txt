@@ -11,5 +11,6 @@ target_link_libraries(parley_precompiled_messages PRIVATE parley_proto)
 target_precompile_headers(parley_precompiled_messages PRIVATE messages.h)
 
 add_library(parley_precompiled_rpc OBJECT ${CMAKE_CURRENT_BINARY_DIR}/empty.cc)
-target_link_libraries(parley_precompiled_rpc PRIVATE parley_proto_grpc)
+target_link_libraries(parley_precompiled_rpc PRIVATE parley_proto gRPC::grpc++)
 target_precompile_headers(parley_precompiled_rpc PRIVATE messages.h <grpcpp/grpcpp.h>)
+target_precompile_headers(parley_proto_grpc REUSE_FROM parley_precompiled_rpc)

@@ -1,5 +1,3 @@
-find_package(OpenSSL REQUIRED)
-
 add_library(parley_rpc STATIC
   address.cc
   certificate_name.cc

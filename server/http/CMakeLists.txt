@@ -1,5 +1,3 @@
-find_package(OpenSSL REQUIRED)
-
 add_library(parley_server_http STATIC
   downloads.cc
   http_server.cc
@@ -11,4 +9,4 @@ target_link_libraries(parley_server_http
   PUBLIC parley_http parley_proto parley_base parley_rpc absl::statusor
   PRIVATE parley_server_host parley_report parley_setup parley_files absl::strings OpenSSL::SSL
           PkgConfig::HTTPLIB PkgConfig::PROMETHEUS)
-target_precompile_headers(parley_server_http REUSE_FROM parley_precompiled_messages)
+target_precompile_headers(parley_server_http REUSE_FROM parley_precompiled_rpc)

@@ -1,4 +1,3 @@
-find_package(OpenSSL REQUIRED)
 add_library(parley_server_program STATIC server_program.cc server_settings.cc service_status.cc
   leadership.cc lease_election.cc lock_election.cc remembered_flags.cc)
 target_link_libraries(parley_server_program

@@ -6,7 +6,6 @@ add_library(parley_server_store STATIC
   run_store.cc
   sealed_sum_file.cc
 )
-set_source_files_properties(journal.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 target_link_libraries(parley_server_store PUBLIC
   absl::span absl::status absl::statusor absl::str_format absl::strings
   parley_base parley_setup parley_files parley_metrics parley_model parley_proto parley_wire)

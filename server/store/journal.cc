@@ -14,7 +14,7 @@
 namespace parley {
 namespace {
 
-constexpr absl::string_view kMagic = "PRLYJNL1";
+constexpr absl::string_view kJournalMagic = "PRLYJNL1";
 constexpr size_t kHead = sizeof(uint32_t) + sizeof(uint64_t);
 constexpr uint64_t kBlock = 1 << 20;
 
@@ -100,19 +100,20 @@ absl::StatusOr<JournalHealth> ScanJournal(
   JournalHealth health;
   PARLEY_ASSIGN_OR_RETURN(
       const std::string magic,
-      file->Read(0, std::min<uint64_t>(file->size(), kMagic.size())));
+      file->Read(0, std::min<uint64_t>(file->size(), kJournalMagic.size())));
   // A file shorter than its magic was torn as it was made.
-  const bool begins = absl::StartsWith(kMagic, magic);
-  if (begins && magic.size() < kMagic.size()) {
+  const bool begins = absl::StartsWith(kJournalMagic, magic);
+  if (begins && magic.size() < kJournalMagic.size()) {
     health.torn_bytes = magic.size();
     return health;
   }
-  (begins ? health.whole_bytes : health.damaged_bytes) = kMagic.size();
+  (begins ? health.whole_bytes : health.damaged_bytes) = kJournalMagic.size();
   RecordReader records(file.get());
   bool found = false;
   // Behind a record that is damaged the next one may begin anywhere.
-  for (uint64_t at = kMagic.size(); at < file->size();) {
-    const uint64_t due = std::max<uint64_t>(health.whole_bytes, kMagic.size());
+  for (uint64_t at = kJournalMagic.size(); at < file->size();) {
+    const uint64_t due =
+        std::max<uint64_t>(health.whole_bytes, kJournalMagic.size());
     PARLEY_ASSIGN_OR_RETURN(const absl::string_view body,
                             records.ReadAt(at, /*unsure=*/at != due));
     if (body.empty()) {
@@ -126,7 +127,8 @@ absl::StatusOr<JournalHealth> ScanJournal(
     take(body);
   }
   if (!begins && !found) {
-    if (absl::StartsWith(magic, kMagic.substr(0, kMagic.size() - 1))) {
+    if (absl::StartsWith(magic,
+                         kJournalMagic.substr(0, kJournalMagic.size() - 1))) {
       return file->Invalid("is not a journal of this version of Parley");
     }
     return absl::DataLossError(absl::StrCat(
@@ -172,7 +174,7 @@ absl::StatusOr<std::unique_ptr<Journal>> Journal::Open(
   if (file->size() > health.whole_bytes) {
     PARLEY_RETURN_IF_ERROR(file->Cut(health.whole_bytes));
   }
-  if (file->size() == 0) PARLEY_RETURN_IF_ERROR(file->Append(kMagic));
+  if (file->size() == 0) PARLEY_RETURN_IF_ERROR(file->Append(kJournalMagic));
   return absl::WrapUnique(new Journal(std::move(file)));
 }
 
@@ -182,7 +184,7 @@ absl::Status Journal::Append(const v1::JournalRecord& record) {
 
 absl::StatusOr<std::string> MendJournal(const std::string& path) {
   PARLEY_ASSIGN_OR_RETURN(const auto file, FileReplacer::Create(path));
-  absl::Status status = file->Write(kMagic);
+  absl::Status status = file->Write(kJournalMagic);
   const auto take = [&](absl::string_view record) {
     if (status.ok()) status = file->Write(Framed(record));
   };
