@@ -32,4 +32,6 @@ target_link_libraries(parley_model PRIVATE
   absl::flat_hash_set absl::strings PkgConfig::XXHASH)
 # -O2 leaves the plain loops over rows as they are.
 target_compile_options(parley_model PRIVATE $<$<CONFIG:Release>:-O3>)
-target_precompile_headers(parley_model REUSE_FROM parley_precompiled_common)
+if(NOT PARLEY_SANITIZE)  # There, the header may be precompiled without optimization.
+  target_precompile_headers(parley_model REUSE_FROM parley_precompiled_common)
+endif()
