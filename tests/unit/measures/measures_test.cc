@@ -113,7 +113,7 @@ std::string Bytes(const ClassMeasures& measures) {
 }
 
 TEST(ClassMeasures, AreTheSameHoweverTheRowsAreSpreadAndOrdered) {
-  std::vector<Row> rows = ManyRows(6000);
+  std::vector<Row> rows = ManyRows(20000);
   const std::string once = Bytes(Measure(rows, 2));
   Rng rng(3, "order");
   for (int times = 0; times < 4; ++times) {
