@@ -193,7 +193,7 @@ class GossipRunTest(PeersTest):
         self.assertEqual(len(rounds_of(folder)[-1]["counted"]), 2)
 
     def test_a_peer_that_was_killed_may_be_started_anew_elsewhere(self):
-        run = self.write(3, rounds=LONG, steps=20, lease=PATIENCE, edge=10)
+        run = self.write(3, rounds=LONG, steps=20, lease=3600, edge=10)
         folder = self.folder / "run"
         with self.serve(run, folder) as server:
             self.join_all(3, server.address)
@@ -249,7 +249,7 @@ class GossipRunTest(PeersTest):
 
     def test_without_a_rendezvous_a_dead_peer_costs_its_edges_until_it_is_back(self):
         # The lease must outlast the restart, or the resumed rendezvous would drop the peer.
-        run = self.write(3, rounds=2 * LONG, steps=20, lease=PATIENCE, edge=2)
+        run = self.write(3, rounds=2 * LONG, steps=20, lease=3600, edge=2)
         folder = self.folder / "run"
         with self.serve(run, folder, back=True) as server:
             self.join_all(3, server.address)
