@@ -1,6 +1,6 @@
-# Options that shorten the build without slowing rounds, training steps or the simulator.
+# Options that shorten the build. Numeric code and state machines keep their optimization level.
 
-# Parley throws and catches nothing, so it is compiled without exceptions, which is quicker.
+# Parley reports errors as statuses, so it is compiled without exceptions, which takes less time.
 # These libraries keep them, because gRPC, cpp-httplib or a user's program calls them directly
 # and may catch what the standard library throws.
 foreach(target parley_precompiled_rpc parley_proto_grpc parley_rpc parley_http parley_server_rpc
