@@ -211,7 +211,8 @@ class GossipRunTest(PeersTest):
 
     def test_a_client_with_data_of_its_own_joins_a_run_that_goes_on(self):
         test = self.write_rows("test.svm", [3, 4])
-        run = pathlib.Path(self.write(3, rounds=LONG, lease=30, own_data=True))
+        run = pathlib.Path(self.write(3, rounds=LONG, lease=30, own_data=True,
+                                      extra="evaluation { every: 1 }"))
         run.write_text(run.read_text().replace(
             "partition", f'test {{ libsvm {{ path: "{test}" }} }} partition'))
         folder = self.folder / "run"
