@@ -9,12 +9,11 @@ import random
 import shutil
 import signal
 import subprocess
-import threading
 import unittest
 
 from folders import TestFolder
 from ports import reserve_port
-from processes import Server, metrics_size, rounds_of
+from processes import Server, metrics_size, rounds_of, throttled
 from waiting import suspend, wait_until
 
 PATIENCE = 300  # seconds, for what takes a few
@@ -111,28 +110,9 @@ class PeersTest(unittest.TestCase):
         finally:
             self.peers[i].send_signal(signal.SIGCONT)
 
-    @contextlib.contextmanager
     def slowed(self, *numbers):
-        """Meanwhile, these peers run for only a tenth of the time, in slices that are too short
-        for any timeout. That keeps a run from ending early, and costs no CPU time."""
-        over = threading.Event()
-        processes = [self.peers[i] for i in numbers]
-
-        def throttle():
-            while not over.wait(0.005):
-                for process in processes:
-                    process.send_signal(signal.SIGSTOP)
-                over.wait(0.045)
-                for process in processes:
-                    process.send_signal(signal.SIGCONT)
-
-        thread = threading.Thread(target=throttle)
-        thread.start()
-        try:
-            yield
-        finally:
-            over.set()
-            thread.join()
+        """Throttles these peers in a with statement, which keeps a run from ending early."""
+        return throttled([self.peers[i] for i in numbers])
 
     def popen(self, *words, **more):
         process = subprocess.Popen(words, **more)

@@ -1,5 +1,6 @@
 """Starts Parley's programs for tests and benchmarks, and measures them."""
 
+import contextlib
 import json
 import os
 import pathlib
@@ -20,6 +21,29 @@ def rounds_of(folder):
 def metrics_size(folder):
     """Returns the bytes of metrics in the folder's runs, which grow while rounds go on."""
     return sum(path.stat().st_size for path in folder.glob("*/metrics.jsonl"))
+
+
+@contextlib.contextmanager
+def throttled(processes):
+    """Meanwhile, these processes run for only a tenth of the time, in slices that are too short
+    for any timeout. Unlike a low priority, that does not starve them on a busy machine."""
+    over = threading.Event()
+
+    def throttle():
+        while not over.wait(0.005):
+            for process in processes:
+                process.send_signal(signal.SIGSTOP)
+            over.wait(0.045)
+            for process in processes:
+                process.send_signal(signal.SIGCONT)
+
+    thread = threading.Thread(target=throttle)
+    thread.start()
+    try:
+        yield
+    finally:
+        over.set()
+        thread.join()
 
 
 class Server:
