@@ -47,11 +47,11 @@ function check(milliseconds) {
     const {ctx, chartArea: area} = chart, ratio = chart.currentDevicePixelRatio;
     const pixels = ctx.getImageData(area.left * ratio, area.top * ratio,
                                     area.width * ratio, area.height * ratio).data;
-    const plain = new Set(["--grid", "--card"].map((name) => rgb(css(name)).join()));
+    const plain = ["--grid", "--card"].map((name) => rgb(css(name)));
     let drawn = 0;
-    for (let at = 0; at < pixels.length; at += 4) {
+    for (let at = 0; at < pixels.length && drawn < 20; at += 4) {
       if (pixels[at + 3] < 200) continue;
-      if (!plain.has(`${pixels[at]},${pixels[at + 1]},${pixels[at + 2]}`)) ++drawn;
+      if (!plain.some((color) => color.every((value, i) => value === pixels[at + i]))) ++drawn;
     }
     return drawn < 20;
   });

@@ -125,6 +125,16 @@ function show() {
   tell();
 }
 
+// Draws once for all events that have arrived. Drawing after each of them would leave a browser
+// ever further behind if it took longer than the interval between them.
+let showTimer = null;
+function showSoon() {
+  showTimer ??= setTimeout(() => {
+    showTimer = null;
+    show();
+  });
+}
+
 function showSiteList() {
   showListTitle();
   showCertificates([]);  // The table has those of the sites.
@@ -195,7 +205,7 @@ function connect() {
   });
   on("rounds", (update) => {
     append(live.data.runs[0], update);
-    show();
+    showSoon();
   });
   // A file of the run cannot be read.
   source.addEventListener("trouble", (event) => {
