@@ -4,11 +4,21 @@ import base64
 import json
 import os
 import pathlib
+import shutil
 import subprocess
+import sys
 
-
+# The headless shell has no windows to draw, and so takes much less CPU time.
+PROGRAM = shutil.which("chromium-headless-shell") or shutil.which("chromium")
 # What chromium says of a promise whose page is left.
 GONE = ("navigated", "context was destroyed", "Promise was collected")
+
+
+def require_chromium():
+    """Ends the test as skipped if there is no browser."""
+    if PROGRAM is None:
+        print("skipped: there is no Chromium (apt-get install chromium-headless-shell)")
+        sys.exit(77)
 
 
 class Navigated(Exception):
@@ -18,12 +28,12 @@ class Navigated(Exception):
 class Chromium:
     """Use it in a with statement."""
 
-    def __init__(self, program, home):
+    def __init__(self, home):
         there, self._write = os.pipe()
         self._read, back = os.pipe()
         self._process = subprocess.Popen(
             # It reads messages from descriptor 3 and writes them to 4.
-            ["bash", "-c", f'exec "$@" 3<&{there} 4>&{back}', "bash", program, "--headless",
+            ["bash", "-c", f'exec "$@" 3<&{there} 4>&{back}', "bash", PROGRAM, "--headless",
              "--no-sandbox", "--disable-gpu", "--hide-scrollbars", "--disable-dev-shm-usage",
              "--no-first-run", "--remote-debugging-pipe", f"--user-data-dir={home}", "about:blank"],
             pass_fds=[there, back], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
@@ -54,6 +64,10 @@ class Chromium:
             {"name": "prefers-color-scheme", "value": "dark" if dark else "light"}])
         page.call("Page.navigate", url=url)
         return page
+
+    def close_pages(self):
+        for page in list(self._pages.values()):
+            page.close()
 
     def call(self, method, session=None, **params):
         self._last += 1
@@ -115,6 +129,7 @@ class Page:
 
     def close(self):
         self._browser.call("Target.closeTarget", targetId=self._target)
+        del self._browser._pages[self._session]
 
     def evaluate(self, expression):
         """The value of a JavaScript expression, or of the promise that it is."""

@@ -8,13 +8,12 @@ Needs Debian's chromium; the exit code is 77, skipped, without it.
 
 import json
 import pathlib
-import shutil
 import subprocess
 import sys
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
-from chromium import Chromium  # noqa: E402
+from chromium import Chromium, require_chromium  # noqa: E402
 from folders import TestFolder  # noqa: E402
 
 BIN = pathlib.Path(sys.argv[1]).resolve()
@@ -49,7 +48,7 @@ class FitTest(unittest.TestCase):
                        "intercept": name == "(intercept)", "covariance": [0] * len(TERMS)}
                       for name, b, error in TERMS]}))
         subprocess.run([BIN / "parley", "report", run], check=True, capture_output=True)
-        with Chromium(shutil.which("chromium"), run / "home") as browser:
+        with Chromium(run / "home") as browser:
             page = browser.open((run / "report.html").as_uri())
             page.wait_for('document.querySelector("#fit table")')
             rows = page.evaluate(ROWS)
@@ -78,6 +77,5 @@ class FitTest(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    if shutil.which("chromium") is None:
-        sys.exit(77)
+    require_chromium()
     unittest.main(argv=sys.argv[:1])

@@ -9,10 +9,10 @@ Debian's chromium; exit code 77, skipped, where it is not there.
 """
 
 import contextlib
+import functools
 import http.server
 import json
 import pathlib
-import shutil
 import signal
 import subprocess
 import sys
@@ -26,10 +26,11 @@ from prometheus_client.parser import text_string_to_metric_families
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE), str(HERE.parent / "support"), str(HERE.parent / "conformance")]
-from chromium import Chromium  # noqa: E402
+from chromium import Chromium, require_chromium  # noqa: E402
 from conformance_test import make_stubs  # noqa: E402
 from folders import TestFolder  # noqa: E402
-from processes import Server  # noqa: E402
+from processes import Server, throttled  # noqa: E402
+from waiting import wait_until  # noqa: E402
 
 HOSTILE = ("</script><script>window.broken = 1</script><img src=x onerror='window.broken = 2'>"
            "\u202e \\\u202e \" \n\x1b[2J")
@@ -42,7 +43,7 @@ data {
   partition { parts: 4 dirichlet { alpha: 1 min_rows: 20 } }
   held_out: 0.1
 }
-local { sgd { batch_size: 20 steps: 4000 } step_size { initial: 0.001 } }
+local { sgd { batch_size: 20 steps: 400 } step_size { initial: 0.001 } }
 cohort { min: 4 quorum: 0.7 }
 stop { rounds: 1000000 }
 """
@@ -69,15 +70,15 @@ def running(folder, run_file, parts, *flags):
     with Server(BIN, run_file, f"{folder}/run", "--http", "127.0.0.1:0",
                 "--log", f"{folder}/server.log", *flags) as server:
         server.url = "http://" + pathlib.Path(folder, "run/http-address").read_text().strip()
-        # They train without a pause, and the browser draws by the processor.
         clients = [subprocess.Popen(
-            ["nice", "-n19", BIN / "parley-client", "--server", server.address,
+            [BIN / "parley-client", "--server", server.address,
              "--name", f"client-{part + 1}", "--data", f"part:{part}",
              "--log", f"{folder}/client-{part + 1}.log"])
             for part in range(parts)]
         server.clients = clients
         try:
-            yield server
+            with throttled(clients):  # They would train without a pause.
+                yield server
         finally:
             for client in clients:
                 client.kill()
@@ -97,10 +98,20 @@ class LiveTest(unittest.TestCase):
         cls.folder = stack.enter_context(TestFolder())
         make_stubs(PROTO, cls.folder)
         sys.path.insert(0, cls.folder)
-        run_file = pathlib.Path(cls.folder, "run.textproto")
+        cls.browser = stack.enter_context(Chromium(f"{cls.folder}/browser"))
+
+    def tearDown(self):
+        self.browser.close_pages()  # They would keep redrawing.
+
+    @functools.cached_property
+    def server(self):
+        """A run that is under way. It starts at its first use, and ends with the test."""
+        folder = self.enterContext(TestFolder())
+        run_file = pathlib.Path(folder, "run.textproto")
         run_file.write_text(RUN)
-        cls.server = stack.enter_context(running(cls.folder, run_file, 4))
-        cls.browser = stack.enter_context(Chromium(CHROMIUM, f"{cls.folder}/browser"))
+        server = self.enterContext(running(folder, run_file, 4))
+        wait_until(lambda: len(server.rounds()) >= 2, "two rounds", logs=pathlib.Path(folder))
+        return server
 
     def open(self, path, **how):
         return self.browser.open(f"{self.server.url}{path}", **how)
@@ -144,6 +155,24 @@ class LiveTest(unittest.TestCase):
         narrow = self.open("/run/watched?check", width=420)
         narrow.wait_for(f"{LIVE}.rounds >= 2")
         self.assertFalse(narrow.evaluate(CHECK)["wide"])
+
+    def test_rounds_that_arrive_together_are_drawn_once(self):
+        page = self.browser.open("about:blank")
+        # The page gets an event 20 times, as if so many had waited for a slow browser.
+        page.call("Page.addScriptToEvaluateOnNewDocument", source=f"""
+          EventSource = class extends EventSource {{
+            addEventListener(name, take) {{
+              super.addEventListener(name, name !== "rounds" ? take : (event) => {{
+                this.close();
+                const before = {LIVE}.updates;
+                for (let i = 0; i < 20; ++i) take(event);
+                setTimeout(() => document.body.dataset.drawn = {LIVE}.updates - before);
+              }});
+            }}
+          }};""")
+        page.call("Page.navigate", url=f"{self.server.url}/run/watched?check")
+        page.wait_for("document.body.dataset.drawn")
+        self.assertEqual(page.evaluate("document.body.dataset.drawn"), "1")
 
     def test_the_list_of_runs(self):
         page = self.open("/?check")
@@ -359,7 +388,7 @@ def changing(url, texts):
 
 def take_picture(run_file, out):
     with TestFolder() as folder, \
-            Chromium(CHROMIUM, f"{folder}/browser") as browser:
+            Chromium(f"{folder}/browser") as browser:
         run = subprocess.Popen([BIN / "parley", "run", run_file, "--live", "--dir", f"{folder}/run"],
                                stdout=subprocess.PIPE, text=True)
         for line in run.stdout:
@@ -375,15 +404,12 @@ def take_picture(run_file, out):
 
 
 def main():
-    global BIN, PROTO, CHROMIUM, PICTURES
+    global BIN, PROTO, PICTURES
     if len(sys.argv) < 3 or sys.argv[1].startswith("-"):
         sys.exit(__doc__)
     BIN, PROTO, words = pathlib.Path(sys.argv[1]).resolve(), sys.argv[2], sys.argv[3:]
     PICTURES = None
-    CHROMIUM = shutil.which("chromium")
-    if CHROMIUM is None:
-        print("skipped: there is no chromium (apt-get install chromium)")
-        sys.exit(77)
+    require_chromium()
     if words[:1] == ["--picture"] and len(words) == 3:
         return take_picture(*words[1:])
     if words[:1] == ["--pictures"] and len(words) == 2:

@@ -14,7 +14,6 @@ import json
 import math
 import pathlib
 import re
-import shutil
 import struct
 import subprocess
 import sys
@@ -22,7 +21,7 @@ import unittest
 import zlib
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
-from chromium import Chromium  # noqa: E402
+from chromium import Chromium, require_chromium  # noqa: E402
 from folders import TestFolder  # noqa: E402
 from processes import rounds_of  # noqa: E402
 
@@ -111,8 +110,8 @@ class Browser:
     """A browser without a screen, in which each page is opened anew; use it in a
     with statement."""
 
-    def __init__(self, program, home):
-        self._chromium = Chromium(program, home)
+    def __init__(self, home):
+        self._chromium = Chromium(home)
 
     def __enter__(self):
         return self
@@ -205,7 +204,7 @@ class ReportTest(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         home = cls.enterClassContext(TestFolder())
-        cls.browser = cls.enterClassContext(Browser(CHROMIUM, home))
+        cls.browser = cls.enterClassContext(Browser(home))
 
     def setUp(self):
         temp = TestFolder()
@@ -480,28 +479,25 @@ def measure():
     with TestFolder() as folder:
         page = make_big(folder)
         size = pathlib.Path(page).stat().st_size
-        with Browser(CHROMIUM, f"{folder}/browser") as browser:
+        with Browser(f"{folder}/browser") as browser:
             times = sorted(browser.told(page)["milliseconds"] for _ in range(7))
         print(f"1,000 rounds, 100 clients: {size / 1e6:.1f} MB; all charts drawn after "
               f"{times[0]:.0f} to {times[-1]:.0f} ms, median {times[3]:.0f}")
 
 
 def main():
-    global BIN, CHROMIUM, PICTURES
+    global BIN, PICTURES
     if len(sys.argv) < 2 or sys.argv[1].startswith("-"):
         sys.exit(__doc__)
     BIN, words = pathlib.Path(sys.argv[1]).resolve(), sys.argv[2:]
     PICTURES = None
-    CHROMIUM = shutil.which("chromium")
-    if CHROMIUM is None:
-        print("skipped: there is no chromium (apt-get install chromium)")
-        sys.exit(77)
+    require_chromium()
     if words[:1] == ["--measure"] and len(words) == 1:
         return measure()
     if words[:1] == ["--picture"] and len(words) == 3:
         with TestFolder() as home:
             page = pathlib.Path(words[1], "report.html").resolve(strict=True)
-            with Browser(CHROMIUM, f"{home}/browser") as browser:
+            with Browser(f"{home}/browser") as browser:
                 browser.picture(page, words[2], "theme=light", 1120, 510)
         return None
     if words[:1] == ["--pictures"] and len(words) == 2:

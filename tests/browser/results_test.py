@@ -11,14 +11,13 @@ import json
 import math
 import pathlib
 import random
-import shutil
 import ssl
 import sys
 import time
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
-from chromium import Chromium  # noqa: E402
+from chromium import Chromium, require_chromium  # noqa: E402
 from guards import GuardTest, tls_flags  # noqa: E402
 
 PICTURES = pathlib.Path(sys.argv[3]) if sys.argv[2:3] == ["--pictures"] else None
@@ -126,7 +125,7 @@ class ResultsTest(GuardTest):
             self.check_call(f"parley certs add {name} --role {role}")
         self.write("tokens", TOKEN)
         (self.cwd / "tokens").chmod(0o600)
-        self.browser = self.enterContext(Chromium(shutil.which("chromium"), self.cwd / "browser"))
+        self.browser = self.enterContext(Chromium(self.cwd / "browser"))
         self.start_queue("--http 127.0.0.1:0")
         self.check_open_pages_get_their_results()
         before = self.check_ended_runs_are_quiet()
@@ -242,6 +241,5 @@ class ResultsTest(GuardTest):
 
 
 if __name__ == "__main__":
-    if shutil.which("chromium") is None:
-        sys.exit(77)
+    require_chromium()
     unittest.main(argv=sys.argv[:1])

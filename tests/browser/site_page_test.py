@@ -13,14 +13,13 @@ import http.client
 import http.server
 import json
 import pathlib
-import shutil
 import sys
 import threading
 import unittest
 import urllib.parse
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
-from chromium import Chromium, Page  # noqa: E402
+from chromium import Chromium, Page, require_chromium  # noqa: E402
 from site_case import TRAIN, SiteCase  # noqa: E402
 from waiting import wait_until  # noqa: E402
 
@@ -72,7 +71,7 @@ class SitePageTest(SiteCase):
     def test_deciding_in_a_browser(self) -> None:
         server = self.serve()
         link = self.start_site()
-        with Chromium(shutil.which("chromium"), self.folder / "home") as browser:
+        with Chromium(self.folder / "home") as browser:
             page = browser.open(link._replace(fragment="").geturl())
             page.wait_for(shows("problems", "page-link"))
             page.call("Page.navigate", url=link.geturl())
@@ -179,6 +178,5 @@ class SitePageTest(SiteCase):
 
 
 if __name__ == "__main__":
-    if shutil.which("chromium") is None:
-        sys.exit(77)
+    require_chromium()
     unittest.main(argv=sys.argv[:1])

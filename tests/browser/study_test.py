@@ -8,12 +8,11 @@ skipped, where it is not there.
 """
 
 import pathlib
-import shutil
 import subprocess
 import sys
 import unittest
 
-from chromium import Chromium
+from chromium import Chromium, require_chromium
 from report_test import EXAMPLES, TestFolder, colors
 
 SEEN = """(() => {
@@ -45,7 +44,7 @@ class StudyTest(unittest.TestCase):
         temp = TestFolder()
         self.addCleanup(temp.cleanup)
         self.cwd = temp.name
-        self.browser = self.enterContext(Chromium(CHROMIUM, f"{temp.name}/browser"))
+        self.browser = self.enterContext(Chromium(f"{temp.name}/browser"))
 
     def opens(self, path, name, figures):
         inks = []
@@ -77,15 +76,12 @@ class StudyTest(unittest.TestCase):
 
 
 def main():
-    global BIN, CHROMIUM, PICTURES
+    global BIN, PICTURES
     if len(sys.argv) < 2 or sys.argv[1].startswith("-"):
         sys.exit(__doc__)
     BIN, words = pathlib.Path(sys.argv[1]).resolve(), sys.argv[2:]
     PICTURES = None
-    CHROMIUM = shutil.which("chromium")
-    if CHROMIUM is None:
-        print("skipped: there is no chromium (apt-get install chromium)")
-        sys.exit(77)
+    require_chromium()
     if words[:1] == ["--pictures"] and len(words) == 2:
         PICTURES = str(pathlib.Path(words[1]).resolve())
         pathlib.Path(PICTURES).mkdir(parents=True, exist_ok=True)

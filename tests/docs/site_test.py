@@ -130,7 +130,7 @@ class SiteTest(unittest.TestCase):
         threading.Thread(target=server.serve_forever, daemon=True).start()
         self.addCleanup(server.shutdown)
         origin = f"http://127.0.0.1:{server.server_port}/"
-        with Chromium("chromium", self.temp / "browser") as browser:
+        with Chromium(self.temp / "browser") as browser:
             page = browser.open(origin + "index.html?q=clip_norm")
             page.wait_until_loaded()
             page.wait_for("document.querySelector("
