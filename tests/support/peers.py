@@ -91,7 +91,7 @@ class PeersTest(unittest.TestCase):
         """The run file. With `own_data` the peers bring theirs: see write_rows."""
         data = f"partition {{ parts: {peers} }}" if own_data else DATA.format(peers=peers)
         shape = f"features: {FEATURES} classes: {CLASSES}" if own_data else ""
-        if rounds >= LONG and "evaluation" not in extra:  # It costs more than such a round.
+        if rounds >= LONG and "evaluation" not in extra:  # Evaluating every round is costly.
             extra += " evaluation { every: 20 }"
         path = self.folder / f"{run}.textproto"
         path.write_text(RUN.format(shape=shape, data=data, gossip=gossip, rounds=rounds,
