@@ -57,9 +57,12 @@ apt_get() {
 }
 
 apt_get update
+# One call for all packages, because each call reads all of apt's lists.
+candidates=$(LC_ALL=C apt-cache policy $missing |
+  awk '/^[^ ].*:$/ { name = $1 } $1 == "Candidate:" && $2 != "(none)" { print name, $2 }')
 available=
 for package in $missing; do
-  version=$(LC_ALL=C apt-cache policy "$package" | sed -n '/(none)/d; 3s/^ *Candidate: //p')
+  version=$(echo "$candidates" | awk -v name="$package:" '$1 == name { print $2 }')
   if [ -n "$version" ]; then
     [ "$package" != libgrpc++-dev ] || check_grpc "$version"
     available="$available $package"
