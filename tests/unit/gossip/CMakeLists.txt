@@ -19,6 +19,7 @@ parley_test(gossip_test OPTIMIZED
           untrusted_test.cc
   LIBS parley_test_gossip parley_test_matrix
   MORE */TwoDeathsTest.AllThatLive* */FaultsTest.APeerMayDieAtAnyStep/*
+       */DeathTest.*/six */DeathTest.*/averages_* */DeathTest.*/push_sum_* */DeathTest.*/ring_*
   TIMEOUT 1800)  # a sanitizer takes minutes
 set_tests_properties(gossip_test gossip_test.more PROPERTIES COST 100 LABELS networks)
 
