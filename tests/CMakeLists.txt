@@ -34,22 +34,25 @@ function(parley_compile_as_test target)
   target_precompile_headers(${target} REUSE_FROM parley_precompiled_${kind}_tests)
 endfunction()
 
+# gold links a test program in a quarter of GNU ld's time. Newer systems may not have it.
+if(NOT CMAKE_TOOLCHAIN_FILE)
+  include(CheckLinkerFlag)
+  check_linker_flag(CXX -fuse-ld=gold PARLEY_HAS_GOLD)
+endif()
+
 # What runs under the thread sanitizer: gRPC itself is not instrumented.
 add_custom_target(tsan_tests)
 # The state machines' tests and the fault schedules, which have the label
 # `machines`. CI runs them under the address and undefined-behaviour sanitizers.
 add_custom_target(machine_tests)
 
-# parley_test(NAME SOURCES ... [APART ...] LIBS ... [MORE ...] [TIMEOUT SECONDS] [TSAN] [MACHINES] [OPTIMIZED]): a
-# GoogleTest program and its tests; TSAN and MACHINES make it one of those above. APART are
-# sources whose names clash with others' and that are compiled by themselves.
+# parley_test(NAME SOURCES ... LIBS ... [MORE ...] [TIMEOUT SECONDS] [TSAN] [MACHINES] [OPTIMIZED]): a
+# GoogleTest program and its tests; TSAN and MACHINES make it one of those above.
 # MORE lists GoogleTest patterns of long cases. These run as NAME.more, which ./check leaves to CI.
 # A test that takes a minute or more has a COST, its seconds: it begins first, so
 # that nobody waits for it alone. Timeouts are for machines that do more besides.
 function(parley_test name)
-  cmake_parse_arguments(arg "TSAN;MACHINES;OPTIMIZED" "TIMEOUT" "SOURCES;APART;LIBS;MORE" ${ARGN})
-  set_source_files_properties(${arg_APART} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
-  list(APPEND arg_SOURCES ${arg_APART})
+  cmake_parse_arguments(arg "TSAN;MACHINES;OPTIMIZED" "TIMEOUT" "SOURCES;LIBS;MORE" ${ARGN})
   if(NOT arg_TIMEOUT)
     set(arg_TIMEOUT 600)
   endif()
@@ -59,6 +62,7 @@ function(parley_test name)
   endif()
   parley_compile_as_test(${name} ${optimized})
   target_link_libraries(${name} PRIVATE ${arg_LIBS} GTest::gmock_main)
+  target_link_options(${name} PRIVATE $<$<BOOL:${PARLEY_HAS_GOLD}>:-fuse-ld=gold>)
   if(arg_MORE)
     list(JOIN arg_MORE : more)
     add_test(NAME ${name} COMMAND ${name} --gtest_filter=-${more})

@@ -11,7 +11,7 @@
 #include "tests/support/status_matchers.h"
 #include "tests/unit/analysis/rows.h"
 
-namespace parley {
+namespace parley::logistic_minimum_test {
 namespace {
 
 using Outcome = LogisticMinimum::Outcome;
@@ -116,4 +116,4 @@ TEST(LogisticMinimumTest, RefusesWrongWeights) {
 }
 
 }  // namespace
-}  // namespace parley
+}  // namespace parley::logistic_minimum_test

@@ -10,7 +10,7 @@
 #include "tests/support/status_matchers.h"
 #include "tests/unit/analysis/rows.h"
 
-namespace parley {
+namespace parley::margin_descent_test {
 namespace {
 
 // Gradient descent in plain loops and extended precision.
@@ -186,4 +186,4 @@ TEST(MarginDescentTest, ShowsWhatIsNotFinite) {
 }
 
 }  // namespace
-}  // namespace parley
+}  // namespace parley::margin_descent_test

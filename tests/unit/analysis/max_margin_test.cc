@@ -13,7 +13,7 @@
 #include "tests/support/status_matchers.h"
 #include "tests/unit/analysis/rows.h"
 
-namespace parley {
+namespace parley::max_margin_test {
 namespace {
 
 using ::testing::Each;
@@ -173,4 +173,4 @@ TEST(MaxMarginTest, RefusesWhatHasNoAnswer) {
 }
 
 }  // namespace
-}  // namespace parley
+}  // namespace parley::max_margin_test

@@ -10,7 +10,7 @@
 #include "tests/support/status_matchers.h"
 #include "tests/unit/analysis/rows.h"
 
-namespace parley {
+namespace parley::reference_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -91,4 +91,4 @@ TEST(ReferenceTest, ARowOfZerosHasNoMargin) {
 }
 
 }  // namespace
-}  // namespace parley
+}  // namespace parley::reference_test

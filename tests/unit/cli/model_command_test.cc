@@ -14,7 +14,7 @@
 #include "tools/cli/command.h"
 #include "tools/cli/model_source.h"
 
-namespace parley {
+namespace parley::model_command_test {
 namespace {
 
 constexpr char kRunFileText[] = R"(
@@ -180,4 +180,4 @@ TEST_F(ModelCommandTest, WrongUse) {
 }
 
 }  // namespace
-}  // namespace parley
+}  // namespace parley::model_command_test

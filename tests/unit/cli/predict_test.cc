@@ -10,7 +10,7 @@
 #include "tools/cli/csv_writer.h"
 #include "tools/cli/predictor.h"
 
-namespace parley {
+namespace parley::predict_test {
 namespace {
 
 std::string Line(const std::vector<std::string>& cells, char separator = ',') {
@@ -112,4 +112,4 @@ TEST_F(PredictTest, EvaluatesRowsWhoseAnswersAreKnown) {
 }
 
 }  // namespace
-}  // namespace parley
+}  // namespace parley::predict_test

@@ -10,7 +10,7 @@
 #include "tests/unit/cli/temp_folder.h"
 #include "tools/cli/command.h"
 
-namespace parley {
+namespace parley::topology_command_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -261,4 +261,4 @@ TEST_F(TopologyCommandTest, WrongUse) {
 }
 
 }  // namespace
-}  // namespace parley
+}  // namespace parley::topology_command_test

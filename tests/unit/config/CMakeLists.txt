@@ -1,8 +1,11 @@
 parley_test(config_test
-  SOURCES build_test.cc central_evaluator_test.cc defaults_test.cc diagnostics_test.cc examples_test.cc exported_run_test.cc
-          gossip_fields_test.cc load_test.cc measure_rules_test.cc model_notes_test.cc overrides_test.cc own_data_test.cc question_test.cc ranges_test.cc renamed_test.cc
-          rules_test.cc run_gossip_test.cc run_text_test.cc run_topology_test.cc wanted_clients_test.cc
-  APART combinations_test.cc field_notes_test.cc formula_test.cc newton_rules_test.cc earlier_defaults_test.cc explain_test.cc client_features_test.cc ineffective_settings_test.cc survey_test.cc
+  SOURCES build_test.cc central_evaluator_test.cc client_features_test.cc combinations_test.cc
+          defaults_test.cc diagnostics_test.cc earlier_defaults_test.cc examples_test.cc
+          explain_test.cc exported_run_test.cc field_notes_test.cc formula_test.cc
+          gossip_fields_test.cc ineffective_settings_test.cc load_test.cc measure_rules_test.cc
+          model_notes_test.cc newton_rules_test.cc overrides_test.cc own_data_test.cc
+          question_test.cc ranges_test.cc renamed_test.cc rules_test.cc run_gossip_test.cc
+          run_text_test.cc run_topology_test.cc survey_test.cc wanted_clients_test.cc
   LIBS parley_costs parley_wire parley_test_support)
 target_compile_definitions(config_test PRIVATE
   PARLEY_DEFAULTS_01="${PROJECT_SOURCE_DIR}/tests/released/0.1.0/defaults.txt"

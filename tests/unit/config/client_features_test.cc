@@ -14,7 +14,7 @@
 #include "tests/support/status_matchers.h"
 #include "tests/unit/config/run_fields.h"
 
-namespace parley {
+namespace parley::client_features_test {
 namespace {
 
 using ::absl::StatusCode;
@@ -269,4 +269,4 @@ TEST(ClientFeaturesTest, UnknownEnumValueIsRefused) {
 }
 
 }  // namespace
-}  // namespace parley
+}  // namespace parley::client_features_test

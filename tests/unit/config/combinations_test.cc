@@ -24,7 +24,7 @@
 #include "common/features/rules/validate.h"
 #include "tests/unit/config/run_errors.h"
 
-namespace parley::features {
+namespace parley::features::combinations_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -450,4 +450,4 @@ TEST(CombinationsPageTest, IsCurrent) {
 }
 
 }  // namespace
-}  // namespace parley::features
+}  // namespace parley::features::combinations_test

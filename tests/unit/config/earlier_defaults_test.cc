@@ -13,7 +13,7 @@
 #include "tests/support/status_matchers.h"
 #include "tests/unit/config/run_fields.h"
 
-namespace parley {
+namespace parley::earlier_defaults_test {
 namespace {
 
 constexpr char kRest[] =
@@ -118,4 +118,4 @@ TEST(EarlierDefaultsTest, KnowsThoseOfParley01) {
 }
 
 }  // namespace
-}  // namespace parley
+}  // namespace parley::earlier_defaults_test

@@ -7,7 +7,7 @@
 #include "common/setup/load.h"
 #include "tests/support/status_matchers.h"
 
-namespace parley {
+namespace parley::explain_test {
 namespace {
 
 constexpr char kRun[] = R"(
@@ -244,4 +244,4 @@ TEST(ExplainTest, FormatsBytes) {
 }
 
 }  // namespace
-}  // namespace parley
+}  // namespace parley::explain_test

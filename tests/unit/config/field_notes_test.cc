@@ -13,7 +13,7 @@
 #include "tests/support/status_matchers.h"
 #include "tests/unit/config/run_fields.h"
 
-namespace parley {
+namespace parley::field_notes_test {
 namespace {
 
 std::string NotedRangeText(const char* note) {
@@ -90,4 +90,4 @@ TEST(FieldNotesTest, AgreeWithConstants) {
 }
 
 }  // namespace
-}  // namespace parley
+}  // namespace parley::field_notes_test

@@ -25,7 +25,7 @@
 #include "tests/support/status_matchers.h"
 #include "tests/unit/data/temp_files.h"
 
-namespace parley {
+namespace parley::formula_test {
 namespace {
 
 using ::testing::ElementsAre;
@@ -312,4 +312,4 @@ TEST(FormulaRulesTest, RefusesContradictions) {
 }
 
 }  // namespace
-}  // namespace parley
+}  // namespace parley::formula_test

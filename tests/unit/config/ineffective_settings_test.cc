@@ -6,7 +6,7 @@
 #include "common/setup/load.h"
 #include "tests/support/status_matchers.h"
 
-namespace parley {
+namespace parley::ineffective_settings_test {
 namespace {
 
 using ::testing::ElementsAre;
@@ -143,4 +143,4 @@ TEST(IneffectiveSettingsTest, WarnsOnlyWhileTheSettingDoesNothing) {
 }
 
 }  // namespace
-}  // namespace parley
+}  // namespace parley::ineffective_settings_test

@@ -15,7 +15,7 @@
 #include "tests/support/status_matchers.h"
 #include "tests/unit/data/temp_files.h"
 
-namespace parley {
+namespace parley::survey_test {
 namespace {
 
 using ::google::protobuf::util::MessageDifferencer;
@@ -185,4 +185,4 @@ TEST_F(SurveyTest, DataTrainIsPreparedByWhoReadsIt) {
 }
 
 }  // namespace
-}  // namespace parley
+}  // namespace parley::survey_test

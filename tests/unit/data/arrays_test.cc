@@ -10,7 +10,7 @@
 #include "tests/support/status_matchers.h"
 #include "tests/unit/files/files_testing.h"
 
-namespace parley {
+namespace parley::arrays_test {
 namespace {
 
 using testing::ElementsAre;
@@ -122,4 +122,4 @@ TEST(ArraysTest, ImagesTellTheirShape) {
 }
 
 }  // namespace
-}  // namespace parley
+}  // namespace parley::arrays_test

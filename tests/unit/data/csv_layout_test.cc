@@ -17,7 +17,7 @@
 #include "tests/support/status_matchers.h"
 #include "tests/unit/data/temp_files.h"
 
-namespace parley {
+namespace parley::csv_layout_test {
 namespace {
 
 using ::testing::Contains;
@@ -296,4 +296,4 @@ TEST_F(CsvLayoutTest, WideTablesAreArrangedInOneGo) {
 }
 
 }  // namespace
-}  // namespace parley
+}  // namespace parley::csv_layout_test

@@ -11,7 +11,7 @@
 
 #include "common/base/random.h"
 
-namespace parley {
+namespace parley::csv_number_test {
 namespace {
 
 // As a double, or what is wrong.
@@ -108,4 +108,4 @@ TEST(CsvNumberTest, MarksAndNumbersAgree) {
 }
 
 }  // namespace
-}  // namespace parley
+}  // namespace parley::csv_number_test

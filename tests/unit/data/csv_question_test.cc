@@ -15,7 +15,7 @@
 #include "tests/support/status_matchers.h"
 #include "tests/unit/data/temp_files.h"
 
-namespace parley {
+namespace parley::csv_question_test {
 namespace {
 
 using ::testing::AllOf;
@@ -323,4 +323,4 @@ TEST_F(CsvQuestionTest, ReplacesValuesWithColonsAndEqualsSigns) {
 }
 
 }  // namespace
-}  // namespace parley
+}  // namespace parley::csv_question_test

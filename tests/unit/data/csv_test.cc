@@ -11,7 +11,7 @@
 #include "tests/support/status_matchers.h"
 #include "tests/unit/data/temp_files.h"
 
-namespace parley {
+namespace parley::csv_test {
 namespace {
 
 using testing::ElementsAre;
@@ -343,4 +343,4 @@ TEST(CsvTest, DamagedFilesAreReadOrRefused) {
 }
 
 }  // namespace
-}  // namespace parley
+}  // namespace parley::csv_test

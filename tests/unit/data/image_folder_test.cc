@@ -17,7 +17,7 @@
 #include "tests/support/status_matchers.h"
 #include "tests/unit/data/temp_files.h"
 
-namespace parley {
+namespace parley::image_folder_test {
 namespace {
 
 namespace fs = std::filesystem;
@@ -213,4 +213,4 @@ TEST(DecodePicture, RefusesEveryTruncatedOrAlteredPng) {
 }
 
 }  // namespace
-}  // namespace parley
+}  // namespace parley::image_folder_test

@@ -8,7 +8,7 @@
 #include "tests/support/status_matchers.h"
 #include "tests/unit/data/temp_files.h"
 
-namespace parley {
+namespace parley::libsvm_test {
 namespace {
 
 using testing::ElementsAre;
@@ -280,4 +280,4 @@ TEST(LibsvmTest, NumbersComeBackExactly) {
 }
 
 }  // namespace
-}  // namespace parley
+}  // namespace parley::libsvm_test

@@ -13,7 +13,7 @@
 #include "tests/support/status_matchers.h"
 #include "tests/unit/data/temp_files.h"
 
-namespace parley {
+namespace parley::partition_test {
 namespace {
 
 using testing::ElementsAre;
@@ -437,4 +437,4 @@ TEST(CountLabelsTest, LeavesRealTargetsAlone) {
 }
 
 }  // namespace
-}  // namespace parley
+}  // namespace parley::partition_test

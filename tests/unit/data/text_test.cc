@@ -8,7 +8,7 @@
 #include "tests/support/status_matchers.h"
 #include "tests/unit/data/temp_files.h"
 
-namespace parley {
+namespace parley::text_test {
 namespace {
 
 using testing::ElementsAre;
@@ -171,4 +171,4 @@ TEST(TextTest, ReadsFilesOfManyBlocks) {
 }
 
 }  // namespace
-}  // namespace parley
+}  // namespace parley::text_test

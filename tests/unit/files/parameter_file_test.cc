@@ -7,7 +7,7 @@
 #include "tests/support/status_matchers.h"
 #include "tests/unit/files/files_testing.h"
 
-namespace parley {
+namespace parley::parameter_file_test {
 namespace {
 
 constexpr auto kInvalid = absl::StatusCode::kInvalidArgument;
@@ -198,4 +198,4 @@ TEST(ParameterFileNamesTest, KnowsItsEndings) {
 }
 
 }  // namespace
-}  // namespace parley
+}  // namespace parley::parameter_file_test

@@ -4,7 +4,7 @@
 #include "tests/support/status_matchers.h"
 #include "tests/unit/files/files_testing.h"
 
-namespace parley {
+namespace parley::safetensors_test {
 namespace {
 
 constexpr auto kInvalid = absl::StatusCode::kInvalidArgument;
@@ -150,4 +150,4 @@ TEST(SafetensorsTest, RefusesAnAbsurdHeaderLength) {
 }
 
 }  // namespace
-}  // namespace parley
+}  // namespace parley::safetensors_test

@@ -4,7 +4,7 @@
 #include "tests/support/status_matchers.h"
 #include "tests/unit/files/files_testing.h"
 
-namespace parley {
+namespace parley::zip_test {
 namespace {
 
 constexpr auto kInvalid = absl::StatusCode::kInvalidArgument;
@@ -120,4 +120,4 @@ TEST(ZipTest, RefusesWhatIsNoZip) {
 }
 
 }  // namespace
-}  // namespace parley
+}  // namespace parley::zip_test

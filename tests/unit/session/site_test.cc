@@ -11,7 +11,7 @@
 #include "tests/unit/session/session_driver_fixture.h"
 #include "tests/unit/store/folder.h"
 
-namespace parley {
+namespace parley::site_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -177,4 +177,4 @@ TEST(DataRootOfRunFilesTest, AllThatLiesOutsideIsToldByLine) {
 }
 
 }  // namespace
-}  // namespace parley
+}  // namespace parley::site_test

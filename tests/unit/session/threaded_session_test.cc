@@ -17,7 +17,7 @@
 #include "common/wire/spec.h"
 #include "tests/support/status_matchers.h"
 
-namespace parley {
+namespace parley::threaded_session_test {
 namespace {
 
 constexpr int64_t kRounds = 10;
@@ -273,4 +273,4 @@ TEST_F(ThreadedSessionTest, DestructionEndsItAtAnyTime) {
 }
 
 }  // namespace
-}  // namespace parley
+}  // namespace parley::threaded_session_test
