@@ -34,8 +34,9 @@ function(parley_compile_as_test target)
   target_precompile_headers(${target} REUSE_FROM parley_precompiled_${kind}_tests)
 endfunction()
 
-# gold links a test program in a quarter of GNU ld's time. Newer systems may not have it.
-if(NOT CMAKE_TOOLCHAIN_FILE)
+# gold links a test program in a quarter of GNU ld's time. Newer systems may not have it,
+# and it warns about AddressSanitizer's symbols.
+if(NOT CMAKE_TOOLCHAIN_FILE AND NOT PARLEY_SANITIZE)
   include(CheckLinkerFlag)
   check_linker_flag(CXX -fuse-ld=gold PARLEY_HAS_GOLD)
 endif()
