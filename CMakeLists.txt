@@ -35,7 +35,10 @@ elseif(target STREQUAL "GNU-aarch64" AND CMAKE_CXX_COMPILER_VERSION VERSION_GREA
 endif()
 set(PARLEY_WARM_OPTIONS -O1 ${implied})
 set(PARLEY_COLD_OPTIONS -Og ${implied})
-if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")  # With -Og, GCC 15 warns of correct protobuf code.
+if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+  # The linker may keep these libraries' std::vector<float>::resize, which must still use memset.
+  list(APPEND PARLEY_WARM_OPTIONS -ftree-loop-distribute-patterns)
+  # With -Og, GCC 15 warns of correct protobuf code.
   list(APPEND PARLEY_COLD_OPTIONS -Wno-maybe-uninitialized)
 endif()
 foreach(options PARLEY_WARM_OPTIONS PARLEY_COLD_OPTIONS)
