@@ -280,7 +280,9 @@ std::vector<Client*> Reception::SortParts() {
 }
 
 void Reception::SendWelcome(const Client& client) {
-  v1::ServerMessage welcome = welcome_;
+  // Only a copy constructor copies the run's configuration without reflection.
+  v1::ServerMessage welcome;
+  welcome.set_allocated_registered(new v1::Registered(welcome_.registered()));
   welcome.mutable_registered()->set_token(client.token);
   if (client.part) welcome.mutable_registered()->set_part(*client.part);
   out_->Send(client, std::move(welcome));

@@ -34,7 +34,8 @@ Cost CostOf(Run run) {
   static_assert(std::size(kMembers) * sizeof(int64_t) == sizeof(Cost));
   Cost sum;
   for (const Feature& feature : AllFeatures()) {
-    if (!feature.setting.used(run)) continue;
+    // Every simulated client calls this, and most features cost nothing.
+    if (*feature.cost == Cost() || !feature.setting.used(run)) continue;
     for (const auto member : kMembers) sum.*member += (*feature.cost).*member;
   }
   return sum;

@@ -129,6 +129,8 @@ struct Cost {
   int64_t client_models = 0;       // These include the tensors that stay local.
   int64_t copies_per_payload = 0;  // At the coordinator and at each client.
   int64_t trained_models = 0;      // That a client trains and evaluates.
+
+  bool operator==(const Cost&) const = default;
 };
 
 struct Feature {
