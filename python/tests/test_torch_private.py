@@ -265,6 +265,6 @@ def test_refused_runs(model, text, options, error):
 def test_a_pytorch_site_can_train_a_built_in_model():
     model = nn.Linear(4, 2)
     run = run_of(client(model), "model { softmax { } features: 4 classes: 2 } "
-                                "privacy { dp { epsilon: 3 } }")
+                                "privacy { dp { epsilon: 3 } }", rounds=8)
     parley.torch.write(model, run.parameters)
-    assert (model(X).argmax(1) == Y).double().mean() > 0.85
+    assert (model(X).argmax(1) == Y).double().mean() > 0.95
