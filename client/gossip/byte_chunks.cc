@@ -23,13 +23,13 @@ absl::Status ByteSink::Write(const ChunkHeader& header,
                              absl::Span<const absl::string_view> pieces) {
   uint64_t size = 0;
   for (const absl::string_view piece : pieces) size += piece.size();
-  if (header.payload != payload_ || header.offset != bytes_.size() ||
-      size == 0 || size > kMaxChunkBytes || size > size_ - bytes_.size()) {
+  if (header.payload != payload_ || header.offset != bytes_->size() ||
+      size == 0 || size > kMaxChunkBytes || size > size_ - bytes_->size()) {
     return absl::InvalidArgumentError(absl::StrCat(
         "protocol error (is the other side a different Parley version?): data "
         "arrived out of order or with the wrong size: got part ",
         header.payload, " at byte ", header.offset, " with ", size,
-        " bytes, expected part ", payload_, " at byte ", bytes_.size(), " of ",
+        " bytes, expected part ", payload_, " at byte ", bytes_->size(), " of ",
         size_));
   }
   if (Checksum(pieces) != header.checksum) {
@@ -37,20 +37,20 @@ absl::Status ByteSink::Write(const ChunkHeader& header,
         "data was corrupted in transit: checksum does not match in part ",
         header.payload, " at byte ", header.offset));
   }
-  bytes_.reserve(size_);  // growing would take more for a while
+  bytes_->reserve(size_);  // growing would take more for a while
   for (const absl::string_view piece : pieces) {
-    bytes_.append(piece.data(), piece.size());
+    bytes_->append(piece.data(), piece.size());
   }
   return absl::OkStatus();
 }
 
 absl::StatusOr<uint64_t> ByteSink::Finish() {
-  if (bytes_.size() != size_) {
+  if (bytes_->size() != size_) {
     return absl::InvalidArgumentError(
-        absl::StrCat("the transfer ended early, after ", bytes_.size(), " of ",
+        absl::StrCat("the transfer ended early, after ", bytes_->size(), " of ",
                      size_, " bytes"));
   }
-  PARLEY_RETURN_IF_ERROR(take_(bytes_));
+  PARLEY_RETURN_IF_ERROR(take_(*bytes_));
   return size_;
 }
 

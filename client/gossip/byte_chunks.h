@@ -28,12 +28,19 @@ class ByteSource final : public ChunkSource {
 };
 
 // Takes exactly `size` bytes of payload `payload`, and hands them to `take`,
-// which says whether they are good.
+// which says whether they are good. It overwrites `buffer` with them.
 class ByteSink final : public PayloadSink {
  public:
   using Take = absl::AnyInvocable<absl::Status(const std::string&)>;
-  ByteSink(uint64_t size, uint32_t payload, Take take)
-      : size_(size), payload_(payload), take_(std::move(take)) {}
+  ByteSink(
+      uint64_t size, uint32_t payload, Take take,
+      std::shared_ptr<std::string> buffer = std::make_shared<std::string>())
+      : size_(size),
+        payload_(payload),
+        take_(std::move(take)),
+        bytes_(std::move(buffer)) {
+    bytes_->clear();
+  }
   absl::Status Write(const ChunkHeader& header,
                      absl::Span<const absl::string_view> pieces) override;
   absl::StatusOr<uint64_t> Finish() override;
@@ -42,7 +49,7 @@ class ByteSink final : public PayloadSink {
   const uint64_t size_;
   const uint32_t payload_;
   Take take_;
-  std::string bytes_;
+  const std::shared_ptr<std::string> bytes_;
 };
 
 }  // namespace parley

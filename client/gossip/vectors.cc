@@ -15,14 +15,6 @@ auto ForDType(DType dtype, F f) {
 
 }  // namespace
 
-bool HeldAlone(const std::shared_ptr<ParameterVector>& numbers) {
-  if (numbers.use_count() != 1) return false;
-  // The count alone orders nothing between threads; to give a reference back
-  // does, after all those that were given back before.
-  std::shared_ptr<ParameterVector>(numbers).reset();
-  return true;
-}
-
 void SetZero(ParameterVector* y) {
   if (y->bytes() > 0) std::memset(y->data(), 0, y->bytes());
 }

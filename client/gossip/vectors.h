@@ -16,7 +16,14 @@ inline constexpr int64_t kCachedElements = 4096;
 
 // Whether nobody else holds the numbers, so that they may be written to: what
 // others did with them has happened before.
-bool HeldAlone(const std::shared_ptr<ParameterVector>& numbers);
+template <typename T>
+bool HeldAlone(const std::shared_ptr<T>& numbers) {
+  if (numbers.use_count() != 1) return false;
+  // The count alone orders nothing between threads; to give a reference back
+  // does, after all those that were given back before.
+  std::shared_ptr<T>(numbers).reset();
+  return true;
+}
 
 void SetZero(ParameterVector* y);
 // y = x; y may be longer or shorter: the first elements of both.

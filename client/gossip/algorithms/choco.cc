@@ -137,12 +137,15 @@ class Choco final : public Algorithm, public EdgeStates {
     full_came_ = std::make_shared<bool>(true);
     auto full = std::make_unique<NumberSink>(staged, kFull);
     if (!IsShort(peer) && !maybe_short_.contains(peer)) return full;
+    // Reused, because each of gRPC's threads would keep the one that it freed.
+    if (!HeldAlone(arriving_)) arriving_ = std::make_shared<std::string>();
     auto in_short = std::make_unique<ByteSink>(
         bytes_, kShort,
         [compressor = compressor_, by = CompressedBy{peer, round_},
          staged = std::move(staged)](const std::string& bytes) {
           return compressor->Decode(by, bytes, staged.get());
-        });
+        },
+        arriving_);
     return std::make_shared<EitherSink>(std::move(in_short), std::move(full),
                                         full_came_);
   }
@@ -182,6 +185,7 @@ class Choco final : public Algorithm, public EdgeStates {
   int64_t epoch_begin_ = 0;
   std::shared_ptr<ParameterVector> public_;   // x̂; shared with transfers
   std::shared_ptr<const std::string> short_;  // q as it is sent; likewise
+  std::shared_ptr<std::string> arriving_;     // a neighbour's q; likewise
   std::map<int, Edge> edges_;
   // Of the round: neighbours that follow, and those that do not; of others all
   // get x̂ in full, or none.
