@@ -28,7 +28,7 @@ class ByteSource final : public ChunkSource {
 };
 
 // Takes exactly `size` bytes of payload `payload`, and hands them to `take`,
-// which says whether they are good. It overwrites `buffer` with them.
+// which says whether they are good. The bytes are collected in `buffer`.
 class ByteSink final : public PayloadSink {
  public:
   using Take = absl::AnyInvocable<absl::Status(const std::string&)>;

@@ -280,7 +280,8 @@ std::vector<Client*> Reception::SortParts() {
 }
 
 void Reception::SendWelcome(const Client& client) {
-  // Only a copy constructor copies the run's configuration without reflection.
+  // Copying `welcome_` as a whole would copy the run's configuration by
+  // reflection, which is much slower than Registered's copy constructor.
   v1::ServerMessage welcome;
   welcome.set_allocated_registered(new v1::Registered(welcome_.registered()));
   welcome.mutable_registered()->set_token(client.token);
