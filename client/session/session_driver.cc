@@ -97,7 +97,11 @@ class SessionDriver::Impl {
     Listener(Impl* impl, uint64_t connection)
         : impl_(impl), connection_(connection) {}
     void OnMessage(v1::ServerMessage message) override {
-      const size_t bytes = sizeof(message) + message.ByteSizeLong();
+      // The first message has the run's settings, which are slow to measure.
+      // Leaving one message out still bounds the queue.
+      const size_t bytes =
+          sizeof(message) +
+          (std::exchange(first_, false) ? 0 : message.ByteSizeLong());
       const bool taken = inflow_.Take(
           impl_->sequence_, bytes,
           [impl = impl_, event = session_event::Received{
@@ -117,6 +121,7 @@ class SessionDriver::Impl {
     Impl* const impl_;
     const uint64_t connection_;
     Inflow inflow_;
+    bool first_ = true;
   };
 
   struct Connection {

@@ -140,13 +140,17 @@ SessionMachineOptions MachineOptions(const SessionDriverOptions& options,
   hello.set_once(options.once);
   result.pace = options.pace;
   if (options.saves_final_model) hello.add_features(kFinalModelFeature);
-  for (const auto& names :
-       {options.only_features ? *options.only_features
-        : all                 ? ClientFeatureNames()
-                              : TrainerIndependentFeatureNames(),
-        options.trainer_features.value_or(std::vector<std::string>())}) {
+  const auto add = [&hello](const std::vector<std::string>& names) {
     hello.mutable_features()->Add(names.begin(), names.end());
+  };
+  if (options.only_features) {
+    add(*options.only_features);
+  } else if (all) {
+    add(ClientFeatureNames());
+  } else {
+    add(TrainerIndependentFeatureNames());
   }
+  if (!all) add(*options.trainer_features);
   hello.set_software(options.software);
   *hello.mutable_datasets() = OffersOf(options.site);
   hello.set_only_datasets(HasOnlyDatasets(options));

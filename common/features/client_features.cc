@@ -62,13 +62,16 @@ std::string FindUnknown(const google::protobuf::Message& message,
 
 }  // namespace
 
-std::vector<std::string> ClientFeatureNames() {
-  std::vector<std::string> names = {kLossFactsFeature};
-  for (const features::Feature& feature : features::AllFeatures()) {
-    if (feature.capability->by == features::By::kAnyClient) continue;
-    names.push_back(ClientFeatureOf(feature).name);
-  }
-  return names;
+const std::vector<std::string>& ClientFeatureNames() {
+  static const auto* const kNames = [] {
+    auto* names = new std::vector<std::string>{kLossFactsFeature};
+    for (const features::Feature& feature : features::AllFeatures()) {
+      if (feature.capability->by == features::By::kAnyClient) continue;
+      names->push_back(ClientFeatureOf(feature).name);
+    }
+    return names;
+  }();
+  return *kNames;
 }
 
 std::vector<std::string> TrainerIndependentFeatureNames() {

@@ -28,7 +28,7 @@ struct ClientFeature {
 };
 
 // Returns the names of all features, which a client of this release announces.
-std::vector<std::string> ClientFeatureNames();
+const std::vector<std::string>& ClientFeatureNames();
 
 // Returns the names of the features that the client program carries out by
 // itself, whatever its trainer is.
