@@ -13,7 +13,7 @@ if(NOT PARLEY_SANITIZE)  # It computes for minutes, so sanitizer builds optimize
   parley_compile_as_test(play-schedules OPTIMIZED)
 endif()
 target_link_libraries(play-schedules PRIVATE GTest::gmock parley_sim parley_server_host)
-# ./check plays the first seeds, and CI continues from there.
+# ./check plays the first seeds, and ./check --long continues from there.
 set(plain 200)
 set(private 150)
 if(PARLEY_SANITIZE_OPTIMIZATION STREQUAL -O0)  # There, a schedule takes about a second.
@@ -24,12 +24,12 @@ add_test(NAME faults.schedules COMMAND play-schedules --schedules ${plain})
 add_test(NAME faults.private_schedules COMMAND play-schedules --private --schedules ${private})
 set_tests_properties(faults.schedules faults.private_schedules
   PROPERTIES TIMEOUT 1200 PROCESSORS 2 LABELS "machines;quick")
-add_test(NAME faults.schedules.more COMMAND play-schedules --seed 201 --schedules 800)
-set_tests_properties(faults.schedules.more
-  PROPERTIES TIMEOUT 1200 PROCESSORS 2 COST 50)
-if(NOT PARLEY_SANITIZE)
+add_test(NAME faults.many_schedules COMMAND play-schedules --seed 201 --schedules 800)
+set_tests_properties(faults.many_schedules PROPERTIES TIMEOUT 1200 PROCESSORS 2)
+if(NOT PARLEY_SANITIZE)  # In sanitizer builds, ./check --long leaves out the slow tests.
   # With 1000 schedules, it also checks that faults have struck every step of a secure sum.
-  add_test(NAME faults.private_schedules.more COMMAND play-schedules --private --seed 151)
-  set_tests_properties(faults.private_schedules.more PROPERTIES TIMEOUT 1200 PROCESSORS 2 COST 50)
+  add_test(NAME faults.many_private_schedules COMMAND play-schedules --private --seed 151)
+  set_tests_properties(faults.many_schedules faults.many_private_schedules
+    PROPERTIES TIMEOUT 1200 PROCESSORS 2 LABELS slow)
 endif()
 add_dependencies(machine_tests play-schedules)

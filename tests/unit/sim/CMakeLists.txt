@@ -4,7 +4,7 @@ parley_test(gossip_simulator_test
 parley_test(local_gd_test
   SOURCES degenerate_data_test.cc local_gd_test.cc modified_local_gd_test.cc part_trainers_test.cc
   LIBS parley_sim parley_analysis parley_test_support
-  MORE ModifiedLocalGdTest.ComesNearerToTheMaxMarginThanTheOthers  # It has 90,000 rounds.
+  MORE ModifiedLocalGdTest.ComesNearerToTheMaxMarginThanTheOthers  # It has 36,000 rounds.
   TIMEOUT 1200)
 parley_test(sim_test TSAN
   SOURCES world_test.cc

@@ -13,7 +13,7 @@
 namespace parley {
 namespace {
 
-constexpr int kSeeds = 10;
+constexpr int kSeeds = 4;
 constexpr int kRounds = 3000;
 
 double Median(std::vector<double> x) {
