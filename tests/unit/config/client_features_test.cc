@@ -217,7 +217,7 @@ TEST(ClientFeaturesTest, EveryFieldAddedSince01HasAFeatureOrNeedsNone) {
       "data.prepare.prepared[0].number.keep_missing",
       // Clients of 0.1 keep taking columns by position; the log names them.
       "model.class_names", "data.columns", "data.by_name"};
-  const std::vector<std::string> features = ClientFeatureNames();
+  const std::vector<std::string>& features = ClientFeatureNames();
   const std::set<std::string> in_01 = FieldsOfRelease(PARLEY_DEFAULTS_01);
   const std::set<std::string> in_02 = FieldsOfRelease(PARLEY_DEFAULTS_02);
   for (const FieldPath& path : AllFields()) {
