@@ -25,7 +25,8 @@ class Adapter(Client):
                  start: Callable[[bool], Mapping[str, Any]] | None = None,
                  complete: Callable[[Parameters], Parameters] | None = None,
                  model_params: Mapping[str, str] | None = None, adds_noise: bool = False,
-                 private: PrivateWork | None = None, **own: Any) -> None:
+                 private: PrivateWork | None = None, preload: Callable[[], object] | None = None,
+                 **own: Any) -> None:
         """
         options, own: the user's and the adapter's arguments for Client.
         sgd: the values that parley.run uses for fields that `local.sgd` leaves out.
@@ -38,6 +39,7 @@ class Adapter(Client):
         model_params: what parley.run and parley.serve add to model.custom.params.
         adds_noise: the client is known to add noise for privacy, so parley.run seeds it secretly.
         private: does the client's part of a run that protects rows.
+        preload: imports what the client will need, so that forked clients share it.
         """
         for name in ("data", "target", "features", "check"):
             if name in options:
@@ -48,7 +50,7 @@ class Adapter(Client):
         self.layout = layout or {}
         self.start, self.complete = start, complete
         self.model_params, self.adds_noise = model_params or {}, adds_noise
-        self.private = private
+        self.private, self.preload = private, preload
         self._bench = dataclasses.replace(self._bench, select=select, private=private)
 
 

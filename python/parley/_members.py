@@ -109,6 +109,15 @@ def _call_seeded(function: Function, kind: str, streams: Sequence[Stream], secre
         return function(parameters, dataclasses.replace(task, _secretly=secret))
 
 
+def _preload(members: Sequence[Member]) -> None:
+    """Does nothing unless all clients ask for it, because an import that queries the GPU would
+    keep another forked client from using it."""
+    preloads = {getattr(member.given, "preload", None) for member in members}
+    if None not in preloads:
+        for preload in filter(None, preloads):
+            preload()
+
+
 def run_members(members: Sequence[Member], coordinator: CoordinatorProcess, folder: pathlib.Path,
                 *, simulate: bool, retries: int, gossips: bool, check: Callable[[Any], None],
                 tick: Callable[[], None]) -> None:
@@ -118,6 +127,8 @@ def run_members(members: Sequence[Member], coordinator: CoordinatorProcess, fold
     refusal, late = None, []
     turn = threading.Lock()
     try:
+        if not simulate:
+            _preload(members)
         for member in members:
             client = (member.client(check, lambda f: partial(_call_as_job, coordinator, turn, f),
                                     turn)

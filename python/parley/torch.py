@@ -181,7 +181,13 @@ def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[An
                              "aggregation.q_fed_avg"],
                    check=check, select=shared.select, start=shared.start, complete=shared.complete,
                    model_params=shared.model_params(), adds_noise=private, private=rows,
+                   preload=_preload if place is None or place.type == "cpu" else None,
                    sgd={name: value for name, value in sgd.items() if value is not None})
+
+
+def _preload() -> None:
+    """The first optimizer imports PyTorch's compiler, which takes seconds."""
+    torch.optim.SGD([torch.zeros(1, device="cpu", requires_grad=True)], lr=1)
 
 
 def _check_held_out(config: Any, has_test: bool) -> None:

@@ -87,7 +87,7 @@ def test_a_sweep(queue, capsys, tmp_path):
 def output_of_pytorch_script(code):
     """Runs the code in a new process, as a reader would, and returns its lines of output."""
     pytest.importorskip("torch", reason="PyTorch is not installed")
-    done = subprocess.run([sys.executable, "-B", "-c", code], capture_output=True, text=True,
+    done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True,
                           timeout=300)
     assert (done.returncode, done.stderr) == (0, "")
     return done.stdout.splitlines()
@@ -95,7 +95,10 @@ def output_of_pytorch_script(code):
 
 def test_the_pytorch_example_of_the_top_level_readme():
     (code,) = BLOCK.findall((TOP / "README.md").read_text())
-    assert float(output_of_pytorch_script(code + PRINT_ACCURACY)[-1]) > 0.9
+    *_, accuracy, preloaded = output_of_pytorch_script(
+        code + PRINT_ACCURACY + "import sys; print('torch._dynamo' in sys.modules)")
+    assert float(accuracy) > 0.9
+    assert preloaded == "True"  # Otherwise each client spends seconds on importing it.
 
 
 def test_the_pytorch_tutorial(tmp_path):
