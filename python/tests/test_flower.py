@@ -469,7 +469,7 @@ def test_the_example_over_tls_with_kits_after_changing_one_line(serve, tmp_path)
     for kit in ("north.kit", "south.kit"):
         os.rename(f"certs/{kit}", kit)
     path = os.pathsep.join([str(EXAMPLE), *sys.path])
-    north = subprocess.Popen([sys.executable, "-B", "north.py", "0", "2"],
+    north = subprocess.Popen([sys.executable, "north.py", "0", "2"],
                              env={**os.environ, "PYTHONPATH": path})
     try:
         exec(APP_LINE, {})

@@ -62,7 +62,7 @@ set_tests_properties(event_file_tensorboard_test PROPERTIES TIMEOUT 600)
 parley_needs_pypi(event_file_tensorboard_test)
 
 add_test(NAME xgboost_test
-  COMMAND ${PARLEY_TEST_VENV}/bin/python -B ${CMAKE_CURRENT_SOURCE_DIR}/xgboost_test.py
+  COMMAND ${PARLEY_TEST_VENV}/bin/python ${CMAKE_CURRENT_SOURCE_DIR}/xgboost_test.py
           ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 set_tests_properties(xgboost_test PROPERTIES TIMEOUT 600)
 parley_needs_pypi(xgboost_test)

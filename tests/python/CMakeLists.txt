@@ -4,20 +4,26 @@ set(site ${CMAKE_CURRENT_BINARY_DIR}/site)
 
 add_test(NAME python_install
   COMMAND sh ${CMAKE_CURRENT_SOURCE_DIR}/install.sh ${PROJECT_SOURCE_DIR} ${CMAKE_CURRENT_BINARY_DIR})
-set(pytest -B -m pytest -q -p no:cacheprovider -rs)
+set(pytest -m pytest -q -p no:cacheprovider -rs)
 set(quick ${PROJECT_SOURCE_DIR}/python/tests/test_client.py)
 add_test(NAME python_test.quick COMMAND ${PARLEY_PYTHON} ${pytest} ${quick})
 add_test(NAME python_test
   COMMAND ${PARLEY_PYTHON} ${pytest} ${PROJECT_SOURCE_DIR}/python/tests --ignore ${quick})
-# That skips what needs PyTorch. Each file with such tests runs again with it.
+# That skips what needs PyTorch. The files with such tests run again with it, in three
+# processes, because importing PyTorch takes longer than most of these files.
 file(GLOB files CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/python/tests/test_*.py)
 foreach(file IN LISTS files)
   file(STRINGS ${file} needs_torch REGEX "PyTorch is not installed")
-  if(needs_torch)
-    get_filename_component(name ${file} NAME_WE)
-    add_test(NAME pytorch.${name} COMMAND ${PARLEY_TEST_VENV}/bin/python ${pytest} ${file})
-    list(APPEND torch_tests pytorch.${name})
+  if(needs_torch AND file MATCHES "/test_(export|flower)[a-z_]*[.]py$")
+    list(APPEND ${CMAKE_MATCH_1}_files ${file})
+  elseif(needs_torch)
+    list(APPEND clients_files ${file})
   endif()
+endforeach()
+foreach(group clients export flower)
+  add_test(NAME pytorch.${group} COMMAND ${PARLEY_TEST_VENV}/bin/python ${pytest} ${${group}_files})
+  set_tests_properties(pytorch.${group} PROPERTIES COST 300)
+  list(APPEND torch_tests pytorch.${group})
 endforeach()
 # The grpcio of PyPI has another TLS library than Debian's.
 add_test(NAME pypi.test_pure_kits
@@ -43,7 +49,7 @@ set_tests_properties(python_install python_test python_test.quick python_typed_u
 set_tests_properties(python_types PROPERTIES LABELS "python;style")
 parley_needs_pypi(${torch_tests})
 parley_needs_onnxruntime(${torch_tests})
-set_tests_properties(python_test pytorch.test_export PROPERTIES COST 100)
+set_tests_properties(python_test PROPERTIES COST 100)
 set_property(TEST ${torch_tests} APPEND PROPERTY ENVIRONMENT OMP_NUM_THREADS=1)
 
 parley_label_quick_tests()

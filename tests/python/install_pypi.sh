@@ -16,5 +16,8 @@ PYTHON
 [ "$(cat "$venv/installed.txt" 2>/dev/null)" = "$wanted" ] && exit 0
 "${PARLEY_PYTHON:-/usr/bin/python3}" -m venv --clear "$venv"
 echo "$wanted" >"$venv/wanted.txt"
-"$venv/bin/pip" install --quiet --requirement "$venv/wanted.txt"
+# uv unpacks these gigabytes several times as fast as pip. It compiles no bytecode, so Python
+# caches only that of the modules which the tests import.
+"$venv/bin/pip" install --quiet --no-compile uv
+"$venv/bin/uv" pip install --quiet --no-cache --python "$venv" --requirement "$venv/wanted.txt"
 mv "$venv/wanted.txt" "$venv/installed.txt"
