@@ -12,9 +12,14 @@ if [ "${1-}" = --compile ]; then
     case $previous in -o) : >"$word" ;; -c) source=$word ;; esac
     previous=$word
   done
-  case $source in */common/precompiled/*.hxx.cxx) exec "$@" ;; esac
-  grep -qxF "$source" selected || exit 0
-  echo "$source" >>checked
+  case $source in
+    */common/precompiled/*.hxx.cxx) exec "$@" ;;
+    */Unity/*)  # It includes several sources, of which only the selected ones stay.
+      includes=$(grep -Ff selected "$source") || exit 0
+      echo "$includes" >"$source"
+      grep -oFf selected "$source" >>checked ;;
+    *) grep -xF "$source" selected >>checked || exit 0 ;;
+  esac
   exec "$@" -fsyntax-only
 fi
 
@@ -24,7 +29,7 @@ command -v micromamba >/dev/null || { echo "skipped: this needs micromamba"; exi
 use_conda build
 rm -rf build/current
 # CMake has no flags for the build type Check, so nothing is optimized.
-cmake --preset portable -B build/current -DCMAKE_UNITY_BUILD=OFF -DCMAKE_BUILD_TYPE=Check \
+cmake --preset portable -B build/current -DCMAKE_BUILD_TYPE=Check \
   "-DCMAKE_CXX_COMPILER_LAUNCHER=sh;$PWD/tests/style/current_libraries_test.sh;--compile" >/dev/null
 grep -rlE --include='*.cc' '#include .grpc|httplib::|[dD]escriptor\(\)|FieldDescriptor|GetTypeName' \
   "$PWD/client" "$PWD/common" "$PWD/server" "$PWD/tools" | sort >build/current/selected
