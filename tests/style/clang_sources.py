@@ -72,10 +72,14 @@ def sources_of(build: str) -> list[Source]:
     return found
 
 
-def units_of(sources: Iterable[Source], folder: str, clang: str = "clang++") -> list[Unit]:
+def units_of(sources: Iterable[Source], folder: str, clang: str = "clang++",
+             bodies: bool = True) -> list[Unit]:
     """To read headers is most of the time that a source takes: what the build
     compiles together stays together, and what it has precompiled is precompiled
-    for clang, in `folder`. clang-tidy looks for what that includes."""
+    for clang, in `folder`. clang-tidy looks for what that includes.
+
+    The precompiled headers have only libraries and generated code. Without
+    `bodies`, their functions are only declared, which clang 14 does not support."""
     units: dict[str, list[Source]] = {}
     for source in sources:
         units.setdefault(source.unit, []).append(source)
@@ -83,6 +87,7 @@ def units_of(sources: Iterable[Source], folder: str, clang: str = "clang++") -> 
     precompiled = {header: f"{folder}/{i}.pch" for i, header in enumerate(headers)}
     at_once(lambda header: subprocess.run(
         [clang, "-w", "-fpch-instantiate-templates", "-xc++-header", header,
+         *([] if bodies else ["-Xclang", "-skip-function-bodies"]),
          "-o", precompiled[header], *headers[header]], check=True), headers)
     return [Unit("".join(f'#include "{source.path}"\n' for source in unit),
                  unit[0].flags + ([*unit[0].header_flags, "-include-pch",

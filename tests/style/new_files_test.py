@@ -83,7 +83,8 @@ def clang_tidy(tool: str, build: str, files: list[pathlib.Path], analyzer: bool)
         return f"{build} does not compile {sorted(map(str, missing))}"
     sources += header_units(known, sources, [f for f in files if f.suffix == ".h"])
     with tempfile.TemporaryDirectory() as folder:
-        units = units_of(sources, folder, tool.replace("clang-tidy", "clang++"))
+        # Only the analyzer follows calls into libraries.
+        units = units_of(sources, folder, tool.replace("clang-tidy", "clang++"), bodies=analyzer)
 
         def check(item: tuple[int, Unit]) -> str:
             number, unit = item
