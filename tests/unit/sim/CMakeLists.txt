@@ -17,7 +17,9 @@ parley_test(direction_gap_test
   LIBS parley_sim parley_analysis parley_test_support)
 parley_test(programs_run_test MACHINES OPTIMIZED
   SOURCES absent_sites_test.cc fleet_run_test.cc programs_run_test.cc secure_run_test.cc
-  MORE All/AbsentSite.*  # Each case trains until it converges.
+  # Each of these trains until it converges, or until its statistics are stable.
+  MORE All/AbsentSite.* Scaffold.ReachesThePooledSolutionThatFedAvgMisses
+       FleetRunTest.SelectionFavoursDevicesThatAreSeldomAvailable
   LIBS parley_sim parley_analysis parley_test_support Eigen3::Eigen)
 parley_test(overlap_test MACHINES
   SOURCES overlap_test.cc
