@@ -16,8 +16,9 @@ PYTHON
 [ "$(cat "$venv/installed.txt" 2>/dev/null)" = "$wanted" ] && exit 0
 "${PARLEY_PYTHON:-/usr/bin/python3}" -m venv --clear "$venv"
 echo "$wanted" >"$venv/wanted.txt"
-# uv unpacks these gigabytes several times as fast as pip. It compiles no bytecode, so Python
-# caches only that of the modules which the tests import.
-"$venv/bin/pip" install --quiet --no-compile uv
-"$venv/bin/uv" pip install --quiet --no-cache --python "$venv" --requirement "$venv/wanted.txt"
+# uv installs these gigabytes faster than pip, and leaves it to Python to compile the modules that
+# the tests import. It does not read pip's settings, so name a mirror in UV_DEFAULT_INDEX.
+"$venv/bin/pip" install --quiet --no-compile 'uv>=0.13'
+UV_HTTP_TIMEOUT=${UV_HTTP_TIMEOUT-180} "$venv/bin/uv" pip install --quiet --no-cache \
+  --system-certs --python "$venv" --requirement "$venv/wanted.txt"
 mv "$venv/wanted.txt" "$venv/installed.txt"
