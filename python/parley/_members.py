@@ -112,9 +112,10 @@ def _call_seeded(function: Function, kind: str, streams: Sequence[Stream], secre
 def _preload(members: Sequence[Member]) -> None:
     """Does nothing unless all clients ask for it, because an import that queries the GPU would
     keep another forked client from using it."""
-    preloads = {getattr(member.given, "preload", None) for member in members}
-    if None not in preloads:
-        for preload in filter(None, preloads):
+    preloads = [member.given.preload for member in members
+                if isinstance(member.given, Adapter) and member.given.preload is not None]
+    if len(preloads) == len(members):
+        for preload in set(preloads):
             preload()
 
 
