@@ -22,7 +22,6 @@ foreach(file IN LISTS files)
 endforeach()
 foreach(group clients export flower)
   add_test(NAME pytorch.${group} COMMAND ${PARLEY_TEST_VENV}/bin/python ${pytest} ${${group}_files})
-  set_tests_properties(pytorch.${group} PROPERTIES COST 300)
   list(APPEND torch_tests pytorch.${group})
 endforeach()
 # The grpcio of PyPI has another TLS library than Debian's.
@@ -50,6 +49,8 @@ set_tests_properties(python_types PROPERTIES LABELS "python;style")
 parley_needs_pypi(${torch_tests})
 parley_needs_onnxruntime(${torch_tests})
 set_tests_properties(python_test PROPERTIES COST 100)
+# Beside the linters on a slow machine, the longest takes 13 minutes.
+set_tests_properties(pytorch.clients pytorch.export pytorch.flower PROPERTIES COST 300 TIMEOUT 2400)
 set_property(TEST ${torch_tests} APPEND PROPERTY ENVIRONMENT OMP_NUM_THREADS=1)
 
 parley_label_quick_tests()
