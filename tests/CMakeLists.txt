@@ -157,8 +157,11 @@ set_tests_properties(install_pypi PROPERTIES FIXTURES_SETUP pypi LABELS pypi TIM
 function(parley_needs_pypi)
   set_property(TEST ${ARGN} APPEND PROPERTY FIXTURES_REQUIRED pypi)
   set_property(TEST ${ARGN} APPEND PROPERTY LABELS pypi)
+  # The packages come without bytecode, so Python must cache it. It does so outside the source
+  # folders, which other tests copy at the same time.
   set_property(TEST ${ARGN} APPEND PROPERTY
-    ENVIRONMENT_MODIFICATION PATH=path_list_prepend:${PARLEY_TEST_VENV}/bin)
+    ENVIRONMENT_MODIFICATION PATH=path_list_prepend:${PARLEY_TEST_VENV}/bin
+    PYTHONDONTWRITEBYTECODE=unset: PYTHONPYCACHEPREFIX=set:${PARLEY_TEST_VENV}/pycache)
 endfunction()
 
 foreach(folder style support unit conformance python integration docs browser faults fuzz package bench)

@@ -281,7 +281,7 @@ def test_a_killed_coordinator_resumes(tmp_path, uninterrupted):
 def test_a_killed_script_resumes(tmp_path, uninterrupted):
     script = ("import os, sys; from test_strategy import *; resumable(sys.argv[1], "
               "in_round(6, with_momentum, lambda *_: os.kill(os.getpid(), 9)))")
-    done = subprocess.run([sys.executable, "-c", script, tmp_path], timeout=90,
+    done = subprocess.run([sys.executable, "-B", "-c", script, tmp_path], timeout=90,
                           cwd=pathlib.Path(__file__).parent)
     assert done.returncode == -signal.SIGKILL
     wait_until(lambda: not (tmp_path / "address").exists(), "the coordinator's end")
@@ -327,7 +327,7 @@ def test_state_is_restored_exactly():
 def test_the_example_of_the_manual(tmp_path):
     page = (TOP / "docs" / "python-strategies.md").read_text()
     (code,) = re.findall(r"```python by=test_strategy.py\n(.*?)```", page, re.DOTALL)
-    done = subprocess.run([sys.executable, "-c", code], cwd=tmp_path, capture_output=True,
+    done = subprocess.run([sys.executable, "-B", "-c", code], cwd=tmp_path, capture_output=True,
                           text=True, timeout=90)
     assert "stop.patience was reached" in done.stdout, done.stderr
 

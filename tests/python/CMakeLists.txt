@@ -6,9 +6,9 @@ add_test(NAME python_install
   COMMAND sh ${CMAKE_CURRENT_SOURCE_DIR}/install.sh ${PROJECT_SOURCE_DIR} ${CMAKE_CURRENT_BINARY_DIR})
 set(pytest -m pytest -q -p no:cacheprovider -rs)
 set(quick ${PROJECT_SOURCE_DIR}/python/tests/test_client.py)
-add_test(NAME python_test.quick COMMAND ${PARLEY_PYTHON} ${pytest} ${quick})
+add_test(NAME python_test.quick COMMAND ${PARLEY_PYTHON} -B ${pytest} ${quick})
 add_test(NAME python_test
-  COMMAND ${PARLEY_PYTHON} ${pytest} ${PROJECT_SOURCE_DIR}/python/tests --ignore ${quick})
+  COMMAND ${PARLEY_PYTHON} -B ${pytest} ${PROJECT_SOURCE_DIR}/python/tests --ignore ${quick})
 # That skips what needs PyTorch. The files with such tests run again with it, in three
 # processes, because importing PyTorch takes longer than most of these files.
 file(GLOB files CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/python/tests/test_*.py)
