@@ -110,8 +110,8 @@ def _call_seeded(function: Function, kind: str, streams: Sequence[Stream], secre
 
 
 def _preload(members: Sequence[Member]) -> None:
-    """Does nothing unless all clients ask for it, because an import that queries the GPU would
-    keep another forked client from using it."""
+    """Imports what the clients need before they are forked, but only if all of them ask for it:
+    an import that queries the GPU would keep another client from using it."""
     preloads = [member.given.preload for member in members
                 if isinstance(member.given, Adapter) and member.given.preload is not None]
     if len(preloads) == len(members):

@@ -26,7 +26,8 @@ set_tests_properties(faults.schedules faults.private_schedules
   PROPERTIES TIMEOUT 1200 PROCESSORS 2 LABELS "machines;quick")
 add_test(NAME faults.many_schedules COMMAND play-schedules --seed 201 --schedules 800)
 set_tests_properties(faults.many_schedules PROPERTIES TIMEOUT 1200 PROCESSORS 2)
-if(NOT PARLEY_SANITIZE)  # In sanitizer builds, ./check --long leaves out the slow tests.
+# In a sanitizer build it is not labelled slow, because ./check --long would then skip it.
+if(NOT PARLEY_SANITIZE)
   # With 1000 schedules, it also checks that faults have struck every step of a secure sum.
   add_test(NAME faults.many_private_schedules COMMAND play-schedules --private --seed 151)
   set_tests_properties(faults.many_schedules faults.many_private_schedules
