@@ -47,8 +47,9 @@ endforeach()
 
 # ccache is looked for at each call, so that installing it later recompiles nothing.
 if(NOT CMAKE_CXX_COMPILER_LAUNCHER)
+  include(cmake/huge_pages.cmake)
   # Paths below this folder count as relative, so that another clone hits too.
-  set(CMAKE_CXX_COMPILER_LAUNCHER ${CMAKE_COMMAND} -E env
+  set(CMAKE_CXX_COMPILER_LAUNCHER ${CMAKE_COMMAND} -E env ${PARLEY_HUGE_PAGES}
       CCACHE_BASEDIR=${PROJECT_SOURCE_DIR} CCACHE_NOHASHDIR=1 CCACHE_PCH_EXTSUM=1
       CCACHE_SLOPPINESS=pch_defines,time_macros
       sh ${PROJECT_SOURCE_DIR}/cmake/ccache.sh)
