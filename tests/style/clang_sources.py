@@ -35,10 +35,15 @@ class Source:
 
 @dataclass(frozen=True)
 class Unit:
-    """One or several sources: a text that includes them, and clang's flags."""
+    """One or several sources: a text that includes them, clang's flags, and the file of their
+    precompiled header or an empty string."""
 
     text: str
     flags: list[str]
+    header: str
+
+    def arguments(self) -> list[str]:
+        return self.flags + (["-include-pch", self.header] if self.header else [])
 
 
 def read_command(command: str) -> tuple[list[str], str]:
@@ -90,8 +95,7 @@ def units_of(sources: Iterable[Source], folder: str, clang: str = "clang++",
          *([] if bodies else ["-Xclang", "-skip-function-bodies"]),
          "-o", precompiled[header], *headers[header]], check=True), headers)
     return [Unit("".join(f'#include "{source.path}"\n' for source in unit),
-                 unit[0].flags + ([*unit[0].header_flags, "-include-pch",
-                                   precompiled[unit[0].header]] if unit[0].header else []))
+                 unit[0].flags + unit[0].header_flags, precompiled.get(unit[0].header, ""))
             for unit in units.values()]
 
 

@@ -23,6 +23,7 @@ import sys
 import tempfile
 
 from clang_sources import ROOT, Source, Unit, at_once, sources_of, units_of
+from combined_units import batches, combine
 
 SINCE = "6d9ac993a7b401bdb2dd13b879d16cdb0ae18388"
 # Earlier versions of clang-tidy also search the system's headers, which takes most of their time.
@@ -86,16 +87,23 @@ def clang_tidy(tool: str, build: str, files: list[pathlib.Path], analyzer: bool)
         # Only the analyzer follows calls into libraries.
         units = units_of(sources, folder, tool.replace("clang-tidy", "clang++"), bodies=analyzer)
 
-        def check(item: tuple[int, Unit]) -> str:
-            number, unit = item
+        def check(unit: Unit) -> str:
             # A name by which the analyzer knows that what is included counts.
-            main = pathlib.Path(folder, f"UnifiedSource{number}.cc")
+            main = pathlib.Path(tempfile.mkdtemp(dir=folder), "UnifiedSource.cc")
             main.write_text(unit.text)
             return complaints(tool, "--quiet", "--warnings-as-errors=*",
                               f"--config-file={ROOT}/.clang-tidy", f"--checks={checks}",
-                              f"--header-filter=^({names})$", main, "--", *unit.flags)
+                              f"--header-filter=^({names})$", main, "--", *unit.arguments())
 
-        return "".join(at_once(check, enumerate(units)))
+        def check_batch(batch: list[Unit]) -> str:
+            """The units' own findings decide, because combining them can cause errors."""
+            if len(batch) > 1:
+                if not (said := check(combine(batch))):
+                    return ""
+                print(f"Checking {len(batch)} units separately, because of:\n{said[:1000]}")
+            return "".join(map(check, batch))
+
+        return "".join(at_once(check, units) if analyzer else at_once(check_batch, batches(units)))
 
 
 def main() -> None:

@@ -15,6 +15,8 @@ import tempfile
 
 from clang_sources import ROOT, at_once, sources_of, units_of
 
+# clang 22, which CI has, can skip the libraries' function bodies. That halves the time.
+CLANG = "clang++-22" if shutil.which("clang++-22") else "clang++"
 LOCKS = re.compile(r"\b(MutexLock|GUARDED_BY|REQUIRES)\b")
 # It must be found out that the analysis works at all.
 WRONG = """#include "common/base/mutex.h"
@@ -28,27 +30,27 @@ def has_locks(source):
     return any(LOCKS.search(t.read_text()) for t in texts if t.exists())
 
 
-def analyse(flags, text):
+def analyse(unit, text):
     """What clang says of a source; empty if nothing."""
-    done = subprocess.run(["clang++", "-fsyntax-only", "-Wno-everything", "-Wthread-safety",
-                           "-Werror=thread-safety", *flags, "-xc++", "-"],
+    done = subprocess.run([CLANG, "-fsyntax-only", "-Wno-everything", "-Wthread-safety",
+                           "-Werror=thread-safety", *unit.arguments(), "-xc++", "-"],
                           input=text, capture_output=True, text=True, check=False)
     return done.stderr if done.returncode else ""
 
 
 def main():
-    if shutil.which("clang++") is None:
+    if shutil.which(CLANG) is None:
         sys.exit("clang++ is not there: apt install clang")
     sources = [s for s in sources_of(sys.argv[1])
                if s.path.relative_to(ROOT).parts[0] != "tests" and has_locks(s.path)]
     if len(sources) < 10:
         sys.exit(f"only {len(sources)} sources with locks found: is this the build folder?")
     with tempfile.TemporaryDirectory() as folder:
-        units = units_of(sources, folder)
-        if "requires holding mutex" not in analyse(units[0].flags, WRONG):
+        units = units_of(sources, folder, CLANG, bodies=CLANG == "clang++")
+        if "requires holding mutex" not in analyse(units[0], WRONG):
             sys.exit("clang does not see an unguarded access: the check is of no use")
-        said = at_once(lambda unit: analyse(unit.flags, unit.text), units)
-    print(f"{len(sources)} sources with locks")
+        said = at_once(lambda unit: analyse(unit, unit.text), units)
+    print(f"{len(sources)} sources with locks, checked by {CLANG}")
     sys.exit("\n".join(s for s in said if s) or 0)
 
 

@@ -1,0 +1,54 @@
+"""Combines the units of several test programs for clang-tidy.
+
+clang-tidy reads the whole precompiled header for each unit, which takes longer than checking
+most tests. Names repeat among the programs, so each unit gets its own namespace, which also has
+a copy of the headers in the tests' folders.
+"""
+
+from __future__ import annotations
+
+import pathlib
+import re
+
+from clang_sources import ROOT, Unit
+
+BATCH_SIZE = 16
+# Tests in a library's namespace do not compile in another one. clang 22 misreads Eigen's headers
+# in a unit of this size.
+KEEP_APART = re.compile(r"^namespace parley::(?!\w+_test \{)|^#include <Eigen/", re.MULTILINE)
+
+
+def read(unit: Unit) -> tuple[str, list[str]]:
+    """Returns the text of the test files that the unit includes, and all other #include lines."""
+    seen: set[pathlib.Path] = set()
+    texts, others = [unit.text], []
+    for text in texts:
+        for line, name in re.findall(r'^(#include [<"](.*)[>"])', text, re.MULTILINE):
+            path = ROOT / name
+            if not path.is_relative_to(ROOT / "tests") or name.startswith("tests/support/"):
+                others.append(line)
+            elif path not in seen:
+                seen.add(path)
+                texts.append(path.read_text())
+    return "".join(texts), others
+
+
+def batches(units: list[Unit]) -> list[list[Unit]]:
+    """Groups the units that `combine` accepts. Every other unit is a group by itself."""
+    tests = [unit for unit in units if "-DGTEST_HAS_PTHREAD=1" in unit.flags and unit.header
+             and not KEEP_APART.search(read(unit)[0])]
+    return [*(tests[i:i + BATCH_SIZE] for i in range(0, len(tests), BATCH_SIZE)),
+            *([unit] for unit in units if unit not in tests)]
+
+
+def combine(units: list[Unit]) -> Unit:
+    """Returns one unit with the tests of a group."""
+    includes, body = [], ""
+    for number, unit in enumerate(units):
+        text, others = read(unit)
+        includes += others
+        body += (f"namespace parley::unit_{number} {{\n"
+                 f"namespace parley {{ using namespace ::parley; }}\n{unit.text}}}\n")
+        body += "".join(f"#undef {guard}\n" for guard in re.findall(r"#ifndef (\w+_H_)\n", text))
+    return Unit("".join(f"{line}\n" for line in dict.fromkeys(includes)) + body,
+                [flag for unit in units for flag in unit.flags], units[0].header)
