@@ -131,13 +131,15 @@ class Browser:
         with self._opened(page, query) as opened:
             return opened.evaluate("document.documentElement.outerHTML")
 
-    def told(self, page, query="", attribute="check", width=1280):
-        """What the page says of itself in data-ATTRIBUTE."""
+    def told(self, page, query="", attribute="check", width=1280, picture=None):
+        """What the page says of itself in data-ATTRIBUTE. Saves a screenshot as `picture`."""
         with self._opened(page, "check&" + query, width) as opened:
             opened.wait_for(f"document.documentElement.dataset.{attribute}")
+            if picture:
+                opened.screenshot(picture)
             return json.loads(opened.evaluate(f"document.documentElement.dataset.{attribute}"))
 
-    def picture(self, page, out, query="", width=1280, height=2000):
+    def picture(self, page, out, query, width, height):
         with self._opened(page, query, width, height) as opened:
             opened.screenshot(out)
 
@@ -218,17 +220,15 @@ class ReportTest(unittest.TestCase):
 
     def opens(self, page, charts, name):
         """Opens the page in every way, and leaves pictures."""
-        for query in ("theme=light&axis=bytes", "theme=dark&axis=time"):
-            told = self.browser.told(page, query)
+        for theme, axis in (("light", "bytes"), ("dark", "time")):
+            query, out = f"theme={theme}&axis={axis}", f"{PICTURES or self.cwd}/{name}-{theme}.png"
+            told = self.browser.told(page, query, picture=out)
             with self.subTest(page=name, query=query):
                 self.assertEqual(told["errors"], [])
                 self.assertEqual(told["blank"], [])
                 self.assertFalse(told["wide"], "the page is wider than the window")
                 self.assertEqual(told["charts"], charts)
-        for theme in ("light", "dark"):
-            out = f"{PICTURES or self.cwd}/{name}-{theme}.png"
-            self.browser.picture(page, out, f"theme={theme}")
-            self.assertGreater(len(colors(out)), 8, out)
+                self.assertGreater(len(colors(out)), 8, out)
 
     def test_a_run(self):
         page = self.simulate("one")

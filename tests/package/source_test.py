@@ -17,11 +17,15 @@ from folders import TestFolder  # noqa: E402
 
 
 class SourceTest(unittest.TestCase):
+    source: pathlib.Path
+
+    @classmethod
+    def setUpClass(cls) -> None:
+        folder = cls.enterClassContext(TestFolder())
+        cls.source = pathlib.Path(folder, backend.build_sdist(folder))
+
     def setUp(self) -> None:
-        temp = TestFolder()
-        self.addCleanup(temp.cleanup)
-        self.folder = pathlib.Path(temp.name)
-        self.source = self.folder / backend.build_sdist(str(self.folder))
+        self.folder = pathlib.Path(self.enterContext(TestFolder()))
 
     def make_wheel(self, **variables: str) -> subprocess.CompletedProcess[str]:
         return subprocess.run(

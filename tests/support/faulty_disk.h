@@ -14,6 +14,7 @@
 #include <functional>
 #include <limits>
 #include <map>
+#include <sstream>
 #include <string>
 #include <utility>
 
@@ -174,8 +175,9 @@ class FaultyDisk final : public Disk {
   void RememberOne(const std::string& path) REQUIRES(mu_) {
     Synced& synced = Hold(path);
     if (!synced.is_folder) {
-      std::ifstream file(path, std::ios::binary);
-      synced.bytes.assign(std::istreambuf_iterator<char>(file), {});
+      std::ostringstream bytes;  // Iterators are slow without optimization.
+      bytes << std::ifstream(path, std::ios::binary).rdbuf();
+      synced.bytes = std::move(bytes).str();
       return;
     }
     synced.names.clear();

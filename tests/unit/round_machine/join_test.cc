@@ -239,7 +239,7 @@ TEST(Join, OnlyClientsThatTheRunAsksForGetIn) {
   EXPECT_FALSE(world.client("south-1").goodbye->retry());
   EXPECT_THAT(world.client("south-1").goodbye->reason(),
               HasSubstr("cohort.clients"));
-  world.Advance(absl::Hours(100));  // others may come whenever they like
+  world.Advance(absl::Hours(25));  // others may come whenever they like
   EXPECT_TRUE(world.status->no_client_fits());
   v1::Register hello = world.Hello("north-1");
   (*hello.mutable_labels())["country"] = "de";

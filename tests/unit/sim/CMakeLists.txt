@@ -17,9 +17,10 @@ parley_test(direction_gap_test
   LIBS parley_sim parley_analysis parley_test_support)
 parley_test(programs_run_test MACHINES OPTIMIZED
   SOURCES absent_sites_test.cc fleet_run_test.cc programs_run_test.cc secure_run_test.cc
-  # Each of these trains until it converges, or until its statistics are stable.
+  # Each of these trains until it converges or its statistics are stable, or simulates long waits.
   MORE All/AbsentSite.* Scaffold.ReachesThePooledSolutionThatFedAvgMisses
        FleetRunTest.SelectionFavoursDevicesThatAreSeldomAvailable
+       FleetRunTest.AFleetThatNeverGathersEndsTheSimulation
   LIBS parley_sim parley_analysis parley_test_support Eigen3::Eigen)
 parley_test(overlap_test MACHINES
   SOURCES overlap_test.cc
