@@ -5,8 +5,9 @@ parley_compile_as_test(parley_test_gossip OPTIMIZED)
 
 # The two state machines by themselves. Whole networks of them take much longer.
 parley_test(gossip_machines_test MACHINES
-  SOURCES gossip_machine_average_test.cc gossip_machine_membership_test.cc gossip_machine_test.cc
-          pairwise_machine_end_test.cc pairwise_machine_links_test.cc pairwise_machine_test.cc
+  SOURCES ensemble_test.cc gossip_machine_average_test.cc gossip_machine_membership_test.cc
+          gossip_machine_test.cc meeting_machine_test.cc pairwise_machine_end_test.cc
+          pairwise_machine_links_test.cc pairwise_machine_test.cc
   LIBS parley_test_gossip)
 
 parley_test(gossip_test OPTIMIZED
@@ -22,7 +23,3 @@ parley_test(gossip_test OPTIMIZED
        */DeathTest.*/six */DeathTest.*/averages_* */DeathTest.*/push_sum_* */DeathTest.*/ring_*
   TIMEOUT 1800)  # a sanitizer takes minutes
 set_tests_properties(gossip_test gossip_test.more PROPERTIES COST 100 LABELS networks)
-
-parley_test(between_rounds_test MACHINES
-  SOURCES ensemble_test.cc meeting_machine_test.cc
-  LIBS parley_client_gossip)

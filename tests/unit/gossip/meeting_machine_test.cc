@@ -10,7 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
 
-namespace parley {
+namespace parley::meeting_machine_test {
 namespace {
 
 using ::testing::HasSubstr;
@@ -194,4 +194,4 @@ TEST(MeetingMachineTest, NobodyWaitsAfterTheEnd) {
 }
 
 }  // namespace
-}  // namespace parley
+}  // namespace parley::meeting_machine_test

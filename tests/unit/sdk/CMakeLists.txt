@@ -1,6 +1,3 @@
 parley_test(sdk_test
-  SOURCES builtin_trainer_test.cc local_algorithms_test.cc
+  SOURCES builtin_trainer_test.cc dp_sgd_test.cc local_algorithms_test.cc private_rows_test.cc
   LIBS parley_client_sdk parley_client_session parley_measures parley_test_support)
-parley_test(dp_sgd_test
-  SOURCES dp_sgd_test.cc private_rows_test.cc
-  LIBS parley_client_sdk parley_client_session parley_test_support)

@@ -7,8 +7,7 @@ parley_test(session_test TSAN MACHINES
           session_machine_test.cc site_test.cc spare_vectors_test.cc threaded_session_test.cc
   LIBS parley_files parley_model parley_client_session parley_client_state parley_test_support)
 parley_test(offer_test MACHINES
-  SOURCES fit_requests_test.cc offer_review_test.cc record_test.cc row_guard_test.cc session_driver_fixture.cc
-          session_machine_fixture.cc session_machine_offer_test.cc
+  SOURCES datasets_test.cc fit_requests_test.cc offer_review_test.cc record_test.cc
+          row_guard_test.cc session_driver_fixture.cc session_machine_fixture.cc
+          session_machine_offer_test.cc site_privacy_test.cc
   LIBS parley_client_session parley_client_state parley_test_support)
-parley_test(site_privacy_test SOURCES datasets_test.cc site_privacy_test.cc
-  LIBS parley_client_session parley_test_support)

@@ -22,7 +22,7 @@
 #include "tools/sim/gossip_world.h"
 #include "tools/sim/part_trainers.h"
 
-namespace parley {
+namespace parley::faulty_clients_test {
 namespace {
 
 using ::testing::DoubleNear;
@@ -403,4 +403,4 @@ TEST(ClippedGossip, ToleratesLostLinksDeathsAndJoins) {
 }
 
 }  // namespace
-}  // namespace parley
+}  // namespace parley::faulty_clients_test
