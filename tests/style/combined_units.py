@@ -13,12 +13,13 @@ import re
 from clang_sources import ROOT, Unit
 
 BATCH_SIZE = 16
-# Tests in a library's namespace do not compile in another one. clang 22 misreads Eigen's headers
-# in a unit of this size.
+USES_GOOGLETEST = "-DGTEST_HAS_PTHREAD=1"  # Its CMake package adds this flag.
+# Tests in a library's namespace do not compile in another one. In a combined unit, clang 22 reports
+# errors in Eigen's headers; the cause is unknown.
 KEEP_APART = re.compile(r"^namespace parley::(?!\w+_test \{)|^#include <Eigen/", re.MULTILINE)
 
 
-def read(unit: Unit) -> tuple[str, list[str]]:
+def split_includes(unit: Unit) -> tuple[str, list[str]]:
     """Returns the text of the test files that the unit includes, and all other #include lines."""
     seen: set[pathlib.Path] = set()
     texts, others = [unit.text], []
@@ -35,8 +36,8 @@ def read(unit: Unit) -> tuple[str, list[str]]:
 
 def batches(units: list[Unit]) -> list[list[Unit]]:
     """Groups the units that `combine` accepts. Every other unit is a group by itself."""
-    tests = [unit for unit in units if "-DGTEST_HAS_PTHREAD=1" in unit.flags and unit.header
-             and not KEEP_APART.search(read(unit)[0])]
+    tests = [unit for unit in units if USES_GOOGLETEST in unit.flags and unit.header
+             and not KEEP_APART.search(split_includes(unit)[0])]
     return [*(tests[i:i + BATCH_SIZE] for i in range(0, len(tests), BATCH_SIZE)),
             *([unit] for unit in units if unit not in tests)]
 
@@ -45,7 +46,7 @@ def combine(units: list[Unit]) -> Unit:
     """Returns one unit with the tests of a group."""
     includes, body = [], ""
     for number, unit in enumerate(units):
-        text, others = read(unit)
+        text, others = split_includes(unit)
         includes += others
         body += (f"namespace parley::unit_{number} {{\n"
                  f"namespace parley {{ using namespace ::parley; }}\n{unit.text}}}\n")

@@ -96,7 +96,7 @@ def clang_tidy(tool: str, build: str, files: list[pathlib.Path], analyzer: bool)
                               f"--header-filter=^({names})$", main, "--", *unit.arguments())
 
         def check_batch(batch: list[Unit]) -> str:
-            """The units' own findings decide, because combining them can cause errors."""
+            """Reports only what the separate units show, because combining can cause errors."""
             if len(batch) > 1:
                 if not (said := check(combine(batch))):
                     return ""

@@ -15,7 +15,8 @@ import tempfile
 
 from clang_sources import ROOT, at_once, sources_of, units_of
 
-# clang 22, which CI has, can skip the libraries' function bodies. That halves the time.
+# clang 22, which CI has, can skip the libraries' function bodies. That almost halves the time,
+# but a generic lambda that only a library's template calls is then not analysed.
 CLANG = "clang++-22" if shutil.which("clang++-22") else "clang++"
 LOCKS = re.compile(r"\b(MutexLock|GUARDED_BY|REQUIRES)\b")
 # It must be found out that the analysis works at all.

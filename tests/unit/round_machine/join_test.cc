@@ -239,7 +239,8 @@ TEST(Join, OnlyClientsThatTheRunAsksForGetIn) {
   EXPECT_FALSE(world.client("south-1").goodbye->retry());
   EXPECT_THAT(world.client("south-1").goodbye->reason(),
               HasSubstr("cohort.clients"));
-  world.Advance(absl::Hours(25));  // others may come whenever they like
+  // Others may come later, even after the default of limits.unfit_seconds.
+  world.Advance(absl::Hours(25));
   EXPECT_TRUE(world.status->no_client_fits());
   v1::Register hello = world.Hello("north-1");
   (*hello.mutable_labels())["country"] = "de";
