@@ -90,6 +90,13 @@ MeasureKind RankingMeasure(const v1::RunConfig& config) {
       .name = "loss", .of = MeasureKind::kAll, .lower = true, .always = true};
 }
 
+bool ChoosesBest(const v1::RunConfig& config) {
+  const v1::Checkpoints& checkpoints = config.checkpoints();
+  if (checkpoints.has_best()) return checkpoints.best();
+  return checkpoints.has_best_by_metric() || BestBy(config) != nullptr ||
+         config.stop().has_patience();
+}
+
 bool EvaluatesCentrally(const v1::RunConfig& config) {
   return config.evaluation().central() || config.evaluation().custom();
 }

@@ -47,6 +47,10 @@ const MeasureKind* BestBy(const v1::RunConfig& config);
 // name is valid as long as `config` is.
 MeasureKind RankingMeasure(const v1::RunConfig& config);
 
+// Returns whether the run's result is its best round instead of its last one,
+// because the run file asks for a best model or sets stop.patience.
+bool ChoosesBest(const v1::RunConfig& config);
+
 // Returns whether the coordinator evaluates, on data.test or with a function.
 // If it does, its results take precedence over those of the clients.
 bool EvaluatesCentrally(const v1::RunConfig& config);

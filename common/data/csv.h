@@ -118,6 +118,8 @@ struct CsvOptions {
   std::string duration = {};
   // Whether to fill in Examples::imputed, and to warn of such rows.
   bool marks_imputed = false;
+  // Whether to fill in SourceTargets::row_keys.
+  bool keys_rows = false;
 
   // What numeric targets stand for. If they are the names of classes, they
   // become text when a number cannot tell them apart, as 0420 and 420. If they

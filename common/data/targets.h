@@ -41,6 +41,9 @@ struct SourceTargets {
   // The CodeText of each numeric class label, if one is a code such as 0420.
   std::vector<std::string> spellings = {};
   RowCounts counts = {};  // Zero unless the source is a CSV file.
+  // With CsvOptions::keys_rows: a hash of each row's group, or else of its
+  // values, which does not depend on the other rows.
+  std::vector<uint64_t> row_keys = {};
 };
 
 // Made from all training targets and then applied to each part and to the test

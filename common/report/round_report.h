@@ -173,6 +173,10 @@ struct RoundReport {
   double elapsed_seconds = 0;
   // With privacy.dp: the privacy loss of the run up to and including this round.
   std::optional<double> epsilon = {};
+  // The clients behind `held_out`, if `evaluations` does not list them all, and
+  // their total weight, which is 0 with privacy.dp.
+  std::vector<std::string> evaluators = {};
+  double evaluated_examples = 0;
 
   // That of `evaluations`.
   const EvaluationReport& mean_evaluation() const {

@@ -44,6 +44,8 @@ RoundReport Full() {
   report.average_direction = {
       {{"loss", 0.5}}, {{"w", {{"consensus", 2}}}}, {{"a", {{"loss", 1}}}}};
   report.epsilon = 2.5;
+  report.evaluators = {"client-a", "client-b"};
+  report.evaluated_examples = 30;
   report.edges = {{0, 3, 12}};
   report.flows = {{4, 0.5, 0.25, true, 2, 0.75}};
   return report;
@@ -91,10 +93,10 @@ TEST(MetricsLogTest, ALineReadsBack) {
 TEST(MetricsLogTest, EveryMemberReadsBack) {
   const RoundReport report = Full();
   // One that is added needs a value in Full.
-  const auto& [a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p, q, r, s, t, u] =
-      report;
-  EXPECT_TRUE(
-      AllFilled(a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p, q, r, s, t, u));
+  const auto& [a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p, q, r, s, t, u, v,
+               w] = report;
+  EXPECT_TRUE(AllFilled(a, b, c, d, e, f, g, h, i, j, k, l, m, n, o, p, q, r, s,
+                        t, u, v, w));
   const std::string line = ToJsonLine(report);
   ASSERT_OK_AND_ASSIGN(const RoundReport back, FromJsonLine(line));
   EXPECT_TRUE(back == report) << line << "\nis read as\n" << ToJsonLine(back);
