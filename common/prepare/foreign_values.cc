@@ -63,7 +63,12 @@ void ForeignValues::AddNumber(Column& column, absl::string_view field,
   const v1::PreparedNumber& as = column.as.number();
   double x = 0;
   const bool date = ReadNumber(field, form.decimal, x) != nullptr;
-  if ((date || as.log()) && ReadPrepared(field, form, as.log(), x) != nullptr) {
+  if (const char* const wrong =
+          date || as.log() ? ReadPrepared(field, form, as.log(), x) : nullptr) {
+    if (!IsMissing(field) && ++column.unreadable == 1) {
+      column.first_unreadable =
+          absl::StrCat(QuoteValue(Printable(field, 40)), " ", wrong);
+    }
     return;
   }
   ++column.values;
@@ -176,6 +181,15 @@ std::string ForeignValues::CategoryWarning(const Column& column) {
 std::vector<std::string> ForeignValues::Warnings() const {
   std::vector<std::string> warnings;
   for (const Column& column : columns_) {
+    if (column.unreadable > 0) {
+      warnings.push_back(absl::StrCat(
+          "column ", Printable(column.as.name()), ": ", column.unreadable,
+          " of ", column.values + column.unreadable,
+          " values count as missing, because a model with privacy.dp takes the "
+          "column for numbers and ",
+          column.first_unreadable,
+          "; categories must be declared in data.prepare.column"));
+    }
     warnings.push_back(column.as.has_number() ? NumberWarning(column)
                                               : CategoryWarning(column));
   }

@@ -24,7 +24,7 @@ class ForeignValues {
 
   // Takes a field of the column prepare.prepared(column).
   void Add(size_t column, absl::string_view field, FieldForm form);
-  // Returns at most one warning for each column. They quote values, so they
+  // Returns at most two warnings for each column. They quote values, so they
   // must not leave the site.
   std::vector<std::string> Warnings() const;
   // Returns only those about codes, such as 0420 where the category is 420.
@@ -40,6 +40,8 @@ class ForeignValues {
     bool has_scale = false;     // The offset and scale describe the data.
     bool standardized = false;  // They are its mean and deviation.
     int64_t dates = 0;
+    int64_t unreadable = 0;  // Not among `values`. Only privacy.dp allows them.
+    std::string first_unreadable;    // The value, and what is wrong with it.
     double sum = 0, square_sum = 0;  // of the numbers that are not dates
 
     Categories categories;

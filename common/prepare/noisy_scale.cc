@@ -77,6 +77,8 @@ std::optional<NoisyScale> NoisyScale::FromMagnitudes(
       mean_bin = moment / weight;
     }
   }
+  // Text with only zeros is a column of words, one of which is "no".
+  if (rows == 0 && HasText(bins, noise)) return std::nullopt;
   // If only zeros stand out, the other values are probably ones.
   if (bins[kZeroBin] > kSignificant * noise) rows += bins[kZeroBin];
   if (rows == 0 || bins[kTextBin] > rows) return std::nullopt;

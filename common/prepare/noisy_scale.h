@@ -29,8 +29,8 @@ std::array<double, kSpreadBins> SpreadWeights(double x, double centre,
 // In its methods, `noise` is the standard deviation of each bin's noise.
 class NoisyScale {
  public:
-  // Returns nothing if the numbers do not stand out from the noise, or most
-  // values are text.
+  // Returns nothing if the numbers do not stand out from the noise, most
+  // values are text, or there is text and no number but 0.
   static std::optional<NoisyScale> FromMagnitudes(absl::Span<const double> bins,
                                                   double noise);
   // Returns whether text stands out from the noise.

@@ -1,6 +1,7 @@
 add_library(parley_setup STATIC
   build.cc
   central_evaluator.cc
+  class_labels.cc
   describe_data.cc
   earlier_defaults.cc
   earlier_model.cc

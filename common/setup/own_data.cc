@@ -17,6 +17,7 @@
 #include "common/data/index_base.h"
 #include "common/data/stable_split.h"
 #include "common/features/rules/image_rules.h"
+#include "common/setup/class_labels.h"
 #include "common/setup/exported_rules.h"
 #include "common/setup/facts.h"
 #include "common/setup/own_data_form.h"
@@ -175,10 +176,10 @@ absl::StatusOr<TargetMap> MapOfOwn(const v1::RunConfig& config,
     return TargetMap::CreateFor(TargetKind::kReal, told);
   }
   const auto refuse = [&](size_t row, const std::string& allowed) {
-    return absl::InvalidArgumentError(
-        absl::StrCat("row ", row + 1, ": the label is ",
-                     QuoteValue(FormatNumber(targets[row])),
-                     ", but labels must be ", allowed));
+    return absl::InvalidArgumentError(absl::StrCat(
+        "row ", row + 1, ": the label is ",
+        QuoteValue(FormatNumber(targets[row])), ", but labels must be ",
+        allowed, "; ", kRegressionAdvice));
   };
   if (kind == TargetKind::kSign) {
     const bool zero =

@@ -14,6 +14,7 @@
 #include "common/config/survey_needs.h"
 #include "common/prepare/level_order.h"
 #include "common/setup/build.h"
+#include "common/setup/class_labels.h"
 #include "common/setup/exported_rules.h"
 #include "common/setup/facts.h"
 #include "common/setup/positive_class.h"
@@ -136,6 +137,9 @@ absl::StatusOr<DataFacts> ProbeData(const v1::RunConfig& given) {
   PARLEY_ASSIGN_OR_RETURN(const SourceTargets targets, LoadTargets(train));
   LogNotes("data.train", targets);
   for (const std::string& warning : TrainWarnings(config)) LogWarning(warning);
+  PARLEY_ASSIGN_OR_RETURN(const std::string quantity,
+                          CheckNumericOutcome(model, targets));
+  if (!quantity.empty()) LogWarning("data.train: ", quantity);
   // An exported model gets numbers unchanged, but text labels need names.
   const TargetKind kind =
       targets.labels.empty() ? LabelKindOf(model, train) : TargetKindOf(model);
@@ -145,6 +149,11 @@ absl::StatusOr<DataFacts> ProbeData(const v1::RunConfig& given) {
       !config.data().train().has_text() && !model.has_embedding_mlp()) {
     names = ClassNamesOf(kind, targets, model.classes());
     if (!config.data().formula().empty()) SortLevels(names);
+    // A run that has begun has by_name, and keeps the names that it has.
+    if (kind == TargetKind::kSign && names.empty() &&
+        config.data().train().has_csv() && !config.data().has_by_name()) {
+      names = SignedClassNames(targets);
+    }
     if (!Fit(names)) {
       if (config.data().train().has_image_folder()) {
         return absl::InvalidArgumentError(
@@ -154,7 +163,7 @@ absl::StatusOr<DataFacts> ProbeData(const v1::RunConfig& given) {
       names.clear();
     }
     facts.class_names = names;
-    if (kind == TargetKind::kClass && !names.empty() &&
+    if (kind == TargetKind::kClass && !names.empty() && quantity.empty() &&
         targets.labels.empty()) {
       LogInfo("data.train: treating the labels ", names.front(), " to ",
               names.back(), " as the names of ", names.size(),

@@ -17,6 +17,7 @@
 #include "common/measures/wide.h"
 #include "common/prepare/column_summarizer.h"
 #include "common/privacy/set_sketch.h"
+#include "common/setup/class_labels.h"
 
 namespace parley {
 namespace {
@@ -126,7 +127,8 @@ absl::Status TooManyValues() {
       kMaxSketchChunks,
       " short ones: declare the categories in data.prepare.column and the "
       "labels in model.class_names, raise data.prepare.min_rows, or leave out "
-      "columns with data.columns"));
+      "columns with data.columns; ",
+      kRegressionAdvice));
 }
 
 class SecureQuestionnaire final : public Questionnaire {

@@ -19,6 +19,7 @@
 #include "common/prepare/formula_design.h"
 #include "common/prepare/level_order.h"
 #include "common/prepare/reference.h"
+#include "common/setup/class_labels.h"
 #include "common/setup/facts.h"
 #include "common/setup/positive_class.h"
 #include "common/setup/sources.h"
@@ -110,6 +111,22 @@ SourceTargets Together(const std::vector<ClientSummary>& clients) {
   return all;
 }
 
+// Returns the words for the classes 0 and 1 if all labels are words such as no
+// and yes, which Together takes for those numbers.
+std::vector<std::string> TruthNames(const std::vector<ClientSummary>& clients) {
+  std::vector<std::string> names(2);
+  for (const auto& [client, summary] : clients) {
+    if (!summary.label().empty()) return {};
+    for (const std::string& label : summary.label_text()) {
+      const std::optional<bool> truth = TruthOf(label);
+      if (!truth) return {};
+      names[*truth] = std::max(names[*truth], label);
+    }
+  }
+  if (names[0].empty() || names[1].empty()) return {};
+  return names;
+}
+
 std::string LabelsOf(const ClientSummary& client) {
   std::vector<std::string> labels(client.summary.label_text().begin(),
                                   client.summary.label_text().end());
@@ -132,10 +149,17 @@ absl::Status StateClasses(const std::vector<ClientSummary>& clients,
   const SourceTargets all = Together(clients);
   // An exported model gets numbers unchanged, and each client checks its own.
   if (model->has_exported() && all.labels.empty()) return absl::OkStatus();
+  PARLEY_ASSIGN_OR_RETURN(const std::string doubt,
+                          CheckNumericOutcome(*model, all));
+  if (!doubt.empty()) notes.push_back(doubt);
   std::vector<std::string> names = ClassNamesOf(*model);
   if (names.empty()) {
     names = ClassNamesOf(kind, all, model->classes());
     if (!config->data().formula().empty()) SortLevels(names);
+    if (names.empty() && !config->data().columns().empty()) {
+      names = SignedClassNames(all);
+    }
+    if (names.empty() && model->classes() <= 2) names = TruthNames(clients);
     notes.insert(notes.end(), all.doubts.begin(), all.doubts.end());
   }
   const absl::StatusOr<TargetMap> map = TargetMap::CreateFor(kind, all, names);

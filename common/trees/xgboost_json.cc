@@ -72,7 +72,9 @@ std::string TreeToXgboost(const TreeSettings& settings, const Forest& forest,
       FloatList(covers));
 }
 
-void MakeNamesAcceptable(std::vector<std::string>& names) {
+}  // namespace
+
+void MakeXgboostNames(std::vector<std::string>& names) {
   std::set<std::string> taken;
   for (std::string& name : names) {
     for (char& c : name) {
@@ -81,8 +83,6 @@ void MakeNamesAcceptable(std::vector<std::string>& names) {
     while (!taken.insert(name).second) name += '_';
   }
 }
-
-}  // namespace
 
 absl::StatusOr<std::string> ForestToXgboost(
     const TreeSettings& settings, absl::Span<const float> parameters,
@@ -104,7 +104,7 @@ absl::StatusOr<std::string> ForestToXgboost(
     }
     firsts.push_back(trees.size());
   }
-  MakeNamesAcceptable(features);
+  MakeXgboostNames(features);
   Json notes = Json::Object();
   for (const auto& [key, text] : attributes) notes.Set(key, text);
   const int classes = settings.classes > 2 ? settings.classes : 0;

@@ -12,9 +12,13 @@
 
 namespace parley {
 
-// `features` is empty or has each feature's name. Characters that XGBoost
-// refuses become "_", and repeated names get a suffix. Returns the errors of
-// Forest::Check, or FailedPrecondition if there are no trees.
+// Replaces the characters that XGBoost refuses in a feature's name with "_",
+// and gives repeated names a suffix.
+void MakeXgboostNames(std::vector<std::string>& names);
+
+// `features` is empty or has each feature's name, to which MakeXgboostNames is
+// applied. Returns the errors of Forest::Check, or FailedPrecondition if there
+// are no trees.
 absl::StatusOr<std::string> ForestToXgboost(
     const TreeSettings& settings, absl::Span<const float> parameters,
     std::vector<std::string> features,

@@ -52,6 +52,8 @@ def test_says_what_is_wrong_with_rows(folder, tmp_path):
         model.predict({"sex": ["f"], "age": []})
     with pytest.raises(TypeError, match="not list"):
         model.predict([[1, 2]])
+    with pytest.raises(ValueError, match="model.trees"):
+        model.features({"sex": ["f"], "age": [25]})
     with pytest.raises(FileNotFoundError, match="none: no such run folder"):
         parley.load(tmp_path / "none")
 
@@ -99,7 +101,8 @@ def test_says_why_ones_data_does_not_do(serve, clients, tmp_path):
 
 @pytest.mark.parametrize("names, expected", [
     (["1_0", "2_0"], ["1_0", "2_0"]), (["+ve", "-ve"], ["+ve", "-ve"]),
-    (["3", "10115"], [3.0, 10115.0])])
+    (["3", "10115"], [3, 10115]), (["0.5", "2"], [0.5, 2.0]), (["False", "True"], [False, True]),
+    (["01", "02"], ["01", "02"])])
 def test_classes_keep_their_names(tmp_path, names, expected):
     rows = "".join(f"{x},{names[x > 0]}\n" for x in (-2, -1, 1, 2))
     (tmp_path / "rows.csv").write_text(f"x,y\n{rows}")
@@ -109,4 +112,9 @@ def test_classes_keep_their_names(tmp_path, names, expected):
         local {{ gd {{}} step_size {{ initial: 1 }} }}""", clients=1, simulate=True,
                      folder=tmp_path / "run")
     model = parley.load(run.folder)
-    assert [model.predict({"x": [x]}).item() for x in (-1.125, 1.125)] == expected
+    rows = {"x": [-1.125, 1.125]}
+    said = model.predict(rows).tolist()
+    assert said == expected and type(said[0]) is type(expected[0])
+    probabilities = model.probabilities(rows)
+    assert list(probabilities) == names
+    assert probabilities[expected[1]] is probabilities[names[1]]

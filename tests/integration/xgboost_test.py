@@ -8,6 +8,7 @@ from __future__ import annotations
 import contextlib
 import io
 import json
+import os
 import pathlib
 import subprocess
 import sys
@@ -24,6 +25,10 @@ import xgboost as xgb
 from tree_rows import COLUMNS, patients, write
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
+TOP = pathlib.Path(__file__).resolve().parents[2]
+# The manual's code imports the package, which runs the programs.
+sys.path.insert(0, str(TOP / "python"))
+os.environ["PARLEY_BIN"] = str(BIN)
 matplotlib.use("agg")
 ROUNDS = 20
 OBJECTIVES: dict[str, dict[str, Any]] = {
@@ -57,7 +62,7 @@ class XgboostTest(unittest.TestCase):
 
     @staticmethod
     def features(table: pd.DataFrame, model: xgb.Booster) -> pd.DataFrame:
-        """Encodes the columns as docs/trees.md does."""
+        """Encodes the columns with pandas, independently of Parley."""
         wide = pd.get_dummies(table, columns=["ward"], prefix_sep="=", dtype=float)
         wide.columns = wide.columns.str.replace(r"[\[\]<]", "_", regex=True)
         return wide.reindex(columns=model.feature_names, fill_value=0)
@@ -108,26 +113,45 @@ class XgboostTest(unittest.TestCase):
         explained = shap.TreeExplainer(wrapper)(rows)
         np.testing.assert_allclose(explained.values.sum(axis=1) + explained.base_values,
                                    model.predict(xgb.DMatrix(rows), output_margin=True), atol=1e-4)
-        if target == "ill":
-            self.assertEqual(json.loads(str(model.attr("class_names"))), ["no", "yes"])
+        self.assertEqual(json.loads(model.attr("class_names") or "[]"),
+                         {"ill": ["no", "yes"], "stage": list("0123"), "cost": []}[target])
 
     def test_xgboost_and_shap_predict_as_parley_does(self) -> None:
         for target in OBJECTIVES:
             with self.subTest(target):
                 self.check_export(target)
 
-    def test_the_manual_explains_the_model(self) -> None:
-        self.train("ill")
-        (self.folder / "new.csv").rename(self.folder / "north.csv")
-        page = pathlib.Path(__file__).resolve().parents[2] / "docs/trees.md"
-        code = page.read_text().split("by=xgboost_test.py\n")[1].split("```")[0]
+    def test_the_manual_explains_a_model_of_any_columns(self) -> None:
+        draw = np.random.default_rng(1)
+        kinds = {"smoker": ["yes", "no", ""], "-insured": ["TRUE", "FALSE"],
+                 "a<b": ["x", "y[1]", "y_1_", "Köln \\ \"a\"", ""], "code": ["0420", "420", "A1"],
+                 "seen": ["2021-03-04", "2023-11-30", ""], "dose": ["0.1", "16777217", "NA"]}
+        table = pd.DataFrame({name: draw.choice(values, 600) for name, values in kinds.items()})
+        risk = sum(table[name] == values[0] for name, values in kinds.items())
+        table["outcome"] = np.where(risk > 2, "ill", "well")
+        table.loc[:4, ["a<b", "outcome"]] = ["rare", "ill"]
+        table.to_csv(self.folder / "north.csv", index=False)
+        (self.folder / "x.textproto").write_text(
+            'model { trees {} } stop { rounds: 5 } data { partition { parts: 2 } '
+            'train { csv { path: "north.csv" target: "outcome" } } '
+            'derive { name: "root" expression: "sqrt(dose)" } }')
+        self.parley("simulate", "x.textproto", "--dir", "trees-run")
+        self.parley("model", "export", "trees-run", "model.json")
         names: dict[str, Any] = {}
         with contextlib.chdir(self.folder):
-            exec(code, names)
-        np.testing.assert_allclose(
-            names["model"].predict_proba(names["rows"])[:, 1],
-            pd.read_csv(io.StringIO(self.parley("predict", self.name, "north.csv"))).iloc[:, -1],
-            atol=2e-5)
+            for block in (TOP / "docs/trees.md").read_text().split("by=xgboost_test.py\n")[1:]:
+                exec(block.split("```")[0], names)
+        ours = pd.read_csv(io.StringIO(self.parley("predict", "trees-run", "north.csv")))
+        rows = names["rows"]
+        np.testing.assert_allclose(names["model"].predict_proba(rows), ours.iloc[:, -2:], atol=2e-6)
+        self.assertEqual(list(names["predicted"]), list(ours.prediction))
+        np.testing.assert_array_equal(rows.smoker, table.smoker.map({"yes": 1, "no": 0}))
+        self.assertEqual(rows["a_b=(other)"].sum(), 5)
+
+        typed = pd.read_csv(self.folder / "north.csv", parse_dates=["seen"],
+                            dtype={"a<b": "category"}).iloc[::-3]
+        model = names["parley"].load(self.folder / "trees-run")
+        pd.testing.assert_frame_equal(model.features(typed), rows.iloc[::-3])
 
     def test_private_trees_are_exported_too(self) -> None:
         self.check_export("cost", rest="privacy { dp { epsilon: 5 } }")

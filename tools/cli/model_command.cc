@@ -15,6 +15,7 @@
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/base/visible_text.h"
+#include "common/config/model_options.h"
 #include "common/features/tree_options.h"
 #include "common/files/file_io.h"
 #include "common/files/output.h"
@@ -212,6 +213,13 @@ absl::Status SaveXgboost(const std::string& path, const SourcedModel& model) {
   }
   FileNotes notes = model.privacy;
   notes.merge(ModelNotes(run));
+  if (TargetKindOf(run.model()) != TargetKind::kReal) {
+    std::vector<std::string> labels = ClassNamesOf(run.model());
+    while (std::ssize(labels) < run.model().classes()) {
+      labels.push_back(absl::StrCat(labels.size()));
+    }
+    notes["class_names"] = Json::Array(labels).ToString();
+  }
   PARLEY_ASSIGN_OR_RETURN(
       const std::string json,
       ForestToXgboost(TreeSettingsOf(run), model.parameters.values.As<float>(),

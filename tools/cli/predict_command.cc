@@ -33,6 +33,7 @@ absl::Status PrintPredictions(absl::string_view rows) {
 int PredictCommand(int argc, const char* const* argv) {
   ModelChoice choice;
   DataToPredict data;
+  bool features = false;
   std::string moment;
   PosteriorOptions posterior;
   Flags flags(
@@ -62,6 +63,9 @@ int PredictCommand(int argc, const char* const* argv) {
        1, 2});
   flags.Add("alone", &data.alone, "",
             "Omit the input columns from the output.");
+  flags.Add("features", &features, "",
+            "For boosted trees, write only the model's features, which\n"
+            "are the input of its export for xgboost and shap.");
   flags.Add("target", &data.target, "COLUMN",
             "Column with the labels, which is not a feature. Default:\n"
             "the target column of the run's data.");
@@ -71,6 +75,10 @@ int PredictCommand(int argc, const char* const* argv) {
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   absl::Status fits = CheckEnsembleFlag(moment, choice);
   fits.Update(CheckPosteriorFlags(posterior, moment));
+  if (features && !moment.empty()) {
+    fits.Update(absl::InvalidArgumentError(
+        "--features cannot be combined with --ensemble"));
+  }
   if (!fits.ok()) return flags.UsageError(fits);
   const auto source = TargetArgument(flags, choice.security, "MODEL DATA", 1);
   if (!source.ok()) return flags.UsageError(source.status());
@@ -79,7 +87,8 @@ int PredictCommand(int argc, const char* const* argv) {
   if (moment.empty()) {
     const auto model = ReadModel(*source, choice);
     if (!model.ok()) return Complain(model.status());
-    status = Predict(*model, data, PrintPredictions);
+    status = features ? WriteFeatures(*model, data, PrintPredictions)
+                      : Predict(*model, data, PrintPredictions);
   } else {
     const auto ensemble = ReadEnsemble(*source, moment);
     if (!ensemble.ok()) return Complain(ensemble.status());

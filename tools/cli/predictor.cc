@@ -1,6 +1,8 @@
 #include "tools/cli/predictor.h"
 
 #include <algorithm>
+#include <charconv>
+#include <cmath>
 #include <cstdio>
 #include <limits>
 #include <memory>
@@ -18,10 +20,12 @@
 #include "common/measures/pooled_predictions.h"
 #include "common/measures/uncertainty_measures.h"
 #include "common/setup/build.h"
+#include "common/setup/model_notes.h"
 #include "common/setup/own_data.h"
 #include "common/statistics/fit_options.h"
 #include "common/survey/data_warnings.h"
 #include "common/trees/forest.h"
+#include "common/trees/xgboost_json.h"
 #include "tools/cli/batch_prediction.h"
 #include "tools/cli/csv_argument.h"
 #include "tools/cli/csv_writer.h"
@@ -44,7 +48,13 @@ absl::StatusOr<v1::RunConfig> ModelOf(const SourcedModel& model) {
         "\" can only be run by the program that defines it"));
   }
   PARLEY_RETURN_IF_ERROR(CheckWholeModel(model));
-  return *model.model;
+  v1::RunConfig run = *model.model;
+  // Training with privacy.dp takes unreadable values for missing ones, and the
+  // model's columns are read in the same way ever after.
+  if (model.privacy.contains(kEpsilonNote) && run.data().has_prepare()) {
+    run.mutable_privacy()->mutable_dp();
+  }
+  return run;
 }
 
 // As ReadOwnDataForm, for what may be a path alone.
@@ -90,6 +100,10 @@ absl::StatusOr<PartData<T>> LoadLabelled(const std::string& word,
                                          const v1::RunConfig& run) {
   PARLEY_RETURN_IF_ERROR(CheckEvaluable(run));
   PARLEY_ASSIGN_OR_RETURN(PartData<T> rows, LoadOwn<T>(word, run));
+  if (rows.train.rows() == 0) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        word, ": no row passes the model's filter and has a valid outcome"));
+  }
   for (const std::string& warning : ForeignValueWarnings(word, run)) {
     LogWarning(word, ": ", warning);
   }
@@ -462,7 +476,60 @@ absl::StatusOr<EvaluatedEnsemble> EvaluateAs(const SourcedEnsemble& ensemble,
       absl::StrCat("--unfamiliar: ", unfamiliar.data, " has no rows"));
 }
 
+// Appends the cells of a row's features, with the digits that restore them.
+void AddFeatures(const UnlabelledRows<float>& rows, int64_t row,
+                 std::string* line) {
+  const Batch<float>& batch = rows.batch;
+  std::vector<float> values(batch.features);
+  if (batch.sparse()) {
+    for (int64_t i = batch.row_begin[row]; i < batch.row_begin[row + 1]; ++i) {
+      values[batch.column[i]] = batch.value[i];
+    }
+  } else {
+    std::copy_n(batch.dense + row * batch.features, batch.features,
+                values.begin());
+  }
+  for (const float x : values) {
+    char text[32];
+    char* const end =
+        std::isnan(x) ? text : std::to_chars(text, text + sizeof text, x).ptr;
+    if (rows.style.decimal_comma) std::replace(text, end, '.', ',');
+    AddCell(rows.style, absl::string_view(text, end - text), line);
+  }
+}
+
 }  // namespace
+
+absl::Status WriteFeatures(const SourcedModel& model, DataToPredict data,
+                           Write write) {
+  PARLEY_ASSIGN_OR_RETURN(const v1::RunConfig run, ModelOf(model));
+  if (!run.model().has_trees()) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        model.file, ": features are available only for model.trees"));
+  }
+  PARLEY_RETURN_IF_ERROR(Prepare<float>(model, run).status());
+  std::vector<std::string> names;
+  for (TreeFeature& feature : TreeFeaturesOf(run)) {
+    names.push_back(std::move(feature.name));
+  }
+  MakeXgboostNames(names);
+  data.alone = true;
+  bool headed = false;
+  const auto take = [&](const UnlabelledRows<float>& rows) {
+    std::string text;
+    if (!std::exchange(headed, true)) {
+      for (const std::string& name : names) AddCell(rows.style, name, &text);
+      text += '\n';
+    }
+    for (int64_t row = 0; row < rows.batch.rows; ++row) {
+      std::string line;
+      AddFeatures(rows, row, &line);
+      absl::StrAppend(&text, line, "\n");
+    }
+    return write(text);
+  };
+  return ReadUnlabelled<float>(run, data, take);
+}
 
 absl::Status Predict(const SourcedModel& model, const DataToPredict& data,
                      Write write) {

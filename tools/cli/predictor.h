@@ -37,6 +37,13 @@ absl::Status Predict(const SourcedEnsemble& ensemble,
                      const PosteriorOptions& options, const DataToPredict& data,
                      absl::FunctionRef<absl::Status(absl::string_view)> write);
 
+// Like Predict, but writes only the features that the trees get, named as in
+// the export for XGBoost. A missing value is an empty cell. Returns
+// InvalidArgument for other models.
+absl::Status WriteFeatures(
+    const SourcedModel& model, DataToPredict data,
+    absl::FunctionRef<absl::Status(absl::string_view)> write);
+
 struct Evaluated {
   int64_t rows = 0;
   std::map<std::string, double> numbers;  // the loss and the other measures

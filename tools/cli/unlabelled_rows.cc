@@ -37,8 +37,21 @@ absl::Status ReadUnlabelledCsv(const v1::RunConfig& run, CsvOptions csv,
   csv.auxiliary.clear();
   csv.without_target = true;
   csv.maker = MakerOf(run);
+  // Training leaves out a row that lacks a variable of the formula, also with
+  // privacy.dp. Only this maker refuses it.
+  v1::RunConfig without_privacy = run;
+  without_privacy.clear_privacy();
+  const auto strict = MakerOf(without_privacy);
   // An expected count depends on the exposure, but a hazard ratio not on time.
   csv.duration = run.model().poisson().exposure();
+  if (csv.lenient && csv.duration.empty()) {
+    // Expressions are lenient as in training, but no row may be left out.
+    csv.lenient = CsvLeniency();
+    csv.target.clear();
+    csv.outcome_column.clear();
+  } else {
+    csv.lenient.reset();
+  }
   const int durations = DurationColumnOf(run.model()).empty() ? 0 : 1;
   csv.columns = {run.data().columns().begin(), run.data().columns().end()};
   csv.by_name = run.data().by_name();
@@ -85,9 +98,10 @@ absl::Status ReadUnlabelledCsv(const v1::RunConfig& run, CsvOptions csv,
     for (size_t i = 0; i < layout.features.size(); ++i) {
       const absl::string_view field = rows.fields()[layout.features[i]];
       if (prepared) foreign.Add(i, field, layout.form());
+      const auto& maker = IsMissing(field) ? strict : csv.maker;
       const char* const wrong =
-          csv.maker ? csv.maker->Make(i, field, layout.form(), row.data())
-                    : ReadNumber(field, layout.decimal, row[i]);
+          maker ? maker->Make(i, field, layout.form(), row.data())
+                : ReadNumber(field, layout.decimal, row[i]);
       if (wrong == nullptr) continue;
       return rows.Error(absl::StrCat("column ",
                                      layout.names[layout.features[i]], ": '",

@@ -248,7 +248,8 @@ class DataRules {
       complaints_.Missing("model.classes",
                           "with privacy.dp, clients do not report their "
                           "labels; set it if they are 0, 1, 2, ..., or else "
-                          "list them in model.class_names");
+                          "list them in model.class_names; a quantity needs a "
+                          "regression model, such as trees with loss: SQUARED");
     }
   }
 

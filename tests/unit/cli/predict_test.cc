@@ -102,6 +102,39 @@ TEST_F(PredictTest, SaysWhatIsWrong) {
               StatusIs(absl::StatusCode::kInvalidArgument, "--target COLUMN"));
 }
 
+TEST_F(PredictTest, APrivateModelTakesTextForMissingAsInTraining) {
+  for (const bool derived : {false, true}) {
+    SourcedModel model = Model();
+    v1::Data& data = *model.model->mutable_data();
+    v1::PreparedColumn& column = *data.mutable_prepare()->add_prepared();
+    column.set_name("x");
+    column.mutable_number()->set_scale(1);
+    column.mutable_number()->set_fill(3);
+    if (derived) {
+      data.set_outcome("y");
+      data.add_derive()->set_name("x");
+      data.mutable_derive(0)->set_expression("x + 0");
+    }
+    const std::string rows = "x,y\n1,well\nn.d.,ill\n";
+    EXPECT_THAT(Say(model, rows),
+                StatusIs(absl::StatusCode::kInvalidArgument, "n.d."));
+    model.privacy[kEpsilonNote] = "1";
+    ASSERT_OK_AND_ASSIGN(const std::string said,
+                         Say(model, rows + "1,\n", true));
+    EXPECT_EQ(said,
+              "prediction,p(well),p(ill)\nwell,0.731059,0.268941\n"
+              "ill,0.268941,0.731059\nwell,0.731059,0.268941\n");
+    ASSERT_OK_AND_ASSIGN(
+        const Evaluated evaluated,
+        Evaluate(model, {.data = temp_.Write("t.csv", rows), .target = "y"}));
+    EXPECT_EQ(evaluated.rows, 2);
+    EXPECT_EQ(evaluated.numbers.at("accuracy"), 1);
+    EXPECT_FALSE(Evaluate(model, {.data = temp_.Write("t.csv", "x,y\n1,a\n"),
+                                  .target = "y"})
+                     .ok());
+  }
+}
+
 TEST_F(PredictTest, EvaluatesRowsWhoseAnswersAreKnown) {
   const std::string path = temp_.Write("t.csv", "x,y\n1,well\n3,ill\n4,well\n");
   const auto told = Evaluate(Model(), {.data = path, .target = "y"});

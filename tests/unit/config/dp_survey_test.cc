@@ -185,6 +185,20 @@ TEST_F(DpSurveyTest, TextInANumericColumnIsNoError) {
   EXPECT_OK(LoadOwn<float>(site, *config));
 }
 
+TEST_F(DpSurveyTest, TheWordNoDoesNotMakeTextANumber) {
+  std::string csv = "insured,smoker,y\n";
+  for (int i = 0; i < 3000; ++i) {
+    absl::StrAppend(&csv, i % 3 ? "no," : "yes,", i % 5 < 3 ? "no," : "former,",
+                    i % 2, "\n");
+  }
+  for (int site = 0; site < 3; ++site) AddSite(csv);
+  const auto config = Survey(Private());
+  ASSERT_OK(config);
+  EXPECT_THAT(config->data().columns(), ElementsAre("insured"));
+  EXPECT_THAT(notes_, ElementsAre(AllOf(HasSubstr("smoker is dropped"),
+                                        HasSubstr("categories:"))));
+}
+
 TEST_F(DpSurveyTest, RefusesWhatWouldRevealASingleRow) {
   EXPECT_THAT(TryLoad("model { softmax {} } privacy { dp { epsilon: 3 } }")
                   .status()

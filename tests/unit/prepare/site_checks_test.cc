@@ -164,6 +164,11 @@ TEST(ForeignValuesTest, CountsNumbersFarFromTheTrainingData) {
       IsEmpty());
 }
 
+TEST(ForeignValuesTest, CountsTextInAColumnOfNumbers) {
+  EXPECT_THAT(Foreign(Standardized(0.5, 0.5), InTurn({"no", "yes", "former"})),
+              OneWith("100 of 300", "'former'"));
+}
+
 TEST(ForeignValuesTest, RecognizesSerialNumbersOfDates) {
   const v1::PreparedColumn births = Standardized(0, 5500);
   EXPECT_THAT(Foreign(births, InTurn({"1960-02-03", "1985-11-30"})), IsEmpty());
