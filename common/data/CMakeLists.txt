@@ -4,7 +4,6 @@ add_library(parley_data STATIC
   codes.cc
   csv.cc
   csv_columns.cc
-  csv_date.cc
   csv_edits.cc
   csv_evaluator.cc
   csv_layout.cc

@@ -8,6 +8,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/strip.h"
+#include "common/base/text_mark.h"
 #include "common/data/encoding.h"
 #include "common/data/spelling.h"
 
@@ -24,9 +25,9 @@ std::string UsualDigits(double x) {
 
 std::string CodeText(absl::string_view field, FieldForm form) {
   double x = 0;
-  if (std::ranges::none_of(field, absl::ascii_isdigit) ||
+  if (IsMarkedText(field) || std::ranges::none_of(field, absl::ascii_isdigit) ||
       ReadNumber(field, form.decimal, x) != nullptr) {
-    return ComposedText(AsUtf8(field));
+    return ComposedText(AsUtf8(Unmarked(field)));
   }
   std::string text = ValueOfCode(field) == x
                          ? std::string(field)

@@ -11,6 +11,7 @@
 #include "absl/strings/string_view.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
+#include "common/base/text_mark.h"
 #include "common/data/codes.h"
 #include "common/data/csv_number.h"
 #include "common/data/csv_rows.h"
@@ -116,7 +117,7 @@ class Targets {
       return wrong ? wrong
                    : ReadNumber(field, decimal_, values_.emplace_back());
     }
-    const std::string text = AsUtf8(field);
+    const std::string text = AsUtf8(Unmarked(field));
     if (labels_) {
       auto found = std::lower_bound(labels_->begin(), labels_->end(), text);
       if (found == labels_->end() || *found != text) {

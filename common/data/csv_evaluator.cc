@@ -9,6 +9,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
+#include "common/base/text_mark.h"
 #include "common/data/codes.h"
 #include "common/data/spelling.h"
 #include "common/data/stable_split.h"
@@ -18,7 +19,17 @@ namespace {
 
 constexpr size_t kMostCachedKeys = 10'000;
 constexpr char kNotANumber[] = "is not a number";  // ReadNumber's message.
-constexpr char kNotADate[] = "is not a date such as 2020-12-31";
+constexpr char kNotADate[] =
+    "is not a date such as 2020-12-31 or 2020-12-31 14:05:00+01:00; for "
+    "another "
+    "form, write as.Date(x, format = ...), or as.Date(x, origin = ...) for a "
+    "number of days";
+constexpr char kOnlyOneZone[] =
+    "has no time zone, but the other time has one; export both with their "
+    "offsets, or write as.POSIXct(x, tz = \"UTC\") if it is in UTC";
+constexpr char kShortYear[] =
+    "has no century; give its format, as in as.Date(x, format = \"%d-%b-%y\"), "
+    "which takes 69 to 99 for 1969 to 1999, and other years for 2000 to 2068";
 
 bool IsTextConstant(const Expression& x) {
   return x.op == Expression::Op::kConstant && x.type == Expression::Type::kText;
@@ -107,7 +118,7 @@ absl::Status CsvEvaluator::Derive(absl::Span<absl::string_view> derived) {
 absl::string_view CsvEvaluator::Write(size_t index) {
   const Value& value = values_[index];
   if (value.kind == Value::kDate) {
-    return written_[index] = DateText(value.number);
+    return written_[index] = TimestampText(value.timestamp());
   }
   if (value.kind != Value::kNumber) return value.text;
   const Expression& column = derived_[index].expression;
@@ -137,7 +148,9 @@ CsvEvaluator::Value CsvEvaluator::Evaluate(const Expression& x) {
     case Op::kConstant:
       if (x.type == Type::kMissing) return {};
       if (x.type == Type::kText) return {Value::kText, 0, x.text, x.key};
-      return {x.type == Type::kDate ? Value::kDate : Value::kNumber, x.number};
+      if (x.type != Type::kDate) return {Value::kNumber, x.number};
+      return Dated({}, {x.number, x.number != std::floor(x.number),
+                        x.flag ? std::optional(0) : std::nullopt});
     case Op::kColumn:
       if (IsMissing(fields_[x.index], has_words_[x.index])) return {};
       return {Value::kField, 0, fields_[x.index], {}, x.index};
@@ -160,7 +173,7 @@ CsvEvaluator::Value CsvEvaluator::Evaluate(const Expression& x) {
       return Equal(Evaluate(x.args[0]), Evaluate(x.args[1]));
     case Op::kOrder: {
       const Value a = Quantity(Evaluate(x.args[0]));
-      const Value b = Quantity(Evaluate(x.args[1]));
+      const Value b = Comparable(a, Quantity(Evaluate(x.args[1])));
       if (a.kind != b.kind || a.kind >= Value::kMissing) return Mismatch(a, b);
       return number(x.function(a.number, b.number));
     }
@@ -192,26 +205,52 @@ CsvEvaluator::Value CsvEvaluator::Evaluate(const Expression& x) {
     }
     case Op::kAsNumber: {
       const Value given = Evaluate(x.args[0]), a = Quantity(given);
-      if (a.kind < Value::kMissing) return number(a.number);
+      if (a.kind < Value::kMissing) {
+        return number(a.timestamp().DaysIn(0));
+      }
       // Text becomes NA as in R, but an ambiguous number or date stays bad.
       double days = 0;
       const bool is_text =
           given.kind == Value::kField &&
-          MarksOf(given.text) == Marks::kNoNumber &&
+          MarksOf(Unmarked(given.text)) == Marks::kNoNumber &&
           ReadDate(given.text, form_.dates, days) == DateKind::kNone;
       return is_text ? Value() : a;
     }
-    case Op::kAsDate: {
-      const Value a = Quantity(Evaluate(x.args[0]));
-      return a.kind == Value::kDate ? a : Mismatch(a, {Value::kDate});
-    }
+    case Op::kAsDate:
+    case Op::kAsTime:
+      return AsDate(x);
   }
   return {};
 }
 
+CsvEvaluator::Value CsvEvaluator::AsDate(const Expression& x) {
+  const bool keeps_time = x.op == Expression::Op::kAsTime;
+  Value a = Evaluate(x.args[0]);
+  if (a.kind == Value::kField && !x.text.empty()) {
+    std::optional<Timestamp> read = ReadTimestampAs(a.text, x.text);
+    // As in R, as.Date ignores a time that follows the format.
+    const size_t hour = a.text.substr(0, a.text.find(':')).find_last_of(" T");
+    for (const size_t end : {a.text.find(':'), hour}) {
+      if (read || keeps_time) break;
+      read = ReadTimestampAs(a.text.substr(0, end), x.text);
+    }
+    // Another site may write its dates in a form that needs no format.
+    if (!read && ReadTimestamp(a.text, DateOrder::kUnknown, read.emplace()) !=
+                     DateKind::kDate) {
+      return Bad(a, "does not have the given date format");
+    }
+    a = Dated(a, *read);
+  }
+  a = Quantity(a);
+  if (a.kind != Value::kDate) return Mismatch(a, {Value::kDate});
+  if (!keeps_time) return Dated(a, {std::floor(a.number)});
+  if (x.flag && !a.zone) a.zone = 0;
+  return a;
+}
+
 CsvEvaluator::Value CsvEvaluator::Sum(const Expression& x) {
   const Value a = Quantity(Evaluate(x.args[0]));
-  const Value b = Quantity(Evaluate(x.args[1]));
+  const Value b = Aligned(a, Quantity(Evaluate(x.args[1])));
   if (a.kind >= Value::kMissing || b.kind >= Value::kMissing) {
     return Mismatch(a, b);
   }
@@ -222,7 +261,16 @@ CsvEvaluator::Value CsvEvaluator::Sum(const Expression& x) {
   if (dates == -1) return Mismatch(a, b);
   const double sum = a.number + sign * b.number;
   if (std::isnan(sum)) return {};
-  return {dates == 1 ? Value::kDate : Value::kNumber, sum};
+  if (dates == 1) {
+    const Value& date = a.kind == Value::kDate ? a : b;
+    return Dated(date, {sum, date.has_time, date.zone});
+  }
+  if (a.kind != Value::kDate) return {Value::kNumber, sum};
+  if (const Value& timed = a.has_time && a.column ? a : b;
+      !x.flag && timed.has_time && timed.column) {
+    subtracted_times_.insert(*timed.column);
+  }
+  return {Value::kNumber, RoundToMilliseconds(sum)};
 }
 
 CsvEvaluator::Value CsvEvaluator::Extreme(const Expression& x) {
@@ -230,12 +278,12 @@ CsvEvaluator::Value CsvEvaluator::Extreme(const Expression& x) {
   for (const Expression& arg : x.args) {
     const Value a = Quantity(Evaluate(arg));
     if (x.flag && a.kind == Value::kMissing) continue;
-    if (!result) {
+    const Value b = result ? Aligned(*result, a) : a;
+    if (result && (b.kind != result->kind || b.kind >= Value::kMissing)) {
+      result = Mismatch(*result, b);
+    } else if (!result ||
+               x.function(result->number, b.number) != result->number) {
       result = a;
-    } else if (a.kind != result->kind || a.kind >= Value::kMissing) {
-      result = Mismatch(*result, a);
-    } else {
-      result = {a.kind, x.function(result->number, a.number)};
     }
   }
   return result.value_or(Value());
@@ -259,7 +307,7 @@ CsvEvaluator::Value CsvEvaluator::Match(const Expression& x) {
     const Value b = Evaluate(x.args[i]);
     // The field is converted only once.
     if (a.kind == Value::kField && b.kind == Value::kText) {
-      a = {Value::kText, 0, a.text, KeyOf(a)};
+      a = {Value::kText, 0, a.text, KeyOf(a), a.column};
     } else if (b.kind < Value::kText) {
       a = Quantity(a);
     }
@@ -304,34 +352,74 @@ CsvEvaluator::Value CsvEvaluator::Equal(Value a, Value b) {
   if (a.kind >= Value::kMissing || b.kind >= Value::kMissing) {
     return Mismatch(a, b);
   }
+  if (a.kind >= Value::kText && b.kind >= Value::kText &&
+      IsMarkedText(a.text) &&
+      (b.kind == Value::kText || IsMarkedText(b.text))) {
+    // Numerals in a frame's strings are equal only as written.
+    const bool same = KeyOf(a) == KeyOf(b) && !ValueOfCode(KeyOf(a));
+    return {Value::kNumber,
+            same || Unmarked(a.text) == Unmarked(b.text) ? 1.0 : 0.0};
+  }
   if (a.kind != Value::kText && b.kind != Value::kText) {
-    const Value x = Quantity(a), y = Quantity(b);
+    const Value x = Quantity(a), y = Comparable(x, Quantity(b));
     if (x.kind == y.kind && x.kind < Value::kMissing &&
         !(a.kind == b.kind && IsLongCode(a.text))) {
       return {Value::kNumber, x.number == y.number ? 1.0 : 0.0};
     }
-    if (a.kind != Value::kField || b.kind != a.kind) return Mismatch(x, y);
+    if (a.kind != Value::kField || b.kind != a.kind ||
+        (x.kind == Value::kDate && y.key == kOnlyOneZone)) {
+      return Mismatch(x, y);
+    }
   }
   return {Value::kNumber, KeyOf(a) == KeyOf(b) ? 1.0 : 0.0};
 }
 
 CsvEvaluator::Value CsvEvaluator::Quantity(Value value) const {
   if (value.kind != Value::kField) return value;
-  const DateKind date = ReadDate(value.text, form_.dates, value.number);
+  Timestamp timestamp;
+  const DateKind date = ReadTimestamp(value.text, form_.dates, timestamp);
   if (date == DateKind::kUnclear) {
     return Bad(value,
                "is a date whose order is unknown; set the dates option to "
                "day_first or month_first");
   }
-  if (date == DateKind::kDate) {
-    value.kind = Value::kDate;
-    value.number = std::floor(value.number);
-    return value;
-  }
+  if (date == DateKind::kDate) return Dated(value, timestamp);
   value.kind = Value::kNumber;
   const char* const wrong = ReadNumber(value.text, form_.decimal, value.number);
   if (wrong == nullptr) return value;
+  if (date == DateKind::kShortYear) return Bad(value, kShortYear);
   return IsNone(value.text) ? Value() : Bad(value, wrong);
+}
+
+CsvEvaluator::Value CsvEvaluator::Dated(Value value,
+                                        const Timestamp& timestamp) {
+  value.kind = Value::kDate;
+  value.number = RoundToMilliseconds(timestamp.days);
+  value.has_time = timestamp.has_time;
+  value.zone = timestamp.zone;
+  return value;
+}
+
+CsvEvaluator::Value CsvEvaluator::Aligned(const Value& a, Value b) const {
+  if (a.kind != Value::kDate || b.kind != Value::kDate) return b;
+  if (a.zone && b.zone) {
+    return Dated(b, {b.timestamp().DaysIn(*a.zone), b.has_time, a.zone});
+  }
+  // A whole day, or a time in the expression, is on the other value's clock.
+  const Value& local = a.zone ? b : a;
+  return (a.zone || b.zone) && local.has_time && local.column
+             ? Bad(local, kOnlyOneZone)
+             : b;
+}
+
+CsvEvaluator::Value CsvEvaluator::Comparable(const Value& a, const Value& b) {
+  const Value& timed = a.has_time ? a : b;
+  if (a.kind == Value::kDate && b.kind == a.kind && a.has_time != b.has_time &&
+      timed.column && a.number != b.number &&
+      std::floor(a.number) == std::floor(b.number)) {
+    compared_times_.insert(*timed.column);
+  }
+  return Aligned(a, b);
 }
 
 CsvEvaluator::Value CsvEvaluator::Number(const Expression& x) {
@@ -389,13 +477,28 @@ absl::Status CsvEvaluator::Error(absl::string_view where,
                  : "a computed value",
       " ", bad.key,
       bad.key == kNotANumber
-          ? "; compare it with a text in quotes, or make such values missing "
-            "with as.numeric(...)"
+          ? "; compare it with a text in quotes, read it as a date with "
+            "as.Date(x, format = ...), or make such values missing with "
+            "as.numeric(...)"
           : ""));
 }
 
-absl::StatusOr<std::vector<std::string>> CsvEvaluator::CheckSpellings() const {
+absl::StatusOr<std::vector<std::string>> CsvEvaluator::Warnings() const {
   std::vector<std::string> warnings;
+  for (const size_t column : subtracted_times_) {
+    warnings.push_back(absl::StrCat(
+        "column ", names_[column],
+        " has a time of day, so its differences are days with a fraction; "
+        "difftime(a, b, units = \"hours\") names the unit, and as.Date(x) "
+        "gives "
+        "whole days"));
+  }
+  for (const size_t column : compared_times_) {
+    warnings.push_back(absl::StrCat(
+        "column ", names_[column],
+        " has a time of day, but is compared with a date, which stands for the "
+        "start of its day; as.Date(x) compares whole days"));
+  }
   for (const auto& [index, column] : compared_) {
     if (column.keys.empty() || column.keys.size() == kMostCachedKeys) continue;
     std::set<std::string> found;

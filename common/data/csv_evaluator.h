@@ -38,9 +38,10 @@ class CsvEvaluator {
   // Writes the row's derived columns, which are valid until the next row.
   absl::Status Derive(absl::Span<absl::string_view> derived);
 
-  // Returns a warning for each text that seems misspelled, given the rows so
-  // far, or InvalidArgument if they have the text only in another spelling.
-  absl::StatusOr<std::vector<std::string>> CheckSpellings() const;
+  // Returns warnings about the rows so far: for each text that seems
+  // misspelled, and if times of day may be unexpected. Returns InvalidArgument
+  // if the rows have a text only in another spelling.
+  absl::StatusOr<std::vector<std::string>> Warnings() const;
 
  private:
   struct Value {
@@ -50,6 +51,11 @@ class CsvEvaluator {
     absl::string_view text = {};
     absl::string_view key = {};         // Of a text; for kBad, what is wrong.
     std::optional<size_t> column = {};  // If `text` is a field.
+    // Of a date, whose `number` is Timestamp::days.
+    bool has_time = false;
+    std::optional<int> zone = {};
+
+    Timestamp timestamp() const { return {number, has_time, zone}; }
   };
   struct ComparedColumn {
     std::set<std::string> texts;  // Those that it is compared with, as keys.
@@ -65,9 +71,15 @@ class CsvEvaluator {
   Value Cut(const Expression& x);
   Value Stratum(const Expression& x);
   Value Equal(Value a, Value b);
+  Value AsDate(const Expression& x);
 
   // Conversions, which pass on missing and bad values.
   Value Quantity(Value value) const;
+  static Value Dated(Value value, const Timestamp& timestamp);
+  // Puts the date `b` on the clock of the date `a`, if both are dates.
+  Value Aligned(const Value& a, Value b) const;
+  // Like Aligned, for a comparison.
+  Value Comparable(const Value& a, const Value& b);
   Value Number(const Expression& x);
   Value Truth(const Expression& x);
   absl::string_view KeyOf(const Value& value);
@@ -85,6 +97,9 @@ class CsvEvaluator {
   std::vector<bool> in_filter_;   // Whether the filter needs the column.
   std::vector<bool> as_numbers_;  // Whether TRUE and FALSE are written 1 and 0.
   std::map<size_t, ComparedColumn> compared_;
+  // The columns whose time of day has entered a difference without a unit, and
+  // those whose time of day has decided a comparison with a whole day.
+  std::set<size_t> subtracted_times_, compared_times_;
 
   absl::Span<const absl::string_view> fields_;
   std::vector<Value> values_;

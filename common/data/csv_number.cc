@@ -10,6 +10,7 @@
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "absl/types/span.h"
+#include "common/base/text_mark.h"
 
 namespace parley {
 namespace {
@@ -118,6 +119,7 @@ bool IsNone(absl::string_view text) {
 }
 
 std::optional<bool> TruthOf(absl::string_view text) {
+  text = Unmarked(text);
   if (IsOneOf(text, {"true", "yes"})) return true;
   if (IsOneOf(text, {"false", "no"})) return false;
   return std::nullopt;
@@ -125,6 +127,7 @@ std::optional<bool> TruthOf(absl::string_view text) {
 
 std::optional<std::string> PlainNumber(absl::string_view text,
                                        Decimal decimal) {
+  text = Unmarked(text);
   if (text.size() > kLongestNumber) return std::string(text);
   if (const std::optional<bool> truth = TruthOf(text))
     return *truth ? "1" : "0";

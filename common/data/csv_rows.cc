@@ -77,7 +77,7 @@ absl::StatusOr<bool> CsvRows::Next() {
     ++counts_.incomplete;
   }
   if (evaluator_) {
-    auto warnings = evaluator_->CheckSpellings();
+    auto warnings = evaluator_->Warnings();
     if (!warnings.ok()) return records_.FileError(warnings.status().message());
     warnings_ = *std::move(warnings);
   }

@@ -1,4 +1,5 @@
 add_library(parley_expressions STATIC
+  dates.cc
   expression.cc
   formula.cc
   functions.cc

@@ -10,10 +10,11 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
-#include "absl/time/civil_time.h"
 #include "common/base/nearest.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
+#include "common/base/text_mark.h"
+#include "common/expressions/dates.h"
 #include "common/expressions/functions.h"
 
 namespace parley {
@@ -24,7 +25,13 @@ using Type = Expression::Type;
 using Checked = absl::StatusOr<Expression>;
 using Constants = std::vector<Expression>;
 
-constexpr absl::CivilDay kFirstDay(1970, 1, 1);
+// The units of R's difftime, in milliseconds.
+constexpr std::pair<absl::string_view, double> kTimeUnits[] = {
+    {"secs", 1e3},
+    {"mins", 60e3},
+    {"hours", 3600e3},
+    {"days", 86400e3},
+    {"weeks", 604800e3}};
 
 Expression NumberConstant(double x) {
   return {.type = Type::kNumber, .number = x};
@@ -48,8 +55,8 @@ Expression Listing(Op op, Type type, Expression x, const Constants& list) {
 }
 
 std::string TextOf(const Expression& constant) {
-  if (constant.type == Type::kText) return constant.text;
-  if (constant.type == Type::kDate) return DateText(constant.number);
+  if (constant.type == Type::kText) return std::string(Unmarked(constant.text));
+  if (constant.type == Type::kDate) return TimestampText({constant.number});
   if (constant.type == Type::kLogical) {
     return constant.number != 0 ? "TRUE" : "FALSE";
   }
@@ -59,14 +66,21 @@ std::string TextOf(const Expression& constant) {
                     .ptr};
 }
 
-// Turns a constant text of the form YYYY-MM-DD into a date.
+Expression DateConstant(const Timestamp& timestamp) {
+  return {.type = Type::kDate,
+          .number = RoundToMilliseconds(timestamp.DaysIn(0)),
+          .flag = timestamp.zone.has_value()};
+}
+
+// Turns a constant text that begins with YYYY-MM-DD into a date, if it is one.
 void TakeAsDate(Expression& x) {
-  absl::CivilDay day;
-  if (x.op != Op::kConstant || x.type != Type::kText || x.text.size() != 10 ||
-      !absl::ParseCivilTime(x.text, &day)) {
-    return;
+  Timestamp timestamp;
+  if (x.op == Op::kConstant && x.type == Type::kText && x.text.size() >= 10 &&
+      x.text[4] == '-' && x.text[7] == '-' &&
+      ReadTimestamp(x.text, DateOrder::kUnknown, timestamp) ==
+          DateKind::kDate) {
+    x = DateConstant(timestamp);
   }
-  x = {.type = Type::kDate, .number = static_cast<double>(day - kFirstDay)};
 }
 
 // Returns the type that fits values of both types, if there is one.
@@ -186,7 +200,11 @@ class ExpressionChecker {
     PARLEY_ASSIGN_OR_RETURN(
         const CallArguments args,
         MatchArguments(call, function->parameters, function->required));
+    if (call.text == "difftime") return TimeDifference(call, args);
     PARLEY_ASSIGN_OR_RETURN(Expression x, Check(*args.ordered[0]));
+    if (function->op == Op::kAsDate || function->op == Op::kAsTime) {
+      return ConvertToDate(call, args, function->op, std::move(x));
+    }
     if (call.text == "%in%") {
       PARLEY_ASSIGN_OR_RETURN(const Constants list, CheckList(*args["table"]));
       PARLEY_ASSIGN_OR_RETURN(x, Match(call, std::move(x), list));
@@ -344,21 +362,99 @@ class ExpressionChecker {
       case Op::kStratum:
         x.type = Type::kNumber;
         break;
-      case Op::kAsDate:
-        TakeAsDate(args[0]);
-        x.type = Type::kDate;
-        if (args[0].type != Type::kDate && args[0].type != Type::kField &&
-            args[0].type != Type::kQuantity) {
-          return BadExpression(call,
-                               "expected a column or a date such as "
-                               "\"2020-12-31\"");
-        }
-        if (args[0].op == Op::kConstant) x = Expression(args[0]);
-        break;
       default:
         break;
     }
     return absl::OkStatus();
+  }
+
+  // Returns the text of an argument, or "" if it is not given.
+  static absl::StatusOr<std::string> Option(const Syntax* option) {
+    if (option == nullptr) return "";
+    if (option->kind == Syntax::Kind::kText) return option->text;
+    return BadExpression(*option, "expected a text in quotes");
+  }
+
+  // Returns `x` as the result of `op`, which is kAsDate or kAsTime.
+  static Checked AsDate(const Syntax& call, Op op, Expression x,
+                        const std::string& format = "") {
+    TakeAsDate(x);
+    if (x.op == Op::kConstant && !format.empty()) {
+      if (const auto given = ReadTimestampAs(x.text, format)) {
+        x = DateConstant(*given);
+      }
+    }
+    if (x.type != Type::kDate && x.type != Type::kField &&
+        x.type != Type::kQuantity) {
+      return BadExpression(
+          call, "expected a column or a date such as \"2020-12-31\"");
+    }
+    if (x.op == Op::kConstant) {
+      return op == Op::kAsTime ? x : DateConstant({std::floor(x.number)});
+    }
+    Expression date = Operation(op, Type::kDate, std::move(x));
+    date.text = format;
+    return date;
+  }
+
+  Checked ConvertToDate(const Syntax& call, const CallArguments& args, Op op,
+                        Expression x) {
+    PARLEY_ASSIGN_OR_RETURN(const std::string format, Option(args["format"]));
+    PARLEY_ASSIGN_OR_RETURN(const std::string zone, Option(args["tz"]));
+    if (args["format"] != nullptr && !IsDateFormat(format)) {
+      return BadExpression(
+          call,
+          "the format must have a year (%Y, %y), a month (%m, %b, %B) and a "
+          "day "
+          "(%d, %e), and may have %a, %A, %H, %I with %p, %M, %S, %OS and %z");
+    }
+    if (!zone.empty() && zone != "UTC" && zone != "GMT") {
+      return BadExpression(
+          call,
+          "tz can only be \"UTC\"; for other zones, export the times with "
+          "their offsets, as in 2020-12-31 14:05:00+01:00");
+    }
+    if (args["origin"] != nullptr) {
+      if (!format.empty()) {
+        return BadExpression(call, "give either a format or an origin");
+      }
+      PARLEY_RETURN_IF_ERROR(RequireNumbers(call, {&x, 1}, false));
+      PARLEY_ASSIGN_OR_RETURN(Expression origin, Check(*args["origin"]));
+      PARLEY_ASSIGN_OR_RETURN(origin,
+                              AsDate(call, Op::kAsTime, std::move(origin)));
+      // As in R, as.Date counts days from the origin, and as.POSIXct seconds.
+      x = Operation(Op::kMath, Type::kNumber, std::move(x),
+                    NumberConstant(op == Op::kAsDate ? 1 : 86400));
+      x.function = [](double count, double per_day) { return count / per_day; };
+      x = Operation(Op::kAdd, Type::kDate, std::move(origin), std::move(x));
+    }
+    PARLEY_ASSIGN_OR_RETURN(x, AsDate(call, op, std::move(x), format));
+    x.flag = x.flag || !zone.empty();
+    return x;
+  }
+
+  Checked TimeDifference(const Syntax& call, const CallArguments& args) {
+    const auto* unit = absl::c_find_if(kTimeUnits, [&args](const auto& each) {
+      return each.first == args["units"]->text;
+    });
+    if (unit == std::end(kTimeUnits)) {
+      return BadExpression(call,
+                           "units must be \"secs\", \"mins\", \"hours\", "
+                           "\"days\" or \"weeks\"");
+    }
+    Expression days = {
+        .op = Op::kSubtract, .type = Type::kNumber, .flag = true};
+    for (const char* name : {"time1", "time2"}) {
+      PARLEY_ASSIGN_OR_RETURN(Expression x, Check(*args[name]));
+      PARLEY_ASSIGN_OR_RETURN(days.args.emplace_back(),
+                              AsDate(call, Op::kAsTime, std::move(x)));
+    }
+    Expression result = Operation(Op::kMath, Type::kNumber, std::move(days),
+                                  NumberConstant(unit->second));
+    result.function = [](double x, double milliseconds) {
+      return std::nearbyint(x * kMillisecondsPerDay) / milliseconds;
+    };
+    return result;
   }
 
   absl::StatusOr<double> Number(const Syntax& syntax) {
@@ -484,9 +580,9 @@ class ExpressionChecker {
       return BadExpression(call, "write the reference level in quotes");
     }
     Expression factor = AsFactor(std::move(x));
-    factor.reference = ref.text;
+    factor.reference = TextOf(ref);
     if (factor.levels.empty()) return factor;
-    const auto first = std::ranges::find(factor.levels, ref.text, TextOf);
+    const auto first = std::ranges::find(factor.levels, TextOf(ref), TextOf);
     if (first == factor.levels.end()) {
       return BadExpression(call, Printable(NoSuch("the factor", "level",
                                                   ref.text, LevelsOf(factor))));
@@ -555,13 +651,6 @@ std::vector<std::string> LevelsOf(const Expression& expression) {
     levels.push_back(TextOf(level));
   }
   return levels;
-}
-
-std::string DateText(double days) {
-  if (!(std::abs(days) < 1e7)) return "";
-  const absl::CivilDay day = kFirstDay + static_cast<int>(std::floor(days));
-  return day.year() < 1000 || day.year() > 9999 ? ""
-                                                : absl::FormatCivilTime(day);
 }
 
 }  // namespace parley

@@ -23,7 +23,7 @@ struct Expression {
     kMissing,  // The constant NA, which fits every type.
     kLogical,
     kNumber,
-    kDate,      // Whole days since 1970-01-01.
+    kDate,      // Days since 1970-01-01; a constant is in UTC if `flag` is set.
     kQuantity,  // A number or a date, depending on the row.
     kText,
     kField,  // A column of the file, which is read as the operation requires.
@@ -35,7 +35,7 @@ struct Expression {
     kSame,      // The argument.
     kMath,      // `function` of one or two numbers.
     kAdd,
-    kSubtract,
+    kSubtract,  // `flag` is set if the user has named the result's unit.
     kEqual,
     kOrder,    // `function` of two numbers or dates.
     kExtreme,  // Likewise of any number of them; `flag` skips missing ones.
@@ -49,7 +49,9 @@ struct Expression {
     kCut,     // Of its interval between the others; see `flag` and `number`.
     kChoose,  // The argument at the position that the first one gives.
     kAsNumber,
+    // The following two read a field in the format `text`, unless it is empty.
     kAsDate,
+    kAsTime,   // If `flag` is set, a time without a zone is in UTC.
     kStratum,  // A number that identifies the combination of the arguments.
   };
 
@@ -88,9 +90,6 @@ absl::StatusOr<Expression> CheckCondition(
 // Returns the levels of a factor or a condition in R's order, as they appear in
 // the derived column, or none if the expression does not determine them.
 std::vector<std::string> LevelsOf(const Expression& expression);
-
-// Returns the date as YYYY-MM-DD, or "" if its year does not have four digits.
-std::string DateText(double days);
 
 }  // namespace parley
 

@@ -9,6 +9,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/printable.h"
+#include "common/base/text_mark.h"
 #include "common/data/codes.h"
 #include "common/data/encoding.h"
 #include "common/prepare/declared.h"
@@ -41,6 +42,7 @@ void KeepMost(Queue& queue, double x, size_t most) {
 
 std::string FieldText(absl::string_view field, FieldForm form) {
   double x;
+  field = Unmarked(field);
   if (!MayBeNumber(field) || ReadNumber(field, form.decimal, x) != nullptr) {
     return AsUtf8(field);
   }
@@ -91,12 +93,14 @@ void ColumnSummarizer::Add(absl::string_view field, FieldForm form) {
     return;
   }
   double x = 0;
+  const bool is_text =
+      as_.has_text() || (IsMarkedText(field) && !as_.has_number());
   const char* const wrong =
-      as_.has_text() ? "" : ReadPrepared(field, form, as_.number().log(), x);
+      is_text ? "" : ReadPrepared(field, form, as_.number().log(), x);
   if (wrong == nullptr) {
     AddNumber(x);
   } else {
-    if (++others_ == 1) first_text_ = AsUtf8(field);
+    if (++others_ == 1) first_text_ = AsUtf8(Unmarked(field));
     if ((as_.has_number() || wrong == kUnclearDate) && wrong_.empty()) {
       wrong_ =
           absl::StrCat(QuoteValue(AsUtf8(field.substr(0, 40))), " ", wrong);
@@ -117,8 +121,10 @@ void ColumnSummarizer::AddNumber(double x) {
 
 void ColumnSummarizer::AddText(absl::string_view field, FieldForm form) {
   std::string code = CodeText(field, form);
+  const absl::string_view plain = Unmarked(field);
   decomposed_ = decomposed_ ||
-                (code != field && !ValueOfCode(code) && code != AsUtf8(field));
+                (code != plain && !ValueOfCode(code) && code != AsUtf8(plain));
+  marked_ = marked_ || IsMarkedText(field);
   const auto found = texts_.find(code);
   if (found != texts_.end()) {
     ++found->second.rows;
@@ -144,8 +150,9 @@ void ColumnSummarizer::TellTexts(v1::ColumnSummary* summary) const {
   for (const auto& [code, value] : texts_) {
     // 7.0 is 7, unless the column has both.
     const absl::string_view whole = WithoutZeroFraction(code);
-    const bool has_both = spellings[whole] > 1;
-    as_written = as_written || has_both || IsCode(code);
+    const bool has_both = spellings[whole] > 1 || (marked_ && whole != code);
+    as_written = as_written || has_both || IsCode(code) ||
+                 (marked_ && code != value.text);
     if (value.rows >= min_rows_) {
       order.emplace_back(-value.rows, value.text, has_both ? code : whole);
     } else {

@@ -71,6 +71,7 @@ class ColumnSummarizer {
     int64_t rows = 0;
   };
   absl::flat_hash_map<std::string, Value> texts_;  // by CodeText
+  bool marked_ = false;         // Whether a field is marked as text.
   bool decomposed_ = false;     // A text was not in Unicode's form NFC.
   int64_t texts_left_out_ = 0;  // rows
   std::string wrong_;

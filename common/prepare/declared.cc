@@ -4,6 +4,7 @@
 #include <cmath>
 #include <set>
 #include <string>
+#include <utility>
 
 #include "common/data/codes.h"
 #include "common/prepare/column_summarizer.h"
@@ -58,11 +59,14 @@ v1::PreparedColumn PrepareDeclared(const v1::PrepareColumn& column) {
     *prepared.mutable_number() = PrepareRange(column.number());
     return prepared;
   }
-  std::set<std::string> by_value, written;
+  std::set<std::string> by_value, written, in_full;
   for (const std::string& category : column.text().categories()) {
     by_value.insert(FieldText(category, FieldForm()));
     written.emplace(WithoutZeroFraction(CodeText(category)));
+    in_full.insert(CodeText(category));
   }
+  // 7.0 is 7, unless a factor has both as levels.
+  if (in_full.size() > written.size()) written = std::move(in_full);
   const bool as_written = written.size() > by_value.size() ||
                           std::ranges::any_of(written, IsClearlyCode) ||
                           std::ranges::any_of(written, IsLongCode);

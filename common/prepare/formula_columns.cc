@@ -37,11 +37,13 @@ std::vector<std::string> TruthLevels(const std::string& word) {
 
 // Returns the levels in their order. Sets how `fitted` matches values to them.
 std::vector<std::string> OrderedLevels(std::vector<std::string> known,
+                                       const v1::PrepareColumn& as,
                                        FittedColumn& fitted) {
   v1::PreparedText& text = *fitted.prepared.mutable_text();
   if (known.empty()) {
     std::vector<std::string> levels(text.text().begin(), text.text().end());
-    SortLevels(levels);
+    // Numerals that the survey found to be text come from a frame's strings.
+    SortLevels(levels, /*are_texts=*/!as.has_text() && !text.others());
     return levels;
   }
   // R drops a level that no row has. That is certain only if none is withheld.
@@ -213,7 +215,7 @@ absl::Status FormulaColumns::Finish(const v1::PrepareColumn& as,
   // No site reports a level, but the column is not dropped for that.
   if (fitted.is_text && !fitted.prepared.has_text()) fitted.note.clear();
   const std::vector<std::string> levels =
-      OrderedLevels(std::move(known), fitted);
+      OrderedLevels(std::move(known), as, fitted);
   v1::PreparedText& text = *fitted.prepared.mutable_text();
   if (complete) text.set_others(false);
   return FinishFactor(

@@ -52,11 +52,12 @@ std::array<std::vector<int>, 3> CollationKey(absl::string_view text) {
 
 }  // namespace
 
-void SortLevels(std::vector<std::string>& levels) {
+void SortLevels(std::vector<std::string>& levels, bool are_texts) {
   double value = 0;
-  const bool numbers = std::ranges::all_of(levels, [&value](const auto& level) {
-    return ParseNumber(level, value) == nullptr;
-  });
+  const bool numbers =
+      !are_texts && std::ranges::all_of(levels, [&value](const auto& level) {
+        return ParseNumber(level, value) == nullptr;
+      });
   std::ranges::sort(levels, {}, [numbers](const std::string& level) {
     double x = 0;
     if (numbers) ParseNumber(level, x);

@@ -7,10 +7,11 @@
 
 namespace parley {
 
-// Sorts by value if all levels are numbers. Otherwise it sorts as an English
-// locale does: punctuation, digits and then letters, with accents and case (a
-// before A) deciding only between texts that are otherwise equal.
-void SortLevels(std::vector<std::string>& levels);
+// Sorts by value if all levels are numbers, unless they `are_texts`. Otherwise
+// it sorts as an English locale does: punctuation, digits and then letters,
+// with accents and case (a before A) deciding only between texts that are
+// otherwise equal.
+void SortLevels(std::vector<std::string>& levels, bool are_texts = false);
 
 }  // namespace parley
 

@@ -5,11 +5,11 @@
 #include <vector>
 
 #include "common/data/codes.h"
-#include "common/data/csv_date.h"
 #include "common/data/csv_layout.h"
 #include "common/data/csv_number.h"
 #include "common/data/file_kind.h"
 #include "common/data/spelling.h"
+#include "common/expressions/dates.h"
 #include "tests/fuzz/memory_file.h"
 #include "tests/fuzz/target.h"
 
@@ -30,8 +30,12 @@ class FieldReader final : public CsvListener {
       ReadNumber(field, form_.decimal, x);
       for (const DateOrder order :
            {DateOrder::kUnknown, DateOrder::kDay, DateOrder::kMonth}) {
-        ReadDate(field, order, x);
+        Timestamp timestamp;
+        if (ReadTimestamp(field, order, timestamp) == DateKind::kDate) {
+          TimestampText(timestamp);
+        }
       }
+      if (IsDateFormat(field)) ReadTimestampAs(fields[0], field);
     }
   }
 

@@ -36,17 +36,6 @@ std::string BeginningOf(const std::string& text) {
   return std::string(Utf8Prefix(text, kLongestText));
 }
 
-// Whether it is a date with the month's name, which the reader takes for text.
-bool HasMonthName(const std::string& text) {
-  absl::Time time;
-  return std::ranges::any_of(
-      std::array{"%d %b %Y", "%d-%b-%Y", "%d%b%Y", "%b %d, %Y"},
-      [&](const char* format) {
-        return absl::ascii_isdigit(text.back()) &&
-               absl::ParseTime(format, text, &time, nullptr);
-      });
-}
-
 class Profiler final : public CsvListener {
  public:
   void Begin(const std::vector<std::string>& columns, FieldForm form) override {
@@ -71,10 +60,13 @@ class Profiler final : public CsvListener {
       PARLEY_ASSIGN_OR_RETURN(columns.emplace_back(),
                               std::move(*column).Finish());
       const v1::ColumnSummary& made = columns.back();
-      if (!example.empty() && HasMonthName(example)) {
+      Timestamp ignored;
+      if (ReadTimestamp(example, form_.dates, ignored) ==
+          DateKind::kShortYear) {
         notes->push_back(
             absl::StrCat("column ", made.name(), " has dates such as ", example,
-                         ", which count as text; export them as 2026-12-23"));
+                         ", which count as text because they lack the century; "
+                         "export them as 2026-12-23"));
       }
       if (made.texts() == 0 || made.numbers() < made.texts()) continue;
       notes->push_back(absl::StrCat(
