@@ -90,6 +90,8 @@ nav:
       - combinations.md
       - formulas.md
       - expressions.md
+      - dates.md
+      - data-frames.md
       - limits.md
       - performance.md
       - design.md

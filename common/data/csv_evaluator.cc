@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
+#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
@@ -149,7 +150,7 @@ CsvEvaluator::Value CsvEvaluator::Evaluate(const Expression& x) {
       if (x.type == Type::kMissing) return {};
       if (x.type == Type::kText) return {Value::kText, 0, x.text, x.key};
       if (x.type != Type::kDate) return {Value::kNumber, x.number};
-      return Dated({}, {x.number, x.number != std::floor(x.number),
+      return Dated({}, {x.number, absl::StrContains(x.text, ':'),
                         x.flag ? std::optional(0) : std::nullopt});
     case Op::kColumn:
       if (IsMissing(fields_[x.index], has_words_[x.index])) return {};
@@ -263,7 +264,8 @@ CsvEvaluator::Value CsvEvaluator::Sum(const Expression& x) {
   if (std::isnan(sum)) return {};
   if (dates == 1) {
     const Value& date = a.kind == Value::kDate ? a : b;
-    return Dated(date, {sum, date.has_time, date.zone});
+    return Dated(date,
+                 {sum, date.has_time || sum != std::floor(sum), date.zone});
   }
   if (a.kind != Value::kDate) return {Value::kNumber, sum};
   if (const Value& timed = a.has_time && a.column ? a : b;
@@ -412,14 +414,15 @@ CsvEvaluator::Value CsvEvaluator::Aligned(const Value& a, Value b) const {
              : b;
 }
 
-CsvEvaluator::Value CsvEvaluator::Comparable(const Value& a, const Value& b) {
-  const Value& timed = a.has_time ? a : b;
-  if (a.kind == Value::kDate && b.kind == a.kind && a.has_time != b.has_time &&
-      timed.column && a.number != b.number &&
-      std::floor(a.number) == std::floor(b.number)) {
-    compared_times_.insert(*timed.column);
+CsvEvaluator::Value CsvEvaluator::Comparable(const Value& a, Value b) {
+  if (a.kind != Value::kDate || b.kind != a.kind || a.has_time == b.has_time ||
+      a.number == b.number || std::floor(a.number) != std::floor(b.number)) {
+    return Aligned(a, b);
   }
-  return Aligned(a, b);
+  const Value& timed = a.has_time ? a : b;
+  if (timed.column) compared_times_.insert(*timed.column);
+  b.number = a.number;
+  return b;
 }
 
 CsvEvaluator::Value CsvEvaluator::Number(const Expression& x) {
@@ -494,10 +497,11 @@ absl::StatusOr<std::vector<std::string>> CsvEvaluator::Warnings() const {
         "whole days"));
   }
   for (const size_t column : compared_times_) {
-    warnings.push_back(absl::StrCat(
-        "column ", names_[column],
-        " has a time of day, but is compared with a date, which stands for the "
-        "start of its day; as.Date(x) compares whole days"));
+    warnings.push_back(
+        absl::StrCat("column ", names_[column],
+                     " has a time of day, which is ignored where it is "
+                     "compared with a whole date; write as.Date(x) if you mean "
+                     "that, or give the time, as in \"2020-12-31 00:00\""));
   }
   for (const auto& [index, column] : compared_) {
     if (column.keys.empty() || column.keys.size() == kMostCachedKeys) continue;

@@ -78,8 +78,8 @@ class CsvEvaluator {
   static Value Dated(Value value, const Timestamp& timestamp);
   // Puts the date `b` on the clock of the date `a`, if both are dates.
   Value Aligned(const Value& a, Value b) const;
-  // Like Aligned, for a comparison.
-  Value Comparable(const Value& a, const Value& b);
+  // Like Aligned, but makes a whole date equal to every time of that day.
+  Value Comparable(const Value& a, Value b);
   Value Number(const Expression& x);
   Value Truth(const Expression& x);
   absl::string_view KeyOf(const Value& value);
@@ -98,7 +98,7 @@ class CsvEvaluator {
   std::vector<bool> as_numbers_;  // Whether TRUE and FALSE are written 1 and 0.
   std::map<size_t, ComparedColumn> compared_;
   // The columns whose time of day has entered a difference without a unit, and
-  // those whose time of day has decided a comparison with a whole day.
+  // those whose time of day was ignored in a comparison with a whole date.
   std::set<size_t> subtracted_times_, compared_times_;
 
   absl::Span<const absl::string_view> fields_;

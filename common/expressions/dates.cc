@@ -5,6 +5,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <cstdlib>
+#include <utility>
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
@@ -246,8 +247,7 @@ std::string TimestampText(const Timestamp& timestamp) {
       absl::FromUnixMillis(std::llround(timestamp.days * kMillisecondsPerDay));
   const int64_t year = absl::ToCivilYear(time, absl::UTCTimeZone()).year();
   if (year < 1000 || year > 9999) return "";
-  const bool timed =
-      timestamp.has_time || timestamp.days != std::floor(timestamp.days);
+  const bool timed = timestamp.has_time;
   std::string text = absl::FormatTime(
       timed ? "%Y-%m-%d %H:%M:%E*S" : "%Y-%m-%d", time, absl::UTCTimeZone());
   if (timed && timestamp.zone) {

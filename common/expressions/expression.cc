@@ -56,7 +56,7 @@ Expression Listing(Op op, Type type, Expression x, const Constants& list) {
 
 std::string TextOf(const Expression& constant) {
   if (constant.type == Type::kText) return std::string(Unmarked(constant.text));
-  if (constant.type == Type::kDate) return TimestampText({constant.number});
+  if (constant.type == Type::kDate) return constant.text;
   if (constant.type == Type::kLogical) {
     return constant.number != 0 ? "TRUE" : "FALSE";
   }
@@ -69,6 +69,7 @@ std::string TextOf(const Expression& constant) {
 Expression DateConstant(const Timestamp& timestamp) {
   return {.type = Type::kDate,
           .number = RoundToMilliseconds(timestamp.DaysIn(0)),
+          .text = TimestampText(timestamp),
           .flag = timestamp.zone.has_value()};
 }
 
@@ -390,7 +391,8 @@ class ExpressionChecker {
           call, "expected a column or a date such as \"2020-12-31\"");
     }
     if (x.op == Op::kConstant) {
-      return op == Op::kAsTime ? x : DateConstant({std::floor(x.number)});
+      if (op == Op::kAsDate) return DateConstant({std::floor(x.number)});
+      return x.flag ? x : DateConstant({x.number, /*has_time=*/true});
     }
     Expression date = Operation(op, Type::kDate, std::move(x));
     date.text = format;

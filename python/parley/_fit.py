@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import logging
 import os
 import pathlib
@@ -13,11 +12,17 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from ._dial import Path, Tls
+from ._frames import TEXT_MARK, csv_text, field, is_text
+from ._own_data import CSV_FORM
 from ._programs import Program, find
 from ._summary import Summary, summarize_file
 from .config import as_sets
 
 _log = logging.getLogger("parley")
+
+_STRING = re.compile(r"""`(?:\\.|[^`\\])*`|(["'])((?:\\.|[^\\])*?)\1""")
+# The texts that are missing values in a CSV file; see IsMissingMark in common/data/csv_number.cc.
+_MISSING = re.compile(r"\s*(|\?|\.|#?N/?A|<NA>|-?NaN|null)\s*", re.IGNORECASE)
 
 
 def fit(formula: str, sites: Path | Iterable[Any] | Mapping[str, Any] | None = None, *,
@@ -36,8 +41,8 @@ def fit(formula: str, sites: Path | Iterable[Any] | Mapping[str, Any] | None = N
     Args:
         formula: The model, as in R. With Surv(), it is a Cox regression.
         sites: The address of a queue; or a list of CSV files, one for each site; or a list or
-            dict of pandas.DataFrames. The first category of a categorical column is its
-            reference. Default: the address in `kit`, or else that of `parley join`.
+            dict of pandas.DataFrames, whose types, missing values and categories are kept.
+            Default: the address in `kit`, or else that of `parley join`.
         family: "gaussian" (the default), "binomial" or "poisson".
         dataset: The data set of a queue's sites. Default: their --data.
         where: An expression that selects the rows.
@@ -59,9 +64,20 @@ def fit(formula: str, sites: Path | Iterable[Any] | Mapping[str, Any] | None = N
         ValueError: If an argument is invalid.
         RuntimeError: If the model cannot be fitted, or a site refuses.
     """
+    if isinstance(sites, (str, os.PathLike)) or hasattr(sites, "to_csv"):
+        sites = [sites]
+    elif not isinstance(sites, Mapping):
+        sites = list(sites or ())
+    frames = _frames(sites)
+    derived = list((derive or {}).items())
+    if frames:
+        derived = [(name, _mark_strings(text))
+                   for name, text in [*_factors(frames.values(), formula, derived), *derived]]
+        formula, where = _mark_strings(formula), where and _mark_strings(where)
     flags = [("family", family), ("dataset", dataset), ("where", where), ("weights", weights),
              ("hazards-test", hazards_test), ("level", level), ("clients", clients),
              ("dir", folder), ("kit", kit), *(("set", text) for text in as_sets(sets)),
+             *(("derive", f"{name}={text}") for name, text in derived),
              *(("site", name) for name in ([only] if isinstance(only, str) else only))]
     if tls is not None:
         flags += [("tls-ca", tls.ca), ("tls-cert", tls.cert), ("tls-key", tls.key)]
@@ -69,9 +85,7 @@ def fit(formula: str, sites: Path | Iterable[Any] | Mapping[str, Any] | None = N
                 "secure-sum": secure_sum, "insecure": insecure, "json": True}
     with tempfile.TemporaryDirectory(prefix="parley-") as temporary:
         scratch = pathlib.Path(temporary)
-        places, factors = _site_arguments(sites, formula, scratch)
-        flags += [("derive", f"{name}={text}")
-                  for name, text in [*factors.items(), *(derive or {}).items()]]
+        places = _write(frames, scratch) if frames else [os.fspath(site) for site in sites]
         _run([find("parley"), "fit",
               *(f"--{name}={value}" for name, value in flags if value is not None),
               *(f"--{name}" for name, given in switches.items() if given),
@@ -79,43 +93,59 @@ def fit(formula: str, sites: Path | Iterable[Any] | Mapping[str, Any] | None = N
         return summarize_file(scratch / "summary.json", level)
 
 
-def _site_arguments(sites: Any, formula: str,
-                    scratch: pathlib.Path) -> tuple[list[str], dict[str, str]]:
-    """Return the command's arguments, and the derived columns that they need."""
-    if sites is None:
-        return [], {}
-    if isinstance(sites, (str, os.PathLike)) or hasattr(sites, "to_csv"):
-        sites = [sites]
+def _frames(sites: Iterable[Any]) -> Mapping[Any, Any]:
+    """Return the sites' DataFrames by name, or none if the sites are files or an address."""
     if not isinstance(sites, Mapping):
-        sites = list(sites)
         if all(isinstance(site, (str, os.PathLike)) for site in sites):
-            return [os.fspath(site) for site in sites], {}
+            return {}
         sites = {f"site-{number}": site for number, site in enumerate(sites, 1)}
     if not all(hasattr(frame, "to_csv") for frame in sites.values()):
         raise ValueError("sites must be an address, a list of files, or a list or dict of "
                          "DataFrames")
+    return sites
 
-    # A CSV file cannot say that a column is categorical, or how its categories are ordered.
-    levels: dict[str, list[str]] = {}
-    for frame in sites.values():
-        for column in frame.select_dtypes("category"):
-            if re.search(rf"(?<![\w.]){re.escape(str(column))}(?![\w.])", formula):
-                levels.setdefault(column, []).extend(map(str, frame[column].cat.categories))
-    # A value that is not among the levels would count as missing.
-    for column, names in levels.items():
-        for frame in sites.values():
-            if column in frame:
-                names.extend(map(str, frame[column].astype("category").cat.categories))
-    factors = {column: f"factor(`{column}`, levels = "
-                       f"{json.dumps(list(dict.fromkeys(names)), ensure_ascii=False)})"
-               for column, names in levels.items()}
+
+def _mark_strings(expression: str) -> str:
+    """Mark the strings of an expression that would otherwise stand for missing values."""
+    return _STRING.sub(
+        lambda found: found[0][0] + TEXT_MARK + found[0][1:]
+        if found[1] and _MISSING.fullmatch(found[2]) else found[0], expression)
+
+
+def _factors(frames: Iterable[Any], formula: str,
+             derived: list[tuple[str, str]]) -> list[tuple[str, str]]:
+    """Return derived columns that give the categorical columns in use their order of levels."""
+    columns = [item for frame in frames for item in frame.items()]
+    factors = []
+    for name in dict.fromkeys(name for name, column in columns if column.dtype.name == "category"):
+        word = rf"`?(?<![\w.]){re.escape(str(name))}(?![\w.])`?"
+        # A derived column that computes with the categories needs their values instead.
+        others = " ".join(text for _, text in derived)
+        computes = re.search(rf"[-+*/^<>]=?\s*{word}|{word}\s*[-+*/^<>]", others)
+        if not re.search(word, formula) and (computes or not re.search(word, others)):
+            continue
+        # A value that is not among the levels would count as missing.
+        same = sorted((column for each, column in columns if each == name),
+                      key=lambda column: column.dtype.name != "category")
+        levels = [field(level) for column in same
+                  for level in column.astype("category").cat.categories]
+        if not any(map(is_text, same)):
+            levels = [level.removesuffix(".0") for level in levels]
+        quoted = ('"' + re.sub(r'["\\]', r"\\\g<0>", level) + '"' for level in levels)
+        factors.append((name, f"factor(`{name}`, levels = c({', '.join(dict.fromkeys(quoted))}))"))
+    return factors
+
+
+def _write(frames: Mapping[Any, Any], scratch: pathlib.Path) -> list[str]:
+    """Write a file for each frame, and return the command's arguments for them."""
+    texts = {name for frame in frames.values() for name, column in frame.items() if is_text(column)}
     places = []
-    for number, (name, frame) in enumerate(sites.items()):
+    for number, (name, frame) in enumerate(frames.items()):
         path = scratch / str(number) / (re.sub(r"[^\w.-]", "-", str(name)) + ".csv")
         path.parent.mkdir()
-        frame.to_csv(path, index=False)
-        places.append(f"csv:{path},header=yes,separator=comma,decimal_comma=no")
-    return places, factors
+        path.write_text(csv_text(frame, texts, row_name=""), encoding="utf-8")
+        places.append(f"csv:{path},{CSV_FORM}")
+    return places
 
 
 def _run(words: list[str], output: pathlib.Path) -> None:

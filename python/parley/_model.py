@@ -16,6 +16,7 @@ import numpy as np
 import numpy.typing as npt
 
 from ._dial import Path
+from ._frames import csv_text
 from ._own_data import CSV_FORM
 from ._programs import find
 
@@ -137,7 +138,7 @@ def _is_plain_number(name: str) -> bool:
 def _as_csv(frame: Any) -> str:
     # By its number a row is one, whatever else is missing in it.
     if hasattr(frame, "to_csv"):
-        return str(frame.reset_index(drop=True).to_csv(index_label=_ROW))
+        return csv_text(frame, row_name=_ROW)
     if not isinstance(frame, Mapping):
         raise TypeError(f"frame must be a pandas DataFrame or a dict of columns, not "
                         f"{type(frame).__name__}")

@@ -15,6 +15,7 @@ import numpy.typing as npt
 from google.protobuf import text_format
 
 from . import _proto
+from ._frames import csv_text, is_text
 from ._programs import find
 
 # How this package writes CSV files, so that the programs do not have to guess.
@@ -44,6 +45,7 @@ class OwnData:
         """`data` as --data of parley-client has it, or a DataFrame and the name of
         the column with the answers."""
         self._file = None
+        self._texts: set[str] = set()
         if isinstance(data, str):
             if target is not None:
                 raise ValueError("the argument target is only for a DataFrame; if data is a "
@@ -54,13 +56,25 @@ class OwnData:
             raise TypeError("data must be a string such as csv:FILE,target=COLUMN, or a "
                             "DataFrame with the argument target")
         self._file = tempfile.NamedTemporaryFile(suffix=".csv")  # as long as the client
-        data.to_csv(self._file.name, index=False)
+        pathlib.Path(self._file.name).write_text(csv_text(data), encoding="utf-8")
+        self._texts = {name for name, column in data.items()
+                       if (column.dtype.name == "category" or is_text(column))
+                       and column.dropna().astype(str).str.fullmatch(r"[\d.]+").any()}
         self.word = f"csv:{self._file.name},{CSV_FORM},target={target}"
 
     def summary(self, config: Any) -> Any:
         """What the run wants to know of it. ValueError: it does not go with the run."""
         with tempfile.TemporaryDirectory() as folder:
-            return text_format.Parse(self._ask(folder, config, "--told"), _proto.DataSummary())
+            summary = text_format.Parse(self._ask(folder, config, "--told"), _proto.DataSummary())
+        # The run's other sites may have CSV files, so the survey decides each column's type.
+        declared = {column.name for column in config.data.prepare.column}
+        for column in summary.column:
+            if column.name in self._texts - declared and column.numbers > 0 and not column.texts:
+                logging.getLogger("parley").warning(
+                    'column %s holds strings or categories, but is read as numbers; if they are '
+                    'codes, add column { name: "%s" text {} } to data.prepare',
+                    column.name, column.name)
+        return summary
 
     def rows(self, config: Any) -> Rows:
         with tempfile.TemporaryDirectory() as folder:

@@ -7,8 +7,10 @@ add_test(NAME python_install
 set(pytest -m pytest -q -p no:cacheprovider -rs)
 set(quick ${PROJECT_SOURCE_DIR}/python/tests/test_client.py)
 add_test(NAME python_test.quick COMMAND ${PARLEY_PYTHON} -B ${pytest} ${quick})
+set(frames ${PROJECT_SOURCE_DIR}/python/tests/test_frames.py)
 add_test(NAME python_test
-  COMMAND ${PARLEY_PYTHON} -B ${pytest} ${PROJECT_SOURCE_DIR}/python/tests --ignore ${quick})
+  COMMAND ${PARLEY_PYTHON} -B ${pytest} ${PROJECT_SOURCE_DIR}/python/tests --ignore ${quick}
+          --ignore ${frames})
 # That skips what needs PyTorch. The files with such tests run again with it, in three
 # processes, because importing PyTorch takes longer than most of these files.
 file(GLOB files CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/python/tests/test_*.py)
@@ -27,7 +29,8 @@ endforeach()
 # The grpcio of PyPI has another TLS library than Debian's.
 add_test(NAME pypi.test_pure_kits
   COMMAND ${PARLEY_TEST_VENV}/bin/python ${pytest} ${PROJECT_SOURCE_DIR}/python/tests/test_pure_kits.py)
-list(APPEND torch_tests pypi.test_pure_kits)
+add_test(NAME pypi.test_frames COMMAND ${PARLEY_TEST_VENV}/bin/python ${pytest} ${frames})
+list(APPEND torch_tests pypi.test_pure_kits pypi.test_frames)
 add_test(NAME python_types
   COMMAND /usr/bin/mypy --config-file pyproject.toml --cache-dir ${CMAKE_CURRENT_BINARY_DIR}/mypy
   WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}/python)

@@ -9,7 +9,7 @@ with open(sys.argv[1], "rb") as file:
     project = tomllib.load(file)["project"]
 print(*project["dependencies"], *project["optional-dependencies"]["export"], "pytest", "pandas",
       "scikit-learn", "matplotlib", "safetensors", "tensorboard", "kubernetes-validate",
-      "xgboost-cpu", "shap",
+      "xgboost-cpu", "shap", "statsmodels", "pyreadstat",
       "transformers", "peft", "timm", "flwr", "opacus", sep="\n")
 PYTHON
 )

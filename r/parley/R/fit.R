@@ -14,8 +14,16 @@ parley_fit <- function(formula, sites = NULL, family = NULL, dataset = NULL, whe
   on.exit(unlink(scratch, recursive = TRUE))
   where <- expression_text(where)
   derive <- vapply(derive, expression_text, "")
-  arguments <- site_arguments(sites, scratch)
-  if (is.list(sites)) derive <- c(factor_columns(sites, formula, c(where, derive)), derive)
+  formula_text <- r_text(formula)
+  if (is.null(sites) || is.character(sites)) {
+    arguments <- path.expand(as.character(sites))
+  } else {
+    sites <- site_frames(sites)
+    arguments <- write_frames(sites, scratch)
+    derive <- mark_strings(c(factor_columns(sites, formula, c(where, derive)), derive))
+    where <- mark_strings(where)
+    formula_text <- mark_strings(formula_text)
+  }
   switches <- c(robust = robust, "by-site" = by_site, "term-tests" = term_tests,
                 "secure-sum" = secure_sum)
   values <- list(
@@ -28,7 +36,7 @@ parley_fit <- function(formula, sites = NULL, family = NULL, dataset = NULL, whe
 
   json <- file.path(scratch, "summary.json")
   text <- file.path(scratch, "summary.txt")
-  run_parley(c("fit", "--json", words, "--", r_text(formula), arguments), json)
+  run_parley(c("fit", "--json", words, "--", formula_text, arguments), json)
   run_parley(c("summary", json), text)
   result <- jsonlite::read_json(json, simplifyVector = TRUE)
   terms <- result$terms$r_name
@@ -61,59 +69,6 @@ family_name <- function(family) {
          family$family, " with the link ", family$link, call. = FALSE)
   }
   family$family
-}
-
-# A CSV file cannot say that a column is a factor, or how its levels are ordered. Returns derived
-# columns that do, for the factors that the formula and the `expressions` (strings) use.
-factor_columns <- function(frames, formula, expressions) {
-  if (is.data.frame(frames)) frames <- list(frames)
-  others <- lapply(expressions, function(text) {
-    # Only Parley can parse an expression in the style of pandas.
-    tryCatch(all.vars(str2lang(text)), error = function(e) strsplit(text, "[^[:alnum:]._]")[[1]])
-  })
-  derive <- character()
-  for (name in unique(c(all.vars(formula), unlist(others)))) {
-    columns <- lapply(frames, `[[`, name)
-    any_is <- function(test) any(vapply(columns, test, TRUE))
-    # These convert the strings of a character column, but the codes of a factor.
-    conversions <- sprintf("as.%s(%s)", c("numeric", "Date"), r_text(as.name(name)))
-    is_category <- any_is(is.character) && name %in% all.vars(formula) &&
-      !any(vapply(conversions, function(x) any(grepl(x, c(r_text(formula), expressions),
-                                                     fixed = TRUE)), TRUE))
-    if (!is_category && !any_is(is.factor)) next
-    if (any_is(function(x) anyNA(levels(x)))) {
-      stop(name, " has NA as a level; give that level a name, such as \"unknown\"", call. = FALSE)
-    }
-    if (name %in% all.vars(formula[[length(formula)]]) &&
-        any_is(function(x) !is.null(attr(x, "contrasts")) ||
-                 getOption("contrasts")[[1 + is.ordered(x)]] != "contr.treatment")) {
-      warning(name, " gets treatment contrasts, so its coefficients differ from those of R; ",
-              "they compare each level with the first", call. = FALSE)
-    }
-    # If only some are factors, unlist would take their codes for their values.
-    if (any_is(is.factor)) columns <- lapply(columns, as.factor)
-    levels <- levels(as.factor(unlist(columns)))
-    derive[name] <- r_text(call("factor", as.name(name), levels = levels))
-  }
-  derive
-}
-
-# Returns the command's arguments for the sites.
-site_arguments <- function(sites, scratch) {
-  if (is.null(sites) || is.character(sites)) return(path.expand(as.character(sites)))
-  if (is.data.frame(sites)) sites <- list(sites)
-  if (!is.list(sites) || !all(vapply(sites, is.data.frame, TRUE))) {
-    stop("sites must be an address, the names of CSV files, or a list of data frames",
-         call. = FALSE)
-  }
-  if (is.null(names(sites))) names(sites) <- paste0("site-", seq_along(sites))
-  paths <- file.path(scratch, seq_along(sites),
-                     paste0(gsub("[^[:alnum:]._-]", "-", names(sites)), ".csv"))
-  for (i in seq_along(sites)) {
-    dir.create(dirname(paths[i]))
-    utils::write.csv(sites[[i]], paths[i], row.names = FALSE, fileEncoding = "UTF-8")
-  }
-  sprintf("csv:%s,header=yes,separator=comma,decimal_comma=no", paths)
 }
 
 # Runs the program with its output in the file `output`, and passes on its messages as they come.

@@ -52,6 +52,11 @@ parley_fit(formula, sites = NULL, family = NULL, dataset = NULL, where = NULL,
   get treatment contrasts, with a warning if R would use others, as it does for
   an ordered factor. Merged categories, sites that were left out and doubts about
   the data are warnings too.
+
+  Data frames keep their types, missing values and levels. A \code{Date} or
+  \code{POSIXct} counts in days, and so does the difference of two; write
+  \code{difftime(a, b, units = "hours")} for another unit. A \code{difftime}
+  column keeps its units. List columns cannot be used.
 }
 \value{
   An object of class \code{parley_fit}, with methods for \code{print},

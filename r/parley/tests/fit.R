@@ -55,6 +55,44 @@ stopifnot(grepl("contrasts", warning_of(parley_fit(bwt ~ grade, sites))),
 mixed <- list(births, transform(subset(births, race != 3), race = as.character(race)))
 same(coef(parley_fit(bwt ~ race, mixed)), coef(lm(bwt ~ race, do.call(rbind, mixed))))
 
+# Every common type of column keeps its meaning.
+set.seed(1)
+draw <- function(values) sample(values, 240, replace = TRUE)
+start <- as.POSIXct("2021-03-27 12:00", tz = "Europe/Berlin")
+types <- data.frame(
+  y = rnorm(240), code = draw(c("01", "02", "1", NA)), area = draw(c("EU", "NA", "", "?")),
+  icd = draw(c("250", "250.0", "250.00")), town = draw(c("Bonn", "K\u00f6ln")),
+  level = factor(draw(c("NA", "b", "a")), c("b", "NA", "a"), exclude = NULL),
+  flag = draw(c(TRUE, FALSE)), tiny = 1 + draw(1:9) / 1e4 / 3, count = draw(1:3),
+  day = as.Date("2020-01-01") + draw(0:400), stay = as.difftime(draw(1:90), units = "hours"),
+  admitted = start + draw(0:9) * 3600, left = start + draw(10:40) * 3600)
+types$scaled <- scale(rnorm(240))
+sites <- split(types, rep(1:2, each = 120))
+units(sites[[2]]$stay) <- "days"
+model <- y ~ code + area + icd + town + level + flag + tiny + count + day + stay + scaled +
+  as.numeric(difftime(left, admitted, units = "hours"))
+same_numbers <- function(ours, theirs) {
+  same(c(unname(coef(ours)), nobs(ours)), c(unname(coef(theirs)), nobs(theirs)))
+}
+same_numbers(parley_fit(model, sites), lm(model, types))
+same_fit(parley_fit(y ~ level + icd, sites, where = ~ area != "" & area != "NA"),
+         lm(y ~ level + icd, types, subset = area != "" & area != "NA"), confint)
+
+# So do the frames that the readers of Stata and SPSS files return.
+if (nzchar(Sys.getenv("CI")) || requireNamespace("haven", quietly = TRUE)) {
+  stored <- data.frame(y = types$y, code = draw(c("01", "02", "NA")), day = types$day)
+  stored$arm <- haven::labelled(draw(c(1, 2, 4)), c(placebo = 1, low = 2, high = 4))
+  haven::write_dta(stored, dta <- tempfile(fileext = ".dta"), version = 12)
+  stored$pain <- haven::labelled_spss(draw(c(0, 1, 5, 99)), c(unknown = 99), na_values = 99)
+  haven::write_sav(stored, sav <- tempfile(fileext = ".sav"))
+  for (read in list(haven::read_dta(dta), haven::as_factor(haven::read_sav(sav, user_na = TRUE)),
+                    haven::read_sav(sav, user_na = TRUE), foreign::read.dta(dta),
+                    foreign::read.spss(sav, to.data.frame = TRUE, use.value.labels = FALSE))) {
+    model <- reformulate(setdiff(names(read), "y"), "y")
+    same_numbers(parley_fit(model, split(read, rep(1:2, 120))), lm(model, read))
+  }
+}
+
 lung$site <- rep_len(1:2, nrow(lung))
 files <- file.path(tempdir(), c("it's here.csv", "-other.csv"))
 for (i in 1:2) write.csv(lung[lung$site == i, ], files[i], row.names = FALSE)

@@ -196,6 +196,97 @@ TEST_F(CsvQuestionTest, RefusesValuesThatWouldChangeTheSelection) {
   EXPECT_EQ(Kept({"M"}, "x == 'm'", /*lenient=*/true), "");
 }
 
+TEST_F(CsvQuestionTest, ReadsTheDatesOfStatisticsPrograms) {
+  for (const char* day :
+       {"20MAY2017", "20may2017", "20-MAY-2017", "20 May 2017", "May 20, 2017",
+        "Saturday, May 20, 2017", "2017/05/20"}) {
+    EXPECT_EQ(Kept({day}, "as.numeric(x) == 17306"), "1") << day;
+  }
+  for (const char* time :
+       {"20MAY2017:14:05:00", "20may2017 14:05:00.000", "20-May-2017 2:05 PM",
+        "2017-05-20T14:05", "2017-05-20 14:05:00 UTC", "2017-05-20 16:05+02",
+        "2017-05-20T09:35:00-04:30", "2017-05-21 00:05:00 +1000"}) {
+    EXPECT_EQ(Kept({time}, "round(as.numeric(x) * 1440) == 17306 * 1440 + 845"),
+              "1")
+        << time;
+  }
+  for (const auto& [field, date] :
+       Cases{{"20-May-17", "as.Date(x, '%d-%b-%y')"},
+             {"20MAY17:14:05:00", "as.Date(x, '%d%b%y')"},
+             {"5/20/17 14:05", "as.Date(x, format = '%m/%d/%y')"},
+             {"20170520", "as.Date(x, '%Y%m%d')"},
+             {"2017-05-20", "as.Date(x, '%d/%m/%Y')"},
+             {"42875", "as.Date(x, origin = '1899-12-30')"},
+             {"20959", "as.Date(x, origin = '1960-01-01')"},
+             {"1810857600", "as.POSIXct(x, origin = '1960-01-01')"},
+             {"5/19/17 11:00 PM",
+              "as.POSIXct(x, format = '%m/%d/%y %I:%M %p') + 1 / 24"}}) {
+    EXPECT_EQ(Kept({field}, "as.numeric(" + date + ") == 17306"), "1") << date;
+  }
+  EXPECT_THAT(Kept({"20-May-17"}, "x > '2017-01-01'"), HasSubstr("%d-%b-%y"));
+  EXPECT_THAT(Kept({"31FEB2017"}, "x > '2017-01-01'"), HasSubstr("not a date"));
+  EXPECT_THAT(Kept({"2017-05-20 14:05 CET"}, "x > '2017-01-01'"),
+              HasSubstr("not a date"));
+  EXPECT_THAT(Kept({"5/20/17"}, "is.na(as.Date(x, '%d/%m/%y'))"),
+              HasSubstr("format"));
+  EXPECT_THAT(MistakeIn("is.na(as.Date(x, '%m/%y'))"), HasSubstr("a day"));
+  EXPECT_THAT(MistakeIn("is.na(as.POSIXct(x, 'CET'))"), HasSubstr("offsets"));
+  EXPECT_THAT(MistakeIn("difftime(a, b) > 1"), HasSubstr("units"));
+}
+
+TEST_F(CsvQuestionTest, KeepsTheTimeOfDay) {
+  const std::vector<std::string> times = {"2020-01-31 09:00",
+                                          "2020-01-31 14:00", "2020-02-01"};
+  EXPECT_EQ(Kept(times, "x > '2020-01-31 12:00'"), "2 3");
+  EXPECT_EQ(Kept(times, "x - '2020-01-31 08:00' == 0.25"), "2");
+  EXPECT_EQ(Kept(times, "difftime(x, '2020-01-31', units = 'hours') == 9"),
+            "1");
+  EXPECT_EQ(Kept(times, "pmin(x, '2020-01-31 10:00') == x"), "1");
+  EXPECT_EQ(Kept(times, "as.Date(x) - '2020-01-30' == 1"), "1 2");
+  EXPECT_EQ(Kept(times, "x == '2020-01-31'"), "1 2");
+  EXPECT_EQ(Kept(times, "x > as.POSIXct('2020-01-31')"), "1 2 3");
+}
+
+TEST_F(CsvQuestionTest, ConvertsZonesOrRefusesThem) {
+  const auto derived = [this](const char* row, const char* expression) {
+    CsvOptions csv =
+        File(absl::StrCat("a,b,y\n", row, ",0\n"), {{"d", expression}});
+    csv.outcome_column = "d";
+    csv.columns = {"y"};
+    csv.target.clear();
+    return Targets(csv);
+  };
+  constexpr char kHours[] = "difftime(b, a, units = 'hours')";
+  // The clocks went forward in that night.
+  constexpr char kNight[] = "2021-03-27 23:00+01:00,2021-03-28 08:00+02:00";
+  EXPECT_EQ(derived(kNight, kHours), "8");
+  EXPECT_EQ(derived(kNight, "pmax(a, b) + 1"), "2021-03-29 08:00:00+02:00");
+  EXPECT_EQ(derived(kNight, "b > '2021-03-28 07:00'"), "1");
+  EXPECT_EQ(derived(kNight, "b > '2021-03-28 07:00Z'"), "0");
+  EXPECT_EQ(derived("2021-03-27,2021-03-28 00:30+02:00", "as.Date(b) - a"),
+            "1");
+  constexpr char kMixed[] = "2021-03-27 23:00,2021-03-28 08:00+02:00";
+  for (const char* expression : {kHours, "a < b", "a == b", "pmin(a, b)"}) {
+    EXPECT_THAT(derived(kMixed, expression), HasSubstr("has no time zone"));
+  }
+  EXPECT_EQ(derived(kMixed, "difftime(b, as.POSIXct(a, tz = 'UTC'), 'hours')"),
+            "7");
+}
+
+TEST_F(CsvQuestionTest, WarnsIfATimeOfDayMayBeUnexpected) {
+  const auto warnings = [this](const char* where) {
+    CsvOptions csv = File("x,z,y\n2020-01-31 09:00,1,0\n");
+    csv.columns = {"z"};
+    csv.where = *ParseSyntax(where);
+    return LoadCsvTargets(csv)->doubts;
+  };
+  EXPECT_THAT(warnings("x - '2020-01-01' > 0"),
+              ElementsAre(HasSubstr("days with a fraction")));
+  EXPECT_THAT(warnings("x <= '2020-01-31'"), ElementsAre(HasSubstr("ignored")));
+  EXPECT_THAT(warnings("difftime(x, '2020-01-01', 'days') > 0"), IsEmpty());
+  EXPECT_THAT(warnings("as.Date(x) <= '2020-01-31'"), IsEmpty());
+}
+
 TEST_F(CsvQuestionTest, QuotesABadValueAsPrintableText) {
   EXPECT_THAT(Kept({"\x1B[2J"}, "x > 0"),
               AllOf(HasSubstr("[2J' is not a number"), Not(HasSubstr("\x1B"))));
