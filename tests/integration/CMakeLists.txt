@@ -23,7 +23,7 @@ set_property(TEST ${python_site} APPEND PROPERTY
   ENVIRONMENT PYTHONPATH=${PROJECT_BINARY_DIR}/tests/python/site)
 parley_process_tests(consortium)
 # What earlier releases wrote and sent.
-parley_process_tests(conversation released released_03)
+parley_process_tests(conversation released released_03 released_04)
 # These have cases with exported models.
 parley_process_tests(final_model ONNXRUNTIME)
 parley_process_tests(check decentralization_exported exported exported_data exported_peers outbound

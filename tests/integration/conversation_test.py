@@ -25,13 +25,13 @@ import grpc
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / "support"))
 from conversations import (  # noqa: E402
-    PATIENCE, Line, Script, Service, hash_model, read_conversation)
+    PATIENCE, Line, Script, Service, data_of, hash_model, read_conversation)
 from folders import TestFolder  # noqa: E402
 from processes import Server  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 RELEASED = HERE.parent / "released"
-RECORDED = [path for release in ("0.1.0", "0.2.0", "0.3.0")
+RECORDED = [path for release in ("0.1.0", "0.2.0", "0.3.0", "0.4.0")
             for path in sorted((RELEASED / release / "conversations").glob("*.txt"))]
 # Others each time, for people, or unknown to the release that hears it, which
 # passes it over.
@@ -40,6 +40,7 @@ VARIES = {
     "registered": ("config", "run_id", "token", "software"),
     "hello": ("all_to_all", "incarnation", "run_id", "software"),
     "member": ("address", "incarnation"),
+    "survey": ("config", "run_id"),
     "task": ("model_hash",),
     "update_ready": ("seconds", "blobs"),
     "task_over": ("reason",),
@@ -110,9 +111,9 @@ class ConversationTest(unittest.TestCase):
         self.addCleanup(temp.cleanup)
         self.folder = pathlib.Path(temp.name)
 
-    def client(self, address: str, name: str, part: int) -> subprocess.Popen[bytes]:
+    def client(self, address: str, name: str, data: str) -> subprocess.Popen[bytes]:
         process = subprocess.Popen(
-            [BIN / "parley-client", "--server", address, "--name", name, "--data", f"part:{part}",
+            [BIN / "parley-client", "--server", address, "--name", name, "--data", data,
              "--log", self.folder / f"{name}.log", "--save-model", self.model(name)])
         self.addCleanup(process.wait)
         self.addCleanup(process.kill)
@@ -135,7 +136,7 @@ class ConversationTest(unittest.TestCase):
                     # The second peer is one of today, and takes the first one's call.
                     *_, name = sorted(clients)
                     del clients[name]
-                    model, peers = self.model(name), [self.client(server.address, name, 1)]
+                    model, peers = self.model(name), [self.client(server.address, name, "part:1")]
                 plays = []
                 for lines in clients.values():
                     client = ReleasedClient(server.address)
@@ -160,7 +161,9 @@ class ConversationTest(unittest.TestCase):
                             member.address = service.address
                 script = stack.enter_context(Script("<", check, amend))
                 service = stack.enter_context(Service(script.answer))
-                processes = [self.client(service.address, name, i) for i, name in enumerate(names)]
+                run_file = path.with_suffix(".textproto")
+                processes = [self.client(service.address, name, data_of(run_file, i))
+                             for i, name in enumerate(names)]
                 self.all_at_once([(script, functools.partial(script.play, clients[name]))
                                   for name in names])
                 self.assertEqual([p.wait(PATIENCE) for p in processes], [0] * len(processes))

@@ -122,5 +122,10 @@ class Released03Test(ReleasedTest):
     release = "0.3.0"
 
 
+class Released04Test(ReleasedTest):
+    release = "0.4.0"
+    test_local_tensors_go_on = None  # type: ignore[assignment]  # It has no such run.
+
+
 if __name__ == "__main__":
     unittest.main()

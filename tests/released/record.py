@@ -7,6 +7,7 @@ BIN_DIR has the release's parley-server and parley-client. FOLDER, such as
 tests/released/0.1.0/conversations, gets of each run here its run file, NAME.textproto, and
 NAME.txt, whose form is that of tests/support/conversations.py. Add the folder to
 tests/integration/conversation_test.py, which says it all again to the programs of today.
+Run record_runs.py first, which writes the sites' CSV files beside FOLDER.
 """
 
 from __future__ import annotations
@@ -24,11 +25,10 @@ import grpc
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
 from conversations import (  # noqa: E402
-    Conversation, Line, Service, dial, hash_model, passes, speaker)
+    Conversation, Line, Service, data_of, dial, hash_model, passes, speaker)
 from folders import TestFolder  # noqa: E402
 from processes import Server  # noqa: E402
 
-CLIENTS = 2
 TRAINING = """model { softmax {} }
 data {
   train { mixture { rows: 60 features: 4 classes: 3 } }
@@ -45,6 +45,9 @@ local { sgd { batch_size: 10 epochs: 1 } step_size { initial: 0.1 } }
 gossip { topology { ring {} } }
 stop { rounds: 3 }
 """
+OWN_DATA = """data { prepare { auto {} } columns: ["age", "smoker", "ward"] held_out: 0.3 }
+cohort { min: 2 } stop { rounds: 2 }
+"""
 RUNS = {
     # Numbers within the messages, and by transfers of their own.
     "inline": TRAINING,
@@ -60,6 +63,13 @@ RUNS = {
     "overlap": TRAINING.replace("momentum {}", "plain {}") + "wire { overlap: true }\n",
     "fit": """model { linear_regression {} } local { newton {} }
 data { train { regression { rows: 60 features: 3 } } partition { parts: 2 } }
+""",
+    # Releases after 0.3 have these runs.
+    "final_model": TRAINING.replace("parts: 2", "parts: 1"),
+    "own_data": OWN_DATA + "model { logistic {} } local { gd {} step_size { initial: 1 } }\n",
+    "trees": OWN_DATA + "model { trees { depth: 2 bins: 4 } }\n",
+    "formula": """model { logistic {} } local { newton {} } cohort { min: 2 }
+data { formula: "sick ~ smoker + I(discharged - admitted)" where: "age > 40" }
 """,
 }
 
@@ -111,10 +121,12 @@ def record(bin_dir: str, folder: pathlib.Path, name: str) -> None:
         relay = Relay(server.address)
         with Service(relay.answer) as service:
             relay.address = service.address
-            clients = [subprocess.Popen([f"{bin_dir}/parley-client", "--server", service.address,
-                                         "--name", f"client-{i + 1:04}", "--data", f"part:{i}",
-                                         "--save-model", f"{temp}/{i}.safetensors"])
-                       for i in range(CLIENTS)]
+            saves = name in ("gossip", "final_model")
+            clients = [subprocess.Popen(
+                [f"{bin_dir}/parley-client", "--server", service.address,
+                 "--name", f"client-{i + 1:04}", "--data", data_of(run_file, i),
+                 *(["--save-model", f"{temp}/{i}.safetensors"] if saves else [])])
+                for i in range(1 if name == "final_model" else 2)]
             codes = [client.wait() for client in clients] + [server.wait()]
         if any(codes):
             sys.exit(f"{name}: exit codes {codes}")

@@ -34,9 +34,9 @@ from conformance_test import make_stubs  # noqa: E402
 from folders import TestFolder  # noqa: E402
 
 _STUBS = TestFolder()
-make_stubs(ROOT / "proto", _STUBS.name, "peer")
+make_stubs(ROOT / "proto", _STUBS.name, "admin", "peer")
 sys.path.insert(0, _STUBS.name)
-from parley.v1 import coordinator_pb2 as pb, peer_pb2  # noqa: E402
+from parley.v1 import admin_pb2, coordinator_pb2 as pb, peer_pb2  # noqa: E402
 
 # By call: its service, what who dialled says, and what is answered.
 CALLS: dict[str, tuple[str, Any, Any]] = {
@@ -44,6 +44,7 @@ CALLS: dict[str, tuple[str, Any, Any]] = {
     "Download": ("Coordinator", pb.DownloadRequest, pb.Chunk),
     "Upload": ("Coordinator", pb.Chunk, pb.UploadReply),
     "Exchange": ("Peer", peer_pb2.PeerMessage, peer_pb2.PeerMessage),
+    "ReadFile": ("Admin", admin_pb2.ReadFileRequest, admin_pb2.FileBytes),
 }
 # What comes by the clock, or is for people. Reports of gossip are sent as many
 # together as there are.
@@ -122,7 +123,16 @@ def speaker(first: Any) -> str:
         return str(first.task.client)
     if isinstance(first, pb.Chunk):
         return str(first.header.task.client)
+    if isinstance(first, admin_pb2.ReadFileRequest):
+        return "client-0001"  # The request has no name, so such a run has only this client.
     return str(first.hello.name)
+
+
+def data_of(run_file: pathlib.Path, client: int) -> str:
+    """Returns a client's --data: a part of the run's data, or else a CSV file of the release."""
+    if "train {" in run_file.read_text():
+        return f"part:{client}"
+    return f"csv:{run_file.parents[1] / ('south.csv', 'west.csv')[client]},target=sick"
 
 
 class Service(grpc.GenericRpcHandler):  # type: ignore[misc]
