@@ -12,6 +12,7 @@ import numpy as np
 import torch
 import xxhash
 
+from ._torch_entries import constant_keys, extra_keys, load_state
 from ._wire import Array, Parameters
 
 FINGERPRINT = "frozen_weights"  # the key in model.custom.params
@@ -45,8 +46,17 @@ class Tensors:
         """Returns the first key of each trainable parameter, and of each buffer that can be
         averaged. Any buffer may change in training: PyTorch has no way to declare it constant."""
         trainable = self.trainable()
+        staying = self.frozen()
+        if extra_keys(self._model, self.state) - staying:  # Only a trial shows which of them load.
+            staying |= load_state(self._model, self.state, self.state)
         return [key for key, tensor in self.dense.items() if key in trainable or (
-            self.first[key] == key and key not in self.parameters and _can_average(tensor))]
+            self.first[key] == key and key not in staying and _can_average(tensor))]
+
+    def frozen(self) -> set[str]:
+        """Returns the keys of the frozen parameters and of what belongs to them, such as scales."""
+        constants = constant_keys(self._model, self.state)
+        return {key for key, value in self.state.items() if isinstance(value, torch.Tensor)
+                and (key in constants or key in self.parameters and not value.requires_grad)}
 
     def covered_by(self, names: Iterable[str]) -> set[str]:
         """Returns the keys that a run's tensors provide, directly or through a tied tensor."""
@@ -65,7 +75,10 @@ class Tensors:
             state[key] = values if is_state else tensor_like(self.dense.get(key), values)
             if key in self.dense and _is_expanded(own) and state[key].to(own).equal(own):
                 state[key] = own
-        self._model.load_state_dict(state)
+        for key in sorted(load_state(self._model, self.state, state).intersection(self.dense)):
+            if _digest_of(state[key].to(self.dense[key])) != _digest_of(self.dense[key]):
+                raise RuntimeError(f"{key} differs from the model's, which cannot load it; create "
+                                   "the model from the same frozen weights")
 
 
 class SharedState:
@@ -87,8 +100,9 @@ class SharedState:
                         for key in tensors.travelling()}
         travelling = tensors.covered_by(self.initial)
         self._staying = [key for key in tensors.state if key not in travelling]
+        frozen = tensors.frozen()
         self._frozen = [key for key in self._staying if tensors.first.get(key, key) == key
-                        and key in tensors.parameters and tensors.state[key].numel()]
+                        and key in frozen and tensors.state[key].numel()]
         self._known = set(tensors.state)
         self._digests = self._digest(tensors)
         self._overwritten = False  # a run has replaced tensors since the digests were taken
@@ -258,7 +272,8 @@ def _real(tensor: torch.Tensor) -> torch.Tensor:
 
 def _is_dense(value: Any) -> bool:
     return (isinstance(value, torch.Tensor) and value.layout == torch.strided
-            and not value.is_quantized and not torch.nn.parameter.is_lazy(value))
+            and not value.is_quantized and not torch.nn.parameter.is_lazy(value)
+            and not hasattr(value, "__tensor_flatten__"))  # as torchao's quantized tensors have
 
 
 def _is_expanded(tensor: torch.Tensor) -> bool:
@@ -277,6 +292,9 @@ def _can_average(tensor: torch.Tensor) -> bool:
 
 
 def _digest_of(tensor: torch.Tensor) -> str:
+    if hasattr(tensor, "__tensor_flatten__"):
+        return " ".join(_digest_of(getattr(tensor, name))
+                        for name in tensor.__tensor_flatten__()[0])
     tensor = tensor.detach().cpu()
     digest = xxhash.xxh3_64(f"{tensor.dtype}{list(tensor.shape)}".encode())
     parts = [tensor.dequantize() if tensor.is_quantized else tensor]
@@ -295,7 +313,7 @@ def _check_parameters(model: torch.nn.Module) -> None:
             raise ValueError(f"the tensor {name} has no values yet; load the model's weights, or "
                              "call a lazy model on one batch, before you create the client")
         if tensor.requires_grad and not _is_dense(tensor):
-            raise ValueError(f"the trainable tensor {name} is sparse, but only dense tensors can "
-                             "be averaged; make it dense or freeze it")
+            raise ValueError(f"the trainable tensor {name} is sparse or quantized, but only dense "
+                             "tensors can be averaged; make it dense or freeze it")
     if not any(parameter.requires_grad for parameter in model.parameters()):
         raise ValueError("the model has no trainable parameter: none has requires_grad=True")

@@ -186,6 +186,72 @@ def test_unusual_tensors(text, caplog):
     assert set(model.state_dict()) - set(parley.torch.read(model)) == {"graph", "_extra_state"}
 
 
+class Quantized(nn.Module):
+    """Saves its scale as bitsandbytes does, under a key that it cannot load."""
+
+    def __init__(self, scale):
+        super().__init__()
+        self.weight = nn.Parameter(torch.arange(16, dtype=torch.uint8).view(4, 4), False)
+        self.scale = torch.tensor(scale)
+
+    def _save_to_state_dict(self, state, prefix, keep_vars):
+        super()._save_to_state_dict(state, prefix, keep_vars)
+        state.update({prefix + "weight.absmax": self.scale, prefix + "weight.kind": "nf4"})
+
+    def forward(self, x):
+        return x @ (self.weight * self.scale)
+
+
+class Unloadable(Quantized):
+    """Cannot load its own state dict, like Linear8bitLt after its first call."""
+
+    def _load_from_state_dict(self, *_):
+        raise RuntimeError("not supported")
+
+
+class Packed(nn.Module):
+    """Keeps its weights in buffers, as GPTQ does."""
+
+    def __init__(self, scale):
+        super().__init__()
+        self.register_buffer("qweight", torch.eye(4, dtype=torch.int32) * (1 << 28) + 1)
+        self.register_buffer("scales", torch.tensor(scale))
+
+    def forward(self, x):
+        return x @ ((self.qweight >> 28) * self.scales)
+
+
+@pytest.mark.parametrize("kind", [Quantized, Unloadable, Packed])
+def test_a_quantized_layer_stays_and_must_be_equal_at_all_sites(kind, caplog):
+    model, fresh, other = (nn.Sequential(kind(scale), nn.Linear(4, 2)) for scale in (.1, .1, .2))
+    client = client_of(model)
+    assert list(client.parameters) == ["1.weight", "1.bias"]
+    run = parley.run(client, clients=1, rounds=1, simulate=True)
+    parley.torch.write(fresh, run.parameters)
+    assert torch.equal(fresh(X), model(X)) and caplog.text == ""
+    with pytest.raises(ValueError, match="frozen weights differ"):
+        call(client_of(other), "train",
+             run_file(client.parameters, client.model_params["frozen_weights"]))
+    if kind is not Packed:
+        with pytest.raises(RuntimeError, match="0.weight.absmax differs"):
+            parley.torch.write(other, run.parameters)
+
+
+def test_an_extra_entry_of_a_trainable_layer_travels_if_it_can_be_loaded():
+    class Noting(nn.Linear):
+        mean = torch.zeros(1)
+
+        def _save_to_state_dict(self, state, prefix, keep_vars):
+            super()._save_to_state_dict(state, prefix, keep_vars)
+            state.update(mean=self.mean, version=torch.ones(1))
+
+        def _load_from_state_dict(self, state, *others):
+            self.mean = state.pop("mean")
+            super()._load_from_state_dict(state, *others)
+
+    assert list(call(client_of(Noting(4, 2)), "train").parameters) == ["weight", "bias", "mean"]
+
+
 def test_an_averaged_counter_is_rounded():
     model = nn.BatchNorm1d(1)
     parley.torch.write(model, {"num_batches_tracked": np.float32(4.9999)})
