@@ -108,9 +108,24 @@ class UnitGradients:
 
     def of_one(self, batch: Any) -> Gradients:
         """Uses autograd, which works for every model."""
-        with self.buffers.fresh(), torch.enable_grad():
-            found = torch.autograd.grad(self._host(batch), self._parameters, materialize_grads=True)
-        return [gradient.to_dense().unsqueeze(0) for gradient in found]
+        return [(torch.zeros_like(p) if gradient is None else gradient).unsqueeze(0)
+                for p, gradient in zip(self._parameters, self.backward(batch))]
+
+    def backward(self, batch: Any) -> list[torch.Tensor | None]:
+        """Returns the gradients as plain training gets them, with None for each parameter that
+        the loss does not reach. torch.autograd.grad would miss re-entrant checkpoints."""
+        try:
+            self._clear()
+            with self.buffers.fresh(), torch.enable_grad():
+                self._host(batch).backward()
+            return [None if p.grad is None else p.grad.detach().to_dense()
+                    for p in self._parameters]
+        finally:
+            self._clear()
+
+    def _clear(self) -> None:
+        for parameter in self._parameters:
+            parameter.grad = None
 
     def of_alike(self, units: Sequence[UnitBatch]) -> Gradients:
         """Vectorizes over units that have the same likeness. Raises an exception if torch.func

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import itertools
 import logging
 import math
 import pickle
@@ -28,10 +29,12 @@ from ._torch_objective import Loss, Objective
 from ._torch_reach import check_loss_parameters
 from ._torch_state import Tensors, listed, run_name, tensor_like, to_array
 from ._torch_steps import MakeOptimizer, local_settings_of
+from ._torch_trial import can_vectorize, check_hooks, check_reach, fill_zeros
 from ._torch_units import Units
 from ._wire import Parameters
 
 _TRIED_UNITS = 32  # A run is refused if none of so many units works.
+_REACHING_UNITS = 256  # A run is refused if a parameter gets a gradient from none of so many.
 _MOST_GROUPS = 64  # of units that wait in memory for others like them
 
 _log = logging.getLogger("parley")
@@ -48,7 +51,8 @@ class PrivateRows:
         self._train, self._test = train, test
         self._initial, self._epochs, self._streams, self._move = initial, epochs, streams, move
         self._objective = Objective(model, loss)
-        self._vectorized: bool | None = None  # None until the model has been tried
+        self._tried: list[str] = []  # the trainable parameters at the last successful trial
+        self._vectorized = False
         self._warned = False
 
     def __call__(self, parameters: Parameters, task: Task) -> Mapping[str, Any]:
@@ -96,10 +100,12 @@ class PrivateRows:
 
     def _count(self, task: Task) -> Mapping[str, Any]:
         check_layers(self._model)
+        check_hooks(self._model)
         self._check_run(task.config)
         counts = {"training_units": self._train.count(task), "held_out_units": 0}
-        if self._vectorized is None and counts["training_units"]:
+        if self._tried != list(self._trainable()) and counts["training_units"]:
             self._try_training(task, counts["training_units"])
+            self._tried = list(self._trainable())
         if task.config.evaluation.federated:
             counts["held_out_units"] = self._test.count(task)
         if counts["held_out_units"]:
@@ -162,11 +168,28 @@ class PrivateRows:
             if cancels_class_weights(self._objective, batch):
                 raise ValueError("privacy.dp computes the loss of each row alone, where a mean "
                                  "cancels the class weights; give the loss reduction=\"sum\"")
-        # vmap would share the random numbers of Python and NumPy among units.
-        self._vectorized, before = False, self._random_states()
-        with contextlib.suppress(Exception):
-            gradients.of_alike([UnitBatch(batch)] * 2)
-            self._vectorized = self._random_states() == before
+        check_hooks(self._model)  # The model may have registered them as it ran.
+        try:
+            fill_zeros(self._trainable())
+            check_reach(gradients, self._trainable(),
+                        itertools.chain([batch], self._spread_batches(task, units)))
+            # vmap would share the random numbers of Python and NumPy among units.
+            self._vectorized, before = False, self._random_states()
+            with contextlib.suppress(Exception):
+                gradients.of_alike([UnitBatch(batch)] * 2)
+                self._vectorized = (self._random_states() == before
+                                    and can_vectorize(self._model, gradients, batch))
+        finally:
+            self._load_initial()
+
+    def _spread_batches(self, task: Task, units: int) -> Iterator[Any]:
+        """Yields the batches of units from all over the data set, which may be sorted."""
+        for unit in np.linspace(0, units - 1, min(units, _REACHING_UNITS), dtype=int).tolist():
+            try:
+                batch = self._train.batch(self._train.rows_of(unit, task))
+            except Exception:
+                continue
+            yield batch
 
     def _random_states(self) -> bytes:
         states = [stream.get_state() for stream in self._streams]

@@ -15,6 +15,7 @@ from tasks import task_of
 
 torch = pytest.importorskip("torch", reason="PyTorch is not installed")
 nn, data, optim = torch.nn, torch.utils.data, torch.optim
+checkpoint = pytest.importorskip("torch.utils.checkpoint").checkpoint
 
 torch.manual_seed(0)
 X, Y = torch.randn(12, 6), torch.randint(3, (12,))
@@ -114,14 +115,78 @@ def test_an_empty_batch_gives_zeros():
     assert all(not values.any() for values in clipped_sum(client(mlp()), []).values())
 
 
-def test_frozen_tied_and_unused_parameters():
+def test_frozen_and_tied_parameters():
     model = mlp(nn.Linear(4, 4), nn.Tanh(), nn.Linear(4, 4))
     model[3].weight = model[1].weight
     model[0].requires_grad_(False)
-    model.unused = nn.Parameter(torch.ones(2))
     found = clipped_sum(client(model))
-    assert sorted(found) == ["1.bias", "1.weight", "3.bias", "5.bias", "5.weight", "unused"]
+    assert sorted(found) == ["1.bias", "1.weight", "3.bias", "5.bias", "5.weight"]
     assert_close(found, of_rows(model, BATCH))
+
+
+class Around(nn.Module):
+    """A layer that `call` applies to the input."""
+
+    def __init__(self, call):
+        super().__init__()
+        self.inner, self.call = nn.Linear(4, 4), call
+        self.held = [self.inner.weight]
+
+    def forward(self, x):
+        return self.call(self, x)
+
+
+def hooked(register):
+    model = mlp(nn.Linear(4, 4))
+    register(model[1])
+    return model
+
+
+def clamping(x):
+    if x.requires_grad:
+        x.register_hook(lambda gradient: gradient.clamp(-0.1, 0.1))
+    return x
+
+
+@pytest.mark.parametrize("model", [
+    mlp(Around(lambda self, x: checkpoint(self.inner, x, use_reentrant=True))),
+    mlp(Around(lambda self, x: checkpoint(self.inner, x, use_reentrant=False))),
+    mlp(Around(lambda self, x: x @ self.held[0] + self.inner.bias)),
+    mlp(Around(lambda self, x: self.inner(x) @ self.held[0])),
+    mlp(Lambda(clamping)),
+    hooked(lambda layer: layer.register_full_backward_hook(lambda _, given, __: (-given[0],))),
+    hooked(lambda layer: layer.register_full_backward_pre_hook(lambda _, given: (3 * given[0],))),
+], ids=["re-entrant", "checkpoint", "list", "list too", "activation hook", "hook", "pre-hook"])
+def test_the_gradients_are_those_of_plain_training(model):
+    expected = of_rows(model, BATCH)  # This leaves gradients in the model.
+    assert_close(clipped_sum(client(model)), expected)
+
+
+def test_a_checkpoint_right_before_the_last_layer():
+    model = nn.Sequential(Lambda(lambda x: x[:, :4].clone().requires_grad_()),
+                          Around(lambda self, x: checkpoint(self.inner, x, use_reentrant=True)),
+                          nn.Linear(4, 3))
+    assert_close(clipped_sum(client(model)), of_rows(model, BATCH))
+
+
+def test_dropout_does_not_prevent_vectorizing():
+    ours = client(mlp(nn.Dropout(0.5)))
+    ask(ours, "count_units")
+    assert ours.private._vectorized
+
+
+def test_a_layer_that_only_the_last_rows_use_is_accepted():
+    model = nn.Sequential(Around(lambda self, x: self.inner(x) if x[0, 0] else x), nn.Linear(4, 3))
+    rows = data.TensorDataset((torch.arange(300) > 290)[:, None] * torch.ones(4), Y.repeat(25))
+    assert clipped_sum(client(model, rows), [299])["0.inner.bias"].any()
+
+
+@pytest.mark.parametrize("middle, warned", [(torch.round, True), (torch.tanh, False)])
+def test_a_gradient_that_is_always_zero_is_named(middle, warned, caplog):
+    model = mlp(Lambda(middle))
+    nn.init.zeros_(model[-1].weight)  # This hides the other gradients only at first.
+    ask(client(model), "count_units")
+    assert ("0.bias, 0.weight" in caplog.text) == warned and not model[-1].weight.any()
 
 
 def test_scalar_complex_and_sparse_gradients():
@@ -312,6 +377,14 @@ def groups(parameters):
     ({"model": mlp(nn.Unflatten(1, (2, 2)), nn.InstanceNorm1d(2, track_running_stats=True),
                    nn.Flatten())}, r"layer 2 \(InstanceNorm1d\) updates its buffer"),
     ({"model": nn.Embedding(3, 2, max_norm=1)}, "remove max_norm"),
+    ({"model": mlp(Lambda(torch.detach))}, "noise alone.*: 0.bias, 0.weight. Freeze"),
+    ({"model": mlp(Around(lambda self, x: x))}, "noise alone.*: 1.inner.bias, 1.inner.weight"),
+    ({"model": mlp(Around(lambda self, x: x + torch.no_grad()(self.inner)(x)))}, "noise alone"),
+    ({"model": mlp(Around(lambda self, x: x + checkpoint(self.inner, x.detach(),
+                                                         use_reentrant=True)))}, "noise alone"),
+    ({"model": hooked(lambda layer: layer.bias.register_hook(torch.zeros_like))}, "hooks.*1.bias"),
+    ({"model": hooked(lambda layer: layer.bias.register_post_accumulate_grad_hook(print))},
+     "hooks.*1.bias"),
     ({"loss": contrastive}, "compares the rows"),
     ({"loss": nn.CrossEntropyLoss(torch.tensor([1., 2, 3]))}, 'reduction="sum"'),
     ({"rows": data.TensorDataset(X[:, :5], Y)}, "train on any of its first 12: RuntimeError"),
