@@ -69,6 +69,7 @@ class Task:
                                        compare=False)
     # Whether adapters seed from secret_seed. parley.run decides that; None leaves it to them.
     _secretly: Optional[bool] = field(default=False, repr=False, compare=False)
+    _store: TaskState = field(default_factory=TaskState, repr=False, compare=False)
 
     @property
     def state(self) -> dict[str, Any]:
@@ -277,7 +278,8 @@ class Workbench:
         secret = (self._repeatable_secret(kind, request, parameters, correction or {})
                   if self.config.privacy.HasField("secure_sum") else _new_secret())
         task = Task(request.round, request.client, request.values, self.config, request.cancelled,
-                    request.progress, *self.part, self.rows, correction, state, secret, None)
+                    request.progress, *self.part, self.rows, correction, state, secret, None,
+                    self.state)
         task.check()
         return task
 

@@ -27,6 +27,8 @@ class TaskState:
         self._path = pathlib.Path(folder, "state.pickle") if folder else None
         self._round, self._before, self._latest = 0, b"", b""
         self._secret = b""
+        self.durable = bool(folder)
+        self.transient: dict[str, Any] = {}  # for objects that are neither saved nor rolled back
         if self._path is None or not self._path.exists():
             return
         data = self._path.read_bytes()

@@ -14,7 +14,8 @@ from typing import Any, Union
 import torch
 
 from ._job import Task
-from ._torch_batches import Batches
+from ._torch_batches import NO_BATCH, Batches, is_stream, length_of
+from ._torch_cursor import Cursor
 from ._torch_objective import map_tensors
 from ._torch_state import Tensors, tensor_like
 
@@ -27,7 +28,9 @@ def check_batches(local: Any, batch_size: int | None, epochs: int | None) -> Non
     """Raises ValueError if `local` contradicts the loader or the argument `epochs`."""
     if local.HasField("sgd") and local.sgd.batch_size != batch_size:
         raise ValueError(f"local.sgd.batch_size is {local.sgd.batch_size}, but the loader's "
-                         f"batch_size is {batch_size}; they must be equal")
+                         f"batch_size is {batch_size}; they must be equal" + (
+                             "" if batch_size else ". A custom loader or batch_sampler can state "
+                             "it in an attribute batch_size"))
     if epochs is not None and epochs != (local.gd.steps or local.sgd.epochs):
         raise ValueError(f"epochs is {epochs}, but the run file's local section sets a different "
                          "number of epochs or steps; remove the argument epochs")
@@ -119,29 +122,62 @@ def check_opacus(model: torch.nn.Module, make: MakeOptimizer, config: Any) -> No
 
 
 class Plan:
-    """The batches that a client trains on in one round."""
+    """The batches that a client trains on in one round.
 
-    def __init__(self, batches: Batches, config: Any, epochs: int) -> None:
-        self._batches, self._epochs = batches, epochs
+    Attributes:
+        steps: Their number, or None if it is that of whole epochs and is not needed in advance.
+        start: The number of batches before them, if the round continues an earlier one.
+    """
+
+    def __init__(self, loader: Any, batches: Batches, cursor: Callable[[], Cursor], task: Task,
+                 epochs: int) -> None:
+        """Raises ValueError if the run file needs a length that the loader lacks."""
+        self._batches, self._task, self._epochs = batches, task, epochs
+        self._cursor: Cursor | None = None
         self._joined: Any = None
-        self.steps: int | None = None  # None: as many as the epochs have
-        self.rows: int | None = None  # of one epoch; None if they are not known in advance
-        local = config.local
+        self._ahead: list[Any] | None = None
+        self.steps: int | None = None
+        self.start: int | None = None
+        local, size = task.config.local, batches.size()
+        self._rows = size[1] if size else None
+        self._unbounded = length_of(loader) is None or is_stream(loader) and not size
         if local.HasField("gd"):
-            self._joined, self.rows = batches.joined()
+            self._joined, self._rows = batches.joined()
             self.steps = local.gd.steps
+        elif local.sgd.steps or local.sgd.epochs % 1:
+            if not local.sgd.steps and is_stream(loader) and length_of(loader) is None:
+                raise ValueError(f"local.sgd.epochs is {local.sgd.epochs}, but a fraction of an "
+                                 "epoch is unknown for a stream without a length; set "
+                                 "local.sgd.steps, or give the stream a method __len__")
+            self.steps = local.sgd.steps or max(
+                1, math.floor(local.sgd.epochs * batches.count() + 0.5))
+            self._cursor = cursor()
+            self.start = self._cursor.seek(task, self.steps)
         elif local.HasField("sgd"):
-            count, self.rows = batches.count()
-            self.steps = local.sgd.steps or max(1, math.floor(local.sgd.epochs * count + 0.5))
-            self._epochs = math.ceil(self.steps / max(count, 1))
-        elif size := batches.size():
-            self.rows = size[1]
+            self._epochs = int(local.sgd.epochs) or 1
+            if size or local.step_size.HasField("over_steps"):
+                self.steps = max(1, self._epochs * (size[0] if size else batches.count()))
 
     def __iter__(self) -> Iterator[Any]:
         if self._joined is not None:
             # A model may change its input in place.
             return (map_tensors(self._joined, copy.deepcopy) for _ in range(self.steps or 0))
+        if self._ahead is not None:
+            return iter(self._ahead)
+        if self._cursor is not None:
+            return self._cursor.take(self._task, self.steps or 0)
         return itertools.islice(self._by_epoch(), self.steps)
+
+    def read_ahead(self) -> Iterator[Any] | None:
+        """Returns copies of the round's batches if the loader may be endless, and else None."""
+        if self._cursor is None or not self._unbounded:
+            return None
+        self._ahead = list(self)
+        return (map_tensors(batch, copy.deepcopy) for batch in self._ahead)
+
+    def rows(self, trained: int) -> float:
+        """Returns the weight of the update, after the round has trained on so many rows."""
+        return self._rows or (self._cursor.rows() if self._cursor else trained / self._epochs)
 
     def _by_epoch(self) -> Iterator[Any]:
         for index in range(self._epochs) if self.steps is None else itertools.count():
@@ -150,9 +186,7 @@ class Plan:
                 empty = False
                 yield batch
             if empty:
-                raise ValueError("the loader has no batch for this client; check that drop_last or "
-                                 "the sampler does not drop all rows, and that the loader can be "
-                                 "iterated more than once")
+                raise ValueError(NO_BATCH)
 
 
 @contextlib.contextmanager
@@ -231,12 +265,12 @@ def _step_size(task: Task, steps: int | None) -> float | None:
     """Returns None if the run does not set it."""
     if "step_size" in task.values:
         return task.values["step_size"]
-    if steps is None:
+    if task.config.local.WhichOneof("kind") is None:
         return None
     schedule, t = task.config.local.step_size, task.round - 1
     rate: float = schedule.initial
     if schedule.HasField("over_steps"):
-        rate /= steps
+        rate /= steps or 1
     elif schedule.HasField("over_rounds"):
         rate /= 1 + t / schedule.over_rounds.scale
     elif schedule.HasField("step_decay"):

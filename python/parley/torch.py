@@ -16,6 +16,7 @@ from ._client import Client
 from ._job import Evaluation, Task, Update, protects_rows
 from ._seeds import Secret, adds_noise, derive, seeded, streams_in
 from ._torch_batches import Batches, batch_size_of, divide
+from ._torch_cursor import Cursor
 from ._torch_measures import Meter
 from ._torch_objective import Loss, Objective, map_tensors
 from ._torch_private import PrivateRows
@@ -55,7 +56,7 @@ def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[An
             Its trainable parameters, if any, must also be the model's.
         loader: DataLoader of this client's batches: (inputs, targets), longer tuples, or dicts.
             parley.run(client, clients=4) divides the rows that its sampler selects among the
-            clients.
+            clients. A round of local.sgd.steps continues where the last one stopped.
         test: DataLoader of the rows to evaluate on. Default: this client does not evaluate.
         epochs: Number of passes over the rows per round. Default: from the run file's `local`
             section, or else 1.
@@ -135,18 +136,16 @@ def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[An
         model.train(training)
         return Meter(objective, accuracy=not training)
 
-    def measure(rows: Iterable[Any] | None, parameters: Parameters, task: Task) -> Meter:
+    def measure(rows: Iterable[Any] | None, parameters: Parameters, task: Task,
+                only: Iterable[Any] | None = None) -> Meter:
         meter = prepare(parameters, training=False)
         with torch.no_grad(), batches_of(rows, task, "evaluate") as batches:
-            for batch in batches.epoch(0, 1):
+            for batch in only or batches.epoch(0, 1):
                 meter(batch)
         return meter
 
     def train(parameters: Parameters, task: Task) -> Update:
-        start: dict[str, float] = {}
-        if task.config.aggregation.HasField("q_fed_avg"):
-            start = measure(loader, parameters, task).metrics()
-        meter = prepare(parameters, training=True)
+        meter, start = prepare(parameters, training=True), dict[str, float]()
 
         def error_of(batch: Any) -> torch.Tensor:
             error = meter(batch)
@@ -154,15 +153,24 @@ def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[An
                 check_loss_parameters(model, loss, error)
             return error
 
-        with restoring(optimizer), batches_of(loader, task, "train") as batches:
-            plan = Plan(batches, task.config, epochs or 1)
+        with restoring(optimizer), batches_of(loader, task, "train") as batches, \
+                contextlib.ExitStack() as stack:
+            seed = seed_of(task, public=reproducible)
+            plan = Plan(loader, batches, functools.partial(Cursor.of, loader, task, seed, streams),
+                        task, epochs or 1)
+            if plan.start is not None and isinstance(seed, Secret):
+                # A secure sum may repeat a secret, but other batches must get other noise.
+                stack.enter_context(seeded(derive(seed, plan.start), streams + noise_streams))
+            if task.config.aggregation.HasField("q_fed_avg"):
+                start = measure(loader, parameters, task, plan.read_ahead()).metrics()
+                prepare(parameters, training=True)
             stepper = Stepper(model, optimizer, task, plan.steps)
             for batch in plan:
                 task.check()
                 stepper.step(functools.partial(error_of, batch),
                              functools.partial(objective, batch, contextlib.nullcontext()))
         metrics = meter.metrics() | ({"start_loss": start["loss"]} if "loss" in start else {})
-        return Update(shared.trained(parameters), examples=plan.rows or meter.rows / (epochs or 1),
+        return Update(shared.trained(parameters), examples=plan.rows(meter.rows),
                       metrics=metrics, local_steps=meter.batches,
                       step_size=stepper.step_size)
 
