@@ -62,6 +62,7 @@ nav:
       - flower.md
       - flower-clients.md
       - own-code.md
+      - best-round.md
       - final-model.md
       - personal-models.md
       - faulty-clients.md

@@ -24,6 +24,7 @@ uint64_t RunId(v1::RunConfig config, const ParameterVector& start,
                const Membership& membership) {
   config.mutable_data()->clear_train();
   config.mutable_data()->clear_test();
+  config.mutable_data()->clear_held_out_by_content();  // Older peers lack it.
   config.mutable_data()->mutable_partition()->clear_index_file();
   if (!config.start().random().per_peer()) config.clear_start();
   if (config.diagnostics().has_average_direction()) {

@@ -109,12 +109,14 @@ void SecureClient::Configure(const v1::RunConfig& config,
                              absl::string_view model_file) {
   config_ = config;
   layout_ = SumLayoutOf(config, spec);
+  v1::RunConfig common = config;  // Older clients are not sent this field.
+  if (common.has_data()) common.mutable_data()->clear_held_out_by_content();
   std::string bytes;
   {
     google::protobuf::io::StringOutputStream stream(&bytes);
     google::protobuf::io::CodedOutputStream coded(&stream);
     coded.SetSerializationDeterministic(true);
-    (void)config.SerializeToCodedStream(&coded);
+    (void)common.SerializeToCodedStream(&coded);
   }
   settings_ = Transcript("parley settings")
                   .Add(setup_.run)

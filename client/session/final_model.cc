@@ -15,6 +15,7 @@
 #include "common/features/client_state.h"
 #include "common/files/file_io.h"
 #include "common/files/safetensors.h"
+#include "common/setup/model_notes.h"
 
 namespace parley {
 namespace {
@@ -133,7 +134,14 @@ FinalModelOutcome ReceiveFinalModel(CoordinatorTransport& transport,
   }
   const absl::Status status = DownloadFinalModel(transport, config.name(), spec,
                                                  path, exported, goes_on);
-  if (status.ok()) return {.text = "saved the final model to " + path};
+  if (status.ok()) {
+    FileNotes notes = ReadFileNotes(path).value_or(FileNotes());
+    return {.text = absl::StrCat("saved the final model to ", path,
+                                 notes.contains(kBestNote)
+                                     ? "; it is from the run's best round, " +
+                                           Printable(notes[kRoundNote], 20)
+                                     : "")};
+  }
   return {LogLevel::kWarning,
           absl::StrCat(missing, Printable(status.message())),
           !asked.empty() && !run.more_runs() && !absl::IsCancelled(status)};

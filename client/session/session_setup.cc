@@ -137,6 +137,7 @@ SessionMachineOptions MachineOptions(const SessionDriverOptions& options,
   hello.add_features(kVoidSumsFeature);
   hello.add_features(kCheckInFeature);
   hello.add_features(kPulseFeature);
+  hello.add_features(kContentSplitFeature);
   hello.set_once(options.once);
   result.pace = options.pace;
   if (options.saves_final_model) hello.add_features(kFinalModelFeature);

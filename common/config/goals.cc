@@ -103,6 +103,9 @@ bool EvaluatesCentrally(const v1::RunConfig& config) {
 
 void HideCoordinatorSettings(v1::RunConfig* config) {
   if (config->data().has_train()) config->clear_describe();
+  if (config->has_data() && !config->data().held_out_by_content()) {
+    config->mutable_data()->clear_held_out_by_content();
+  }
   if (config->privacy().has_dp()) {
     v1::Dp& dp = *config->mutable_privacy()->mutable_dp();
     dp.clear_start();

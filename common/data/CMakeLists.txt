@@ -31,6 +31,7 @@ add_library(parley_data STATIC
   picture_jpeg.cc
   picture_orientation.cc
   picture_png.cc
+  row_keys.cc
   source.cc
   spelling.cc
   spooled_pipe.cc

@@ -17,6 +17,7 @@
 #include "common/data/csv_rows.h"
 #include "common/data/csv_troubles.h"
 #include "common/data/encoding.h"
+#include "common/data/row_keys.h"
 #include "common/data/spelling.h"
 #include "common/data/stable_split.h"
 
@@ -244,6 +245,7 @@ class Parser {
     } else {
       row_.resize(layout_.features.size());
     }
+    if (options.keys_rows) keys_.emplace(options, layout_);
     parsed_.targets.features = static_cast<int64_t>(row_.size());
     if (layout_.duration) row_.emplace_back();
     row_.resize(row_.size() + layout_.auxiliary.size());
@@ -341,6 +343,7 @@ class Parser {
     if (const char* what = targets_.template Add<T>(target)) {
       return Bad(*layout_.target, what);
     }
+    if (keys_) parsed_.targets.row_keys.push_back(keys_->KeyOf(rows_));
     const bool marks = options_.marks_imputed && !made_.empty();
     const bool imputed = marks && CountImputed(fields);
     if (!keep) return absl::OkStatus();
@@ -453,6 +456,7 @@ class Parser {
   const FieldForm form_ = layout_.form();
   Targets targets_;
   Texts groups_;
+  std::optional<CsvRowKeys> keys_;
   std::set<std::string> units_;
   CsvTroubles troubles_;
   std::vector<absl::string_view> heard_;

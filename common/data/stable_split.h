@@ -1,10 +1,11 @@
-// The held-out split of runs with row-level differential privacy. Adding or
-// removing a row must not move any other row to the other side, as it does if a
-// fixed number of rows is drawn.
+// The held-out splits of a site's own data, and of runs with row-level
+// differential privacy. Adding or removing a row must not move any other row to
+// the other side, as it does if a fixed number of rows is drawn.
 #ifndef PARLEY_COMMON_DATA_STABLE_SPLIT_H_
 #define PARLEY_COMMON_DATA_STABLE_SPLIT_H_
 
 #include <cstdint>
+#include <vector>
 
 #include "absl/strings/string_view.h"
 #include "absl/types/span.h"
@@ -25,6 +26,21 @@ template <typename T>
 RowSplit SplitStably(const Examples<T>& examples,
                      absl::Span<const int64_t> rows, double share,
                      uint64_t seed);
+
+// Returns a hash of each row's nonzero features and its target, rounded to
+// float, so that neither the precision nor a sparse layout changes it.
+template <typename T>
+std::vector<uint64_t> KeysOfRows(const Examples<T>& examples);
+
+// Holds out the rows for which a hash of the seed and their key is among the
+// lowest `rule.share` of all possible hashes. With `rule.groups`, rows of equal
+// keys stay together; otherwise they are decided one by one. With
+// `rule.by_class`, it takes the lowest hashes of each class instead, up to the
+// class's share, so one more row can move one other row. A group then belongs
+// to its highest class. If all rows would be held out, the row or group with
+// the highest hash is not.
+RowSplit SplitByKeys(absl::Span<const uint64_t> keys,
+                     absl::Span<const double> targets, const HeldOutRule& rule);
 
 }  // namespace parley
 

@@ -7,7 +7,9 @@
 #include <vector>
 
 #include "common/base/json.h"
+#include "common/base/status_macros.h"
 #include "common/features/tree_options.h"
+#include "common/trees/forest.h"
 
 namespace parley {
 
@@ -48,6 +50,28 @@ std::string TreeSummaryToJson(const v1::RunConfig& config,
   if (state.rows() > 0) json.Set("rows", state.rows());
   json.Set("sites", std::move(sites)).Set("importance", std::move(importance));
   return json.ToString() + "\n";
+}
+
+absl::Status CountSplits(const v1::RunConfig& config,
+                         absl::Span<const float> parameters,
+                         v1::TreesState& state) {
+  const TreeSettings settings = TreeSettingsOf(config);
+  const Forest forest(settings, parameters);
+  PARLEY_RETURN_IF_ERROR(forest.Check());
+  state.mutable_gains()->Resize(settings.features, 0);
+  state.mutable_splits()->Resize(settings.features, 0);
+  state.add_steps();  // The start, which precedes the rounds.
+  for (int64_t round = 0; round < forest.rounds(); ++round) {
+    state.add_steps();
+    for (int i = 0; i < settings.outputs() * settings.nodes(); ++i) {
+      const TreeNode node =
+          forest.node(round, i / settings.nodes(), i % settings.nodes());
+      if (node.kind < TreeNode::kMissingRight) continue;
+      (*state.mutable_gains())[static_cast<int>(node.feature)] += node.gain;
+      ++(*state.mutable_splits())[static_cast<int>(node.feature)];
+    }
+  }
+  return absl::OkStatus();
 }
 
 }  // namespace parley

@@ -4,6 +4,8 @@
 
 #include <string>
 
+#include "absl/status/status.h"
+#include "absl/types/span.h"
 #include "parley/v1/run.pb.h"
 #include "parley/v1/trees.pb.h"
 
@@ -15,6 +17,12 @@ inline constexpr char kTreeSummaryFile[] = "trees.json";
 // `state` is that of a Booster with the run's settings.
 std::string TreeSummaryToJson(const v1::RunConfig& config,
                               const v1::TreesState& state);
+
+// Adds to `state` what TreeSummaryToJson needs to know of the forest with these
+// parameters: its rounds, gains and splits. Fails like Forest::Check.
+absl::Status CountSplits(const v1::RunConfig& config,
+                         absl::Span<const float> parameters,
+                         v1::TreesState& state);
 
 }  // namespace parley
 

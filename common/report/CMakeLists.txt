@@ -26,6 +26,7 @@ target_precompile_headers(parley_metrics REUSE_FROM parley_precompiled_common)
 
 add_library(parley_report STATIC
   average_direction_words.cc
+  chosen_round.cc
   description_file.cc
   direction_facts.cc
   disagreement_view.cc
@@ -38,9 +39,11 @@ add_library(parley_report STATIC
   measured_peers.cc
   provenance_file.cc
   report_run.cc
+  round_ranking.cc
   run_history.cc
   run_status.cc
   run_warnings.cc
+  same_sites.cc
   site_status.cc
   ${page_source}
 )

@@ -54,7 +54,7 @@ std::string ReportJson(absl::Span<const ReportRun> runs) {
         ",\"warnings\":", Json::Array(run.warnings).ToString(),
         ",\"description\":", run.description.ToString(),
         ",\"trees\":", run.trees.ToString(), ",\"fit\":", run.fit.ToString(),
-        ",\"provenance\":",
+        ",\"chosen\":", run.chosen.ToString(), ",\"provenance\":",
         run.provenance ? ProvenanceToJson(*run.provenance).ToString() : "null",
         ",\"gossip\":", run.gossip ? ToJsonText(*run.gossip) : "null", ",",
         run.history.ToJsonMembers(), "}");

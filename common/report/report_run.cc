@@ -13,6 +13,7 @@
 #include "common/features/tree_summary.h"
 #include "common/files/file_io.h"
 #include "common/measures/class_measures.h"
+#include "common/report/chosen_round.h"
 #include "common/report/description_file.h"
 #include "common/report/direction_facts.h"
 #include "common/report/fit_report.h"
@@ -158,6 +159,7 @@ absl::Status ReadResults(const std::string& folder, const v1::RunConfig& config,
   if (config.model().has_trees()) {
     PARLEY_ASSIGN_OR_RETURN(run->trees, ReadTreeSummary(folder));
   }
+  PARLEY_RETURN_IF_ERROR(ReadChosenRound(folder, config, run));
   if (config.has_describe()) {
     absl::StatusOr<Json> found = ReadDescription(folder);
     if (!found.ok() && !absl::IsNotFound(found.status())) return found.status();

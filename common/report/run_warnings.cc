@@ -11,6 +11,7 @@
 #include "common/config/goals.h"
 #include "common/config/local_options.h"
 #include "common/config/model_options.h"
+#include "common/features/client_state.h"
 #include "common/report/evaluations.h"
 
 namespace parley {
@@ -69,7 +70,9 @@ RunWarnings::RunWarnings(const v1::RunConfig& config)
                              v1::Logistic::EXPONENTIAL),
       has_squared_loss_(HasSquaredLoss(config.model())),
       dp_(config.privacy().dp()),
-      divergence_(config) {
+      divergence_(config),
+      has_personal_models_(HasPersonalModels(config)) {
+  if (ChoosesBest(config)) ranking_.emplace(config);
   for (const MeasureKind* const goal : GoalsOf(config.stop())) {
     awaited_[absl::StrCat("stop.", goal->name)] = goal->name;
   }
@@ -87,11 +90,18 @@ RunWarnings::RunWarnings(const v1::RunConfig& config)
 std::optional<std::string> RunWarnings::Add(const RoundReport& report) {
   round_ = report.round;
   if (report.train_loss) train_loss_ = report.train_loss;
-  if (!report.quality().empty()) last_ = report.quality();
-  std::erase_if(awaited_, [this](const auto& setting) {
-    return NumbersOf(last_).contains(setting.second);
+  const bool is_best = ranking_ && ranking_->Add(report);
+  if (is_best || (!report.quality().empty() && chosen() == nullptr)) {
+    last_ = report.quality();
+  }
+  std::erase_if(awaited_, [&report](const auto& setting) {
+    return NumbersOf(report.quality()).contains(setting.second);
   });
   return divergence_.Add(report);
+}
+
+const BestRound* RunWarnings::chosen() const {
+  return ranking_ && ranking_->best().round > 0 ? &ranking_->best() : nullptr;
 }
 
 std::string RunWarnings::CompareWithConstant() const {
@@ -173,6 +183,18 @@ std::vector<std::string> RunWarnings::Get() const {
   for (const auto& [setting, measure] : awaited_) {
     warnings.push_back(absl::StrCat(
         setting, " had no effect, because no evaluation reported ", measure));
+  }
+  if (const BestRound* const best = chosen()) {
+    if (std::string caveat = ranking_->Caveat(); !caveat.empty()) {
+      warnings.push_back(std::move(caveat));
+    }
+    if (has_personal_models_ && best->round != round_) {
+      warnings.push_back(absl::StrCat(
+          "the best round is round ", best->round,
+          ", but the clients keep only their latest personal models; to get "
+          "that round's, run again with stop.rounds: ",
+          best->round));
+    }
   }
   if (dp_.has_epsilon() && NoiseMargin(last_.measures, "loss") > 0) {
     if (std::string doubt = JudgeNoised(); !doubt.empty()) {

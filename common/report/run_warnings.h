@@ -9,15 +9,16 @@
 #include <vector>
 
 #include "common/report/divergence_watch.h"
+#include "common/report/round_ranking.h"
 #include "common/report/round_report.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {
 
-// Takes a run's rounds in order, and warns if training diverges, if the last
-// model is worse than a constant predictor, or if `stop` or
-// `checkpoints.best_by` names a measure that no evaluation reported.
-// Thread-compatible.
+// Takes a run's rounds in order, and warns if training diverges, if the final
+// model is worse than a constant predictor, if `stop` or `checkpoints.best_by`
+// names a measure that no evaluation reported, or if the best round was chosen
+// from evaluations that differ in their sites. Thread-compatible.
 class RunWarnings {
  public:
   explicit RunWarnings(const v1::RunConfig& config);
@@ -27,6 +28,9 @@ class RunWarnings {
 
   // Returns one sentence for each warning.
   std::vector<std::string> Get() const;
+
+  // Returns the best round if it is the run's result, and otherwise null.
+  const BestRound* chosen() const;
 
  private:
   // Returns how the last model is worse than a constant, or an empty string.
@@ -44,7 +48,9 @@ class RunWarnings {
   // The measures that have not arrived yet, by the settings that name them.
   std::map<std::string, std::string> awaited_;
   int64_t round_ = 0;
-  EvaluationReport last_;
+  std::optional<RoundRanking> ranking_;  // If the run ChoosesBest.
+  bool has_personal_models_;
+  EvaluationReport last_;  // Of the best round, if the run ChoosesBest.
   std::optional<double> train_loss_;
 };
 

@@ -20,10 +20,12 @@
 #include "common/config/defaults.h"
 #include "common/config/dp_target.h"
 #include "common/config/model_options.h"
+#include "common/config/run_queries.h"
 #include "common/config/text_format.h"
 #include "common/data/csv_number.h"
 #include "common/expressions/syntax.h"
 #include "common/features/rules/validate.h"
+#include "common/setup/facts.h"
 #include "common/setup/load.h"
 #include "common/setup/model_notes.h"
 #include "common/setup/positive_class.h"
@@ -49,7 +51,7 @@ std::optional<EarlierModel> ReadFromNotes(const std::string& path) {
   return EarlierModel{*std::move(part)};
 }
 
-std::optional<EarlierModel> ReadFromFolder(
+std::optional<v1::RunConfig> ReadRunOfFolder(
     const std::filesystem::path& folder) {
   // Without metrics it is not a run's folder, and the run file is a user's.
   if (!FileExists(folder / "metrics.jsonl")) return std::nullopt;
@@ -58,8 +60,27 @@ std::optional<EarlierModel> ReadFromFolder(
   if (!file.ok()) return std::nullopt;
   const absl::StatusOr<WrittenRun> run = ReadWrittenRun(file->place());
   if (!run.ok()) return std::nullopt;
-  return EarlierModel{ModelPart(run->written),
+  return run->written;
+}
+
+std::optional<EarlierModel> ReadFromFolder(
+    const std::filesystem::path& folder) {
+  const std::optional<v1::RunConfig> run = ReadRunOfFolder(folder);
+  if (!run) return std::nullopt;
+  return EarlierModel{ModelPart(*run),
                       FileExists(folder / "written.textproto")};
+}
+
+// Another split would hold out rows on which the initial model was trained.
+void KeepEarlierSplit(v1::RunConfig* config) {
+  const v1::Start& start = config->start();
+  const std::optional<v1::RunConfig> earlier = ReadRunOfFolder(
+      start.has_run() ? std::filesystem::path(start.run())
+                      : std::filesystem::path(start.file()).parent_path());
+  if (earlier && earlier->data().held_out() > 0 &&
+      !earlier->data().has_train() && !ProtectsRows(*earlier)) {
+    StateSplit(earlier->data().held_out_by_content(), config);
+  }
 }
 
 std::string FirstNames(const std::vector<std::string>& names) {
@@ -378,9 +399,9 @@ bool InheritPreparation(v1::RunConfig* config) {
 absl::Status MatchEarlierModel(const std::optional<EarlierModel>& earlier,
                                v1::RunConfig* config) {
   const v1::Start& start = config->start();
-  if (config->model().has_custom() || !(start.has_run() || start.has_file())) {
-    return absl::OkStatus();
-  }
+  if (!start.has_run() && !start.has_file()) return absl::OkStatus();
+  KeepEarlierSplit(config);
+  if (config->model().has_custom()) return absl::OkStatus();
   const std::string model = start.has_run()
                                 ? absl::StrCat("start.run ", start.run())
                                 : absl::StrCat("start.file ", start.file());

@@ -32,7 +32,19 @@ void StateDpRows(const DataFacts& facts, v1::RunConfig* config) {
 
 }  // namespace
 
+void StateSplit(bool by_content, v1::RunConfig* config) {
+  const v1::Data& data = config->data();
+  // parley.sklearn.client holds out rows even without data.held_out.
+  const bool splits = data.held_out() > 0 || (config->model().has_custom() &&
+                                              config->evaluation().federated());
+  if (splits && !data.has_held_out_by_content() && !data.has_train() &&
+      !config->has_messages() && !ProtectsRows(*config)) {
+    config->mutable_data()->set_held_out_by_content(by_content);
+  }
+}
+
 void StateFacts(const DataFacts& facts, v1::RunConfig* config) {
+  StateSplit(/*by_content=*/true, config);
   if (config->model().has_custom() || DescribesOnly(*config)) return;
   if (facts.surveyed_dp) {
     *config->mutable_privacy()->mutable_dp() = *facts.surveyed_dp;

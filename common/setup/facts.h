@@ -17,6 +17,11 @@ namespace parley {
 // and privacy.dp.rows, where they matter.
 void StateFacts(const DataFacts& facts, v1::RunConfig* config);
 
+// Sets data.held_out_by_content to `by_content`, if it is unset and the run's
+// clients split their own data. StateFacts sets it to true, so a run that needs
+// the split of an earlier release calls this first.
+void StateSplit(bool by_content, v1::RunConfig* config);
+
 // InvalidArgument unless data of so many columns and classes fits what `config`
 // states of its model, as far as it does.
 absl::Status CheckFacts(const v1::RunConfig& config, int64_t features,

@@ -11,6 +11,8 @@ namespace parley {
 inline constexpr char kModelNote[] = "model";
 // The optional metadata key for the round that produced the model.
 inline constexpr char kRoundNote[] = "parley_round";
+// Marks the model of a run's best round, and its copies.
+inline constexpr char kBestNote[] = "parley_best";
 // With privacy.dp: a bound on the privacy loss of the model, its delta, the
 // protected unit, and what the bound does not cover, if anything.
 inline constexpr char kEpsilonNote[] = "dp_epsilon";

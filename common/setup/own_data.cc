@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "common/base/log.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/config/model_options.h"
@@ -72,6 +73,7 @@ absl::Status Complete(const v1::RunConfig& config, Kind& kind) {
     csv.maker = MakerOf(config);
     ReadOutcomes(config, csv);
     csv.group = data.held_out_by_column();
+    csv.keys_rows = SplitsByContent(data);
     csv.unit = config.privacy().dp().unit_column();
     return absl::OkStatus();
   };
@@ -118,19 +120,27 @@ absl::StatusOr<RowSplit> SplitExamples(const v1::RunConfig& config,
 
 }  // namespace
 
+bool SplitsByContent(const v1::Data& data) {
+  return data.held_out_by_content() && data.held_out() > 0;
+}
+
 absl::StatusOr<RowSplit> SplitOwn(const v1::Data& data,
                                   const SourceTargets& targets, uint64_t seed) {
   if (!data.held_out_by_column().empty() && targets.groups.empty()) {
     return absl::InvalidArgumentError(
         "the run sets data.held_out_by_column, which requires CSV data");
   }
+  const HeldOutRule rule = {.share = data.held_out(),
+                            .by_class = data.held_out_by_class(),
+                            .groups = targets.groups,
+                            .seed = seed};
+  if (SplitsByContent(data)) {
+    PARLEY_CHECK(targets.row_keys.size() == targets.values.size());
+    return SplitByKeys(targets.row_keys, targets.values, rule);
+  }
   std::vector<int64_t> rows(targets.values.size());
   std::iota(rows.begin(), rows.end(), 0);
-  return SplitParts({std::move(rows)}, targets.values,
-                    {.share = data.held_out(),
-                     .by_class = data.held_out_by_class(),
-                     .groups = targets.groups,
-                     .seed = seed})[0];
+  return SplitParts({std::move(rows)}, targets.values, rule)[0];
 }
 
 absl::StatusOr<TargetMap> MapOfOwn(const v1::RunConfig& config,
@@ -227,13 +237,19 @@ absl::StatusOr<PartData<T>> TakeOwn(const v1::RunConfig& config,
   }
   PARLEY_ASSIGN_OR_RETURN(const TargetMap map,
                           MapOfOwn(config, source, targets));
+  // As in the survey, the keys are those of the labels before they are mapped.
+  std::optional<SourceTargets> keyed;
+  if (SplitsByContent(config.data()) && targets.row_keys.empty()) {
+    keyed.emplace(targets).row_keys = KeysOfRows(examples);
+  }
   PARLEY_RETURN_IF_ERROR(map.Apply(absl::MakeSpan(examples.target)));
   if (config.data().held_out() == 0) {
     const Dataset<T> all(std::move(examples));
     return PartData<T>{all, all.Slice(0, 0)};  // without a copy
   }
-  PARLEY_ASSIGN_OR_RETURN(const RowSplit split,
-                          SplitExamples(config, examples, targets));
+  PARLEY_ASSIGN_OR_RETURN(
+      const RowSplit split,
+      SplitExamples(config, examples, keyed ? *keyed : targets));
   const Partitioned<T> in_place(std::move(examples), {split}, {});
   return PartData<T>{in_place.train(0), in_place.held_out(0)};
 }

@@ -33,9 +33,13 @@ template <typename T>
 absl::StatusOr<PartData<T>> LoadOwn(const std::string& spec,
                                     const v1::RunConfig& config);
 
+// Returns whether the content of a client's rows decides which are held out.
+bool SplitsByContent(const v1::Data& data);
+
 // Which of its rows a client trains on, and which it holds out: it has one
 // part. Not for runs with row-level differential privacy (see SplitStably).
-// InvalidArgument: its data has no columns to go by.
+// InvalidArgument: its data has no columns to go by. If SplitsByContent,
+// `targets` must have row_keys.
 absl::StatusOr<RowSplit> SplitOwn(const v1::Data& data,
                                   const SourceTargets& targets, uint64_t seed);
 

@@ -16,6 +16,7 @@
 #include "common/data/csv_number.h"
 #include "common/data/csv_rows.h"
 #include "common/data/spelling.h"
+#include "common/data/stable_split.h"
 #include "common/features/dp_plan.h"
 #include "common/features/rules/image_rules.h"
 #include "common/features/rules/validate.h"
@@ -216,9 +217,14 @@ absl::StatusOr<v1::DataSummary> SummarizeUnnamed(const DataSource& source,
     summary.set_features(config.model().features());
     return summary;
   }
-  PARLEY_ASSIGN_OR_RETURN(const SourceTargets targets, LoadTargets(source));
+  PARLEY_ASSIGN_OR_RETURN(SourceTargets targets, LoadTargets(source));
   summary.set_features(targets.features);
   if (dp) return summary;
+  if (SplitsByContent(config.data())) {
+    PARLEY_ASSIGN_OR_RETURN(const Examples<float> rows,
+                            LoadRows<float>(source));
+    targets.row_keys = KeysOfRows(rows);
+  }
   summary.set_rows(static_cast<int64_t>(targets.values.size()));
   PARLEY_ASSIGN_OR_RETURN(const RowSplit split,
                           SplitOwn(config.data(), targets, config.seed()));
@@ -288,6 +294,7 @@ absl::StatusOr<DataSource> SurveyedSource(const std::string& spec,
     csv->columns = ColumnsToRead(config.data());
     csv->by_name = true;
     csv->group = config.data().held_out_by_column();
+    csv->keys_rows = SplitsByContent(config.data());
     csv->unit = config.privacy().dp().unit_column();
     csv->maker = NoFeatures();
     ReadOutcomes(config, *csv);

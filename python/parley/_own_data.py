@@ -71,7 +71,11 @@ class OwnData:
 
     def _ask(self, folder: str, config: Any, *flags: str) -> str:
         run = pathlib.Path(folder, "run.textproto")
-        run.write_text(text_format.MessageToString(config, as_utf8=True), encoding="utf-8")
+        stated = type(config)()
+        stated.CopyFrom(config)
+        # If the field were unset, the command would split the rows as for a new run.
+        stated.data.held_out_by_content = config.data.held_out_by_content
+        run.write_text(text_format.MessageToString(stated, as_utf8=True), encoding="utf-8")
         done = subprocess.run([find("parley"), "data", self.word, *flags, str(run)],
                               capture_output=True, encoding="utf-8", check=False)
         if done.returncode != 0:

@@ -310,8 +310,8 @@ class Session:
 
 
 # Whoever holds the interpreter's lock holds up the heartbeats, too: the connection
-# is to speak for this client.
-FEATURES = ("quiet",)
+# is to speak for this client ("quiet"). The functions may use data.held_out_by_content.
+FEATURES = ("quiet", "content_split")
 
 
 def register(name: str, labels: Mapping[str, str], kinds: Sequence[int],

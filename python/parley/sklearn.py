@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import collections
 import copy
+import functools
+import hashlib
 import inspect
 import logging
 import warnings
@@ -28,8 +31,9 @@ def client(estimator: Any, x: Any, y: Any, *, classes: Any = None, held_out: flo
            epochs: int = 1, **options: Any) -> Client:
     """Create a client that trains a scikit-learn estimator with partial_fit.
 
-    The run's seed determines the held-out rows and, with the estimator's random_state, the
-    shuffling. A run file with a `local` section is refused; configure the estimator instead.
+    The run's seed and a row's values determine whether the row is held out. The seed and the
+    estimator's random_state determine the shuffling. A run file with a `local` section is
+    refused; configure the estimator instead.
 
     Args:
         estimator: A linear model or MLP, such as SGDClassifier, SGDRegressor, Perceptron or
@@ -75,10 +79,17 @@ def client(estimator: Any, x: Any, y: Any, *, classes: Any = None, held_out: flo
         if held_out != 0:
             require_measures(config, ["loss", "accuracy"] if "classes" in layout else ["loss"])
 
+    draws = functools.cache(functools.partial(_draws_by_content, x, y))
+
     def rows(task: Task) -> tuple[Any, Any]:
         """Return the indices of this client's training rows and of its held-out rows."""
         own = np.random.default_rng(task.config.seed).permutation(len(y))[task.part::task.parts]
         share = (task.config.data.held_out or _DEFAULT_HELD_OUT) if held_out is None else held_out
+        if task.config.data.held_out_by_content:
+            chosen = draws(task.config.seed)[own] < share
+            if chosen.all() and len(own):  # One row is left to train on.
+                chosen[np.argmax(draws(task.config.seed)[own])] = False
+            return own[~chosen], own[chosen]
         judges = round(share * len(own))
         return own[judges:], own[:judges]
 
@@ -111,6 +122,20 @@ def client(estimator: Any, x: Any, y: Any, *, classes: Any = None, held_out: flo
              for name, values in read(template).items()}
     return Adapter(train, None if held_out == 0 else evaluate, options, parameters=start,
                    check=check, layout=layout)
+
+
+def _draws_by_content(x: Any, y: Any, seed: int) -> Any:
+    """Returns a uniform number in [0, 1) for each row, which depends only on the seed, the row's
+    values and the number of equal rows before it."""
+    copies: collections.Counter[bytes] = collections.Counter()
+    draws = np.empty(len(y))
+    for i, target in enumerate(y):
+        row = np.asarray(x[i].toarray() if hasattr(x, "toarray") else x[i], dtype="<f8")
+        key = hashlib.sha256(row.tobytes() + str(target).encode()).digest()
+        digest = hashlib.sha256(key + f"{seed} {copies[key]}".encode()).digest()
+        copies[key] += 1
+        draws[i] = (int.from_bytes(digest[:8], "little") >> 11) / 2 ** 53
+    return draws
 
 
 def _template(estimator: Any, x: Any, y: Any, classes: Any) -> tuple[Any, int]:

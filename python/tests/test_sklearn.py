@@ -81,3 +81,17 @@ def test_sites_whose_classes_or_columns_differ_are_refused():
         parley.run([site(["a", "b"], Y), site(["b", "a"], Y)], rounds=1)
     with pytest.raises(ValueError, match="data.columns is"):
         call(site(["b", "a"], Y), "train", 'data { columns: ["a", "b"] }')
+
+
+def test_a_new_row_moves_no_other_row_to_the_held_out_rows():
+    def held_out(x, y):
+        client = parley.sklearn.client(linear.SGDRegressor(), x, y)
+        found = call(client, "evaluate", "data { held_out: 0.5 held_out_by_content: true }")
+        return round(found.examples * found.metrics["loss"])  # The model predicts 0.
+
+    # The sum of the squared targets says which rows are held out.
+    y = np.sqrt(2.0 ** np.arange(30))
+    before = held_out(X[:30], y)
+    assert 5 < bin(before).count("1") < 25
+    for at in (0, 13, 30):
+        assert held_out(np.insert(X[:30], at, X[35], axis=0), np.insert(y, at, 0)) == before

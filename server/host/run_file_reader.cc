@@ -151,6 +151,11 @@ absl::StatusOr<std::unique_ptr<RunFileReader>> RunFileReader::Open(
   if (file == v1::RUN_FILE_START && IsThere(folder, kPersonalStartFile)) {
     form.name = kPersonalStartFile;
   }
+  if (file == v1::RUN_FILE_FINAL_MODEL && IsThere(folder, kBestFile)) {
+    PARLEY_ASSIGN_OR_RETURN(const WrittenRun run, ReadWrittenRun(absl::StrCat(
+                                                      folder, "/", kRunFile)));
+    if (ChoosesBest(run.written)) form.name = kBestFile;
+  }
   if (offset > 0 && !form.grows && !form.stays) {
     return absl::InvalidArgumentError(
         absl::StrCat(form.name,

@@ -73,7 +73,7 @@ absl::Status RunFeed::RefreshResults() {
   PARLEY_RETURN_IF_ERROR(ReadResults(folder_, config_, counted_, &run_));
   if (!ended_) {  // Which sites and rows count is not known yet.
     run_.provenance.reset();
-    run_.fit = Json();
+    run_.fit = run_.chosen = Json();
   }
   result_times_ = std::move(times);
   ++edition_;

@@ -3,20 +3,19 @@
 #define PARLEY_SERVER_OBSERVERS_BEST_MODEL_H_
 
 #include <cstdint>
-#include <map>
 #include <string>
 
 #include "absl/status/status.h"
 #include "common/config/goals.h"
 #include "common/files/safetensors.h"
 #include "common/model/parameters.h"
+#include "common/report/round_ranking.h"
 #include "common/report/round_report.h"
 #include "common/setup/model_notes.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {
 
-inline constexpr char kBestFile[] = "best.safetensors";
 // The best model as of the last checkpoint, which a resumed run continues with.
 inline constexpr char kBestBeforeFile[] = "best-before.safetensors";
 
@@ -28,16 +27,6 @@ inline constexpr char kNoRanking[] =
 // The prefix of the file's notes that hold measures, as in "parley_auc".
 inline constexpr char kMeasureNotes[] = "parley_";
 
-struct BestRound {
-  int64_t round = 0;                         // 0 if there is none.
-  std::map<std::string, double> found = {};  // All are finite.
-  // The measure that ranks rounds first; null means the loss.
-  const MeasureKind* by = nullptr;
-};
-
-// Returns a text such as "round 12 (accuracy 0.9134)".
-std::string ToText(const BestRound& best);
-
 // Returns whether a run with a model of this spec keeps its best model.
 bool KeepsBest(const v1::RunConfig& config, const ParameterSpec& spec);
 
@@ -45,13 +34,14 @@ bool KeepsBest(const v1::RunConfig& config, const ParameterSpec& spec);
 class BestModel {
  public:
   // Resumes from the folder's best model of the first `committed` rounds.
-  // `notes` are written to the file, and `by` is as in BestRound.
-  BestModel(std::string folder, int64_t committed, FileNotes notes = {},
-            const MeasureKind* by = nullptr);
+  // `notes` are written to the file.
+  BestModel(const v1::RunConfig& config, const std::string& folder,
+            int64_t committed, FileNotes notes = {});
 
   // Records the round, and returns whether it is the best so far.
-  bool Take(const RoundReport& report);
-  const BestRound& best() const { return best_; }
+  bool Take(const RoundReport& report) { return ranking_.Add(report); }
+  const BestRound& best() const { return ranking_.best(); }
+  std::string Caveat() const { return ranking_.Caveat(); }
 
   // Returns the file system's errors. The file is durable only after Sync.
   absl::Status Write(const BestRound& best, const ParameterSpec& spec,
@@ -63,7 +53,7 @@ class BestModel {
  private:
   const std::string path_, before_;
   const FileNotes notes_;
-  BestRound best_;
+  RoundRanking ranking_;
   bool kept_before_ = false;  // Whether kBestBeforeFile is up to date.
   bool synced_ = true;
 };

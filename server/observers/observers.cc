@@ -47,8 +47,9 @@ class BestModelObserver final : public RoundObserver {
         spec_(options.spec),
         central_(EvaluatesCentrally(config)),
         requested_(config.checkpoints().best()),
-        by_(RankingMeasure(config)),
-        best_(options.folder, options.committed_rounds, options.notes, &by_) {}
+        chooses_(ChoosesBest(config)),
+        best_(config, options.folder, options.committed_rounds, options.notes) {
+  }
 
   void OnCommit(const v1::RoundCommitted&, const RoundReport& report) override {
     // The clients' results cannot be compared with the coordinator's.
@@ -68,6 +69,11 @@ class BestModelObserver final : public RoundObserver {
       host_.Say(LogLevel::kInfo,
                 absl::StrCat("the best model is from ", ToText(best_.best()),
                              ", saved as ", kBestFile));
+      // If the best round is the run's result, RunWarnings has this.
+      if (const std::string caveat = best_.Caveat();
+          !caveat.empty() && !chooses_) {
+        host_.Say(LogLevel::kInfo, caveat);
+      }
     } else if (evaluated_) {
       host_.Say(requested_ ? LogLevel::kWarning : LogLevel::kInfo,
                 absl::StrCat("no best model was chosen, because ", kNoRanking));
@@ -79,7 +85,7 @@ class BestModelObserver final : public RoundObserver {
   const ParameterSpec spec_;
   const bool central_;
   const bool requested_;  // The run file asks for a best model.
-  const MeasureKind by_;
+  const bool chooses_;
   BestModel best_;
   bool evaluated_ = false;
 };

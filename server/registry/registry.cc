@@ -194,6 +194,7 @@ absl::StatusOr<Admission> Registry::Admit(uint64_t session,
       part && !request.has_part() && Has(request, kPartChangeFeature);
   known->voids_sums = Has(request, kVoidSumsFeature);
   known->wants_final_model = Has(request, kFinalModelFeature);
+  known->splits_by_content = Has(request, kContentSplitFeature);
   known->kinds.clear();
   for (const int kind : request.kinds()) {
     if (v1::TaskKind_IsValid(kind)) known->kinds.insert(v1::TaskKind(kind));

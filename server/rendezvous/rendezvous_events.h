@@ -13,7 +13,7 @@ using RendezvousEvent = RunEvent;
 
 namespace effect {
 
-// A line of metrics.jsonl, but for elapsed_seconds.
+// A line of metrics.jsonl, whose elapsed_seconds the driver replaces.
 struct TellRound {
   RoundReport report;
 };

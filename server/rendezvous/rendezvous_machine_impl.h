@@ -10,6 +10,7 @@
 #include <tuple>
 #include <vector>
 
+#include "common/report/same_sites.h"
 #include "server/registry/registry.h"
 #include "server/rendezvous/epoch_keeper.h"
 #include "server/rendezvous/gossip_end.h"
@@ -94,6 +95,7 @@ class RendezvousMachine::Impl {
   // since it is not known what.
   std::string reached_ =
       "a target set in the run file's stop section was reached";
+  SameSites evaluators_;
   std::optional<RunEnd> end_;
   bool ended_ = false;
   bool resumes_ = false;  // it was stopped to be taken up again

@@ -146,6 +146,7 @@ void RendezvousMachine::Impl::Tell(RoundReport report) {
   }
   progress_.Take(report);
   owes_ = true;
+  report.elapsed_seconds = absl::ToDoubleSeconds(out_.now - begun_at_);
   EndEarlyIfReached(report);
   out_.Add(effect::TellRound{std::move(report)});
 }
@@ -153,7 +154,9 @@ void RendezvousMachine::Impl::Tell(RoundReport report) {
 // Peers hear of it when they are further on than what they have told, and are
 // to end after the same round: as many later as they do in some seconds.
 void RendezvousMachine::Impl::EndEarlyIfReached(const RoundReport& report) {
-  if (end_ || peers_.last_round() > 0) return;
+  if (end_ || peers_.last_round() > 0 || report.quality().empty()) return;
+  evaluators_.Add(report);
+  if (!evaluators_.complete()) return;
   const MeasureKind* const goal =
       ReachedGoal(options_.config.stop(), NumbersOf(report.quality()));
   if (goal == nullptr) return;
@@ -162,8 +165,8 @@ void RendezvousMachine::Impl::EndEarlyIfReached(const RoundReport& report) {
   const double soon = seconds > 0 ? done / seconds * kHearSeconds : 0;
   const int64_t last = LatestRound() + 2 + static_cast<int64_t>(soon);
   if (last >= rounds_) return;  // they end by themselves
-  reached_ =
-      absl::StrCat("stop.", goal->name, " was reached in round ", report.round);
+  reached_ = absl::StrCat("stop.", goal->name, " was reached in round ",
+                          report.round, evaluators_.Coverage());
   out_.Say(absl::StrCat(reached_, ": the peers will stop after round ", last));
   peers_.EndAfter(last);
   epochs_.EndAfter(last);

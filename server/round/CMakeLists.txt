@@ -13,6 +13,7 @@ add_library(parley_server_round_machine STATIC
   round_context.cc
   round_flow.cc
   round_machine.cc
+  round_summary.cc
   stall_watch.cc
   status_reporter.cc
   survey_machine.cc
@@ -21,7 +22,7 @@ add_library(parley_server_round_machine STATIC
   update_check.cc
 )
 target_link_libraries(parley_server_round_machine PUBLIC
-  parley_analysis parley_privacy parley_server_selection parley_server_transfer)
+  parley_analysis parley_privacy parley_report parley_server_selection parley_server_transfer)
 
 # As which 0.1 exported it.
 set_target_properties(parley_server_round_machine PROPERTIES EXPORT_NAME parley_server_machine)
@@ -32,7 +33,6 @@ add_library(parley_server_round STATIC
   model_store.cc
   personal_start.cc
   round_driver.cc
-  round_summary.cc
   run_model.cc
   start_privacy.cc
   survey_driver.cc

@@ -5,8 +5,10 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
+#include "common/base/map_lookup.h"
 #include "common/base/printable.h"
 #include "common/config/goals.h"
+#include "common/report/evaluations.h"
 
 namespace parley {
 
@@ -18,11 +20,16 @@ MetricWatch::MetricWatch(const v1::RunConfig& config)
       metric_(RankingMeasure(config).name),
       lower_(RankingMeasure(config).lower),
       central_(EvaluatesCentrally(config)),
-      patience_(config.stop().patience()) {}
+      patience_(config.stop().patience()),
+      has_goals_(!GoalsOf(config.stop()).empty()),
+      sites_(config) {}
 
-void MetricWatch::Add(int64_t round,
-                      const std::map<std::string, double>& metrics) {
-  if (!active() || metrics.empty()) return;
+void MetricWatch::Add(const RoundReport& report) {
+  const SameSites::Numbers metrics =
+      NumbersOf(central_ ? report.test_set : report.held_out);
+  if (metrics.empty()) return;
+  const SameSites::Comparison comparison = sites_.Add(report);
+  if (!active()) return;
   const auto found = metrics.find(metric_);
   reported_ = reported_ || found != metrics.end();
   if (!reported_) {
@@ -32,16 +39,24 @@ void MetricWatch::Add(int64_t round,
         });
     return;
   }
+  if (comparison.kind == SameSites::Comparison::kSkip) return;
   ++unimproved_;
   if (found == metrics.end() || !std::isfinite(found->second)) return;
-  const double value = found->second;
-  if (best_round_ == 0 || (lower_ ? value < best_ : value > best_)) {
-    best_round_ = round;
-    best_ = value;
+  double now = found->second;
+  double then = best_;
+  if (comparison.shared) {
+    now = FindValue(comparison.shared->first, metric_).value_or(NAN);
+    then = FindValue(comparison.shared->second, metric_).value_or(NAN);
+  }
+  if (best_round_ == 0 || comparison.kind == SameSites::Comparison::kRestart ||
+      (lower_ ? now < then : now > then)) {
+    best_round_ = report.round;
+    best_ = found->second;
     unimproved_ = 0;
+    sites_.KeepLatest();
   }
   // A noised measure that is within its margin may well have improved.
-  if (std::abs(value - best_) < NoiseMargin(metrics, metric_)) unimproved_ = 0;
+  if (std::abs(now - then) < NoiseMargin(metrics, metric_)) unimproved_ = 0;
 }
 
 std::optional<std::string> MetricWatch::OutOfPatience() const {

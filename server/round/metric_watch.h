@@ -1,29 +1,37 @@
-// Follows the metric that ranks a run's rounds, for stop.patience and
+// Follows a run's evaluations, for stop.patience, the targets of `stop` and
 // checkpoints.best_by_metric.
 #ifndef PARLEY_SERVER_ROUND_METRIC_WATCH_H_
 #define PARLEY_SERVER_ROUND_METRIC_WATCH_H_
 
 #include <cstdint>
-#include <map>
 #include <optional>
 #include <string>
 
+#include "common/report/round_report.h"
+#include "common/report/same_sites.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {
 
 // Takes a run's evaluations in order, including those before a resume. Only a
-// strictly better value is an improvement. Pure and thread-compatible.
+// strictly better value at the same sites is an improvement. Pure and
+// thread-compatible.
 class MetricWatch {
  public:
   MetricWatch() = default;  // Watches nothing.
   explicit MetricWatch(const v1::RunConfig& config);
 
-  // Returns whether the run has one of the two settings.
+  // Returns whether the run has stop.patience or checkpoints.best_by_metric.
   bool active() const { return !setting_.empty(); }
+  // Returns whether Add has any effect.
+  bool needs_rounds() const { return active() || has_goals_; }
 
-  // Records a round's metrics, which are empty if it was not evaluated.
-  void Add(int64_t round, const std::map<std::string, double>& metrics);
+  // Records a round, which need not have been evaluated.
+  void Add(const RoundReport& report);
+
+  // Returns whether the latest evaluation may reach a target (SameSites).
+  bool complete() const { return sites_.complete(); }
+  std::string Coverage() const { return sites_.Coverage(); }
 
   // Returns why the run has to stop early, if it has to.
   std::optional<std::string> OutOfPatience() const;
@@ -36,7 +44,9 @@ class MetricWatch {
   bool lower_ = false;
   bool central_ = false;
   int64_t patience_ = 0;  // 0 if there is no limit.
+  bool has_goals_ = false;
 
+  SameSites sites_;
   int64_t best_round_ = 0;  // 0 until the metric is finite.
   double best_ = 0;
   int64_t unimproved_ = 0;  // Evaluations since best_round_.

@@ -25,15 +25,13 @@ constexpr absl::Duration kReaderPatience = absl::Seconds(5);
 // Returns a watch that has seen the rounds that the store's run has committed.
 MetricWatch ResumeWatch(const v1::RunConfig& config, const RunStore* store) {
   MetricWatch watch(config);
-  if (!watch.active() || store == nullptr || store->committed_rounds() == 0) {
+  if (!watch.needs_rounds() || store == nullptr ||
+      store->committed_rounds() == 0) {
     return watch;
   }
   const absl::Status read =
-      ForEachRound(store->Path(kMetricsFile), [&](const RoundReport& round) {
-        watch.Add(round.round,
-                  NumbersOf(EvaluatesCentrally(config) ? round.test_set
-                                                       : round.held_out));
-      });
+      ForEachRound(store->Path(kMetricsFile),
+                   [&](const RoundReport& round) { watch.Add(round); });
   if (read.ok()) return watch;
   if (config.stop().has_patience()) {
     LogWarning(

@@ -8,6 +8,7 @@
 #include "common/config/goals.h"
 #include "common/config/run_queries.h"
 #include "server/round/cohort_phase.h"
+#include "server/round/round_summary.h"
 
 namespace parley {
 namespace {
@@ -207,11 +208,10 @@ void RoundFlow::AbandonPhase(absl::string_view reason) {
 
 void RoundFlow::Take(step::UpdateModel& update) {
   stage_ = Stage::kAggregating;
-  context_.out.Add(effect::Aggregate{round_.number, std::move(update.rules),
-                                     /*in_use=*/buffered_ != nullptr,
-                                     std::move(update.factors),
-                                     std::move(update.values),
-                                     update.first_value});
+  context_.out.Add(effect::Aggregate{
+      round_.number, std::move(update.rules),
+      /*in_use=*/buffered_ != nullptr, std::move(update.factors),
+      std::move(update.values), update.first_value});
 }
 
 void RoundFlow::Take(step::SealSum& seal) {
@@ -301,9 +301,6 @@ void RoundFlow::Commit() {
     EndSection(kMeasuringSection);
     round_.measures = *report.test_set;
   }
-  if (report.test_set || !EvaluatesCentrally(config_)) {
-    watch_.Add(round_.number, round_.measures);
-  }
   const bool repeat = MustRepeatEvaluation();
   for (const auto& [name, value] : round_.measures) {
     latest_measures_[name] = value;
@@ -320,6 +317,21 @@ void RoundFlow::Commit() {
   report.bytes_up = context_.transfers.bytes_up() - report.bytes_up;
   report.bytes_down = context_.transfers.bytes_down() - report.bytes_down;
   report.registered = static_cast<int32_t>(context_.registry.size());
+  if (watch_.needs_rounds()) {
+    watch_.Add(Summarize(
+        report, absl::ToDoubleSeconds(context_.options.elapsed +
+                                      (context_.out.now - context_.begun_at))));
+  }
+  if (!watch_.complete() && !warned_of_goal_) {
+    if (const MeasureKind* goal =
+            ReachedGoal(config_.stop(), round_.measures)) {
+      warned_of_goal_ = true;
+      context_.out.Warn(absl::StrCat(
+          "round ", round_.number, ": stop.", goal->name,
+          " does not end the run yet, because a site is missing from the "
+          "evaluation"));
+    }
+  }
   context_.out.Add(std::move(report));
   committed_ = round_.number;
 
@@ -369,10 +381,11 @@ std::optional<step::End> RoundFlow::StopCondition() const {
       error && (last || !round_.measures.empty())) {
     return step::End{v1::FAILED, *error};
   }
-  if (const MeasureKind* goal = ReachedGoal(config_.stop(), round_.measures)) {
+  if (const MeasureKind* goal = ReachedGoal(config_.stop(), round_.measures);
+      goal != nullptr && watch_.complete()) {
     return step::End{v1::FINISHED,
                      absl::StrCat("stop.", goal->name, " was reached in round ",
-                                  committed_)};
+                                  committed_, watch_.Coverage())};
   }
   if (!round_.finished.empty()) return step::End{v1::FINISHED, round_.finished};
   if (last) return step::End{v1::FINISHED, "all rounds are done"};

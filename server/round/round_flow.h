@@ -118,6 +118,7 @@ class RoundFlow {
   int64_t committed_;
   std::map<std::string, double> latest_measures_;
   MetricWatch watch_;
+  bool warned_of_goal_ = false;  // That was reached without a site.
 
   Round round_;
   Progress progress_;

@@ -49,6 +49,18 @@ std::vector<ClientEvaluation> Evaluations(const v1::RoundCommitted& round) {
   return some;
 }
 
+void NameEvaluators(const v1::RoundCommitted& round, RoundReport& report) {
+  double weight = 0;
+  for (const v1::TaskOutcome& outcome : round.outcomes()) {
+    if (!outcome.counted() || outcome.kind() != v1::EVALUATE) continue;
+    report.evaluators.push_back(outcome.client());
+    weight += outcome.weight();
+  }
+  const v1::TaskOutcome* const total = TotalOf(round, v1::EVALUATE);
+  if (round.has_epsilon()) return;
+  report.evaluated_examples = total != nullptr ? total->weight() : weight;
+}
+
 }  // namespace
 
 RoundReport Summarize(const effect::ReportRound& round,
@@ -86,6 +98,11 @@ RoundReport Summarize(const effect::ReportRound& round,
   }
   report.held_out = EvaluationOf(std::move(held_out), round.held_out_confusion);
   report.evaluations = Evaluations(round.round);
+  if (!report.held_out.empty() &&
+      (report.evaluations.empty() ||
+       report.evaluations.size() == kMaxEvaluations)) {
+    NameEvaluators(round.round, report);
+  }
   if (round.test_set.has_value()) {
     report.test_set = EvaluationOf(*round.test_set, round.test_set_confusion);
   }

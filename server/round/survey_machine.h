@@ -3,6 +3,7 @@
 #define PARLEY_SERVER_ROUND_SURVEY_MACHINE_H_
 
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -31,6 +32,8 @@ class SurveyMachine {
   // Returns false if the message is not to be sent.
   bool TranslateOut(effect::Send& e);
   v1::ServerMessage Notice() const;
+  // Returns `config_` without what the session's client would refuse.
+  v1::RunConfig ConfigFor(SessionId session) const;
 
   v1::RunConfig config_;
   const uint64_t term_;
@@ -39,7 +42,8 @@ class SurveyMachine {
   bool composes_ = false;  // As Survey.composes.
   RoundMachine machine_;
   std::map<SessionId, v1::TaskId> tasks_;  // The latest, by admitted session.
-  std::string detail_;                     // Of the latest status.
+  std::set<SessionId> older_;  // Their clients lack kContentSplitFeature.
+  std::string detail_;         // Of the latest status.
   absl::Time machine_timer_ = absl::InfiniteFuture();
   absl::Time next_notice_ = absl::InfinitePast();
 };

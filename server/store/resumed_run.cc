@@ -11,6 +11,7 @@
 #include "common/config/run_text.h"
 #include "common/features/rules/validate.h"
 #include "common/setup/earlier_defaults.h"
+#include "common/setup/facts.h"
 #include "common/setup/load.h"
 #include "server/store/checkpoint.h"
 #include "server/store/recorded_run.h"
@@ -93,6 +94,8 @@ absl::StatusOr<ResumedRun> ResumeRun(const std::string& folder,
                                      const WrittenRun& run) {
   PARLEY_ASSIGN_OR_RETURN(ResumedRun resumed,
                           Resume(folder, path, overrides, run));
+  // Only a run of Parley 0.4 or earlier has begun without choosing its split.
+  if (HasBegun(folder)) StateSplit(/*by_content=*/false, &resumed.config);
   if (resumed.config.model().has_custom()) return resumed;
   // A new run would have it from its data on; this one began without.
   v1::Data* data = resumed.config.mutable_data();

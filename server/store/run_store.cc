@@ -58,6 +58,9 @@ v1::RunConfig Decisive(v1::RunConfig config) {
     }
   }
   if (!config.data().by_name()) config.mutable_data()->clear_by_name();
+  if (!config.data().held_out_by_content()) {
+    config.mutable_data()->clear_held_out_by_content();
+  }
   return config;
 }
 

@@ -300,7 +300,8 @@ class SecureSumTest(unittest.TestCase):
             numbers |= {rows, rows // 5, rows - rows // 5, target**2 / 2}
 
         def recorded(run, more):
-            server = self.serve(LINEAR % (1, 2) + "data { held_out: 0.2 }" + more, run=run)
+            server = self.serve(LINEAR % (1, 2) + more +
+                                "data { held_out: 0.2 held_out_by_content: false }", run=run)
             self.finish(server, [self.client(server.address, site, "--data", f"csv:{site},target=y")
                                  for site in sites])
             self.parley("report", run, "--out", f"{run}/shown.html")

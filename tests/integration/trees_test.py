@@ -112,6 +112,39 @@ class TreesTest(SiteCase):
             "", "evaluation { every: 0 }", SECURE)}
         self.assertEqual(len(hashes), 1)
 
+    def test_everybody_gets_the_best_round(self) -> None:
+        text = run_file("cohort { min: 1 }", "held_out: 0.3", "learning_rate: 0.8", rounds=100)
+        server = self.coordinator(text, "--set", "stop.patience=3")
+        site = self.client("all", "--data", "csv:rows.csv,target=ill", own_data=False)
+        self.assertEqual([server.wait(), site.wait()], [0, 0])
+        run, lines = server.folder, rounds_of(server.folder)
+        best = min(lines, key=lambda line: line["held_out"]["loss"])
+        self.assertEqual(best["round"] + 3, len(lines))
+        copy = next((self.folder / "all").rglob("*.safetensors"))
+        self.parley("model", "export", str(run), "chosen.safetensors")
+        self.parley("model", "export", str(run), "last.safetensors", "--latest")
+        for source in (copy, self.folder / "chosen.safetensors"):
+            shown = json.loads(self.parley("model", "show", str(source), "--best", "--json"))
+            self.assertEqual((shown["hash"], shown["round"]), (best["model_hash"], best["round"]))
+        for source in (run, run / "model.safetensors", self.folder / "last.safetensors"):
+            self.assertEqual(self.hash_of(source), lines[-1]["model_hash"])
+        self.assertIn("not marked", self.parley("model", "show", "last.safetensors", "--best",
+                                                code=1))
+        page = (run / "report.html").read_text().split('id="data">')[1].split("</script>")[0]
+        report = json.loads(page)["runs"][0]
+        self.assertEqual(report["chosen"]["numbers"]["loss"], best["held_out"]["loss"])
+        self.assertEqual(report["chosen"]["confusion"]["held_out"],
+                         {"round": best["round"], "counts": best["held_out"]["confusion"]})
+        # The survey has left out the same number of rows as the trainer.
+        self.assertEqual(report["provenance"]["flow"]["held_out"],
+                         best["evaluations"][0]["examples"])
+        self.parley("model", "export", str(run), "model.json")
+        trees = json.loads((self.folder / "model.json").read_text())[
+            "learner"]["gradient_booster"]["model"]["trees"]
+        self.assertEqual([len(trees), report["trees"]["rounds"]], [best["round"]] * 2)
+        self.assertAlmostEqual(sum(column["gain"] for column in report["trees"]["importance"]),
+                               sum(sum(tree["loss_changes"]) for tree in trees), places=2)
+
     def test_predictions_evaluations_and_the_report(self) -> None:
         run = self.simulate(run_file(data=TRAIN % "ill" + TEST, rounds=15))
         tested = rounds_of(run)[-1]["test_set"]

@@ -1,6 +1,7 @@
 #include <google/protobuf/text_format.h>
 
 #include <algorithm>
+#include <filesystem>
 #include <optional>
 #include <string>
 #include <utility>
@@ -21,6 +22,8 @@
 #include "common/setup/sources.h"
 #include "common/survey/data_warnings.h"
 #include "common/survey/survey.h"
+#include "server/store/resumed_run.h"
+#include "server/store/run_store.h"
 #include "tools/cli/command.h"
 #include "tools/cli/csv_argument.h"
 #include "tools/cli/data_profile.h"
@@ -40,9 +43,18 @@ absl::StatusOr<CsvOptions> SourceOf(const std::string& file,
       file, " specifies a target column that differs from --target ", target));
 }
 
+// Loads a run file with the held-out split that its coordinator would choose.
+absl::StatusOr<v1::RunConfig> LoadWithSplit(const std::string& run) {
+  PARLEY_ASSIGN_OR_RETURN(v1::RunConfig config, LoadRunFile(run));
+  const std::filesystem::path path = std::filesystem::path(".") / run;
+  StateSplit(path.filename() != kRunFile || !HasBegun(path.parent_path()),
+             &config);
+  return config;
+}
+
 // What a client with this data would tell before the run begins.
 int PrintTold(const std::string& data, const std::string& run) {
-  auto config = LoadRunFile(run);
+  auto config = LoadWithSplit(run);
   if (!config.ok()) return Complain(config.status(), kExitUsage);
   if (!config->data().has_train()) {  // as its coordinator does
     StateFacts(StatedFacts(config->model()), &*config);
@@ -92,7 +104,7 @@ void AddRows(const std::string& suffix, const Dataset<double>& rows,
 
 absl::Status WriteRows(const std::string& data, const std::string& run,
                        const std::string& out) {
-  PARLEY_ASSIGN_OR_RETURN(const v1::RunConfig config, LoadRunFile(run));
+  PARLEY_ASSIGN_OR_RETURN(const v1::RunConfig config, LoadWithSplit(run));
   PARLEY_ASSIGN_OR_RETURN(const PartData<double> rows,
                           LoadOwn<double>(data, config));
   for (const std::string& warning : OwnDataWarnings(data, config))

@@ -174,6 +174,16 @@ int Save(const std::string& path, const ParameterSpec& spec,
   return kExitOk;
 }
 
+FileNotes NotesToExport(const SourcedModel& model) {
+  FileNotes notes = model.privacy;
+  if (model.model) notes.merge(ModelNotes(*model.model));
+  if (model.best && model.round) {
+    notes[kRoundNote] = absl::StrCat(*model.round);
+    notes[kBestNote] = "true";
+  }
+  return notes;
+}
+
 absl::Status SavePredictor(const std::string& path, const SourcedModel& model) {
   if (!model.model || !model.model->model().has_exported()) {
     return absl::InvalidArgumentError(absl::StrCat(
@@ -211,8 +221,7 @@ absl::Status SaveXgboost(const std::string& path, const SourcedModel& model) {
   for (TreeFeature& feature : TreeFeaturesOf(run)) {
     if (!run.data().columns().empty()) names.push_back(std::move(feature.name));
   }
-  FileNotes notes = model.privacy;
-  notes.merge(ModelNotes(run));
+  FileNotes notes = NotesToExport(model);
   if (TargetKindOf(run.model()) != TargetKind::kReal) {
     std::vector<std::string> labels = ClassNamesOf(run.model());
     while (std::ssize(labels) < run.model().classes()) {
@@ -229,6 +238,7 @@ absl::Status SaveXgboost(const std::string& path, const SourcedModel& model) {
 
 int Export(int argc, const char* const* argv) {
   ModelChoice choice;
+  choice.prefers_chosen = true;
   Flags flags(
       {"parley model export", "SOURCE OUT",
        absl::StrCat(
@@ -236,7 +246,9 @@ int Export(int argc, const char* const* argv) {
            "that was exported from PyTorch, OUT may also be an .onnx file\n"
            "for inference with ONNX Runtime. For boosted trees, it may be a\n"
            ".json file, which xgboost and shap load.\n",
-           kSources, kElsewhere),
+           kSources, kElsewhere,
+           "If the run file has stop.patience or asks for a best model, the\n"
+           "model of the best round is written instead of the latest.\n"),
        "Examples:\n"
        "  $ parley model export runs/fashion_fedavg-1 model.npz\n"
        "  $ parley model export localhost:7070 best.npz --run mine-1 --best\n"
@@ -256,6 +268,9 @@ int Export(int argc, const char* const* argv) {
   }
   const auto model = ReadModel(*source, choice);
   if (!model.ok()) return Complain(model.status());
+  if (model->best && model->round) {
+    LogInfo("exporting the model of round ", *model->round, ", the run's best");
+  }
   if (other) {
     const absl::Status written =
         onnx ? SavePredictor(path, *model) : SaveXgboost(path, *model);
@@ -266,9 +281,8 @@ int Export(int argc, const char* const* argv) {
   if (const absl::Status whole = CheckWholeModel(*model); !whole.ok()) {
     LogWarning(whole.message());
   }
-  FileNotes notes = model->privacy;
-  if (model->model) notes.merge(ModelNotes(*model->model));
-  return Save(path, model->parameters.spec, model->parameters.values, notes);
+  return Save(path, model->parameters.spec, model->parameters.values,
+              NotesToExport(*model));
 }
 
 int Import(int argc, const char* const* argv) {

@@ -1,5 +1,7 @@
 #include "tools/cli/model_source.h"
 
+#include <google/protobuf/text_format.h>
+
 #include <cstdlib>
 #include <filesystem>
 #include <system_error>
@@ -9,7 +11,9 @@
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/json.h"
+#include "common/base/log.h"
 #include "common/base/status_macros.h"
+#include "common/config/goals.h"
 #include "common/config/model_options.h"
 #include "common/config/run_queries.h"
 #include "common/features/personal.h"
@@ -73,6 +77,7 @@ absl::StatusOr<SourcedModel> ReadFile(const std::string& path) {
     return part.status();
   }
   model.privacy = PrivacyNotesIn(*notes);
+  model.best = notes->contains(kBestNote);
   const auto round = notes->find(kRoundNote);
   int64_t number;
   if (round != notes->end() && absl::SimpleAtoi(round->second, &number)) {
@@ -82,7 +87,7 @@ absl::StatusOr<SourcedModel> ReadFile(const std::string& path) {
 }
 
 // Of another machine, or the best one: it comes as a file.
-absl::StatusOr<SourcedModel> ReadSent(RunFiles files, bool best) {
+absl::StatusOr<SourcedModel> ReadSent(RunFiles& files, bool best) {
   std::error_code error;
   std::string folder =
       (std::filesystem::temp_directory_path(error) / "parley-XXXXXX").string();
@@ -101,13 +106,20 @@ absl::StatusOr<SourcedModel> ReadSent(RunFiles files, bool best) {
   };
   absl::Status fetched =
       fetch(best ? v1::RUN_FILE_BEST_MODEL : v1::RUN_FILE_MODEL, path);
-  if (absl::IsPermissionDenied(fetched) && !best) {
+  const bool denied = absl::IsPermissionDenied(fetched);
+  if (denied) {
     // A site may still read the final model of a run that it took part in.
     const absl::Status as_site = fetch(v1::RUN_FILE_FINAL_MODEL, path);
     if (as_site.ok() || absl::IsPermissionDenied(as_site)) fetched = as_site;
   }
   PARLEY_RETURN_IF_ERROR(fetched);
   PARLEY_ASSIGN_OR_RETURN(SourcedModel model, ReadFile(path));
+  if (best && denied && !model.best) {
+    return absl::PermissionDeniedError(
+        "a site may read only the run's final model, which is its last one, "
+        "because the run did not choose a best round; omit --best");
+  }
+  model.best = model.best || best;
   if (model.model && model.model->model().has_exported()) {
     const std::string exported = absl::StrCat(folder, "/", kExportedFile);
     PARLEY_RETURN_IF_ERROR(fetch(v1::RUN_FILE_EXPORTED, exported));
@@ -115,6 +127,22 @@ absl::StatusOr<SourcedModel> ReadSent(RunFiles files, bool best) {
     model.files = removal;
   }
   return model;
+}
+
+// Returns false also if the run file cannot be read, as by a site, which gets
+// the chosen model in any case.
+bool HasChosenBest(RunFiles& files) {
+  std::string text;
+  const absl::Status read =
+      files.Read(v1::RUN_FILE_CONFIG, 0, [&text](absl::string_view bytes) {
+        absl::StrAppend(&text, bytes);
+        return absl::OkStatus();
+      });
+  google::protobuf::TextFormat::Parser parser;
+  parser.AllowUnknownField(true);  // The coordinator may be newer.
+  v1::RunConfig config;
+  return read.ok() && parser.ParseFromString(text, &config) &&
+         ChoosesBest(config);
 }
 
 // Adds what the run's folder knows of the model.
@@ -171,6 +199,20 @@ absl::StatusOr<SourcedModel> ReadLatest(const std::string& source) {
       kModelFile));
 }
 
+// A file holds one model, so `choice` can only confirm it.
+absl::StatusOr<SourcedModel> ReadChosenFile(const std::string& path,
+                                            const ModelChoice& choice) {
+  PARLEY_ASSIGN_OR_RETURN(SourcedModel model, ReadModel(path));
+  // Parley 0.4 and earlier did not mark the file.
+  model.best =
+      model.best || std::filesystem::path(path).filename() == kBestFile;
+  if (model.best || !choice.best) return model;
+  return absl::InvalidArgumentError(absl::StrCat(
+      path,
+      " holds a single model, which is not marked as its run's best; "
+      "omit --best, or name the run's folder"));
+}
+
 }  // namespace
 
 absl::StatusOr<SourcedModel> ReadModel(const std::string& source) {
@@ -200,6 +242,9 @@ void AddModelFlags(Flags& flags, ModelChoice* choice) {
   flags.Add("best", &choice->best, "",
             "Use the model from the run's best round instead of the\n"
             "latest.");
+  flags.Add("latest", &choice->latest, "",
+            "Use the run's latest model, even if the run has chosen\n"
+            "its best round as its result.");
   AddRunFlag(flags, &choice->run);
   AddSecurityFlags(flags, &choice->security);
 }
@@ -209,14 +254,39 @@ absl::StatusOr<SourcedModel> ReadModel(const std::string& source,
   std::error_code error;
   const bool here =
       std::filesystem::exists(source, error) || !absl::StrContains(source, ':');
-  if (here && !choice.best && choice.run.empty()) return ReadModel(source);
-  PARLEY_ASSIGN_OR_RETURN(RunFiles files,
-                          RunFiles::Of(source, choice.security, choice.run));
-  PARLEY_ASSIGN_OR_RETURN(SourcedModel model,
-                          ReadSent(std::move(files), choice.best));
-  model.file = absl::StrCat(choice.best ? "the best model of " : "", source,
-                            choice.run.empty() ? "" : ", run ", choice.run);
-  return model;
+  if (choice.best && choice.latest) {
+    return absl::InvalidArgumentError(
+        "--best cannot be combined with --latest");
+  }
+  const bool local = here && choice.run.empty();
+  if (local && std::filesystem::is_regular_file(source, error)) {
+    return ReadChosenFile(source, choice);
+  }
+  if (local && !choice.best &&
+      !std::filesystem::exists(absl::StrCat(source, "/", kRunFile), error)) {
+    return ReadModel(source);
+  }
+  auto files = RunFiles::Of(source, choice.security, choice.run);
+  const bool chosen =
+      !choice.best && !choice.latest && files.ok() && HasChosenBest(*files);
+  const auto read = [&](bool best) -> absl::StatusOr<SourcedModel> {
+    if (local && !best) return ReadModel(source);
+    PARLEY_RETURN_IF_ERROR(files.status());
+    PARLEY_ASSIGN_OR_RETURN(SourcedModel model, ReadSent(*files, best));
+    model.file = absl::StrCat(best ? "the best model of " : "", source,
+                              choice.run.empty() ? "" : ", run ", choice.run);
+    return model;
+  };
+  if (chosen && choice.prefers_chosen) {
+    absl::StatusOr<SourcedModel> model = read(true);
+    if (!absl::IsNotFound(model.status())) return model;
+    LogWarning("using the latest model, because ", model.status().message());
+  } else if (chosen) {
+    LogWarning(
+        "using the latest model, although the run's result is its best round; "
+        "--best selects that model (best=True in Python)");
+  }
+  return read(choice.best);
 }
 
 absl::StatusOr<ParameterSpec> SpecOfRun(const std::string& run) {

@@ -26,6 +26,7 @@ struct SourcedModel {
   std::optional<v1::RunConfig> model;
   std::shared_ptr<const void> files = {};  // that go with it
   FileNotes privacy = {};                  // As PrivacyNotes.
+  bool best = false;                       // `round` is its run's best round.
 };
 
 // `source` is a run's folder (its latest whole checkpoint, else
@@ -42,12 +43,15 @@ absl::Status CheckWholeModel(const SourcedModel& model);
 
 // Which of a run's models, and how to get at it.
 struct ModelChoice {
-  bool best = false;  // not the latest
-  std::string run;    // of a coordinator with several
+  bool best = false;    // not the latest
+  bool latest = false;  // Even if the run has chosen its best round.
+  // Whether such a run's best model is read if neither of the two is set.
+  bool prefers_chosen = false;
+  std::string run;  // of a coordinator with several
   Security security;
 };
 
-// --best, --run, and how to reach a coordinator.
+// --best, --latest, --run, and how to reach a coordinator.
 void AddModelFlags(Flags& flags, ModelChoice* choice);
 
 // As above, where nothing is chosen; `source` may also be the HOST:PORT of the

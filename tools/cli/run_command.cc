@@ -56,6 +56,10 @@ void PrintResult(const RunSummary& run) {
                quality.empty() ? "" : "  ",
                FormatSpan(absl::Seconds(run.seconds)), FormatSize(run.bytes_up),
                FormatSize(run.bytes_down));
+  if (!run.chosen.empty()) {
+    absl::PrintF("  chosen   %s; the line above is about the last round\n",
+                 VisibleText(run.chosen));
+  }
   if (const std::string personal = FormatPersonal(run.held_out);
       !personal.empty()) {
     absl::PrintF("  held out %s; shared model %s\n", personal,

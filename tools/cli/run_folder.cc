@@ -172,6 +172,7 @@ absl::StatusOr<RunSummary> ReadRunSummary(const std::string& folder) {
       run.bytes_down += report.bytes_down;
     }
     run.warnings = warnings.Get();
+    if (const BestRound* best = warnings.chosen()) run.chosen = ToText(*best);
     if (run.epsilon && !NotCovered(config).empty()) {
       run.warnings.push_back("the epsilon does not cover " +
                              NotCovered(config));

@@ -37,9 +37,10 @@ struct RunSummary {
   std::optional<double> accuracy;
   std::map<std::string, double> measures;  // Of the same evaluation.
   EvaluationReport held_out;               // The latest.
-  std::optional<double> epsilon;           // With privacy.dp.
-  std::vector<std::string> warnings;       // of RunWarnings
-  double seconds = 0;                      // until the last round was committed
+  std::string chosen;  // As ToText, if the run's result is its best round.
+  std::optional<double> epsilon;      // With privacy.dp.
+  std::vector<std::string> warnings;  // of RunWarnings
+  double seconds = 0;                 // until the last round was committed
   uint64_t bytes_up = 0;
   uint64_t bytes_down = 0;
   absl::Time started;

@@ -26,6 +26,7 @@
 #include "common/report/metrics_log.h"
 #include "common/report/run_status.h"
 #include "common/report/run_warnings.h"
+#include "common/report/same_sites.h"
 #include "common/setup/facts.h"
 #include "common/setup/start.h"
 #include "common/survey/probe_data.h"
@@ -212,12 +213,15 @@ class Recorder {
   }
 
   void EndIfReached(const RoundReport& report) {
-    if (!reached_.empty() || IsLast(report.round)) return;
+    if (!reached_.empty() || IsLast(report.round) || report.quality().empty())
+      return;
+    evaluators_.Add(report);
+    if (!evaluators_.complete()) return;
     const MeasureKind* const goal =
         ReachedGoal(options_.config.stop(), NumbersOf(report.quality()));
     if (goal == nullptr) return;
     reached_ = absl::StrCat("stop.", goal->name, " was reached in round ",
-                            report.round);
+                            report.round, evaluators_.Coverage());
     // Some peers are in a later round by now.
     last_round_ = std::min(last_round_, report.round + 2);
   }
@@ -286,6 +290,7 @@ class Recorder {
   const std::optional<double> rho_;
   const MakeTrainer& make_trainer_;
   int64_t last_round_;
+  SameSites evaluators_;
   std::string reached_;  // what it ends for before its rounds are done
   std::map<int, std::unique_ptr<Trainer>> trainers_;  // for held-out rows
   const bool in_step_;

@@ -29,6 +29,8 @@
 //     RoundReport::direction)}, of the rounds at which it measured; of
 //     diagnostics.average_direction "peers/NAME", and Tr Ξ as "peers/layer/LAYER";
 //   disagreement: {round, findings: [[topic, sentence]]}, the latest of these;
+//   chosen: null, or if the run's result is its best round: {round, numbers: those
+//     of its evaluation by name, confusion, sites: as above, but of that round};
 //   description: null, or the run's description.json;
 //   fit: null, or what `parley summary --json` prints;
 //   gossip: null, or of a gossip run {graph (SVG, or empty), rho (or null)};

@@ -76,7 +76,7 @@ function measureSpecs(lines, runs) {
 // Specs for matrixChart: what became of each class.
 function confusionMatrices(run) {
   return EVALUATIONS.flatMap(([kind, place]) => {
-    const latest = own(run.confusion, kind);
+    const latest = own((run.chosen ?? run).confusion, kind);
     if (latest === undefined) return [];
     const classes = Math.round(Math.sqrt(latest.counts.length));
     const name = (c) => run.classes[c] ?? String(c);
@@ -145,7 +145,7 @@ function personalCard(run) {
 
 // Each site's own numbers, and how far apart they are.
 function showSites(run) {
-  const box = byId("sites"), {round, measures, rows} = run.sites;
+  const box = byId("sites"), {round, measures, rows} = (run.chosen ?? run).sites;
   box.replaceChildren(...hasPersonal(run) ? [personalCard(run)] : []);
   if (rows.length < 2) return;
   const places = Object.keys(MEASURES), place = (name) => (places.indexOf(name) + 99) % 99;

@@ -11,8 +11,9 @@ const view = {
   redraw: () => {},
 };
 
-// A measure of the latest evaluation, the best place first; null: none.
+// A measure of the chosen round, or else of the latest evaluation, the best place first; null: none.
 function latestOf(run, name) {
+  if (run.chosen) return own(run.chosen.numbers, name) ?? null;
   return EVALUATIONS.map(([, , columns]) => last(own(columns(run), name) ?? []))
       .find((value) => value !== null) ?? null;
 }
@@ -27,12 +28,14 @@ function noiseMargin(run, name, format) {
 // The numbers that a run ended with, as text; "–" where there is none.
 function outcome(run, runs) {
   const text = (value, format) => value === null ? "–" : format(value);
-  const loss = last(run.test_set_loss) ?? last(run.held_out_loss) ?? last(run.peers_loss) ??
-      last(run.train_loss);
-  const accuracy = last(run.test_set_accuracy) ?? last(run.held_out_accuracy) ??
-      last(run.peers_accuracy);
+  const loss = run.chosen ? latestOf(run, "loss")
+      : last(run.test_set_loss) ?? last(run.held_out_loss) ?? last(run.peers_loss) ?? last(run.train_loss);
+  const accuracy = run.chosen ? latestOf(run, "accuracy")
+      : last(run.test_set_accuracy) ?? last(run.held_out_accuracy) ?? last(run.peers_accuracy);
   return {
     Rounds: `${run.rounds_run.toLocaleString("en")} / ${Math.max(run.planned, run.rounds_run).toLocaleString("en")}`,
+    ...runs.some(({chosen}) => chosen)
+        ? {"Results of best round": text(run.chosen?.round ?? null, FORMATS.count)} : {},
     Accuracy: text(accuracy, FORMATS.percent) + noiseMargin(run, "accuracy", FORMATS.percent),
     Loss: text(loss, FORMATS.number) + noiseMargin(run, "loss", FORMATS.number),
     ...runs.some((one) => has(personalColumn(one, "accuracy")))

@@ -215,6 +215,8 @@ TEST(ClientFeaturesTest, EveryFieldAddedSince01HasAFeatureOrNeedsNone) {
       "data.prepare.prepared[0].number.knots",
       // The feature model.trees.
       "data.prepare.prepared[0].number.keep_missing",
+      // Older clients are not sent it; the log names them.
+      "data.held_out_by_content",
       // Clients of 0.1 keep taking columns by position; the log names them.
       "model.class_names", "data.columns", "data.by_name"};
   const std::vector<std::string>& features = ClientFeatureNames();

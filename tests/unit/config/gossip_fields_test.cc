@@ -35,6 +35,7 @@ const std::map<std::string, Use>& Uses() {
       {"data.held_out", kHonoured},
       {"data.held_out_by_column", kHonoured},
       {"data.held_out_by_class", kHonoured},
+      {"data.held_out_by_content", kHonoured},
       {"data.images", kHonoured},
       {"data.dataset", kHonoured},
       {"data.formula", kHonoured},

@@ -1,8 +1,15 @@
 #include "common/setup/own_data.h"
 
+#include <algorithm>
+#include <iterator>
+#include <numeric>
+#include <set>
+#include <tuple>
+
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
+#include "common/base/random.h"
 #include "common/config/model_options.h"
 #include "common/setup/build.h"
 #include "common/setup/facts.h"
@@ -42,6 +49,70 @@ class OwnDataTest : public testing::Test {
   }
   TempFiles files_;
 };
+
+TEST_F(OwnDataTest, ANewRowMovesNoOtherRowAcrossTheSplit) {
+  // The feature x identifies a row. Four rows have the same patient.
+  const auto held_out = [&](const std::vector<int>& rows, bool is_csv,
+                            const std::string& more) {
+    std::string text = is_csv ? "line,patient,x,y\n" : "";
+    int line = 0;
+    for (const int x : rows) {
+      text += is_csv ? absl::StrCat(++line, ",", x / 4, ",", x, ",",
+                                    x % 5 == 0 ? 1 : 0, "\n")
+                     : absl::StrCat(x % 2, " 1:", x, "\n");
+    }
+    v1::RunConfig config =
+        Run("logistic {} features: 1",
+            absl::StrCat("data { held_out: 0.25 ",
+                         is_csv ? "columns: 'x' " : "", more, " }"));
+    StateSplit(/*by_content=*/true, &config);
+    const std::string path = files_.Write("rows", text);
+    const auto own = LoadOwn<double>(
+        is_csv ? absl::StrCat("csv:", path, ",target=y,ignore=line")
+               : absl::StrCat("libsvm:", path),
+        config);
+    EXPECT_OK(own);
+    std::set<double> found;
+    if (!own.ok()) return found;
+    const Batch<double> all = own->held_out.All();
+    for (int64_t i = 0; i < all.rows; ++i) {
+      found.insert(is_csv ? all.dense[i] : all.value[all.row_begin[i]]);
+    }
+    return found;
+  };
+  for (const auto& [is_csv, more, most_moved] :
+       {std::tuple(true, "", 0), std::tuple(false, "", 0),
+        std::tuple(true, "held_out_by_column: 'patient'", 0),
+        std::tuple(true, "held_out_by_class: true", 1)}) {
+    SCOPED_TRACE(more);
+    std::vector<int> rows(400);
+    std::iota(rows.begin(), rows.end(), 1);
+    std::set<double> before = held_out(rows, is_csv, more);
+    // Four standard deviations of a draw of 100 patients, or exact by class.
+    EXPECT_NEAR(std::ssize(before), 100, most_moved > 0 ? 0 : 70);
+    Rng rng(1, "new rows");
+    for (int x = 401; x < 421; ++x) {
+      rows.insert(rows.begin() + rng.Sample(400, 1)[0], x);
+      const std::set<double> after = held_out(rows, is_csv, more);
+      std::vector<double> moved;
+      std::ranges::set_symmetric_difference(before, after,
+                                            std::back_inserter(moved));
+      std::erase(moved, x);
+      EXPECT_LE(std::ssize(moved), most_moved);
+      before = after;
+    }
+  }
+}
+
+TEST_F(OwnDataTest, KeepsATrainingRowWhateverTheHashes) {
+  const std::string spec =
+      "csv:" + files_.Write("two.csv", "x,y\n1,0\n2,1\n") + ",target=y";
+  EXPECT_EQ(Targets(spec, Run("logistic {} features: 1",
+                              "data { held_out: 0.9999 held_out_by_content: "
+                              "true }"))
+                .size(),
+            1);
+}
 
 TEST_F(OwnDataTest, SaysWhichFormsThereAre) {
   for (const char* spec :

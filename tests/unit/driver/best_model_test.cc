@@ -30,7 +30,7 @@ RoundReport Report(int64_t round, std::optional<double> loss,
 }
 
 TEST(BestModelTest, TakesTheLowestLoss) {
-  BestModel best(TestFolder(), 0);
+  BestModel best({}, TestFolder(), 0);
   EXPECT_FALSE(best.Take(Report(1, std::nullopt, std::nullopt)));
   EXPECT_FALSE(best.Take(Report(2, NAN, std::nullopt)));
   EXPECT_TRUE(best.Take(Report(3, 2, 0.96)));
@@ -50,7 +50,7 @@ TEST(BestModelTest, TakesTheLowestLoss) {
 }
 
 TEST(BestModelTest, PrefersTheLaterRoundWithinTheNoise) {
-  BestModel best(TestFolder(), 0);
+  BestModel best({}, TestFolder(), 0);
   const auto take = [&best](int64_t round, double loss) {
     RoundReport report = Report(round, loss, std::nullopt);
     report.held_out.measures["loss_dp_noise"] = 0.1;
@@ -63,7 +63,7 @@ TEST(BestModelTest, PrefersTheLaterRoundWithinTheNoise) {
 }
 
 TEST(BestModelTest, UsesOtherMeasuresWithoutLoss) {
-  BestModel best(TestFolder(), 0);
+  BestModel best({}, TestFolder(), 0);
   EXPECT_TRUE(best.Take(Report(1, std::nullopt, 0.9)));
   EXPECT_TRUE(best.Take(Report(2, std::nullopt, 0.9)));
   EXPECT_FALSE(best.Take(Report(3, std::nullopt, 0.8)));
@@ -73,7 +73,7 @@ TEST(BestModelTest, UsesOtherMeasuresWithoutLoss) {
 TEST(BestModelTest, BreaksTiesOfTheNamedMeasureByLoss) {
   v1::RunConfig config;
   config.mutable_checkpoints()->set_best_by(v1::Checkpoints::ACCURACY);
-  BestModel best(TestFolder(), 0, {}, BestBy(config));
+  BestModel best(config, TestFolder(), 0);
   EXPECT_TRUE(best.Take(Report(1, 2, 0.96)));
   EXPECT_TRUE(best.Take(Report(2, 1, 0.96)));
   EXPECT_FALSE(best.Take(Report(3, 0.5, 0.95)));
@@ -90,7 +90,7 @@ TEST(BestModelTest, GoesByTheMeasureOfTheRunFile) {
   EXPECT_EQ(BestBy(config), nullptr);
   config.mutable_checkpoints()->set_best_by(v1::Checkpoints::ECE);
   const std::string folder = TestFolder();
-  BestModel best(folder, 0, {}, BestBy(config));
+  BestModel best(config, folder, 0);
   EXPECT_TRUE(best.Take(Report(1, 0.1, 0.9)));  // until the measure arrives
   EXPECT_EQ(ToText(best.best()), "round 1 (loss 0.1)");
   EXPECT_TRUE(best.Take(report(2, 0.5, 0.2)));
@@ -101,7 +101,7 @@ TEST(BestModelTest, GoesByTheMeasureOfTheRunFile) {
   const auto spec = ParameterSpec::Create(DType::kFloat32, {{"w", {1}}});
   ASSERT_OK(
       best.Write(best.best(), *spec, ParameterVector(DType::kFloat32, 1)));
-  BestModel again(folder, 4, {}, BestBy(config));
+  BestModel again(config, folder, 4);
   EXPECT_FALSE(again.Take(report(5, 0.9, 0.15)));
   EXPECT_TRUE(again.Take(report(6, 0.1, 0.05)));
 }
@@ -224,21 +224,20 @@ TEST(BestModelTest, ResumesWithACustomMetric) {
   v1::RunConfig config;
   // The name of another note in the file.
   config.mutable_checkpoints()->mutable_best_by_metric()->set_name("round");
-  const MeasureKind by = RankingMeasure(config);
   const auto report = [](int64_t round, double value) {
     RoundReport made = Report(round, value, std::nullopt);
     made.held_out.measures["round"] = value;
     return made;
   };
   const std::string folder = TestFolder();
-  BestModel best(folder, 0, {}, &by);
+  BestModel best(config, folder, 0);
   ASSERT_TRUE(best.Take(report(2, 0.5)));
   const auto spec = ParameterSpec::Create(DType::kFloat32, {{"w", {65 << 18}}});
   EXPECT_TRUE(KeepsBest(config, *spec));
   ASSERT_OK(best.Write(best.best(),
                        *ParameterSpec::Create(DType::kFloat32, {{"w", {1}}}),
                        ParameterVector(DType::kFloat32, 1)));
-  BestModel again(folder, 2, {}, &by);
+  BestModel again(config, folder, 2);
   EXPECT_EQ(ToText(again.best()), "round 2 (round 0.5)");
   EXPECT_FALSE(again.Take(report(3, 0.4)));
   EXPECT_TRUE(again.Take(report(4, 0.6)));
@@ -297,7 +296,7 @@ TEST(BestModelTest, APowerFailureLeavesThatOfTheCheckpoint) {
   const ParameterVector model(DType::kFloat32, 1);
   FaultyDisk disk(folder);
   {
-    BestModel best(folder, 0);
+    BestModel best({}, folder, 0);
     ASSERT_TRUE(best.Take(Report(1, 2, std::nullopt)));
     ASSERT_OK(best.Write(best.best(), spec, model));
     ASSERT_OK(best.Sync());
@@ -308,7 +307,7 @@ TEST(BestModelTest, APowerFailureLeavesThatOfTheCheckpoint) {
     ASSERT_OK(SyncFolder(folder));
   }
   disk.PowerFailure();
-  EXPECT_EQ(BestModel(folder, 2).best().round, 1);
+  EXPECT_EQ(BestModel({}, folder, 2).best().round, 1);
   ASSERT_OK_AND_ASSIGN(const FileNotes notes,
                        ReadFileNotes(absl::StrCat(folder, "/", kBestFile)));
   EXPECT_EQ(notes.at(kRoundNote), "1");

@@ -3,6 +3,7 @@
 #include <gmock/gmock.h>
 
 #include <cmath>
+#include <map>
 #include <optional>
 #include <string>
 
@@ -10,6 +11,7 @@
 #include "common/costs/explain.h"
 #include "common/features/rules/ineffective_settings.h"
 #include "common/features/rules/validate.h"
+#include "common/report/evaluations.h"
 #include "common/setup/load.h"
 #include "tests/support/status_matchers.h"
 
@@ -29,16 +31,23 @@ absl::StatusOr<v1::RunConfig> WatchedRun(const std::string& more) {
       "x.textproto");
 }
 
+RoundReport HeldOutRound(int64_t round, std::map<std::string, double> numbers) {
+  RoundReport report;
+  report.round = round;
+  report.held_out = EvaluationOf(std::move(numbers));
+  return report;
+}
+
 TEST(MetricWatchTest, CountsEvaluationsWithoutStrictImprovement) {
   MetricWatch watch(*WatchedRun("stop { rounds: 99 patience: 3 }"));
-  watch.Add(1, {{"loss", 2}});
-  watch.Add(2, {{"loss", 3}});
-  watch.Add(3, {{"loss", 1}});
-  watch.Add(4, {{"loss", 1}, {"accuracy", 1}});
-  watch.Add(5, {});  // It was not evaluated.
-  watch.Add(6, {{"loss", NAN}});
+  watch.Add(HeldOutRound(1, {{"loss", 2}}));
+  watch.Add(HeldOutRound(2, {{"loss", 3}}));
+  watch.Add(HeldOutRound(3, {{"loss", 1}}));
+  watch.Add(HeldOutRound(4, {{"loss", 1}, {"accuracy", 1}}));
+  watch.Add(HeldOutRound(5, {}));  // It was not evaluated.
+  watch.Add(HeldOutRound(6, {{"loss", NAN}}));
   EXPECT_EQ(watch.OutOfPatience(), std::nullopt);
-  watch.Add(7, {{"accuracy", 1}});
+  watch.Add(HeldOutRound(7, {{"accuracy", 1}}));
   EXPECT_THAT(
       watch.OutOfPatience(),
       Optional(AllOf(HasSubstr("round 3"), HasSubstr("3 evaluations"))));
@@ -56,8 +65,8 @@ TEST(MetricWatchTest, FollowsTheRankingMeasureAndItsDirection) {
         std::string(
             "stop { rounds: 9 patience: 1 } checkpoints { best: false ") +
         checkpoints + " }"));
-    watch.Add(1, {{name, 0.1}, {"loss", 1}});
-    watch.Add(2, {{name, 0.2}, {"loss", 1}});
+    watch.Add(HeldOutRound(1, {{name, 0.1}, {"loss", 1}}));
+    watch.Add(HeldOutRound(2, {{name, 0.2}, {"loss", 1}}));
     EXPECT_EQ(watch.OutOfPatience().has_value(), stops) << name;
   }
 }
@@ -65,7 +74,7 @@ TEST(MetricWatchTest, FollowsTheRankingMeasureAndItsDirection) {
 TEST(MetricWatchTest, NamesTheMissingMetricAndTheReportedOnes) {
   MetricWatch watch(*WatchedRun(
       "stop { rounds: 9 } checkpoints { best_by_metric { name: 'dice' } }"));
-  watch.Add(1, {{"Dice", 1}, {"loss", 1}});
+  watch.Add(HeldOutRound(1, {{"Dice", 1}, {"loss", 1}}));
   EXPECT_THAT(watch.Missing(),
               Optional(AllOf(HasSubstr("\"dice\""), HasSubstr("Dice, loss"))));
   EXPECT_EQ(MetricWatch(*WatchedRun("stop { rounds: 9 }")).Missing(),
@@ -140,10 +149,10 @@ TEST(MetricWatchTest, DoesNotTakeNoiseForAResult) {
   const v1::RunConfig config =
       *WatchedRun("stop { rounds: 99 patience: 1 accuracy: 0.8 }");
   MetricWatch watch(config);
-  watch.Add(1, {{"loss", 1}, {"loss_dp_noise", 0.1}});
-  watch.Add(2, {{"loss", 1.15}, {"loss_dp_noise", 0.1}});
+  watch.Add(HeldOutRound(1, {{"loss", 1}, {"loss_dp_noise", 0.1}}));
+  watch.Add(HeldOutRound(2, {{"loss", 1.15}, {"loss_dp_noise", 0.1}}));
   EXPECT_EQ(watch.OutOfPatience(), std::nullopt);
-  watch.Add(3, {{"loss", 1.25}, {"loss_dp_noise", 0.1}});
+  watch.Add(HeldOutRound(3, {{"loss", 1.25}, {"loss_dp_noise", 0.1}}));
   EXPECT_NE(watch.OutOfPatience(), std::nullopt);
   const auto reached = [&config](double noise) {
     return ReachedGoal(config.stop(),
