@@ -114,7 +114,7 @@ def test_classes_keep_their_names(tmp_path, names, expected):
     model = parley.load(run.folder)
     rows = {"x": [-1.125, 1.125]}
     said = model.predict(rows).tolist()
-    assert said == expected and type(said[0]) is type(expected[0])
+    assert repr(said) == repr(expected)
     probabilities = model.probabilities(rows)
     assert list(probabilities) == names
     assert probabilities[expected[1]] is probabilities[names[1]]
