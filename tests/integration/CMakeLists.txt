@@ -64,7 +64,8 @@ parley_needs_pypi(event_file_tensorboard_test)
 add_test(NAME xgboost_test
   COMMAND ${PARLEY_TEST_VENV}/bin/python ${CMAKE_CURRENT_SOURCE_DIR}/xgboost_test.py
           ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
-set_tests_properties(xgboost_test PROPERTIES TIMEOUT 600)
+set_tests_properties(xgboost_test PROPERTIES TIMEOUT 600 FIXTURES_REQUIRED python_package
+  ENVIRONMENT "PYTHONPATH=${PROJECT_BINARY_DIR}/tests/python/site;PARLEY_BIN=${CMAKE_RUNTIME_OUTPUT_DIRECTORY}")
 parley_needs_pypi(xgboost_test)
 
 # It needs root, for network namespaces. It measures times, so it runs alone.

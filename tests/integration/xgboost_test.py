@@ -1,6 +1,6 @@
 """Boosted trees beside XGBoost on the pooled rows, and their export in xgboost and shap.
 
-usage: xgboost_test.py BIN_DIR, with a Python that has the packages of install_pypi.sh
+usage: xgboost_test.py BIN_DIR, with a Python that has parley and the packages of install_pypi.sh
 """
 
 from __future__ import annotations
@@ -8,7 +8,6 @@ from __future__ import annotations
 import contextlib
 import io
 import json
-import os
 import pathlib
 import subprocess
 import sys
@@ -26,9 +25,6 @@ from tree_rows import COLUMNS, patients, write
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 TOP = pathlib.Path(__file__).resolve().parents[2]
-# The manual's code imports the package, which runs the programs.
-sys.path.insert(0, str(TOP / "python"))
-os.environ["PARLEY_BIN"] = str(BIN)
 matplotlib.use("agg")
 ROUNDS = 20
 OBJECTIVES: dict[str, dict[str, Any]] = {
