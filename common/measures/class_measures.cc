@@ -179,6 +179,10 @@ void ClassMeasures::AddScoreNumbers(
   }
   const auto examples = static_cast<double>(examples_);
   (*numbers)["ece"] = off / examples;
+  if (const auto error =
+          classes_ == 2 ? scores_.CalibrationError(kSteps) : std::nullopt) {
+    (*numbers)["calibration_error"] = *error;
+  }
   (*numbers)["brier"] = squared_error_.ToDouble() / examples;
 
   const std::map<int64_t, ScoreBins::Areas> areas = scores_.Measure();

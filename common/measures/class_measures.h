@@ -52,12 +52,16 @@ class ClassMeasures {
   //   "f1"                 2·TP / (actual + predicted rows of the class)
   //   "auc"                of the ROC curve; equal probabilities count half
   //   "average_precision"  Σ (Rₙ − Rₙ₋₁)·Pₙ over the thresholds
-  //   "ece"     expected calibration error in 15 bins (Guo et al. 2017)
+  //   "ece"     expected calibration error of the predicted class, in 15 bins
+  //             (Guo et al. 2017)
+  //   "calibration_error"  that of the positive one of two classes; unlike
+  //             "ece", it shows if all risks are too low or too high
   //   "brier"   mean squared error of the probabilities: of the second of two
   //             classes, or summed over more (Brier 1950)
   // They match scikit-learn, except that means omit classes without rows. If
   // probabilities were merged into bins (score_bins.h), "auc_error" and
-  // "average_precision_error" bound the error. If absent, the two are exact.
+  // "average_precision_error" bound the error. If absent, the two and
+  // "calibration_error" are exact.
   std::map<std::string, double> Numbers() const;
 
   // Returns the row-major confusion matrix, indexed by actual and then

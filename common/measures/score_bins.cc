@@ -21,6 +21,15 @@ uint64_t PlaceOf(double probability, double rest) {
   return probability <= 0.5 ? bits(probability) : 2 * kHalf - bits(rest);
 }
 
+// The inverse of PlaceOf.
+double ProbabilityAt(uint64_t place) {
+  const auto number = [](uint64_t bits) -> double {
+    return std::bit_cast<float>(static_cast<uint32_t>(bits));
+  };
+  return place <= kHalf ? number(place)
+                        : 1 - number(2 * kHalf - std::min(place, 2 * kHalf));
+}
+
 uint64_t Coarser(uint64_t key, uint32_t by) {
   const uint64_t of_class = key >> kPlaceBits;
   const uint64_t place = key & ((uint64_t{1} << kPlaceBits) - 1);
@@ -142,6 +151,25 @@ std::map<int64_t, ScoreBins::Areas> ScoreBins::Measure() const {
     end = begin;
   }
   return areas;
+}
+
+std::optional<double> ScoreBins::CalibrationError(int steps) const {
+  const auto [shift, bins] = Limited();
+  std::vector<double> excess(steps);  // Observed minus expected rows.
+  double rows = 0;
+  for (const auto& [key, counts] : bins) {
+    const uint64_t place = static_cast<uint32_t>(key);
+    const double probability = ProbabilityAt(((2 * place + 1) << shift) / 2);
+    const auto in_bin = static_cast<double>(counts.of_class + counts.others);
+    const int step = static_cast<int>(std::ceil(probability * steps)) - 1;
+    excess[std::max(step, 0)] +=
+        static_cast<double>(counts.of_class) - in_bin * probability;
+    rows += in_bin;
+  }
+  if (rows == 0) return std::nullopt;
+  double sum = 0;
+  for (const double one : excess) sum += std::abs(one);
+  return sum / rows;
 }
 
 void ScoreBins::WriteTo(v1::ClassMeasures* message) const {

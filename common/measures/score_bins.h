@@ -1,5 +1,5 @@
 // A histogram of predicted probabilities, from which the areas under the ROC
-// and precision-recall curves are computed.
+// and precision-recall curves and the calibration error are computed.
 #ifndef PARLEY_COMMON_MEASURES_SCORE_BINS_H_
 #define PARLEY_COMMON_MEASURES_SCORE_BINS_H_
 
@@ -39,6 +39,11 @@ class ScoreBins {
   };
   // Returns the areas of each class that has positive and negative rows.
   std::map<int64_t, Areas> Measure() const;
+
+  // Returns the expected calibration error of the probabilities, in `steps`
+  // intervals of equal width (Naeini et al. 2015), or nothing without rows. A
+  // row counts at the centre of its bin. Requires that one class was added.
+  std::optional<double> CalibrationError(int steps) const;
 
   void WriteTo(v1::ClassMeasures* message) const;
   // Returns InvalidArgument if the bins are malformed; then discard the object.

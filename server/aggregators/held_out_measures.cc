@@ -1,6 +1,5 @@
 #include "server/aggregators/held_out_measures.h"
 
-#include "absl/strings/match.h"
 #include "common/base/status_macros.h"
 #include "common/config/model_options.h"
 
@@ -16,7 +15,8 @@ absl::Status HeldOutMeasures::Take(
                                model.has_cox()));
   for (const auto& [name, value] : measures.Numbers()) {
     // How far off they may be is told of the sum.
-    if (!absl::EndsWith(name, "_error")) scalars->insert({name, value});
+    if (name == "auc_error" || name == "average_precision_error") continue;
+    scalars->insert({name, value});
   }
   sum_.Merge(measures);
   return absl::OkStatus();

@@ -199,6 +199,8 @@ class CrossSiteTest(Base):
                       self.parley("study", "cross-site", "x.textproto"))
         self.assertNotIn("training", self.errors)
         self.assertIsNone(scores["federated", None, "east", "auc"]["value"])
+        # Nobody is sick at east, so a model from elsewhere overstates every risk there.
+        self.assertGreater(scores["without", "east", "east", "calibration_error"]["value"], 0.3)
         hits = scores["federated", None, "north", "accuracy"]
         p, n = hits["value"], hits["rows"]
         half = Z * np.sqrt(p * (1 - p) / n + Z * Z / (4 * n * n))

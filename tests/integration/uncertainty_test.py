@@ -64,6 +64,9 @@ def measures(said: Any, y: Any, said_of_odd: Any) -> dict[str, float]:
                  "ece": abs(np.bincount(bins, confidence - ~wrong)).sum() / len(y),
                  "brier": metrics.brier_score_loss(y, p[:, 1]) if p.shape[1] == 2 else
                  ((p - np.eye(p.shape[1])[y]) ** 2).sum(axis=1).mean()}
+    if p.shape[1] == 2:
+        bins = np.maximum(np.ceil(15 * p[:, 1]).astype(int), 1)
+        found["calibration_error"] = abs(np.bincount(bins, p[:, 1] - y)).sum() / len(y)
     for name, score in scores(said).items():
         odd = scores(said_of_odd)[name]
         found |= {name: score.mean(), f"{name}_unfamiliar": odd.mean(),
@@ -124,7 +127,8 @@ class UncertaintyTest(unittest.TestCase):
                 ("mean_model", of(self.weights.mean(axis=0, keepdims=True))),
                 ("single_peer", {k: sum(one[k] for one in each) / PEERS for k in each[0]})):
             for name, number in expected.items():
-                self.assertAlmostEqual(told[column][name], number, delta=tolerance,
+                rounding = 1e-7 if name == "calibration_error" else 0  # Of float32 bins.
+                self.assertAlmostEqual(told[column][name], number, delta=tolerance + rounding,
                                        msg=f"{column} {name}")
         self.assertRegex(self.parley(EVALUATE).stdout,
                          rf"\ndisagreement +{told['ensemble']['disagreement']:.4g} +- +-\n")

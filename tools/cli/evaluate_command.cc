@@ -27,12 +27,13 @@ constexpr struct {
                         {"posterior", &EvaluatedEnsemble::posterior},
                         {"temperature", &EvaluatedEnsemble::temperature}};
 
-// Returns the class that F1 and average precision are about, or "" if they are
-// absent or are averages over more than two classes.
+// Returns the class that F1, average precision and the calibration error are
+// about, or "" if they are absent or are averages over more than two classes.
 std::string PositiveClassFor(const SourcedModel& model,
                              const std::map<std::string, double>& numbers) {
-  const bool needed =
-      numbers.contains("f1") || numbers.contains("average_precision");
+  const bool needed = numbers.contains("f1") ||
+                      numbers.contains("average_precision") ||
+                      numbers.contains("calibration_error");
   return needed ? PositiveClassOf(model.model->model()) : "";
 }
 
@@ -119,6 +120,11 @@ int EvaluateCommand(int argc, const char* const* argv) {
            "Evaluates a model on labelled data, and prints the loss and other\n"
            "measures such as accuracy.\n",
            kDataToPredict),
+       "For two classes, calibration_error is the mean distance between the\n"
+       "predicted and the observed rate of the positive class, in 15 bins.\n"
+       "ece is that of the most probable class, so it can be 0 although all\n"
+       "risks are too low.\n"
+       "\n"
        "--ensemble prints three columns: the peers' mean prediction\n"
        "(ensemble), the model with their mean parameters (mean_model), and\n"
        "the average result of one peer (single_peer). The measures\n"

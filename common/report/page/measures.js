@@ -6,7 +6,8 @@ const MEASURES = {
   f1: {title: "F1", format: "number"},
   auc: {title: "AUC", format: "number"},
   average_precision: {title: "average precision", format: "number"},
-  ece: {title: "calibration error", format: "number"},
+  calibration_error: {title: "calibration error", format: "number"},
+  ece: {title: "top-label ECE", format: "number"},
   brier: {title: "Brier score", format: "number"},
   rmse: {title: "RMSE", format: "number"},
   mae: {title: "MAE", format: "number"},
@@ -32,11 +33,11 @@ const personalColumn = (run, quality) => own(run.held_out_measures, `personal_${
 const hasPersonal = (run) => has(personalColumn(run, "loss"));
 const measureOf = (name) => own(MEASURES, name) ?? {title: name, format: "number"};
 
-// With two classes, F1 and average precision are about the second one.
+// With two classes, F1, average precision and the calibration error are about the second one.
 function measureTitle(name, runs) {
   const positive = new Set(runs.filter((run) => run.classes.length === 2).map((run) => run.classes[1]));
   const {title} = measureOf(name);
-  if (positive.size === 0 || !["f1", "average_precision"].includes(name)) return title;
+  if (positive.size === 0 || !["f1", "average_precision", "calibration_error"].includes(name)) return title;
   return `${title} (positive: ${shorten([...positive].join(" or "), 30)})`;
 }
 
@@ -55,7 +56,7 @@ function measureSpecs(lines, runs) {
   const charts = [
     ["classes", "Balanced accuracy, F1, AUC, average precision",
      ["balanced_accuracy", "f1", "auc", "average_precision"]],
-    ["calibration", "Calibration error and Brier score", ["ece", "brier"]],
+    ["calibration", "Calibration error and Brier score", ["calibration_error", "ece", "brier"]],
     ["errors", "RMSE and MAE", ["rmse", "mae"]],
     ["r2", "R²", ["r2"]],
     ["c_index", "C-index", ["c_index"]],

@@ -1,7 +1,7 @@
 """Prints what scikit-learn makes of the rows of measures_test.cc, as its tables have it."""
 
 import numpy as np
-from sklearn import metrics
+from sklearn import calibration, metrics
 
 
 def binary() -> tuple[np.ndarray, np.ndarray]:
@@ -38,6 +38,13 @@ def calibration_error(probability: np.ndarray, actual: np.ndarray) -> float:
     return error
 
 
+def positive_class_error(probability: np.ndarray, actual: np.ndarray) -> float:
+    """The distances of the calibration curve from the diagonal, weighted by rows."""
+    observed, predicted = calibration.calibration_curve(actual, probability, n_bins=15)
+    rows = np.histogram(probability, 15, (0, 1))[0]
+    return float(np.average(abs(observed - predicted), weights=rows[rows > 0]))
+
+
 def of_classes(probability: np.ndarray, actual: np.ndarray) -> dict[str, float]:
     two = probability.shape[1] == 2
     predicted, score = probability.argmax(axis=1), probability[:, 1] if two else probability
@@ -62,7 +69,8 @@ def show(name: str, numbers: dict[str, float]) -> None:
 
 if __name__ == "__main__":
     p, t = binary()
-    show("binary", of_classes(np.stack([1 - p, p], axis=1), t))
+    show("binary", of_classes(np.stack([1 - p, p], axis=1), t)
+         | {"calibration_error": positive_class_error(p, t)})
     print(metrics.confusion_matrix(t, p > 0.5).tolist())
     p, t = several()
     show("several", of_classes(p, t))

@@ -78,8 +78,24 @@ TEST(ClassMeasures, OfTwoClassesAreScikitLearns) {
                                   {"auc", 0.925343970027776},
                                   {"average_precision", 0.943059754689208},
                                   {"ece", 0.095162109375},
+                                  {"calibration_error", 0.096599609375},
                                   {"brier", 0.122695169448853}});
   EXPECT_THAT(measures.confusion(), ElementsAre(193, 33, 53, 221));
+}
+
+TEST(ClassMeasures, CalibrationErrorShowsThatAllRisksAreTooLow) {
+  std::vector<Row> rows;
+  for (int i = 0; i < 100; ++i) {
+    rows.push_back({{0.7, 0.3}, i < 45});
+    rows.push_back({{0.3, 0.7}, i < 85});
+  }
+  const ClassMeasures measures = Measure(rows, 2);
+  EXPECT_NEAR(measures.Numbers().at("ece"), 0, 1e-12);
+  EXPECT_NEAR(measures.Numbers().at("calibration_error"), 0.15, 1e-7);
+  EXPECT_NEAR(measures.Blurred().Numbers().at("calibration_error"), 0.15,
+              0.002);
+  const ClassMeasures certain = Measure({{{1, 0}, 1}, {{0, 1}, 1}}, 2);
+  EXPECT_NEAR(certain.Blurred().Numbers().at("calibration_error"), 0.5, 1e-12);
 }
 
 TEST(ClassMeasures, OfMoreClassesAreScikitLearns) {
@@ -197,9 +213,10 @@ TEST(ClassMeasures, LeaveOutWhatRowsDoNotDefine) {
   EXPECT_TRUE(ClassMeasures(2).Numbers().empty());
   ClassMeasures one_class(2);
   one_class.Add<double>({0.7, 0.3}, 0);
-  EXPECT_THAT(one_class.Numbers(),
-              UnorderedElementsAre(Key("accuracy"), Key("balanced_accuracy"),
-                                   Key("ece"), Key("brier")));
+  EXPECT_THAT(
+      one_class.Numbers(),
+      UnorderedElementsAre(Key("accuracy"), Key("balanced_accuracy"),
+                           Key("ece"), Key("calibration_error"), Key("brier")));
   // A model that tells no probabilities, or none that are.
   for (const std::vector<double>& told : {std::vector<double>(), {NAN, NAN}}) {
     ClassMeasures measures = Measure(BinaryRows(), 2);
@@ -269,8 +286,9 @@ TEST(ModelMeasures, TakeWhatModelsSay) {
   for (const auto& [name, value] : whole.Numbers()) {
     const Numbers numbers = sum.Numbers();
     const auto error = numbers.find(name + "_error");
+    const double usual = name == "calibration_error" ? 0.002 : 1e-12;
     EXPECT_NEAR(numbers.at(name), value,
-                error == numbers.end() ? 1e-12 : error->second)
+                error == numbers.end() ? usual : error->second)
         << name;
   }
   EXPECT_LT(sum.Numbers().at("auc_error"), 2e-3);

@@ -180,6 +180,9 @@ TEST(MeasuresTally, PooledMeasuresMatchThoseOfAllRows) {
       EXPECT_NEAR(numbers.at(name), value, bound) << name << " " << classes;
     }
     EXPECT_LT(numbers["auc_error"], 0.01);
+    EXPECT_EQ(numbers.contains("calibration_error"), classes == 2);
+    EXPECT_NEAR(numbers["calibration_error"], expected["calibration_error"],
+                0.002);
   }
 }
 

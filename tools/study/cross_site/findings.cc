@@ -19,7 +19,7 @@ namespace {
 struct SiteMeasure {
   std::string name;
   const char* title;
-  const char* method;
+  const char* method;  // Of the intervals. Null if there are none.
 };
 
 // The verdict uses the first that a site has.
@@ -121,8 +121,13 @@ std::vector<std::string> CrossSiteNotes(
       "same for every model.",
       100 * config.data().held_out(), config.seed())};
   for (const SiteMeasure& measure : measures) {
-    notes.push_back(absl::StrCat("The 95 % intervals of ", measure.title,
-                                 " are ", measure.method, "."));
+    notes.push_back(
+        measure.method == nullptr
+            ? absl::StrCat("The ", measure.title,
+                           " has no interval, and chance alone raises it at a "
+                           "site with few rows.")
+            : absl::StrCat("The 95 % intervals of ", measure.title, " are ",
+                           measure.method, "."));
   }
   notes.push_back(
       "Intervals assume independent rows, and do not cover the chance in "
@@ -151,8 +156,13 @@ std::vector<std::string> CrossSiteNotes(
 CrossSiteFindings FindingsOfMatrix(const CrossSiteMatrix& matrix,
                                    const v1::RunConfig& config) {
   constexpr const char* kKinds[] = {"own", "federated", "without"};
-  const std::vector<SiteMeasure> measures = SiteMeasuresOf(config.model());
+  std::vector<SiteMeasure> measures = SiteMeasuresOf(config.model());
   const CrossSiteModel& federated = matrix.models[matrix.sites.size()];
+  if (std::ranges::any_of(federated.at, [](const auto& site) {
+        return site.second.measures.contains("calibration_error");
+      })) {
+    measures.push_back({"calibration_error", "calibration error", nullptr});
+  }
   CrossSiteFindings findings;
   Json scores = Json::Array();
   for (const SiteMeasure& measure : measures) {
