@@ -18,6 +18,7 @@
 #include "common/data/input_file.h"
 #include "common/data/line_reader.h"
 #include "common/data/parse_number.h"
+#include "common/data/whole_number.h"
 
 namespace parley {
 namespace {
@@ -118,7 +119,14 @@ absl::StatusOr<Examples<T>> Parse(const LibsvmOptions& options,
     for (; !word.empty(); word = TakeWord(line)) {
       const char* const end = word.data() + word.size();
       int64_t index = 0;
-      const auto parsed = std::from_chars(word.data(), end, index);
+      auto parsed = std::from_chars(word.data(), end, index);
+      if (parsed.ptr != end && *parsed.ptr != ':') {  // As in R's 1e+05:3.
+        const absl::string_view digits = word.substr(0, word.find(':'));
+        if (const std::optional<int64_t> whole = ParseWholeNumber(digits)) {
+          index = *whole;
+          parsed = {word.data() + digits.size(), std::errc()};
+        }
+      }
       if (parsed.ec == std::errc::invalid_argument || parsed.ptr == end ||
           *parsed.ptr != ':') {
         return reader.Error(

@@ -1,7 +1,6 @@
 #include "common/data/partition.h"
 
 #include <algorithm>
-#include <charconv>
 #include <cmath>
 #include <map>
 #include <numeric>
@@ -15,6 +14,7 @@
 #include "common/base/random.h"
 #include "common/base/status_macros.h"
 #include "common/data/line_reader.h"
+#include "common/data/whole_number.h"
 
 namespace parley {
 namespace {
@@ -233,10 +233,8 @@ absl::StatusOr<Partition> Make(const IndexFilePartition& options, int64_t,
     if (!more) break;
     const absl::string_view line = absl::StripAsciiWhitespace(reader.line());
     if (line.empty() && row == rows) continue;
-    int64_t part = -1;
-    const char* const end = line.data() + line.size();
-    const auto parsed = std::from_chars(line.data(), end, part);
-    if (parsed.ec != std::errc() || parsed.ptr != end || part < 0) {
+    const int64_t part = ParseWholeNumber(line).value_or(-1);
+    if (part < 0) {
       return reader.Error(absl::StrCat(
           "expected a partition number from 0 to ",
           std::min(rows, kMaxParts) - 1, ", got ",

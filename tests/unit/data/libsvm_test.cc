@@ -39,6 +39,14 @@ TEST(LibsvmTest, ReadsSparse) {
   }
 }
 
+TEST(LibsvmTest, ReadsIndicesInAnySpelling) {
+  TempFiles files;
+  const std::string path = files.Write("a", "1.0e+00 2.0:7 1e+05:8");
+  ASSERT_OK_AND_ASSIGN(const auto e, LoadLibsvm<double>({.path = path}));
+  EXPECT_THAT(e.column, ElementsAre(1, 99'999));
+  EXPECT_THAT(e.value, ElementsAre(7, 8));
+}
+
 TEST(LibsvmTest, ReadsDense) {
   TempFiles files;
   const std::string path = files.Write("a", kGood);

@@ -354,6 +354,8 @@ TEST_F(IndexFilePartitionTest, DealsAsTheFileSays) {
   const Partition expected = {{1, 3}, {4}, {0, 2}};
   EXPECT_EQ(*Make("2\n0\n2\n0\n1\n", 5), expected);
   EXPECT_EQ(*Make("2\r\n0\r\n2\r\n0\r\n1", 5), expected);
+  EXPECT_EQ(*Make("2.000000000000000000e+00\n0.0\n2e+00\n-0.0\n1.\n", 5),
+            expected);
   const PartitionOptions packed = {
       10, IndexFilePartition{files_.WriteGzip("a.gz", "2\n0\n2\n0\n1\n")}};
   EXPECT_EQ(*MakePartition(packed, std::vector<double>(5), 1), expected);
