@@ -10,6 +10,7 @@ add_library(parley_base STATIC
   nearest.cc
   out_of_memory.cc
   printable.cc
+  queue_models.cc
   random.cc
   service_manager.cc
   shell_word.cc

@@ -12,6 +12,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/mutex.h"
+#include "common/base/queue_models.h"
 
 namespace parley {
 namespace {
@@ -54,6 +55,11 @@ class Root {
     return own.is_absolute() && place.is_absolute() && IsBelow(place, own);
   }
   absl::Status Refuse(const std::string& path) const {
+    if (path.starts_with("/dev/fd/")) {
+      return absl::PermissionDeniedError(absl::StrCat(
+          path, " is a shell's pipe, but --data-root allows only files in ",
+          name_, "; save the data there"));
+    }
     return absl::PermissionDeniedError(
         absl::StrCat(path, " is not in ", name_,
                      ", the only folder from which data may be read; move the "
@@ -126,12 +132,18 @@ absl::StatusOr<DataPath> DataPath::Find(const std::string& name) {
   if (fd < 0) {
     const int error = errno;
     // Nobody is to find out what there is elsewhere.
-    if (!root->Holds(Resolved(name))) return root->Refuse(name);
+    const fs::path place = Resolved(name);
+    if (!root->Holds(place) && !ReadingStartModel::Allows(place)) {
+      return root->Refuse(name);
+    }
     return absl::ErrnoToStatus(error, absl::StrCat("cannot read ", name));
   }
   DataPath found(name, DescriptorPath(fd), fd);
   const fs::path place = PlaceOf(fd);
-  if (!root->Holds(place) && !IsOwnModel(place)) return root->Refuse(name);
+  if (!root->Holds(place) && !IsOwnModel(place) &&
+      !ReadingStartModel::Allows(place)) {
+    return root->Refuse(name);
+  }
   return found;
 }
 

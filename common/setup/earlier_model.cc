@@ -16,6 +16,7 @@
 #include "common/base/data_root.h"
 #include "common/base/log.h"
 #include "common/base/printable.h"
+#include "common/base/queue_models.h"
 #include "common/base/status_macros.h"
 #include "common/config/defaults.h"
 #include "common/config/dp_target.h"
@@ -354,6 +355,7 @@ absl::Status MatchAll(const EarlierModel& earlier, v1::RunConfig* config) {
 }  // namespace
 
 std::optional<EarlierModel> ReadEarlierModel(const v1::Start& start) {
+  const ReadingStartModel reading;
   if (!start.has_run() && !start.has_file()) return std::nullopt;
   const std::filesystem::path file =
       start.has_run() ? start.run() + "/model.safetensors" : start.file();

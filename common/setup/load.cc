@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <filesystem>
 #include <iterator>
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -12,9 +13,9 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/match.h"
-#include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/data_root.h"
+#include "common/base/queue_models.h"
 #include "common/base/status_macros.h"
 #include "common/config/config_errors.h"
 #include "common/config/config_text.h"
@@ -22,6 +23,7 @@
 #include "common/config/survey_needs.h"
 #include "common/data/encoding.h"
 #include "common/data/line_reader.h"
+#include "common/data/whole_number.h"
 #include "common/features/combinations.h"
 #include "common/features/personal.h"
 #include "common/features/rules/image_rules.h"
@@ -94,6 +96,8 @@ std::vector<Problem> FindOutside(v1::RunConfig* config) {
   std::vector<Problem> problems;
   ReplacePaths(config, "",
                [&](const std::string& field, const std::string& path) {
+                 std::optional<ReadingStartModel> reading;
+                 if (field.starts_with("start.")) reading.emplace();
                  const absl::Status found = DataPath::Find(path).status();
                  if (absl::IsPermissionDenied(found)) {
                    problems.push_back(
@@ -112,12 +116,13 @@ absl::StatusOr<int32_t> CountIndexed(const std::string& path) {
   for (;;) {
     PARLEY_ASSIGN_OR_RETURN(const bool more, lines.Next());
     if (!more) return parts;
-    if (absl::StripAsciiWhitespace(lines.line()).empty()) continue;
-    int32_t part = 0;
-    if (!absl::SimpleAtoi(lines.line(), &part) || part < 0 || part >= 1000000) {
+    const absl::string_view line = absl::StripAsciiWhitespace(lines.line());
+    if (line.empty()) continue;
+    const int64_t part = ParseWholeNumber(line).value_or(-1);
+    if (part < 0 || part >= 1000000) {
       return lines.Error("expected a partition number from 0 to 999999");
     }
-    parts = std::max(parts, part + 1);
+    parts = std::max(parts, static_cast<int32_t>(part) + 1);
   }
 }
 
@@ -167,6 +172,7 @@ absl::Status RefusePyTorchFile(const std::string& file) {
 // parameter "dtype.NAME" of the model; whole numbers are counters, and not
 // averaged.
 absl::Status TakeSpec(v1::RunConfig* config) {
+  const ReadingStartModel reading;
   const std::string& file = config->start().file();
   PARLEY_RETURN_IF_ERROR(RefusePyTorchFile(file));
   if (!config->model().has_custom() || !IsParameterFile(file) ||

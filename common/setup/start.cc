@@ -1,5 +1,6 @@
 #include "common/setup/start.h"
 
+#include "common/base/queue_models.h"
 #include "common/base/random.h"
 #include "common/base/status_macros.h"
 #include "common/config/dp_target.h"
@@ -82,6 +83,7 @@ absl::StatusOr<ParameterVector> StartOf(const v1::RunConfig& config,
   switch (from.kind_case()) {
     case v1::Start::kFile:
       if (IsParameterFile(from.file())) {
+        const ReadingStartModel reading;
         return LoadParameters(from.file(), spec, all.tensors());
       }
       [[fallthrough]];

@@ -26,6 +26,7 @@
 #include "common/base/executor.h"
 #include "common/base/flags.h"
 #include "common/base/log.h"
+#include "common/base/queue_models.h"
 #include "common/base/service_manager.h"
 #include "common/base/status_macros.h"
 #include "common/base/stop_signals.h"
@@ -490,6 +491,8 @@ ServerExit SetUpAndRun(const Flags& flags, ServerSettings& settings,
       return usage_error(status);
     }
   }
+
+  if (settings.queue) SetQueueFolder(settings.folder);
 
   // By now, an empty flag has the value that the folder remembers, if any.
   if (absl::Status status = flags.CheckNotEmpty(

@@ -6,6 +6,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/log.h"
+#include "common/base/queue_models.h"
 #include "common/base/status_macros.h"
 #include "common/config/run_queries.h"
 #include "common/features/personal.h"
@@ -49,6 +50,7 @@ absl::StatusOr<ParameterVector> LoadCheckpoint(const std::string& path,
 
 absl::StatusOr<ParameterVector> MakeStart(const v1::RunConfig& config,
                                           const ParameterSpec& spec) {
+  const ReadingStartModel reading;
   const v1::Start& start = config.start();
   if (start.kind_case() == v1::Start::kRun) {
     return LoadRunModel(start.run(), spec);
@@ -115,6 +117,7 @@ absl::Status MatchStartModel(v1::RunConfig* config) {
   const v1::Start& start = config->start();
   std::optional<EarlierModel> earlier = ReadEarlierModel(start);
   if (!earlier && start.has_file() && !IsParameterFile(start.file())) {
+    const ReadingStartModel reading;
     auto file = FileReader::OpenData(start.file());
     // MakeRunModel reports a checkpoint that cannot be read.
     if (!file.ok()) return absl::OkStatus();

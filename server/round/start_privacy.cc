@@ -11,6 +11,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/data_root.h"
 #include "common/base/printable.h"
+#include "common/base/queue_models.h"
 #include "common/config/privacy_text.h"
 #include "common/features/rules/validate.h"
 #include "common/files/parameter_file.h"
@@ -92,6 +93,7 @@ void StateStartPrivacy(v1::RunConfig* config) {
   v1::Dp& dp = *config->mutable_privacy()->mutable_dp();
   const v1::Start& start = config->start();
   if (start.has_run() || start.has_file()) {
+    const ReadingStartModel reading;
     FileNotes label =
         start.has_run() ? LabelOfRun(start.run()) : LabelOfFile(start.file());
     *dp.mutable_start() = StartWithLabel(label, *config);

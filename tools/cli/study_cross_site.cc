@@ -98,8 +98,6 @@ int CrossSiteCommand(int argc, const char* const* argv) {
        "\n"
        "Repeat the command to continue after an interruption, or to print the\n"
        "results again. If a remote site's data has changed, use a new --dir.\n"
-       "A coordinator's --data-root must contain its queue folder, because\n"
-       "the evaluations read their models from there.\n"
        "\n"
        "Examples:\n"
        "  $ parley study cross-site hospitals.textproto\n"

@@ -428,7 +428,7 @@ TEST(LoadTest, AnIndexFileSetsTheParts) {
     std::ofstream(folder + "/parts.txt") << index;
     return LoadRunText(text, folder + "/x.textproto");
   };
-  ASSERT_OK_AND_ASSIGN(const v1::RunConfig config, load("0\n2\n1\n2\n"));
+  ASSERT_OK_AND_ASSIGN(const v1::RunConfig config, load("0\n2.0\n1\n2e+00\n"));
   EXPECT_EQ(config.data().partition().parts(), 3);
   EXPECT_EQ(config.cohort().min(), 3);
   EXPECT_THAT(load("0\nx\n"),

@@ -10,6 +10,7 @@
 #include <utility>
 #include <variant>
 
+#include "common/base/queue_models.h"
 #include "common/data/source.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/data/temp_files.h"
@@ -60,6 +61,36 @@ TEST_F(DataRootTest, FindsWhatLiesWithin) {
   EXPECT_OK(DataPath::Find(files_.Path("root")));
   EXPECT_THAT(Read(files_.Path("root/none")),
               StatusIs(absl::StatusCode::kNotFound, "root/none"));
+}
+
+TEST_F(DataRootTest, OnlyAStartModelMayLieInTheQueue) {
+  for (const char* run : {"queue/a-1", "queue/a-1/inner", "other/a-1"}) {
+    fs::create_directories(files_.Path(run));
+    files_.Write(std::string(run) + "/run.textproto", "");
+  }
+  fs::create_directory(files_.Path("queue/no_run"));
+  Link("queue/a-1/checkpoint-2", files_.Write("secret", ""));
+  files_.Write("queue/a-1/checkpoint-1", "");
+  const auto find = [this](const char* path) {
+    return DataPath::Find(files_.Path(path)).status().code();
+  };
+  SetQueueFolder(files_.Path("queue"));
+  {
+    const ReadingStartModel reading;
+    EXPECT_EQ(find("queue/a-1"), absl::StatusCode::kOk);
+    EXPECT_EQ(find("queue/a-1/checkpoint-1"), absl::StatusCode::kOk);
+    EXPECT_EQ(find("queue/a-1/best.safetensors"), absl::StatusCode::kNotFound);
+    for (const char* path :
+         {"queue", "queue/a-1/journal", "queue/a-1/checkpoint-2",
+          "queue/a-1/inner/run.textproto", "queue/no_run/model.safetensors",
+          "other/a-1/run.textproto", "queue/a-1/../../secret"}) {
+      EXPECT_EQ(find(path), kDenied) << path;
+    }
+  }
+  EXPECT_EQ(find("queue/a-1/checkpoint-1"), kDenied);
+  SetQueueFolder("");
+  const ReadingStartModel reading;
+  EXPECT_EQ(find("queue/a-1/checkpoint-1"), kDenied);
 }
 
 TEST_F(DataRootTest, RefusesWhatDoesNot) {
