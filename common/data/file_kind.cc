@@ -37,11 +37,12 @@ constexpr struct {
 constexpr size_t kTarMark = 257;
 
 constexpr char kExcel[] =
-    "cannot read an Excel workbook; save the sheet as CSV UTF-8, or replace "
-    "the path with <(duckdb -csv -c \"select * from read_xlsx('FILE')\")";
+    "cannot read an Excel workbook; save the sheet as CSV UTF-8, or convert "
+    "it with pandas' read_excel(FILE).to_csv(NAME, index=False)";
 constexpr char kNumpy[] =
     "cannot read a NumPy file in this data format; convert it to CSV with "
-    "numpy.savetxt(NAME, array, delimiter=\",\") and set header: false";
+    "pandas.DataFrame(numpy.load(FILE)).add_prefix(\"x\").to_csv(NAME, "
+    "index=False), or read an .npz file as `arrays`";
 constexpr char kR[] =
     "cannot read an R data file; load it with readRDS(FILE) or load(FILE), and "
     "convert it with write.csv(data, NAME, row.names=FALSE)";
@@ -60,15 +61,15 @@ constexpr char kPickle[] =
 
 constexpr Kind kKinds[] = {
     {"PAR1",
-     "cannot read a Parquet file; replace the path with <(duckdb -csv -c "
-     "\"select * from 'FILE'\"), or convert it with pandas' to_csv(NAME, "
+     "cannot read a Parquet file; convert it with `duckdb -csv -c \"select * "
+     "from 'FILE'\" > NAME`, or pandas' read_parquet(FILE).to_csv(NAME, "
      "index=False)"},
     {Bytes("ARROW1\0\0"),
      "cannot read an Arrow or Feather file; convert it with pandas' "
-     "to_csv(NAME, index=False)"},
+     "read_feather(FILE).to_csv(NAME, index=False)"},
     {Bytes("SQLite format 3\0"),
-     "cannot read an SQLite database; replace the path with <(sqlite3 -csv "
-     "-header FILE \"select * from TABLE\")"},
+     "cannot read an SQLite database; export a table with `sqlite3 -csv "
+     "-header FILE \"select * from TABLE\" > NAME`"},
     {"\x93NUMPY", kNumpy},
     {"\x80\x02", kPickle},
     {"\x80\x03", kPickle},
@@ -108,8 +109,7 @@ std::string WhatIsZip(absl::string_view bytes) {
     return kExcel;
   }
   if (absl::StrContains(bytes, ".npy")) return kNumpy;
-  return "cannot read a zip archive; extract it, or replace the path with "
-         "<(unzip -p FILE)";
+  return "cannot read a zip archive; extract it with `unzip FILE`";
 }
 
 }  // namespace

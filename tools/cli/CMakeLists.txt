@@ -15,6 +15,7 @@ add_library(parley_cli_run STATIC
   fellow.cc
   flower_app.cc
   local_run.cc
+  pipes.cc
   progress.cc
   run_command.cc
   run_folder.cc

@@ -230,7 +230,8 @@ int DescribeCommand(int argc, const char* const* argv) {
   std::error_code ignored;
   const bool files = arguments.size() > 1 || absl::StartsWith(first, "csv:") ||
                      absl::EndsWithIgnoreCase(first, ".csv") ||
-                     std::filesystem::is_regular_file(first, ignored);
+                     std::filesystem::is_regular_file(first, ignored) ||
+                     std::filesystem::is_fifo(first, ignored);
   // With files, --target applies to those that have no target= of their own.
   std::string own_target;
   if (files && absl::c_none_of(written->data().derive(), [&](const auto& one) {

@@ -1,6 +1,9 @@
 #include "tools/cli/file_sites.h"
 
+#include <fcntl.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
+#include <unistd.h>
 
 #include <cstdlib>
 #include <filesystem>
@@ -16,6 +19,7 @@
 #include "client/rpc/admin_client.h"
 #include "common/base/status_macros.h"
 #include "common/config/run_text.h"
+#include "common/data/spooled_pipe.h"
 #include "common/features/rules/wanted_clients.h"
 #include "common/files/file_io.h"
 #include "common/report/run_status.h"
@@ -74,10 +78,34 @@ absl::StatusOr<std::string> MakeScratchFolder() {
   return folder;
 }
 
+// A client process shares neither a pipe that this process has read nor its
+// standard input. If `data` names one of those, points it to a descriptor for
+// the client to inherit, and returns that descriptor. Otherwise returns -1.
+absl::StatusOr<int> OpenForClient(std::string& data) {
+  PARLEY_ASSIGN_OR_RETURN(CsvOptions csv, ReadCsvArgument(data, ""));
+  struct stat info = {};
+  int fd = -1;
+  if (stat(csv.path.c_str(), &info) == 0 && S_ISFIFO(info.st_mode)) {
+    PARLEY_ASSIGN_OR_RETURN(const DataPath pipe, DataPath::Find(csv.path));
+    PARLEY_ASSIGN_OR_RETURN(fd, OpenPipe(pipe, info));
+  } else if (csv.path == "/dev/stdin" || csv.path == "/dev/fd/0") {
+    fd = open(csv.path.c_str(), O_RDONLY | O_CLOEXEC);
+    if (fd < 0) return FileError("open", csv.path);
+  } else {
+    return -1;
+  }
+  csv.path = absl::StrCat("/dev/fd/", fd);
+  data = CsvArgumentOf(csv);
+  return fd;
+}
+
 class FileFederation {
  public:
-  FileFederation(std::string folder, std::string scratch)
-      : folder_(std::move(folder)), scratch_(std::move(scratch)) {}
+  FileFederation(std::string folder, std::string scratch,
+                 std::map<std::string, int> descriptors)
+      : folder_(std::move(folder)),
+        scratch_(std::move(scratch)),
+        descriptors_(std::move(descriptors)) {}
 
   absl::Status Run(const FileSites& sites, const std::string& text) {
     const std::string run_file = scratch_ + "/run.textproto";
@@ -94,7 +122,8 @@ class FileFederation {
     for (const auto& [name, data] : sites) {
       PARLEY_RETURN_IF_ERROR(
           Start("site " + name, "parley-client",
-                {"--server", address_, "--name", name, "--data", data}));
+                {"--server", address_, "--name", name, "--data", data},
+                descriptors_.at(name)));
     }
     return Supervise(std::ssize(sites));
   }
@@ -107,12 +136,12 @@ class FileFederation {
   }
 
   absl::Status Start(std::string name, const char* program,
-                     std::vector<std::string> words) {
+                     std::vector<std::string> words, int keep_fd = -1) {
     PARLEY_ASSIGN_OR_RETURN(std::string path, Fellow(program));
     words.insert(words.begin(), std::move(path));
     const std::string log = LogOf(names_.size());
     names_.push_back(std::move(name));
-    return children_->Start({program, std::move(words), log}).status();
+    return children_->Start({program, std::move(words), log, keep_fd}).status();
   }
 
   absl::Status FailureOf(const Supervisor::Event& event) const {
@@ -159,6 +188,7 @@ class FileFederation {
 
   const std::string folder_;
   const std::string scratch_;
+  const std::map<std::string, int> descriptors_;  // From OpenForClient.
   const std::string address_ = absl::StrCat("unix:", scratch_, "/socket");
   std::vector<std::string> names_;  // Of the children, for messages.
   std::unique_ptr<Supervisor> children_;
@@ -173,7 +203,8 @@ absl::StatusOr<FileSites> NameFileSites(const std::vector<std::string>& files,
   for (const auto& [site, csv] : named) {
     const std::filesystem::path path = csv.path;
     std::error_code ignored;
-    if (!std::filesystem::is_regular_file(path, ignored)) {
+    if (!std::filesystem::is_regular_file(path, ignored) &&
+        !std::filesystem::is_fifo(path, ignored)) {
       return absl::NotFoundError(absl::StrCat("there is no file ", csv.path));
     }
     const bool by_folder = site == csv.path && path.has_parent_path();
@@ -189,13 +220,23 @@ absl::Status RunOnFiles(
     const FileRunOptions& options, const std::string& name,
     v1::RunConfig config,
     absl::FunctionRef<absl::Status(const std::string& folder)> read) {
-  PARLEY_ASSIGN_OR_RETURN(const FileSites sites,
+  PARLEY_ASSIGN_OR_RETURN(FileSites sites,
                           NameFileSites(options.files, options.target));
   config.mutable_cohort()->set_min(static_cast<int32_t>(sites.size()));
   config.mutable_cohort()->set_expected(config.cohort().min());
   PARLEY_ASSIGN_OR_RETURN(
       const WrittenRun run,
       LoadWrittenText(PrintRun(config), "/" + name, options.sets));
+  std::map<std::string, int> descriptors;
+  const absl::Cleanup close_descriptors = [&descriptors] {
+    for (const auto& [site, fd] : descriptors) {
+      if (fd >= 0) close(fd);
+    }
+  };
+  for (auto& [site, data] : sites) {
+    PARLEY_ASSIGN_OR_RETURN(const int fd, OpenForClient(data));
+    descriptors[site] = fd;
+  }
   PARLEY_ASSIGN_OR_RETURN(const std::string scratch, MakeScratchFolder());
   const absl::Cleanup remove_scratch = [&scratch] {
     std::error_code ignored;
@@ -204,8 +245,8 @@ absl::Status RunOnFiles(
   const std::string folder =
       options.folder.empty() ? scratch + "/run" : options.folder;
   PARLEY_RETURN_IF_ERROR(MakeEmptyFolder(folder));
-  PARLEY_RETURN_IF_ERROR(
-      FileFederation(folder, scratch).Run(sites, PrintWritten(run)));
+  PARLEY_RETURN_IF_ERROR(FileFederation(folder, scratch, descriptors)
+                             .Run(sites, PrintWritten(run)));
   return read(folder);
 }
 

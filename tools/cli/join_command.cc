@@ -24,6 +24,7 @@
 #include "tools/cli/command.h"
 #include "tools/cli/consortium_folder.h"
 #include "tools/cli/enrol_member.h"
+#include "tools/cli/pipes.h"
 
 namespace parley {
 namespace {
@@ -97,6 +98,7 @@ absl::StatusOr<std::string> FolderOfSiteData(const std::string& own_data,
   for (const std::string& spec : specs) {
     PARLEY_ASSIGN_OR_RETURN(auto kind, ReadOwnDataForm(spec));
     for (const std::string& name : PathsOf({.kind = std::move(kind)})) {
+      PARLEY_RETURN_IF_ERROR(CheckNotPipe(name, "a restarted site"));
       std::error_code error;
       auto path = std::filesystem::weakly_canonical(name, error);
       if (!std::filesystem::is_directory(path, error)) path.remove_filename();

@@ -35,6 +35,7 @@
 #include "tools/cli/fellow.h"
 #include "tools/cli/flower_app.h"
 #include "tools/cli/local_run.h"
+#include "tools/cli/pipes.h"
 #include "tools/cli/progress.h"
 #include "tools/cli/run_folder.h"
 #include "tools/cli/run_to_resume.h"
@@ -166,6 +167,7 @@ absl::StatusOr<v1::RunConfig> Configure(std::optional<int64_t> clients,
   const auto load = [&] { return LoadRunFile(file, options->sets); };
   PARLEY_ASSIGN_OR_RETURN(v1::RunConfig config, load());
   PARLEY_RETURN_IF_ERROR(CheckHasNoFaults(config));
+  PARLEY_RETURN_IF_ERROR(CheckClientsReadNoPipe(config));
   options->parts = config.data().has_train();
   options->gossip = config.has_gossip();
   if ((options->parts || options->gossip) && clients.has_value()) {

@@ -1,9 +1,7 @@
 #include "tools/cli/starter_plan.h"
 
 #include <algorithm>
-#include <filesystem>
 #include <memory>
-#include <system_error>
 #include <utility>
 
 #include "absl/strings/ascii.h"
@@ -16,6 +14,7 @@
 #include "common/prepare/preparer.h"
 #include "common/prepare/reference.h"
 #include "common/setup/positive_class.h"
+#include "tools/cli/pipes.h"
 #include "tools/cli/trial_fit.h"
 
 namespace parley {
@@ -288,12 +287,8 @@ absl::Status ChooseMethod(StarterPlan& plan) {
 
 absl::StatusOr<StarterPlan> PlanStarter(std::vector<DataProfile> profiles) {
   for (const DataProfile& file : profiles) {
-    std::error_code error;
-    if (!std::filesystem::is_fifo(file.source.path, error)) continue;
-    return absl::InvalidArgumentError(
-        absl::StrCat(file.source.path,
-                     " is a pipe, which a run could not read again; save it as "
-                     "a file to get a run file for it"));
+    PARLEY_RETURN_IF_ERROR(
+        CheckNotPipe(file.source.path, "the suggested run file"));
   }
   StarterPlan plan;
   plan.files = std::move(profiles);

@@ -27,6 +27,7 @@
 #include "tools/cli/command.h"
 #include "tools/cli/fellow.h"
 #include "tools/cli/local_run.h"
+#include "tools/cli/pipes.h"
 #include "tools/cli/run_folder.h"
 #include "tools/study/cell_folder.h"
 #include "tools/study/report_page.h"
@@ -218,6 +219,11 @@ absl::Status StudySession::TakeFolder() {
 
 absl::StatusOr<CellsEnd> StudySession::Run(std::vector<Cell>* cells) {
   PARLEY_RETURN_IF_ERROR(CheckOutputFolder(folder_));
+  if (options_.flags.processes || options_.flags.slurm) {
+    for (const Cell& cell : *cells) {
+      PARLEY_RETURN_IF_ERROR(CheckClientsReadNoPipe(cell.config));
+    }
+  }
   PARLEY_RETURN_IF_ERROR(StateDataFacts(absl::MakeSpan(*cells)));
   PARLEY_RETURN_IF_ERROR(TakeFolder());
   PARLEY_ASSIGN_OR_RETURN(CellsEnd end, RunHereOrOnSlurm(*cells));
