@@ -28,7 +28,7 @@ std::string WhyHelloDoesNotFit(const v1::PeerHello& ours,
       theirs.columns_hash() != ours.columns_hash()) {
     return "the peers' data files differ in column names or order; set "
            "data.columns in the run file, and rename columns that differ with "
-           "--data ...,rename=OLD=NEW";
+           "csv:FILE,rename=OLD=NEW";
   }
   if (theirs.epoch() != ours.epoch()) {
     return absl::StrCat(

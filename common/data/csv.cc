@@ -199,7 +199,7 @@ void DoubtValues(const std::string& what,
   if (doubt.empty()) return;
   targets.doubts.push_back(absl::StrCat(
       doubt, "; if they are one ", meaning,
-      ", correct the file or use --data ...,replace=COLUMN:OLD=NEW"));
+      ", correct the file or read it as csv:FILE,replace=COLUMN:OLD=NEW"));
 }
 
 class NoFeatureMaker final : public FeatureMaker {

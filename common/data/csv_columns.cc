@@ -243,8 +243,8 @@ class ColumnAssigner {
       if (options_.without_target) return absl::OkStatus();
       return absl::InvalidArgumentError(absl::StrCat(
           options_.path,
-          ": no outcome is named: set data.outcome in the run file, or add "
-          "target=COLUMN to --data"));
+          ": no outcome is named: set data.outcome in the run file, or read "
+          "the file as csv:FILE,target=COLUMN"));
     }
     taken_.insert(*layout_.target);
     if (layout_.duration != layout_.target) return absl::OkStatus();

@@ -36,8 +36,13 @@ absl::StatusOr<CsvEdits> CsvEdits::Create(const CsvOptions& options,
   const auto find = [&](const char* option,
                         const std::string& name) -> absl::StatusOr<Column*> {
     const auto end = layout.names.end() - std::ssize(layout.derived);
-    const auto at = std::ranges::find(layout.names.begin(), end,
-                                      ComposedText(name), ComposedText);
+    auto at = std::ranges::find(layout.names.begin(), end, ComposedText(name),
+                                ComposedText);
+    // Runs match names in any case, so their advice may use another site's.
+    if (at == end && std::ranges::count(layout.names.begin(), end,
+                                        NameKey(name), NameKey) == 1) {
+      at = std::ranges::find(layout.names.begin(), end, NameKey(name), NameKey);
+    }
     if (at == end) {
       return absl::InvalidArgumentError(
           absl::StrCat(options.path, ": cannot ", option, " values: ",

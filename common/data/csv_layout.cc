@@ -395,7 +395,7 @@ class Finder {
       layout_.doubts.push_back(absl::StrCat(
           "column ", name, ": ", *none,
           " counts as a missing value; if it is a category, rename it in the "
-          "file or with --data ...,replace=",
+          "file or with csv:FILE,replace=",
           name, ":", *none, "=absent"));
     }
   }

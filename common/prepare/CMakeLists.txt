@@ -1,5 +1,6 @@
 add_library(parley_prepare STATIC
   categories.cc
+  column_origin.cc
   column_summarizer.cc
   declared.cc
   fit.cc

@@ -15,6 +15,11 @@ std::string ShownCategory(const std::string& category) {
 
 Categories::Categories(const v1::PreparedText& as)
     : as_written_(as.as_written()) {
+  const std::optional<bool> truth = TruthOf(as.reference());
+  if (truth && !as.others() && as.text_size() == 1 &&
+      TruthOf(as.text(0)) == !*truth) {
+    reference_truth_ = truth;
+  }
   // A model may have both Unicode forms of a text, which then stay apart.
   for (const bool composed : {false, true}) {
     const auto add = [&](const std::string& text, int index) {
@@ -36,6 +41,17 @@ std::optional<int> Categories::Find(absl::string_view field,
   }
   if (found == indices_.end()) return std::nullopt;
   return found->second;
+}
+
+std::optional<int> Categories::FindLevel(absl::string_view field,
+                                         FieldForm form) const {
+  if (const std::optional<int> index = Find(field, form)) return index;
+  double x = 0;
+  if (!reference_truth_ || ReadNumber(field, form.decimal, x) != nullptr ||
+      (x != 0 && x != 1)) {
+    return std::nullopt;
+  }
+  return (x == 1) == *reference_truth_ ? kReference : 0;
 }
 
 }  // namespace parley

@@ -27,8 +27,13 @@ class Categories {
   // nullopt if it has none.
   std::optional<int> Find(absl::string_view field, FieldForm form) const;
 
+  // Like Find, for a formula's factor. If its only levels are no and yes, or
+  // false and true, it takes all such words in any case, and 0 and 1.
+  std::optional<int> FindLevel(absl::string_view field, FieldForm form) const;
+
  private:
   bool as_written_;
+  std::optional<bool> reference_truth_;  // Only of such a logical factor.
   absl::flat_hash_map<std::string, int> indices_;
 };
 

@@ -216,7 +216,7 @@ std::string DoubtCodes(const std::string& name,
   return absl::StrCat(
       "column ", name, " has both ", two,
       as_written ? ", which are different categories; if they are one, correct "
-                   "the file or use --data ...,replace=COLUMN:OLD=NEW"
+                   "the file or read it as csv:FILE,replace=COLUMN:OLD=NEW"
                  : ", which are one category because a client of an earlier "
                    "release takes part; update it to keep them apart");
 }
@@ -313,10 +313,13 @@ absl::StatusOr<FittedColumn> FitColumn(const v1::PrepareColumn& as,
     fitted.truth = FindTruth(told);
     const std::string two = FindTwoCodes(told);
     if (!as.has_number() && !two.empty()) {
-      fitted.note = absl::StrCat("column ", as.name(), " has both ", two,
-                                 ", which are read as one number; if they are "
-                                 "codes, add column { name: \"",
-                                 as.name(), "\" text {} } to data.prepare");
+      fitted.note = absl::StrCat(
+          "column ", as.name(), " has both ", two,
+          ", which are read as one number; if they are "
+          "codes, add column { name: \"",
+          as.name(),
+          "\" text {} } to data.prepare, or in a formula write factor(",
+          as.name(), ")");
     }
   }
   fitted.prepared.set_name(as.name());

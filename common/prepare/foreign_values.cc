@@ -23,7 +23,9 @@ constexpr double kEnoughForMean = 20;
 
 }  // namespace
 
-ForeignValues::ForeignValues(const v1::Prepare& prepare) {
+ForeignValues::ForeignValues(const v1::Data& data, bool takes_options)
+    : origins_(data, takes_options), has_formula_(!data.formula().empty()) {
+  const v1::Prepare& prepare = data.prepare();
   absl::flat_hash_map<std::string, const v1::PrepareColumn*> ways;
   for (const v1::PrepareColumn& way : prepare.column())
     ways[ComposedText(way.name())] = &way;
@@ -87,10 +89,11 @@ void ForeignValues::AddNumber(Column& column, absl::string_view field,
 }
 
 void ForeignValues::AddCategory(Column& column, absl::string_view field,
-                                FieldForm form) {
+                                FieldForm form) const {
   ++column.values;
   const std::string text = CodeText(field, form);
-  if (column.categories.Find(field, form)) {
+  if (has_formula_ ? column.categories.FindLevel(field, form)
+                   : column.categories.Find(field, form)) {
     if (!column.as.text().as_written() && column.guessed.empty() &&
         IsCode(text) && !column.declared.contains(text)) {
       column.guessed = text;
@@ -104,7 +107,7 @@ void ForeignValues::AddCategory(Column& column, absl::string_view field,
   }
 }
 
-std::string ForeignValues::NumberWarning(const Column& column) {
+std::string ForeignValues::NumberWarning(const Column& column) const {
   const v1::PreparedNumber& as = column.as.number();
   const std::string name = Printable(column.as.name());
   const auto numbers = static_cast<double>(column.values - column.dates);
@@ -123,9 +126,14 @@ std::string ForeignValues::NumberWarning(const Column& column) {
         "serial numbers: export them as dates, such as 2026-12-23",
         name, numbers, column.values, mean);
   }
+  const std::string source = origins_.FileColumn(column.as.name());
   const std::string remedy = absl::StrCat(
-      "; convert another unit with scale=", name,
-      ":FACTOR, or mark a code as missing with replace=", name, ":CODE=NA");
+      "; if that is a mistake, ",
+      origins_.Remedy(
+          column.as.name(),
+          absl::StrCat("scale=", source,
+                       ":FACTOR for another unit, or with replace=", source,
+                       ":CODE=NA for a missing value's code")));
   if (column.foreign > 0) {
     return absl::StrFormat(
         "column %s: %d of %d values, such as %s, are far outside the range of "
@@ -148,17 +156,23 @@ std::string ForeignValues::NumberWarning(const Column& column) {
       name, numbers, mean, deviation, as.offset(), as.scale(), remedy);
 }
 
-std::string ForeignValues::CategoryWarning(const Column& column) {
+std::string ForeignValues::CategoryWarning(const Column& column) const {
   const std::string name = Printable(column.as.name());
+  const auto replace = [&](absl::string_view from, absl::string_view to) {
+    return origins_.Remedy(
+        column.as.name(),
+        absl::StrCat("replace=", origins_.FileColumn(column.as.name()), ":",
+                     from, "=", to));
+  };
   if (column.respelled > 0) {
     const std::string from = Printable(column.respelled_example);
     const std::string to =
         Printable(column.spellings.at(SpellingKey(column.respelled_example)));
-    return absl::StrCat(
-        "column ", name, ": ", column.foreign, " of ", column.values,
-        " values are not categories of the model", ", such as ",
-        QuoteValue(from), ", which it knows as ", QuoteValue(to),
-        "; map them with replace=", name, ":", from, "=", to);
+    return absl::StrCat("column ", name, ": ", column.foreign, " of ",
+                        column.values,
+                        " values are not categories of the model", ", such as ",
+                        QuoteValue(from), ", which it knows as ",
+                        QuoteValue(to), "; ", replace(from, to));
   }
   if (!column.guessed.empty()) {
     return absl::StrCat(
@@ -174,8 +188,7 @@ std::string ForeignValues::CategoryWarning(const Column& column) {
       "column ", name, ": ", column.foreign, " of ", column.values,
       " values are not categories of the model, such as ",
       QuoteValue(Printable(column.example, 40)),
-      "; if it knows them by another name, map them with replace=", name,
-      ":OLD=NEW");
+      "; if it knows them by another name, ", replace("OLD", "NEW"));
 }
 
 std::vector<std::string> ForeignValues::Warnings() const {

@@ -12,6 +12,7 @@
 #include "absl/strings/string_view.h"
 #include "common/data/csv_number.h"
 #include "common/prepare/categories.h"
+#include "common/prepare/column_origin.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {
@@ -20,9 +21,10 @@ namespace parley {
 // numbers that are far from those of its training. Thread-compatible.
 class ForeignValues {
  public:
-  explicit ForeignValues(const v1::Prepare& prepare);
+  // `takes_options` is as for ColumnOrigins.
+  explicit ForeignValues(const v1::Data& data, bool takes_options = true);
 
-  // Takes a field of the column prepare.prepared(column).
+  // Takes a field of the column data.prepare.prepared(column).
   void Add(size_t column, absl::string_view field, FieldForm form);
   // Returns at most two warnings for each column. They quote values, so they
   // must not leave the site.
@@ -56,11 +58,13 @@ class ForeignValues {
 
   static void AddNumber(Column& column, absl::string_view field,
                         FieldForm form);
-  static void AddCategory(Column& column, absl::string_view field,
-                          FieldForm form);
-  static std::string NumberWarning(const Column& column);
-  static std::string CategoryWarning(const Column& column);
+  void AddCategory(Column& column, absl::string_view field,
+                   FieldForm form) const;
+  std::string NumberWarning(const Column& column) const;
+  std::string CategoryWarning(const Column& column) const;
 
+  ColumnOrigins origins_;
+  bool has_formula_;
   std::vector<Column> columns_;
 };
 

@@ -203,18 +203,12 @@ void FormulaDesign::ChooseScale(const FormulaTerm& term, bool centres,
 std::optional<int> FormulaDesign::FindLevel(const Variable& variable,
                                             absl::string_view field,
                                             FieldForm form) {
-  if (const std::optional<int> index = variable.categories.Find(field, form)) {
+  if (const std::optional<int> index =
+          variable.categories.FindLevel(field, form)) {
     return *index - Categories::kReference;
   }
   const int last = static_cast<int>(variable.levels.size()) - 1;
   if (variable.as.text().others()) return last;
-  // Sites may write a logical value in different ways.
-  const std::optional<bool> reference = TruthOf(variable.levels[0]);
-  double x = 0;
-  if (last == 1 && reference && TruthOf(variable.levels[1]) == !*reference &&
-      ReadNumber(field, form.decimal, x) == nullptr && (x == 0 || x == 1)) {
-    return (x == 1) == *reference ? 0 : 1;
-  }
   return std::nullopt;
 }
 

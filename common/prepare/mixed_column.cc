@@ -76,9 +76,10 @@ absl::StatusOr<std::string> CheckMixedColumn(
                    clients.empty() ? "" : absl::StrCat(" (at ", clients, ")"));
   const std::string remedy = absl::StrCat(
       ". `parley data FILE` shows such values. Correct them in the file or "
-      "with --data ...,replace=",
+      "with csv:FILE,replace=",
       name, ":TEXT=NUMBER (NA for a missing value); if they are categories, ",
-      "add column { name: \"", name, "\" text {} } to data.prepare");
+      "add column { name: \"", name,
+      "\" text {} } to data.prepare, or in a formula write factor(", name, ")");
   // So few rare numbers may be codes, or a rare yes or no.
   const int64_t few = std::max<int64_t>(kMostCodes, all.numbers / 4);
   const bool varied = all.codes.size() > kMostCodes || all.rare_numbers > few;

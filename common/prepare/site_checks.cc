@@ -10,6 +10,7 @@
 #include "absl/strings/str_join.h"
 #include "common/base/printable.h"
 #include "common/data/spelling.h"
+#include "common/prepare/categories.h"
 #include "common/prepare/column_summarizer.h"
 
 namespace parley {
@@ -41,15 +42,13 @@ std::string QuotedTexts(const std::vector<std::string>& texts) {
   });
 }
 
-std::string ReplaceOptions(const ClientColumn& site,
-                           const std::vector<std::string>& from,
-                           const std::vector<std::string>& to) {
-  std::vector<std::string> options;
-  for (size_t i = 0; i < from.size(); ++i) {
-    options.push_back(Printable(absl::StrCat("replace=", site.summary->name(),
-                                             ":", from[i], "=", to[i])));
-  }
-  return absl::StrJoin(options, ",");
+std::string ReplaceRemedy(const ClientColumn& site,
+                          const ColumnOrigins& origins,
+                          std::vector<std::string> from,
+                          const std::vector<std::string>& to) {
+  for (size_t i = 0; i < from.size(); ++i)
+    absl::StrAppend(&from[i], "=", to[i]);
+  return SiteRemedy(site, origins, "replace", std::move(from));
 }
 
 struct UsualSpelling {
@@ -78,12 +77,20 @@ std::map<std::string, UsualSpelling> UsualSpellings(
 }
 
 std::string CheckSpellings(const ClientColumn& site,
-                           const std::map<std::string, UsualSpelling>& usual) {
+                           const std::map<std::string, UsualSpelling>& usual,
+                           const v1::PreparedText& as,
+                           const ColumnOrigins& origins) {
+  const Categories model(as);
   const RowsByText own = FrequentTexts(site);
   std::vector<std::string> from, to;
   for (const auto& [text, rows] : own) {
     const auto best = usual.find(SpellingKey(text));
     if (best == usual.end() || best->second.text == text) continue;
+    // A column that is not fitted yet has no categories to ask.
+    if (!as.text().empty() &&
+        model.FindLevel(text, {}) == model.FindLevel(best->second.text, {})) {
+      continue;
+    }
     // A site that uses both a lot means both, like the genotypes AA and Aa.
     const auto both = own.find(best->second.text);
     if (both != own.end() && rows > both->second / 5) continue;
@@ -95,7 +102,7 @@ std::string CheckSpellings(const ClientColumn& site,
   return absl::StrCat(ColumnAtSite(site), " has ", QuotedTexts(from),
                       " where other rows have ", QuotedTexts(to),
                       ", and the model takes them for different categories",
-                      SiteRemedy(ReplaceOptions(site, from, to)));
+                      ReplaceRemedy(site, origins, from, to));
 }
 
 // Returns the categories of `site` that `other` lacks in any spelling, or none
@@ -125,7 +132,8 @@ std::vector<std::string> CategoriesOnlyAt(const ClientColumn& site,
 
 // Finds different words or codes, such as F and Female, or 0/1 and 1/2.
 std::string CheckVocabulary(const ClientColumn& site,
-                            const ClientColumn& largest) {
+                            const ClientColumn& largest,
+                            const ColumnOrigins& origins) {
   const std::vector<std::string> from = CategoriesOnlyAt(site, largest);
   const std::vector<std::string> theirs = CategoriesOnlyAt(largest, site);
   if (from.empty() || theirs.empty()) return "";
@@ -145,19 +153,20 @@ std::string CheckVocabulary(const ClientColumn& site,
       ColumnAtSite(site), " has ", QuotedTexts(from), ", but ",
       Printable(largest.client), " has ", QuotedTexts(theirs),
       " instead, so they may code the same categories differently",
-      SiteRemedy(ReplaceOptions(site, from, to)));
+      ReplaceRemedy(site, origins, from, to));
 }
 
 // Returns the warnings of CheckVocabulary for the sites that `applies` to.
 template <typename Predicate>
 std::vector<std::string> CheckVocabularies(std::vector<ClientColumn> sites,
+                                           const ColumnOrigins& origins,
                                            Predicate applies) {
   std::erase_if(sites,
                 [&](const ClientColumn& site) { return !applies(site); });
   std::vector<std::string> warnings;
   const auto largest = std::ranges::max_element(sites, {}, FilledRows);
   for (const ClientColumn& site : sites) {
-    warnings.push_back(CheckVocabulary(site, *largest));
+    warnings.push_back(CheckVocabulary(site, *largest, origins));
   }
   return warnings;
 }
@@ -169,21 +178,28 @@ std::string ColumnAtSite(const ClientColumn& site) {
                       Printable(site.client));
 }
 
-std::string SiteRemedy(const std::string& options) {
-  return absl::StrCat("; if that is a mistake, correct the file, or add ",
-                      options, " to the --data of the client that reads it");
+std::string SiteRemedy(const ClientColumn& site, const ColumnOrigins& origins,
+                       const char* option, std::vector<std::string> values) {
+  const std::string& name = site.summary->name();
+  for (std::string& value : values) {
+    value = absl::StrCat(option, "=", origins.FileColumn(name), ":",
+                         Printable(value));
+  }
+  return absl::StrCat("; if that is a mistake, ",
+                      origins.Remedy(name, absl::StrJoin(values, ",")));
 }
 
-std::vector<std::string> CheckSiteLabels(
-    const std::vector<ClientColumn>& sites) {
-  std::vector<std::string> warnings =
-      CheckVocabularies(sites, [](const ClientColumn&) { return true; });
+std::vector<std::string> CheckSiteLabels(const std::vector<ClientColumn>& sites,
+                                         const ColumnOrigins& origins) {
+  std::vector<std::string> warnings = CheckVocabularies(
+      sites, origins, [](const ClientColumn&) { return true; });
   std::erase(warnings, "");
   return warnings;
 }
 
 std::vector<std::string> CheckSites(const v1::PreparedColumn& as,
-                                    const std::vector<ClientColumn>& told) {
+                                    const std::vector<ClientColumn>& told,
+                                    const ColumnOrigins& origins) {
   // If one client reports numbers by value, all are compared in that way.
   std::vector<ClientColumn> sites = told;
   std::deque<v1::ColumnSummary> by_value;
@@ -195,7 +211,7 @@ std::vector<std::string> CheckSites(const v1::PreparedColumn& as,
     }
   }
   std::vector<std::string> warnings =
-      CheckVocabularies(sites, [&as](const ClientColumn& site) {
+      CheckVocabularies(sites, origins, [&as](const ClientColumn& site) {
         const auto& values = site.summary->text();
         // Numbers are compared like this only if they are a pair of codes.
         return as.has_text() ||
@@ -204,10 +220,11 @@ std::vector<std::string> CheckSites(const v1::PreparedColumn& as,
   if (as.has_text()) {
     const auto usual = UsualSpellings(sites);
     for (const ClientColumn& site : sites) {
-      warnings.push_back(CheckSpellings(site, usual));
+      warnings.push_back(CheckSpellings(site, usual, as.text(), origins));
     }
   } else {
-    for (std::string& found : CheckSiteNumbers(sites, as.number().log())) {
+    for (std::string& found :
+         CheckSiteNumbers(sites, as.number().log(), origins)) {
       warnings.push_back(std::move(found));
     }
   }

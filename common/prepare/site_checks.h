@@ -6,25 +6,28 @@
 #include <string>
 #include <vector>
 
+#include "common/prepare/column_origin.h"
 #include "common/prepare/fit.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {
 
 // Returns warnings about the column that `sites` summarize and that is prepared
-// as `as`. Each names the site and the --data option that fixes it. The order
-// of `sites` matters only for ties. A single site is checked by itself.
-std::vector<std::string> CheckSites(const v1::PreparedColumn& as,
-                                    const std::vector<ClientColumn>& sites);
+// as `as`. Each names the site and how to correct its data. The order of
+// `sites` matters only for ties. A single site is checked by itself.
+std::vector<std::string> CheckSites(
+    const v1::PreparedColumn& as, const std::vector<ClientColumn>& sites,
+    const ColumnOrigins& origins = ColumnOrigins());
 
 // The part of CheckSites for measurements. With `log`, the summaries are those
 // of ln(1 + x).
 std::vector<std::string> CheckSiteNumbers(
-    const std::vector<ClientColumn>& sites, bool log);
+    const std::vector<ClientColumn>& sites, bool log,
+    const ColumnOrigins& origins);
 
 // The part of CheckSites for class labels, whose spelling does not matter.
-std::vector<std::string> CheckSiteLabels(
-    const std::vector<ClientColumn>& sites);
+std::vector<std::string> CheckSiteLabels(const std::vector<ClientColumn>& sites,
+                                         const ColumnOrigins& origins);
 
 // Finds sites that seem to have exchanged the values of an outcome of 0 and 1.
 std::vector<std::string> CheckSiteEvents(
@@ -32,8 +35,10 @@ std::vector<std::string> CheckSiteEvents(
 
 // Returns "column NAME at SITE", safe to print.
 std::string ColumnAtSite(const ClientColumn& site);
-// Returns the end of a warning, which says to add the --data `options`.
-std::string SiteRemedy(const std::string& options);
+// Returns the end of a warning, which advises `option`=COLUMN:VALUE for each of
+// `values`, or else what to correct.
+std::string SiteRemedy(const ClientColumn& site, const ColumnOrigins& origins,
+                       const char* option, std::vector<std::string> values);
 
 // What a spreadsheet's serial number of a date exceeds its days since 1970 by.
 inline constexpr double kSpreadsheetEpoch = 25569;

@@ -25,6 +25,7 @@ constexpr double kFewestNumbers = 20;
 // One site's numbers, from which codes can be removed.
 struct SiteNumbers {
   ClientColumn site;
+  const ColumnOrigins* origins = nullptr;  // Set if a warning has a remedy.
   double rows = 0, sum = 0, square_sum = 0;
   double low = 0, high = 0;           // ColumnSummary's
   std::map<double, double> frequent;  // rows by value
@@ -69,6 +70,7 @@ std::optional<SiteNumbers> SiteNumbersOf(const ClientColumn& site, bool log) {
     return std::nullopt;
   }
   SiteNumbers numbers{site,
+                      nullptr,
                       static_cast<double>(told.numbers()),
                       sum->ToDouble(),
                       square_sum->ToDouble(),
@@ -93,8 +95,8 @@ std::optional<SiteNumbers> SiteNumbersOf(const ClientColumn& site, bool log) {
 }
 
 std::string AsMissing(const SiteNumbers& numbers, absl::string_view value) {
-  return SiteRemedy(absl::StrCat(
-      "replace=", Printable(numbers.site.summary->name()), ":", value, "=NA"));
+  return SiteRemedy(numbers.site, *numbers.origins, "replace",
+                    {absl::StrCat(value, "=NA")});
 }
 
 // Whether `code` lies apart from all other numbers of the site.
@@ -206,9 +208,10 @@ std::string CheckUnit(const SiteNumbers& own, const SiteNumbers& usual) {
   if (scaled) {
     return absl::StrCat(
         found, "they may use different units",
-        SiteRemedy(absl::StrFormat(
-            "scale=%s:FACTOR (the exact conversion factor, about %.3g)",
-            Printable(own.site.summary->name()), factor)));
+        SiteRemedy(
+            own.site, *own.origins, "scale",
+            {absl::StrFormat("FACTOR (the exact conversion factor, about %.3g)",
+                             factor)}));
   }
   if (apart < 5) return "";
   return absl::StrCat(found,
@@ -247,12 +250,14 @@ std::vector<std::string> CheckSiteEvents(
 }
 
 std::vector<std::string> CheckSiteNumbers(
-    const std::vector<ClientColumn>& sites, bool log) {
+    const std::vector<ClientColumn>& sites, bool log,
+    const ColumnOrigins& origins) {
   std::vector<std::string> warnings;
   std::vector<SiteNumbers> all;
   for (const ClientColumn& site : sites) {
     std::optional<SiteNumbers> numbers = SiteNumbersOf(site, log);
     if (!numbers || numbers->rows < kFewestNumbers) continue;
+    numbers->origins = &origins;
     RemoveCodes(*numbers, warnings);
     all.push_back(*std::move(numbers));
   }

@@ -263,8 +263,9 @@ void Describer::NoteColumns(v1::Provenance& provenance,
       provenance.add_warnings(absl::StrCat(
           "column ", name, " has text instead of a number in ", texts,
           texts == 1 ? " row" : " rows",
-          ", which its statistics leave out. A site can replace such values in "
-          "its --data; if the numbers are codes, use --categorical"));
+          ", which its statistics leave out. A site can read its file as "
+          "csv:FILE,replace=COLUMN:OLD=NEW; if the numbers are codes, use "
+          "--categorical"));
     }
     if (!question_.categorical(i)) continue;
     const StringCounts levels = sum_.Texts(Counted::kLevel, i);
@@ -288,7 +289,8 @@ void Describer::NoteColumns(v1::Provenance& provenance,
           "column ", name,
           " has text, so each of its many values is a category, and most are "
           "withheld. If it holds numbers or dates, the sites must replace the "
-          "text or set dates= in their --data"));
+          "text, or read their files as csv:FILE,dates=day_first or "
+          "month_first"));
     }
   }
 }

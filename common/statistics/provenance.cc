@@ -226,8 +226,8 @@ std::string DifferentOutcomes(const v1::Provenance& provenance) {
   return absl::StrCat("the sites name different outcomes (",
                       OutcomeText(provenance),
                       "), which are pooled as one. If they do not mean the "
-                      "same, the result is meaningless; if they do, add "
-                      "rename=OLD=NEW to a site's --data");
+                      "same, the result is meaningless; if they do, read "
+                      "a site's file as csv:FILE,rename=OLD=NEW");
 }
 
 std::vector<std::string> ProvenanceText(const v1::Provenance& provenance) {

@@ -90,11 +90,12 @@ absl::StatusOr<std::vector<ClientSummary>> SummarizeSites(
 }
 
 Warnings CheckFile(const CsvOptions& csv, const std::string& name,
-                   const v1::RunConfig& config) {
+                   const v1::RunConfig& config, bool takes_options) {
+  const ColumnOrigins origins(config.data(), takes_options);
   const v1::Prepare& prepare = config.data().prepare();
   const auto sites = SummarizeSites(csv, name, config);
   if (!sites.ok() || sites->empty()) return {};
-  Warnings warnings = CheckResponses(*sites, config.model());
+  Warnings warnings = CheckResponses(*sites, config.model(), origins);
   for (int i = 0; i < sites->front().summary.column_size(); ++i) {
     std::vector<ClientColumn> columns;
     bool text = false;
@@ -106,7 +107,7 @@ Warnings CheckFile(const CsvOptions& csv, const std::string& name,
     if (!way) continue;
     v1::PreparedColumn as;
     if (text || way->has_text()) as.mutable_text();
-    for (std::string& warning : CheckSites(as, columns)) {
+    for (std::string& warning : CheckSites(as, columns, origins)) {
       warnings.push_back(std::move(warning));
     }
   }
@@ -128,9 +129,9 @@ std::optional<CsvOptions> PreparedCsv(const std::string& spec,
 }
 
 // Returns what it has found if the file cannot be read to its end.
-ForeignValues FindForeignValues(const CsvOptions& csv,
-                                const v1::Prepare& prepare) {
-  ForeignValues foreign(prepare);
+ForeignValues FindForeignValues(const CsvOptions& csv, const v1::Data& data,
+                                bool takes_options) {
+  ForeignValues foreign(data, takes_options);
   absl::StatusOr<CsvRows> rows = CsvRows::Open(csv);
   if (!rows.ok()) return foreign;
   const CsvLayout& layout = rows->layout();
@@ -143,8 +144,9 @@ ForeignValues FindForeignValues(const CsvOptions& csv,
 }
 
 // No survey shows how a file spells the numbers among declared categories.
-Warnings DeclaredCodeWarnings(const CsvOptions& csv,
-                              const v1::Prepare& prepare) {
+Warnings DeclaredCodeWarnings(const CsvOptions& csv, const v1::Data& data,
+                              bool takes_options) {
+  const v1::Prepare& prepare = data.prepare();
   const bool declares =
       std::ranges::any_of(prepare.column(), [](const auto& way) {
         return std::ranges::any_of(
@@ -152,7 +154,7 @@ Warnings DeclaredCodeWarnings(const CsvOptions& csv,
             [](const auto& text) { return ValueOfCode(text).has_value(); });
       });
   if (!declares || prepare.prepared().empty()) return {};
-  return Shortened(FindForeignValues(csv, prepare).CodeWarnings());
+  return Shortened(FindForeignValues(csv, data, takes_options).CodeWarnings());
 }
 
 }  // namespace
@@ -171,9 +173,10 @@ Warnings SurveyWarnings(const std::vector<ClientSummary>& clients,
       columns[column.name()].push_back({client.client, &column});
     }
   }
-  Warnings warnings = CheckResponses(clients, config.model());
+  const ColumnOrigins origins(config.data());
+  Warnings warnings = CheckResponses(clients, config.model(), origins);
   for (const v1::PreparedColumn& as : config.data().prepare().prepared()) {
-    for (std::string& warning : CheckSites(as, columns[as.name()])) {
+    for (std::string& warning : CheckSites(as, columns[as.name()], origins)) {
       warnings.push_back(std::move(warning));
     }
   }
@@ -186,9 +189,10 @@ Warnings TrainWarnings(const v1::RunConfig& config) {
   CsvOptions csv =
       std::get<CsvOptions>(SourceOf(config, data.train(), "train").kind);
   csv.group = data.partition().by_column().column();
-  Warnings warnings = DeclaredCodeWarnings(csv, data.prepare());
+  Warnings warnings = DeclaredCodeWarnings(csv, data, /*takes_options=*/false);
   if (config.privacy().has_dp()) return warnings;
-  for (std::string& warning : CheckFile(csv, "data.train", config))
+  for (std::string& warning :
+       CheckFile(csv, "data.train", config, /*takes_options=*/false))
     warnings.push_back(std::move(warning));
   return warnings;
 }
@@ -197,7 +201,9 @@ Warnings ForeignValueWarnings(const std::string& spec,
                               const v1::RunConfig& config) {
   const std::optional<CsvOptions> csv = PreparedCsv(spec, config);
   if (!csv) return {};
-  return Shortened(FindForeignValues(*csv, config.data().prepare()).Warnings());
+  return Shortened(
+      FindForeignValues(*csv, config.data(), /*takes_options=*/true)
+          .Warnings());
 }
 
 Warnings OwnDataWarnings(const std::string& spec, const v1::RunConfig& config) {
@@ -206,8 +212,10 @@ Warnings OwnDataWarnings(const std::string& spec, const v1::RunConfig& config) {
                           config.data().has_train();
   const std::optional<CsvOptions> csv = PreparedCsv(spec, config);
   if (!csv) return {};
-  if (!unsurveyed) return DeclaredCodeWarnings(*csv, config.data().prepare());
-  Warnings warnings = CheckFile(*csv, "this site", config);
+  if (!unsurveyed)
+    return DeclaredCodeWarnings(*csv, config.data(), /*takes_options=*/true);
+  Warnings warnings =
+      CheckFile(*csv, "this site", config, /*takes_options=*/true);
   for (std::string& warning : ForeignValueWarnings(spec, config)) {
     warnings.push_back(std::move(warning));
   }

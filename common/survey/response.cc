@@ -79,7 +79,8 @@ void ResponseSummarizer::Finish(v1::DataSummary* summary) && {
 }
 
 std::vector<std::string> CheckResponses(const std::vector<ClientSummary>& sites,
-                                        const v1::Model& model) {
+                                        const v1::Model& model,
+                                        const ColumnOrigins& origins) {
   // The outcome is under "", because the sites may name it differently.
   std::map<std::string, std::vector<ClientColumn>> columns;
   for (const ClientSummary& site : sites) {
@@ -93,8 +94,8 @@ std::vector<std::string> CheckResponses(const std::vector<ClientSummary>& sites,
   for (const auto& [name, column] : columns) {
     const bool labels =
         name.empty() && TargetKindOf(model) != TargetKind::kReal;
-    for (std::string& warning :
-         labels ? CheckSiteLabels(column) : CheckSites({}, column)) {
+    for (std::string& warning : labels ? CheckSiteLabels(column, origins)
+                                       : CheckSites({}, column, origins)) {
       warnings.push_back(std::move(warning));
     }
   }

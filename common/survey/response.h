@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "common/data/csv_rows.h"
+#include "common/prepare/column_origin.h"
 #include "common/prepare/column_summarizer.h"
 #include "common/survey/survey_result.h"
 #include "parley/v1/run.pb.h"
@@ -33,7 +34,8 @@ class ResponseSummarizer {
 
 // Returns warnings about sites that seem to record the response differently.
 std::vector<std::string> CheckResponses(const std::vector<ClientSummary>& sites,
-                                        const v1::Model& model);
+                                        const v1::Model& model,
+                                        const ColumnOrigins& origins);
 
 }  // namespace parley
 

@@ -316,8 +316,8 @@ absl::StatusOr<v1::DataSummary> SummarizeOwn(const std::string& spec,
         "take ",
         summary.ByteSizeLong(), " bytes, but the maximum is ",
         kMaxControlBytes - kEnvelope,
-        ": exclude columns with many distinct values with --data "
-        "...,ignore=COLUMN, or list the columns to use in data.columns"));
+        ": exclude columns with many distinct values with "
+        "csv:FILE,ignore=COLUMN, or list the columns to use in data.columns"));
   }
   return summary;
 }

@@ -106,7 +106,7 @@ SourceTargets Together(const std::vector<ClientSummary>& clients) {
       !doubt.empty()) {
     all.doubts.push_back(doubt +
                          "; if they are one class, a client can map its labels "
-                         "with --data ...,replace=COLUMN:OLD=NEW");
+                         "with csv:FILE,replace=COLUMN:OLD=NEW");
   }
   return all;
 }
@@ -170,7 +170,7 @@ absl::Status StateClasses(const std::vector<ClientSummary>& clients,
     }
     return absl::InvalidArgumentError(absl::StrCat(
         "the clients' labels are incompatible: ", absl::StrJoin(labels, "; "),
-        "; a client can map its labels with --data ...,replace=",
+        "; a client can map its labels with csv:FILE,replace=",
         "COLUMN:OLD=NEW (", map.status().message(), ")"));
   }
   if (model->has_classes() && map->classes() > model->classes()) {
@@ -226,8 +226,8 @@ absl::StatusOr<ColumnsByName> ColumnsOf(
   lacks.resize(std::min(lacks.size(), kFew));
   return absl::InvalidArgumentError(
       absl::StrCat(absl::StrJoin(lacks, "; "), more ? "; ..." : "",
-                   ". Rename a client's column with --data "
-                   "...,rename=OLD=NEW, or select the columns to use with "
+                   ". Rename a client's column with "
+                   "csv:FILE,rename=OLD=NEW, or select the columns to use with "
                    "data { columns: [...] } in the run file"));
 }
 

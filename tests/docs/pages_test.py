@@ -30,6 +30,9 @@ BIN = pathlib.Path(sys.argv.pop(1)).resolve()
 PAGES = pages()
 GENERATED = ("combinations", "commands", "run-file-reference")
 MAX_WORDS = 2000
+# What messages name that is neither Parley's flag nor a field: other programs' flags, and files.
+FOREIGN_NAMES = ("--format", "--logdir", "--partition", "--tls", "cohort.csv", "limits.ledger",
+                 "model.npz", "model.safetensors", "start.safetensors")
 # Where a checklist has to be complete. Studies only use what the checklists add.
 SOURCES = ("proto/parley/v1/run.proto", "common/**/*", "server/**/*", "client/**/*",
            "tools/cli/*", "tools/sim/*")
@@ -58,6 +61,14 @@ USERS = {"[Aa]nchored": {"common/features/rules/diagnostics_rules.cc"},
              "client/program/bridge_dp_sgd.cc")
              for path in TOP.glob(pattern)},
          "brier": {"common/report/run_warnings.cc", "server/observers/best_model.cc"}}
+
+
+def sentences_of(path: pathlib.Path) -> list[str]:
+    """Returns the string literals of a C++ file that have a space, with adjacent ones joined."""
+    literal = r'"((?:\\.|[^"\\\n])*)"'
+    runs = re.finditer(rf"//.*|'(?:\\.|[^'\\])'|((?:{literal}\s*)+)", path.read_text())
+    texts = ("".join(re.findall(literal, run[1] or "")) for run in runs)
+    return [text.replace("\\n", " ") for text in texts if " " in text]
 
 
 def flower_app_flags() -> list[str]:
@@ -160,6 +171,30 @@ class PagesTest(unittest.TestCase):
                         if re.match(r"parley run (APP|\S*[/_-]app)\b", part):
                             known = flower_app_flags()
                         self.assertEqual(set(re.findall(r" (--[\w-]+)", part)) - set(known), set())
+
+    def test_messages_name_flags_commands_and_fields_that_exist(self) -> None:
+        reference = make_commands.PAGE.read_text()
+        known = {*re.findall(r"^  (--[\w-]+)", reference, re.M), *FOREIGN_NAMES,
+                 *re.findall(r"^#+ (parley [\w -]+)", reference, re.M)}
+        run = messages()["parley.v1.RunConfig"].DESCRIPTOR
+        names = re.compile(rf"(?<![\w./-])(?:--[a-z][\w-]*\w(?![\w-])"
+                           rf"|(?:{'|'.join(run.fields_by_name)})(?:\.[a-z_0-9]+)+)"
+                           r"|(?<=`)parley(?: (?:certs|model|privacy|study))? [a-z][a-z-]*")
+
+        def is_field(name: str) -> bool:
+            block = run
+            for part in name.split("."):
+                if block is None or part not in block.fields_by_name:
+                    return False
+                block = block.fields_by_name[part].message_type
+            return True
+
+        named = {(name, path.name) for top in ("common", "server", "client", "tools")
+                 for path in TOP.glob(f"{top}/**/*.cc")
+                 for text in sentences_of(path) for name in names.findall(text)}
+        self.assertGreater(len(named), 500)
+        self.assertEqual([(name, file) for name, file in sorted(named)
+                          if name not in known and not is_field(name)], [])
 
     def test_pieces_of_run_files_parse(self) -> None:
         run = messages()["parley.v1.RunConfig"]

@@ -11,6 +11,7 @@ parley_process_tests(gossip_run BUT test_64_peers_on_an_exponential_graph)
 # Data, statistics and studies.
 parley_process_tests(expressions)
 parley_process_tests(trees)
+parley_process_tests(advice)
 parley_process_tests(compare data data_doubts decentralization newton provenance study study_paper
   table_checks)
 # Security, privacy and the operation of sites.

@@ -7,6 +7,7 @@ usage: consortium_test.py BIN_DIR
 from __future__ import annotations
 
 import json
+import os
 import pathlib
 import re
 import shlex
@@ -97,7 +98,7 @@ class ConsortiumTest(unittest.TestCase):
 
     def test_the_manual_reaches_a_secure_fit_and_pins_the_keys(self) -> None:
         page = Page("docs/consortium.md")
-        serve, invite, join, analyse, pin, restart = (
+        serve, invite, join, analyse, _, pin, restart = (
             block.commands() for block in page.blocks if "by" in block.marks)
         coordinator = self.serve(*serve)
         lines = dict((name, line) for command in invite for line, name in
@@ -152,6 +153,42 @@ class ConsortiumTest(unittest.TestCase):
         self.call(f"{FIT} --secure-sum --clients 4")
         self.site(f"parley join {self.invite('invented')} --data csv:west.csv")
         self.assertIn("not pinned", self.call(f"{FIT} --secure-sum --clients 5", code=1))
+
+    def test_the_other_tutorials_follow_on_the_same_coordinator(self) -> None:
+        self.serve()
+        offer, restart = Page("docs/consortium.md").block("echo 'dataset").commands()
+        for name in SITES:
+            self.call(f"parley join {self.invite(name)} --data csv:{name}.csv --no-start")
+            subprocess.run(offer.replace("north", name), shell=True, cwd=self.folder, check=True)
+            self.site(restart.replace("north", name))
+        self.call(f"parley join {self.invite('alice --role analyst')}")
+
+        study, machines = Page("docs/hospital-study.md"), Page("docs/machines.md")
+        for block in (study.block("# hazards"), machines.block("# ours")):
+            (self.folder / str(block.file_name())).write_text(block.text)
+        printed = [self.call(command.replace("localhost:7070", self.address))
+                   for block in study.blocks if block.language == "sh"
+                   for command in block.commands()
+                   if command.startswith("parley ") and "localhost:7070" in command]
+        self.assertIn(study.block("Cox regression").text.split("...\n")[1], printed[1])
+        self.assertRegex(printed[-1], r"(?m)^all but west +0\.\d+")
+        self.call("parley report --run describe-1")
+        submit = ("parley submit ours.textproto --watch --set data.outcome=infection "
+                  "--set stop.rounds=2")
+        self.call(submit)
+        self.call("parley model export --run ours-1 ours.npz")
+
+        # A run may start from the queue's models, but can read nothing else outside hub/data.
+        hub = self.folder / "hub"
+        self.call(f"{submit} --set start.file={hub}/runs/ours-1/best.safetensors")
+        self.assertIn("using the input columns of the model", (hub / "runs/ours-2/log").read_text()
+                      + (self.folder / "1.log").read_text())
+        for field, path in (("start.file", "certs/ca.key"), ("start.file", "runs/ours-1/log"),
+                            ("start.run", "certs"), ("data.test.text.path", "runs/ours-1"),
+                            ("data.test.text.path", "runs/ours-1/run.textproto")):
+            self.assertIn("--data-root", self.call(f"{submit} --set {field}={hub}/{path}", code=2))
+        os.mkfifo(self.folder / "rows")
+        self.assertIn("is a pipe", self.call("parley join west --data csv:rows", code=2))
 
     def test_an_invitation_grants_its_name_and_role_once(self) -> None:
         self.serve()

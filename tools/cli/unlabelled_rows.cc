@@ -73,7 +73,7 @@ absl::Status ReadUnlabelledCsv(const v1::RunConfig& run, CsvOptions csv,
   }
 
   const bool prepared = !run.data().prepare().prepared().empty();
-  ForeignValues foreign(run.data().prepare());
+  ForeignValues foreign(run.data());
   std::vector<T> dense;
   std::vector<double> row(features + durations);
   const std::vector<T> targets(kRowsAtOnce, T{1});

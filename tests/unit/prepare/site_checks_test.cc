@@ -136,9 +136,9 @@ TEST(SpellingKeyTest, IgnoresOnlyWhatCarriesNoMeaning) {
 
 std::vector<std::string> Foreign(v1::PreparedColumn as, const Cells& cells) {
   as.set_name("x");
-  v1::Prepare prepare;
-  *prepare.add_prepared() = as;
-  ForeignValues foreign(prepare);
+  v1::Data data;
+  *data.mutable_prepare()->add_prepared() = as;
+  ForeignValues foreign(data);
   for (int row = 0; row < kSiteRows; ++row) foreign.Add(0, cells(row), {});
   return foreign.Warnings();
 }
