@@ -39,10 +39,10 @@ def assert_same_fit(rows, pooled=None, formula=None, **options):
 def test_strings_are_categories_as_written():
     rows = with_outcome({
         "code": draw(["01", "02", "1", None], 1),
-        "area": draw(["EU", "NA", "N/A", "null"], 2),
+        "area": draw(["EU", "NA", "N/A", "null", "?"], 2),
         "icd": draw(["250", "250.0", "250.00"], 3),
         "dose": draw(["10", "2", "9"], 4),
-        "blank": draw(["", "?", "a \"b\", c"], 5),
+        "blank": draw(["", "a \"b\", c"], 5),
         "day": draw(["2020-01-01", "2020-01-02", "2020-03-01"], 6),
         "word": draw(["no", "yes", "true"], 7)})
     assert_same_fit(rows)
@@ -64,6 +64,7 @@ def test_numbers_categories_and_times():
         "stay": draw([0.25, 1.5, 40], 11)})
     pooled["band"] = pandas.cut(pandas.Series(draw(range(1, 100), 12)), [0, 9, 65, 100])
     rows = pooled.astype({"int": "Int64", "single": "float32", "flag": "boolean", "text": "string"})
+    pooled["band"] = pooled.band.cat.rename_categories(str)
     rows = rows.assign(
         decimal=pooled.decimal.map(lambda x: decimal.Decimal(str(x))),
         raw=pooled.raw.map(str.encode), time=times,

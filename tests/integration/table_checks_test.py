@@ -198,7 +198,7 @@ class TableChecksTest(unittest.TestCase):
             ("skip_missing: true", patients(1, y=lambda row, i: row["y"] if i % 9 else "",
                                             note=lambda _, i: "" if i % 50 else "x")),
             ('ignore: "marker"', patients(1, marker=lambda row, i: row["marker"] if i else "<0.4")),
-            ("dates such as 1 Feb", patients(1, seen=lambda _, i: f"{1 + i % 28} Feb 2025")),
+            ("dates such as 1-Feb", patients(1, seen=lambda _, i: f"{1 + i % 28}-Feb-25")),
             ("only in spelling", patients(1, y=lambda row, i: row["y"] if i else "Sick.")),
             ("min_rows: 1", patients(1, 6, y=lambda _, i: i % 2)),
             ("momentum", patients(1, 8, y=lambda row, _: row["marker"] * 3))]

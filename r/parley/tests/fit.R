@@ -80,7 +80,7 @@ same_fit(parley_fit(y ~ level + icd, sites, where = ~ area != "" & area != "NA")
 
 # So do the frames that the readers of Stata and SPSS files return.
 if (nzchar(Sys.getenv("CI")) || requireNamespace("haven", quietly = TRUE)) {
-  stored <- data.frame(y = types$y, code = draw(c("01", "02", "NA")), day = types$day)
+  stored <- data.frame(score = types$y, code = draw(c("01", "02", "NA")), day = types$day)
   stored$arm <- haven::labelled(draw(c(1, 2, 4)), c(placebo = 1, low = 2, high = 4))
   haven::write_dta(stored, dta <- tempfile(fileext = ".dta"), version = 12)
   stored$pain <- haven::labelled_spss(draw(c(0, 1, 5, 99)), c(unknown = 99), na_values = 99)
@@ -88,7 +88,7 @@ if (nzchar(Sys.getenv("CI")) || requireNamespace("haven", quietly = TRUE)) {
   for (read in list(haven::read_dta(dta), haven::as_factor(haven::read_sav(sav, user_na = TRUE)),
                     haven::read_sav(sav, user_na = TRUE), foreign::read.dta(dta),
                     foreign::read.spss(sav, to.data.frame = TRUE, use.value.labels = FALSE))) {
-    model <- reformulate(setdiff(names(read), "y"), "y")
+    model <- reformulate(setdiff(names(read), "score"), "score")
     same_numbers(parley_fit(model, split(read, rep(1:2, 120))), lm(model, read))
   }
 }
