@@ -60,7 +60,7 @@ USERS = {"[Aa]nchored": {"common/features/rules/diagnostics_rules.cc"},
              "common/trees/random_grower.cc", "common/trees/tree_trainer.cc",
              "client/program/bridge_dp_sgd.cc")
              for path in TOP.glob(pattern)},
-         "brier": {"common/report/run_warnings.cc", "server/observers/best_model.cc"}}
+         "brier": {"common/report/run_warnings.cc", "common/report/round_ranking.cc"}}
 
 
 def sentences_of(path: pathlib.Path) -> list[str]:

@@ -171,7 +171,7 @@ class ConsortiumTest(unittest.TestCase):
                    for command in block.commands()
                    if command.startswith("parley ") and "localhost:7070" in command]
         self.assertIn(study.block("Cox regression").text.split("...\n")[1], printed[1])
-        self.assertRegex(printed[-1], r"(?m)^all but west +0\.\d+")
+        self.assertRegex(printed[-1], r"(?m)^without west +0\.\d+")
         self.call("parley report --run describe-1")
         submit = ("parley submit ours.textproto --watch --set data.outcome=infection "
                   "--set stop.rounds=2")

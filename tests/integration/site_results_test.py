@@ -168,18 +168,19 @@ class CrossSiteTest(Base):
         for target, words in (("dose", []), (None, [*FILES, "--target", "dose"])):
             self.write(run_file("linear_regression {}", target, ["age"]))
             scores = self.study(*words)
-            # Only one choice of three held-out rows explains a site's own score.
+            # Only one choice of held-out rows explains a site's own score.
             train, test = {}, {}
             for site in SITES:
                 rows, own = self.rows_of(site), scores["own", site, site, "rmse"]["value"]
                 splits = [([row for row in rows if row not in held], held)
-                          for held in itertools.combinations(rows, 3)]
+                          for count in range(1, 9) for held in itertools.combinations(rows, count)]
                 (train[site], test[site]), = [s for s in splits if abs(rmse(*s) / own - 1) < 1e-7]
             self.assertEqual(len(scores), 7 * 3)
             for (model, whose, site, _), score in scores.items():
                 used = [row for one in SITES if (one == whose) == (model == "own")
                         for row in train[one]]
-                factors = np.sqrt(3 / special.chdtri(3, [0.025, 0.975]))
+                count = len(test[site])
+                factors = np.sqrt(count / special.chdtri(count, [0.025, 0.975]))
                 np.testing.assert_allclose([score[key] for key in ("value", "low", "high")],
                                            rmse(used, test[site]) * np.array([1, *factors]), 1e-6)
 

@@ -67,15 +67,15 @@ types <- data.frame(
   day = as.Date("2020-01-01") + draw(0:400), stay = as.difftime(draw(1:90), units = "hours"),
   admitted = start + draw(0:9) * 3600, left = start + draw(10:40) * 3600)
 types$scaled <- scale(rnorm(240))
-sites <- split(types, rep(1:2, each = 120))
-units(sites[[2]]$stay) <- "days"
+halves <- split(types, rep(1:2, each = 120))
+units(halves[[2]]$stay) <- "days"
 model <- y ~ code + area + icd + town + level + flag + tiny + count + day + stay + scaled +
   as.numeric(difftime(left, admitted, units = "hours"))
 same_numbers <- function(ours, theirs) {
   same(c(unname(coef(ours)), nobs(ours)), c(unname(coef(theirs)), nobs(theirs)))
 }
-same_numbers(parley_fit(model, sites), lm(model, types))
-same_fit(parley_fit(y ~ level + icd, sites, where = ~ area != "" & area != "NA"),
+same_numbers(parley_fit(model, halves), lm(model, types))
+same_fit(parley_fit(y ~ level + icd, halves, where = ~ area != "" & area != "NA"),
          lm(y ~ level + icd, types, subset = area != "" & area != "NA"), confint)
 
 # So do the frames that the readers of Stata and SPSS files return.
