@@ -126,7 +126,7 @@ def _factors(frames: Iterable[Any], formula: str,
             continue
         # A value that is not among the levels would count as missing.
         same = sorted((column for each, column in columns if each == name),
-                      key=lambda column: column.dtype.name != "category")
+                      key=lambda column: bool(column.dtype.name != "category"))
         levels = [field(level) for column in same
                   for level in column.astype("category").cat.categories]
         if not any(map(is_text, same)):
