@@ -38,6 +38,7 @@ std::map<std::string, const char*> MeansSomething() {
           {"data.train.csv.separator", kAsFile},
           {"data.train.csv.decimal_comma", kAsFile},
           {"data.train.csv.header", "there is one, unless it seems to be data"},
+          {"data.held_out_by_content", "chosen when the run begins"},
           {"data.train.csv.dates", kYearFirst},
           {"data.test.csv.dates", kYearFirst},
           {"data.test.libsvm.zero_based", kAsFile},
