@@ -182,7 +182,7 @@ TEST(MeasuresTally, PooledMeasuresMatchThoseOfAllRows) {
     EXPECT_LT(numbers["auc_error"], 0.01);
     EXPECT_EQ(numbers.contains("calibration_error"), classes == 2);
     EXPECT_NEAR(numbers["calibration_error"], expected["calibration_error"],
-                0.002);
+                0.005);  // A secure sum has coarser bins.
   }
 }
 
