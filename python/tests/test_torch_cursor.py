@@ -10,12 +10,12 @@ import numpy as np
 import pytest
 
 import parley
-from parley import _torch_batches
 from parley._job import Request
 from parley._wire import Spec, Tensor
 from tasks import task_of
 
 torch = pytest.importorskip("torch", reason="PyTorch is not installed")
+from parley import _torch_batches  # noqa: E402
 nn, data = torch.nn, torch.utils.data
 
 ROWS = data.TensorDataset(torch.zeros(14, 1), torch.arange(14))  # a target is its row's number
