@@ -16,6 +16,7 @@ add_library(parley_statistics STATIC
   likelihood.cc
   message_json.cc
   meta_analysis.cc
+  moment_bounds.cc
   newton.cc
   pooled_cells.cc
   provenance.cc

@@ -14,6 +14,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/time/civil_time.h"
 #include "common/statistics/group_tests.h"
+#include "common/statistics/moment_bounds.h"
 #include "common/statistics/quartiles.h"
 
 namespace parley {
@@ -21,13 +22,29 @@ namespace {
 
 constexpr size_t kMostShownSites = 100;
 constexpr char kNoCell[] = "-";
+// The largest error of an estimate, as a share of the column's spread. Two such
+// errors add up to a standardized difference of 0.1, below which a difference
+// between groups is commonly taken as negligible (Austin 2009).
+constexpr double kTableTolerance = 0.05;
 
 using TableLine = std::vector<std::string>;
 
 // Two decimals, as in R's tableone, unless that says too little or too much.
+bool HasTwoDecimals(double x) {
+  return x == 0 || (std::abs(x) >= 0.1 && std::abs(x) < 1e12);
+}
+
 std::string TableNumber(double x) {
-  const bool plain = x == 0 || (std::abs(x) >= 0.1 && std::abs(x) < 1e12);
-  return plain ? absl::StrFormat("%.2f", x) : absl::StrFormat("%.3g", x);
+  return HasTwoDecimals(x) ? absl::StrFormat("%.2f", x)
+                           : absl::StrFormat("%.3g", x);
+}
+
+// Rounds down to the digits of TableNumber.
+double FloorForTable(double x) {
+  const double unit =
+      HasTwoDecimals(x) ? 0.01
+                        : std::pow(10, std::floor(std::log10(std::abs(x))) - 2);
+  return std::floor(x / unit + 1e-6) * unit;
 }
 
 // Returns a value of a column, as a date if it is one.
@@ -43,8 +60,9 @@ struct TableStratum {
   const char* kind;
   std::string name;
   const DescriptionCounts& counts;
-  int index;             // In the counts' keys.
-  bool partial = false;  // A site may have withheld rows of this group.
+  int index;  // In the counts' keys.
+  // So many rows whose group is withheld may belong to this one.
+  int64_t unknown = 0;
 
   int64_t Get(Counted what, int column = 0, absl::string_view text = "") const {
     return counts.Get(what, column, index, text);
@@ -52,8 +70,8 @@ struct TableStratum {
   int64_t Present(int column) const { return counts.Present(column, index); }
   // Returns whether no withheld row can belong to the category.
   bool IsExact(int column, absl::string_view level) const {
-    return !partial && Get(Counted::kWithholding, column) ==
-                           Get(Counted::kDespite, column, level);
+    return unknown == 0 && Get(Counted::kWithholding, column) ==
+                               Get(Counted::kDespite, column, level);
   }
 };
 
@@ -76,7 +94,8 @@ class TableOne {
                          : absl::StrCat(columns[by].name, " = ", stratum.name));
       rows.push_back(count == 0
                          ? kNoCell
-                         : absl::StrCat(stratum.partial ? "≥" : "", count));
+                         : absl::StrCat(stratum.unknown > 0 ? "≥" : "", count));
+      withheld_ = withheld_ || stratum.unknown > 0;
       if (stratum.index == 0) continue;
       groups_.push_back(&stratum);
       ungrouped_ -= count;
@@ -94,7 +113,8 @@ class TableOne {
       Json one = Json::Object();
       one.Set("kind", stratum.kind)
           .Set("name", stratum.name)
-          .Set("rows", stratum.Get(Counted::kRows));
+          .Set("rows", stratum.Get(Counted::kRows))
+          .Set("exact", stratum.unknown == 0);
       strata.Add(std::move(one));
     }
     result.Set("by", groups_.empty() ? "" : columns_[by_].name)
@@ -104,14 +124,15 @@ class TableOne {
     if (withheld_) {
       notes.emplace_back(
           "\"withheld\" counts the rows whose value is not released. A count "
-          "with ≥ may lack some of them, and a mean with * lacks them. Shares "
-          "are of all rows with a value.");
+          "with ≥ may lack withheld rows, so its share is given as bounds. "
+          "Shares are of all rows with a value.");
     }
     if (inexact_) {
       notes.emplace_back(
-          "A quartile with ~ is estimated from histograms, to within half "
-          "an SD; description.json has its bounds. A - stands for what is "
-          "withheld or not known that closely.");
+          "A number with ~ is within 0.05 SD of that of the pooled rows. If it "
+          "is not known that closely, \"a to b\" gives its bounds, which are "
+          "not a confidence interval. A - stands for what is withheld or has "
+          "no bounds.");
     }
     if (tested_) {
       notes.emplace_back(
@@ -164,7 +185,8 @@ class TableOne {
           stratum.Get(Counted::kMissing, column)};
       for (size_t i = 0; i < rows.size(); ++i) {
         texts.push_back(CountAndShare(
-            rows[i], i == 0 ? present : stratum.Get(Counted::kRows)));
+            rows[i], i == 0 ? present : stratum.Get(Counted::kRows), 0,
+            stratum.unknown));
         needed[i] = needed[i] || rows[i] > 0;
       }
       cell.Set("missing", rows[2]).Set("withheld", rows[0]);
@@ -231,9 +253,24 @@ class TableOne {
     variable.Set("test", std::move(json));
   }
 
-  static std::string CountAndShare(int64_t count, int64_t of) {
-    if (of == 0) return kNoCell;
-    return absl::StrFormat("%d (%.1f%%)", count, 100.0 * count / of);
+  // Returns the bounds of the share of `count` in `of` rows. It may lack
+  // `withheld` of those, and both may lack `unknown` further rows.
+  static std::vector<double> ShareBounds(int64_t count, int64_t of,
+                                         int64_t withheld, int64_t unknown) {
+    const auto most = static_cast<double>(of + unknown);
+    return {static_cast<double>(count) / most,
+            static_cast<double>(count + withheld + unknown) / most};
+  }
+
+  static std::string CountAndShare(int64_t count, int64_t of, int64_t withheld,
+                                   int64_t unknown) {
+    const bool exact = withheld + unknown == 0;
+    if (of == 0 || (count == 0 && !exact)) return kNoCell;
+    if (exact) return absl::StrFormat("%d (%.1f%%)", count, 100.0 * count / of);
+    const auto share = ShareBounds(count, of, withheld, unknown);
+    return absl::StrFormat("≥%d (%.1f to %.1f%%)", count,
+                           std::floor(1000 * share[0] + 1e-9) / 10,
+                           std::ceil(1000 * share[1] - 1e-9) / 10);
   }
 
   // These two return the number of rows that they account for.
@@ -242,20 +279,27 @@ class TableOne {
                     TableLine& texts) const {
     Json list = Json::Array();
     int64_t shown = 0;
+    for (const std::string& level : levels) {
+      shown += stratum.Get(Counted::kLevel, column, level);
+    }
     const int64_t present = stratum.Present(column);
     for (const std::string& level : levels) {
       const int64_t count = stratum.Get(Counted::kLevel, column, level);
-      const bool exact = stratum.IsExact(column, level);
-      shown += count;
-      texts.push_back(
-          !exact && count == 0
-              ? kNoCell
-              : absl::StrCat(exact ? "" : "≥", CountAndShare(count, present)));
+      const int64_t withheld = stratum.IsExact(column, level)
+                                   ? 0
+                                   : std::max<int64_t>(present - shown, 0);
+      const bool exact = withheld + stratum.unknown == 0;
+      texts.push_back(CountAndShare(count, present, withheld, stratum.unknown));
       Json one = Json::Object();
       one.Set("name", columns_[column].Label(level))
           .Set("count", count)
-          .Set("share", present > 0 ? 1.0 * count / present : NAN)
+          .Set("share", exact && present > 0 ? 1.0 * count / present : NAN)
           .Set("exact", exact);
+      if (!exact) {
+        one.Set("share_bounds",
+                Json::Array(
+                    ShareBounds(count, present, withheld, stratum.unknown)));
+      }
       list.Add(std::move(one));
     }
     cell.Set("levels", std::move(list));
@@ -265,46 +309,68 @@ class TableOne {
   int64_t AddNumbers(int column, const TableStratum& stratum, Json& cell,
                      TableLine& texts) {
     const DescribedColumn& shown = columns_[column];
-    const auto [rows, mean, sd] =
-        MomentsOf(question_, stratum.counts, column, stratum.index);
-    cell.Set("mean", mean).Set("sd", sd);
-    texts.push_back(
-        rows == 0
-            ? kNoCell
-            : absl::StrCat(TableValue(shown, mean), " (",
-                           rows > 1 ? TableNumber(sd) : kNoCell,
-                           shown.dates ? " days" : "",
-                           stratum.partial || rows < stratum.Present(column)
-                               ? ")*"
-                               : ")"));
-    auto quartiles =
-        CloseQuartiles(question_, stratum.counts, column, stratum.index,
-                       stratum.partial ? ungrouped_ : 0);
+    const int64_t rows =
+        MomentsOf(question_, stratum.counts, column, stratum.index).rows;
+    const auto [mean, sd] = BoundMoments(question_, stratum.counts, column,
+                                         stratum.index, stratum.unknown);
+    auto quartiles = BoundQuartiles(question_, stratum.counts, column,
+                                    stratum.index, stratum.unknown);
     // The bins of a site with a low limit of its own may outlast the mean.
-    if (rows == 0 && !question_.levels().empty()) quartiles = {};
-    TableLine three;
-    for (const char* name : {"q1", "median", "q3"}) {
-      const std::optional<BoundedQuantile>& found = quartiles[three.size()];
-      const bool exact = found && TableValue(shown, found->low) ==
-                                      TableValue(shown, found->high);
-      three.push_back(!found ? kNoCell
-                             : (exact ? "" : "~") +
-                                   TableValue(shown, found->estimate));
-      inexact_ = inexact_ || !exact;
-      Json quartile;
-      if (found) {
-        quartile = Json::Object();
-        quartile.Set("value", found->estimate)
-            .Set("low", found->low)
-            .Set("high", found->high);
-      }
-      cell.Set(name, std::move(quartile));
+    if (rows == 0 && !question_.levels().empty()) {
+      quartiles.fill({NAN, NAN, NAN});
     }
-    texts.push_back(
-        absl::c_count(three, kNoCell) == 3
-            ? kNoCell
-            : absl::StrCat(three[1], " [", three[0], ", ", three[2], "]"));
+    const double range = quartiles[2].estimate - quartiles[0].estimate;
+    const double tolerance =
+        std::isnan(sd.low) ? 0 : kTableTolerance * std::fmin(sd.low, range);
+
+    // Every statistic passes this rule: it is close, bounded or absent.
+    Json bounds = Json::Object();
+    const auto add = [&](const char* name, const BoundedStatistic& found,
+                         const DescribedColumn& unit, bool is_quartile) {
+      const auto [estimate, low, high] = found;
+      const bool close = high - low <= 2 * tolerance;
+      const double value = std::min(std::max({estimate, low, high - tolerance}),
+                                    std::min(high, low + tolerance));
+      Json json = close ? Json(value) : Json();
+      if (close && is_quartile) {
+        json = Json::Object();
+        json.Set("value", value).Set("low", low).Set("high", high);
+      }
+      cell.Set(name, std::move(json));
+      if (low != high && std::isfinite(high - low)) {
+        bounds.Set(name, Json::Array(std::vector{low, high}));
+      }
+      return StatisticText(unit, close ? value : NAN, low, high);
+    };
+    const std::string mean_text = add("mean", mean, shown, false);
+    const std::string sd_text = add("sd", sd, {}, false);
+    const std::string q1 = add("q1", quartiles[0], shown, true);
+    const std::string median = add("median", quartiles[1], shown, true);
+    const std::string q3 = add("q3", quartiles[2], shown, true);
+    cell.Set("bounds", std::move(bounds));
+    texts.push_back(mean_text == kNoCell
+                        ? kNoCell
+                        : absl::StrCat(mean_text, " (", sd_text,
+                                       shown.dates ? " days)" : ")"));
+    texts.push_back(q1 == kNoCell && median == kNoCell && q3 == kNoCell
+                        ? kNoCell
+                        : absl::StrCat(median, " [", q1, ", ", q3, "]"));
     return rows;
+  }
+
+  // `estimate` is NaN unless it is close.
+  std::string StatisticText(const DescribedColumn& column, double estimate,
+                            double low, double high) {
+    const bool bounded = std::isfinite(high - low);
+    if (bounded && TableValue(column, low) == TableValue(column, high)) {
+      return TableValue(column, low);
+    }
+    inexact_ = true;
+    if (!bounded) return kNoCell;
+    if (!std::isnan(estimate)) return "~" + TableValue(column, estimate);
+    // Adding 0 avoids a negative zero.
+    return absl::StrCat(TableValue(column, FloorForTable(low)), " to ",
+                        TableValue(column, -FloorForTable(-high) + 0.0));
   }
 
   const v1::DescribeQuestion& question_;
@@ -355,12 +421,18 @@ void AddTableOne(const DescriptionOptions& options,
   std::vector<TableStratum> strata = {{"overall", "Overall", sum, 0}};
   int64_t unclassed = sum.Get(Counted::kRows);
   for (int i = 0; i < question.classes_size(); ++i) {
+    unclassed -= sum.Get(Counted::kRows, 0, i + 1);
+  }
+  const int64_t withheld = unclassed - sum.Get(Counted::kMissing, by);
+  for (int i = 0; i < question.classes_size(); ++i) {
     const int64_t rows = sum.Get(Counted::kRows, 0, i + 1);
     if (rows == 0) continue;
+    const bool exact =
+        strata[0].IsExact(by, question.classes(i)) &&
+        rows == sum.Get(Counted::kLevel, by, 0, question.classes(i));
     strata.push_back({by == question.columns_size() ? "outcome" : "group",
                       columns[by].Label(question.classes(i)), sum, i + 1,
-                      !strata[0].IsExact(by, question.classes(i))});
-    unclassed -= rows;
+                      exact ? 0 : std::max<int64_t>(withheld, 0)});
   }
   if (unclassed > 0 &&
       (!question.classes().empty() || !options.table_by.empty())) {
@@ -393,8 +465,8 @@ void AddTableOne(const DescriptionOptions& options,
         ", and others that would reveal them.",
         options.secure || by_site.size() < 3
             ? ""
-            : " With --secure-sum, less is withheld and quartiles are "
-              "closer."));
+            : " With --secure-sum, less is withheld and more numbers are "
+              "exact."));
   }
   if (question.bins() == 0 && !pooled) {
     notes.emplace_back(

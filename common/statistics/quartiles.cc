@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cmath>
 #include <set>
+#include <utility>
 #include <vector>
 
 #include "absl/algorithm/container.h"
@@ -27,6 +28,35 @@ std::vector<ValueBin> BinsOfStratum(const v1::DescribeQuestion& question,
     absl::c_copy(counts.Bins(column, part), std::back_inserter(bins));
   }
   return bins;
+}
+
+int64_t RowsInBins(const std::vector<ValueBin>& bins) {
+  int64_t rows = 0;
+  for (const ValueBin& bin : bins) rows += bin.rows;
+  return rows;
+}
+
+// Adds bins for `rows` rows that may be any of those in `shared`. In ascending
+// order, they are at least the lowest rows there and at most the highest.
+void AddRowsAmong(std::vector<ValueBin> shared, int64_t rows,
+                  std::vector<ValueBin>& bins) {
+  const int64_t others = RowsInBins(shared) - rows;
+  if (others < 0) return;
+  std::vector<ValueBin> by_high = shared;
+  std::ranges::sort(shared, {}, &ValueBin::low);
+  std::ranges::sort(by_high, {}, &ValueBin::high);
+  auto low = shared.begin();
+  int64_t skipped = 0;
+  for (ValueBin& high : by_high) {
+    const int64_t skip = std::min(high.rows, others - skipped);
+    skipped += skip;
+    for (high.rows -= skip; high.rows > 0;) {
+      const int64_t both = std::min(low->rows, high.rows);
+      bins.push_back({low->low, high.high, both});
+      high.rows -= both;
+      if ((low->rows -= both) == 0) ++low;
+    }
+  }
 }
 
 // Returns the smaller of the standard deviation and the estimated interquartile
@@ -67,8 +97,7 @@ std::set<double> NextEdges(const v1::DescribeQuestion& question,
   if (summed == 0 || !std::isfinite(4 * (std::abs(mean) + reach))) return {};
   std::vector<ValueBin> bins = BinsOfStratum(question, counts, column, stratum);
   const double finest = kFinestSplit * SpreadOf(bins, rows, sd);
-  bins.push_back({-INFINITY, INFINITY, rows});
-  for (size_t i = 0; i + 1 < bins.size(); ++i) bins.back().rows -= bins[i].rows;
+  bins.push_back({-INFINITY, INFINITY, rows - RowsInBins(bins)});
   std::set<double> edges;
   bool wide = false;
   for (const double share : kQuartileShares) {
@@ -86,22 +115,28 @@ std::set<double> NextEdges(const v1::DescribeQuestion& question,
 
 }  // namespace
 
-std::array<std::optional<BoundedQuantile>, 3> CloseQuartiles(
+std::array<BoundedStatistic, 3> BoundQuartiles(
     const v1::DescribeQuestion& question, const DescriptionCounts& counts,
     int column, int stratum, int64_t unknown) {
-  const auto bins = BinsOfStratum(question, counts, column, stratum);
-  const int64_t rows = counts.Present(column, stratum) + unknown;
-  const double error =
-      SpreadOf(bins, rows, MomentsOf(question, counts, column, stratum).sd) / 2;
-  std::array<std::optional<BoundedQuantile>, 3> quartiles;
+  auto bins = BinsOfStratum(question, counts, column, stratum);
+  const int64_t rows = counts.Present(column, stratum);
+  // A class's rows that are not in its own bins are in the shared bins, or in
+  // none. That does not hold if only the overall histogram has been asked for.
+  if (stratum > 0 && (counts.histograms.contains({column, stratum}) ||
+                      !counts.histograms.contains({column, 0}))) {
+    auto shared = counts.Bins(column, question.classes_size() + 1);
+    const int64_t unbinned =
+        counts.Present(column, 0) -
+        RowsInBins(BinsOfStratum(question, counts, column, 0));
+    if (unbinned > 0) shared.push_back({-INFINITY, INFINITY, unbinned});
+    AddRowsAmong(std::move(shared), rows - RowsInBins(bins), bins);
+  }
+  std::array<BoundedStatistic, 3> quartiles;
   for (size_t i = 0; i < quartiles.size(); ++i) {
-    auto found = QuantileOfBins(bins, rows, kQuartileShares[i]);
-    if (found && found->low != found->high) {
-      if (!(found->high - found->low <= 2 * error)) continue;
-      found->estimate = std::min(std::max(found->estimate, found->high - error),
-                                 found->low + error);
-    }
-    quartiles[i] = found;
+    const auto [estimate, low, high] =
+        QuantileOfBins(bins, rows + unknown, kQuartileShares[i])
+            .value_or(BoundedQuantile{NAN, NAN, NAN});
+    quartiles[i] = {estimate, low, high};
   }
   return quartiles;
 }

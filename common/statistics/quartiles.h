@@ -3,19 +3,16 @@
 #define PARLEY_COMMON_STATISTICS_QUARTILES_H_
 
 #include <array>
-#include <optional>
 
 #include "absl/types/span.h"
 #include "common/statistics/description_counts.h"
-#include "common/statistics/value_bins.h"
+#include "common/statistics/moment_bounds.h"
 
 namespace parley {
 
-// Returns the first quartile, the median and the third quartile. One is given
-// only if its bounds guarantee that its error is at most half of the
-// standard deviation and of the estimated interquartile range. Up to `unknown`
-// further rows may belong to the stratum.
-std::array<std::optional<BoundedQuantile>, 3> CloseQuartiles(
+// Returns the first quartile, the median and the third quartile, or NaN for one
+// that is unknown. Up to `unknown` further rows may belong to the stratum.
+std::array<BoundedStatistic, 3> BoundQuartiles(
     const v1::DescribeQuestion& question, const DescriptionCounts& counts,
     int column, int stratum, int64_t unknown);
 

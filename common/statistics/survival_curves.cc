@@ -12,6 +12,8 @@
 namespace parley {
 namespace {
 
+constexpr double kMedianTolerance = 0.01;  // A share of the time.
+
 // The cells of each group at each time of the grid.
 enum TimeCell {
   kEventsBefore,  // After the previous time.
@@ -93,6 +95,8 @@ class ProductLimit {
   // and in R's survfit with conf.type = "log-log".
   void Estimate(SurvivalPoint& point) const {
     static const double z = CriticalValue(0.05, INFINITY);
+    point.least = least_;
+    point.most = most_;
     if (std::max(most_ - survival_, survival_ - least_) > kSurvivalTolerance) {
       return;
     }
@@ -109,6 +113,23 @@ class ProductLimit {
   int64_t cut_short_ = 0;
   double survival_ = 1, least_ = 1, most_ = 1, greenwood_ = 0;
 };
+
+// Returns the time at which `value`, moved by the distance of `bound` from the
+// estimate, falls to one half. If it stays there for a while, that is the
+// middle of the stretch, as for an even number of uncensored times.
+double TimeOfHalf(const std::vector<SurvivalPoint>& curve,
+                  double SurvivalPoint::*value, double SurvivalPoint::*bound) {
+  constexpr double kRounding = 1e-9;
+  double reached = NAN;
+  for (const SurvivalPoint& point : curve) {
+    if (!point.on_grid) continue;
+    const double height = point.*value + (point.*bound - point.survival);
+    if (std::isnan(height)) break;
+    if (std::isnan(reached) && height <= 0.5 + kRounding) reached = point.time;
+    if (height < 0.5 - kRounding) return (reached + point.time) / 2;
+  }
+  return NAN;
+}
 
 }  // namespace
 
@@ -211,15 +232,17 @@ std::vector<SurvivalPoint> KaplanMeier(const DescriptionOptions& options,
   const int size = static_cast<int>(grid.size());
   // The state at the last time of the grid, and the rows that have left since.
   ProductLimit last(counts.Get(Counted::kFollowed, 0, group),
-                    counts.Get(Counted::kCutShort, 0, group));
+                    question.revision() == 0
+                        ? counts.Get(Counted::kUngrouped)
+                        : counts.Get(Counted::kCutShort, 0, group));
   int64_t events = 0, censored = 0;
   SurvivalPoint point = {};
   std::vector<SurvivalPoint> curve;
   for (int i = 0; i < size; ++i) {
     TimeCells cells = {};
     if (question.revision() == 0) {
-      cells[kEventsAt] = counts.Get(Counted::kEvents, i, group);
-      cells[kCensoredAt] = counts.Get(Counted::kCensored, i, group);
+      cells[kEventsBefore] = counts.Get(Counted::kEvents, i, group);
+      cells[kCensoredBefore] = counts.Get(Counted::kCensored, i, group);
       cells[kCutShortAfter] = counts.Get(Counted::kCutShort, i + 1, group);
     } else {
       int place = (group * size + i) * kTimeCells;
@@ -234,7 +257,7 @@ std::vector<SurvivalPoint> KaplanMeier(const DescriptionOptions& options,
     point.events += cells[kEventsBefore] + cells[kEventsAt];
     point.censored += cells[kCensoredBefore] + cells[kCensoredAt];
     point.cut_short = now.cut_short();
-    point.survival = point.low = point.high = NAN;
+    point.survival = point.low = point.high = point.least = point.most = NAN;
     now.PassTie(cells);
     if (point.at_risk >= options.min_rows) now.Estimate(point);
     curve.push_back(point);
@@ -250,21 +273,15 @@ std::vector<SurvivalPoint> KaplanMeier(const DescriptionOptions& options,
   return curve;
 }
 
-// If the curve stays at one half for a while, the median is the middle of that
-// stretch, as for an even number of uncensored times.
 double MedianTime(const std::vector<SurvivalPoint>& curve,
                   double SurvivalPoint::*value) {
-  constexpr double kRounding = 1e-9;
-  double reached = NAN;
-  for (const SurvivalPoint& point : curve) {
-    if (!point.on_grid) continue;
-    if (std::isnan(point.*value)) break;
-    if (std::isnan(reached) && point.*value <= 0.5 + kRounding) {
-      reached = point.time;
-    }
-    if (point.*value < 0.5 - kRounding) return (reached + point.time) / 2;
+  const double time = TimeOfHalf(curve, value, &SurvivalPoint::survival);
+  // Where a curve is flat, a small error moves its median far.
+  for (const auto bound : {&SurvivalPoint::least, &SurvivalPoint::most}) {
+    const double error = std::abs(TimeOfHalf(curve, value, bound) - time);
+    if (!(error <= kMedianTolerance * time)) return NAN;
   }
-  return NAN;
+  return time;
 }
 
 std::optional<LogRankTest> TestLogRank(const v1::DescribeQuestion& question,

@@ -59,17 +59,22 @@ struct SurvivalPoint {
   // The estimate and its 95 % interval. They are NaN if fewer than min_rows are
   // at risk, or if kSurvivalTolerance is not guaranteed.
   double survival, low, high;
+  // The bounds of the estimate from the exact times of all rows. They are NaN
+  // if fewer than min_rows are at risk.
+  double least, most;
 };
 
 // Returns a group's curve, from the sums of the answers to TABLE and CURVES. In
-// revision 0 the grid is options.times, and the rows' times are rounded up.
+// revision 0 the grid is options.times, and a row whose time is exactly on it
+// does not count as at risk there.
 std::vector<SurvivalPoint> KaplanMeier(const DescriptionOptions& options,
                                        const v1::DescribeQuestion& question,
                                        const DescriptionCounts& counts,
                                        int group);
 
 // Returns the first time of the grid at which `value` is at most one half, or
-// NaN if the curve is withheld before that.
+// NaN if the curve is withheld before that, or if its bounds allow a time that
+// differs by more than 1 %.
 double MedianTime(const std::vector<SurvivalPoint>& curve,
                   double SurvivalPoint::*value);
 

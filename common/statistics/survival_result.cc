@@ -21,6 +21,15 @@ std::string TimeCellText(double time) {
   return std::isnan(time) ? "-" : absl::StrFormat("%.12g", time);
 }
 
+std::string SurvivalText(const SurvivalPoint& point) {
+  if (!std::isnan(point.survival)) {
+    return absl::StrFormat("%.4f", point.survival);
+  }
+  return absl::StrFormat("%.3f to %.3f",
+                         std::floor(1000 * point.least + 1e-9) / 1000,
+                         std::ceil(1000 * point.most - 1e-9) / 1000);
+}
+
 // Returns the multiples of a round number up to `end`.
 std::vector<double> DefaultTimes(double end) {
   std::vector<double> times;
@@ -76,6 +85,7 @@ class SurvivalWriter {
       Json curve = Json::Object();
       curve.Set("group", group.name)
           .Set("rows", group.rows)
+          .Set("exact", group.exact())
           .Set("steps", Steps(group, times));
       if (question_.revision() > 0) {
         curve.Set("median", Median(group)).Set("points", Points(group));
@@ -98,6 +108,9 @@ class SurvivalWriter {
     std::string name;
     int64_t rows;
     std::vector<SurvivalPoint> points;
+
+    // Returns whether no row whose group is withheld can belong to this one.
+    bool exact() const { return points.empty() || points[0].cut_short == 0; }
   };
 
   double EndOfCurves() const {
@@ -118,14 +131,15 @@ class SurvivalWriter {
       const SurvivalPoint& point = *std::ranges::lower_bound(
           group.points, time, {}, &SurvivalPoint::time);
       const bool given = !std::isnan(point.survival);
-      const bool enough = point.at_risk >= options_.min_rows;
-      const bool counted = given || (enough && point.cut_short == 0);
+      const bool counted = point.at_risk >= options_.min_rows;
+      const bool exact = point.cut_short == 0;
       const auto count = [counted](int64_t rows) {
         return counted ? std::optional(rows) : std::nullopt;
       };
       const auto events = count(point.events - before.events);
       const auto censored = count(point.censored - before.censored);
-      const int64_t left = before.events + before.censored;
+      const int64_t left = before.events + before.censored + point.cut_short -
+                           group.points[0].cut_short;
       Json step = Json::Object();
       step.Set("time", point.time)
           .Set("at_risk", count(group.rows - left))
@@ -134,19 +148,28 @@ class SurvivalWriter {
           .Set("events", events)
           .Set("censored", censored)
           .Set("cut_short", point.cut_short - before.cut_short)
+          .Set("exact", exact)
           .Set("survival", point.survival)
           .Set("low", point.low)
           .Set("high", point.high);
+      if (counted && !given) {
+        step.Set("survival_bounds",
+                 Json::Array(std::vector{point.least, point.most}));
+      }
       steps.Add(std::move(step));
       std::vector<std::string> line = {group.name, TimeCellText(point.time)};
-      for (const auto& rows : {count(point.at_risk), events, censored}) {
-        line.push_back(rows ? absl::StrCat(*rows) : "-");
-      }
-      for (const double x : {point.survival, point.low, point.high}) {
+      const auto add = [&line](std::optional<int64_t> rows, bool all) {
+        line.push_back(rows ? absl::StrCat(all ? "" : "≥", *rows) : "-");
+      };
+      add(count(point.at_risk), exact && question_.revision() > 0);
+      add(events, exact);
+      add(censored, exact);
+      line.push_back(counted ? SurvivalText(point) : "-");
+      for (const double x : {point.low, point.high}) {
         line.push_back(given ? absl::StrFormat("%.4f", x) : "-");
       }
       table_.Add(Json::Array(line));
-      gaps_ = gaps_ || !given;
+      gaps_ = gaps_ || !given || !exact;
       before = point;
     }
     return steps;
@@ -156,7 +179,8 @@ class SurvivalWriter {
   // (Brookmeyer and Crowley 1982).
   Json Median(const Group& group) {
     Json median = Json::Object();
-    std::vector<std::string> line = {group.name, absl::StrCat(group.rows)};
+    std::vector<std::string> line = {
+        group.name, absl::StrCat(group.exact() ? "" : "≥", group.rows)};
     for (const auto& [key, value] :
          {std::pair("value", &SurvivalPoint::survival),
           std::pair("low", &SurvivalPoint::low),
@@ -221,18 +245,17 @@ class SurvivalWriter {
             ? "The rows at risk are those at the time, and the events and "
               "censorings those since the line before. A median is rounded up "
               "to three significant digits."
-            : "Warning: a site runs Parley 0.3, so each row's time is rounded "
-              "up to a listed time. That overestimates the rows at risk, and "
-              "survival if rows are censored between the times. List more "
-              "times, or upgrade the site.");
+            : "Warning: a site runs Parley 0.3, so the order of the events and "
+              "censorings between two listed times is unknown. For narrower "
+              "bounds, list more times or upgrade the site.");
     if (gaps_) {
       notes_.push_back(absl::StrCat(
-          "A - stands for a median that is not reached, or for what is "
-          "withheld because fewer than ",
-          options_.min_rows,
-          " rows are at risk, or because the released counts do not fix the "
-          "estimate to within ",
-          kSurvivalTolerance, "."));
+          "If the released counts do not fix an estimate to within ",
+          kSurvivalTolerance,
+          ", \"a to b\" gives its bounds. A count with ≥ may lack withheld "
+          "rows. A - stands for what is not known closely enough, for a median "
+          "that is not reached, or for fewer than ",
+          options_.min_rows, " rows at risk."));
     }
     int64_t cut_short = 0;
     for (const Group& group : groups_) {

@@ -149,7 +149,7 @@ class DescribeReferenceTest(unittest.TestCase):
 
     def test_quartiles_are_close_or_absent(self):
         age, = [v for v in self.found["lung", "by site"]["variables"] if v["name"] == "age"]
-        self.assertIsNotNone(age["cells"][0]["median"])
+        self.assertIn("median", age["cells"][0]["bounds"])
         for (name, way), description in self.found.items():
             for variable in description["variables"]:
                 if way == "all" or variable["kind"] != "numeric":
@@ -160,9 +160,11 @@ class DescribeReferenceTest(unittest.TestCase):
                         continue
                     for key, exact in zip(("q1", "median", "q3"), expected[stratum["name"]]):
                         with self.subTest(name=name, way=way, column=variable["name"], key=key):
+                            low, high = cell["bounds"].get(key, (exact, exact))
+                            self.assertTrue(low - 1e-9 <= exact <= high + 1e-9, cell)
                             if cell[key] or way == "pooled":
                                 self.assertLessEqual(abs(cell[key]["value"] - exact),
-                                                     cell["sd"] / (4000 if way == "pooled" else 2))
+                                                     cell["sd"] / (4000 if way == "pooled" else 19))
 
     def test_secure_sum_withholds_by_the_pooled_counts(self):
         variables = {v["name"]: v["cells"] for v in self.found["veteran", "pooled"]["variables"]}

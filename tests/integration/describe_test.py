@@ -127,10 +127,12 @@ class DescribeTest(unittest.TestCase):
                 self.assertAlmostEqual(cell["mean"] / values.mean(), 1, 12)
                 self.assertAlmostEqual(cell["sd"] / values.std(), 1, 9)
                 for key, share in (("q1", 0.25), ("median", 0.5), ("q3", 0.75)):
-                    low, high = cell[key]["low"], cell[key]["high"]
-                    self.assertLess(abs(cell[key]["value"] - values.quantile(share)),
-                                    max(1, values.std() / 4))
-                    self.assertTrue(low - 1e-6 <= values.quantile(share) <= high + 1e-6, cell)
+                    found, pooled = cell[key], values.quantile(share)
+                    low, high = (found["low"], found["high"]) if found else cell["bounds"][key]
+                    if found:
+                        self.assertLess(abs(found["value"] - pooled), values.std() / 19.9)
+                    self.assertLessEqual(high - low, max(2, values.std() / 2))
+                    self.assertTrue(low - 1e-6 <= pooled <= high + 1e-6, cell)
                     self.assertTrue(low == high or name not in exact, cell)
 
     def assert_survival(self, description):
@@ -173,7 +175,7 @@ class DescribeTest(unittest.TestCase):
         self.assertEqual((counts(kind["a"]), kind["a"]["withheld"]), ({"most": 40}, 23))
         self.assertEqual([(v["name"], v["count"], v["exact"]) for v in kind["Overall"]["levels"]],
                          [("most", 50, True), ("some", 15, False)])
-        self.assertIn("≥15 (17.0%)", [line[2] for line in description["table"]])
+        self.assertIn("≥15 (17.0 to 43.2%)", [line[2] for line in description["table"]])
         self.assertEqual(omitted(description), ["c"])
         self.assertIn("fewer rows than min_rows: 1", " ".join(description["notes"]))
         self.assertNotRegex(json.dumps(description), "seldom|secret")
@@ -189,7 +191,7 @@ class DescribeTest(unittest.TestCase):
         description = self.local(files=["a.csv", "b.csv"])
         self.assertEqual([s["rows"] for s in description["strata"]], [100, 25, 25, 50, 50])
         self.assertEqual([cell["mean"] for cell in cells(description, "x").values()],
-                         [24.5, 24, 25, 24.5, 24.5])
+                         [24.5, None, None, 24.5, 24.5])
         self.assertIn("missing or withheld: 50", " ".join(description["notes"]))
 
     def test_mean_of_few_held_out_rows_cannot_be_subtracted(self):
@@ -198,8 +200,9 @@ class DescribeTest(unittest.TestCase):
         age = cells(self.finish(server), "age")
         self.assertEqual((age["south"]["mean"], age["Overall"]["withheld"]),
                          (None, (self.table.site == "south").sum()))
-        self.assertAlmostEqual(age["Overall"]["mean"],
-                               self.table.age[self.table.site != "south"].mean())
+        self.assertIsNone(age["Overall"]["mean"])
+        self.assertAlmostEqual(age["east"]["mean"],
+                               self.table.age[self.table.site == "east"].mean())
 
     def test_follow_up_ends_below_min_rows(self):
         self.write("a.csv", "days,died\n" + "".join(f"{i},1\n" for i in range(1, 21)))

@@ -47,7 +47,7 @@ function atRiskPlugin(curves, colors) {
       ctx.textAlign = "left";
       ctx.fillStyle = css("--quiet");
       ctx.fillText("At risk", 0, x.bottom);
-      curves.forEach(({group, rows, steps, points}, i) => {
+      curves.forEach(({group, rows, exact, steps, points}, i) => {
         const y = x.bottom + (i + 1) * AT_RISK_LINE;
         ctx.fillStyle = colors[i];
         ctx.textAlign = "left";
@@ -58,7 +58,8 @@ function atRiskPlugin(curves, colors) {
           let count = rows ?? steps[0]?.at_risk;
           // With Parley 0.3, there are no points, and only the rows that remain after each time are known.
           if (step) count = points || step.at_risk === null ? step.at_risk_at_time : step.at_risk - step.events - step.censored;
-          ctx.fillText(count ?? "-", x.getPixelForValue(value), y);
+          const mark = (step ? step.exact : exact) === false ? "≥" : "";
+          ctx.fillText(count === null || count === undefined ? "-" : mark + count, x.getPixelForValue(value), y);
         }
       });
       ctx.restore();

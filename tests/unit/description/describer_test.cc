@@ -3,79 +3,22 @@
 #include <algorithm>
 #include <cmath>
 #include <map>
+#include <optional>
 #include <random>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "common/statistics/site_description.h"
 #include "gmock/gmock.h"
 #include "gtest/gtest.h"
+#include "tests/unit/description/test_sites.h"
 
 namespace parley {
 namespace {
 
 using ::testing::HasSubstr;
 using ::testing::Not;
-
-struct TestSite {
-  // Adds rows with the outcome "died".
-  void Add(int rows, const std::map<std::string, std::string>& fields,
-           bool died = false) {
-    table.target_name = "died";
-    table.names.clear();
-    for (const auto& [name, field] : fields) table.names.push_back(name);
-    for (int row = 0; row < rows; ++row, ++table.rows) {
-      for (const auto& [name, field] : fields) {
-        table.columns[name].Add(field, {});
-      }
-      table.target.Add(died ? "1" : "0", {});
-    }
-  }
-
-  SiteTable table;
-  int64_t min_rows = 0;
-  bool released_03 = false;
-  bool leaves_after_table = false;
-  std::vector<DescriptionCounts> sent;
-};
-
-// Describes the sites through the encoding of their answers.
-Json DescribeTestSites(DescriptionOptions options,
-                       std::map<std::string, TestSite>& sites) {
-  options.sites = std::ssize(sites);
-  std::map<std::string, v1::DescribeAnswer> names;
-  for (const auto& [name, site] : sites) {
-    names[name] = NameSiteColumns(options, site.table).value();
-    if (site.released_03) names[name].clear_revision();
-  }
-  Describer describer = Describer::Create(options, names).value();
-  for (bool tabled = false; !describer.done();) {
-    const v1::DescribeQuestion question = describer.question();
-    std::map<std::string, DescriptionCounts> answers;
-    std::vector<std::string> present;
-    for (auto& [name, site] : sites) {
-      if (tabled && site.leaves_after_table) continue;
-      if (site.released_03) {
-        EXPECT_EQ(question.revision(), 0);
-        EXPECT_LE(question.step(), v1::DescribeQuestion::TABLE);
-      }
-      options.site_min_rows = site.min_rows;
-      site.sent.push_back(DescribeSite(options, question, site.table).value());
-      answers[name] =
-          DecodeDescription(
-              question,
-              EncodeDescription(question, site.sent.back(), options.secure),
-              options.secure)
-              .value();
-      present.push_back(name);
-    }
-    tabled = tabled || question.step() == v1::DescribeQuestion::TABLE;
-    EXPECT_TRUE(describer.Take(answers, present).ok());
-  }
-  return describer.Result();
-}
 
 std::string KeysSentBy(const TestSite& site) {
   std::string keys;
@@ -209,6 +152,27 @@ TEST(DescriberTest, SurvivalIsWithinItsToleranceOrWithheld) {
   EXPECT_GT(withheld, 20);
 }
 
+// The curve stays near one half from day 1 to day 900, and the row that the
+// strict site withholds decides on which side.
+TEST(DescriberTest, MedianOfAFlatCurveNeedsEveryRow) {
+  for (const int min_rows : {0, 10}) {
+    std::map<std::string, TestSite> sites;
+    sites["a"].Add(200, {{"arm", "x"}, {"days", "1"}}, true);
+    sites["a"].Add(201, {{"arm", "x"}, {"days", "900"}}, true);
+    sites["strict"].Add(2, {{"arm", "x"}, {"days", "1"}}, true);
+    sites["strict"].Add(10, {{"arm", ""}, {"days", "1"}});
+    sites["strict"].min_rows = min_rows;
+    const DescriptionOptions options = {.min_rows = 10,
+                                        .secure = true,
+                                        .curves = true,
+                                        .time = "days",
+                                        .by = "arm"};
+    const Json description = DescribeTestSites(options, sites);
+    EXPECT_EQ(FirstCurve(description).Find("median")->Find("value")->AsDouble(),
+              min_rows == 0 ? std::optional(1.0) : std::nullopt);
+  }
+}
+
 class FollowedSitesTest : public testing::Test {
  protected:
   FollowedSitesTest() {
@@ -230,9 +194,9 @@ TEST_F(FollowedSitesTest, AnOlderSiteGetsTheOldStepsAndIsNamed) {
     options_.secure = secure;
     const Json description = DescribeTestSites(options_, sites_);
     const Json& step = FirstCurve(description).Find("steps")->items()[0];
-    EXPECT_DOUBLE_EQ(*step.Find("survival")->AsDouble(), 2.0 / 3);
+    EXPECT_FALSE(step.Find("survival")->AsDouble());  // It is one half.
     for (const char* fact :
-         {"0.3 runs at b,", "overestimates", "not counted"}) {
+         {"0.3 runs at b,", "0.500 to 0.667", "not counted"}) {
       EXPECT_THAT(description.ToString(), HasSubstr(fact));
     }
   }
