@@ -52,11 +52,15 @@ std::vector<GridTime> TimeGrid(const DescriptionOptions& options,
 
 // The product-limit estimate (Kaplan and Meier 1958), and bounds on what the
 // exact times of all rows would give.
+//
+// A row that is cut short raises the estimate most if it stays at risk without
+// an event. It lowers the estimate most if it has its event last, not first:
+// with m other rows at risk, its event multiplies the estimate by m / (m + 1),
+// and m shrinks with every censoring.
 class ProductLimit {
  public:
-  ProductLimit(int64_t rows, int64_t unknown) : at_risk_(rows + unknown) {
-    CutShort(unknown);
-  }
+  ProductLimit(int64_t rows, int64_t unknown)
+      : at_risk_(rows), cut_short_(unknown) {}
 
   int64_t at_risk() const { return at_risk_; }
   int64_t cut_short() const { return cut_short_; }
@@ -70,23 +74,14 @@ class ProductLimit {
       const double n = std::max(static_cast<double>(at_risk_), d + c);
       survival_ *= 1 - d / (n - c / 2);
       greenwood_ += d / ((n - c / 2) * (n - c / 2 - d));
-      least_ *= 1 - d / (n - c);
+      least_ *= 1 - d / (n - c + static_cast<double>(cut_short_));
       most_ *= 1 - d / (n + static_cast<double>(cut_short_));
     }
     at_risk_ -= events + censored;
   }
 
-  // At one time, the events precede the censorings.
-  void PassTie(const TimeCells& cells) {
-    Pass(cells[kEventsAt], 0);
-    Pass(0, cells[kCensoredAt]);
-  }
-
-  // Removes rows that may have their events at once, or never.
+  // Removes rows that may have their events at any later time, or never.
   void CutShort(int64_t rows) {
-    if (rows == 0) return;
-    least_ *= 1 - static_cast<double>(rows) /
-                      static_cast<double>(std::max(at_risk_, rows));
     at_risk_ -= rows;
     cut_short_ += rows;
   }
@@ -96,8 +91,13 @@ class ProductLimit {
   void Estimate(SurvivalPoint& point) const {
     static const double z = CriticalValue(0.05, INFINITY);
     point.least = least_;
+    if (cut_short_ > 0) {
+      point.least *= static_cast<double>(at_risk_) /
+                     static_cast<double>(at_risk_ + cut_short_);
+    }
     point.most = most_;
-    if (std::max(most_ - survival_, survival_ - least_) > kSurvivalTolerance) {
+    if (std::max(most_ - survival_, survival_ - point.least) >
+        kSurvivalTolerance) {
       return;
     }
     point.survival = point.low = point.high = survival_;
@@ -110,7 +110,7 @@ class ProductLimit {
 
  private:
   int64_t at_risk_;
-  int64_t cut_short_ = 0;
+  int64_t cut_short_;
   double survival_ = 1, least_ = 1, most_ = 1, greenwood_ = 0;
 };
 
@@ -258,8 +258,10 @@ std::vector<SurvivalPoint> KaplanMeier(const DescriptionOptions& options,
     point.censored += cells[kCensoredBefore] + cells[kCensoredAt];
     point.cut_short = now.cut_short();
     point.survival = point.low = point.high = point.least = point.most = NAN;
-    now.PassTie(cells);
+    // At one time, the events precede the censorings.
+    now.Pass(cells[kEventsAt], 0);
     if (point.at_risk >= options.min_rows) now.Estimate(point);
+    now.Pass(0, cells[kCensoredAt]);
     curve.push_back(point);
     if (point.on_grid) {
       now.CutShort(cells[kCutShortAfter]);

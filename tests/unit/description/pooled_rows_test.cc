@@ -365,8 +365,10 @@ TEST(GroupMedianTest, IncludesTheRowsOfASmallSite) {
   const Json& dead = Items(Items(description, "variables")[1], "cells")[2];
   const std::vector<Json>& bounds = Items(*dead.Find("bounds"), "median");
   // The pooled median is 59.4, and that of the large site is 54.9.
-  EXPECT_NEAR(bounds[0].AsDouble().value(), 58.4, 1);
-  EXPECT_NEAR(bounds[1].AsDouble().value(), 60.4, 1);
+  EXPECT_GT(bounds[0].AsDouble(), 54.9);
+  EXPECT_LE(bounds[0].AsDouble(), 59.4);
+  EXPECT_GE(bounds[1].AsDouble(), 59.4);
+  EXPECT_LT(bounds[1].AsDouble(), 62);
 }
 
 }  // namespace
