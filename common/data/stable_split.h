@@ -37,8 +37,8 @@ std::vector<uint64_t> KeysOfRows(const Examples<T>& examples);
 // keys stay together; otherwise they are decided one by one. With
 // `rule.by_class`, it takes the lowest hashes of each class instead, up to the
 // class's share, so one more row can move one other row. A group then belongs
-// to its highest class. If all rows would be held out, the row or group with
-// the highest hash is not.
+// to its highest class, so a new row of a group can move several groups. If all
+// rows would be held out, the row or group with the highest hash is not.
 RowSplit SplitByKeys(absl::Span<const uint64_t> keys,
                      absl::Span<const double> targets, const HeldOutRule& rule);
 

@@ -39,8 +39,6 @@ bool IsBetter(const BestRound& a, const BestRound& than) {
     const double* const y = FindMeasure(than, kind->name);
     if (x == nullptr && y == nullptr) continue;
     if (x == nullptr || y == nullptr) return x != nullptr;
-    // If noise hides the difference, the round with more training wins.
-    if (std::abs(*x - *y) < NoiseMargin(a.found, kind->name)) return true;
     if (*x != *y) return kind->lower ? *x < *y : *x > *y;
     measured = true;
   }
@@ -48,6 +46,18 @@ bool IsBetter(const BestRound& a, const BestRound& than) {
   // nothing, and the round with more training wins.
   const double* const loss = FindMeasure(a, "loss");
   return measured && (loss == nullptr || *loss == 0);
+}
+
+// Returns whether noise hides the difference in the measure that ranks first.
+bool IsWithinNoise(const BestRound& a, const BestRound& b) {
+  for (const MeasureKind* const kind : RankingMeasures(a.by)) {
+    const double* const x = FindMeasure(a, kind->name);
+    const double* const y = FindMeasure(b, kind->name);
+    if (x == nullptr && y == nullptr) continue;
+    return x != nullptr && y != nullptr &&
+           std::abs(*x - *y) < NoiseMargin(a.found, kind->name);
+  }
+  return false;
 }
 
 BestRound RoundWith(int64_t round, SameSites::Numbers numbers,
@@ -91,7 +101,7 @@ bool RoundRanking::Add(const RoundReport& report) {
   BestRound round =
       RoundWith(report.round, NumbersOf(report.quality()), best_.by);
   BestRound now = round;
-  BestRound then = best_;
+  BestRound then = peak_;
   if (comparison.shared) {
     now = RoundWith(now.round, comparison.shared->first, best_.by);
     then = RoundWith(then.round, comparison.shared->second, best_.by);
@@ -99,15 +109,19 @@ bool RoundRanking::Add(const RoundReport& report) {
              (now.found.contains(*name_) || !then.found.contains(*name_))) {
     then.found.clear();
   }
-  if (!IsBetter(now, then)) return false;
+  if (IsBetter(now, then)) {
+    peak_ = round;
+    sites_.KeepLatest();
+  } else if (!IsWithinNoise(now, then)) {
+    return false;
+  }
   best_ = std::move(round);
-  sites_.KeepLatest();
   return true;
 }
 
 void RoundRanking::Resume(BestRound best, const RoundReport* report) {
   best.by = best_.by;
-  best_ = std::move(best);
+  peak_ = best_ = std::move(best);
   sites_.Add(report != nullptr ? *report : RoundReport());
   sites_.KeepLatest();
 }

@@ -48,6 +48,9 @@ class RoundRanking {
   std::shared_ptr<const MeasureKind> by_;
   bool central_;
   SameSites sites_;
+  // The round with the best result. If noise hides that a later round is worse,
+  // that round wins for its additional training, but does not replace this one.
+  BestRound peak_;
   BestRound best_;
 };
 

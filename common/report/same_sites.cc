@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "common/config/goals.h"
 #include "common/config/run_queries.h"
 #include "common/report/evaluations.h"
 
@@ -108,6 +109,14 @@ SameSites::Comparison SameSites::Compare() {
 }
 
 void SameSites::KeepLatest() { reference_ = latest_; }
+
+std::string SameSites::Reached(const v1::Stop& stop, int64_t round,
+                               const Numbers& numbers) const {
+  const MeasureKind* const goal = ReachedGoal(stop, numbers);
+  if (goal == nullptr || !complete_) return "";
+  return absl::StrCat("stop.", goal->name, " was reached in round ", round,
+                      Coverage());
+}
 
 std::string SameSites::Coverage() const {
   const size_t sites = latest_.sites.size();

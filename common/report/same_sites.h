@@ -43,9 +43,11 @@ class SameSites {
   // Returns whether the latest round lacks no site that is likely to return,
   // so that it may reach a target of `stop`. Samples of the clients always may.
   bool complete() const { return complete_; }
-  // Returns a clause such as ", evaluated by 2 of 3 sites", or an empty string
-  // if the latest round covers all sites.
-  std::string Coverage() const;
+  // Returns why the latest round, which is `round` and has found `numbers`,
+  // ends the run: it is complete, and has reached a target of `stop`. Otherwise
+  // returns an empty string.
+  std::string Reached(const v1::Stop& stop, int64_t round,
+                      const Numbers& numbers) const;
 
   // Returns what the comparisons have left out, or an empty string.
   std::string Caveat() const;
@@ -65,6 +67,9 @@ class SameSites {
 
   static Evaluated EvaluatedOf(const RoundReport& report);
   Comparison Compare();
+  // Returns a clause such as ", evaluated by 2 of 3 sites", or an empty string
+  // if the latest round covers all sites.
+  std::string Coverage() const;
 
   double fraction_ = 1;  // As in v1::Cohort.
   int64_t max_ = 0;

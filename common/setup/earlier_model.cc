@@ -74,6 +74,7 @@ std::optional<EarlierModel> ReadFromFolder(
 
 // Another split would hold out rows on which the initial model was trained.
 void KeepEarlierSplit(v1::RunConfig* config) {
+  const ReadingStartModel reading;
   const v1::Start& start = config->start();
   const std::optional<v1::RunConfig> earlier = ReadRunOfFolder(
       start.has_run() ? std::filesystem::path(start.run())

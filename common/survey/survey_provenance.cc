@@ -20,6 +20,7 @@
 #include "common/prepare/categories.h"
 #include "common/prepare/declared.h"
 #include "common/setup/build.h"
+#include "common/setup/positive_class.h"
 #include "common/statistics/provenance.h"
 #include "common/survey/data_warnings.h"
 #include "common/survey/survey.h"
@@ -74,11 +75,12 @@ void AddSitesAndFlow(const AppliedSurvey& survey, v1::Provenance& provenance) {
   CombineSites(&provenance);
 }
 
-// The model knows the labels no and yes, or 00 and 01, only as 0 and 1.
+// Adds the spellings of labels that stand for 0 and 1, such as no and yes.
 void AddWrittenLabels(const AppliedSurvey& survey, v1::Provenance& provenance) {
   const v1::Model& model = survey.completed.model();
   if (TargetKindOf(model) == TargetKind::kReal || model.classes() > 2 ||
-      !model.class_names().empty()) {
+      (!model.class_names().empty() &&
+       !IsSameLabel(PositiveClassOf(model), "1"))) {
     return;
   }
   std::array<std::set<std::string>, 2> labels;

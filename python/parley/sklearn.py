@@ -85,7 +85,7 @@ def client(estimator: Any, x: Any, y: Any, *, classes: Any = None, held_out: flo
         """Return the indices of this client's training rows and of its held-out rows."""
         own = np.random.default_rng(task.config.seed).permutation(len(y))[task.part::task.parts]
         share = (task.config.data.held_out or _DEFAULT_HELD_OUT) if held_out is None else held_out
-        if task.config.data.held_out_by_content:
+        if task.config.data.held_out_by_content and share > 0:
             chosen = draws(task.config.seed)[own] < share
             if chosen.all() and len(own):  # One row is left to train on.
                 chosen[np.argmax(draws(task.config.seed)[own])] = False
@@ -130,12 +130,24 @@ def _draws_by_content(x: Any, y: Any, seed: int) -> Any:
     copies: collections.Counter[bytes] = collections.Counter()
     draws = np.empty(len(y))
     for i, target in enumerate(y):
-        row = np.asarray(x[i].toarray() if hasattr(x, "toarray") else x[i], dtype="<f8")
-        key = hashlib.sha256(row.tobytes() + str(target).encode()).digest()
+        columns, values = _nonzeros(x[i])
+        key = hashlib.sha256(columns.astype("<i8").tobytes() + values.astype("<f8").tobytes()
+                             + str(target).encode()).digest()
         digest = hashlib.sha256(key + f"{seed} {copies[key]}".encode()).digest()
         copies[key] += 1
         draws[i] = (int.from_bytes(digest[:8], "little") >> 11) / 2 ** 53
     return draws
+
+
+def _nonzeros(row: Any) -> tuple[Any, Any]:
+    """Returns the sorted columns and the values of a row's nonzero entries. A sparse row may have
+    millions of columns, so it is never made dense."""
+    if not hasattr(row, "tocoo"):
+        values = np.ravel(row)
+        return np.flatnonzero(values), values[values != 0]
+    entries = row.tocoo(copy=True)
+    entries.sum_duplicates()
+    return entries.col[entries.data != 0], entries.data[entries.data != 0]
 
 
 def _template(estimator: Any, x: Any, y: Any, classes: Any) -> tuple[Any, int]:

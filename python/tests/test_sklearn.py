@@ -95,3 +95,15 @@ def test_a_new_row_moves_no_other_row_to_the_held_out_rows():
     assert 5 < bin(before).count("1") < 25
     for at in (0, 13, 30):
         assert held_out(np.insert(X[:30], at, X[35], axis=0), np.insert(y, at, 0)) == before
+
+
+def test_sparse_rows_are_split_like_dense_ones_without_becoming_dense():
+    class NeverDense(pytest.importorskip("scipy.sparse").csr_matrix):
+        def toarray(self):
+            raise AssertionError("a row was made dense")
+
+    x = np.where(X > 0, X, 0)
+    found = [call(parley.sklearn.client(linear.SGDRegressor(), rows, np.arange(40.0)), "evaluate",
+                  "data { held_out: 0.5 held_out_by_content: true }")
+             for rows in (x, NeverDense(x))]
+    assert found[0].metrics == found[1].metrics

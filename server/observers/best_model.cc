@@ -61,11 +61,9 @@ std::optional<BestRound> ReadBest(const std::string& path,
 
 bool KeepsBest(const v1::RunConfig& config, const ParameterSpec& spec) {
   // Not filled in with the other defaults, as limits.unfit_seconds is not.
-  return config.checkpoints().has_best()
-             ? config.checkpoints().best()
-             : config.checkpoints().has_best_by_metric() ||
-                   BestBy(config) != nullptr ||
-                   spec.elements() * SizeOf(spec.dtype()) <= kMostBytes;
+  return ChoosesBest(config) ||
+         (!config.checkpoints().has_best() &&
+          spec.elements() * SizeOf(spec.dtype()) <= kMostBytes);
 }
 
 BestModel::BestModel(const v1::RunConfig& config, const std::string& folder,

@@ -156,17 +156,15 @@ void RendezvousMachine::Impl::Tell(RoundReport report) {
 void RendezvousMachine::Impl::EndEarlyIfReached(const RoundReport& report) {
   if (end_ || peers_.last_round() > 0 || report.quality().empty()) return;
   evaluators_.Add(report);
-  if (!evaluators_.complete()) return;
-  const MeasureKind* const goal =
-      ReachedGoal(options_.config.stop(), NumbersOf(report.quality()));
-  if (goal == nullptr) return;
+  const std::string reached = evaluators_.Reached(
+      options_.config.stop(), report.round, NumbersOf(report.quality()));
+  if (reached.empty()) return;
   const double seconds = absl::ToDoubleSeconds(out_.now - begun_at_);
   const auto done = static_cast<double>(report.round - options_.told_rounds);
   const double soon = seconds > 0 ? done / seconds * kHearSeconds : 0;
   const int64_t last = LatestRound() + 2 + static_cast<int64_t>(soon);
   if (last >= rounds_) return;  // they end by themselves
-  reached_ = absl::StrCat("stop.", goal->name, " was reached in round ",
-                          report.round, evaluators_.Coverage());
+  reached_ = reached;
   out_.Say(absl::StrCat(reached_, ": the peers will stop after round ", last));
   peers_.EndAfter(last);
   epochs_.EndAfter(last);

@@ -29,9 +29,8 @@ class MetricWatch {
   // Records a round, which need not have been evaluated.
   void Add(const RoundReport& report);
 
-  // Returns whether the latest evaluation may reach a target (SameSites).
-  bool complete() const { return sites_.complete(); }
-  std::string Coverage() const { return sites_.Coverage(); }
+  // Tells whether the latest evaluation may reach a target.
+  const SameSites& sites() const { return sites_; }
 
   // Returns why the run has to stop early, if it has to.
   std::optional<std::string> OutOfPatience() const;

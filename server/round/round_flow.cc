@@ -322,7 +322,7 @@ void RoundFlow::Commit() {
         report, absl::ToDoubleSeconds(context_.options.elapsed +
                                       (context_.out.now - context_.begun_at))));
   }
-  if (!watch_.complete() && !warned_of_goal_) {
+  if (!watch_.sites().complete() && !warned_of_goal_) {
     if (const MeasureKind* goal =
             ReachedGoal(config_.stop(), round_.measures)) {
       warned_of_goal_ = true;
@@ -381,11 +381,10 @@ std::optional<step::End> RoundFlow::StopCondition() const {
       error && (last || !round_.measures.empty())) {
     return step::End{v1::FAILED, *error};
   }
-  if (const MeasureKind* goal = ReachedGoal(config_.stop(), round_.measures);
-      goal != nullptr && watch_.complete()) {
-    return step::End{v1::FINISHED,
-                     absl::StrCat("stop.", goal->name, " was reached in round ",
-                                  committed_, watch_.Coverage())};
+  if (std::string reached =
+          watch_.sites().Reached(config_.stop(), committed_, round_.measures);
+      !reached.empty()) {
+    return step::End{v1::FINISHED, std::move(reached)};
   }
   if (!round_.finished.empty()) return step::End{v1::FINISHED, round_.finished};
   if (last) return step::End{v1::FINISHED, "all rounds are done"};

@@ -199,6 +199,12 @@ absl::StatusOr<SourcedModel> ReadLatest(const std::string& source) {
       kModelFile));
 }
 
+absl::Status OnlyBestModel(const std::string& source) {
+  return absl::InvalidArgumentError(absl::StrCat(
+      source,
+      " provides only the model of the run's best round; omit --latest"));
+}
+
 // A file holds one model, so `choice` can only confirm it.
 absl::StatusOr<SourcedModel> ReadChosenFile(const std::string& path,
                                             const ModelChoice& choice) {
@@ -206,6 +212,7 @@ absl::StatusOr<SourcedModel> ReadChosenFile(const std::string& path,
   // Parley 0.4 and earlier did not mark the file.
   model.best =
       model.best || std::filesystem::path(path).filename() == kBestFile;
+  if (model.best && choice.latest) return OnlyBestModel(path);
   if (model.best || !choice.best) return model;
   return absl::InvalidArgumentError(absl::StrCat(
       path,
@@ -273,6 +280,7 @@ absl::StatusOr<SourcedModel> ReadModel(const std::string& source,
     if (local && !best) return ReadModel(source);
     PARLEY_RETURN_IF_ERROR(files.status());
     PARLEY_ASSIGN_OR_RETURN(SourcedModel model, ReadSent(*files, best));
+    if (model.best && choice.latest) return OnlyBestModel(source);
     model.file = absl::StrCat(best ? "the best model of " : "", source,
                               choice.run.empty() ? "" : ", run ", choice.run);
     return model;

@@ -216,12 +216,9 @@ class Recorder {
     if (!reached_.empty() || IsLast(report.round) || report.quality().empty())
       return;
     evaluators_.Add(report);
-    if (!evaluators_.complete()) return;
-    const MeasureKind* const goal =
-        ReachedGoal(options_.config.stop(), NumbersOf(report.quality()));
-    if (goal == nullptr) return;
-    reached_ = absl::StrCat("stop.", goal->name, " was reached in round ",
-                            report.round, evaluators_.Coverage());
+    reached_ = evaluators_.Reached(options_.config.stop(), report.round,
+                                   NumbersOf(report.quality()));
+    if (reached_.empty()) return;
     // Some peers are in a later round by now.
     last_round_ = std::min(last_round_, report.round + 2);
   }

@@ -135,12 +135,7 @@ TEST_F(ProvenanceTest, KeepsLabelsAsWritten) {
     AddThreeSites(no, yes);
     for (const char* privacy : {"", kSecure}) {
       TextOfRun(absl::StrCat(kLogistic, privacy));
-      // Words are the model's class names; see class_labels_test.cc.
-      if (absl::string_view(no) == "no") {
-        EXPECT_TRUE(provenance_.labels().empty());
-      } else {
-        EXPECT_THAT(provenance_.labels(), ElementsAre(no, yes));
-      }
+      EXPECT_THAT(provenance_.labels(), ElementsAre(no, yes));
     }
   }
 }

@@ -1,10 +1,13 @@
 #include "common/setup/question.h"
 
+#include <filesystem>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "common/base/data_root.h"
+#include "common/base/queue_models.h"
 #include "common/setup/build.h"
 #include "common/setup/earlier_model.h"
 #include "common/setup/load.h"
@@ -145,6 +148,24 @@ TEST(QuestionTest, ARunInheritsTheDerivedColumnsOfItsInitialModel) {
   next.mutable_data()->mutable_derive(0)->set_expression("cm");
   EXPECT_THAT(MatchEarlierModel(earlier, &next).message(),
               HasSubstr("cm / 100"));
+}
+
+TEST(EarlierModelTest, KeepsTheSplitOfAQueuedRunOutsideTheDataRoot) {
+  TempFiles files;
+  std::filesystem::create_directories(files.Path("queue/a-1"));
+  std::filesystem::create_directory(files.Path("root"));
+  files.Write("queue/a-1/metrics.jsonl", "");
+  files.Write("queue/a-1/run.textproto", "data { held_out: 0.2 }");
+  v1::RunConfig next;
+  next.mutable_data()->set_held_out(0.2);
+  next.mutable_start()->set_run(files.Path("queue/a-1"));
+  ASSERT_OK(SetDataRoot(files.Path("root")));
+  SetQueueFolder(files.Path("queue"));
+  EXPECT_OK(MatchEarlierModel(std::nullopt, &next));
+  SetQueueFolder("");
+  ASSERT_OK(SetDataRoot(""));
+  EXPECT_TRUE(next.data().has_held_out_by_content());
+  EXPECT_FALSE(next.data().held_out_by_content());
 }
 
 }  // namespace

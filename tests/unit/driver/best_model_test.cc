@@ -116,6 +116,9 @@ TEST(BestModelTest, IsKeptOfSmallModelsOrWhereTheRunFileSaysSo) {
   config.mutable_checkpoints()->set_best_by(v1::Checkpoints::AUC);
   EXPECT_TRUE(KeepsBest(config, spec(65)));
   config.mutable_checkpoints()->clear_best_by();
+  config.mutable_stop()->set_patience(3);
+  EXPECT_TRUE(KeepsBest(config, spec(65)));
+  config.clear_stop();
   config.mutable_checkpoints()->set_best(true);
   EXPECT_TRUE(KeepsBest(config, spec(65)));
   config.mutable_checkpoints()->set_best(false);

@@ -71,6 +71,11 @@ struct Rounds {
     }
   }
   int64_t best() const { return ranking.best().round; }
+  std::string Reached() const {
+    v1::Stop stop;
+    stop.set_loss(1);
+    return watch.sites().Reached(stop, 1, {{"loss", 0}});
+  }
   bool stops() const { return watch.OutOfPatience().has_value(); }
 
   const bool secure;
@@ -87,10 +92,10 @@ TEST(SameSitesTest, SkipsRoundsWhileASiteIsAway) {
     run.Add({{"a", {0.5}}}, 4);
     EXPECT_EQ(run.best(), 5);
     EXPECT_FALSE(run.stops());
-    EXPECT_FALSE(run.watch.complete());
+    EXPECT_FALSE(run.watch.sites().complete());
     run.Add({{"a", {1}}, {"b", {4}}});
     EXPECT_EQ(run.best(), 10);
-    EXPECT_TRUE(run.watch.complete());
+    EXPECT_TRUE(run.watch.sites().complete());
     EXPECT_THAT(run.ranking.Caveat(), HasSubstr("left out (4)"));
     run.Add({{"a", {1}}, {"b", {4.5}}}, 3);
     EXPECT_TRUE(run.stops());
@@ -107,10 +112,21 @@ TEST(SameSitesTest, ComparesTheRemainingSitesIfOneNeverReturns) {
   EXPECT_EQ(run.best(), 6);
   EXPECT_THAT(run.ranking.Caveat(), HasSubstr("6 was evaluated without b"));
   run.Add({{"a", {0.5}}}, 55);
-  EXPECT_FALSE(run.watch.complete());
+  EXPECT_FALSE(run.watch.sites().complete());
   run.Add({{"a", {0.5}}});
-  EXPECT_TRUE(run.watch.complete());
-  EXPECT_THAT(run.watch.Coverage(), HasSubstr("1 of 2 sites"));
+  EXPECT_TRUE(run.watch.sites().complete());
+  EXPECT_THAT(run.Reached(), HasSubstr("1 of 2 sites"));
+}
+
+TEST(RoundRankingTest, DoesNotFollowALossThatRisesWithinTheNoise) {
+  RoundRanking ranking(Rounds::Config(1));
+  RoundReport report;
+  report.held_out.measures["loss_dp_noise"] = 0.1;
+  for (report.round = 1; report.round <= 9; ++report.round) {
+    report.held_out.loss = 0.15 * static_cast<double>(report.round);
+    ranking.Add(report);
+  }
+  EXPECT_EQ(ranking.best().round, 2);
 }
 
 TEST(SameSitesTest, StartsAgainIfASiteJoins) {
@@ -145,8 +161,8 @@ TEST(SameSitesTest, ComparesSamplesAtTheClientsThatTheyShare) {
   run.Add({{"a", {0.1}}, {"d", {0.1}}});  // Shares no client.
   run.Add({{"a", {0.1}}, {"b", {1.6}}});
   EXPECT_EQ(run.best(), 2);
-  EXPECT_TRUE(run.watch.complete());
-  EXPECT_THAT(run.watch.Coverage(), HasSubstr("sample"));
+  EXPECT_TRUE(run.watch.sites().complete());
+  EXPECT_THAT(run.Reached(), HasSubstr("sample"));
 }
 
 TEST(SameSitesTest, AResumedRunKnowsTheSitesOfItsBestRound) {

@@ -8,6 +8,7 @@
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
+#include "common/config/goals.h"
 #include "common/config/model_options.h"
 #include "common/measures/row_shares.h"
 #include "common/statistics/provenance.h"
@@ -136,6 +137,10 @@ std::vector<std::string> CrossSiteNotes(
     notes.push_back(
         "Caution: the scores are too good if start.file was trained on these "
         "rows.");
+  }
+  if (ChoosesBest(config)) {
+    notes.push_back(
+        "Each model is that of its run's last round, not the best.");
   }
   if (config.local().newton().intercept_per_site()) {
     notes.push_back(
