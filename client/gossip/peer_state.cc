@@ -9,6 +9,7 @@
 #include "client/gossip/number_chunks.h"
 #include "client/gossip/vectors.h"
 #include "common/base/status_macros.h"
+#include "common/wire/failure.h"
 
 namespace parley {
 namespace {
@@ -72,9 +73,8 @@ absl::StatusOr<TrainResult> PeerState::Train(Trainer* trainer,
         "or data type");
   }
   if (!SubtractRounded(1 / omega_, x, &delta_)) {
-    return absl::InternalError(
-        "training diverged: parameters are infinite or NaN; try a smaller step "
-        "size");
+    return DivergedError(
+        "parameters are infinite or NaN; try a smaller step size");
   }
   return result;
 }
@@ -234,10 +234,8 @@ absl::Status PeerState::Mix() {
     algorithm_->Mix(&delta_, *sent_, &mixed, &x_);
   }
   if (!x_.AllFinite()) {
-    return absl::InternalError(
-        "training diverged: parameters are infinite or NaN after averaging "
-        "with "
-        "the neighbours");
+    return DivergedError(
+        "parameters are infinite or NaN after averaging with the neighbours");
   }
   return absl::OkStatus();
 }

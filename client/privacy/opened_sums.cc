@@ -10,8 +10,8 @@
 #include "common/base/status_macros.h"
 #include "common/files/file_io.h"
 #include "common/privacy/crypto.h"
-#include "common/privacy/sum_names.h"
 #include "common/wire/checksum.h"
+#include "common/wire/failure.h"
 
 namespace parley {
 namespace {
@@ -29,6 +29,18 @@ struct OpenedRecord {
   }
 };
 static_assert(sizeof(OpenedRecord) == 88);
+
+// Coordinators before 0.5 recognize the cause and the round by this text.
+absl::Status ConflictingSum(v1::Cause::Code cause, int64_t round) {
+  const absl::Status error = absl::FailedPreconditionError(absl::StrCat(
+      "this client has already taken part in a secure sum of the same model ",
+      round != 0 ? absl::StrCat("in round ", std::abs(round)) : "or survey",
+      cause == v1::Cause::SUM_OVER_OTHER_CLIENTS
+          ? ", over other clients"
+          : ", to which it contributed another result",
+      "; a second sum would reveal the difference"));
+  return Marked(WithCause(error, cause, std::abs(round)), kPublicMark);
+}
 
 }  // namespace
 
@@ -61,22 +73,14 @@ absl::StatusOr<OpenedSums> OpenedSums::Open(std::string path) {
 }
 
 absl::Status OpenedSums::Allows(const OpenedSum& sum) const {
-  const auto refuse = [](int64_t round, const char* why) {
-    return Marked(absl::FailedPreconditionError(absl::StrCat(
-                      "this client has already taken part in a secure sum of "
-                      "the same model ",
-                      round != 0 ? absl::StrCat("in round ", std::abs(round))
-                                 : "or survey",
-                      ", ", why, "; ", kSumConflictText)),
-                  kPublicMark);
-  };
   const auto first =
       sums_.lower_bound({sum.subject, std::numeric_limits<int64_t>::min()});
   if (first == sums_.end() || first->second.subject != sum.subject) {
     return absl::OkStatus();
   }
   if (!sum.survivors.empty() && first->second.survivors != sum.survivors) {
-    return refuse(first->second.round, kOtherClientsText);
+    return ConflictingSum(v1::Cause::SUM_OVER_OTHER_CLIENTS,
+                          first->second.round);
   }
   const auto same = sums_.find({sum.subject, sum.round});
   const auto twin = sums_.find({sum.subject, -sum.round});
@@ -85,7 +89,7 @@ absl::Status OpenedSums::Allows(const OpenedSum& sum) const {
           ? same->second.input != sum.input
           : twin != sums_.end() &&
                 (sum.round < 0 || twin->second.input >> 32 != sum.unscaled);
-  return conflicts ? refuse(sum.round, "to which it contributed another result")
+  return conflicts ? ConflictingSum(v1::Cause::SUM_WITH_OTHER_RESULT, sum.round)
                    : absl::OkStatus();
 }
 

@@ -9,5 +9,5 @@ add_library(parley_client_sdk STATIC
 target_link_libraries(parley_client_sdk PUBLIC
   parley_analysis parley_data parley_model parley_privacy parley_statistics parley_base
   absl::status absl::statusor absl::strings
-  PRIVATE parley_kernels parley_measures parley_trees)
+  PRIVATE parley_kernels parley_measures parley_trees parley_wire)
 target_precompile_headers(parley_client_sdk REUSE_FROM parley_precompiled_messages)

@@ -17,6 +17,7 @@
 #include "common/base/random.h"
 #include "common/base/status_macros.h"
 #include "common/kernels/kernels.h"
+#include "common/wire/failure.h"
 
 namespace parley {
 namespace {
@@ -43,9 +44,8 @@ absl::StatusOr<TrainResult> ResultOf(const LocalResult& local, int64_t rows,
     wrong = "parameters are infinite or NaN";
   }
   if (!wrong.empty()) {
-    return absl::InternalError(absl::StrCat("training diverged: ", wrong,
-                                            "; try a step size smaller than ",
-                                            step_size));
+    return DivergedError(
+        absl::StrCat(wrong, "; try a step size smaller than ", step_size));
   }
   TrainResult result;
   result.examples = static_cast<double>(rows);

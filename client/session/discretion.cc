@@ -7,6 +7,7 @@
 #include "client/tasks/failure_marks.h"
 #include "common/base/printable.h"
 #include "common/config/run_queries.h"
+#include "common/wire/failure.h"
 
 namespace parley {
 namespace {
@@ -66,6 +67,13 @@ absl::string_view ReasonToReport(const v1::RunConfig& config,
   }
   return "the client failed; with privacy.dp, the reason is only in its own "
          "log";
+}
+
+v1::Cause CauseToReport(const v1::RunConfig& config,
+                        const absl::Status& error) {
+  return ReasonToReport(config, error) == error.message()
+             ? CauseOf(error)
+             : MakeCause(v1::Cause::OTHER);
 }
 
 bool ReportsProgress(const v1::RunConfig& config) {

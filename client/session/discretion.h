@@ -6,6 +6,7 @@
 
 #include "absl/status/status.h"
 #include "absl/strings/string_view.h"
+#include "parley/v1/coordinator.pb.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {
@@ -18,6 +19,9 @@ std::string WithoutValues(absl::string_view reason);
 // depend on the client's data (see failure_marks.h). Then it is a fixed text.
 absl::string_view ReasonToReport(const v1::RunConfig& config,
                                  const absl::Status& error);
+
+// Returns the cause of `error` if its text may be reported, and OTHER if not.
+v1::Cause CauseToReport(const v1::RunConfig& config, const absl::Status& error);
 
 // Returns whether a task's progress may be reported. If a run protects whole
 // clients, their trainers may be any code, and their speed is private.

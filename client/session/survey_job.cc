@@ -13,6 +13,7 @@
 #include "common/setup/describe_data.h"
 #include "common/survey/secure_survey.h"
 #include "common/survey/survey.h"
+#include "common/wire/failure.h"
 
 namespace parley {
 namespace {
@@ -177,6 +178,7 @@ absl::StatusOr<v1::Surveyed> AnswerSurvey(const v1::Survey& survey,
     v1::TaskFailed& failed = *surveyed.mutable_failed();
     *failed.mutable_task() = survey.task().task();
     failed.set_reason(WithoutValues(output.status().message()));
+    *failed.mutable_cause() = CauseOf(output.status());
     failed.set_keys_lost(HasMark(output.status(), kKeysLostMark));
   }
   return surveyed;

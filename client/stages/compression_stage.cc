@@ -10,6 +10,7 @@
 #include "client/tasks/failure_marks.h"
 #include "common/base/status_macros.h"
 #include "common/features/compression.h"
+#include "common/wire/failure.h"
 
 namespace parley {
 namespace {
@@ -38,9 +39,8 @@ class CompressionStage final : public TaskStage {
     absl::StatusOr<std::string> coded =
         codec_.EncodeWithFeedback(update, &residual);
     if (!coded.ok()) {
-      return absl::InternalError(
-          "training diverged: the update is too large to compress; a smaller "
-          "step size may help");
+      return DivergedError(
+          "the update is too large to compress; a smaller step size may help");
     }
     PARLEY_RETURN_IF_ERROR(
         input.WriteState(kResidualState, std::move(residual)));

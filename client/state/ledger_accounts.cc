@@ -9,6 +9,7 @@
 #include "common/base/status_macros.h"
 #include "common/config/saturating.h"
 #include "common/privacy/accountant.h"
+#include "common/wire/failure.h"
 
 namespace parley {
 namespace {
@@ -76,7 +77,9 @@ absl::Status CheckPlanned(const v1::LedgerPlan& plan, AnswerCounts sent,
   const AnswerCounts more = CountsOf(charge), limits = LimitsOf(plan);
   sent.Add(more);
   std::string planned;
+  v1::Cause::Code cause = v1::Cause::OTHER;
   if (more.updates > 0 && sent.updates > limits.updates) {
+    cause = v1::Cause::NO_UPDATES_LEFT;
     planned = absl::StrCat("updates (", limits.updates, ")");
   } else if (more.evaluations > 0 && sent.evaluations > limits.evaluations) {
     planned = absl::StrCat("evaluations (", limits.evaluations, ")");
@@ -86,9 +89,12 @@ absl::Status CheckPlanned(const v1::LedgerPlan& plan, AnswerCounts sent,
   } else {
     return absl::OkStatus();
   }
-  return absl::FailedPreconditionError(absl::StrCat(
-      "the run's privacy budget is spent: this client has sent all the ",
-      planned, " that privacy.dp plans for"));
+  // Coordinators before 0.5 recognize the cause by this text.
+  return WithCause(
+      absl::FailedPreconditionError(absl::StrCat(
+          "the run's privacy budget is spent: this client has sent all the ",
+          planned, " that privacy.dp plans for")),
+      cause);
 }
 
 }  // namespace

@@ -12,6 +12,7 @@
 #include "common/base/status_macros.h"
 #include "common/kernels/kernels.h"
 #include "common/wire/encoding.h"
+#include "common/wire/failure.h"
 #include "common/wire/protocol.h"
 
 namespace parley {
@@ -68,11 +69,13 @@ absl::StatusOr<v1::UpdateReady> ToMessage(const TrainResult& result) {
   message.set_local_steps(result.local_steps);
   for (const auto& [name, value] : result.metrics) {
     if (!std::isfinite(value)) {
-      return absl::InternalError(absl::StrCat(
-          "the trainer's metric ", name, " is ", value,
-          "; metrics must be finite",
-          absl::EndsWith(name, "loss") ? ", so training has probably diverged"
-                                       : ""));
+      const bool diverged = absl::EndsWith(name, "loss");
+      return WithCause(
+          absl::InternalError(absl::StrCat(
+              "the trainer's metric ", name, " is ", value,
+              "; metrics must be finite",
+              diverged ? ", so training has probably diverged" : "")),
+          diverged ? v1::Cause::DIVERGED : v1::Cause::OTHER);
     }
     (*message.mutable_scalars())[name] = value;
   }
@@ -126,9 +129,8 @@ absl::StatusOr<TaskOutput> HandleTraining(TaskInput& input) {
   ParameterVector local(bench.spec.dtype(), bench.local.latest().elements());
   if (local.elements() > 0) SavePersonalModel(input, trained);
   if (!MakeUpdate(bench.spec, base, trained, local)) {
-    return absl::InternalError(
-        "training diverged: the parameters contain NaN or infinity; a smaller "
-        "step size may help");
+    return DivergedError(
+        "the parameters contain NaN or infinity; a smaller step size may help");
   }
   if (local.elements() > 0) {
     PARLEY_RETURN_IF_ERROR(KeepLocalTensors(input, std::move(local)));

@@ -1,4 +1,4 @@
-// Names and texts of the secure sum that clients and coordinators agree on.
+// Names in the secure sum that clients and coordinators agree on.
 #ifndef PARLEY_COMMON_PRIVACY_SUM_NAMES_H_
 #define PARLEY_COMMON_PRIVACY_SUM_NAMES_H_
 
@@ -8,12 +8,6 @@ namespace parley {
 inline constexpr char kVoidSumsFeature[] = "void_sums";
 // With Mask.may_void, this entry of the tally replaces kClippedEntry.
 inline constexpr char kVoidEntry[] = "void";
-
-// Parts of TaskFailed.reason if a sum conflicts with an earlier one. Released
-// clients send them, so they must not change.
-inline constexpr char kSumConflictText[] =
-    "a second sum would reveal the difference";
-inline constexpr char kOtherClientsText[] = "over other clients";
 
 }  // namespace parley
 

@@ -73,9 +73,10 @@ void Visit(Report& report, Object& object) {
 
 template <Is<Refusal> Report, typename Object>
 void Visit(Report& report, Object& object) {
-  auto& [client, reason] = report;
+  auto& [client, reason, cause] = report;
   object.Member("client", client);
   object.Member("reason", reason);
+  object.IfAny("cause", cause);
 }
 
 template <Is<ClientEvaluation> Report, typename Object>

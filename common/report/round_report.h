@@ -16,6 +16,7 @@ namespace parley {
 struct Refusal {
   std::string client;
   std::string reason;
+  std::string cause = {};  // The name of a v1::Cause::Code other than OTHER.
 
   bool operator==(const Refusal&) const = default;
 };

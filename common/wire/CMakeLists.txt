@@ -8,6 +8,7 @@ add_library(parley_wire STATIC
   codec/tensors.cc
   coded_payload.cc
   encoding.cc
+  failure.cc
   inline_chunks.cc
   parameter_sink.cc
   payload_source.cc
@@ -17,7 +18,7 @@ add_library(parley_wire STATIC
 )
 target_link_libraries(parley_wire PUBLIC
   parley_proto parley_model parley_kernels parley_base
-  absl::span absl::status absl::statusor absl::strings PkgConfig::XXHASH)
+  absl::cord absl::span absl::status absl::statusor absl::strings PkgConfig::XXHASH)
 target_precompile_headers(parley_wire REUSE_FROM parley_precompiled_messages)
 # Its loops are written to be vectorized.
 set_source_files_properties(codec/levels.cc PROPERTIES

@@ -15,6 +15,7 @@
 #include "common/wire/codec/encoder.h"
 #include "common/wire/codec/tensors.h"
 #include "common/wire/encoding.h"
+#include "common/wire/failure.h"
 
 namespace parley {
 namespace {
@@ -63,10 +64,13 @@ bool AllNumbersFinite(const T* x, int64_t n) {
 }
 
 absl::Status NotCodable() {
-  return absl::InvalidArgumentError(
-      "the model's change cannot be compressed, because it contains an "
-      "infinite or NaN value or its norm exceeds 1e18; training has probably "
-      "diverged, so try a smaller step size");
+  return WithCause(
+      absl::InvalidArgumentError(
+          "the model's change cannot be compressed, because it contains an "
+          "infinite or NaN value or its norm exceeds 1e18; training has "
+          "probably "
+          "diverged, so try a smaller step size"),
+      v1::Cause::DIVERGED);
 }
 
 template <typename T>

@@ -178,10 +178,11 @@ std::optional<step::End> Evaluation::Finish(Round& round,
     }
     return step::End{
         v1::FAILED,
-        absl::StrCat(
-            "round ", round.number, ": too few clients evaluated the model",
-            outcome.last_failure.empty() ? "" : "; last error: ",
-            outcome.last_failure, HowToResume(context_, round.number))};
+        absl::StrCat("round ", round.number,
+                     ": too few clients evaluated the model",
+                     outcome.last_failure.empty() ? "" : "; last error: ",
+                     outcome.last_failure, HowToResume(context_, round.number)),
+        outcome.last_cause};
   }
   if (outcome.asked == 0) {
     context_.out.Warn(absl::StrCat(

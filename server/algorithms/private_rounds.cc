@@ -2,15 +2,9 @@
 
 #include <algorithm>
 
-#include "absl/strings/match.h"
+#include "common/wire/failure.h"
 
 namespace parley {
-namespace {
-
-// In the reason with which clients since release 0.3 refuse a further update.
-constexpr char kNoUpdateLeftText[] = "this client has sent all the updates";
-
-}  // namespace
 
 PrivateRounds::PrivateRounds(const DpPlan& plan, RoundContext* context)
     : context_(*context), budget_(plan, context->options.checkpoint) {
@@ -39,7 +33,7 @@ void PrivateRounds::Watch(Round& round, step::RunPhase& phase) {
     }
   };
   phase.is_final = [this, &round](const v1::TaskFailed& failure) {
-    if (!absl::StrContains(failure.reason(), kNoUpdateLeftText)) return false;
+    if (CauseOf(failure).code() != v1::Cause::NO_UPDATES_LEFT) return false;
     Exhaust(failure.task().client(), round);
     return true;
   };
@@ -101,8 +95,7 @@ void PrivateRounds::Exhaust(const std::string& client, Round& round) {
 
 int32_t PrivateRounds::NoteDeparted(Round& round) {
   departed_ = 0;
-  for (const auto& [client, reason] : context_.registry.misfits().refusals()) {
-    if (!absl::StrContains(reason, kNoUpdateLeftText)) continue;
+  for (const std::string& client : context_.registry.misfits().exhausted()) {
     ++departed_;
     if (!budget_.exhausted().contains(client)) Exhaust(client, round);
   }

@@ -163,8 +163,8 @@ ProgramStep TrainingProgram::AfterTraining(Round& round,
         v1::FAILED,
         absl::StrCat("round ", round.number,
                      ": every client failed repeatedly; last error: ",
-                     outcome.last_failure,
-                     HowToResume(context_, round.number))};
+                     outcome.last_failure, HowToResume(context_, round.number)),
+        outcome.last_cause};
   }
   if (!outcome.complete) {
     const std::string what =
@@ -176,7 +176,8 @@ ProgramStep TrainingProgram::AfterTraining(Round& round,
           v1::FAILED,
           absl::StrCat(
               what, outcome.last_failure.empty() ? "" : "; last error: ",
-              outcome.last_failure, HowToResume(context_, round.number))};
+              outcome.last_failure, HowToResume(context_, round.number)),
+          outcome.last_cause};
     }
     context_.out.Warn(absl::StrCat(what, "; skipping the round"));
   }

@@ -4,6 +4,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "common/base/printable.h"
+#include "common/wire/failure.h"
 
 namespace parley {
 namespace {
@@ -16,6 +18,7 @@ constexpr size_t kMostTold = 3;
 void Misfits::Add(const std::string& client, absl::string_view reason,
                   bool asked) {
   asked_ |= asked;
+  if (asked) exhausted_.erase(client);
   if (asked) unasked_.erase(client);
   if (asked && refusals_.size() < kMostRemembered) {
     refusals_[client] = std::string(reason);
@@ -27,8 +30,17 @@ void Misfits::Add(const std::string& client, absl::string_view reason,
   reasons_[client] = std::string(reason);
 }
 
+void Misfits::Add(const std::string& client, const v1::Leave& leave) {
+  Add(client, Printable(leave.reason()));
+  if (refusals_.contains(client) &&
+      CauseOf(leave).code() == v1::Cause::NO_UPDATES_LEFT) {
+    exhausted_.insert(client);
+  }
+}
+
 void Misfits::Hold(const std::string& client, absl::string_view reason) {
   holders_.insert(client);
+  exhausted_.erase(client);
   unasked_.erase(client);
   refusals_[client] = std::string(reason);
   reasons_.erase(client);

@@ -11,6 +11,7 @@
 
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
+#include "parley/v1/coordinator.pb.h"
 
 namespace parley {
 
@@ -30,12 +31,15 @@ class Misfits {
   // `asked` for does not start the timeout, because others may still connect.
   void Add(const std::string& client, absl::string_view reason,
            bool asked = true);
+  // The same for a client that has left the run as unfit.
+  void Add(const std::string& client, const v1::Leave& leave);
   // Restarts the timeout, after a client has left for another reason.
   void Restart() { since_ = absl::InfiniteFuture(); }
   // Forgets the reasons, after a client has proved compatible.
   void Clear();
   void OnAdmitted(const std::string& client) {
     refusals_.erase(client);
+    exhausted_.erase(client);
     holders_.erase(client);
     unasked_.erase(client);
   }
@@ -59,6 +63,8 @@ class Misfits {
   const std::map<std::string, std::string>& refusals() const {
     return refusals_;
   }
+  // Those of them that have no updates left in their privacy budget.
+  const std::set<std::string>& exhausted() const { return exhausted_; }
   bool Holds(const std::string& client) const {
     return holders_.contains(client);
   }
@@ -76,6 +82,7 @@ class Misfits {
   std::map<std::string, std::string> reasons_;  // the latest, by client
   std::map<std::string, std::string> refusals_;
   std::map<std::string, std::string> unasked_;
+  std::set<std::string> exhausted_;
   std::set<std::string> holders_;  // Their reasons are in refusals_.
   bool asked_ = false;             // whether the run asked for any of them
   absl::Time since_ = absl::InfiniteFuture();

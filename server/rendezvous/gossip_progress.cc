@@ -128,6 +128,8 @@ void GossipProgress::DescribePeers(v1::RunStatus* status) const {
         static_cast<double>(rounds_));
     client.set_state(state);
     client.set_reason(reason);
+    if (state == "lost")
+      client.mutable_cause()->set_code(v1::Cause::CLIENT_GONE);
   };
   for (const PeerEntry& entry : peers_.entries()) {
     const int64_t round = std::min(ledger_.latest(entry.name) + 1, rounds_);

@@ -10,6 +10,7 @@
 #include "common/features/gossip_algorithm.h"
 #include "common/features/rules/wanted_clients.h"
 #include "common/features/run_gossip.h"
+#include "common/wire/failure.h"
 #include "server/registry/welcome.h"
 #include "server/rendezvous/peer_report_check.h"
 #include "server/rendezvous/rendezvous_machine_impl.h"
@@ -239,6 +240,7 @@ void RendezvousMachine::Impl::OnLeave(SessionId id, const std::string& name,
                                       const v1::Leave& leave) {
   Lose(name, absl::StrCat("left", leave.reason().empty() ? "" : ": ",
                           Printable(leave.reason())));
+  if (CauseOf(leave).code() == v1::Cause::DIVERGED) diverged_.insert(name);
   if (const int index = peers_.IndexOf(name); index >= 0) {
     PeerEntry::Process& process = peers_.entries()[index].process;
     if (process == PeerEntry::kMayLive) process = PeerEntry::kLeft;

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <tuple>
 #include <vector>
@@ -97,6 +98,7 @@ class RendezvousMachine::Impl {
       "a target set in the run file's stop section was reached";
   SameSites evaluators_;
   std::optional<RunEnd> end_;
+  std::set<std::string> diverged_;  // The peers that have left for that reason.
   bool ended_ = false;
   bool resumes_ = false;  // it was stopped to be taken up again
   // Of a run that was taken up again: peers that are not back by then are lost.

@@ -15,6 +15,7 @@
 #include "common/report/evaluations.h"
 #include "common/report/gossip_facts.h"
 #include "common/topology/topology.h"
+#include "common/wire/failure.h"
 #include "server/rendezvous/peer_report_check.h"
 #include "server/rendezvous/rendezvous_machine_impl.h"
 #include "server/run/farewell.h"
@@ -126,7 +127,9 @@ void RendezvousMachine::Impl::Tell(RoundReport report) {
                gone != peers_.gone().end()) {
       reason = gone->second;
     }
-    report.refused.push_back({name, reason});
+    report.refused.push_back(
+        {name, reason,
+         diverged_.contains(name) ? NameOfCause(v1::Cause::DIVERGED) : ""});
   }
   report.clients = static_cast<int32_t>(registry_.size());
   const auto epoch = contractions_.upper_bound(report.round);
@@ -251,7 +254,9 @@ void RendezvousMachine::Impl::EndRun() {
            well ? LogLevel::kInfo : LogLevel::kWarning);
   reception_.HoldBack();
   out_.Add(effect::SetTimer{absl::InfiniteFuture()});
-  out_.Add(effect::EndRun{end_->first, end_->second});
+  out_.Add(effect::EndRun{
+      end_->first, end_->second,
+      diverged_.empty() ? v1::Cause::OTHER : v1::Cause::DIVERGED});
 }
 
 void RendezvousMachine::Impl::On(event::RunWritten& e) {

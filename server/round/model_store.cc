@@ -7,6 +7,7 @@
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/kernels/kernels.h"
+#include "common/wire/failure.h"
 #include "common/wire/protocol.h"
 
 namespace parley {
@@ -164,9 +165,11 @@ absl::StatusOr<uint64_t> ModelStore::Aggregate(
                                   : UpdateState<double>(round, rule, factors));
   }
   if (!whole_) {
-    return absl::FailedPreconditionError(
-        "training diverged: the model contains NaN or infinity; try a smaller "
-        "local.step_size or server optimizer step size");
+    return WithCause(absl::FailedPreconditionError(
+                         "training diverged: the model contains NaN or "
+                         "infinity; try a smaller "
+                         "local.step_size or server optimizer step size"),
+                     v1::Cause::DIVERGED);
   }
   return model_->Hash();
 }

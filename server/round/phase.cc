@@ -74,11 +74,12 @@ bool Phase::TakeRefusal(size_t i, const v1::TaskFailed& failure) {
 void Phase::RefuseForSpace(size_t i) {
   const Client* client = context_.registry.Find(tasks_[i].client);
   out_of_space_ |= client != nullptr && client->failures + 1 >= kMaxFailures;
-  tasks_.Refuse(
-      i, absl::StrCat("the coordinator has no space to buffer an update of ",
-                      tasks_[i].lane.total,
-                      " bytes: raise limits.staging_bytes or "
-                      "limits.staging_disk_bytes, or free space on its disk"));
+  tasks_.Refuse(i,
+                absl::ResourceExhaustedError(absl::StrCat(
+                    "the coordinator has no space to buffer an update of ",
+                    tasks_[i].lane.total,
+                    " bytes: raise limits.staging_bytes or "
+                    "limits.staging_disk_bytes, or free space on its disk")));
 }
 
 std::string Phase::Describe(const Slot& slot) const {
@@ -104,6 +105,7 @@ void Phase::DescribeClients(v1::RunStatus& status) const {
     row.set_name(slot.client);
     row.set_state(Describe(slot));
     row.set_reason(slot.reason);
+    if (!slot.reason.empty()) row.mutable_cause()->set_code(slot.cause);
     if (slot.state == State::kAsked && slot.progress) {
       row.set_progress(*slot.progress);
     }
@@ -130,7 +132,7 @@ std::string Phase::WaitsFor() const {
     }
     const bool reports = slot.state == State::kAsked && slot.progress;
     if (named.size() < kMaxNamed) {
-      const bool left = client == nullptr && slot.reason.starts_with("left");
+      const bool left = client == nullptr && slot.left;
       named.push_back(
           absl::StrCat(slot.client, " (", left ? "left" : Describe(slot),
                        reports ? ", " + Percent(*slot.progress) : "", ")"));

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/config/goals.h"
 #include "common/config/run_queries.h"
+#include "common/wire/failure.h"
 #include "server/round/cohort_phase.h"
 #include "server/round/round_summary.h"
 
@@ -79,7 +80,7 @@ TaskTable* RoundFlow::TasksOf(const v1::TaskId& task) const {
 
 void RoundFlow::Advance() {
   if (context_.out.now >= wall_end_) {
-    Stop(v1::FINISHED, "the time limit stop.wall_seconds was reached");
+    Stop({v1::FINISHED, "the time limit stop.wall_seconds was reached"});
   }
   while (!ended() && AdvanceOnce()) {
   }
@@ -93,9 +94,9 @@ bool RoundFlow::AdvanceOnce() {
     return stage_ != Stage::kWaiting;
   }
   if (stage_ == Stage::kPhase && phase_->out_of_space()) {
-    Stop(v1::FAILED, absl::StrCat(phase_->spec().title, ": ",
-                                  phase_->tasks().last_failure(),
-                                  HowToResume(context_, round_.number)));
+    Stop({v1::FAILED, absl::StrCat(phase_->spec().title, ": ",
+                                   phase_->tasks().last_failure(),
+                                   HowToResume(context_, round_.number))});
     return true;
   }
   if (stage_ == Stage::kPhase && phase_->verdict() != Phase::Verdict::kOpen) {
@@ -179,6 +180,7 @@ void RoundFlow::ClosePhase() {
       .complete = phase_->verdict() == Phase::Verdict::kComplete,
       .hopeless = phase_->Hopeless(),
       .last_failure = phase_->tasks().last_failure(),
+      .last_cause = phase_->tasks().last_cause(),
       .asked = phase_->counts().asked,
       .answered = phase_->counts().answered,
       .failing = phase_->Failing(),
@@ -234,9 +236,11 @@ void RoundFlow::On(const event::Aggregated& aggregated) {
   if (stage_ != Stage::kAggregating) return;
   EndSection("aggregate");
   if (!aggregated.status.ok()) {
-    step::End end = {v1::FAILED, absl::StrCat("round ", round_.number,
-                                              ": aggregation failed: ",
-                                              aggregated.status.message())};
+    step::End end = {
+        v1::FAILED,
+        absl::StrCat("round ", round_.number,
+                     ": aggregation failed: ", aggregated.status.message()),
+        CauseOf(aggregated.status).code()};
     if (end_ && IsInterruption(aggregated.status)) end = *end_;
     return EndRun(std::move(end), /*checkpoint=*/aggregated.unchanged);
   }
@@ -272,12 +276,12 @@ void RoundFlow::StartMeasuring() {
 void RoundFlow::On(const event::CentrallyEvaluated& evaluated) {
   if (ended() || !std::exchange(progress_.test_set_pending, false)) return;
   if (!evaluated.metrics.ok()) {
-    return Stop(v1::FAILED,
-                absl::StrCat("round ", round_.number,
-                             config_.evaluation().custom()
-                                 ? ": central evaluation failed: "
-                                 : ": evaluation on the test set failed: ",
-                             evaluated.metrics.status().message()));
+    return Stop(
+        {v1::FAILED, absl::StrCat("round ", round_.number,
+                                  config_.evaluation().custom()
+                                      ? ": central evaluation failed: "
+                                      : ": evaluation on the test set failed: ",
+                                  evaluated.metrics.status().message())});
   }
   progress_.report.test_set = *evaluated.metrics;
   progress_.report.test_set_confusion = evaluated.confusion;
@@ -288,8 +292,8 @@ void RoundFlow::On(const event::CentrallyEvaluated& evaluated) {
 void RoundFlow::On(const event::Observed& observed) {
   if (ended() || !std::exchange(progress_.observers_pending, false)) return;
   if (!observed.status.ok()) {
-    return Stop(v1::FAILED, absl::StrCat("round ", round_.number, ": ",
-                                         observed.status.message()));
+    return Stop({v1::FAILED, absl::StrCat("round ", round_.number, ": ",
+                                          observed.status.message())});
   }
   round_.record.MergeFrom(observed.findings);
   if (observed.findings.ByteSizeLong() > 0) EndSection(kMeasuringSection);
@@ -413,11 +417,11 @@ void RoundFlow::Take(step::HandOver& hand_over) {
   context_.out.Add(std::move(hand_over));
 }
 
-void RoundFlow::Take(step::End& end) { Stop(end.state, std::move(end.reason)); }
+void RoundFlow::Take(step::End& end) { Stop(std::move(end)); }
 
-void RoundFlow::Stop(v1::RunState state, std::string reason) {
+void RoundFlow::Stop(step::End end) {
   if (end_) return;
-  end_ = {state, std::move(reason)};
+  end_ = std::move(end);
   if (stage_ == Stage::kAggregating) return;  // Its end commits the round.
   if (stage_ == Stage::kPhase) AbandonPhase("the run ended");
   progress_.measuring ? Commit() : EndRun(*end_);

@@ -33,7 +33,7 @@ class RoundFlow {
   void On(const event::Observed& observed);
   void On(const event::SumDone& done);
   // Ends the run as soon as the model is consistent.
-  void Stop(v1::RunState state, std::string reason);
+  void Stop(step::End end);
 
   // The phases that clients may be talking about; the current one is first.
   absl::InlinedVector<Phase*, 2> phases() const;

@@ -144,7 +144,7 @@ class RoundMachine::Impl {
     }
     // The state of an app that sends messages is in no checkpoint.
     if (!flow_.ending()) resumes_ = e.resumes && !has_messages();
-    flow_.Stop(e.state, e.reason);
+    flow_.Stop({e.state, e.reason});
   }
 
   void OnRegister(SessionId id, Session& session, const v1::Register& request);
@@ -221,12 +221,12 @@ std::vector<RoundEffect> RoundMachine::Impl::Step(RoundEvent event,
   misfits.Look(context_.registry.size() + waiting + (expects ? 1 : 0),
                out_.now);
   if (out_.now >= misfits.gives_up_at()) {
-    flow_.Stop(v1::FAILED, misfits.Text());
+    flow_.Stop({v1::FAILED, misfits.Text()});
   }
   MaybeSortParts();
   flow_.Advance();
   if (desk_ && desk_->Poll()) flow_.Advance();
-  if (auto reason = stall_.Look()) flow_.Stop(v1::FAILED, *std::move(reason));
+  if (auto end = stall_.Look()) flow_.Stop(*std::move(end));
   reporter_.ReportStatus();
   if (flow_.ended()) {
     EndRun();
@@ -448,7 +448,8 @@ void RoundMachine::Impl::EndRun() {
   reception_.HoldBack();
   timer_ = absl::InfiniteFuture();
   out_.Add(effect::SetTimer{absl::InfiniteFuture()});
-  out_.Add(effect::EndRun{flow_.end().state, flow_.end().reason});
+  out_.Add(
+      effect::EndRun{flow_.end().state, flow_.end().reason, flow_.end().cause});
 }
 
 void RoundMachine::Impl::On(event::RunWritten& e) {

@@ -132,6 +132,7 @@ struct Wait {
 struct End {
   v1::RunState state;
   std::string reason;
+  v1::Cause::Code cause = v1::Cause::OTHER;  // If the run has failed.
 };
 
 // Hands the clients over to a run with a completed configuration.
@@ -164,6 +165,7 @@ struct PhaseOutcome {
   bool complete = false;  // If it is false, no answer counts.
   bool hopeless = false;  // Every client has failed many times in a row.
   std::string last_failure = {};
+  v1::Cause::Code last_cause = v1::Cause::OTHER;
   int32_t asked = 0;
   int32_t answered = 0;
   std::vector<std::string> failing = {};  // Those that have failed many times.

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "common/report/evaluations.h"
+#include "common/wire/failure.h"
 #include "server/round/totals.h"
 
 namespace parley {
@@ -78,7 +79,8 @@ RoundReport Summarize(const effect::ReportRound& round,
       report.asked.push_back(outcome.client());
     }
     if (!outcome.counted()) {
-      report.refused.push_back({outcome.client(), outcome.reason()});
+      report.refused.push_back({outcome.client(), outcome.reason(),
+                                NameOfCause(outcome.cause().code())});
     } else if (outcome.kind() == v1::TRAIN ||
                (outcome.kind() == v1::MESSAGE &&
                 replied.insert(outcome.client()).second)) {

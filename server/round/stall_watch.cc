@@ -2,7 +2,6 @@
 
 #include <utility>
 
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 
 namespace parley {
@@ -38,8 +37,7 @@ bool StallWatch::Stalled() const {
 
 bool StallWatch::Diverged() const {
   const Phase* const phase = flow_.running();
-  if (phase == nullptr ||
-      !absl::StrContains(phase->tasks().last_failure(), "training diverged")) {
+  if (phase == nullptr || phase->tasks().last_cause() != v1::Cause::DIVERGED) {
     return false;
   }
   // If only a few sites diverge, they may yet correct their own data.
@@ -49,7 +47,7 @@ bool StallWatch::Diverged() const {
              : 2 * failing > phase->spec().members.size();
 }
 
-std::optional<std::string> StallWatch::Look() {
+std::optional<step::End> StallWatch::Look() {
   if (flow_.ending() || !Stalled()) return std::nullopt;
   const absl::Time now = context_.out.now;
   const bool same_round = std::exchange(round_, flow_.round()) == flow_.round();
@@ -58,17 +56,24 @@ std::optional<std::string> StallWatch::Look() {
   }
   const Misfits& misfits = context_.registry.misfits();
   if (now >= since_ + kDivergedPatience && Diverged()) {
-    return absl::StrCat("round ", flow_.round(),
-                        ": too many clients failed repeatedly; last error: ",
-                        flow_.running()->tasks().last_failure(),
-                        HowToResume(context_, flow_.round()));
+    return step::End{
+        v1::FAILED,
+        absl::StrCat("round ", flow_.round(),
+                     ": too many clients failed repeatedly; last error: ",
+                     flow_.running()->tasks().last_failure(),
+                     HowToResume(context_, flow_.round())),
+        v1::Cause::DIVERGED};
   }
   if (now < since_ + misfits.patience()) return std::nullopt;
-  return absl::StrCat(
-      "no progress for ", absl::FormatDuration(misfits.patience()),
-      " (limits.unfit_seconds): ", misfits.Explain(flow_.WaitsFor()),
-      HowToResume(context_, flow_.round()),
-      HowToStartAnew(context_, flow_.round()));
+  const Phase* const phase = flow_.running();
+  return step::End{
+      v1::FAILED,
+      absl::StrCat(
+          "no progress for ", absl::FormatDuration(misfits.patience()),
+          " (limits.unfit_seconds): ", misfits.Explain(flow_.WaitsFor()),
+          HowToResume(context_, flow_.round()),
+          HowToStartAnew(context_, flow_.round())),
+      phase != nullptr ? phase->tasks().last_cause() : v1::Cause::OTHER};
 }
 
 }  // namespace parley

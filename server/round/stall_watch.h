@@ -24,7 +24,7 @@ class StallWatch {
   // Returns why the run fails, once one round has been stalled for
   // limits.unfit_seconds, or for minutes if training has diverged. Call it
   // after every event.
-  std::optional<std::string> Look();
+  std::optional<step::End> Look();
 
  private:
   bool Stalled() const;

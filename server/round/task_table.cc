@@ -8,6 +8,7 @@
 #include "common/base/status_macros.h"
 #include "common/wire/coded_payload.h"
 #include "common/wire/encoding.h"
+#include "common/wire/failure.h"
 #include "common/wire/protocol.h"
 #include "common/wire/spec.h"
 #include "server/round/update_check.h"
@@ -78,6 +79,7 @@ v1::TaskOutcome TaskTable::OutcomeOf(size_t i) const {
   outcome.set_kind(task_->kind());
   outcome.set_counted(slot.state == State::kComplete);
   outcome.set_reason(slot.reason);
+  if (!slot.reason.empty()) outcome.mutable_cause()->set_code(slot.cause);
   outcome.set_weight(slot.answer.weight());
   outcome.set_local_steps(slot.answer.local_steps());
   outcome.set_seconds(slot.answer.seconds());
@@ -315,7 +317,8 @@ void TaskTable::OnGone(const std::string& name, absl::string_view reason,
   const std::optional<size_t> i = Find(name);
   if (i && slots_[*i].state < State::kComplete) {
     // The reason of a loss has no subject, as in "is lost: no heartbeat".
-    Fail(*i, absl::StrCat(lost ? "the client " : "", reason), lost);
+    Fail(*i, absl::StrCat(lost ? "the client " : "", reason),
+         v1::Cause::CLIENT_GONE, lost);
   }
 }
 
@@ -391,7 +394,7 @@ void TaskTable::OnUpdateReady(Client& client, v1::UpdateReady update) {
   // A tally, such as an exact fit's Hessian, travels within the message.
   transfers_.CountInlineUpload(update.tally().ByteSizeLong());
   if (const absl::Status valid = Check(slot, update); !valid.ok()) {
-    return Refuse(*i, valid.message());
+    return Refuse(*i, valid);
   }
   InlineChunks chunks;
   chunks.Swap(update.mutable_chunks());
@@ -413,13 +416,15 @@ void TaskTable::OnUploaded(size_t i) {
   listener_.OnComplete(i);
 }
 
-void TaskTable::Refuse(size_t i, absl::string_view reason) {
+void TaskTable::Refuse(size_t i, const absl::Status& error) {
+  const absl::string_view reason = error.message();
   if (Client* client = context_.registry.Find(slots_[i].client)) {
     SendVerdict(context_.out, *client, IdOf(i), false, reason);
     Blame(*client, context_.out.now);
   }
   ++failures_;
-  Fail(i, absl::StrCat("its response was rejected: ", reason));
+  Fail(i, absl::StrCat("its response was rejected: ", reason),
+       CauseOf(error).code());
 }
 
 void TaskTable::OnTaskFailed(Client& client, const v1::TaskFailed& failure) {
@@ -439,10 +444,12 @@ void TaskTable::OnTaskFailed(Client& client, const v1::TaskFailed& failure) {
   if (listener_.Excuse(*i, client, failure)) return;
   Blame(client, context_.out.now);
   ++failures_;
-  Fail(*i, absl::StrCat("the client failed: ", Printable(failure.reason())));
+  Fail(*i, absl::StrCat("the client failed: ", Printable(failure.reason())),
+       CauseOf(failure).code());
 }
 
-void TaskTable::Fail(size_t i, absl::string_view reason, bool lost) {
+void TaskTable::Fail(size_t i, absl::string_view reason, v1::Cause::Code cause,
+                     bool lost) {
   Slot& slot = slots_[i];
   if (lost && slot.state != State::kHeld) {
     transfers_.Pause(slot.lane);
@@ -453,6 +460,8 @@ void TaskTable::Fail(size_t i, absl::string_view reason, bool lost) {
   }
   SetState(slot, State::kFailed);
   slot.reason = last_failure_ = std::string(reason);
+  slot.cause = last_cause_ = cause;
+  slot.left = cause == v1::Cause::CLIENT_GONE && !lost;
   // Dropouts are routine in a fleet, and the log has a line for each already.
   if (!lost || !context_.fleet) {
     context_.out.Warn(
@@ -471,6 +480,8 @@ void TaskTable::Cancel(size_t i, absl::string_view reason) {
   const bool was_asked = slot.state != State::kHeld;
   SetState(slot, State::kFailed);
   slot.reason = std::string(reason);
+  slot.cause = v1::Cause::OTHER;
+  slot.left = false;
   Client* client = context_.registry.Find(slot.client);
   if (client != nullptr && was_asked) {
     SendTaskOver(context_.out, *client, IdOf(i), false, reason);
@@ -484,7 +495,8 @@ void TaskTable::Evict(size_t i) {
   SetState(slot, State::kAnnounced);
   const Client* client = context_.registry.Find(slot.client);
   if (client == nullptr) {
-    Fail(i, "the client was lost before its update was aggregated");
+    Fail(i, "the client was lost before its update was aggregated",
+         v1::Cause::OTHER);
   } else if (client->incarnation != slot.incarnation) {
     Restart(i);
   }

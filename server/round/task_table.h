@@ -51,6 +51,9 @@ class TaskTable final : private TransferScheduler::Listener {
     int32_t missed_models = 0;
     absl::Time asked_at;
     std::string reason;  // Of the latest failure.
+    v1::Cause::Code cause =
+        v1::Cause::OTHER;  // It applies if there is a reason.
+    bool left = false;     // With CLIENT_GONE: the client was not lost.
     std::optional<double> progress;
     v1::UpdateReady answer;
     TransferScheduler::Lane lane;
@@ -97,7 +100,7 @@ class TaskTable final : private TransferScheduler::Listener {
   // Starts the slot's task again, as a new attempt.
   void Restart(size_t i);
   // Fails the slot and blames its client.
-  void Refuse(size_t i, absl::string_view reason);
+  void Refuse(size_t i, const absl::Status& error);
   // Stops waiting for the client of a failed slot.
   void Close(size_t i);
   // Ends a task without blame, and without calling the listener.
@@ -131,12 +134,13 @@ class TaskTable final : private TransferScheduler::Listener {
   // The number of failures and refusals of clients that were registered.
   int64_t failures() const { return failures_; }
   const std::string& last_failure() const { return last_failure_; }
+  v1::Cause::Code last_cause() const { return last_cause_; }
   int64_t progress_reports() const { return progress_reports_; }
 
  private:
   void OnUploaded(size_t i) override;
-  void OnUploadRefused(size_t i, const std::string& reason) override {
-    Refuse(i, reason);
+  void OnUploadRefused(size_t i, const absl::Status& error) override {
+    Refuse(i, error);
   }
   void OnNoSpace(size_t i) override { listener_.OnStarved(i); }
 
@@ -155,7 +159,8 @@ class TaskTable final : private TransferScheduler::Listener {
   // Records that the client holds the model of the slot's task.
   void NoteHeld(const Slot& slot);
   absl::Status Check(const Slot& slot, v1::UpdateReady& update) const;
-  void Fail(size_t i, absl::string_view reason, bool lost = false);
+  void Fail(size_t i, absl::string_view reason, v1::Cause::Code cause,
+            bool lost = false);
   void TakeBack(Slot& slot);
   void Reset(Slot& slot);
 
@@ -173,6 +178,7 @@ class TaskTable final : private TransferScheduler::Listener {
   std::set<std::pair<absl::Time, size_t>> due_;
   int64_t failures_ = 0;
   std::string last_failure_;
+  v1::Cause::Code last_cause_ = v1::Cause::OTHER;
   int64_t progress_reports_ = 0;
 };
 

@@ -14,6 +14,7 @@
 #include "common/report/html_report.h"
 #include "common/report/run_status.h"
 #include "common/setup/describe_data.h"
+#include "common/wire/failure.h"
 #include "server/run/run_files.h"
 
 namespace parley {
@@ -419,6 +420,7 @@ void BasicDriver::BeginEnd(const effect::EndRun& e) {
   watch_timer_.Cancel();
   status_.set_state(e.state);
   status_.set_detail(e.reason);
+  if (e.state == v1::FAILED) status_.mutable_cause()->set_code(e.cause);
   if (awaits_room_) TellWatchers();
 }
 
@@ -451,11 +453,13 @@ void BasicDriver::RecordEnd() {
   if (failed) {
     status_.set_state(v1::FAILED);
     status_.set_detail(std::string(failure_.message()));
+    *status_.mutable_cause() = CauseOf(failure_);
   }
   v1::JournalRecord record;
   v1::RunEnded& ended = *record.mutable_run_ended();
   ended.set_state(v1::RunState_Name(status_.state()));
   ended.set_reason(status_.detail());
+  if (status_.has_cause()) *ended.mutable_cause() = status_.cause();
   Append(record);
   if (!failed && !failure_.ok()) RecordEnd();
 }

@@ -151,7 +151,7 @@ Reception::Heard Reception::Hear(const event::MessageReceived& e) {
   }
   registry_->Renew(*client, out_->now);
   if (message.has_leave() && message.leave().unfit()) {
-    registry_->misfits().Add(client->name, Printable(message.leave().reason()));
+    registry_->misfits().Add(client->name, message.leave());
   } else if (message.has_leave()) {
     registry_->misfits().Restart();
   } else if (message.has_update_ready() || message.has_peer_reports()) {
@@ -248,7 +248,7 @@ Reception::Heard Reception::HearUndecided(const event::MessageReceived& e,
   const std::string name = session.client;
   if (leave.unfit() && !leave.temporary()) {
     SetDecided(e.session, session);
-    registry_->misfits().Add(name, Printable(leave.reason()));
+    registry_->misfits().Add(name, leave);
   }
   // A client that has reconnected is still registered.
   Client* const client = registry_->Find(name);

@@ -92,6 +92,7 @@ struct Dismissed {};
 struct EndRun {
   v1::RunState state;
   std::string reason;
+  v1::Cause::Code cause = v1::Cause::OTHER;  // If the run has failed.
 };
 
 }  // namespace effect

@@ -19,6 +19,7 @@
 #include "common/report/report_run.h"
 #include "common/report/run_status.h"
 #include "common/statistics/provenance.h"
+#include "common/wire/failure.h"
 #include "google/protobuf/descriptor.h"
 #include "server/store/run_store.h"
 
@@ -69,6 +70,10 @@ std::string StatusJson(const v1::RunStatus& status) {
       .Set("bytes_up", status.bytes_up())
       .Set("bytes_down", status.bytes_down())
       .Set("ended_unix_ms", absl::ToUnixMillis(absl::Now()));
+  if (const std::string cause = NameOfCause(status.cause().code());
+      !cause.empty()) {
+    json.Set("cause", cause);
+  }
   if (status.models() > 0) json.Set("models", status.models());
   if (!status.submitted_by().empty()) {
     json.Set("submitted_by", status.submitted_by());
@@ -124,6 +129,8 @@ absl::StatusOr<v1::RunStatus> ReadStatusJson(const std::string& text) {
   status.set_run(string("run"));
   status.set_state(state);
   status.set_detail(string("reason"));
+  if (!string("cause").empty())
+    *status.mutable_cause() = CauseNamed(string("cause"));
   status.set_round(whole("round"));
   status.set_rounds(whole("rounds"));
   for (const auto* const field : OptionalNumbers()) {
@@ -156,6 +163,7 @@ absl::Status WriteEnd(const v1::RunConfig& config, const v1::RunEnded& ended,
   (void)v1::RunState_Parse(ended.state(), &state);  // as the journal has it
   status.set_state(state);
   status.set_detail(ended.reason());
+  if (ended.has_cause()) *status.mutable_cause() = ended.cause();
   status.set_rounds(config.stop().rounds());
   status.set_delta(ModelDelta(config.privacy().dp()));
   const std::string metrics = absl::StrCat(folder, "/", kMetricsFile);

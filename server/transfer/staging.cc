@@ -8,6 +8,7 @@
 #include "common/kernels/kernels.h"
 #include "common/wire/checksum.h"
 #include "common/wire/encoding.h"
+#include "common/wire/failure.h"
 #include "common/wire/protocol.h"
 
 namespace parley {
@@ -141,10 +142,12 @@ absl::Status StagedUpdate::Write(uint64_t ticket, const ChunkHeader& chunk,
   }
   if (!finite.ok()) {
     const int64_t number = EncodedSize(p.encoding());
-    return absl::InvalidArgumentError(absl::StrCat(
-        "the uploaded array \"", p.name(),
-        "\" has a NaN or an infinity among elements ", offset_ / number, " to ",
-        (offset_ + size) / number - 1, ": training diverged"));
+    return WithCause(
+        absl::InvalidArgumentError(absl::StrCat(
+            "the uploaded array \"", p.name(),
+            "\" has a NaN or an infinity among elements ", offset_ / number,
+            " to ", (offset_ + size) / number - 1, ": training diverged")),
+        v1::Cause::DIVERGED);
   }
   if (p.coded() && decoder_ != nullptr && offset_ + size == p.bytes()) {
     PARLEY_RETURN_IF_ERROR(

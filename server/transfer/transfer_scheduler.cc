@@ -182,8 +182,7 @@ void TransferScheduler::OnUploadEnded(Lane& lane, const absl::Status& status,
     }
     if (absl::IsInvalidArgument(status) || absl::IsOutOfRange(status) ||
         absl::IsFailedPrecondition(status)) {
-      return lane.listener->OnUploadRefused(lane.slot,
-                                            std::string(status.message()));
+      return lane.listener->OnUploadRefused(lane.slot, status);
     }
   }
   if (lane.staged == lane.total) {
@@ -202,10 +201,10 @@ void TransferScheduler::OnUploadEnded(Lane& lane, const absl::Status& status,
   if (absl::IsDataLoss(status) && ++lane.bad_checksums > kMaxBadChecksums) {
     return lane.listener->OnUploadRefused(
         lane.slot,
-        absl::StrCat(
+        absl::DataLossError(absl::StrCat(
             lane.bad_checksums,
             " chunks of the upload had a checksum mismatch; the last error: ",
-            status.message()));
+            status.message())));
   }
   if (progress) {
     lane.misses = 0;
@@ -219,8 +218,9 @@ void TransferScheduler::OnUploadEnded(Lane& lane, const absl::Status& status,
 void TransferScheduler::Miss(Lane& lane) {
   if (++lane.misses < kMaxMisses) return WantUpload(lane);
   lane.listener->OnUploadRefused(
-      lane.slot, absl::StrCat("the upload made no progress in ", lane.misses,
-                              " attempts"));
+      lane.slot,
+      absl::AbortedError(absl::StrCat("the upload made no progress in ",
+                                      lane.misses, " attempts")));
 }
 
 void TransferScheduler::OnDisconnected(Lane& lane) {

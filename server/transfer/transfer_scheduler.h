@@ -33,7 +33,7 @@ class TransferScheduler {
    public:
     virtual ~Listener() = default;
     virtual void OnUploaded(size_t slot) = 0;
-    virtual void OnUploadRefused(size_t slot, const std::string& reason) = 0;
+    virtual void OnUploadRefused(size_t slot, const absl::Status& error) = 0;
     // The staging area is full. The lane waits until WakeStarved or Wake.
     virtual void OnNoSpace(size_t slot) = 0;
   };

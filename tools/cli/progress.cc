@@ -18,6 +18,7 @@
 #include "common/base/visible_text.h"
 #include "common/config/goals.h"
 #include "common/measures/personal_measures.h"
+#include "common/wire/failure.h"
 
 namespace parley {
 namespace {
@@ -369,8 +370,7 @@ void ProgressPrinter::TellFailures(const v1::RunStatus& status) {
     const std::string& reason = client.reason();
     // Gossip and older coordinators omit the subject.
     const absl::string_view event = absl::StripPrefix(reason, "the client ");
-    const bool is_gone =
-        absl::StartsWith(event, "is lost") || absl::StartsWith(event, "left");
+    const bool is_gone = CauseOf(client).code() == v1::Cause::CLIENT_GONE;
     std::string line =
         VisibleText(is_gone ? absl::StrCat(client.name(), " ", event)
                             : absl::StrCat(client.name(), " ", client.state(),

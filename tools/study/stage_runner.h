@@ -53,8 +53,7 @@ class StageRunner {
         PARLEY_RETURN_IF_ERROR(
             read(CellFolder(folder_, cells[i]), cells[i].config, result));
       } else if (state.kind == CellState::kFailed) {
-        result->state =
-            SaysDiverged(state.reason) ? Result::kDiverged : Result::kFailed;
+        result->state = state.diverged ? Result::kDiverged : Result::kFailed;
       }
       for (Result* copy : shared) *copy = *result;
     }

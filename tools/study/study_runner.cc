@@ -18,6 +18,7 @@
 #include "common/files/file_io.h"
 #include "common/report/round_report.h"
 #include "common/statistics/interval.h"
+#include "common/wire/failure.h"
 #include "server/store/resumed_run.h"
 #include "tools/sim/simulator.h"
 #include "tools/study/cell_folder.h"
@@ -59,6 +60,9 @@ CellState EndState(const v1::RunStatus& status) {
       state.kind = CellState::kFailed;
   }
   if (state.kind != CellState::kFinished) state.reason = status.detail();
+  state.diverged =
+      state.kind == CellState::kFailed &&
+      CauseOf(status.cause(), status.detail()).code() == v1::Cause::DIVERGED;
   // The study resumes its cells itself, and groups those with equal reasons.
   for (const char* advice : {". The run folder has", ". To continue once"}) {
     state.reason = state.reason.substr(0, state.reason.find(advice));
@@ -83,13 +87,10 @@ const char* NameOf(CellState::Kind kind) {
   return "";
 }
 
-bool SaysDiverged(absl::string_view reason) {
-  return absl::StrContains(reason, " diverged");
-}
-
 bool HasDivergedPeer(const RoundReport& report) {
   return absl::c_any_of(report.refused, [](const Refusal& lost) {
-    return SaysDiverged(lost.reason);
+    return CauseOf(CauseNamed(lost.cause), lost.reason).code() ==
+           v1::Cause::DIVERGED;
   });
 }
 
@@ -234,6 +235,7 @@ void StudyRunner::RunCell(size_t index) {
   } else {
     state.kind = stopping() ? CellState::kStopped : CellState::kFailed;
     state.reason = std::string((ran.ok() ? end.status() : ran).message());
+    state.diverged = CauseOf(ran).code() == v1::Cause::DIVERGED;
   }
   if (state.kind == CellState::kFailed && !warning.empty()) {
     absl::StrAppend(&state.reason, "; first warning: ", warning);

@@ -29,6 +29,7 @@ struct CellState {
   Kind kind = kWaiting;
   bool reused = false;  // was done already
   std::string reason;   // why it failed or was stopped
+  bool diverged = false;  // That is why it failed.
   int64_t rounds = 0;   // committed
   double share = 0;     // done of the round after them, where it is known
   double seconds = 0;   // that it took; 0 where it was reused
@@ -46,9 +47,6 @@ struct CellsEnd {
 // Fills in the cells' data facts and runs them, as StudySession::Run does.
 using RunCells =
     absl::FunctionRef<absl::StatusOr<CellsEnd>(std::vector<Cell>*)>;
-
-// Returns true if a run's, trainer's or peer's failure reports divergence.
-bool SaysDiverged(absl::string_view reason);
 
 // Returns true if a round has lost a gossip peer because it diverged. Real
 // peers continue without it, so the run itself does not fail.
@@ -70,7 +68,7 @@ struct CellRules {
   bool IsDone(const CellState& state) const {
     return state.kind == CellState::kFinished ||
            (state.kind == CellState::kFailed && accepts_divergence &&
-            SaysDiverged(state.reason));
+            state.diverged);
   }
 };
 

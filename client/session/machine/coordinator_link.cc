@@ -226,6 +226,10 @@ void CoordinatorLink::SendLeave(const std::string& run, uint64_t term) {
   message.set_term(term);
   message.mutable_leave()->set_reason(leave_reason_);
   message.mutable_leave()->set_unfit(!exit_status_.ok());
+  if (!exit_status_.ok()) {
+    *message.mutable_leave()->mutable_cause() =
+        CauseToReport(run_->config(), exit_status_);
+  }
   step_->Emit(session_effect::Send{std::move(message)});
   Enter(LinkState::kLeaving, kLeaveTimeout);
 }

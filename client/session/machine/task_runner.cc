@@ -260,6 +260,7 @@ void TaskRunner::Fail(const absl::Status& error) {
   job_->stage = Stage::kFailed;
   job_->failure.set_reason(
       WithoutValues(ReasonToReport(run_->config(), error)));
+  *job_->failure.mutable_cause() = CauseToReport(run_->config(), error);
   if (job_->failure.model_missing()) {
     step_->Log(LogLevel::kInfo,
                absl::StrCat("requesting the whole model for the ", JobName(),

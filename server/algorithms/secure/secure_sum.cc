@@ -4,11 +4,11 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
-#include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/features/pooled_answer.h"
 #include "common/privacy/sum_names.h"
+#include "common/wire/failure.h"
 #include "server/algorithms/attendance.h"
 #include "server/round/phase.h"
 
@@ -247,6 +247,7 @@ void SecureSum::LeaveOutFailing() {
 step::RunPhase SecureSum::PhaseOf(Round& round, Stage stage,
                                   std::vector<std::string> members) {
   stage_ = stage;
+  conflicts_.clear();
   first_outcome_ = round.record.outcomes_size();
   step::RunPhase phase;
   phase.name = kSecureSumSection;
@@ -256,9 +257,13 @@ step::RunPhase SecureSum::PhaseOf(Round& round, Stage stage,
   phase.members = std::move(members);
   phase.serves = request_.phase;
   phase.is_final = [this](const v1::TaskFailed& failure) {
-    const auto& other = request_.phase->is_final;
-    return absl::StrContains(failure.reason(), kSumConflictText) ||
-           (other && other(failure));
+    if (const v1::Cause cause = CauseOf(failure);
+        cause.code() == v1::Cause::SUM_OVER_OTHER_CLIENTS ||
+        cause.code() == v1::Cause::SUM_WITH_OTHER_RESULT) {
+      conflicts_[failure.task().client()] = cause;
+      return true;
+    }
+    return request_.phase->is_final && request_.phase->is_final(failure);
   };
   return phase;
 }
@@ -368,6 +373,7 @@ SecureSum::Step SecureSum::AfterPhase(Round& round,
     kept.set_kind(request_.phase->task.kind());
     kept.set_counted(task.counted());
     kept.set_reason(task.reason());
+    if (task.has_cause()) *kept.mutable_cause() = task.cause();
   }
   if (!outcome.complete) {
     failing_.insert(outcome.failing.begin(), outcome.failing.end());
@@ -377,11 +383,11 @@ SecureSum::Step SecureSum::AfterPhase(Round& round,
     }
     for (const auto& [name, reason] : outcome.refusals) {
       refusals_[name] = reason;
-      if (!absl::StrContains(reason, kSumConflictText)) continue;
+      if (!conflicts_.contains(name)) continue;
+      const v1::Cause& conflict = conflicts_[name];
       // Clients remember more of the earlier models than `bindings_` does.
-      converged_ =
-          round.number > 0 && absl::StrContains(reason, kOtherClientsText) &&
-          !absl::StrContains(reason, absl::StrCat("round ", round.number, ","));
+      converged_ = round.number > 0 && conflict.round() != round.number &&
+                   conflict.code() == v1::Cause::SUM_OVER_OTHER_CLIENTS;
       return GiveUp(round,
                     absl::StrCat("because ", name, " refuses it: ", reason),
                     /*may_resume=*/false);

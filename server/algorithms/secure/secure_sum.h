@@ -120,6 +120,8 @@ class SecureSum {
   Stage stage_ = Stage::kKeys;
   std::vector<std::string> members_;  // Those that are still in the attempt.
   int first_outcome_ = 0;             // Of the current phase, in the record.
+  // Why clients have refused the current phase as a second sum, by client.
+  std::map<std::string, v1::Cause> conflicts_;
   Outcomes outcomes_;
   Scales scales_;
   MaskedAnswers answers_;

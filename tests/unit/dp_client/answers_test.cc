@@ -7,6 +7,7 @@
 #include "client/sdk/private_trainer.h"
 #include "client/session/site.h"
 #include "common/base/random.h"
+#include "common/wire/failure.h"
 #include "tests/unit/dp_client/dp_site.h"
 
 namespace parley {
@@ -203,6 +204,9 @@ TEST_F(DpAnswers, RefusesWhatThePlanDoesNotHave) {
     const absl::Status refused = site_.Train(round).status();
     ASSERT_THAT(refused, StatusIs(kRefused, "all the updates (4)"));
     ASSERT_TRUE(IsOverLimit(refused));
+    // Released coordinators go by the text.
+    ASSERT_EQ(CauseOf(refused).code(), v1::Cause::NO_UPDATES_LEFT);
+    ASSERT_EQ(CauseOf({}, refused.message()).code(), CauseOf(refused).code());
   }
   EXPECT_EQ(site_.ChargedUpdates(), 4);
   EXPECT_EQ(Ledger::Read(site_.ledger)->refusals().size(), 1);

@@ -281,7 +281,7 @@ TEST(DpRoundsTest, FinishesIfANeededClientHasSpentItsLastUpdateUnseen) {
 
 TEST(DpRoundsTest, ContinuesIfAnotherClientHasSpentItsLastUpdateUnseen) {
   DpWorld world(DpRun(3, 2), {"a", "b", "c"});
-  world.Fail("c", kNoUpdateLeft);
+  world.Fail("c", "reworded", v1::Cause::NO_UPDATES_LEFT);
   for (int round = 1; round <= 2; ++round) {
     for (const char* name : {"a", "b"}) world.Train(name);
     if (!world.end) world.Advance(absl::Seconds(61), {"a", "b", "c"});

@@ -212,10 +212,12 @@ void RoundWorld::Ready(const std::string& name, const v1::UpdateReady& update) {
   Say(name, std::move(message));
 }
 
-void RoundWorld::Fail(const std::string& name, const std::string& reason) {
+void RoundWorld::Fail(const std::string& name, const std::string& reason,
+                      v1::Cause::Code cause) {
   v1::ClientMessage message;
   *message.mutable_task_failed()->mutable_task() = clients_[name].task->task();
   message.mutable_task_failed()->set_reason(reason);
+  message.mutable_task_failed()->mutable_cause()->set_code(cause);
   Say(name, std::move(message));
 }
 

@@ -68,7 +68,8 @@ class RoundWorld {
   v1::UpdateReady Update(const std::string& name, double weight = 1);
   void Ready(const std::string& name, const v1::UpdateReady& update);
   void Ready(const std::string& name) { Ready(name, Update(name)); }
-  void Fail(const std::string& name, const std::string& reason);
+  void Fail(const std::string& name, const std::string& reason,
+            v1::Cause::Code cause = v1::Cause::CODE_UNSPECIFIED);
   // Ready, then, if granted at once, the whole upload.
   void Answer(const std::string& name, double weight = 1);
 

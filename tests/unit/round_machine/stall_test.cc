@@ -42,11 +42,14 @@ TEST(Stall, DivergenceAtMostClientsEndsTheRunWithinMinutes) {
   for (const char* name : {"a", "b", "c"}) world.Join(name);
   world.Answer("a");
   for (int seconds = 0; seconds < 300 && !world.end; seconds += 5) {
-    for (const char* name : {"b", "c"}) world.Fail(name, "training diverged");
+    for (const char* name : {"b", "c"}) {
+      world.Fail(name, "reworded", v1::Cause::DIVERGED);
+    }
     world.Advance(absl::Seconds(5), {"a", "b", "c"});
   }
   ASSERT_TRUE(world.end);
-  EXPECT_THAT(world.end->reason, HasSubstr("training diverged"));
+  EXPECT_THAT(world.end->reason, HasSubstr("reworded"));
+  EXPECT_EQ(world.end->cause, v1::Cause::DIVERGED);
 }
 
 TEST(Stall, TheCommandForANewRunGivesAValidCohort) {

@@ -41,6 +41,8 @@ TEST_F(SessionDriverTest, FailingTrainerIsTold) {
     ASSERT_TRUE(last_sent().has_task_failed()) << reason;
     EXPECT_EQ(last_sent().task_failed().task().round(), round);
     EXPECT_THAT(last_sent().task_failed().reason(), HasSubstr(reason));
+    EXPECT_EQ(last_sent().task_failed().cause().code(),
+              round % 2 == 0 ? v1::Cause::DIVERGED : v1::Cause::OTHER);
   }
 }
 

@@ -15,6 +15,7 @@
 #include "common/report/metrics_log.h"
 #include "common/report/run_status.h"
 #include "common/setup/build.h"
+#include "common/wire/failure.h"
 #include "server/round/run_model.h"
 #include "server/run/run_files.h"
 #include "server/store/run_store.h"
@@ -70,7 +71,8 @@ class LockstepRun {
     status_.set_run(config_.name());
     status_.set_rounds(config_.stop().rounds());
     const absl::Status ran = TakeRounds();
-    if (!ran.ok() && !SaysDiverged(ran.message())) return ran;
+    if (!ran.ok() && CauseOf(ran).code() != v1::Cause::DIVERGED) return ran;
+    if (!ran.ok()) *status_.mutable_cause() = CauseOf(ran);
     status_.set_state(ran.ok() ? v1::FINISHED : v1::FAILED);
     status_.set_detail(absl::StrCat(
         ran.ok() ? "all rounds are done" : ran.message(),

@@ -1,0 +1,44 @@
+// The causes of failures, by which programs decide what to do. No other code
+// may decide by a failure's text.
+#ifndef PARLEY_COMMON_WIRE_FAILURE_H_
+#define PARLEY_COMMON_WIRE_FAILURE_H_
+
+#include <cstdint>
+#include <string>
+
+#include "absl/status/status.h"
+#include "absl/strings/string_view.h"
+#include "parley/v1/coordinator.pb.h"
+
+namespace parley {
+
+v1::Cause MakeCause(v1::Cause::Code code, int64_t round = 0);
+
+// Returns the name of `code`, or an empty string if it says nothing.
+std::string NameOfCause(v1::Cause::Code code);
+// The reverse. The result has no code if `name` is empty or unknown.
+v1::Cause CauseNamed(const std::string& name);
+
+// Returns `error` with a cause attached. A status that is built anew from the
+// error's text does not have it.
+absl::Status WithCause(absl::Status error, v1::Cause::Code code,
+                       int64_t round = 0);
+
+// Returns the error "training diverged: DETAILS", with its cause.
+absl::Status DivergedError(absl::string_view details);
+
+// Returns `stated`, unless it has no code. In that case the failure comes from
+// a release before 0.5 or from a user's trainer, and its cause is recognized in
+// its text. The result always has a code, which is OTHER if nothing is known.
+v1::Cause CauseOf(const v1::Cause& stated, absl::string_view text);
+
+// The same for an error, and for a message that has a cause and a reason.
+v1::Cause CauseOf(const absl::Status& error);
+template <typename Message>
+v1::Cause CauseOf(const Message& failure) {
+  return CauseOf(failure.cause(), failure.reason());
+}
+
+}  // namespace parley
+
+#endif  // PARLEY_COMMON_WIRE_FAILURE_H_
