@@ -30,6 +30,19 @@ struct OpenedRecord {
 };
 static_assert(sizeof(OpenedRecord) == 88);
 
+// A crash may tear the records of the last sum, whose answer was then never
+// sent. Returns whether the file's `rest` can be that.
+bool IsTornWrite(absl::string_view rest) {
+  constexpr size_t kMostRecordsOfSum = 3;
+  OpenedRecord record;
+  if (rest.size() > kMostRecordsOfSum * sizeof record) return false;
+  for (; rest.size() >= sizeof record; rest.remove_prefix(sizeof record)) {
+    std::memcpy(&record, rest.data(), sizeof record);
+    if (record.checksum == record.Hash()) return false;
+  }
+  return true;
+}
+
 // Coordinators before 0.5 recognize the cause and the round by this text.
 absl::Status ConflictingSum(v1::Cause::Code cause, int64_t round) {
   const absl::Status error = absl::FailedPreconditionError(absl::StrCat(
@@ -55,8 +68,7 @@ absl::StatusOr<OpenedSums> OpenedSums::Open(std::string path) {
        at += sizeof record) {
     std::memcpy(&record, file->data() + at, sizeof record);
     if (record.checksum != record.Hash()) {
-      // A crash may tear the last record, whose answer was then never sent.
-      if (at + sizeof record == file->size()) break;
+      if (IsTornWrite(absl::string_view(*file).substr(at))) break;
       return absl::DataLossError(
           absl::StrCat(opened.path_,
                        " is damaged; it records the secure sums that this "
@@ -93,31 +105,36 @@ absl::Status OpenedSums::Allows(const OpenedSum& sum) const {
                    : absl::OkStatus();
 }
 
-absl::Status OpenedSums::Record(const OpenedSum& sum) {
+absl::Status OpenedSums::Record(absl::Span<const OpenedSum> sums) {
   // Another object may have appended to the file, and its records count too.
   std::error_code absent;
   if (std::filesystem::file_size(path_, absent) > file_bytes_ && !absent) {
     PARLEY_ASSIGN_OR_RETURN(*this, Open(path_));
   }
-  PARLEY_RETURN_IF_ERROR(Allows(sum));
-  if (sums_.contains({sum.subject, sum.round})) return absl::OkStatus();
-  if (!path_.empty()) {
+  std::string bytes;
+  for (const OpenedSum& sum : sums) {
+    PARLEY_RETURN_IF_ERROR(Allows(sum));
+    if (sums_.contains({sum.subject, sum.round})) continue;
     OpenedRecord record = {{}, {}, sum.round, sum.input, 0};
     sum.subject.copy(record.subject, kKeyBytes);
     sum.survivors.copy(record.survivors, kKeyBytes);
     record.checksum = record.Hash();
+    absl::StrAppend(&bytes, record.bytes());
+  }
+  if (!path_.empty() && !bytes.empty()) {
     const std::string folder = std::filesystem::path(path_).parent_path();
     if (file_bytes_ == 0) PARLEY_RETURN_IF_ERROR(MakeFolders(folder));
     PARLEY_ASSIGN_OR_RETURN(const auto file, FileAppender::Open(path_));
     if (file->size() > file_bytes_) {
       PARLEY_RETURN_IF_ERROR(file->Cut(file_bytes_));
     }
-    PARLEY_RETURN_IF_ERROR(file->Append(record.bytes()));
+    PARLEY_RETURN_IF_ERROR(file->Append(bytes));
     PARLEY_RETURN_IF_ERROR(file->Sync());
     if (file_bytes_ == 0) PARLEY_RETURN_IF_ERROR(SyncFolder(folder));
-    file_bytes_ += sizeof record;
+    file_bytes_ += bytes.size();
   }
-  sums_[{sum.subject, sum.round}] = sum;
+  for (const OpenedSum& sum : sums)
+    sums_.insert({{sum.subject, sum.round}, sum});
   return absl::OkStatus();
 }
 

@@ -9,6 +9,7 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
+#include "absl/types/span.h"
 
 namespace parley {
 
@@ -35,8 +36,8 @@ class OpenedSums {
 
   // Returns FailedPrecondition if `sum` conflicts with an earlier one.
   absl::Status Allows(const OpenedSum& sum) const;
-  // The same, and records it durably.
-  absl::Status Record(const OpenedSum& sum);
+  // The same for several sums of different subjects. It records them durably.
+  absl::Status Record(absl::Span<const OpenedSum> sums);
 
  private:
   explicit OpenedSums(std::string path) : path_(std::move(path)) {}

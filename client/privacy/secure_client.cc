@@ -69,10 +69,15 @@ TaskDigests DigestsOf(const v1::Task& task,
   return digests;
 }
 
-// Stands for all sums of a run whose results have TaskOutput::same_clients.
-OpenedSum SumOfWholeRun(const OpenedSum& sum) {
-  return {Transcript("parley same clients").Digest(), sum.survivors,
-          /*round=*/1};
+// Returns what a result with TaskOutput::same_clients reveals apart from its
+// task. One entry stands for all such sums of the run. The other is for the
+// answer to the question, which tasks of any kind and round may ask.
+std::vector<OpenedSum> SumsOfQuestion(const v1::Task& task,
+                                      const TaskOutput& output) {
+  if (!output.same_clients) return {};
+  return {{Transcript("parley same clients").Digest(), "", /*round=*/1},
+          {Transcript("parley question").Add(task.question()).Digest(), "",
+           /*round=*/0, Checksum(output.answer.tally().SerializeAsString())}};
 }
 
 TaskOutput CopyOf(const TaskOutput& output) {
@@ -220,7 +225,7 @@ absl::StatusOr<TaskOutput> SecureClient::Mask(
     kept.reset();
     PARLEY_ASSIGN_OR_RETURN(output, compute(SharingOf(member)));
   }
-  sum->same_clients = output.same_clients;
+  std::vector<OpenedSum> revealed = SumsOfQuestion(task, output);
   TaskOutput masked;
   if (output.answer.has_privacy_use()) {
     *masked.answer.mutable_privacy_use() = output.answer.privacy_use();
@@ -249,20 +254,20 @@ absl::StatusOr<TaskOutput> SecureClient::Mask(
   // subject.
   OpenedSum opened = {
       Transcript("parley subject").Add(measures).Add(digests.model).Digest(),
-      member.graph().complete() ? member.DealersDigest() : "",
-      may_void ? -task.task().round() : task.task().round()};
+      "", may_void ? -task.task().round() : task.task().round()};
   // With differential privacy, a repeat has new noise and is charged.
   if (!config_.privacy().has_dp()) {
     opened.unscaled = unscaled;
     opened.input = HashOf(tally, masked);
     if (may_void) opened.input = uint64_t{unscaled} << 32 | opened.input >> 32;
   }
+  revealed.insert(revealed.begin(), std::move(opened));
   // The others could open the sum without this client's help.
-  PARLEY_RETURN_IF_ERROR(opened_.Allows(opened));
-  if (sum->same_clients) {
-    PARLEY_RETURN_IF_ERROR(opened_.Allows(SumOfWholeRun(opened)));
+  for (OpenedSum& one : revealed) {
+    if (member.graph().complete()) one.survivors = member.DealersDigest();
+    PARLEY_RETURN_IF_ERROR(opened_.Allows(one));
   }
-  sum->opened = std::move(opened);
+  sum->opened = std::move(revealed);
 
   Transcript context("parley context");
   context.Add(digests.work).Add(request.purpose());
@@ -356,10 +361,7 @@ absl::Status SecureClient::Reveal(const v1::SecureTask& task,
   PARLEY_ASSIGN_OR_RETURN(Sum* const sum,
                           Find(survivors.roster(), /*masked=*/true));
   PARLEY_RETURN_IF_ERROR(sum->member.Accept(survivors));
-  sum->opened.survivors = survivors.digest();
-  if (sum->same_clients) {
-    PARLEY_RETURN_IF_ERROR(opened_.Record(SumOfWholeRun(sum->opened)));
-  }
+  for (OpenedSum& one : sum->opened) one.survivors = survivors.digest();
   PARLEY_RETURN_IF_ERROR(opened_.Record(sum->opened));
   if (task.has_unmask()) return sum->member.Unmask(survivors, answer);
   sum->member.Confirm(answer);

@@ -7,6 +7,7 @@
 #include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "absl/functional/function_ref.h"
 #include "absl/status/statusor.h"
@@ -49,8 +50,8 @@ class SecureClient {
     explicit Sum(uint32_t min_clients) : member(min_clients) {}
 
     SumMember member;
-    OpenedSum opened;           // Once it is masked.
-    bool same_clients = false;  // As in TaskOutput.
+    // What opening it reveals, once it is masked.
+    std::vector<OpenedSum> opened;
   };
 
   SecureClient(PrivacySetup setup, OpenedSums opened)

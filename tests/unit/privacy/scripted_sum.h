@@ -76,7 +76,8 @@ class ScriptedSum {
   absl::StatusOr<TaskOutput> Ask(uint32_t i, const v1::SecureTask& secure,
                                  float model = 0) {
     v1::Task task;
-    task.set_kind(secure.has_mask() ? v1::TRAIN : v1::SECURE_SUM);
+    task.set_kind(secure.has_mask() ? kind : v1::SECURE_SUM);
+    task.set_question(question);
     task.mutable_task()->set_round(round);
     *task.mutable_secure() = secure;
     std::vector<ParameterVector> payloads;
@@ -91,6 +92,12 @@ class ScriptedSum {
       ParameterVector update(DType::kFloat32, 3);
       update.As<float>()[0] = static_cast<float>(i + 1) + drift;
       update.As<float>()[1] = -0.5;
+      if (!question.empty()) {
+        Tally sums;
+        sums.SetCounts("rows", {rows});
+        *output.answer.mutable_tally() = sums.ToProto();
+        output.same_clients = true;
+      }
       if (!evaluates) output.payloads.push_back({"model", std::move(update)});
       return output;
     });
@@ -219,6 +226,9 @@ class ScriptedSum {
   std::vector<PrivacySetup> setups;
   v1::RunConfig config;
   int64_t round = 1;
+  v1::TaskKind kind = v1::TRAIN;
+  std::string question;  // If it is set, the results also count `rows`.
+  int64_t rows = 300;
   float drift = 0;         // Changes every client's result.
   bool evaluates = false;  // The results have no update.
   bool may_void = false;

@@ -170,8 +170,8 @@ TEST(DishonestCoordinator, CannotHideASumFromAnotherSessionOfTheClient) {
   std::filesystem::remove(path);
   OpenedSums first = OpenedSums::Open(path).value();
   OpenedSums second = OpenedSums::Open(path).value();
-  ASSERT_OK(first.Record({Sha256("model"), Sha256("a b c d")}));
-  EXPECT_THAT(Why(second.Record({Sha256("model"), Sha256("a b c")})),
+  ASSERT_OK(first.Record({{Sha256("model"), Sha256("a b c d")}}));
+  EXPECT_THAT(Why(second.Record({{Sha256("model"), Sha256("a b c")}})),
               HasSubstr("other clients"));
   std::filesystem::remove(path);
 }
@@ -259,6 +259,19 @@ TEST(SecureClient, AVoidSumIsNoiseAndAllowsOneSumOnAnotherScale) {
   EXPECT_THAT(sum.Play(sum.all).value(), ElementsAre(15, -2.5, 0));
   sum.scale.set_limit(7);
   EXPECT_THAT(Why(sum.Play(sum.all).status()), HasSubstr("another result"));
+}
+
+TEST(DishonestCoordinator, CannotRepeatAnEvaluationsQuestionForOtherRows) {
+  ScriptedSum sum(3);
+  sum.question = "the next root";
+  sum.kind = v1::EVALUATE;
+  ASSERT_OK(sum.Play(sum.all));
+  sum.kind = v1::TRAIN;
+  sum.round = 2;
+  ++sum.rows;
+  EXPECT_THAT(Why(sum.Play(sum.all).status()), HasSubstr("another result"));
+  --sum.rows;
+  EXPECT_OK(sum.Play(sum.all));
 }
 
 TEST(DishonestCoordinator, CannotOpenASecondSumOfAModel) {
