@@ -227,6 +227,7 @@ CsvEvaluator::Value CsvEvaluator::Evaluate(const Expression& x) {
 CsvEvaluator::Value CsvEvaluator::AsDate(const Expression& x) {
   const bool keeps_time = x.op == Expression::Op::kAsTime;
   Value a = Evaluate(x.args[0]);
+  if (a.kind == Value::kField && a.text == kTextMark) return {};  // As in R.
   if (a.kind == Value::kField && !x.text.empty()) {
     std::optional<Timestamp> read = ReadTimestampAs(a.text, x.text);
     // As in R, as.Date ignores a time that follows the format.
@@ -361,6 +362,11 @@ CsvEvaluator::Value CsvEvaluator::Equal(Value a, Value b) {
     const bool same = KeyOf(a) == KeyOf(b) && !ValueOfCode(KeyOf(a));
     return {Value::kNumber,
             same || Unmarked(a.text) == Unmarked(b.text) ? 1.0 : 0.0};
+  }
+  // So are the levels of a factor.
+  if (a.kind == Value::kText && b.kind == Value::kText && !a.column &&
+      !b.column && ValueOfCode(a.key)) {
+    return {Value::kNumber, Unmarked(a.text) == Unmarked(b.text) ? 1.0 : 0.0};
   }
   if (a.kind != Value::kText && b.kind != Value::kText) {
     const Value x = Quantity(a), y = Comparable(x, Quantity(b));
@@ -506,7 +512,19 @@ absl::StatusOr<std::vector<std::string>> CsvEvaluator::Warnings() const {
   for (const auto& [index, column] : compared_) {
     if (column.keys.empty() || column.keys.size() == kMostCachedKeys) continue;
     std::set<std::string> found;
-    for (const auto& [field, key] : column.keys) found.insert(key);
+    std::set<std::string> ambiguous;
+    for (const auto& [field, key] : column.keys) {
+      if (!found.insert(key).second && column.texts.contains(key) &&
+          ValueOfCode(key) && !IsMarkedText(field)) {
+        ambiguous.insert(key);
+      }
+    }
+    for (const std::string& key : ambiguous) {
+      warnings.push_back(absl::StrCat(
+          "column ", names_[index], " is compared with \"", Printable(key, 40),
+          "\", which matches several spellings of that number in the file; if "
+          "they are different codes, rename one with the replace option"));
+    }
     std::map<std::string, std::string> others;
     for (const std::string& key : found) {
       if (!column.texts.contains(key)) others.emplace(SpellingKey(key), key);

@@ -97,7 +97,10 @@ bool RoundRanking::Add(const RoundReport& report) {
     return false;
   }
   const SameSites::Comparison comparison = sites_.Add(report);
-  if (comparison.kind == SameSites::Comparison::kSkip) return false;
+  if (comparison.kind == SameSites::Comparison::kSkip ||
+      comparison.kind == SameSites::Comparison::kInvalid) {
+    return false;
+  }
   BestRound round =
       RoundWith(report.round, NumbersOf(report.quality()), best_.by);
   BestRound now = round;

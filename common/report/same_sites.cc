@@ -18,13 +18,27 @@ constexpr int64_t kMissedEvaluations = 10;
 constexpr double kMissedSeconds = 60;
 constexpr size_t kNamedSites = 5;
 
+bool HasResult(const ClientEvaluation& site, const std::string& name) {
+  return name == "loss"       ? site.loss.has_value()
+         : name == "accuracy" ? site.accuracy.has_value()
+                              : site.measures.contains(name);
+}
+
+bool AnyHasResult(const std::map<std::string, ClientEvaluation>& sites,
+                  const std::string& name) {
+  return std::ranges::any_of(
+      sites, [&](const auto& site) { return HasResult(site.second, name); });
+}
+
 }  // namespace
 
 SameSites::SameSites(const v1::RunConfig& config)
     : fraction_(config.cohort().has_fraction() ? config.cohort().fraction()
                                                : 1),
       max_(config.cohort().max()),
-      samples_(ChecksIn(config) || config.aggregation().has_fed_buff()) {}
+      samples_(ChecksIn(config) || config.aggregation().has_fed_buff()) {
+  deciding_.insert(RankingMeasure(config).name);
+}
 
 SameSites::Evaluated SameSites::EvaluatedOf(const RoundReport& report) {
   Evaluated found;
@@ -51,7 +65,12 @@ SameSites::Comparison SameSites::Add(const RoundReport& report) {
     complete_ = true;
   } else {
     for (const auto& [name, site] : latest_.sites) {
-      visits_[name] = {evaluations_, report.elapsed_seconds};
+      Visit& visit = visits_[name];
+      visit.evaluation = evaluations_;
+      visit.seconds = report.elapsed_seconds;
+      for (const std::string& measure : deciding_) {
+        if (HasResult(site, measure)) visit.reported.insert(measure);
+      }
     }
     complete_ = std::ranges::all_of(visits_, [&](const auto& visit) {
       const int64_t missed = evaluations_ - visit.second.evaluation;
@@ -60,7 +79,13 @@ SameSites::Comparison SameSites::Add(const RoundReport& report) {
               report.elapsed_seconds > visit.second.seconds + kMissedSeconds);
     });
   }
-  Comparison comparison = Compare();
+  if (LacksResult()) {
+    ++invalid_;
+    complete_ = false;
+    return {Comparison::kInvalid};
+  }
+  Comparison comparison =
+      ReferenceLacksResult() ? Comparison{Comparison::kRestart} : Compare();
   if (comparison.kind == Comparison::kRestart) {
     restarted_ = report.round;
     compared_ = lacking_ = skipped_ = partly_ = 0;
@@ -68,6 +93,38 @@ SameSites::Comparison SameSites::Add(const RoundReport& report) {
   ++(comparison.kind == Comparison::kSkip ? skipped_ : compared_);
   if (comparison.shared) ++partly_;
   return comparison;
+}
+
+bool SameSites::LacksResult() const {
+  for (const std::string& measure : deciding_) {
+    if (!AnyHasResult(latest_.sites, measure)) continue;
+    for (const auto& [name, site] : latest_.sites) {
+      const auto visit = visits_.find(name);
+      const auto then = reference_.sites.find(name);
+      if (!HasResult(site, measure) &&
+          ((visit != visits_.end() &&
+            visit->second.reported.contains(measure)) ||
+           (then != reference_.sites.end() &&
+            HasResult(then->second, measure)))) {
+        return true;
+      }
+    }
+  }
+  return false;
+}
+
+bool SameSites::ReferenceLacksResult() const {
+  for (const std::string& measure : deciding_) {
+    if (!AnyHasResult(reference_.sites, measure)) continue;
+    for (const auto& [name, site] : latest_.sites) {
+      const auto then = reference_.sites.find(name);
+      if (then != reference_.sites.end() && HasResult(site, measure) &&
+          !HasResult(then->second, measure)) {
+        return true;
+      }
+    }
+  }
+  return false;
 }
 
 SameSites::Comparison SameSites::Compare() {
@@ -149,6 +206,21 @@ std::string SameSites::Caveat() const {
   if (skipped_ > 0) {
     facts.push_back(absl::StrCat("rounds that lacked a site were left out (",
                                  skipped_, ")"));
+  }
+  if (invalid_ > 0) {
+    facts.push_back(absl::StrCat(
+        "rounds in which a site had no finite result were left out (", invalid_,
+        ")"));
+  }
+  for (const std::string& measure : deciding_) {
+    if (!AnyHasResult(reference_.sites, measure)) continue;
+    const auto lacking = std::ranges::count_if(
+        reference_.sites,
+        [&](const auto& site) { return !HasResult(site.second, measure); });
+    if (lacking == 0) continue;
+    facts.push_back(absl::StrCat("its ", measure, " lacks ", lacking, " of ",
+                                 reference_.sites.size(),
+                                 " sites, which reported no finite one"));
   }
   if (partly_ > 0) {
     facts.push_back(absl::StrCat(

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -25,6 +26,7 @@ class SameSites {
     enum Kind {
       kCompare,
       kSkip,     // The round must not count, for better or for worse.
+      kInvalid,  // A site has no finite result, so the round is worse.
       kRestart,  // The round cannot be compared, and replaces the reference.
     };
     Kind kind = kCompare;
@@ -63,14 +65,22 @@ class SameSites {
   struct Visit {
     int64_t evaluation = 0;
     double seconds = 0;
+    std::set<std::string> reported;  // Those of `deciding_`, in any round.
   };
 
   static Evaluated EvaluatedOf(const RoundReport& report);
+  // Returns whether a mean of the latest round leaves out a site that has
+  // evaluated it, and that has reported that number before. Clients send no
+  // number that is not finite.
+  bool LacksResult() const;
+  // Returns whether a mean of the reference has left out a site in that way.
+  bool ReferenceLacksResult() const;
   Comparison Compare();
   // Returns a clause such as ", evaluated by 2 of 3 sites", or an empty string
   // if the latest round covers all sites.
   std::string Coverage() const;
 
+  std::set<std::string> deciding_ = {"loss"};  // And the ranking measure.
   double fraction_ = 1;  // As in v1::Cohort.
   int64_t max_ = 0;
   bool samples_ = false;  // Rounds ask different clients by design.
@@ -83,6 +93,7 @@ class SameSites {
   int64_t compared_ = 0;  // Evaluations since the latest restart.
   int64_t lacking_ = 0;   // Evaluations in a row without the needed sites.
   int64_t skipped_ = 0;
+  int64_t invalid_ = 0;
   int64_t partly_ = 0;     // Evaluations that were compared on shared sites.
   int64_t restarted_ = 0;  // The round of the latest restart, or 0.
 };

@@ -114,7 +114,9 @@ class TableOne {
       one.Set("kind", stratum.kind)
           .Set("name", stratum.name)
           .Set("rows", stratum.Get(Counted::kRows))
-          .Set("exact", stratum.unknown == 0);
+          .Set("exact", stratum.unknown == 0 &&
+                            (stratum.Get(Counted::kRows) > 0 ||
+                             stratum.counts.Get(Counted::kSmallSites) == 0));
       strata.Add(std::move(one));
     }
     result.Set("by", groups_.empty() ? "" : columns_[by_].name)

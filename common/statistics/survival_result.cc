@@ -117,7 +117,7 @@ class SurvivalWriter {
     double end = 0;
     for (const Group& group : groups_) {
       for (const SurvivalPoint& point : group.points) {
-        if (!std::isnan(point.survival)) end = std::max(end, point.time);
+        if (!std::isnan(point.least)) end = std::max(end, point.time);
       }
     }
     return end;

@@ -71,6 +71,7 @@ def fit(formula: str, sites: Path | Iterable[Any] | Mapping[str, Any] | None = N
     frames = _frames(sites)
     derived = list((derive or {}).items())
     if frames:
+        _check_zones(frames.values(), " ".join([formula, where or "", *dict(derived).values()]))
         derived = [(name, _mark_strings(text))
                    for name, text in [*_factors(frames.values(), formula, derived), *derived]]
         formula, where = _mark_strings(formula), where and _mark_strings(where)
@@ -112,23 +113,47 @@ def _mark_strings(expression: str) -> str:
         if found[1] and _MISSING.fullmatch(found[2]) else found[0], expression)
 
 
+def _word(name: Any) -> str:
+    """Return a pattern that finds a column's name in an expression."""
+    return rf"`?(?<![\w.]){re.escape(str(name))}(?![\w.])`?"
+
+
+def _check_zones(frames: Iterable[Any], expressions: str) -> None:
+    """Raise ValueError if a column in use has a time zone at only some sites."""
+    zoned: dict[Any, set[bool]] = {}
+    for frame in frames:
+        for name, column in frame.items():
+            if column.dtype.kind == "M" and column.notna().any():
+                zoned.setdefault(name, set()).add(getattr(column.dtype, "tz", None) is not None)
+    for name, kinds in zoned.items():
+        if len(kinds) > 1 and re.search(_word(name), expressions):
+            raise ValueError(f"the column {name} has a time zone at only some sites; give it one "
+                             "at the others with .dt.tz_localize")
+
+
 def _factors(frames: Iterable[Any], formula: str,
              derived: list[tuple[str, str]]) -> list[tuple[str, str]]:
     """Return derived columns that give the categorical columns in use their order of levels."""
     columns = [item for frame in frames for item in frame.items()]
     factors = []
     for name in dict.fromkeys(name for name, column in columns if column.dtype.name == "category"):
-        word = rf"`?(?<![\w.]){re.escape(str(name))}(?![\w.])`?"
+        word = _word(name)
         # A derived column that computes with the categories needs their values instead.
         others = " ".join(text for _, text in derived)
         computes = re.search(rf"[-+*/^<>]=?\s*{word}|{word}\s*[-+*/^<>]", others)
         if not re.search(word, formula) and (computes or not re.search(word, others)):
             continue
+        if re.search(rf"as\.numeric\(\s*{word}\s*\)", f"{formula} {others}"):
+            raise ValueError(f"as.numeric({name}) would give the positions of its categories; "
+                             "convert the column with pandas.to_numeric, or use its .cat.codes")
         # A value that is not among the levels would count as missing.
         same = sorted((column for each, column in columns if each == name),
                       key=lambda column: bool(column.dtype.name != "category"))
         levels = [field(level) for column in same
                   for level in column.astype("category").cat.categories]
+        if re.match(rf"\s*{word}\s*~", formula):  # As in R, an outcome has only its used levels.
+            used = {field(value) for column in same for value in column.dropna().unique()}
+            levels = [level for level in levels if level in used]
         if not any(map(is_text, same)):
             levels = [level.removesuffix(".0") for level in levels]
         quoted = ('"' + re.sub(r'["\\]', r"\\\g<0>", level) + '"' for level in levels)

@@ -5,7 +5,9 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import itertools
+import logging
 import math
+import zlib
 from collections.abc import Iterator, Sequence, Sized
 from typing import Any
 
@@ -19,6 +21,7 @@ from ._torch_objective import rows_of
 
 _KEY = "torch.position"  # in task.state
 _END = object()
+_log = logging.getLogger("parley")
 
 
 @dataclasses.dataclass
@@ -31,6 +34,7 @@ class _Position:
     epoch: int = 0
     epoch_start: int = 0  # the value of `taken` at the start of this epoch
     epoch_rows: int = 0  # of the latest complete epoch
+    order: int = 0  # a checksum of this epoch's indices so far; 0 for a stream
 
 
 class Cursor:
@@ -87,6 +91,10 @@ class Cursor:
             while self._at.taken < wanted:
                 task.check()
                 self._next(wanted)
+        if saved.taken == self._at.taken and saved.order != self._at.order:
+            _log.warning("the sampler has not repeated the order of its interrupted epoch, so "
+                         "that epoch repeats some rows and skips others; draw the order from "
+                         "PyTorch's random numbers or from set_epoch, and keep no other state")
         self._at.round = task.round
         return self._at.taken
 
@@ -124,6 +132,8 @@ class Cursor:
             if item is not _END:
                 self._items = items
                 at.taken += 1
+                if self._by_index:
+                    at.order = zlib.crc32(repr(list(item)).encode(), at.order)
                 self._rows_read += len(item) if self._by_index else rows_of(item)
                 return item
             if not (length := at.taken - at.epoch_start):
@@ -134,7 +144,7 @@ class Cursor:
 
     def _open(self, epoch: int, start: int) -> None:
         at = self._at
-        at.epoch, at.epoch_start, at.taken = epoch, start, start
+        at.epoch, at.epoch_start, at.taken, at.order = epoch, start, start, 0
         self._items, self._rows_read = None, 0
         seed = self._public_seed if at.secret is None else Secret(at.secret)
         with seeded(derive(seed, epoch), self._streams):

@@ -93,6 +93,8 @@ def local_settings_of(model: torch.nn.Module, make: MakeOptimizer, config: Any) 
         fault = f"sets {key}; remove that" + ", or use AdamW" * (key == "weight_decay")
     elif any(one[key] != group[key] for one in others for key in ("lr", "weight_decay", *keys)):
         fault = "has groups with different settings; use one group"
+    elif any(getattr(optimizer, f"_optimizer_step_{at}_hooks", None) for at in ("pre", "post")):
+        fault = "has step hooks, which those steps would not call; remove them"
     elif any(p.requires_grad and p not in stepped for p in model.parameters()):
         fault = "lacks some trainable parameters; freeze those with requires_grad_(False)"
     else:

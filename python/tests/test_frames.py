@@ -105,3 +105,27 @@ def test_a_client_warns_if_its_strings_are_read_as_numbers(caplog):
     with caplog.at_level(logging.WARNING, "parley"):
         _own_data.OwnData(rows, "y").summary(config)
     assert [record.args[0] for record in caplog.records if "strings" in record.msg] == ["code"]
+
+
+def test_categories_that_are_the_same_number_differ():
+    rows = with_outcome({"icd": pandas.Categorical(draw(["250", "250.0", "401"], 1))})
+    ours = parley.fit('y ~ I(icd == "250")', [rows[:100], rows[100:]])
+    theirs = smf.ols('y ~ I(icd == "250")', rows).fit()
+    assert list(ours.coefficients.values()) == pytest.approx(list(theirs.params))
+
+
+def test_an_outcome_has_only_its_used_levels():
+    rows = with_outcome({"state": pandas.Categorical(draw(["alive", "dead"], 1),
+                                                     ["alive", "unknown", "dead"])})
+    ours = parley.fit("state ~ y", [rows[:100], rows[100:]], family="binomial")
+    theirs = smf.logit("dead ~ y", rows.assign(dead=1 * (rows.state == "dead"))).fit(disp=False)
+    assert list(ours.coefficients.values()) == pytest.approx(list(theirs.params))
+
+
+def test_refuses_what_would_change_its_meaning():
+    rows = with_outcome({"dose": pandas.Categorical(draw([10, 20, 40], 1)),
+                         "seen": pandas.date_range("2021-03-01", periods=ROWS, freq="h")})
+    with pytest.raises(ValueError, match="positions"):
+        parley.fit("y ~ as.numeric(dose)", [rows])
+    with pytest.raises(ValueError, match="only some sites"):
+        parley.fit("y ~ seen", [rows, rows.assign(seen=rows.seen.dt.tz_localize("Asia/Tokyo"))])

@@ -153,6 +153,17 @@ def test_after_a_failure_only_a_stream_goes_on(kind, following):
     assert site.train(3)[0] == following
 
 
+def test_warns_of_a_sampler_that_cannot_repeat_its_order(tmp_path, caplog):
+    def loader(order):
+        return data.DataLoader(ROWS, batch_size=2, sampler=order)
+
+    Site(loader(range(14)), tmp_path).train(1)
+    Site(loader(range(14)), tmp_path).train(2)
+    assert "interrupted epoch" not in caplog.text
+    Site(loader(range(13, -1, -1)), tmp_path).train(3)
+    assert "interrupted epoch" in caplog.text
+
+
 def test_clients_that_divide_a_loader_each_continue():
     for kind in ("shuffled", "endless sampler"):
         rows = Site(LOADERS[kind](), part=(1, 2)).train(1, 2)

@@ -41,7 +41,10 @@ void MetricWatch::Add(const RoundReport& report) {
   }
   if (comparison.kind == SameSites::Comparison::kSkip) return;
   ++unimproved_;
-  if (found == metrics.end() || !std::isfinite(found->second)) return;
+  if (comparison.kind == SameSites::Comparison::kInvalid ||
+      found == metrics.end() || !std::isfinite(found->second)) {
+    return;
+  }
   double now = found->second;
   double then = best_;
   if (comparison.shared) {

@@ -410,6 +410,11 @@ class Rules : private Complaints {
       }
       return CheckMeasured(path, kind);
     }
+    if (metric.name() == "calibration_error" && !metric.lower_is_better()) {
+      Conflict(path,
+               "names calibration_error, for which lower is better: "
+               "lower_is_better must be true");
+    }
     CheckEvaluated(path);
   }
 

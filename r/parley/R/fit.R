@@ -18,6 +18,8 @@ parley_fit <- function(formula, sites = NULL, family = NULL, dataset = NULL, whe
   if (is.null(sites) || is.character(sites)) {
     arguments <- path.expand(as.character(sites))
   } else {
+    sites <- named_frames(sites)
+    check_frames(sites, formula, derive, where)
     sites <- site_frames(sites)
     arguments <- write_frames(sites, scratch)
     derive <- mark_strings(c(factor_columns(sites, formula, c(where, derive)), derive))

@@ -25,14 +25,18 @@ mark_strings <- function(expressions) {
   expressions
 }
 
-# Returns a named list of data frames, whose columns are plain vectors, factors or times.
-site_frames <- function(sites) {
+named_frames <- function(sites) {
   if (is.data.frame(sites)) sites <- list(sites)
   if (!is.list(sites) || !all(vapply(sites, is.data.frame, TRUE))) {
     stop("sites must be an address, the names of CSV files, or a list of data frames",
          call. = FALSE)
   }
   if (is.null(names(sites))) names(sites) <- paste0("site-", seq_along(sites))
+  sites
+}
+
+# Returns the data frames with only plain vectors, factors and times as their columns.
+site_frames <- function(sites) {
   # As rbind does, this gives all sites' durations the units of the first.
   units <- list()
   for (frame in rev(sites)) {
@@ -129,7 +133,9 @@ factor_columns <- function(frames, formula, expressions) {
     }
     # If only some are factors, unlist would take their codes for their values.
     if (any_is(is.factor)) columns <- lapply(Filter(Negate(is.null), columns), as.factor)
-    levels <- levels(as.factor(unlist(columns)))
+    pooled <- as.factor(unlist(columns))
+    # As in glm, an outcome has only its used levels.
+    levels <- levels(if (identical(formula[[2]], as.name(name))) droplevels(pooled) else pooled)
     quoted <- paste0('"', gsub('(["\\\\])', "\\\\\\1", utf8_bytes(levels)), '"')
     derive[name] <- sprintf("factor(%s, levels = c(%s))", r_text(as.name(name)),
                             paste(quoted, collapse = ", "))

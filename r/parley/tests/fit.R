@@ -93,6 +93,22 @@ if (nzchar(Sys.getenv("CI")) || requireNamespace("haven", quietly = TRUE)) {
   }
 }
 
+# What a CSV file cannot express is refused, unless the result is right without it.
+stays <- data.frame(y = types$y, start = types$day, icd = draw(c("250", "250.0", "401")),
+                    stay = as.difftime(draw(1:9), units = "weeks"),
+                    state = factor(draw(c("alive", "dead")), c("alive", "unknown", "dead")))
+two <- split(stays, rep(1:2, 120))
+same_numbers(parley_fit(y ~ I(icd == "250") + start + stay, two),
+             lm(y ~ I(icd == "250") + start + stay, stays))
+same(coef(parley_fit(state ~ y, two, binomial)), coef(glm(state ~ y, binomial, stays)))
+stopifnot(grepl("days and weeks", error_of(parley_fit(y ~ end, two,
+                                                      derive = list(end = ~ start + 2 * stay)))))
+two[[2]]$state <- as.integer(two[[2]]$state)
+stopifnot(grepl("only some sites", error_of(parley_fit(y ~ as.numeric(state), two))))
+two[[1]]$state <- structure(draw(1:2)[1:120], labels = c(low = 1, high = 2))
+two[[2]]$state <- structure(draw(1:2)[1:120], labels = c(high = 1, low = 2))
+stopifnot(grepl("differently", tryCatch(parley_fit(y ~ state, two), warning = conditionMessage)))
+
 lung$site <- rep_len(1:2, nrow(lung))
 files <- file.path(tempdir(), c("it's here.csv", "-other.csv"))
 for (i in 1:2) write.csv(lung[lung$site == i, ], files[i], row.names = FALSE)

@@ -146,6 +146,7 @@ TEST(ProgressTest, LinesTellAllNumbersOfTheStatus) {
         field->name() == "end_time" ||
         field->name() == "delta" ||  // It is the run file's.
         field->name() == "lost" ||   // Each lost client gets its own line.
+        field->name() == "cause" ||  // `detail` says it in words.
         field->name() == "clients" || field->name() == "awaited" ||
         field->name() == "models") {  // which `detail` tells of
       continue;

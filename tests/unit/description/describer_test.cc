@@ -29,7 +29,7 @@ std::string KeysSentBy(const TestSite& site) {
 }
 
 const Json& FirstCurve(const Json& description) {
-  return description.Find("survival")->Find("curves")->items()[0];
+  return description.Find("survival")->Find("curves")->items().at(0);
 }
 
 const DescriptionOptions kPooled = {.min_rows = 10, .secure = true};
@@ -152,15 +152,16 @@ TEST(DescriberTest, SurvivalIsWithinItsToleranceOrWithheld) {
   EXPECT_GT(withheld, 20);
 }
 
-// The curve stays near one half from day 1 to day 900, and the row that the
-// strict site withholds decides on which side.
+// The curve stays near one half from day 1 to day 900, and the rows that the
+// strict site withholds decide on which side.
 TEST(DescriberTest, MedianOfAFlatCurveNeedsEveryRow) {
   for (const int min_rows : {0, 10}) {
     std::map<std::string, TestSite> sites;
     sites["a"].Add(200, {{"arm", "x"}, {"days", "1"}}, true);
     sites["a"].Add(201, {{"arm", "x"}, {"days", "900"}}, true);
     sites["strict"].Add(2, {{"arm", "x"}, {"days", "1"}}, true);
-    sites["strict"].Add(10, {{"arm", ""}, {"days", "1"}});
+    sites["strict"].Add(5, {{"arm", "y"}, {"days", "1"}});
+    sites["strict"].Add(5, {{"arm", "z"}, {"days", "1"}});
     sites["strict"].min_rows = min_rows;
     const DescriptionOptions options = {.min_rows = 10,
                                         .secure = true,
@@ -168,6 +169,7 @@ TEST(DescriberTest, MedianOfAFlatCurveNeedsEveryRow) {
                                         .time = "days",
                                         .by = "arm"};
     const Json description = DescribeTestSites(options, sites);
+    EXPECT_FALSE(FirstCurve(description).Find("steps")->items().empty());
     EXPECT_EQ(FirstCurve(description).Find("median")->Find("value")->AsDouble(),
               min_rows == 0 ? std::optional(1.0) : std::nullopt);
   }

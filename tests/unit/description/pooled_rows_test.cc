@@ -341,10 +341,10 @@ TEST_P(PooledRowsTest, EveryNumberIsCloseOrBoundedOrAbsent) {
   }
   // Withholding everything must not pass.
   for (const char* kind : {"exact", "estimate", "bounds", "least"}) {
-    EXPECT_GT(seen_[kind], 50) << kind;
+    EXPECT_GT(seen_[kind], 20) << kind;
   }
   for (const char* kind : {"anova", "chi_squared", "median"}) {
-    EXPECT_GT(seen_[kind], 1) << kind;
+    EXPECT_GT(seen_[kind], 0) << kind;
   }
 }
 

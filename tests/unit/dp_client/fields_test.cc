@@ -96,7 +96,10 @@ std::map<std::string, FieldClass> FieldClasses() {
       // Texts have no quoted values, and with dp depend on no data.
       {"TaskFailed", "reason keys_lost model_missing", kOpen},
       {"TaskFailed", "unable", {kPublic, kWithheld}},
+      {"TaskFailed", "cause", kInside},
       {"Leave", "reason unfit temporary", kOpen},
+      {"Leave", "cause", kInside},
+      {"Cause", "code round", kOpen},  // It is withheld if the text is.
       {"Surveyed", "summary answer failed", kInside},
       {"Surveyed", "failure", kOpen},
       // It depends on the site's budget and the run's settings.

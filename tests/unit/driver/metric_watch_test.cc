@@ -108,6 +108,9 @@ TEST(MetricWatchTest, IsRefusedWhereItCannotWork) {
                   "with best: false"),
         std::pair("stop { rounds: 9 } checkpoints { best_by_metric { name: "
                   "'loss' } }",
+                  "lower_is_better must be true"),
+        std::pair("stop { rounds: 9 } checkpoints { best_by_metric { name: "
+                  "'calibration_error' } }",
                   "lower_is_better must be true")}) {
     EXPECT_THAT(std::string(WatchedRun(more).status().message()),
                 HasSubstr(error));

@@ -2,6 +2,7 @@
 
 #include <gmock/gmock.h>
 
+#include <cmath>
 #include <map>
 #include <string>
 #include <vector>
@@ -57,7 +58,9 @@ struct Rounds {
         sum += site.rows * site.loss;
         if (secure) continue;
         outcome.set_weight(site.rows);
-        (*outcome.mutable_scalars())["loss"] = site.loss;
+        if (!std::isnan(site.loss)) {
+          (*outcome.mutable_scalars())["loss"] = site.loss;
+        }
       }
       if (secure) {
         v1::TaskOutcome& total = *round.round.add_totals();
@@ -127,6 +130,19 @@ TEST(RoundRankingTest, DoesNotFollowALossThatRisesWithinTheNoise) {
     ranking.Add(report);
   }
   EXPECT_EQ(ranking.best().round, 2);
+}
+
+TEST(SameSitesTest, ARoundWithoutAFiniteLossAtASiteIsWorse) {
+  Rounds run;
+  run.Add({{"a", {1}}, {"b", {NAN}}});
+  EXPECT_THAT(run.ranking.Caveat(), HasSubstr("lacks 1 of 2 sites"));
+  run.Add({{"a", {1}}, {"b", {9}}});
+  EXPECT_EQ(run.best(), 2);
+  run.Add({{"a", {0.5}}, {"b", {NAN}}}, 20);
+  EXPECT_EQ(run.best(), 2);
+  EXPECT_TRUE(run.stops());
+  EXPECT_EQ(run.Reached(), "");
+  EXPECT_THAT(run.ranking.Caveat(), HasSubstr("were left out (20)"));
 }
 
 TEST(SameSitesTest, StartsAgainIfASiteJoins) {
