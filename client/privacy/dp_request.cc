@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/config/run_queries.h"
+#include "common/config/workloads/workload.h"
 #include "common/features/dp_plan.h"
 #include "common/privacy/accountant.h"
 #include "common/privacy/crypto.h"
@@ -61,7 +62,8 @@ absl::Status CheckDpRanges(const v1::RunConfig& config) {
                           })},
       {"evaluation.every", within(config.evaluation().every(), 0, 1e9)},
       {"stop.rounds", within(config.stop().rounds(), 1, 1e9)},
-      {"local", steps || !ProtectsRows(config) || config.model().has_trees()}};
+      {"local",
+       steps || !ProtectsRows(config) || !WorkloadOf(config).samples_rows}};
   for (const auto& [path, valid] : rules) {
     if (valid) continue;
     return absl::InvalidArgumentError(absl::StrCat(
@@ -143,8 +145,7 @@ absl::StatusOr<LedgerRequest> RequestOf(const PrivacySetup& setup,
       (survey ? stage == Stage::kComposedSurvey : dp.compose_survey());
   rounds.set_epsilon(dp.epsilon() - (composed ? 0 : share.epsilon));
   rounds.set_delta(dp.delta() - (composed ? 0 : share.delta));
-  const bool estimated = survey && !composed && ProtectsRows(config) &&
-                         !dp.has_rows() && !config.model().has_trees();
+  const bool estimated = survey && !composed && LacksDpRows(config);
   if (survey && composed) {
     // The coordinator will keep the rounds within this Gaussian mechanism. For
     // another unit, sampled rounds may cost a quarter more than it does.

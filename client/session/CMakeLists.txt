@@ -35,6 +35,9 @@ add_library(parley_client_session STATIC
   site.cc
   site_hours.cc
   survey_job.cc
+  workloads/fit.cc
+  workloads/table.cc
+  workloads/trees.cc
   task_job.cc
 )
 target_link_libraries(parley_client_session PUBLIC

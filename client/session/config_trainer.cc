@@ -5,6 +5,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "client/session/workloads/site_workload.h"
 #include "common/base/log.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
@@ -16,7 +17,6 @@
 #include "common/features/dp_plan.h"
 #include "common/features/personal.h"
 #include "common/features/rules/validate.h"
-#include "common/features/tree_options.h"
 #include "common/setup/build.h"
 #include "common/setup/layout_check.h"
 #include "common/setup/own_data.h"
@@ -168,15 +168,13 @@ absl::StatusOr<BuiltinTrainerOptions<T>> BuiltinOptionsOf(
         MarkPersonalLayers(config.personal(), options.model->spec()));
   }
   options.ditto = config.personal().has_ditto();
-  if (config.model().has_trees()) {
-    options.trees = std::make_shared<TreeSettings>(TreeSettingsOf(config));
+  if (const auto settings = SiteWorkloadOf(WorkloadOf(config)).sum_settings) {
+    SumSettings sums = settings(config);
+    options.newton = std::move(sums.newton);
+    options.trees = std::move(sums.trees);
   }
   options.exact_prox = ExactProxOptionsOf(config.local());
-  if (FitsExactly(config)) {
-    options.newton = FitShapeOf(config);
-  } else {
-    PARLEY_RETURN_IF_ERROR(CheckEvaluable(config));
-  }
+  if (!options.newton) PARLEY_RETURN_IF_ERROR(CheckEvaluable(config));
   options.margin_loss = MarginLossOf(config);
   options.loss_normalised = config.local().step_size().has_loss_normalised();
   options.solver = SolverOptionsOf(config.local());

@@ -11,6 +11,7 @@
 #include "absl/strings/str_split.h"
 #include "absl/time/time.h"
 #include "client/session/requested_files.h"
+#include "client/session/workloads/site_workload.h"
 #include "common/base/printable.h"
 #include "common/base/visible_text.h"
 #include "common/config/complaints.h"
@@ -102,7 +103,7 @@ std::string ModelOfRequest(const v1::RunRequest& request) {
                     ". This client would run the submitter's ONNX file (",
                     model.exported().bytes(), " bytes, hash ",
                     model.exported().hash(), ").");
-  } else if (request.config().has_messages()) {
+  } else if (WorkloadOf(request.config()).has_app) {
     absl::StrAppend(&text, ". This site's own copy of the app \"",
                     model.custom().name(), "\" would run.");
   } else if (model.has_custom()) {
@@ -114,8 +115,7 @@ std::string ModelOfRequest(const v1::RunRequest& request) {
 
 std::string WorkOfRequest(const v1::RunRequest& request) {
   const v1::RunConfig& config = request.config();
-  if (DescribesOnly(config)) return "only a description of the data";
-  if (config.has_messages()) return "replies to any number of opaque messages";
+  if (const char* work = SiteWorkloadOf(WorkloadOf(config)).work) return work;
   const bool evaluates = config.evaluation().only() || request.evaluate_only();
   return absl::StrCat("up to ", config.stop().rounds(), " rounds of ",
                       evaluates             ? "evaluation"

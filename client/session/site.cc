@@ -8,7 +8,7 @@
 #include "absl/strings/cord.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "client/sdk/likelihood_trainer.h"
+#include "client/session/workloads/site_workload.h"
 #include "client/tasks/failure_marks.h"
 #include "common/base/name_pattern.h"
 #include "common/base/printable.h"
@@ -23,7 +23,6 @@
 #include "common/features/rules/validate.h"
 #include "common/model/local_solver.h"
 #include "common/setup/question.h"
-#include "common/trees/tree_trainer.h"
 #include "common/wire/encoding.h"
 #include "common/wire/protocol.h"
 #include "common/wire/spec.h"
@@ -33,25 +32,10 @@ namespace {
 
 constexpr double kBytesPerMegabit = 1e6 / 8;
 
-absl::Status RefusedBySite(absl::string_view why, absl::string_view field) {
-  absl::Status status = absl::FailedPreconditionError(
-      absl::StrCat(why, " (", field, " in its --site file)"));
-  status.SetPayload(kOverLimitMark, absl::Cord());
-  return status;
-}
-
 absl::Status OverLimit(absl::string_view what, absl::string_view field,
                        absl::string_view limit) {
   return RefusedBySite(absl::StrCat(what, "; this site's limit is ", limit),
                        field);
-}
-
-absl::Status AllowsUpdate(const v1::Site& site, int64_t bytes) {
-  if (!site.has_max_update_bytes() || bytes <= site.max_update_bytes()) {
-    return absl::OkStatus();
-  }
-  return OverLimit(absl::StrCat("each round would upload ", bytes, " bytes"),
-                   "max_update_bytes", absl::StrCat(site.max_update_bytes()));
 }
 
 int64_t UpdateBytes(const ParameterSpec& spec, v1::Encoding encoding) {
@@ -65,7 +49,7 @@ absl::Status AllowsTransfers(const v1::Site& site, const v1::RunConfig& config,
   const bool gossip = config.has_gossip();
   // A transfer must complete a chunk within kStallLeases leases, and may have
   // to wait for another run's.
-  int64_t bytes = config.has_messages()
+  int64_t bytes = WorkloadOf(config).answers == Workload::Answers::kOpaque
                       ? kChunkBytes
                       : std::min(TravellingSpec(spec).bytes(), kChunkBytes);
   // A neighbour waits while the peer exchanges models with the others.
@@ -160,29 +144,27 @@ class LimitedTrainer final : public Trainer {
   const std::unique_ptr<Trainer> trainer_;
 };
 
-// Refuses opaque messages if the site has a rule on what they would contain.
-absl::Status AllowsOpaqueMessages(const v1::Site& site) {
-  for (const auto& [field, is_set] :
-       {std::pair("secure_sum", site.has_secure_sum()),
-        std::pair("max_epsilon", site.has_max_epsilon()),
-        std::pair("unit_column", !site.unit_column().empty()),
-        std::pair("max_parameters", site.has_max_parameters()),
-        std::pair("max_local_steps", site.has_max_local_steps())}) {
-    if (!is_set) continue;
-    return RefusedBySite(
-        "the run's messages are opaque, so this site cannot apply its rule to "
-        "them; use Parley's own round",
-        field);
-  }
-  return absl::OkStatus();
-}
-
 bool IsExactAnalysis(const v1::RunConfig& config) {
   return !config.privacy().has_dp() && !config.has_gossip() &&
-         (DescribesOnly(config) || FitsExactly(config));
+         WorkloadOf(config).is_exact_analysis && !config.evaluation().only();
 }
 
 }  // namespace
+
+absl::Status RefusedBySite(absl::string_view why, absl::string_view field) {
+  absl::Status status = absl::FailedPreconditionError(
+      absl::StrCat(why, " (", field, " in its --site file)"));
+  status.SetPayload(kOverLimitMark, absl::Cord());
+  return status;
+}
+
+absl::Status AllowsUpdate(const v1::Site& site, int64_t bytes) {
+  if (!site.has_max_update_bytes() || bytes <= site.max_update_bytes()) {
+    return absl::OkStatus();
+  }
+  return OverLimit(absl::StrCat("each round would upload ", bytes, " bytes"),
+                   "max_update_bytes", absl::StrCat(site.max_update_bytes()));
+}
 
 bool HoldsRuns(const v1::Site& site) {
   return site.has_approval() || site.similar_rows() == v1::Site::HOLD ||
@@ -231,7 +213,9 @@ absl::Status AllowsPrivacy(const v1::Site& site, const v1::RunConfig& config) {
   for (const v1::SiteDataset& dataset : site.dataset()) {
     PARLEY_RETURN_IF_ERROR(AllowsPrivacy(dataset.limits(), config));
   }
-  if (config.has_messages()) PARLEY_RETURN_IF_ERROR(AllowsOpaqueMessages(site));
+  if (const auto allows = SiteWorkloadOf(WorkloadOf(config)).allows_settings) {
+    PARLEY_RETURN_IF_ERROR(allows(site, config));
+  }
   const v1::Privacy& privacy = config.privacy();
   // Gossip peers apply neither protection, whatever the run's `privacy` says.
   const bool gossip = config.has_gossip();
@@ -243,14 +227,6 @@ absl::Status AllowsPrivacy(const v1::Site& site, const v1::RunConfig& config) {
   if (site.has_secure_sum() && (gossip || !privacy.has_secure_sum())) {
     return RefusedBySite(lacks("secure aggregation", "privacy.secure_sum"),
                          "secure_sum");
-  }
-  if (const int64_t rows = config.model().trees().min_rows();
-      GrowsTrees(config) && !privacy.has_dp() && rows < site.min_rows()) {
-    return RefusedBySite(
-        absl::StrCat("the bins of the trees may hold as few as ", rows,
-                     " rows; set model.trees.min_rows to at least ",
-                     site.min_rows()),
-        "min_rows");
   }
   // OfferReview holds such a run.
   if (site.approve_exact_analyses() && IsExactAnalysis(config)) {
@@ -321,7 +297,10 @@ absl::Status AllowsRun(const v1::Site& site, const v1::RunConfig& config,
         absl::StrCat("the run's model has ", spec.elements(), " parameters"),
         "max_parameters", absl::StrCat(site.max_parameters()));
   }
-  if (config.model().has_trees()) return absl::OkStatus();  // See AllowsFit.
+  if (WorkloadOf(config).answers == Workload::Answers::kSums &&
+      !config.has_gossip()) {
+    return absl::OkStatus();  // See AllowsFit.
+  }
   if (const auto codec = UploadCodec(config, spec)) {
     return AllowsUpdate(site, static_cast<int64_t>(codec->max_bytes()));
   }
@@ -357,37 +336,12 @@ absl::Status AllowsSteps(const v1::Site& site, int64_t local_steps) {
 }
 
 absl::Status AllowsFit(const v1::Site& site, Trainer& trainer) {
-  if (const TreeTrainer* const trees = trainer.AsTrees();
-      trees != nullptr && !trees->settings().evaluates_only) {
-    if (!trees->settings().privacy && trees->rows() < site.min_rows()) {
-      return RefusedBySite(absl::StrCat("the run leaves this site fewer than ",
-                                        site.min_rows(), " training rows"),
-                           "min_rows");
+  for (const Workload& workload : AllWorkloads()) {
+    if (const auto allows = SiteWorkloadOf(workload).allows_trainer) {
+      PARLEY_RETURN_IF_ERROR(allows(site, trainer));
     }
-    return AllowsUpdate(site, TreeBytesPerRound(trees->settings()));
   }
-  const LikelihoodTrainer* const fit = trainer.AsLikelihood();
-  if (fit == nullptr) return absl::OkStatus();
-  const FitShape& shape = fit->shape();
-  const int64_t coefficients =
-      shape.features + (shape.intercept == FitShape::Intercept::kNone ? 0 : 1);
-  // The coordinator hears this, so it does not state the number of rows.
-  if (shape.weights && fit->rows() < static_cast<double>(MinRowsOf(site))) {
-    return RefusedBySite(
-        absl::StrCat("the fit's weights leave this site fewer than ",
-                     MinRowsOf(site), " effective rows"),
-        "min_rows");
-  }
-  if (fit->rows() <
-      site.min_rows_per_term() * static_cast<double>(coefficients)) {
-    return RefusedBySite(
-        absl::StrCat("the fit has ", coefficients,
-                     " coefficients, and this site has too few training rows "
-                     "for that many: it requires ",
-                     FormatNumber(site.min_rows_per_term()), " for each"),
-        "min_rows_per_term");
-  }
-  return AllowsUpdate(site, DerivativesBytes(shape));
+  return absl::OkStatus();
 }
 
 absl::StatusOr<v1::UpdateReady> WorkWithin(const v1::Site& site, Clock* clock,

@@ -60,8 +60,13 @@ absl::Status AllowsSteps(const v1::Site& site, int64_t local_steps);
 inline int64_t MinRowsOf(const v1::Site& site) {
   return site.has_min_rows() ? site.min_rows() : 10;
 }
-// Checks the size of an exact fit, if the trainer makes one.
+// Checks the rows and the answers of a trainer that computes sums.
 absl::Status AllowsFit(const v1::Site& site, Trainer& trainer);
+// Checks the size of what the site uploads in a round.
+absl::Status AllowsUpdate(const v1::Site& site, int64_t bytes);
+// Returns the error of an Allows function. `field` is the limit in the site
+// file.
+absl::Status RefusedBySite(absl::string_view why, absl::string_view field);
 // True for limit errors from the Allows functions and from WorkWithin.
 bool IsOverLimit(const absl::Status& status);
 

@@ -16,6 +16,9 @@ add_library(parley_config STATIC
   run_text.cc
   suggest.cc
   survey_needs.cc
+  workloads/fit.cc
+  workloads/table.cc
+  workloads/trees.cc
 )
 target_link_libraries(parley_config
   PUBLIC parley_base parley_model parley_proto

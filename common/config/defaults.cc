@@ -8,22 +8,16 @@
 #include <vector>
 
 #include "absl/strings/match.h"
+#include "common/config/default_macros.h"
 #include "common/config/field_notes.h"
 #include "common/config/local_options.h"
 #include "common/config/model_options.h"
 #include "common/config/renamed.h"
 #include "common/config/run_queries.h"
 #include "common/config/survey_needs.h"
+#include "common/config/workloads/workload.h"
 #include "common/expressions/formula.h"
 #include "common/prepare/formula_columns.h"
-
-// Sets an optional field of *message unless it has a value.
-#define DEFAULT(message, field, value) \
-  if (!(message)->has_##field()) (message)->set_##field(value)
-
-// The same for an enum, whose 0 stands for none.
-#define DEFAULT_ENUM(message, field, value) \
-  if ((message)->field() == 0) (message)->set_##field(value)
 
 namespace parley {
 namespace {
@@ -94,46 +88,6 @@ void DeriveFromFormula(v1::RunConfig* config) {
   if (model->has_softmax()) imply_bias(model->mutable_softmax());
 }
 
-void DefaultToZeros(v1::Start* start) {
-  if (start->kind_case() == v1::Start::KIND_NOT_SET) start->mutable_zeros();
-}
-
-void OverrideForNewton(v1::RunConfig* config) {
-  DEFAULT_ENUM(config, precision, v1::FLOAT64);
-  if (config->evaluation().only()) return;
-  DEFAULT(config->mutable_stop(), rounds, 50);
-  DEFAULT(config->mutable_evaluation(), every, 0);
-  DefaultToZeros(config->mutable_start());
-  if (config->has_gossip()) return;
-  DEFAULT_ENUM(config->mutable_cohort(), too_few, v1::Cohort::WAIT);
-  DEFAULT(config->mutable_checkpoints(), every, 1);
-  DEFAULT(config->mutable_checkpoints(), best, false);
-}
-
-void OverrideForTrees(v1::RunConfig* config) {
-  v1::Data* const data = config->mutable_data();
-  const auto may_be_csv = [](const v1::Source& source) {
-    return source.has_csv() || source.kind_case() == v1::Source::KIND_NOT_SET;
-  };
-  if (!data->has_prepare() && !config->model().has_features() &&
-      may_be_csv(data->train()) && may_be_csv(data->test())) {
-    data->mutable_prepare()->mutable_auto_();
-  }
-  v1::Trees* const trees = config->mutable_model()->mutable_trees();
-  DEFAULT(trees, min_rows,
-          data->prepare().has_min_rows() ? data->prepare().min_rows() : 10);
-  DEFAULT(trees, max_rounds,
-          std::clamp<int64_t>(config->stop().rounds(), 1, 1'000'000));
-  if (config->privacy().has_dp()) {
-    DEFAULT(trees, depth, 4);
-    DEFAULT(trees, bins, 32);
-  }
-  DefaultToZeros(config->mutable_start());
-  if (NeedsSameClients(*config) && !config->has_gossip()) {
-    DEFAULT_ENUM(config->mutable_cohort(), too_few, v1::Cohort::WAIT);
-  }
-}
-
 void OverrideForRounds(v1::RunConfig* config) {
   const bool custom = config->model().has_custom();
   v1::Evaluation* evaluation = config->mutable_evaluation();
@@ -150,6 +104,9 @@ void OverrideForRounds(v1::RunConfig* config) {
   if (evaluation->only()) DEFAULT(config->mutable_stop(), rounds, 1);
   if (custom) DefaultToZeros(config->mutable_start());
 
+  if (NeedsSameClients(*config) && !config->has_gossip()) {
+    DEFAULT_ENUM(config->mutable_cohort(), too_few, v1::Cohort::WAIT);
+  }
   // These runs repeat a round whose evaluation was interrupted, and clients can
   // roll their state back by one round only.
   const bool repeats = evaluation->custom() || config->stop().has_patience() ||
@@ -207,7 +164,7 @@ std::vector<absl::string_view> FieldsLeftUnset(const v1::RunConfig& config) {
 void DeriveModel(v1::RunConfig* config) {
   v1::Model* const model = config->mutable_model();
   if (model->custom().has_spec() ||
-      (model->has_custom() && config->has_messages())) {
+      (model->has_custom() && WorkloadOf(*config).has_app)) {
     v1::ParameterSpec* spec = model->mutable_custom()->mutable_spec();
     DEFAULT_ENUM(spec, dtype, config->precision());
     for (v1::TensorSpec& tensor : *spec->mutable_tensors()) {
@@ -266,7 +223,7 @@ void DeriveServer(v1::RunConfig* config) {
 // Fills in the defaults that run.proto describes in words.
 void DeriveDefaults(v1::RunConfig* config) {
   if (config->has_model()) DeriveModel(config);
-  if (config->has_describe()) DeriveDescribe(config);
+  if (Describes(*config)) DeriveDescribe(config);
   const v1::LocalAlgorithm& local = config->local();
   if (local.has_sgd() && local.sgd().length_case() == v1::Sgd::LENGTH_NOT_SET) {
     config->mutable_local()->mutable_sgd()->set_epochs(1);
@@ -298,8 +255,12 @@ void FillDefaults(v1::RunConfig* config) {
   AddImpliedMessages(config);
   // These take the place of the defaults that run.proto states as values.
   if (!config->data().formula().empty()) DeriveFromFormula(config);
-  if (config->local().has_newton()) OverrideForNewton(config);
-  if (config->model().has_trees()) OverrideForTrees(config);
+  // An invalid run may select several, and its errors must be about that.
+  for (const Workload& workload : AllWorkloads()) {
+    if (workload.fill_defaults != nullptr && workload.is_selected(*config)) {
+      workload.fill_defaults(config);
+    }
+  }
   OverrideForRounds(config);
   OverrideTextContext(config);
 

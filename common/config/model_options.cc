@@ -49,6 +49,19 @@ TargetKind TargetKindOf(const v1::Model& model) {
   return TargetKind::kReal;
 }
 
+bool LearnsTables(const v1::Model& model) {
+  switch (model.kind_case()) {
+    case v1::Model::kLinearRegression:
+    case v1::Model::kLogistic:
+    case v1::Model::kSoftmax:
+    case v1::Model::kMlp:
+    case v1::Model::kTrees:
+      return true;
+    default:
+      return false;
+  }
+}
+
 std::vector<std::string> ClassNamesOf(const v1::Model& model) {
   return {model.class_names().begin(), model.class_names().end()};
 }

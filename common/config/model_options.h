@@ -64,6 +64,10 @@ struct ElementRange {
 std::vector<ElementRange> BuffersOf(const v1::RunConfig& config,
                                     int64_t elements);
 
+// Returns whether the model is a general learner for the rows of a table, whose
+// outcome may be a class or, with the squared loss, a number.
+bool LearnsTables(const v1::Model& model);
+
 }  // namespace parley
 
 #endif  // PARLEY_COMMON_CONFIG_MODEL_OPTIONS_H_

@@ -3,10 +3,12 @@
 #include <algorithm>
 #include <cmath>
 
+#include "common/config/workloads/workload.h"
+
 namespace parley {
 
 bool DescribesOnly(const v1::RunConfig& config) {
-  return config.has_describe() && !config.has_model();
+  return Describes(config) && !config.has_model();
 }
 
 bool KeepsNone(const v1::RunConfig& config) {
@@ -14,22 +16,25 @@ bool KeepsNone(const v1::RunConfig& config) {
 }
 
 bool ClientsDescribe(const v1::RunConfig& config) {
-  return config.has_describe() && !config.data().has_train();
+  return Describes(config) && !config.data().has_train();
 }
 
-bool FitsExactly(const v1::RunConfig& config) {
-  return config.local().has_newton() && !config.evaluation().only();
+bool SendsNoUpdates(const v1::RunConfig& config) {
+  return WorkloadOf(config).answers != Workload::Answers::kUpdates;
 }
 
-bool GrowsTrees(const v1::RunConfig& config) {
-  return config.model().has_trees() && !config.evaluation().only();
+bool EndsItself(const v1::RunConfig& config) {
+  return WorkloadOf(config).ends_itself && !config.evaluation().only();
+}
+
+bool LacksDpRows(const v1::RunConfig& config) {
+  return ProtectsRows(config) && WorkloadOf(config).samples_rows &&
+         !config.privacy().dp().has_rows();
 }
 
 bool NeedsSameClients(const v1::RunConfig& config) {
-  // The difference of two histograms would reveal a lost client's counts.
-  return FitsExactly(config) ||
-         (GrowsTrees(config) && config.privacy().has_secure_sum() &&
-          !config.privacy().has_dp());
+  const auto needs = WorkloadOf(config).needs_same_sites;
+  return needs != nullptr && needs(config) && !config.evaluation().only();
 }
 
 bool Measures(const v1::RunConfig& config) {

@@ -8,6 +8,9 @@
 
 namespace parley {
 
+// Returns whether the run has `describe`, with or without a model.
+bool Describes(const v1::RunConfig& config);
+
 // Returns whether the run has `describe` and no model.
 bool DescribesOnly(const v1::RunConfig& config);
 
@@ -18,11 +21,14 @@ bool KeepsNone(const v1::RunConfig& config);
 // describes data.train by itself.
 bool ClientsDescribe(const v1::RunConfig& config);
 
-// Returns whether the run trains, and does so with local.newton.
-bool FitsExactly(const v1::RunConfig& config);
+// Returns whether the sites answer with sums or messages instead of updates.
+bool SendsNoUpdates(const v1::RunConfig& config);
 
-// Returns whether the run trains model.trees.
-bool GrowsTrees(const v1::RunConfig& config);
+// Returns whether the run's workload decides which round is the last.
+bool EndsItself(const v1::RunConfig& config);
+
+// Returns whether privacy.dp needs the number of rows, and the run lacks it.
+bool LacksDpRows(const v1::RunConfig& config);
 
 // Returns whether the run cannot go on without any of the clients of round 1.
 bool NeedsSameClients(const v1::RunConfig& config);

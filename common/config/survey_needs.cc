@@ -39,8 +39,7 @@ bool NeedsSurvey(const v1::RunConfig& config) {
 }
 
 bool NeedsRowCount(const v1::RunConfig& config) {
-  return ProtectsRows(config) && !config.data().has_train() &&
-         !config.privacy().dp().has_rows() && !config.model().has_trees();
+  return LacksDpRows(config) && !config.data().has_train();
 }
 
 std::vector<std::string> ColumnsToRead(const v1::Data& data) {

@@ -22,11 +22,10 @@
 #include "common/features/descriptors/feature.h"
 #include "common/features/rules/strategy_rules.h"
 #include "common/features/rules/wanted_clients.h"
-#include "common/features/tree_options.h"
 #include "common/setup/facts.h"
 #include "common/setup/sources.h"
 #include "common/setup/start.h"
-#include "common/statistics/fit_design.h"
+#include "common/setup/workloads/workload_model.h"
 #include "common/survey/probe_data.h"
 #include "common/wire/encoding.h"
 #include "common/wire/spec.h"
@@ -166,22 +165,21 @@ absl::StatusOr<RunCosts> ComputeCosts(const v1::RunConfig& given) {
   costs.bytes_down_per_client = Times(payloads, model_down);
   costs.bytes_up_per_client =
       Times(count.travelling, payloads * EncodedSize(config.wire().up()));
-  if (FitsExactly(config)) {
-    costs.bytes_up_per_client = DerivativesBytes(FitShapeOf(config));
+  SumTraffic sums;
+  if (const auto traffic = WorkloadModelOf(config).traffic;
+      traffic != nullptr && !config.evaluation().only()) {
+    sums = traffic(config, model_down);
+    costs.bytes_down_per_client = sums.bytes_down;
+    costs.bytes_up_per_client = sums.bytes_up;
   }
-  if (GrowsTrees(config)) {
-    // A client gets each tree about twice: in questions, and when it is done.
-    costs.bytes_down_per_client =
-        model_down / config.model().trees().max_rounds();
-    costs.bytes_up_per_client = TreeBytesPerRound(TreeSettingsOf(config));
-  }
+  costs.sums_per_round = sums.sums;
+  costs.training_has_model = sums.training_has_model;
   costs.bytes_down_per_round = Times(costs.asked, costs.bytes_down_per_client);
   costs.bytes_up_per_round = Times(costs.asked, costs.bytes_up_per_client);
   const int64_t rounds = config.stop().rounds();
   costs.bytes_in_all =
       Times(rounds, Plus(costs.bytes_down_per_round, costs.bytes_up_per_round));
-  if (config.evaluation().federated() &&
-      (!GrowsTrees(config) || config.privacy().has_dp())) {
+  if (config.evaluation().federated() && sums.evaluation_has_model) {
     costs.evaluation_bytes_down = Times(costs.asked, model_down);
     costs.bytes_in_all =
         Plus(costs.bytes_in_all,
@@ -419,8 +417,7 @@ std::string Explain(const v1::RunConfig& config, const RunCosts& costs) {
   const int64_t disk = config.limits().staging_disk_bytes();
   const int64_t update = CompressesUploads(config) ? costs.uncompressed_bytes
                                                    : costs.bytes_up_per_client;
-  if (update > std::max(memory, disk) && !config.local().has_newton() &&
-      !config.model().has_trees()) {
+  if (update > std::max(memory, disk) && !SendsNoUpdates(config)) {
     line("space for one update",
          absl::StrCat(FormatBytes(update),
                       ", which does not fit: raise limits.staging_disk_bytes"));

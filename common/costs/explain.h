@@ -24,6 +24,8 @@ struct RunCosts {
   int64_t asked = 0;                  // with over-selection
   int64_t bytes_down_per_client = 0;  // each task
   int64_t bytes_up_per_client = 0;
+  int sums_per_round = 1;  // These two are as in SumTraffic.
+  bool training_has_model = true;
   // With wire.compress, the size of the model or of a decoded update. A
   // client's first download has this size, which only `bytes_in_all` includes.
   int64_t uncompressed_bytes = 0;

@@ -171,8 +171,7 @@ absl::StatusOr<Json> ExplainDp(v1::RunConfig config, std::string& text) {
   if (NeedsSurvey(config) && !dp.has_compose_survey()) {
     dp.set_compose_survey(true);
   }
-  const bool counts_rows =
-      ProtectsRows(config) && !dp.has_rows() && !config.model().has_trees();
+  const bool counts_rows = LacksDpRows(config);
   v1::RunConfig sized = config;  // The budget's split is the same for any size.
   if (counts_rows) sized.mutable_privacy()->mutable_dp()->set_rows(100);
   PARLEY_ASSIGN_OR_RETURN(const DpPlan plan, PlanDp(sized));

@@ -9,6 +9,7 @@
 #include "common/config/local_options.h"
 #include "common/config/run_queries.h"
 #include "common/config/saturating.h"
+#include "common/config/workloads/workload.h"
 #include "common/privacy/accountant.h"
 
 namespace parley {
@@ -24,7 +25,7 @@ double RoundNoiseUp(double multiplier) {
 // Returns 0 if they depend on privacy.dp.rows and that is not known.
 int64_t NoisedSteps(const v1::RunConfig& config) {
   const v1::LocalAlgorithm& local = config.local();
-  if (!ProtectsRows(config) || config.model().has_trees()) return 1;
+  if (!ProtectsRows(config) || !WorkloadOf(config).samples_rows) return 1;
   if (local.has_gd()) return local.gd().steps();
   if (!local.sgd().has_epochs()) return local.sgd().steps();
   if (!config.privacy().dp().has_rows()) return 0;
@@ -94,7 +95,7 @@ void FindNoise(const v1::Dp& dp, DpPlan& plan) {
 // stable at the same step sizes.
 double ClipNormOf(const v1::RunConfig& config) {
   const v1::Dp& dp = config.privacy().dp();
-  if (!dp.target().has_deviation() || config.model().has_trees()) {
+  if (!dp.target().has_deviation() || !WorkloadOf(config).samples_rows) {
     return dp.clip_norm();
   }
   const double offset = HasIntercept(config.model()) ? 0 : dp.target().mean();
@@ -132,7 +133,7 @@ absl::StatusOr<DpPlan> PlanDp(const v1::RunConfig& config) {
   DpPlan plan;
   plan.per_client = !ProtectsRows(config);
   // Trees sum over all rows, however many there are.
-  if (!plan.per_client && !config.model().has_trees()) {
+  if (!plan.per_client && WorkloadOf(config).samples_rows) {
     if (!dp.has_rows()) {
       return absl::FailedPreconditionError(
           "the noise cannot be planned until the clients' rows have been "

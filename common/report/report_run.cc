@@ -156,11 +156,9 @@ void CountedClients::Add(const v1::RunConfig& config,
 
 absl::Status ReadResults(const std::string& folder, const v1::RunConfig& config,
                          const CountedClients& counted, ReportRun* run) {
-  if (config.model().has_trees()) {
-    PARLEY_ASSIGN_OR_RETURN(run->trees, ReadTreeSummary(folder));
-  }
+  PARLEY_ASSIGN_OR_RETURN(run->trees, ReadTreeSummary(folder));
   PARLEY_RETURN_IF_ERROR(ReadChosenRound(folder, config, run));
-  if (config.has_describe()) {
+  if (Describes(config)) {
     absl::StatusOr<Json> found = ReadDescription(folder);
     if (!found.ok() && !absl::IsNotFound(found.status())) return found.status();
     if (found.ok()) run->description = *std::move(found);

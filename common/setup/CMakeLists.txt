@@ -16,6 +16,8 @@ add_library(parley_setup STATIC
   question.cc
   sources.cc
   start.cc
+  workloads/table.cc
+  workloads/trees.cc
 )
 target_link_libraries(parley_setup
   PUBLIC parley_features parley_analysis parley_files)

@@ -8,14 +8,14 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/config/run_queries.h"
-#include "common/features/tree_options.h"
+#include "common/config/workloads/workload.h"
 #include "common/onnx/exported_model.h"
 #include "common/setup/exported_rules.h"
 #include "common/setup/facts.h"
 #include "common/setup/layout_check.h"
 #include "common/setup/own_data.h"
 #include "common/setup/sources.h"
-#include "common/trees/forest.h"
+#include "common/setup/workloads/workload_model.h"
 
 namespace parley {
 namespace {
@@ -98,12 +98,12 @@ absl::StatusOr<std::unique_ptr<Model<T>>> MakeModelOf(
     return absl::InvalidArgumentError(
         "an exported model requires precision: FLOAT32");
   }
-  if (config.model().has_trees()) {
+  if (const auto make = WorkloadModelOf(config).make_model) {
     if constexpr (std::is_same_v<T, float>) {
-      return MakeForestModel(TreeSettingsOf(config, facts));
+      return make(config, facts);
     }
-    return absl::InvalidArgumentError(
-        "model.trees requires precision: FLOAT32");
+    return absl::InvalidArgumentError(absl::StrCat(
+        WorkloadOf(config).setting, " requires precision: FLOAT32"));
   }
   PARLEY_ASSIGN_OR_RETURN(const ModelOptions options,
                           ModelOptionsOf(config, facts));

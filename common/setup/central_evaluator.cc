@@ -12,11 +12,9 @@
 #include "common/base/status_macros.h"
 #include "common/config/model_options.h"
 #include "common/config/run_queries.h"
-#include "common/features/tree_options.h"
 #include "common/measures/model_measures.h"
 #include "common/setup/build.h"
-#include "common/trees/forest.h"
-#include "common/trees/objective.h"
+#include "common/setup/workloads/workload_model.h"
 
 namespace parley {
 namespace {
@@ -98,54 +96,6 @@ class Evaluator final : public CentralEvaluator {
   std::vector<std::unique_ptr<Workspace<T>>> workspaces_ GUARDED_BY(mu_);
 };
 
-// Walks only the trees that a forest has gained since the previous call.
-class ForestEvaluator final : public CentralEvaluator {
- public:
-  ForestEvaluator(const v1::RunConfig& config, Dataset<float> data)
-      : settings_(TreeSettingsOf(config)),
-        target_kind_(TargetKindOf(config.model())),
-        wants_measures_(Measures(config)),
-        data_(std::move(data)) {}
-
-  std::map<std::string, double> Evaluate(
-      const ParameterVector& parameters) override {
-    const absl::Span<const float> w = parameters.As<float>();
-    const Forest forest(settings_, w);
-    if (w.first(walked_.size()) != walked_) rounds_ = 0;
-    const absl::Status added =
-        forest.AddMargins(rounds_, data_.All(), margins_);
-    measures_ = ModelMeasures();
-    if (!added.ok()) {
-      LogError("cannot evaluate the model: ", added.message());
-      rounds_ = 0;
-      return {{"loss", NAN}};
-    }
-    rounds_ = forest.rounds();
-    walked_.assign(w.data(), w.data() + Forest::OffsetOf(settings_, rounds_));
-    MeasureSink<float> sink;
-    const EvalSums sums = ScoreMargins(settings_, margins_, data_.All().target,
-                                       wants_measures_ ? &sink : nullptr);
-    if (sums.measurable) measures_ = std::move(sink.measures);
-    std::map<std::string, double> metrics = LossAndAccuracy(sums, target_kind_);
-    metrics.merge(measures_.Numbers());
-    return metrics;
-  }
-
-  std::vector<int64_t> confusion() const override {
-    return measures_.confusion();
-  }
-
- private:
-  const TreeSettings settings_;
-  const TargetKind target_kind_;
-  const bool wants_measures_;
-  const Dataset<float> data_;
-  int64_t rounds_ = 0;         // Those that `margins_` includes.
-  std::vector<float> walked_;  // Their parameters.
-  std::vector<float> margins_;
-  ModelMeasures measures_;
-};
-
 }  // namespace
 
 template <typename T>
@@ -184,8 +134,8 @@ absl::StatusOr<std::unique_ptr<CentralEvaluator>> Make(
         "skip (ignore_index) every label in it");
   }
   if constexpr (std::is_same_v<T, float>) {
-    if (config.model().has_trees()) {
-      return std::make_unique<ForestEvaluator>(config, std::move(test));
+    if (const auto make = WorkloadModelOf(config).make_evaluator) {
+      return make(config, std::move(test));
     }
   }
   return MakeCentralEvaluator<T>(std::move(model), std::move(test), executor,

@@ -17,9 +17,7 @@ constexpr size_t kMostUsualClasses = 10;
 
 absl::StatusOr<std::string> CheckNumericOutcome(const v1::Model& model,
                                                 const SourceTargets& targets) {
-  const bool takes_tables = model.has_logistic() || model.has_softmax() ||
-                            model.has_mlp() || model.has_trees();
-  if (!takes_tables || TargetKindOf(model) == TargetKind::kReal ||
+  if (!LearnsTables(model) || TargetKindOf(model) == TargetKind::kReal ||
       !model.class_names().empty() || targets.classes > 0) {
     return "";
   }

@@ -23,6 +23,7 @@
 #include "common/config/model_options.h"
 #include "common/config/run_queries.h"
 #include "common/config/text_format.h"
+#include "common/config/workloads/workload.h"
 #include "common/data/csv_number.h"
 #include "common/expressions/syntax.h"
 #include "common/features/rules/validate.h"
@@ -350,11 +351,7 @@ absl::Status MatchClasses(const EarlierModel& earlier, v1::RunConfig* config) {
 
 absl::Status MatchAll(const EarlierModel& earlier, v1::RunConfig* config) {
   const v1::RunConfig& then = earlier.part;
-  // The defaults of the trees must give way to the earlier model's settings.
-  if (config->model().has_trees() && then.model().has_trees()) {
-    *config->mutable_model()->mutable_trees() = then.model().trees();
-    if (!then.data().has_prepare()) config->mutable_data()->clear_prepare();
-  }
+  if (const auto inherit = WorkloadOf(*config).inherit) inherit(then, config);
   PARLEY_RETURN_IF_ERROR(MatchFeatures(then.data(), config));
   // No survey will measure columns that the earlier model has prepared.
   if (then.data().has_prepare() && MeasuresTarget(config->privacy().dp())) {

@@ -9,6 +9,7 @@
 #include "common/base/status_macros.h"
 #include "common/config/run_queries.h"
 #include "common/config/survey_needs.h"
+#include "common/config/workloads/workload.h"
 #include "common/features/rules/newton_rules.h"
 #include "common/setup/layout_check.h"
 #include "common/setup/positive_class.h"
@@ -18,10 +19,7 @@ namespace {
 
 void StateDpRows(const DataFacts& facts, v1::RunConfig* config) {
   const v1::Dp& dp = config->privacy().dp();
-  if (!ProtectsRows(*config) || dp.has_rows() || facts.parts == 0 ||
-      config->model().has_trees()) {
-    return;
-  }
+  if (!LacksDpRows(*config) || facts.parts == 0) return;
   const int64_t units = dp.unit_column().empty() ? facts.rows : facts.persons;
   const double rows = static_cast<double>(units) *
                       (1 - config->data().held_out()) /
@@ -38,7 +36,7 @@ void StateSplit(bool by_content, v1::RunConfig* config) {
   const bool splits = data.held_out() > 0 || (config->model().has_custom() &&
                                               config->evaluation().federated());
   if (splits && !data.has_held_out_by_content() && !data.has_train() &&
-      !config->has_messages() && !ProtectsRows(*config)) {
+      !WorkloadOf(*config).has_app && !ProtectsRows(*config)) {
     config->mutable_data()->set_held_out_by_content(by_content);
   }
 }

@@ -21,6 +21,7 @@
 #include "common/config/config_text.h"
 #include "common/config/defaults.h"
 #include "common/config/survey_needs.h"
+#include "common/config/workloads/workload.h"
 #include "common/data/encoding.h"
 #include "common/data/line_reader.h"
 #include "common/data/whole_number.h"
@@ -376,8 +377,8 @@ absl::StatusOr<WrittenRun> ReadWrittenRun(
 
 std::vector<Problem> CompleteRun(v1::RunConfig* config) {
   std::vector<Problem> problems;
-  // TakeParts must know whether the trees' columns are prepared by default.
-  if (config->model().has_trees() && !config->data().has_prepare()) {
+  // TakeParts must know whether the columns are prepared by default.
+  if (WorkloadOf(*config).prepares_columns && !config->data().has_prepare()) {
     v1::RunConfig filled = *config;
     FillDefaults(&filled);
     if (filled.data().has_prepare()) {

@@ -7,6 +7,7 @@
 #include "common/config/model_options.h"
 #include "common/config/run_queries.h"
 #include "common/config/survey_needs.h"
+#include "common/config/workloads/workload.h"
 #include "common/features/rules/image_rules.h"
 #include "common/prepare/formula_design.h"
 #include "common/prepare/preparer.h"
@@ -64,7 +65,7 @@ void ReadOutcomes(const v1::RunConfig& config, CsvOptions& csv) {
   }
   // A saved model has no `local`, but keeps its references.
   csv.marks_imputed =
-      config.local().has_newton() ||
+      WorkloadOf(config).coding == Workload::Coding::kReference ||
       std::ranges::any_of(config.data().prepare().prepared(),
                           [](const v1::PreparedColumn& column) {
                             return !column.text().reference().empty();

@@ -13,6 +13,7 @@
 #include "common/base/status_macros.h"
 #include "common/config/model_options.h"
 #include "common/config/survey_needs.h"
+#include "common/config/workloads/workload.h"
 #include "common/data/csv_number.h"
 #include "common/data/csv_rows.h"
 #include "common/data/spelling.h"
@@ -199,9 +200,11 @@ absl::StatusOr<v1::DataSummary> SummarizeUnnamed(const DataSource& source,
                                                  const v1::RunConfig& config) {
   if (config.data().has_prepare()) {
     return absl::InvalidArgumentError(
-        config.model().has_trees()
-            ? "the run expects CSV data, as model.trees does unless the run "
-              "file sets model.features and no data.prepare"
+        WorkloadOf(config).prepares_columns
+            ? absl::StrCat("the run expects CSV data, as ",
+                           WorkloadOf(config).setting,
+                           " does unless the run file sets model.features and "
+                           "no data.prepare")
             : "the run sets data.prepare, which requires CSV data");
   }
   const bool dp = config.privacy().has_dp();

@@ -11,6 +11,7 @@
 #include "common/base/status_macros.h"
 #include "common/config/model_options.h"
 #include "common/config/ranges.h"
+#include "common/config/workloads/workload.h"
 #include "common/data/codes.h"
 #include "common/data/csv_number.h"
 #include "common/data/spelling.h"
@@ -355,9 +356,10 @@ absl::StatusOr<std::vector<std::string>> StateColumns(
                                 : FitColumn(way, columns.at(way.name())));
     if (formula) {
       PARLEY_RETURN_IF_ERROR(formula->Finish(way, fitted));
-    } else if (config->local().has_newton()) {
+    } else if (WorkloadOf(*config).coding == Workload::Coding::kReference) {
       PARLEY_RETURN_IF_ERROR(UseReference(way, fitted));
-    } else if (config->model().has_trees() && fitted.prepared.has_number()) {
+    } else if (WorkloadOf(*config).coding == Workload::Coding::kKeepMissing &&
+               fitted.prepared.has_number()) {
       fitted.prepared.mutable_number()->set_keep_missing(true);
     }
     if (!fitted.note.empty()) notes.push_back(std::move(fitted.note));

@@ -17,6 +17,7 @@
 #include "common/base/stop_signals.h"
 #include "common/bridge/bridge.h"
 #include "common/config/goals.h"
+#include "common/config/workloads/workload.h"
 #include "common/report/round_report.h"
 #include "common/wire/encoding.h"
 #include "common/wire/spec.h"
@@ -98,7 +99,7 @@ bool ScriptAggregates(const v1::RunConfig& config,
 
 absl::Status CheckNeedsNoScript(const v1::RunConfig& config,
                                 absl::Span<const CustomStrategy> strategies) {
-  if (config.has_messages()) {
+  if (WorkloadOf(config).has_app) {
     return absl::FailedPreconditionError(
         "the run sets messages, so it needs its app, which is not available "
         "here; start it with `parley run APP`");

@@ -6,22 +6,23 @@ add_library(parley_server_algorithms STATIC
   description.cc
   evaluation.cc
   fed_buff.cc
-  messages.cc
-  newton.cc
   next_values.cc
   privacy_budget.cc
   private_rounds.cc
-  programs.cc
   scaffold.cc
   secure/key_exchange.cc
   secure/masked_answers.cc
   secure/opening.cc
   secure/secure_program.cc
   secure/secure_sum.cc
+  sum_program.cc
   survey.cc
   survey_questions.cc
   training.cc
-  trees.cc
+  workloads/fit.cc
+  workloads/messages.cc
+  workloads/table.cc
+  workloads/trees.cc
 )
 target_link_libraries(parley_server_algorithms PUBLIC
   parley_analysis parley_server_aggregators parley_server_round_machine)

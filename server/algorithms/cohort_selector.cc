@@ -8,6 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/config/round_values.h"
 #include "common/config/run_queries.h"
+#include "common/config/workloads/workload.h"
 #include "common/features/rules/strategy_rules.h"
 #include "common/features/rules/wanted_clients.h"
 #include "common/privacy/sum_graph.h"
@@ -25,13 +26,12 @@ constexpr double kEnough = 0.5;
 }  // namespace
 
 AlgorithmRequirements RequirementsOf(const v1::RunConfig& config) {
-  const bool exact_fit = config.local().has_newton();
   return {.min_clients = std::max(
               {config.aggregation().fed_buff().size(),
                MinUpdates(config.aggregation()),
                config.privacy().has_secure_sum() ? kMinSumClients : 1}),
-          .same_clients = exact_fit || NeedsSameClients(config),
-          .accepts_start = !exact_fit && !config.model().has_trees()};
+          .same_clients = NeedsSameClients(config),
+          .accepts_start = WorkloadOf(config).accepts_start};
 }
 
 std::optional<step::Wait> AwaitExpected(RoundContext& context, int64_t round) {

@@ -22,10 +22,8 @@ std::vector<std::string> StateTensorsOf(const v1::RunConfig& config);
 // One for each file.
 std::unique_ptr<RoundProgram> MakeEvaluationProgram(RoundContext* context);
 std::unique_ptr<RoundProgram> MakeFedBuffProgram(RoundContext* context);
-std::unique_ptr<RoundProgram> MakeNewtonProgram(RoundContext* context);
 std::unique_ptr<RoundProgram> MakeScaffoldProgram(RoundContext* context);
 std::unique_ptr<RoundProgram> MakeMessagesProgram(RoundContext* context);
-std::unique_ptr<RoundProgram> MakeTreesProgram(RoundContext* context);
 
 }  // namespace parley
 

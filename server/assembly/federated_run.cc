@@ -8,7 +8,9 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
+#include "common/config/run_queries.h"
 #include "common/config/run_text.h"
+#include "common/config/workloads/workload.h"
 #include "common/features/aggregation_traits.h"
 #include "common/features/compression.h"
 #include "common/features/personal.h"
@@ -51,8 +53,7 @@ FileNotes NotesFor(const v1::RunConfig& config, const std::string& folder) {
 absl::Status CheckStagingSpace(const FederatedRunOptions& options,
                                const ModelStore& store) {
   const v1::RunConfig& config = options.config;
-  if (config.evaluation().only() || config.local().has_newton() ||
-      config.has_messages() || config.model().has_trees() ||
+  if (config.evaluation().only() || SendsNoUpdates(config) ||
       !options.script.empty()) {
     return absl::OkStatus();
   }
@@ -169,14 +170,15 @@ absl::StatusOr<std::unique_ptr<RoundDriver>> AssembleFederatedRun(
   }
   // A replay only compares models. It has no evaluations or observers.
   const bool replay = !options.script.empty();
+  const bool has_app = WorkloadOf(config).has_app;
   const bool needs_script = ScriptAggregates(config, options.strategies) ||
                             (config.evaluation().custom() && !replay);
-  if ((needs_script || config.has_messages()) && options.bridge == nullptr) {
+  if ((needs_script || has_app) && options.bridge == nullptr) {
     PARLEY_RETURN_IF_ERROR(CheckNeedsNoScript(config, options.strategies));
   }
 
   RoundDriverOptions driver;
-  if (config.has_messages()) {
+  if (has_app) {
     if (HasBegun(options.folder)) {
       return absl::FailedPreconditionError(
           "a run with messages cannot be resumed, because its app's state is "
@@ -200,7 +202,7 @@ absl::StatusOr<std::unique_ptr<RoundDriver>> AssembleFederatedRun(
       MakeRunModel(config, checkpoint == nullptr || observes_start,
                    options.parallel));
   driver.notes = NotesFor(config, options.folder);
-  if (!replay && !config.has_messages()) {
+  if (!replay && !has_app) {
     ObserverOptions observers = {.spec = model.shared,
                                  .folder = options.folder,
                                  .notes = driver.notes,

@@ -28,7 +28,7 @@ absl::StatusOr<std::unique_ptr<SurveyDriver>> AssembleSurvey(
   RoundMachineOptions& machine = parts.machine;
   if (DescribesOnly(options.config)) machine.finished = store.finished();
   // An earlier attempt may have left a description.
-  if (options.config.has_describe() && machine.finished.empty()) {
+  if (Describes(options.config) && machine.finished.empty()) {
     RemoveFile(store.Path(kDescriptionFile)).IgnoreError();
   }
   if (options.config.has_privacy()) {

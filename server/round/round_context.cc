@@ -7,6 +7,7 @@
 #include "common/base/shell_word.h"
 #include "common/config/run_queries.h"
 #include "common/config/run_text.h"
+#include "common/config/workloads/workload.h"
 #include "common/features/compression.h"
 #include "server/round/round_program.h"
 
@@ -42,8 +43,7 @@ RoundContext::RoundContext(RoundMachineOptions given,
 }
 
 bool IsLastRound(const v1::RunConfig& config, int64_t round) {
-  return round >= config.stop().rounds() && !FitsExactly(config) &&
-         !config.has_messages();
+  return round >= config.stop().rounds() && !EndsItself(config);
 }
 
 bool EvaluationIsDue(const v1::RunConfig& config, const Round& round,
@@ -63,7 +63,7 @@ std::string ContinuesIn(absl::Duration left, bool proceeds) {
 
 std::string HowToResume(const RoundContext& context, int64_t round) {
   const std::string& folder = context.options.folder;
-  if (folder.empty() || context.options.config.has_messages()) return "";
+  if (folder.empty() || WorkloadOf(context.options.config).has_app) return "";
   return absl::StrCat(round > 1 ? ". The run folder has the latest model" : "",
                       ". To continue once this is resolved, run: "
                       "parley-server --resume --dir ",

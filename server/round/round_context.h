@@ -77,8 +77,7 @@ struct RoundContext {
       {};
 };
 
-// Returns whether stop.rounds ends the run after this round. An exact fit ends
-// itself, because the limit applies to it and to each of its refits separately.
+// Returns whether stop.rounds ends the run after this round.
 bool IsLastRound(const v1::RunConfig& config, int64_t round);
 
 // Whether the model is evaluated after a round that has `changed` it, or not.

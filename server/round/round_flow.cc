@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/config/goals.h"
 #include "common/config/run_queries.h"
+#include "common/config/workloads/workload.h"
 #include "common/wire/failure.h"
 #include "server/round/cohort_phase.h"
 #include "server/round/round_summary.h"
@@ -399,7 +400,7 @@ std::optional<step::End> RoundFlow::StopCondition() const {
 }
 
 void RoundFlow::WriteCheckpoint(bool last) {
-  if (config_.has_messages()) return;
+  if (WorkloadOf(config_).has_app) return;
   unsaved_since_ = absl::InfiniteFuture();
   effect::WriteCheckpoint checkpoint{committed_, last};
   program_.Save(checkpoint.head);
@@ -486,7 +487,7 @@ v1::RunStatus RoundFlow::Status() const {
   status.set_rounds(
       IsReplay() ? std::ssize(context_.options.script)
                  : std::max<int64_t>(config_.stop().rounds(),
-                                     FitsExactly(config_) ? committed_ : 0));
+                                     EndsItself(config_) ? committed_ : 0));
   if (ended()) {
     status.set_state(end_->state);
     status.set_detail(end_->reason);
@@ -507,7 +508,7 @@ v1::RunStatus RoundFlow::Status() const {
                                                      : kMeasuringSection);
   }
   // Only the app knows how many rounds there will be.
-  if (config_.has_messages()) status.set_rounds(status.round());
+  if (WorkloadOf(config_).has_app) status.set_rounds(status.round());
   if (phase_ != nullptr && !ended()) {
     const Phase::Counts counts = phase_->counts();
     status.set_asked(counts.asked);

@@ -9,6 +9,7 @@
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/str_cat.h"
 #include "common/base/printable.h"
+#include "common/config/workloads/workload.h"
 #include "common/wire/check_in.h"
 #include "server/registry/welcome.h"
 #include "server/round/fleet/check_in_desk.h"
@@ -143,7 +144,7 @@ class RoundMachine::Impl {
       return reception_.Hurry();
     }
     // The state of an app that sends messages is in no checkpoint.
-    if (!flow_.ending()) resumes_ = e.resumes && !has_messages();
+    if (!flow_.ending()) resumes_ = e.resumes && !has_app();
     flow_.Stop({e.state, e.reason});
   }
 
@@ -160,7 +161,7 @@ class RoundMachine::Impl {
                     bool lost);
   // Removes a client that has no open task.
   void Forget(const std::string& name);
-  bool has_messages() const { return context_.options.config.has_messages(); }
+  bool has_app() const { return WorkloadOf(context_.options.config).has_app; }
 
   void EndRun();
   void TellWaiting();
@@ -336,7 +337,7 @@ void RoundMachine::Impl::OnRegister(SessionId id, Session& session,
   }
   switch (admission->kind) {
     case Admission::Kind::kNew:
-      if (has_messages()) out_.Add(effect::Presence{client.name, true});
+      if (has_app()) out_.Add(effect::Presence{client.name, true});
       if (!client.is_device) {
         out_.Say(absl::StrCat(client.name, " joined, ",
                               context_.registry.size(), " registered"));
@@ -408,7 +409,7 @@ void RoundMachine::Impl::Forget(const std::string& name) {
   YieldPart(name);
   context_.pool.Remove(name);
   context_.evaluators.erase(name);
-  if (has_messages()) out_.Add(effect::Presence{name, false});
+  if (has_app()) out_.Add(effect::Presence{name, false});
   context_.gone_at = out_.now;
 }
 
@@ -455,7 +456,7 @@ void RoundMachine::Impl::EndRun() {
 void RoundMachine::Impl::On(event::RunWritten& e) {
   const bool waits = e.state != v1::STOPPED && !hurries_;
   v1::Goodbye goodbye = FarewellOf(e.state, e.reason, resumes_);
-  if (goodbye.run_over() && !has_messages()) {
+  if (goodbye.run_over() && !has_app()) {
     goodbye.set_final_model(
         context_.options.config.checkpoints().withhold_final_model()
             ? v1::Goodbye::WITHHELD

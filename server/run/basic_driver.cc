@@ -8,7 +8,9 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/data_root.h"
 #include "common/base/status_macros.h"
+#include "common/config/run_queries.h"
 #include "common/config/run_text.h"
+#include "common/config/workloads/workload.h"
 #include "common/features/rules/ineffective_settings.h"
 #include "common/files/file_io.h"
 #include "common/report/html_report.h"
@@ -67,8 +69,7 @@ absl::Status BasicDriver::OpenFiles() {
     PARLEY_RETURN_IF_ERROR(KeepExported(config.mutable_model()));
   }
   PARLEY_RETURN_IF_ERROR(ReplaceFile(store_->Path(kRunFile), PrintRun(config)));
-  if (config.has_describe() && config.data().has_train() &&
-      rounds_before_ == 0) {
+  if (Describes(config) && config.data().has_train() && rounds_before_ == 0) {
     PARLEY_ASSIGN_OR_RETURN(const Json description,
                             DescribeTrain(options_.config));
     PARLEY_RETURN_IF_ERROR(ReplaceFile(store_->Path(kDescriptionFile),
@@ -374,7 +375,7 @@ v1::RunStatus BasicDriver::Status() {
   status.set_seconds(Seconds());
   const int64_t over = status.round() - 1;
   if (!IsStalled(status) && over > rounds_before_ &&
-      !options_.config.has_messages()) {
+      !WorkloadOf(options_.config).has_app) {
     const double a_round =
         over_at_ / static_cast<double>(over - rounds_before_);
     // The round under way has taken a part of its time.

@@ -221,7 +221,7 @@ class TreesTest(SiteCase):
         north.wait()
         self.site("north")
         self.assertEqual(server.wait(), 0)
-        self.assertIn("do not use other", (self.folder / "server.log").read_text())
+        self.assertIn("does not use other", (self.folder / "server.log").read_text())
         self.assertEqual(self.hash_of(server.folder),
                          self.hash_of(self.simulate(run_file(data=TRAIN % "ill", columns=NUMBERS))))
 

@@ -17,6 +17,7 @@
 #include "common/base/status_macros.h"
 #include "common/base/visible_text.h"
 #include "common/config/overrides.h"
+#include "common/config/run_queries.h"
 #include "common/config/run_text.h"
 #include "common/features/rules/wanted_clients.h"
 #include "common/report/run_status.h"
@@ -174,13 +175,13 @@ absl::StatusOr<int64_t> ChooseSites(const v1::ListSitesReply& known,
   const auto count = static_cast<int32_t>(chosen.size());
   // A description does without the sites that refuse it, and names them. If it
   // names no data set, it also waits for a first site, as in Parley 0.3.
-  if (config.has_describe() && !cohort.has_min() && named.empty() &&
+  if (Describes(config) && !cohort.has_min() && named.empty() &&
       (count > 0 ||
        (dataset.empty() && std::ranges::none_of(known.site(), IsAvailable)))) {
     cohort.set_min(FewestSites(config));
   }
   if (cohort.has_min()) {
-    if (!config.has_describe()) cohort.set_min(std::max(cohort.min(), count));
+    if (!Describes(config)) cohort.set_min(std::max(cohort.min(), count));
     if (count > cohort.min()) cohort.set_expected(count);
     return std::max(0, count - cohort.min());
   }
@@ -240,7 +241,7 @@ absl::StatusOr<std::string> AskSites(const std::string& target,
   if (absl::IsUnimplemented(known.status()) || !cohort.label().empty() ||
       !std::ranges::all_of(cohort.clients(), IsClientName)) {
     // Only the coordinator can tell which sites match.
-    if (config.has_describe()) spare = kMaxNamedSites;
+    if (Describes(config)) spare = kMaxNamedSites;
     if (!cohort.has_min()) {
       config.mutable_cohort()->set_min(
           std::max(cohort.clients_size(), FewestSites(config)));
@@ -253,7 +254,7 @@ absl::StatusOr<std::string> AskSites(const std::string& target,
   }
   v1::SubmitRequest request;
   request.set_text(PrintRun(config));
-  request.set_path(config.has_describe() ? "/describe" : "/fit");
+  request.set_path(Describes(config) ? "/describe" : "/fit");
   request.set_folder("/");
   request.mutable_sets()->Assign(sets.begin(), sets.end());
   absl::StatusOr<v1::SubmitReply> submitted = client->Submit(request);

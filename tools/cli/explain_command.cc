@@ -12,6 +12,7 @@
 #include "common/config/run_queries.h"
 #include "common/config/run_text.h"
 #include "common/config/survey_needs.h"
+#include "common/config/workloads/workload.h"
 #include "common/costs/explain.h"
 #include "common/costs/explain_privacy.h"
 #include "common/features/rules/ineffective_settings.h"
@@ -66,7 +67,7 @@ int ExplainCommand(int argc, const char* const* argv) {
   if (const absl::Status matched = MatchStartModel(&*config); !matched.ok()) {
     return Complain(matched);
   }
-  if (config->has_messages()) {
+  if (WorkloadOf(*config).has_app) {
     return Complain(absl::FailedPreconditionError(
         "the costs of a run with messages depend on its app, and are unknown"));
   }

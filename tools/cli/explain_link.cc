@@ -21,6 +21,7 @@
 #include "common/base/status_macros.h"
 #include "common/config/defaults.h"
 #include "common/config/run_queries.h"
+#include "common/config/workloads/workload.h"
 #include "common/features/descriptors/feature.h"
 #include "common/features/rules/validate.h"
 #include "common/setup/build.h"
@@ -131,8 +132,8 @@ absl::Status TimeCodec(int64_t elements, double ratio, RoundWork& work) {
 std::string WhyUntimed(const v1::RunConfig& config) {
   if (config.model().has_custom()) return "its model has a trainer of its own";
   if (!config.data().has_train()) return "it has no data.train";
-  if (config.local().has_newton()) return "it sets local.newton";
-  if (config.model().has_trees()) return "it sets model.trees";
+  if (SendsNoUpdates(config))
+    return absl::StrCat("it sets ", WorkloadOf(config).setting);
   if (ProtectsRows(config)) return "it sets privacy.dp for rows";
   return "";
 }

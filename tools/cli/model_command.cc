@@ -16,7 +16,7 @@
 #include "common/base/status_macros.h"
 #include "common/base/visible_text.h"
 #include "common/config/model_options.h"
-#include "common/features/tree_options.h"
+#include "common/config/workloads/workload.h"
 #include "common/files/file_io.h"
 #include "common/files/output.h"
 #include "common/files/parameter_file.h"
@@ -24,8 +24,8 @@
 #include "common/onnx/exported_file.h"
 #include "common/setup/model_notes.h"
 #include "common/setup/start.h"
+#include "common/setup/workloads/workload_model.h"
 #include "common/topology/topology.h"
-#include "common/trees/xgboost_json.h"
 #include "tools/cli/admin_target.h"
 #include "tools/cli/command.h"
 #include "tools/cli/model_source.h"
@@ -204,8 +204,10 @@ absl::Status SavePredictor(const std::string& path, const SourcedModel& model) {
   return ReplaceFile(path, file->Predictor(model.parameters.values));
 }
 
-absl::Status SaveXgboost(const std::string& path, const SourcedModel& model) {
-  if (!model.model || !model.model->model().has_trees()) {
+absl::Status SaveJsonModel(const std::string& path, const SourcedModel& model) {
+  const auto to_json =
+      model.model ? WorkloadModelOf(*model.model).to_json : nullptr;
+  if (to_json == nullptr) {
     return absl::InvalidArgumentError(absl::StrCat(
         path,
         ": only model.trees can be written as .json; use .safetensors or "
@@ -214,25 +216,13 @@ absl::Status SaveXgboost(const std::string& path, const SourcedModel& model) {
   const v1::RunConfig& run = *model.model;
   PARLEY_ASSIGN_OR_RETURN(const ParameterSpec spec, ModelSpecOf(run));
   if (spec != model.parameters.spec) {
-    return absl::InvalidArgumentError(absl::StrCat(
-        model.file, " does not have the tensors of its model.trees"));
-  }
-  std::vector<std::string> names;
-  for (TreeFeature& feature : TreeFeaturesOf(run)) {
-    if (!run.data().columns().empty()) names.push_back(std::move(feature.name));
-  }
-  FileNotes notes = NotesToExport(model);
-  if (TargetKindOf(run.model()) != TargetKind::kReal) {
-    std::vector<std::string> labels = ClassNamesOf(run.model());
-    while (std::ssize(labels) < run.model().classes()) {
-      labels.push_back(absl::StrCat(labels.size()));
-    }
-    notes["class_names"] = Json::Array(labels).ToString();
+    return absl::InvalidArgumentError(
+        absl::StrCat(model.file, " does not have the tensors of its ",
+                     WorkloadOf(run).setting));
   }
   PARLEY_ASSIGN_OR_RETURN(
       const std::string json,
-      ForestToXgboost(TreeSettingsOf(run), model.parameters.values.As<float>(),
-                      std::move(names), {notes.begin(), notes.end()}));
+      to_json(run, model.parameters.values.As<float>(), NotesToExport(model)));
   return ReplaceFile(path, json);
 }
 
@@ -273,7 +263,7 @@ int Export(int argc, const char* const* argv) {
   }
   if (other) {
     const absl::Status written =
-        onnx ? SavePredictor(path, *model) : SaveXgboost(path, *model);
+        onnx ? SavePredictor(path, *model) : SaveJsonModel(path, *model);
     if (!written.ok()) return Complain(written);
     absl::PrintF("wrote %s\n", path);
     return kExitOk;
@@ -370,9 +360,10 @@ int Average(int argc, const char* const* argv) {
   const auto read = [&](int i) -> absl::StatusOr<WeightedModel> {
     PARLEY_ASSIGN_OR_RETURN(SourcedModel model, ReadModel(sources[i]));
     NamedParameters& found = model.parameters;
-    if (model.model && model.model->model().has_trees()) {
+    if (model.model && !WorkloadOf(*model.model).averages) {
       return absl::InvalidArgumentError(
-          absl::StrCat(model.file, " has trees, which cannot be averaged"));
+          absl::StrCat(model.file, " has ", WorkloadOf(*model.model).setting,
+                       ", which cannot be averaged"));
     }
     if (!spec) spec = found.spec;
     if (!of) of = std::move(model.model);

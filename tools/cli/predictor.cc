@@ -15,17 +15,16 @@
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/config/model_options.h"
+#include "common/config/workloads/workload.h"
 #include "common/expressions/formula.h"
-#include "common/features/tree_options.h"
 #include "common/measures/pooled_predictions.h"
 #include "common/measures/uncertainty_measures.h"
 #include "common/setup/build.h"
 #include "common/setup/model_notes.h"
 #include "common/setup/own_data.h"
+#include "common/setup/workloads/workload_model.h"
 #include "common/statistics/fit_options.h"
 #include "common/survey/data_warnings.h"
-#include "common/trees/forest.h"
-#include "common/trees/xgboost_json.h"
 #include "tools/cli/batch_prediction.h"
 #include "tools/cli/csv_argument.h"
 #include "tools/cli/csv_writer.h"
@@ -165,9 +164,9 @@ absl::StatusOr<std::unique_ptr<Model<T>>> Prepare(const SourcedModel& source,
                      "not match its model description: expected ",
                      model->spec().ToString(), ", got ", has.spec.ToString()));
   }
-  if (!run.model().has_trees()) return model;
-  const TreeSettings settings = TreeSettingsOf(run);
-  const absl::Status valid = Forest(settings, has.values.As<float>()).Check();
+  const auto check = WorkloadModelOf(run).check_parameters;
+  if (check == nullptr) return model;
+  const absl::Status valid = check(run, has.values.As<float>());
   if (valid.ok()) return model;
   return absl::InvalidArgumentError(
       absl::StrCat(source.file, ": ", valid.message()));
@@ -175,10 +174,11 @@ absl::StatusOr<std::unique_ptr<Model<T>>> Prepare(const SourcedModel& source,
 
 absl::StatusOr<ParameterVector> MeanModelOf(
     absl::Span<const SourcedModel> members) {
-  if (members[0].model && members[0].model->model().has_trees()) {
+  if (members[0].model && !WorkloadOf(*members[0].model).averages) {
     return absl::InvalidArgumentError(
-        "this needs the mean of the models, but trees cannot be averaged; "
-        "evaluate one model at a time");
+        absl::StrCat("this needs the mean of the models, but ",
+                     WorkloadOf(*members[0].model).setting,
+                     " cannot be averaged; evaluate one model at a time"));
   }
   const auto member = [&](int i) -> absl::StatusOr<WeightedModel> {
     const NamedParameters& parameters = members[i].parameters;
@@ -503,16 +503,13 @@ void AddFeatures(const UnlabelledRows<float>& rows, int64_t row,
 absl::Status WriteFeatures(const SourcedModel& model, DataToPredict data,
                            Write write) {
   PARLEY_ASSIGN_OR_RETURN(const v1::RunConfig run, ModelOf(model));
-  if (!run.model().has_trees()) {
+  const auto feature_names = WorkloadModelOf(run).feature_names;
+  if (feature_names == nullptr) {
     return absl::InvalidArgumentError(absl::StrCat(
         model.file, ": features are available only for model.trees"));
   }
   PARLEY_RETURN_IF_ERROR(Prepare<float>(model, run).status());
-  std::vector<std::string> names;
-  for (TreeFeature& feature : TreeFeaturesOf(run)) {
-    names.push_back(std::move(feature.name));
-  }
-  MakeXgboostNames(names);
+  const std::vector<std::string> names = feature_names(run);
   data.alone = true;
   bool headed = false;
   const auto take = [&](const UnlabelledRows<float>& rows) {

@@ -12,6 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
+#include "common/config/run_queries.h"
 #include "common/features/aggregation_traits.h"
 #include "common/features/client_state.h"
 #include "common/features/gossip_algorithm.h"
@@ -94,7 +95,7 @@ RoundTime FederatedRoundTime(const v1::RunConfig& config, const RunCosts& costs,
   const double plain_down = elements * EncodedSize(wire.down());
   const double payloads = TraitsOf(config.aggregation()).payloads;
   double model = plain_down;
-  double up = config.local().has_newton() || config.model().has_trees()
+  double up = SendsNoUpdates(config)
                   ? static_cast<double>(costs.bytes_up_per_client)
                   : payloads * elements * EncodedSize(wire.up());
   double coding = 0;
@@ -140,12 +141,10 @@ RoundTime FederatedRoundTime(const v1::RunConfig& config, const RunCosts& costs,
   const bool keeps =
       CompressesDownloads(config) && costs.asked == costs.clients;
   const double down = payloads * model * (keeps ? 1 - held_out : 1);
-  // Without privacy.dp, each level of a tree takes a sum of its own.
-  const bool trees = config.model().has_trees();
-  const double sums =
-      trees && !config.privacy().has_dp() ? config.model().trees().depth() : 1;
-  const double training = sums * add(sums, trees ? 0 : down, up / sums,
-                                     (work.training + coding) / sums);
+  const double sums = costs.sums_per_round;
+  const double training =
+      sums * add(sums, costs.training_has_model ? down : 0, up / sums,
+                 (work.training + coding) / sums);
   time.round = training + held_out * evaluation + test_set;
 
   if (wire.overlap()) {

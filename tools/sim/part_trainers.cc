@@ -52,9 +52,9 @@ bool LeavesPartsUnused(const v1::RunConfig& config, const DataPlan& plan) {
   const int64_t parts = config.data().partition().parts();
   return PathsOf(plan.source).empty() && plan.held_out == 0 &&
          !config.has_gossip() && !ProtectsRows(config) &&
-         !config.has_faults() && !config.local().has_newton() &&
-         !config.model().has_trees() && config.cohort().max() < parts &&
-         tasks > 0 && tasks < 2.0 * static_cast<double>(parts);
+         !config.has_faults() && !SendsNoUpdates(config) &&
+         config.cohort().max() < parts && tasks > 0 &&
+         tasks < 2.0 * static_cast<double>(parts);
 }
 
 template <typename T>

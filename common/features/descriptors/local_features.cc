@@ -1,6 +1,7 @@
 // Local methods and optimizers, and personal models.
 #include "absl/strings/str_cat.h"
 #include "common/config/run_queries.h"
+#include "common/config/workloads/kinds.h"
 #include "common/features/client_state.h"
 #include "common/features/descriptors/tables.h"
 #include "common/wire/protocol.h"

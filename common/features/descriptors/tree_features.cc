@@ -1,6 +1,7 @@
 // Boosted trees.
 #include "absl/strings/str_cat.h"
 #include "common/config/run_queries.h"
+#include "common/config/workloads/kinds.h"
 #include "common/features/descriptors/tables.h"
 
 namespace parley::features {

@@ -7,6 +7,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/config/model_options.h"
 #include "common/config/run_queries.h"
+#include "common/config/workloads/kinds.h"
 #include "common/statistics/derivatives.h"
 #include "common/statistics/fit_options.h"
 

@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/config/run_queries.h"
+#include "common/config/workloads/kinds.h"
 
 namespace parley {
 

@@ -216,8 +216,8 @@ class Planner {
 
   bool AddStepSizeGrid(Candidate* candidate) {
     const v1::LocalAlgorithm& local = candidate->run.local();
-    if (!compare_.tune_step_size() || sets_step_size_ || local.has_newton() ||
-        local.has_exact_prox() || candidate->run.model().has_trees()) {
+    if (!compare_.tune_step_size() || sets_step_size_ ||
+        local.has_exact_prox() || SendsNoUpdates(candidate->run)) {
       return true;
     }
     Grid grid = {kStepSizeField,
@@ -343,11 +343,9 @@ class Planner {
       ranked.mutable_checkpoints()->set_best_by(
           compare_.measure() != v1::Checkpoints::MEASURE_UNSPECIFIED
               ? compare_.measure()
-          : classifies ? v1::Checkpoints::ACCURACY
-          : run.model().has_linear_regression() || run.model().has_mlp() ||
-                  run.model().has_trees()
-              ? v1::Checkpoints::RMSE
-              : v1::Checkpoints::LOSS);
+          : classifies                ? v1::Checkpoints::ACCURACY
+          : LearnsTables(run.model()) ? v1::Checkpoints::RMSE
+                                      : v1::Checkpoints::LOSS);
       plan_.measure = RankingMeasure(ranked);
     }
     const MeasureKind& measure = plan_.measure;

@@ -1,5 +1,5 @@
-// model.trees: each round grows one tree for each output, from several sums
-// over the same sites.
+#include "server/algorithms/sum_program.h"
+
 #include <algorithm>
 #include <cmath>
 #include <map>
@@ -12,12 +12,10 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/config/run_queries.h"
-#include "common/features/tree_options.h"
-#include "common/features/tree_summary.h"
+#include "common/config/workloads/workload.h"
 #include "common/privacy/sum_graph.h"
-#include "common/trees/booster.h"
+#include "server/aggregators/tally_sum.h"
 #include "server/algorithms/attendance.h"
-#include "server/algorithms/programs.h"
 #include "server/algorithms/training.h"
 #include "server/round/totals.h"
 
@@ -46,42 +44,59 @@ int64_t TrainingRowsIn(const Round& round) {
   return std::llround(std::min(rows, 1e18));
 }
 
-// If a site is lost or its rows change, the round's trees are grown anew. With
-// NeedsSameClients, the sites of the first sum are those of the whole run.
-class TreesProgram final : public TrainingProgram {
+// Adds up the answers to a question, and may also keep each of them.
+struct SumAnswers final : Accumulator {
+  absl::Status Accumulate(const v1::UpdateReady& answer) override {
+    PARLEY_ASSIGN_OR_RETURN(Tally tally, Tally::FromProto(answer.tally()));
+    if (keeps) by_site[answer.task().client()] = tally;
+    sum.Add(std::move(tally));
+    return absl::OkStatus();
+  }
+
+  bool keeps = false;
+  TallySum sum;
+  std::map<std::string, Tally> by_site;
+};
+
+class SumProgram final : public TrainingProgram, private SumHost {
  public:
-  explicit TreesProgram(RoundContext* context)
+  SumProgram(RoundContext* context, SumProtocolFactory make_protocol)
       : TrainingProgram(context),
         config_(context->options.config),
-        booster_(TreeSettingsOf(config_)) {
+        setting_(WorkloadOf(config_).setting),
+        protocol_(make_protocol(config_, this)),
+        history_(protocol_->history()) {
     if (config_.privacy().has_dp()) {
       noise_multiplier_ = PlanDp(config_).value_or(DpPlan()).noise_multiplier;
     }
     if (context->options.committed_rounds == 0) return;
-    damaged_ = !booster_.Restore(context->options.checkpoint.trees_state());
-    for (const auto& [site, rounds] : booster_.state().site_rounds()) {
-      sites_.push_back(site);
-    }
+    damaged_ = !protocol_->Restore(context->options.checkpoint);
+    sites_ = protocol_->sites();
     std::ranges::sort(sites_);
+    has_model_ = !sites_.empty();
   }
 
   ProgramStep Begin(Round& round) override {
     if (damaged_) {
-      return step::End{v1::FAILED,
-                       "cannot resume: the checkpoint lacks a valid state of "
-                       "model.trees"};
+      return step::End{
+          v1::FAILED,
+          absl::StrCat("cannot resume: the checkpoint lacks a valid state of ",
+                       setting_)};
+    }
+    if (std::string reason = protocol_->finished(); !reason.empty()) {
+      return step::End{v1::FINISHED, std::move(reason)};
     }
     if (const Attendance sites = Attending(); IsBound() && !sites.suffices()) {
-      return sites.Wait(absl::StrCat(
-          "round ", round.number, ": waiting for ", NameSome(sites.missing()),
-          ", because model.trees with privacy.secure_sum needs the same sites "
-          "in every round; to train without a site, start a new run"));
+      return sites.Wait(
+          absl::StrCat("round ", round.number, ": waiting for ",
+                       NameSome(sites.missing()), ", because ", SameSitesRule(),
+                       "; to do without a site, start a new run"));
     }
     ProgramStep step = TrainingProgram::Begin(round);
     auto* const phase = std::get_if<step::RunPhase>(&step);
     if (phase == nullptr) return step;
     training_ = std::move(*phase);
-    training_.task.clear_payloads();
+    if (history_ != nullptr) training_.task.clear_payloads();
     training_.payloads.clear();
     training_.check = nullptr;
     if (IsBound()) {
@@ -89,7 +104,7 @@ class TreesProgram final : public TrainingProgram {
       RequireAllSites(training_);
     }
     const bool same = std::ranges::is_permutation(training_.members, sites_);
-    if (!std::exchange(ahead_, false) || !same || booster_.done()) Restart();
+    if (!std::exchange(ahead_, false) || !same || protocol_->done()) Restart();
     return NextSum(round, training_);
   }
 
@@ -105,7 +120,7 @@ class TreesProgram final : public TrainingProgram {
       return step::End{v1::FAILED, absl::StrCat("round ", round.number, ": ",
                                                 taken.message())};
     }
-    if (booster_.done()) return TrainingProgram::AfterPhase(round, outcome);
+    if (protocol_->done()) return TrainingProgram::AfterPhase(round, outcome);
     if (recorded() == nullptr && !Attending().suffices()) return Begin(round);
     step::RunPhase phase = training_;
     phase.members = sites_;
@@ -119,34 +134,28 @@ class TreesProgram final : public TrainingProgram {
   }
 
   ProgramStep AfterUpdate(Round& round) override {
-    if (booster_.full()) {
-      round.finished =
-          "the trees have reached the largest size that clients can be sent";
-    }
+    if (round.finished.empty()) round.finished = protocol_->finished();
     ProgramStep step = TrainingProgram::AfterUpdate(round);
     auto* const phase = std::get_if<step::RunPhase>(&step);
-    if (phase == nullptr || config_.privacy().has_dp()) return step;
-    // The first histograms of the next round need no round trip of their own.
+    if (phase == nullptr || history_ == nullptr || config_.privacy().has_dp())
+      return step;
+    // The first sum of the next round needs no round trip of its own.
     // Sites may have no held-out rows, which only an evaluation tells.
     ahead_ = round.number < config_.stop().rounds() && round.finished.empty() &&
              evaluated_ == sites_ &&
              context().pool.size() == std::ssize(sites_) &&
              std::ranges::is_permutation(phase->members, sites_) &&
-             booster_.RootWords() <= kMaxWordsInEvaluation;
+             history_->FirstAnswerWords() <= kMaxWordsInEvaluation;
     if (ahead_) Restart();
     if (ahead_ && IsBound()) RequireAllSites(*phase);
     phase->task.clear_payloads();
-    AddQuestion(*phase);
+    AddQuestion(protocol_->Question(), *phase);
     return step;
   }
 
   void Save(v1::Checkpoint& head) override {
     TrainingProgram::Save(head);
-    if (damaged_) return;
-    head.set_trees_state(booster_.state().SerializeAsString());
-    if (booster_.rounds() == 0) return;
-    context().out.Add(effect::WriteResult{
-        kTreeSummaryFile, TreeSummaryToJson(config_, booster_.state())});
+    if (!damaged_) protocol_->Save(head);
   }
 
  private:
@@ -155,6 +164,24 @@ class TreesProgram final : public TrainingProgram {
     uint64_t session = 0;
     int64_t steps = 0;
   };
+
+  void Warn(std::string text) override { context().out.Warn(std::move(text)); }
+  void WriteResult(const char* file, std::string text) override {
+    context().out.Add(effect::WriteResult{file, std::move(text)});
+  }
+  std::vector<std::string> LateSites() const override {
+    std::vector<std::string> late;
+    std::ranges::set_difference(context().pool.Sorted(), sites_,
+                                std::back_inserter(late));
+    return late;
+  }
+
+  std::string SameSitesRule() const {
+    return absl::StrCat(
+        setting_,
+        config_.privacy().has_secure_sum() ? " with privacy.secure_sum" : "",
+        " needs the same sites in every round");
+  }
 
   bool IsBound() const {
     return NeedsSameClients(config_) && !sites_.empty() &&
@@ -176,19 +203,18 @@ class TreesProgram final : public TrainingProgram {
   }
 
   void WarnOfLateSites() {
-    std::vector<std::string> late;
-    std::ranges::set_difference(context().pool.Sorted(), sites_,
-                                std::back_inserter(late));
+    std::vector<std::string> late = LateSites();
     if (late.empty() || std::exchange(warned_of_late_sites_, true)) return;
-    context().out.Warn(absl::StrCat(
-        "the trees do not use ", NameSome(std::move(late)),
-        ", which joined after the first secure sum; raise cohort.min to wait "
+    Warn(absl::StrCat(
+        setting_, " does not use ", NameSome(std::move(late)),
+        ", which joined after round 1 had begun; raise cohort.min to wait "
         "for all sites"));
   }
 
   void Restart() {
-    if (booster_.rounds() == 0) held_.clear();  // The bins may change.
-    booster_.Restart();
+    if (!has_model_) held_.clear();  // The history starts again too.
+    sums_ = 0;
+    protocol_->Restart();
   }
 
   uint64_t SessionOf(const std::string& site) const {
@@ -196,18 +222,19 @@ class TreesProgram final : public TrainingProgram {
     return client == nullptr ? 0 : client->session;
   }
 
-  // Makes the phase ask the booster's question, and collect the answers.
-  void AddQuestion(step::RunPhase& phase) {
-    phase.task.set_question(booster_.question());
-    phase.customize = [this](const std::string& site, v1::Task& task) {
+  // Makes the phase send each site the steps of the history that it lacks.
+  void AddHistory(step::RunPhase& phase) {
+    phase.customize = [this, next = std::move(phase.customize)](
+                          const std::string& site, v1::Task& task) {
       const Held held = held_[site];
-      task.set_history(booster_.HistoryFrom(
-          held.session == SessionOf(site) ? held.steps : 0));
+      task.set_history(
+          history_->From(held.session == SessionOf(site) ? held.steps : 0));
+      if (next) next(site, task);
     };
     phase.observe =
         [this, next = std::move(phase.observe)](const v1::UpdateReady& answer) {
           const std::string& site = answer.task().client();
-          held_[site] = {SessionOf(site), booster_.steps()};
+          held_[site] = {SessionOf(site), history_->steps()};
           if (next) next(answer);
         };
     phase.is_final = [this, next = std::move(phase.is_final)](
@@ -215,14 +242,25 @@ class TreesProgram final : public TrainingProgram {
       held_.erase(failure.task().client());
       return next && next(failure);
     };
-    if (booster_.done()) return;
+  }
+
+  // Makes the phase ask the protocol's question, and collect the answers.
+  void AddQuestion(SumQuestion question, step::RunPhase& phase) {
+    phase.task.set_question(std::move(question.bytes));
+    answers_ = {};
+    answers_.keeps = !question.by_site.empty();
+    phase.customize = [own = std::move(question.by_site)](
+                          const std::string& site, v1::Task& task) {
+      if (own.contains(site)) task.set_question(own.at(site));
+    };
+    if (history_ != nullptr) AddHistory(phase);
+    if (protocol_->done()) return;
     phase.check = [this,
                    next = std::move(phase.check)](v1::UpdateReady& answer) {
-      PARLEY_RETURN_IF_ERROR(booster_.CheckAnswer(answer.tally()));
+      PARLEY_RETURN_IF_ERROR(protocol_->Check(answer.tally()));
       return next ? next(answer) : absl::OkStatus();
     };
-    sum_ = {};
-    phase.accumulator = &sum_;
+    phase.accumulator = &answers_;
   }
 
   step::RunPhase NextSum(Round& round, step::RunPhase phase) {
@@ -235,8 +273,9 @@ class TreesProgram final : public TrainingProgram {
                                [](const auto& task) { return task.counted(); }),
                 tasks.end());
     round.record.clear_totals();
-    phase.purpose = absl::StrCat("trees", booster_.sums_taken());
-    AddQuestion(phase);
+    SumQuestion question = protocol_->Question();
+    phase.purpose = question.purpose;
+    AddQuestion(std::move(question), phase);
     summing_ = true;
     return phase;
   }
@@ -259,24 +298,39 @@ class TreesProgram final : public TrainingProgram {
     }
     const std::vector<std::string> sites = SitesThatDid(v1::TRAIN, round);
     const int64_t rows = config_.privacy().has_dp() ? 0 : TrainingRowsIn(round);
+    if (NeedsSameClients(config_) && !sites_.empty() && sites != sites_) {
+      return absl::FailedPreconditionError(
+          absl::StrCat(SameSitesRule(), ", but ", sites.size(), " of ",
+                       sites_.size(), " responded"));
+    }
     const bool changed = sites != sites_ || rows != rows_;
     sites_ = sites;
     rows_ = rows;
-    if (changed && booster_.sums_taken() > 0) {
-      context().out.Warn(absl::StrCat(
+    if (changed && sums_ > 0) {
+      Warn(absl::StrCat(
           "round ", round.number,
           " starts again, because its sites or their rows have changed"));
       Restart();
       return absl::OkStatus();
     }
-    PARLEY_RETURN_IF_ERROR(
-        booster_.CheckRange(static_cast<double>(rows),
-                            WeightedMeans(round.record, v1::TRAIN)["loss"]));
-    return booster_.Take(sum_.Take(), NoiseInSum());
+    return HandOverSum(round.number,
+                       WeightedMeans(round.record, v1::TRAIN)["loss"]);
+  }
+
+  absl::Status HandOverSum(int64_t round, double loss) {
+    ++sums_;
+    return protocol_->Take({.round = round,
+                            .tally = answers_.sum.Take(),
+                            .by_site = std::move(answers_.by_site),
+                            .sites = sites_,
+                            .rows = rows_,
+                            .loss = loss,
+                            .noise = NoiseInSum()});
   }
 
   step::UpdateModel PlanUpdate(const Round&) override {
-    Booster::Change change = booster_.Finish(sites_, rows_);
+    ModelChange change = protocol_->Finish(sites_, rows_);
+    has_model_ = true;
     return {.rules = {},
             .values = std::move(change.values),
             .first_value = change.first};
@@ -284,21 +338,26 @@ class TreesProgram final : public TrainingProgram {
 
   ProgramStep AfterEvaluation(Round& round, const PhaseOutcome& outcome) {
     evaluated_ = SitesThatDid(v1::EVALUATE, round);
-    ahead_ = ahead_ && evaluated_ == sites_ && booster_.Take(sum_.Take()).ok();
+    ahead_ = ahead_ && evaluated_ == sites_ &&
+             HandOverSum(round.number + 1, /*loss=*/0).ok();
     return TrainingProgram::AfterPhase(round, outcome);
   }
 
   const v1::RunConfig& config_;
-  Booster booster_;
+  const char* const setting_;
+  const std::unique_ptr<SumProtocol> protocol_;
+  const SumHistory* const history_;  // It may be null.
   double noise_multiplier_ = 0;
   bool damaged_ = false;
+  bool has_model_ = false;  // A round has finished.
+  int sums_ = 0;  // Those that the protocol has taken since its Restart.
   std::vector<std::string> sites_;      // Of the latest sum, sorted.
   int64_t rows_ = 0;                    // Theirs, or 0 with privacy.dp.
   std::vector<std::string> evaluated_;  // The sites of the latest evaluation.
   std::map<std::string, Held> held_;
   std::map<std::string, double> seconds_;  // Of the round's earlier sums.
   step::RunPhase training_;  // The round's phase, without a question.
-  TallySum sum_;
+  SumAnswers answers_;
   bool summing_ = false;  // The current phase is not an evaluation.
   bool ahead_ = false;    // The evaluation has the next round's first sum.
   bool warned_of_late_sites_ = false;
@@ -306,8 +365,9 @@ class TreesProgram final : public TrainingProgram {
 
 }  // namespace
 
-std::unique_ptr<RoundProgram> MakeTreesProgram(RoundContext* context) {
-  return std::make_unique<TreesProgram>(context);
+std::unique_ptr<RoundProgram> MakeSumProgram(RoundContext* context,
+                                             SumProtocolFactory make_protocol) {
+  return std::make_unique<SumProgram>(context, make_protocol);
 }
 
 }  // namespace parley

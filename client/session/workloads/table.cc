@@ -1,0 +1,45 @@
+#include <utility>
+
+#include "client/session/site.h"
+#include "client/session/workloads/site_workload.h"
+
+namespace parley {
+namespace {
+
+// Refuses opaque messages if the site has a rule on what they would contain.
+absl::Status AllowsOpaqueMessages(const v1::Site& site, const v1::RunConfig&) {
+  for (const auto& [field, is_set] :
+       {std::pair("secure_sum", site.has_secure_sum()),
+        std::pair("max_epsilon", site.has_max_epsilon()),
+        std::pair("unit_column", !site.unit_column().empty()),
+        std::pair("max_parameters", site.has_max_parameters()),
+        std::pair("max_local_steps", site.has_max_local_steps())}) {
+    if (!is_set) continue;
+    return RefusedBySite(
+        "the run's messages are opaque, so this site cannot apply its rule to "
+        "them; use Parley's own round",
+        field);
+  }
+  return absl::OkStatus();
+}
+
+}  // namespace
+
+SiteWorkload SiteWorkloadOf(const Workload& workload) {
+  switch (workload.kind) {
+    case WorkloadKind::kMessages:
+      return {.allows_settings = AllowsOpaqueMessages,
+              .work = "replies to any number of opaque messages"};
+    case WorkloadKind::kTrees:
+      return TreesAtSite();
+    case WorkloadKind::kFit:
+      return FitAtSite();
+    case WorkloadKind::kDescription:
+      return {.work = "only a description of the data"};
+    case WorkloadKind::kTraining:
+      break;
+  }
+  return {};
+}
+
+}  // namespace parley

@@ -1,0 +1,22 @@
+// The rows of the table of workloads, and the tests for single kinds. Outside
+// the folders of the workloads, only the features' rules may use them.
+#ifndef PARLEY_COMMON_CONFIG_WORKLOADS_KINDS_H_
+#define PARLEY_COMMON_CONFIG_WORKLOADS_KINDS_H_
+
+#include "common/config/workloads/workload.h"
+#include "parley/v1/run.pb.h"
+
+namespace parley {
+
+Workload FitWorkload();
+Workload TreesWorkload();
+
+// Returns whether the run trains, and does so with local.newton.
+bool FitsExactly(const v1::RunConfig& config);
+
+// Returns whether the run trains model.trees.
+bool GrowsTrees(const v1::RunConfig& config);
+
+}  // namespace parley
+
+#endif  // PARLEY_COMMON_CONFIG_WORKLOADS_KINDS_H_

@@ -1,0 +1,26 @@
+// Runs a SumProtocol: chooses the sites, and deals with those that are lost,
+// late or changed.
+#ifndef PARLEY_SERVER_ALGORITHMS_SUM_PROGRAM_H_
+#define PARLEY_SERVER_ALGORITHMS_SUM_PROGRAM_H_
+
+#include <memory>
+
+#include "server/algorithms/sum_protocol.h"
+#include "server/round/round_context.h"
+#include "server/round/round_program.h"
+
+namespace parley {
+
+// Makes a protocol, which borrows both arguments.
+using SumProtocolFactory = std::unique_ptr<SumProtocol> (*)(
+    const v1::RunConfig& config, SumHost* host);
+
+// All sums of a round are over the same sites and rows, or the round starts
+// again. With NeedsSameClients, the sites of the first sum are those of the
+// whole run, and a lost one is waited for. The program borrows `context`.
+std::unique_ptr<RoundProgram> MakeSumProgram(RoundContext* context,
+                                             SumProtocolFactory make_protocol);
+
+}  // namespace parley
+
+#endif  // PARLEY_SERVER_ALGORITHMS_SUM_PROGRAM_H_
