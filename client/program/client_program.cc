@@ -58,10 +58,10 @@
 #include "common/files/file_io.h"
 #include "common/files/output.h"
 #include "common/onnx/onnx_session.h"
-#include "common/rpc/certificate_watch.h"
 #include "common/rpc/member_client.h"
 #include "common/rpc/process.h"
-#include "common/rpc/tls_identity.h"
+#include "common/rpc/tls/certificate_watch.h"
+#include "common/rpc/tls/tls_identity.h"
 #include "common/setup/own_data_form.h"
 
 namespace parley {

@@ -12,7 +12,7 @@
 #include "common/base/data_root.h"
 #include "common/base/status_macros.h"
 #include "common/files/file_io.h"
-#include "common/rpc/kit.h"
+#include "common/rpc/tls/kit.h"
 
 namespace parley {
 namespace {

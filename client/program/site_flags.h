@@ -7,7 +7,7 @@
 
 #include "absl/status/status.h"
 #include "common/base/flags.h"
-#include "common/rpc/credentials.h"
+#include "common/rpc/tls/credentials.h"
 #include "parley/v1/site.pb.h"
 
 namespace parley {

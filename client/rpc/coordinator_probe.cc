@@ -12,7 +12,7 @@
 #include "common/base/status_macros.h"
 #include "common/rpc/probe_protocol.h"
 #include "common/rpc/status.h"
-#include "common/rpc/trust_watch.h"
+#include "common/rpc/tls/trust_watch.h"
 #include "common/wire/protocol.h"
 #include "common/wire/proxy_refusal.h"
 #include "parley/v1/coordinator.grpc.pb.h"

@@ -8,7 +8,7 @@
 #include <optional>
 #include <utility>
 
-#include "common/rpc/direct_connection.h"
+#include "common/rpc/direct/direct_connection.h"
 #include "common/wire/chunk.h"
 
 namespace parley {

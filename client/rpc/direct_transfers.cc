@@ -4,7 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
-#include "common/rpc/direct_connection.h"
+#include "common/rpc/direct/direct_connection.h"
 
 namespace parley {
 

@@ -10,7 +10,7 @@
 #include "absl/functional/any_invocable.h"
 #include "client/session/coordinator_transport.h"
 #include "common/base/mutex.h"
-#include "common/rpc/direct_ticket.h"
+#include "common/rpc/direct/direct_ticket.h"
 #include "common/rpc/live_calls.h"
 
 namespace parley {

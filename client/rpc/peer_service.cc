@@ -8,8 +8,8 @@
 #include "client/rpc/peer_stream.h"
 #include "common/base/status_macros.h"
 #include "common/rpc/call_end.h"
-#include "common/rpc/credentials.h"
 #include "common/rpc/status.h"
+#include "common/rpc/tls/credentials.h"
 
 namespace parley {
 namespace {

@@ -19,7 +19,7 @@
 #include "client/rpc/direct_payloads.h"
 #include "common/base/mutex.h"
 #include "common/rpc/chunk_codec.h"
-#include "common/rpc/trust_watch.h"
+#include "common/rpc/tls/trust_watch.h"
 
 namespace parley {
 

@@ -10,7 +10,7 @@
 
 #include "absl/status/status.h"
 #include "common/base/mutex.h"
-#include "common/rpc/trust_watch.h"
+#include "common/rpc/tls/trust_watch.h"
 
 namespace parley {
 

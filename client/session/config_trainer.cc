@@ -13,7 +13,7 @@
 #include "common/config/local_options.h"
 #include "common/config/model_options.h"
 #include "common/config/run_queries.h"
-#include "common/data/stable_split.h"
+#include "common/data/splits/stable_split.h"
 #include "common/features/dp_plan.h"
 #include "common/features/personal.h"
 #include "common/features/rules/validate.h"

@@ -24,7 +24,7 @@
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/base/utf8.h"
-#include "common/data/csv_layout.h"
+#include "common/data/csv/csv_layout.h"
 #include "common/data/source.h"
 #include "common/data/spelling.h"
 #include "common/features/rules/offered_datasets.h"

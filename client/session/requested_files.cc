@@ -8,7 +8,7 @@
 #include <variant>
 
 #include "common/config/survey_needs.h"
-#include "common/data/csv_rows.h"
+#include "common/data/csv/csv_rows.h"
 #include "common/data/spelling.h"
 #include "common/setup/own_data_form.h"
 #include "common/setup/question.h"

@@ -19,7 +19,7 @@
 #include "common/config/model_options.h"
 #include "common/config/run_queries.h"
 #include "common/config/survey_needs.h"
-#include "common/data/csv_rows.h"
+#include "common/data/csv/csv_rows.h"
 #include "common/features/rules/validate.h"
 #include "common/setup/own_data_form.h"
 #include "common/setup/sources.h"

@@ -19,8 +19,8 @@
 #include "absl/time/clock.h"
 #include "common/base/status_macros.h"
 #include "common/certs/private_file.h"
-#include "common/rpc/certificate_name.h"
-#include "common/rpc/public_key.h"
+#include "common/rpc/tls/certificate_name.h"
+#include "common/rpc/tls/public_key.h"
 
 namespace parley {
 namespace {

@@ -11,7 +11,7 @@
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/certs/request.h"
-#include "common/rpc/public_key.h"
+#include "common/rpc/tls/public_key.h"
 
 namespace parley {
 namespace {

@@ -8,8 +8,8 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
-#include "common/rpc/kit.h"
-#include "common/rpc/public_key.h"
+#include "common/rpc/tls/kit.h"
+#include "common/rpc/tls/public_key.h"
 
 namespace parley {
 namespace {

@@ -8,7 +8,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
-#include "common/rpc/openssl_ptr.h"
+#include "common/rpc/tls/openssl_ptr.h"
 
 namespace parley {
 

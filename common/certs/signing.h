@@ -11,8 +11,8 @@
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
 #include "common/certs/subject.h"
-#include "common/rpc/openssl_ptr.h"
-#include "common/rpc/renewal_time.h"
+#include "common/rpc/tls/openssl_ptr.h"
+#include "common/rpc/tls/renewal_time.h"
 
 namespace parley {
 

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "common/data/image_shape.h"
+#include "common/data/images/image_shape.h"
 #include "common/model/model.h"
 #include "common/model/parameters.h"
 #include "parley/v1/run.pb.h"

@@ -1,44 +1,44 @@
 add_library(parley_data STATIC
   arrays.cc
-  cifar10.cc
-  codes.cc
-  csv.cc
-  csv_columns.cc
-  csv_edits.cc
-  csv_evaluator.cc
-  csv_layout.cc
-  csv_line.cc
-  csv_number.cc
-  csv_records.cc
-  csv_rows.cc
-  csv_sample.cc
-  csv_troubles.cc
+  images/cifar10.cc
+  csv/codes.cc
+  csv/csv.cc
+  csv/csv_columns.cc
+  csv/csv_edits.cc
+  csv/csv_evaluator.cc
+  csv/csv_layout.cc
+  csv/csv_line.cc
+  csv/csv_number.cc
+  csv/csv_records.cc
+  csv/csv_rows.cc
+  csv/csv_sample.cc
+  csv/csv_troubles.cc
   dataset.cc
   encoding.cc
-  file_kind.cc
+  input/file_kind.cc
   generators.cc
-  held_out.cc
-  idx.cc
-  image_folder.cc
-  image_transform.cc
-  input_file.cc
+  splits/held_out.cc
+  images/idx.cc
+  images/image_folder.cc
+  images/image_transform.cc
+  input/input_file.cc
   libsvm.cc
-  line_reader.cc
-  partition.cc
-  partitioned.cc
-  picture.cc
-  picture_files.cc
-  picture_jpeg.cc
-  picture_orientation.cc
-  picture_png.cc
-  row_keys.cc
+  input/line_reader.cc
+  splits/partition.cc
+  splits/partitioned.cc
+  images/picture.cc
+  images/picture_files.cc
+  images/picture_jpeg.cc
+  images/picture_orientation.cc
+  images/picture_png.cc
+  splits/row_keys.cc
   source.cc
   spelling.cc
-  spooled_pipe.cc
-  stable_split.cc
+  input/spooled_pipe.cc
+  splits/stable_split.cc
   targets.cc
   text.cc
-  unpacker.cc
+  input/unpacker.cc
   index_base.cc
 )
 target_link_libraries(parley_data
@@ -46,7 +46,7 @@ target_link_libraries(parley_data
          ZLIB::ZLIB
   PRIVATE absl::cleanup absl::node_hash_map absl::strings JPEG::JPEG PNG::PNG PkgConfig::UTF8PROC PkgConfig::XXHASH)
 # The headers of libjpeg and libpng define macros with common names.
-set_source_files_properties(picture_jpeg.cc picture_png.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+set_source_files_properties(images/picture_jpeg.cc images/picture_png.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 target_precompile_headers(parley_data REUSE_FROM parley_precompiled_common)
 # GCC takes a file in a unity build for a header, and warns of its local types.
 set_source_files_properties(generators.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)

@@ -10,7 +10,7 @@
 
 #include "absl/status/statusor.h"
 #include "common/data/dataset.h"
-#include "common/data/image_shape.h"
+#include "common/data/images/image_shape.h"
 #include "common/data/row_filter.h"
 #include "common/data/row_shapes.h"
 #include "common/data/targets.h"

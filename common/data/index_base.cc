@@ -3,7 +3,7 @@
 #include "absl/status/statusor.h"
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
-#include "common/data/line_reader.h"
+#include "common/data/input/line_reader.h"
 
 namespace parley {
 

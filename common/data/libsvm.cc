@@ -15,8 +15,8 @@
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/data/index_base.h"
-#include "common/data/input_file.h"
-#include "common/data/line_reader.h"
+#include "common/data/input/input_file.h"
+#include "common/data/input/line_reader.h"
 #include "common/data/parse_number.h"
 #include "common/data/whole_number.h"
 

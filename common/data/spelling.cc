@@ -10,7 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/out_of_memory.h"
 #include "common/base/printable.h"
-#include "common/data/codes.h"
+#include "common/data/csv/codes.h"
 
 namespace parley {
 namespace {

@@ -11,8 +11,8 @@
 #include "absl/strings/string_view.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
-#include "common/data/codes.h"
-#include "common/data/csv_number.h"
+#include "common/data/csv/codes.h"
+#include "common/data/csv/csv_number.h"
 #include "common/data/spelling.h"
 
 namespace parley {

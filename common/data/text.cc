@@ -11,7 +11,7 @@
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/data/encoding.h"
-#include "common/data/input_file.h"
+#include "common/data/input/input_file.h"
 
 namespace parley {
 namespace {

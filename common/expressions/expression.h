@@ -1,5 +1,5 @@
 // Checks the functions and types of a row filter or a derived column. The
-// result is evaluated by common/data/csv_evaluator.h.
+// result is evaluated by common/data/csv/csv_evaluator.h.
 #ifndef PARLEY_COMMON_EXPRESSIONS_EXPRESSION_H_
 #define PARLEY_COMMON_EXPRESSIONS_EXPRESSION_H_
 

@@ -8,7 +8,7 @@
 #include <chrono>
 #include <string>
 
-#include "common/rpc/openssl_ptr.h"
+#include "common/rpc/tls/openssl_ptr.h"
 
 namespace parley {
 

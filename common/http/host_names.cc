@@ -11,8 +11,8 @@
 #include "absl/strings/strip.h"
 #include "common/base/printable.h"
 #include "common/rpc/address.h"
-#include "common/rpc/key_material.h"
-#include "common/rpc/openssl_ptr.h"
+#include "common/rpc/tls/key_material.h"
+#include "common/rpc/tls/openssl_ptr.h"
 
 namespace parley {
 

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "common/rpc/credentials.h"
+#include "common/rpc/tls/credentials.h"
 
 namespace parley {
 

@@ -12,8 +12,8 @@
 #include "absl/time/clock.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
-#include "common/rpc/certificate_name.h"
-#include "common/rpc/openssl_ptr.h"
+#include "common/rpc/tls/certificate_name.h"
+#include "common/rpc/tls/openssl_ptr.h"
 
 namespace parley {
 namespace {

@@ -8,8 +8,8 @@
 
 #include "absl/status/statusor.h"
 #include "common/base/mutex.h"
-#include "common/rpc/credentials.h"
-#include "common/rpc/key_material.h"
+#include "common/rpc/tls/credentials.h"
+#include "common/rpc/tls/key_material.h"
 
 namespace parley {
 

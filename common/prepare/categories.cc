@@ -1,7 +1,7 @@
 #include "common/prepare/categories.h"
 
 #include "absl/strings/match.h"
-#include "common/data/codes.h"
+#include "common/data/csv/codes.h"
 #include "common/data/spelling.h"
 #include "common/prepare/column_summarizer.h"
 

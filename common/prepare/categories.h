@@ -7,7 +7,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/strings/string_view.h"
-#include "common/data/csv_number.h"
+#include "common/data/csv/csv_number.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {

@@ -10,7 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/printable.h"
 #include "common/base/text_mark.h"
-#include "common/data/codes.h"
+#include "common/data/csv/codes.h"
 #include "common/data/encoding.h"
 #include "common/prepare/declared.h"
 

@@ -11,7 +11,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
-#include "common/data/csv_number.h"
+#include "common/data/csv/csv_number.h"
 #include "common/measures/exact_sum.h"
 #include "common/prepare/quantiles.h"
 #include "parley/v1/run.pb.h"

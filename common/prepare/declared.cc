@@ -6,7 +6,7 @@
 #include <string>
 #include <utility>
 
-#include "common/data/codes.h"
+#include "common/data/csv/codes.h"
 #include "common/prepare/column_summarizer.h"
 
 namespace parley {

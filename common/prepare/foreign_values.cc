@@ -6,7 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "common/base/printable.h"
-#include "common/data/codes.h"
+#include "common/data/csv/codes.h"
 #include "common/data/spelling.h"
 #include "common/prepare/column_summarizer.h"
 #include "common/prepare/declared.h"

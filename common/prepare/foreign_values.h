@@ -10,7 +10,7 @@
 #include "absl/container/flat_hash_map.h"
 #include "absl/container/flat_hash_set.h"
 #include "absl/strings/string_view.h"
-#include "common/data/csv_number.h"
+#include "common/data/csv/csv_number.h"
 #include "common/prepare/categories.h"
 #include "common/prepare/column_origin.h"
 #include "parley/v1/run.pb.h"

@@ -10,7 +10,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
-#include "common/data/csv_evaluator.h"
+#include "common/data/csv/csv_evaluator.h"
 #include "common/prepare/categories.h"
 #include "common/prepare/column_summarizer.h"
 #include "common/prepare/declared.h"

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "common/data/csv.h"
+#include "common/data/csv/csv.h"
 #include "common/expressions/formula.h"
 #include "common/prepare/categories.h"
 #include "common/prepare/spline.h"

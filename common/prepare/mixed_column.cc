@@ -7,7 +7,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
-#include "common/data/csv_number.h"
+#include "common/data/csv/csv_number.h"
 
 namespace parley {
 namespace {

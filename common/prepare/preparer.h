@@ -6,8 +6,8 @@
 #include <string>
 #include <vector>
 
-#include "common/data/csv.h"
-#include "common/data/csv_number.h"
+#include "common/data/csv/csv.h"
+#include "common/data/csv/csv_number.h"
 #include "common/prepare/categories.h"
 #include "parley/v1/run.pb.h"
 

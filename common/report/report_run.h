@@ -11,7 +11,7 @@
 #include "absl/container/flat_hash_set.h"
 #include "absl/status/statusor.h"
 #include "common/base/json.h"
-#include "common/data/partition.h"
+#include "common/data/splits/partition.h"
 #include "common/report/gossip_facts.h"
 #include "common/report/run_history.h"
 #include "parley/v1/provenance.pb.h"

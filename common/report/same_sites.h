@@ -81,7 +81,7 @@ class SameSites {
   std::string Coverage() const;
 
   std::set<std::string> deciding_ = {"loss"};  // And the ranking measure.
-  double fraction_ = 1;  // As in v1::Cohort.
+  double fraction_ = 1;                        // As in v1::Cohort.
   int64_t max_ = 0;
   bool samples_ = false;  // Rounds ask different clients by design.
 

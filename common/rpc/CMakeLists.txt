@@ -1,31 +1,31 @@
 add_library(parley_rpc STATIC
   address.cc
-  certificate_name.cc
-  certificate_watch.cc
+  tls/certificate_name.cc
+  tls/certificate_watch.cc
   channel.cc
   chunk_codec.cc
   connection_sorter.cc
-  credentials.cc
-  direct_connection.cc
-  direct_frames.cc
-  direct_socket.cc
-  direct_ticket.cc
+  tls/credentials.cc
+  direct/direct_connection.cc
+  direct/direct_frames.cc
+  direct/direct_socket.cc
+  direct/direct_ticket.cc
   grpc_server.cc
   io_thread.cc
-  issued_tickets.cc
-  key_material.cc
-  kit.cc
+  direct/issued_tickets.cc
+  tls/key_material.cc
+  tls/kit.cc
   library_log.cc
   listener.cc
   process.cc
   proxy.cc
-  psk_tls.cc
-  public_key.cc
-  revocation_lists.cc
+  tls/psk_tls.cc
+  tls/public_key.cc
+  tls/revocation_lists.cc
   status.cc
-  tls_identity.cc
-  trust_store.cc
-  trust_watch.cc
+  tls/tls_identity.cc
+  tls/trust_store.cc
+  tls/trust_watch.cc
   member_client.cc
 )
 target_link_libraries(parley_rpc PUBLIC

@@ -13,8 +13,8 @@
 #include <string>
 
 #include "absl/status/statusor.h"
-#include "common/rpc/credentials.h"
-#include "common/rpc/direct_ticket.h"
+#include "common/rpc/direct/direct_ticket.h"
+#include "common/rpc/tls/credentials.h"
 #include "common/wire/protocol.h"
 
 namespace parley {

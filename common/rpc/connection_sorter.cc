@@ -8,8 +8,8 @@
 #include <utility>
 
 #include "absl/strings/match.h"
-#include "common/rpc/direct_ticket.h"
-#include "common/rpc/enrolment_tls.h"
+#include "common/rpc/direct/direct_ticket.h"
+#include "common/rpc/tls/enrolment_tls.h"
 
 namespace parley {
 

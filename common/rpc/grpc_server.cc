@@ -8,7 +8,7 @@
 
 #include "absl/time/clock.h"
 #include "common/base/status_macros.h"
-#include "common/rpc/enrolment_tls.h"
+#include "common/rpc/tls/enrolment_tls.h"
 
 namespace parley {
 namespace {

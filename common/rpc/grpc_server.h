@@ -13,8 +13,8 @@
 #include "absl/time/time.h"
 #include "common/base/machine.h"
 #include "common/rpc/channel.h"
-#include "common/rpc/credentials.h"
 #include "common/rpc/listener.h"
+#include "common/rpc/tls/credentials.h"
 
 namespace parley {
 

@@ -12,7 +12,7 @@
 
 #include "absl/status/statusor.h"
 #include "common/rpc/connection_sorter.h"
-#include "common/rpc/issued_tickets.h"
+#include "common/rpc/direct/issued_tickets.h"
 
 namespace parley {
 

@@ -20,11 +20,11 @@
 #include "common/files/file_io.h"
 #include "common/rpc/address.h"
 #include "common/rpc/channel.h"
-#include "common/rpc/enrolment_tls.h"
-#include "common/rpc/key_material.h"
 #include "common/rpc/proxy.h"
 #include "common/rpc/status.h"
-#include "common/rpc/trust_store.h"
+#include "common/rpc/tls/enrolment_tls.h"
+#include "common/rpc/tls/key_material.h"
+#include "common/rpc/tls/trust_store.h"
 #include "parley/v1/enrolment.grpc.pb.h"
 
 namespace parley {

@@ -8,8 +8,8 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "common/rpc/credentials.h"
-#include "common/rpc/kit.h"
+#include "common/rpc/tls/credentials.h"
+#include "common/rpc/tls/kit.h"
 #include "parley/v1/enrolment.pb.h"
 
 namespace parley {

@@ -12,8 +12,8 @@
 #include "common/analysis/exact_prox.h"
 #include "common/config/model_options.h"
 #include "common/data/dataset.h"
-#include "common/data/partition.h"
-#include "common/data/partitioned.h"
+#include "common/data/splits/partition.h"
+#include "common/data/splits/partitioned.h"
 #include "common/model/model.h"
 #include "parley/v1/run.pb.h"
 

@@ -15,7 +15,7 @@
 #include "common/config/model_options.h"
 #include "common/config/run_queries.h"
 #include "common/config/survey_needs.h"
-#include "common/data/csv_rows.h"
+#include "common/data/csv/csv_rows.h"
 #include "common/data/spelling.h"
 #include "common/expressions/expression.h"
 #include "common/features/rules/validate.h"

@@ -24,7 +24,7 @@
 #include "common/config/run_queries.h"
 #include "common/config/text_format.h"
 #include "common/config/workloads/workload.h"
-#include "common/data/csv_number.h"
+#include "common/data/csv/csv_number.h"
 #include "common/expressions/syntax.h"
 #include "common/features/rules/validate.h"
 #include "common/setup/facts.h"

@@ -23,7 +23,7 @@
 #include "common/config/survey_needs.h"
 #include "common/config/workloads/workload.h"
 #include "common/data/encoding.h"
-#include "common/data/line_reader.h"
+#include "common/data/input/line_reader.h"
 #include "common/data/whole_number.h"
 #include "common/features/combinations.h"
 #include "common/features/personal.h"

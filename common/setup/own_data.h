@@ -6,9 +6,9 @@
 #include <string>
 
 #include "absl/status/statusor.h"
-#include "common/data/held_out.h"
-#include "common/data/partitioned.h"
 #include "common/data/source.h"
+#include "common/data/splits/held_out.h"
+#include "common/data/splits/partitioned.h"
 #include "common/data/targets.h"
 #include "common/setup/own_data_form.h"
 #include "parley/v1/run.pb.h"

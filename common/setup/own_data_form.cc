@@ -14,7 +14,7 @@
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
-#include "common/data/csv_number.h"
+#include "common/data/csv/csv_number.h"
 #include "common/setup/sources.h"
 #include "parley/v1/run.pb.h"
 

@@ -4,7 +4,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/printable.h"
 #include "common/config/model_options.h"
-#include "common/data/csv_number.h"
+#include "common/data/csv/csv_number.h"
 #include "common/data/spelling.h"
 
 namespace parley {

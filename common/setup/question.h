@@ -4,7 +4,7 @@
 #define PARLEY_COMMON_SETUP_QUESTION_H_
 
 #include "absl/status/status.h"
-#include "common/data/csv.h"
+#include "common/data/csv/csv.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {

@@ -2,7 +2,7 @@
 
 #include <set>
 
-#include "common/data/codes.h"
+#include "common/data/csv/codes.h"
 #include "common/prepare/column_summarizer.h"
 
 namespace parley {

@@ -10,7 +10,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/strings/string_view.h"
-#include "common/data/csv_number.h"
+#include "common/data/csv/csv_number.h"
 
 namespace parley {
 

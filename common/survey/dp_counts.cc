@@ -12,7 +12,7 @@
 #include "common/base/status_macros.h"
 #include "common/config/dp_target.h"
 #include "common/config/run_queries.h"
-#include "common/data/csv_rows.h"
+#include "common/data/csv/csv_rows.h"
 #include "common/data/encoding.h"
 #include "common/prepare/column_summarizer.h"
 #include "common/prepare/declared.h"

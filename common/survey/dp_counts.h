@@ -6,7 +6,7 @@
 #include <string>
 
 #include "absl/status/statusor.h"
-#include "common/data/csv.h"
+#include "common/data/csv/csv.h"
 #include "common/privacy/tally.h"
 #include "parley/v1/run.pb.h"
 #include "parley/v1/survey.pb.h"

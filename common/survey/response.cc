@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "common/config/model_options.h"
-#include "common/data/csv_number.h"
+#include "common/data/csv/csv_number.h"
 #include "common/data/spelling.h"
 #include "common/expressions/formula.h"
 #include "common/prepare/site_checks.h"

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "common/data/csv_rows.h"
+#include "common/data/csv/csv_rows.h"
 #include "common/prepare/column_origin.h"
 #include "common/prepare/column_summarizer.h"
 #include "common/survey/survey_result.h"

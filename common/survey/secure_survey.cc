@@ -13,7 +13,7 @@
 #include "common/base/status_macros.h"
 #include "common/base/utf8.h"
 #include "common/config/model_options.h"
-#include "common/data/codes.h"
+#include "common/data/csv/codes.h"
 #include "common/measures/wide.h"
 #include "common/prepare/column_summarizer.h"
 #include "common/privacy/set_sketch.h"

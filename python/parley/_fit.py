@@ -21,7 +21,7 @@ from .config import as_sets
 _log = logging.getLogger("parley")
 
 _STRING = re.compile(r"""`(?:\\.|[^`\\])*`|(["'])((?:\\.|[^\\])*?)\1""")
-# The texts that are missing values in a CSV file; see IsMissingMark in common/data/csv_number.cc.
+# The texts that are missing in a CSV file; see IsMissingMark in common/data/csv/csv_number.cc.
 _MISSING = re.compile(r"\s*(|\?|\.|#?N/?A|<NA>|-?NaN|null)\s*", re.IGNORECASE)
 
 

@@ -10,9 +10,9 @@
 #include "common/base/log.h"
 #include "common/base/utf8.h"
 #include "common/rpc/address.h"
-#include "common/rpc/certificate_name.h"
-#include "common/rpc/key_material.h"
-#include "common/rpc/openssl_ptr.h"
+#include "common/rpc/tls/certificate_name.h"
+#include "common/rpc/tls/key_material.h"
+#include "common/rpc/tls/openssl_ptr.h"
 
 namespace parley {
 namespace {

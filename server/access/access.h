@@ -15,7 +15,7 @@
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "common/base/mutex.h"
-#include "common/rpc/credentials.h"
+#include "common/rpc/tls/credentials.h"
 #include "parley/v1/admin.pb.h"
 #include "server/access/audit_log.h"
 #include "server/access/policy.h"

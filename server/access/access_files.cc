@@ -11,7 +11,7 @@
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
 #include "common/files/file_io.h"
-#include "common/rpc/key_material.h"
+#include "common/rpc/tls/key_material.h"
 
 namespace parley {
 namespace {

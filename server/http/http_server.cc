@@ -25,7 +25,7 @@
 #include "common/report/page.h"
 #include "common/report/run_status.h"
 #include "common/rpc/address.h"
-#include "common/rpc/key_material.h"
+#include "common/rpc/tls/key_material.h"
 #include "server/http/downloads.h"
 #include "server/http/prometheus_text.h"
 #include "server/http/run_feed.h"

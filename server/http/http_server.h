@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "absl/status/statusor.h"
-#include "common/rpc/credentials.h"
+#include "common/rpc/tls/credentials.h"
 #include "server/http/live_source.h"
 
 namespace parley {

@@ -19,7 +19,7 @@
 #include "common/analysis/reference.h"
 #include "common/analysis/signed_rows.h"
 #include "common/base/executor.h"
-#include "common/data/partitioned.h"
+#include "common/data/splits/partitioned.h"
 #include "common/model/parameters.h"
 #include "common/report/direction_facts.h"
 #include "parley/v1/run.pb.h"

@@ -5,7 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/rpc/address.h"
-#include "common/rpc/credentials.h"
+#include "common/rpc/tls/credentials.h"
 
 namespace parley {
 

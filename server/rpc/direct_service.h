@@ -9,7 +9,7 @@
 #include <utility>
 
 #include "common/base/mutex.h"
-#include "common/rpc/direct_connection.h"
+#include "common/rpc/direct/direct_connection.h"
 #include "server/rpc/caller.h"
 #include "server/run/coordinator.h"
 

@@ -5,9 +5,9 @@
 
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
-#include "common/rpc/certificate_name.h"
-#include "common/rpc/openssl_ptr.h"
 #include "common/rpc/status.h"
+#include "common/rpc/tls/certificate_name.h"
+#include "common/rpc/tls/openssl_ptr.h"
 #include "common/wire/offer.h"
 #include "common/wire/protocol.h"
 #include "server/rpc/caller.h"

@@ -15,7 +15,7 @@
 #include "common/base/mutex.h"
 #include "common/rpc/call_end.h"
 #include "common/rpc/chunk_codec.h"
-#include "common/rpc/issued_tickets.h"
+#include "common/rpc/direct/issued_tickets.h"
 #include "common/rpc/live_calls.h"
 #include "parley/v1/coordinator.pb.h"
 #include "server/access/access.h"

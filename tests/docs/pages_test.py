@@ -35,11 +35,11 @@ FOREIGN_NAMES = ("--format", "--logdir", "--partition", "--tls", "cohort.csv", "
                  "model.npz", "model.safetensors", "start.safetensors")
 # Where a checklist has to be complete. Studies only use what the checklists add.
 SOURCES = ("proto/parley/v1/run.proto", "common/**/*", "server/**/*", "client/**/*",
-           "tools/cli/*", "tools/sim/*")
+           "tools/cli/**/*", "tools/sim/*")
 # Files that use a checklist's example, and need not know of another one like it.
 USERS = {"[Aa]nchored": {"common/features/rules/diagnostics_rules.cc"},
          "train_loss": {"server/rendezvous/gossip_progress.cc", "common/report/divergence_watch.cc",
-                        "tools/cli/simulate_command.cc", "common/report/run_warnings.cc",
+                        "tools/cli/local/simulate_command.cc", "common/report/run_warnings.cc",
                         "common/report/run_warnings.h"},
          "EmbeddingMlp|embedding_mlp": {"common/setup/earlier_model.cc",
                                         "common/survey/probe_data.cc",

@@ -1,7 +1,7 @@
 // An accepted certificate request has a usable key with a fingerprint.
 #include "common/base/log.h"
 #include "common/certs/request.h"
-#include "common/rpc/public_key.h"
+#include "common/rpc/tls/public_key.h"
 #include "tests/fuzz/target.h"
 
 namespace parley {

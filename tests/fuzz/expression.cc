@@ -8,7 +8,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_split.h"
 #include "common/base/log.h"
-#include "common/data/csv.h"
+#include "common/data/csv/csv.h"
 #include "common/expressions/syntax.h"
 #include "tests/fuzz/memory_file.h"
 #include "tests/fuzz/target.h"

@@ -4,7 +4,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/log.h"
-#include "common/rpc/direct_frames.h"
+#include "common/rpc/direct/direct_frames.h"
 #include "tests/fuzz/target.h"
 
 namespace parley {

@@ -1,5 +1,5 @@
 // Images and labels: the input is the one file, then the other.
-#include "common/data/idx.h"
+#include "common/data/images/idx.h"
 
 #include <algorithm>
 

@@ -1,5 +1,5 @@
 // A client's kit reads back as it was written.
-#include "common/rpc/kit.h"
+#include "common/rpc/tls/kit.h"
 
 #include "common/base/log.h"
 #include "tests/fuzz/target.h"

@@ -1,7 +1,7 @@
 // A JPEG or PNG file, decoded and then resized in both ways.
-#include "common/data/picture.h"
+#include "common/data/images/picture.h"
 
-#include "common/data/image_transform.h"
+#include "common/data/images/image_transform.h"
 #include "tests/fuzz/target.h"
 
 namespace parley {

@@ -52,7 +52,7 @@ COMMON = {
     "curvature": {"base", "kernels", "model", "data", "config", "features", "setup", "report"},
 }
 # Single headers that a folder may include besides. These read no data.
-HEADERS = {"config": {"common/data/encoding.h", "common/data/image_shape.h",
+HEADERS = {"config": {"common/data/encoding.h", "common/data/images/image_shape.h",
                       "common/prepare/formula_columns.h"}}
 # The round knows what server/assembly gives it only by these interfaces.
 ABOVE_ROUND = ("server/aggregators/", "server/algorithms/", "server/assembly/", "server/observers/")

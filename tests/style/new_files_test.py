@@ -48,7 +48,20 @@ def new_files() -> list[pathlib.Path]:
         if listed.returncode:
             sys.exit(listed.stderr)
         names += listed.stdout.splitlines()
-    return [ROOT / name for name in names if (ROOT / name).is_file()]
+    moved = moved_older_files()
+    return [ROOT / name for name in names if (ROOT / name).is_file() and name not in moved]
+
+
+def moved_older_files() -> set[str]:
+    """Files of SINCE that were moved whole, after they had changed too much to be recognized."""
+    older = set(git("ls-tree", "-r", "--name-only", SINCE).stdout.splitlines())
+    moves = git("log", "--reverse", "--format=", "--name-status", "--diff-filter=R",
+                "--find-renames=70%", f"{SINCE}..HEAD").stdout.splitlines()
+    moved: set[str] = set()
+    for _, source, target in (line.split("\t") for line in moves if line):
+        if source in older | moved and os.path.basename(source) == os.path.basename(target):
+            moved.add(target)
+    return moved
 
 
 def complaints(*command: str | pathlib.Path) -> str:

@@ -18,7 +18,7 @@
 #include "common/base/flags.h"
 #include "common/base/log.h"
 #include "common/rpc/process.h"
-#include "common/rpc/tls_identity.h"
+#include "common/rpc/tls/tls_identity.h"
 
 namespace parley {
 namespace {

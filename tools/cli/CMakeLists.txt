@@ -12,15 +12,15 @@ add_custom_command(
 
 # `parley run`, and what it shares with the other commands.
 add_library(parley_cli_run STATIC
-  fellow.cc
-  flower_app.cc
-  local_run.cc
-  pipes.cc
-  progress.cc
-  run_command.cc
-  run_folder.cc
-  run_to_resume.cc
-  supervisor.cc
+  local/fellow.cc
+  local/flower_app.cc
+  local/local_run.cc
+  local/pipes.cc
+  local/progress.cc
+  local/run_command.cc
+  local/run_folder.cc
+  local/run_to_resume.cc
+  local/supervisor.cc
 )
 target_link_libraries(parley_cli_run PUBLIC
   parley_sim_names parley_server_host parley_server_store parley_client_rpc parley_costs parley_report)
@@ -30,78 +30,78 @@ target_link_libraries(parley-run PRIVATE parley_cli_run)
 
 # All but main, so that tests can call it.
 add_library(parley_cli STATIC
-  admin_target.cc
-  approve_command.cc
-  ask_sites.cc
-  certs_command.cc
-  certs_kit.cc
-  certs_list.cc
-  certs_request.cc
-  certs_sign.cc
+  queue/admin_target.cc
+  site/approve_command.cc
+  analysis/ask_sites.cc
+  consortium/certs_command.cc
+  consortium/certs_kit.cc
+  consortium/certs_list.cc
+  consortium/certs_request.cc
+  consortium/certs_sign.cc
   command.cc
-  csv_argument.cc
-  csv_writer.cc
-  data_command.cc
-  data_profile.cc
-  demo_command.cc
-  describe_command.cc
-  description_text.cc
-  ensemble_source.cc
-  evaluate_command.cc
-  explain_command.cc
-  explain_link.cc
-  file_sites.cc
-  fit_command.cc
-  fit_output.cc
-  logs_command.cc
-  ls_command.cc
-  model_command.cc
-  model_source.cc
-  picture_summary.cc
-  posterior.cc
-  predict_command.cc
-  predictor.cc
-  privacy_command.cc
-  privacy_ledger.cc
-  replay_command.cc
-  report_command.cc
-  rm_command.cc
-  round_time.cc
-  run_files.cc
-  simulate_command.cc
-  sites_command.cc
-  stop_command.cc
-  study_command.cc
-  study_compare.cc
-  study_decentralization.cc
-  study_implicit_bias.cc
-  study_session.cc
-  submit_command.cc
-  topology_command.cc
-  topology_text.cc
-  unlabelled_rows.cc
+  data/csv_argument.cc
+  models/csv_writer.cc
+  data/data_command.cc
+  data/data_profile.cc
+  local/demo_command.cc
+  analysis/describe_command.cc
+  analysis/description_text.cc
+  models/ensemble_source.cc
+  models/evaluate_command.cc
+  planning/explain_command.cc
+  planning/explain_link.cc
+  analysis/file_sites.cc
+  analysis/fit_command.cc
+  analysis/fit_output.cc
+  queue/logs_command.cc
+  queue/ls_command.cc
+  models/model_command.cc
+  models/model_source.cc
+  data/picture_summary.cc
+  models/posterior.cc
+  models/predict_command.cc
+  models/predictor.cc
+  site/privacy_command.cc
+  site/privacy_ledger.cc
+  local/replay_command.cc
+  local/report_command.cc
+  queue/rm_command.cc
+  planning/round_time.cc
+  queue/run_files.cc
+  local/simulate_command.cc
+  queue/sites_command.cc
+  queue/stop_command.cc
+  study/study_command.cc
+  study/study_compare.cc
+  study/study_decentralization.cc
+  study/study_implicit_bias.cc
+  study/study_session.cc
+  queue/submit_command.cc
+  planning/topology_command.cc
+  planning/topology_text.cc
+  models/unlabelled_rows.cc
   version_command.cc
-  watch_command.cc
+  queue/watch_command.cc
   ${demo_source}
-  starter_plan.cc
-  starter_run.cc
-  trial_fit.cc
-  question_flags.cc
-  queued_sites.cc
-  study_cross_site.cc
-  summary_command.cc
+  data/starter_plan.cc
+  data/starter_run.cc
+  data/trial_fit.cc
+  analysis/question_flags.cc
+  queue/queued_sites.cc
+  study/study_cross_site.cc
+  analysis/summary_command.cc
   text_table.cc
-  record_command.cc
+  site/record_command.cc
 )
 target_sources(parley_cli PRIVATE
-  consortium_folder.cc
-  enrol_member.cc
-  invite_command.cc
-  join_command.cc
-  pin_command.cc
-  serve_command.cc
+  consortium/consortium_folder.cc
+  consortium/enrol_member.cc
+  consortium/invite_command.cc
+  consortium/join_command.cc
+  consortium/pin_command.cc
+  consortium/serve_command.cc
 )
-set_source_files_properties(topology_command.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+set_source_files_properties(planning/topology_command.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 target_link_libraries(parley_cli PUBLIC
   parley_cli_run parley_study parley_study_compare parley_study_cross_site parley_study_decentralization parley_sim parley_server_host parley_server_store parley_client_rpc parley_client_session parley_client_state parley_certs parley_costs parley_measures parley_prepare parley_report parley_files parley_topology
   parley_rpc parley_wire parley_model parley_proto parley_base)

@@ -18,8 +18,8 @@
 #include "common/data/source.h"
 #include "common/files/output.h"
 #include "common/onnx/onnx_session.h"
-#include "common/rpc/key_material.h"
-#include "common/rpc/openssl_ptr.h"
+#include "common/rpc/tls/key_material.h"
+#include "common/rpc/tls/openssl_ptr.h"
 #include "common/setup/own_data_form.h"
 
 namespace parley {

@@ -16,11 +16,11 @@
 #include "client/program/check/tcp_check.h"
 #include "client/rpc/coordinator_probe.h"
 #include "common/rpc/address.h"
-#include "common/rpc/certificate_name.h"
-#include "common/rpc/key_material.h"
-#include "common/rpc/openssl_ptr.h"
 #include "common/rpc/probe_protocol.h"
 #include "common/rpc/proxy.h"
+#include "common/rpc/tls/certificate_name.h"
+#include "common/rpc/tls/key_material.h"
+#include "common/rpc/tls/openssl_ptr.h"
 #include "common/wire/proxy_refusal.h"
 
 namespace parley {

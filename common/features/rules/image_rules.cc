@@ -9,7 +9,7 @@
 #include "absl/strings/str_join.h"
 #include "common/config/model_options.h"
 #include "common/config/text_format.h"
-#include "common/data/picture_files.h"
+#include "common/data/images/picture_files.h"
 
 namespace parley {
 namespace {

@@ -13,7 +13,7 @@ utf8_bytes <- function(x) {
 }
 
 # Marks the strings in expressions that would otherwise stand for missing values; see
-# IsMissingMark in common/data/csv_number.cc.
+# IsMissingMark in common/data/csv/csv_number.cc.
 mark_strings <- function(expressions) {
   if (length(expressions) == 0) return(expressions)
   expressions[] <- utf8_bytes(expressions)

@@ -10,7 +10,7 @@
 #include "absl/time/clock.h"
 #include "common/base/log.h"
 #include "common/certs/authority_folder.h"
-#include "common/rpc/tls_identity.h"
+#include "common/rpc/tls/tls_identity.h"
 
 namespace parley {
 namespace {

@@ -16,7 +16,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
-#include "common/rpc/trust_store.h"
+#include "common/rpc/tls/trust_store.h"
 #include "tests/support/status_matchers.h"
 
 namespace parley {

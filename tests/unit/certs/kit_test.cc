@@ -1,4 +1,4 @@
-#include "common/rpc/kit.h"
+#include "common/rpc/tls/kit.h"
 
 #include <gtest/gtest.h>
 

@@ -11,7 +11,7 @@
 #include "absl/time/clock.h"
 #include "common/certs/request.h"
 #include "common/rpc/member_client.h"
-#include "common/rpc/public_key.h"
+#include "common/rpc/tls/public_key.h"
 
 namespace parley {
 namespace {

@@ -7,7 +7,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/certs/signing.h"
-#include "common/rpc/public_key.h"
+#include "common/rpc/tls/public_key.h"
 #include "tests/support/status_matchers.h"
 
 namespace parley {

@@ -1,4 +1,4 @@
-#include "common/rpc/tls_identity.h"
+#include "common/rpc/tls/tls_identity.h"
 
 #include <gtest/gtest.h>
 #include <openssl/ec.h>
@@ -11,8 +11,8 @@
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_replace.h"
 #include "common/certs/signing.h"
-#include "common/rpc/kit.h"
-#include "common/rpc/public_key.h"
+#include "common/rpc/tls/kit.h"
+#include "common/rpc/tls/public_key.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/rpc/signed_files.h"
 

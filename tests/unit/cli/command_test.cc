@@ -16,7 +16,7 @@
 #include "common/base/utf8.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/cli/temp_folder.h"
-#include "tools/cli/admin_target.h"
+#include "tools/cli/queue/admin_target.h"
 
 namespace parley {
 namespace {
@@ -78,8 +78,8 @@ TEST(CommandTest, HelpListsEachCommandOnceUnderAHeading) {
 
 TEST(CommandTest, EveryCommandIsInTheTable) {
   std::set<std::string> files;
-  for (const auto& entry :
-       std::filesystem::directory_iterator(PARLEY_SOURCE "/tools/cli")) {
+  for (const auto& entry : std::filesystem::recursive_directory_iterator(
+           PARLEY_SOURCE "/tools/cli")) {
     const std::string name = entry.path().filename().string();
     const size_t end = name.find("_command.cc");
     if (end != std::string::npos) files.insert(name.substr(0, end));

@@ -1,5 +1,5 @@
 // The life of a local run, with scripts in place of the programs.
-#include "tools/cli/local_run.h"
+#include "tools/cli/local/local_run.h"
 
 #include <signal.h>
 #include <unistd.h>

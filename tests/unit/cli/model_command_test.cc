@@ -12,7 +12,7 @@
 #include "tests/support/status_matchers.h"
 #include "tests/unit/cli/temp_folder.h"
 #include "tools/cli/command.h"
-#include "tools/cli/model_source.h"
+#include "tools/cli/models/model_source.h"
 
 namespace parley::model_command_test {
 namespace {

@@ -7,8 +7,8 @@
 #include "common/setup/model_notes.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/cli/temp_folder.h"
-#include "tools/cli/csv_writer.h"
-#include "tools/cli/predictor.h"
+#include "tools/cli/models/csv_writer.h"
+#include "tools/cli/models/predictor.h"
 
 namespace parley::predict_test {
 namespace {

@@ -1,4 +1,4 @@
-#include "tools/cli/progress.h"
+#include "tools/cli/local/progress.h"
 
 #include <google/protobuf/descriptor.h>
 

@@ -1,4 +1,4 @@
-#include "tools/cli/run_folder.h"
+#include "tools/cli/local/run_folder.h"
 
 #include <fcntl.h>
 #include <sys/file.h>

@@ -1,5 +1,5 @@
 // Different codes stay different, and one value in two spellings is one.
-#include "common/data/codes.h"
+#include "common/data/csv/codes.h"
 
 #include "common/data/spelling.h"
 #include "common/prepare/preparer.h"

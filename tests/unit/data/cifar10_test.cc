@@ -1,4 +1,4 @@
-#include "common/data/cifar10.h"
+#include "common/data/images/cifar10.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

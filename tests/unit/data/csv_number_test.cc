@@ -1,4 +1,4 @@
-#include "common/data/csv_number.h"
+#include "common/data/csv/csv_number.h"
 
 #include <gtest/gtest.h>
 

@@ -2,7 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "common/data/partitioned.h"
+#include "common/data/splits/partitioned.h"
 #include "tests/support/status_matchers.h"
 
 namespace parley {

@@ -6,7 +6,7 @@
 #include <Eigen/Dense>
 #include <cmath>
 
-#include "common/data/partition.h"
+#include "common/data/splits/partition.h"
 #include "tests/support/status_matchers.h"
 
 namespace parley {

@@ -1,4 +1,4 @@
-#include "common/data/held_out.h"
+#include "common/data/splits/held_out.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -8,7 +8,7 @@
 #include <set>
 
 #include "common/base/random.h"
-#include "common/data/partitioned.h"
+#include "common/data/splits/partitioned.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/data/temp_files.h"
 

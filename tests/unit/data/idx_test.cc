@@ -1,4 +1,4 @@
-#include "common/data/idx.h"
+#include "common/data/images/idx.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

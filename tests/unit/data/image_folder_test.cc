@@ -1,6 +1,6 @@
 // Decoding and resizing are compared with Pillow in
 // tests/integration/pictures_test.py.
-#include "common/data/image_folder.h"
+#include "common/data/images/image_folder.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -12,7 +12,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/base/data_root.h"
-#include "common/data/picture.h"
+#include "common/data/images/picture.h"
 #include "common/data/source.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/data/temp_files.h"

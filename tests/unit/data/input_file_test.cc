@@ -1,4 +1,4 @@
-#include "common/data/input_file.h"
+#include "common/data/input/input_file.h"
 
 #include <fcntl.h>
 #include <gtest/gtest.h>

@@ -1,4 +1,4 @@
-#include "common/data/line_reader.h"
+#include "common/data/input/line_reader.h"
 
 #include <gtest/gtest.h>
 

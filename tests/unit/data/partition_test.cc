@@ -1,4 +1,4 @@
-#include "common/data/partition.h"
+#include "common/data/splits/partition.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,4 +1,4 @@
-#include "common/data/partitioned.h"
+#include "common/data/splits/partitioned.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -3,7 +3,7 @@
 #include "client/session/site.h"
 #include "common/base/json.h"
 #include "tests/unit/dp_client/dp_site.h"
-#include "tools/cli/privacy_ledger.h"
+#include "tools/cli/site/privacy_ledger.h"
 
 namespace parley {
 namespace {

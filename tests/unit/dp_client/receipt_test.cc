@@ -2,7 +2,7 @@
 #include "common/base/flags.h"
 #include "common/base/json.h"
 #include "tests/unit/dp_client/dp_site.h"
-#include "tools/cli/privacy_ledger.h"
+#include "tools/cli/site/privacy_ledger.h"
 
 namespace parley {
 namespace {

@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "absl/strings/str_cat.h"
-#include "common/rpc/direct_ticket.h"
+#include "common/rpc/direct/direct_ticket.h"
 
 namespace parley {
 namespace {

@@ -1,4 +1,4 @@
-#include "common/rpc/credentials.h"
+#include "common/rpc/tls/credentials.h"
 
 #include <gtest/gtest.h>
 

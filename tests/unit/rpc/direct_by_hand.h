@@ -10,8 +10,8 @@
 #include <string>
 
 #include "common/base/status_macros.h"
-#include "common/rpc/direct_frames.h"
-#include "common/rpc/direct_socket.h"
+#include "common/rpc/direct/direct_frames.h"
+#include "common/rpc/direct/direct_socket.h"
 #include "common/wire/checksum.h"
 
 namespace parley {

@@ -1,10 +1,10 @@
-#include "common/rpc/key_material.h"
+#include "common/rpc/tls/key_material.h"
 
 #include <gtest/gtest.h>
 #include <openssl/x509v3.h>
 
-#include "common/rpc/certificate_name.h"
-#include "common/rpc/kit.h"
+#include "common/rpc/tls/certificate_name.h"
+#include "common/rpc/tls/kit.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/rpc/signed_files.h"
 

@@ -12,7 +12,7 @@
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
 #include "common/certs/signing.h"
-#include "common/rpc/credentials.h"
+#include "common/rpc/tls/credentials.h"
 
 namespace parley {
 

@@ -4,7 +4,7 @@
 
 #include <string>
 
-#include "common/rpc/credentials.h"
+#include "common/rpc/tls/credentials.h"
 
 namespace parley {
 

@@ -9,7 +9,7 @@
 
 #include "absl/strings/numbers.h"
 #include "common/base/status_macros.h"
-#include "common/data/csv_rows.h"
+#include "common/data/csv/csv_rows.h"
 #include "common/data/encoding.h"
 #include "common/data/spelling.h"
 #include "common/prepare/column_summarizer.h"

@@ -1,0 +1,34 @@
+// Finds the columns of a CSV file that the site's options and the run name.
+#ifndef PARLEY_COMMON_DATA_CSV_CSV_COLUMNS_H_
+#define PARLEY_COMMON_DATA_CSV_CSV_COLUMNS_H_
+
+#include <cstddef>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "absl/status/statusor.h"
+#include "absl/strings/string_view.h"
+#include "common/data/csv/csv.h"
+#include "common/data/csv/csv_layout.h"
+
+namespace parley {
+
+// Returns the file's name for a column that identifies the header, or "".
+std::string AnchorColumn(const CsvOptions& options);
+
+// Given the header's names in `layout`, renames them, appends the derived
+// columns, and sets the role of each column. Returns the file's columns that
+// expressions read, or InvalidArgument if a column is missing or ambiguous.
+absl::StatusOr<std::set<size_t>> AssignCsvColumns(const CsvOptions& options,
+                                                  CsvLayout& layout);
+
+// Returns the message for an unknown column `name`. It lists those of `names`
+// that `options` does not hide from runs.
+std::string NoSuchColumn(const CsvOptions& options, absl::string_view owner,
+                         const std::string& name,
+                         std::vector<std::string> names);
+
+}  // namespace parley
+
+#endif  // PARLEY_COMMON_DATA_CSV_CSV_COLUMNS_H_

@@ -1,0 +1,294 @@
+#include "tools/cli/analysis/ask_sites.h"
+
+#include <algorithm>
+#include <cstdio>
+#include <map>
+#include <set>
+#include <utility>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "absl/strings/str_join.h"
+#include "absl/strings/str_replace.h"
+#include "absl/strings/str_split.h"
+#include "absl/time/clock.h"
+#include "common/base/flags.h"
+#include "common/base/status_macros.h"
+#include "common/base/visible_text.h"
+#include "common/config/overrides.h"
+#include "common/config/run_queries.h"
+#include "common/config/run_text.h"
+#include "common/features/rules/wanted_clients.h"
+#include "common/report/run_status.h"
+#include "common/report/site_status.h"
+#include "tools/cli/command.h"
+#include "tools/cli/queue/admin_target.h"
+
+namespace parley {
+namespace {
+
+constexpr size_t kMaxNamedSites = 100;  // The limit of cohort.clients.
+constexpr int64_t kSecondsToReconnect = 15;
+
+// A site may be disconnected for a moment between two runs.
+bool IsAvailable(const v1::SiteStatus& site) {
+  return IsSiteUp(site) || site.state() == kSiteDisconnected;
+}
+
+bool OffersData(const v1::SiteStatus& site, const std::string& dataset) {
+  if (dataset.empty()) return !site.only_datasets();
+  return std::ranges::any_of(
+      site.datasets(), [&](const auto& one) { return one.name() == dataset; });
+}
+
+int32_t FewestSites(const v1::RunConfig& config) {
+  return config.privacy().has_secure_sum() ? 3 : 1;
+}
+
+std::string DataText(const std::string& dataset) {
+  return dataset.empty() ? "data without a name (--data)"
+                         : absl::StrCat("the data set ", dataset);
+}
+
+absl::Status NobodyOffers(const v1::ListSitesReply& known,
+                          const std::string& dataset) {
+  std::set<std::string> offers;
+  for (const v1::SiteStatus& site : known.site()) {
+    if (!IsAvailable(site)) continue;
+    for (const auto& one : site.datasets()) {
+      offers.insert("--dataset " + one.name());
+    }
+    if (!site.only_datasets()) offers.insert("no --dataset");
+  }
+  if (offers.empty()) {
+    return absl::FailedPreconditionError(
+        "no site is connected; see parley sites, or wait for N sites with "
+        "--clients N");
+  }
+  return absl::FailedPreconditionError(
+      absl::StrCat("no connected site offers ", DataText(dataset), "; use ",
+                   absl::StrJoin(offers, " or ")));
+}
+
+bool IsHeld(const v1::RunStatus& status) {
+  return std::ranges::any_of(status.client(), [](const auto& client) {
+    return client.state() == "waiting";
+  });
+}
+
+// Returns a message if a site that the run names is gone, or else "".
+std::string WhoIsGone(AdminClient& client, const v1::Cohort& cohort) {
+  const absl::StatusOr<v1::ListSitesReply> known = client.ListSites();
+  if (!known.ok()) return "";  // Watch reports a coordinator that is gone.
+  for (const v1::SiteStatus& site : known->site()) {
+    if (!IsAvailable(site) &&
+        known->now() - site.last_contact() >= kSecondsToReconnect &&
+        std::ranges::count(cohort.clients(), site.name()) > 0) {
+      return absl::StrCat("site ", site.name(), " is no longer connected");
+    }
+  }
+  return "";
+}
+
+void PrintNotice(absl::string_view label, absl::string_view text) {
+  absl::FPrintF(stderr, "%s: %s\n", label, VisibleText(text));
+}
+
+// The user has never seen the run file, so its errors should name the flags.
+std::string InTermsOfFlags(absl::string_view errors) {
+  std::vector<std::string> lines = absl::StrSplit(errors, '\n');
+  for (std::string& line : lines) {
+    if (!line.starts_with("/fit:") && !line.starts_with("/describe:")) continue;
+    line = absl::StrReplaceAll(line.substr(line.find(' ') + 1),
+                               {{"cohort.min is", "the number of sites is"},
+                                {"data.formula", "the formula"},
+                                {"data.where", "--where"},
+                                {"local.newton.by_site", "--by-site"},
+                                {"local.newton.hazards_test", "--hazards-test"},
+                                {"privacy.secure_sum", "--secure-sum"}});
+  }
+  return absl::StrJoin(lines, "\n");
+}
+
+// Follows the run until it ends, and stops it if it is hopeless.
+absl::Status AwaitRun(AdminClient& client, const v1::SubmitReply& submitted,
+                      const v1::Cohort& cohort, int64_t spare) {
+  const absl::Time slow = absl::Now() + absl::Seconds(5);
+  v1::RunStatus last;
+  std::string obstacle, shown;
+  const absl::Status watched =
+      client.Watch(submitted.run(), [&](const v1::RunStatus& status) {
+        last = status;
+        if (HasEnded(status.state())) return false;
+        obstacle = WhyHopeless(status, cohort.min(), spare);
+        const bool is_slow = absl::Now() >= slow;
+        if (obstacle.empty() && is_slow && status.awaited() > spare) {
+          obstacle = WhoIsGone(client, cohort);
+        }
+        if (!obstacle.empty()) return false;
+        const bool is_queued =
+            status.state() == v1::QUEUED && submitted.position() > 0;
+        if ((is_slow || is_queued || IsHeld(status)) &&
+            !status.detail().empty() && status.detail() != shown) {
+          shown = status.detail();
+          PrintNotice("waiting", absl::StrCat(submitted.run(), ": ", shown));
+        }
+        return true;
+      });
+  if (HasEnded(last.state())) return OutcomeOf(last);
+  if (obstacle.empty()) {
+    if (!absl::IsUnavailable(watched)) PARLEY_RETURN_IF_ERROR(watched);
+    return absl::UnavailableError(absl::StrCat(
+        "the coordinator disconnected before run ", submitted.run(),
+        " ended; check that it is still running"));
+  }
+  const auto stopped = client.Stop(submitted.run(), obstacle);
+  return absl::FailedPreconditionError(
+      absl::StrCat("run ", submitted.run(), " cannot finish: ", obstacle,
+                   stopped.ok() ? "" : "\nit could not be stopped: ",
+                   stopped.status().message()));
+}
+
+}  // namespace
+
+absl::StatusOr<int64_t> ChooseSites(const v1::ListSitesReply& known,
+                                    v1::RunConfig& config,
+                                    std::vector<std::string>& warnings) {
+  const std::string& dataset = config.data().dataset();
+  v1::Cohort& cohort = *config.mutable_cohort();
+  const std::set<std::string> named(cohort.clients().begin(),
+                                    cohort.clients().end());
+  std::set<std::string> chosen;
+  for (const v1::SiteStatus& site : known.site()) {
+    if (!OffersData(site, dataset)) continue;
+    if (!named.empty() && !named.contains(site.name())) continue;
+    if (IsAvailable(site)) {
+      chosen.insert(site.name());
+    } else if (!cohort.has_min()) {
+      warnings.push_back(absl::StrCat("site ", site.name(),
+                                      " is left out, because it is not "
+                                      "connected (its state is \"",
+                                      site.state(), "\")"));
+    }
+  }
+  const auto count = static_cast<int32_t>(chosen.size());
+  // A description does without the sites that refuse it, and names them. If it
+  // names no data set, it also waits for a first site, as in Parley 0.3.
+  if (Describes(config) && !cohort.has_min() && named.empty() &&
+      (count > 0 ||
+       (dataset.empty() && std::ranges::none_of(known.site(), IsAvailable)))) {
+    cohort.set_min(FewestSites(config));
+  }
+  if (cohort.has_min()) {
+    if (!Describes(config)) cohort.set_min(std::max(cohort.min(), count));
+    if (count > cohort.min()) cohort.set_expected(count);
+    return std::max(0, count - cohort.min());
+  }
+  for (const std::string& name : named) {
+    if (chosen.contains(name)) continue;
+    return absl::FailedPreconditionError(
+        absl::StrCat("no connected site named ", name, " offers ",
+                     DataText(dataset), "; see parley sites"));
+  }
+  if (chosen.empty()) return NobodyOffers(known, dataset);
+  cohort.set_min(count);
+  if (chosen.size() <= kMaxNamedSites) {
+    cohort.mutable_clients()->Assign(chosen.begin(), chosen.end());
+  }
+  return 0;
+}
+
+std::string WhyHopeless(const v1::RunStatus& status, int64_t needed,
+                        int64_t spare) {
+  std::map<std::string, std::vector<std::string>> by_reason;
+  int64_t failed = 0;
+  for (const v1::ClientStatus& client : status.client()) {
+    if (client.state() != "failed") continue;
+    by_reason[client.reason()].push_back(client.name());
+    ++failed;
+  }
+  if (failed > spare) {
+    return absl::StrJoin(by_reason, "\n", [](std::string* out, const auto& it) {
+      absl::StrAppend(out, absl::StrJoin(it.second, ", "), ": ", it.first);
+    });
+  }
+  // The sites' data contradict each other, or a site has been lost for long.
+  const bool conflict = status.no_client_fits() && status.clients() >= needed;
+  const bool lost = status.blocked() && failed == 0 && !IsHeld(status);
+  return conflict || lost ? status.detail() : "";
+}
+
+absl::Status OutcomeOf(const v1::RunStatus& end) {
+  if (end.state() == v1::FINISHED) return absl::OkStatus();
+  return end.state() == v1::STOPPED ? absl::CancelledError(FormatEnd(end))
+                                    : absl::AbortedError(FormatEnd(end));
+}
+
+absl::StatusOr<std::string> AskSites(const std::string& target,
+                                     const Security& security,
+                                     v1::RunConfig config,
+                                     const std::vector<std::string>& sets) {
+  std::string unused;
+  PARLEY_ASSIGN_OR_RETURN(const auto client,
+                          ConnectTo(target, security, &unused));
+  // The overrides may choose sites. The coordinator reports the invalid ones.
+  for (const std::string& set : sets) ApplyOverride(set, &config).IgnoreError();
+  const v1::Cohort& cohort = *config.mutable_cohort();
+  const bool had_min = cohort.has_min();
+  const absl::StatusOr<v1::ListSitesReply> known = client->ListSites();
+  int64_t spare = 0;
+  if (absl::IsUnimplemented(known.status()) || !cohort.label().empty() ||
+      !std::ranges::all_of(cohort.clients(), IsClientName)) {
+    // Only the coordinator can tell which sites match.
+    if (Describes(config)) spare = kMaxNamedSites;
+    if (!cohort.has_min()) {
+      config.mutable_cohort()->set_min(
+          std::max(cohort.clients_size(), FewestSites(config)));
+    }
+  } else {
+    PARLEY_RETURN_IF_ERROR(known.status());
+    std::vector<std::string> warnings;
+    PARLEY_ASSIGN_OR_RETURN(spare, ChooseSites(*known, config, warnings));
+    for (const std::string& line : warnings) PrintNotice("warning", line);
+  }
+  v1::SubmitRequest request;
+  request.set_text(PrintRun(config));
+  request.set_path(Describes(config) ? "/describe" : "/fit");
+  request.set_folder("/");
+  request.mutable_sets()->Assign(sets.begin(), sets.end());
+  absl::StatusOr<v1::SubmitReply> submitted = client->Submit(request);
+  if (absl::IsInvalidArgument(submitted.status()) && cohort.expected() > 0) {
+    // A coordinator of Parley 0.3 does not know that field.
+    if (!had_min) {
+      config.mutable_cohort()->set_min(cohort.expected());
+      spare = 0;
+    }
+    config.mutable_cohort()->clear_expected();
+    request.set_text(PrintRun(config));
+    submitted = client->Submit(request);
+  }
+  // A coordinator of this version knows every field that the flags can set.
+  if (sets.empty() && absl::IsInvalidArgument(submitted.status()) &&
+      absl::StrContains(submitted.status().message(), "has no field")) {
+    return absl::FailedPreconditionError(absl::StrCat(
+        "the coordinator is too old for this request; upgrade parley-server (",
+        submitted.status().message(), ")"));
+  }
+  PARLEY_ASSIGN_OR_RETURN(const v1::SubmitReply reply, std::move(submitted));
+  absl::FPrintF(stderr, "submitted run %s\n", VisibleText(reply.run()));
+  PARLEY_RETURN_IF_ERROR(AwaitRun(*client, reply, cohort, spare));
+  return reply.run();
+}
+
+int ComplainOfRun(const absl::Status& status) {
+  if (absl::IsInvalidArgument(status)) {
+    return Complain(
+        absl::InvalidArgumentError(InTermsOfFlags(status.message())),
+        kExitUsage);
+  }
+  return Complain(status,
+                  absl::IsCancelled(status) ? kExitStopped : kExitFailed);
+}
+
+}  // namespace parley

@@ -1,0 +1,44 @@
+// Runs a federation on this machine, in which each CSV file is one site.
+#ifndef PARLEY_TOOLS_CLI_ANALYSIS_FILE_SITES_H_
+#define PARLEY_TOOLS_CLI_ANALYSIS_FILE_SITES_H_
+
+#include <map>
+#include <string>
+#include <vector>
+
+#include "absl/functional/function_ref.h"
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "parley/v1/run.pb.h"
+
+namespace parley {
+
+// The value of --data for each site, by the site's name.
+using FileSites = std::map<std::string, std::string>;
+
+// Each argument is a path or csv:PATH,OPTIONS. A site is named after its file,
+// or its folder if two files have the same name. Returns InvalidArgument for
+// malformed options or a repeated file, and NotFound for a missing one.
+// `target` is the outcome of the files that name none.
+absl::StatusOr<FileSites> NameFileSites(const std::vector<std::string>& files,
+                                        const std::string& target = "");
+
+struct FileRunOptions {
+  std::vector<std::string> files;  // As for NameFileSites.
+  std::string target;
+  std::vector<std::string> sets;  // Overrides of the run file.
+  std::string folder;  // Where the run is kept. If it is empty, nowhere.
+};
+
+// Runs `config`, a run file without defaults, as the run `name`, with a
+// parley-server and one parley-client for each file. Once all have exited, it
+// passes the run's folder to `read`, and returns that result. Fails as AskSites
+// does. Call it on the main thread, before there are others.
+absl::Status RunOnFiles(
+    const FileRunOptions& options, const std::string& name,
+    v1::RunConfig config,
+    absl::FunctionRef<absl::Status(const std::string& folder)> read);
+
+}  // namespace parley
+
+#endif  // PARLEY_TOOLS_CLI_ANALYSIS_FILE_SITES_H_

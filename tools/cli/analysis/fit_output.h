@@ -1,0 +1,40 @@
+// Finds a run's exact fit, and prints it as `parley summary` does.
+#ifndef PARLEY_TOOLS_CLI_ANALYSIS_FIT_OUTPUT_H_
+#define PARLEY_TOOLS_CLI_ANALYSIS_FIT_OUTPUT_H_
+
+#include <string>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "common/base/flags.h"
+#include "common/rpc/tls/credentials.h"
+#include "common/statistics/fit_summary.h"
+
+namespace parley {
+
+// `source` is a run folder, a file as for ReadFitFile, a queue folder or
+// HOST:PORT, and `run` selects one of several runs. Returns NotFound, with the
+// reason, if the run has no fit. Other errors are as for FetchReportPage.
+absl::StatusOr<AnsweredFit> FindFit(const std::string& source,
+                                    const Security& security,
+                                    const std::string& run);
+
+// The flags --level, --csv and --json.
+struct FitOutput {
+  // This object must outlive `flags`.
+  void AddTo(Flags& flags);
+  // Returns InvalidArgument if the flags are invalid.
+  absl::Status Check() const;
+
+  double level = kUsualLevel;
+  bool csv = false;
+  bool json = false;
+};
+
+// Prints the summary to standard output, and the notes on a CSV table to
+// standard error. `output` must have passed its Check.
+void PrintFit(const AnsweredFit& fit, const FitOutput& output);
+
+}  // namespace parley
+
+#endif  // PARLEY_TOOLS_CLI_ANALYSIS_FIT_OUTPUT_H_

@@ -1,0 +1,34 @@
+// The flags with which `parley fit` and `parley describe` choose their rows.
+#ifndef PARLEY_TOOLS_CLI_ANALYSIS_QUESTION_FLAGS_H_
+#define PARLEY_TOOLS_CLI_ANALYSIS_QUESTION_FLAGS_H_
+
+#include <string>
+#include <vector>
+
+#include "absl/status/status.h"
+#include "common/base/flags.h"
+#include "parley/v1/run.pb.h"
+
+namespace parley {
+
+struct QuestionFlags {
+  // Adds --dataset, --where and --derive. This object must outlive `flags`.
+  void AddTo(Flags& flags);
+
+  // Sets data.dataset, data.where and data.derive, once `flags` is parsed.
+  // Returns InvalidArgument if a flag is empty or --derive lacks its name. The
+  // expressions are checked when the run file is loaded.
+  absl::Status Apply(const Flags& flags, v1::RunConfig& config) const;
+
+  bool any() const {
+    return !dataset.empty() || !where.empty() || !derive.empty();
+  }
+
+  std::string dataset;
+  std::string where;
+  std::vector<std::string> derive;  // NAME=EXPRESSION
+};
+
+}  // namespace parley
+
+#endif  // PARLEY_TOOLS_CLI_ANALYSIS_QUESTION_FLAGS_H_

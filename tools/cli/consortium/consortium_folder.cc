@@ -1,0 +1,138 @@
+#include "tools/cli/consortium/consortium_folder.h"
+
+#include <google/protobuf/text_format.h>
+#include <spawn.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstdio>
+#include <cstdlib>
+#include <filesystem>
+#include <system_error>
+
+#include "absl/strings/str_cat.h"
+#include "common/base/log.h"
+#include "common/base/status_macros.h"
+#include "common/config/config_errors.h"
+#include "common/config/config_text.h"
+#include "common/files/file_io.h"
+#include "tools/cli/local/fellow.h"
+
+namespace parley {
+namespace {
+
+// The result borrows its arguments.
+std::vector<char*> ArgumentsOfFellow(const std::string& path,
+                                     const std::vector<std::string>& words) {
+  std::vector<char*> arguments = {const_cast<char*>(path.c_str())};
+  for (const std::string& word : words) {
+    arguments.push_back(const_cast<char*>(word.c_str()));
+  }
+  arguments.push_back(nullptr);
+  return arguments;
+}
+
+// Returns the program's path.
+absl::StatusOr<std::string> PrepareFellow(const char* program,
+                                          const std::string& folder) {
+  std::fflush(stdout);
+  if (chdir(folder.c_str()) != 0) return FileError("enter", folder);
+  return Fellow(program);
+}
+
+}  // namespace
+
+bool IsPresent(const std::string& path) {
+  std::error_code error;
+  return std::filesystem::exists(path, error);
+}
+
+std::string FullPath(const std::string& path) {
+  std::error_code error;
+  const std::filesystem::path full =
+      std::filesystem::absolute(path, error).lexically_normal();
+  return full.has_filename() ? full : full.parent_path();
+}
+
+std::string PersonalFolder() {
+  for (const auto& [variable, rest] :
+       {std::pair("PARLEY_HOME", ""), std::pair("XDG_CONFIG_HOME", "/parley"),
+        std::pair("HOME", "/.config/parley")}) {
+    const char* const value = std::getenv(variable);
+    if (value != nullptr && *value != '\0') return absl::StrCat(value, rest);
+  }
+  return "";
+}
+
+absl::Status MakePrivateFolder(const std::string& folder) {
+  PARLEY_RETURN_IF_ERROR(
+      MakeFolders(std::filesystem::path(folder).parent_path()));
+  if (mkdir(folder.c_str(), 0700) == 0 || errno == EEXIST) {
+    return absl::OkStatus();
+  }
+  return FileError("create the folder", folder);
+}
+
+absl::Status ReadFolderSettings(const std::string& path,
+                                google::protobuf::Message& settings) {
+  PARLEY_ASSIGN_OR_RETURN(const std::string text, ReadConfigFile(path));
+  PARLEY_RETURN_IF_ERROR(CheckConfigText(text, path));
+  const ConfigText parsed = ConfigText::Parse(text, settings);
+  settings.CopyFrom(parsed.message());
+  return ConfigErrors(path, parsed).ToStatus();
+}
+
+absl::Status WriteFolderSettings(const std::string& path,
+                                 const google::protobuf::Message& settings) {
+  std::string text;
+  PARLEY_CHECK(google::protobuf::TextFormat::PrintToString(settings, &text));
+  // A restart needs no free disk space.
+  if (ReadWhole(path).value_or("\n") == text) return absl::OkStatus();
+  return ReplaceFile(path, text);
+}
+
+std::optional<std::vector<std::string>> TakePassedFlags(
+    int& argc, const char* const* argv) {
+  const auto* const end = argv + argc;
+  const auto* const dashes = std::find(argv, end, std::string("--"));
+  if (dashes == end) return std::nullopt;
+  argc = static_cast<int>(dashes - argv);
+  return std::vector<std::string>(dashes + 1, end);
+}
+
+bool FellowFlags::Has(const std::string& flag) const {
+  return std::ranges::any_of(words_, [&flag](const std::string& word) {
+    return word == flag || word.starts_with(flag + "=");
+  });
+}
+
+void FellowFlags::AddDefault(const std::string& flag,
+                             const std::string& value) {
+  if (!Has(flag)) words_.insert(words_.begin(), flag + "=" + value);
+}
+
+absl::Status FellowFlags::Become(const char* program,
+                                 const std::string& folder) const {
+  PARLEY_ASSIGN_OR_RETURN(const std::string path,
+                          PrepareFellow(program, folder));
+  execv(path.c_str(), ArgumentsOfFellow(path, words_).data());
+  return FileError("start", path);
+}
+
+bool FellowFlags::Run(const char* program, const std::string& folder) const {
+  const absl::StatusOr<std::string> path = PrepareFellow(program, folder);
+  if (!path.ok()) {
+    std::fprintf(stderr, "%s\n", std::string(path.status().message()).c_str());
+    return false;
+  }
+  pid_t child = 0;
+  int status = 0;
+  return posix_spawn(&child, path->c_str(), nullptr, nullptr,
+                     ArgumentsOfFellow(*path, words_).data(), environ) == 0 &&
+         waitpid(child, &status, 0) == child && status == 0;
+}
+
+}  // namespace parley

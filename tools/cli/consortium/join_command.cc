@@ -1,0 +1,306 @@
+#include <algorithm>
+#include <cstdio>
+#include <cstdlib>
+#include <filesystem>
+#include <iostream>
+#include <optional>
+#include <string>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "client/session/load_datasets.h"
+#include "client/session/site.h"
+#include "common/base/flags.h"
+#include "common/base/log.h"
+#include "common/base/shell_word.h"
+#include "common/base/status_macros.h"
+#include "common/certs/signing.h"
+#include "common/files/file_io.h"
+#include "common/rpc/member_client.h"
+#include "common/setup/own_data_form.h"
+#include "tools/cli/command.h"
+#include "tools/cli/consortium/consortium_folder.h"
+#include "tools/cli/consortium/enrol_member.h"
+#include "tools/cli/local/pipes.h"
+
+namespace parley {
+namespace {
+
+constexpr char kInvitationVariable[] = "PARLEY_INVITATION";
+
+constexpr char kFirstSiteFile[] =
+    R"(# This site's limits; see "Controlling a site" in Parley's manual.
+# Restart the site after a change.
+min_rows: 10
+max_parameters: 100000000
+max_task_minutes: 240
+
+# Hold each run until this site's administrator has approved it:
+# approval {}
+)";
+
+struct JoinRequest {
+  std::optional<Invitation> invitation;
+  std::string folder, data, site;
+  std::optional<std::vector<std::string>> client_flags;
+  bool no_start = false;
+
+  bool has_site_flags() const {
+    return !data.empty() || !site.empty() || client_flags;
+  }
+};
+
+// Fills in the invitation and the folder. No error quotes the argument, which
+// may be a damaged invitation.
+absl::Status ReadJoinArgument(std::string argument, JoinRequest& request) {
+  if (argument.empty()) {
+    argument =
+        std::string(absl::NullSafeStringView(std::getenv(kInvitationVariable)));
+  } else if (argument == "-") {
+    std::getline(std::cin, argument);
+    if (argument.empty()) return ParseInvitation("").status();
+  } else if (request.folder.empty() && IsPresent(argument)) {
+    request.folder = std::exchange(argument, "");
+  } else if (argument.find_first_of(":@") == argument.npos) {
+    return absl::InvalidArgumentError(
+        "the argument is neither an invitation, which begins with parley://, "
+        "nor the folder of a member");
+  }
+  unsetenv(kInvitationVariable);
+  if (!argument.empty()) {
+    PARLEY_ASSIGN_OR_RETURN(request.invitation, ParseInvitation(argument));
+    if (request.folder.empty()) {
+      request.folder = request.invitation->role == "client"
+                           ? request.invitation->name
+                           : PersonalFolder();
+    }
+  }
+  if (request.folder.empty()) {
+    return absl::InvalidArgumentError(
+        argument.empty() ? "missing argument: LINE|DIR"
+                         : "HOME is not set; choose a folder with --dir");
+  }
+  request.folder = FullPath(request.folder);
+  return absl::OkStatus();
+}
+
+// Returns the deepest folder that holds all the site's data, or an empty string
+// if it has none.
+absl::StatusOr<std::string> FolderOfSiteData(const std::string& own_data,
+                                             const v1::Site& site) {
+  std::vector<std::string> specs;
+  if (!own_data.empty()) specs.push_back(own_data);
+  for (const auto& dataset : site.dataset()) specs.push_back(dataset.data());
+  std::filesystem::path root;
+  for (const std::string& spec : specs) {
+    PARLEY_ASSIGN_OR_RETURN(auto kind, ReadOwnDataForm(spec));
+    for (const std::string& name : PathsOf({.kind = std::move(kind)})) {
+      PARLEY_RETURN_IF_ERROR(CheckNotPipe(name, "a restarted site"));
+      std::error_code error;
+      auto path = std::filesystem::weakly_canonical(name, error);
+      if (!std::filesystem::is_directory(path, error)) path.remove_filename();
+      if (root.empty()) root = path;
+      std::filesystem::path common;
+      const auto end = std::ranges::mismatch(root, path).in1;
+      for (auto it = root.begin(); it != end; ++it) common /= *it;
+      root = common;
+    }
+  }
+  return root.string();
+}
+
+// Updates `settings` from the request, and returns the client's flags.
+absl::StatusOr<FellowFlags> ConfigureSite(const JoinRequest& request,
+                                          v1::JoinSettings& settings) {
+  const std::string& folder = request.folder;
+  const std::string before = settings.SerializeAsString();
+  if (request.data == "none") {
+    settings.clear_data();
+  } else if (!request.data.empty()) {
+    PARLEY_RETURN_IF_ERROR(ReadOwnDataForm(request.data).status());
+    settings.set_data(SpecInFolder(request.data, FullPath(".")));
+  }
+  if (!request.site.empty()) settings.set_site(FullPath(request.site));
+  if (const auto& passed = request.client_flags) {
+    settings.mutable_client_flags()->Assign(passed->begin(), passed->end());
+  }
+  if (settings.SerializeAsString() != before) settings.set_checked(false);
+  const std::string site =
+      settings.site().empty() ? folder + kDefaultSiteFile : settings.site();
+  v1::Site limits;
+  if (!settings.site().empty() || IsPresent(site)) {
+    PARLEY_ASSIGN_OR_RETURN(limits, LoadSite(site));
+  }
+  if (!limits.dataset().empty() && !settings.data().empty()) {
+    LogWarning("besides its data sets, this site offers all columns of ",
+               settings.data(), "; to stop that, start it with --data none");
+  }
+  PARLEY_ASSIGN_OR_RETURN(const std::string root,
+                          FolderOfSiteData(settings.data(), limits));
+  FellowFlags flags(
+      {settings.client_flags().begin(), settings.client_flags().end()});
+  if (flags.Has("--site")) {
+    return absl::InvalidArgumentError("give --site before --, not after it");
+  }
+  if (root.empty() && !flags.Has("--data") && !request.no_start) {
+    return absl::InvalidArgumentError(
+        "a site needs data: add --data csv:FILE, or --site with a file that "
+        "has a dataset");
+  }
+  flags.AddDefault("--kit", folder + kMemberKit);
+  flags.AddDefault("--tls-crl", ListsBesideKit(folder + kMemberKit));
+  flags.AddDefault("--state", folder);
+  flags.AddDefault("--site", site);
+  flags.AddDefault("--data-root", root.empty() ? folder + "/data" : root);
+  flags.AddDefault("--max-offline", "inf");
+  if (!settings.data().empty()) flags.AddDefault("--data", settings.data());
+  return flags;
+}
+
+absl::Status StartSite(const JoinRequest& request, v1::JoinSettings& settings,
+                       FellowFlags flags) {
+  const std::string& folder = request.folder;
+  const std::string again = "parley join " + ShellWord(folder);
+  // A restart does not depend on the coordinator being up.
+  if (!settings.checked() || request.no_start) {
+    PARLEY_RETURN_IF_ERROR(MakeFolders(folder + "/data"));
+    FellowFlags check = flags;
+    check.AddDefault("--check", "true");
+    if (!check.Run("parley-client", folder)) {
+      return absl::FailedPreconditionError(absl::StrCat(
+          "The checks failed. This site keeps its certificate, so correct the "
+          "problem and run this, with any flags that you want to change: ",
+          again));
+    }
+    settings.set_checked(true);
+    PARLEY_RETURN_IF_ERROR(
+        WriteFolderSettings(folder + kJoinSettings, settings));
+    absl::PrintF("To start this site from now on, run: %s\n", again);
+  }
+  if (request.no_start) return absl::OkStatus();
+  flags.AddDefault("--http", "127.0.0.1:0");
+  return flags.Become("parley-client", folder);
+}
+
+absl::Status CheckPerson(const std::string& folder, const Kit& kit) {
+  const std::string path = folder + kMemberKit;
+  PARLEY_RETURN_IF_ERROR(
+      RefreshKit({.ca = "", .cert = "", .key = "", .kit = path}));
+  absl::PrintF(
+      "The coordinator admits %s. %s\n", kit.name,
+      folder == FullPath(PersonalFolder())
+          ? "Commands such as `parley ls` now use it by default."
+          : absl::StrCat("To use it, set PARLEY_HOME=", ShellWord(folder),
+                         " or pass --kit ", ShellWord(path)));
+  return absl::OkStatus();
+}
+
+// InvalidArgument stands for wrong usage.
+absl::Status JoinConsortium(const JoinRequest& request) {
+  const std::string& folder = request.folder;
+  const std::string kit_file = folder + kMemberKit;
+  v1::JoinSettings settings;
+  const absl::Status read =
+      ReadFolderSettings(folder + kJoinSettings, settings);
+  if (!absl::IsNotFound(read)) PARLEY_RETURN_IF_ERROR(read);
+  // A service may pass the same invitation at every start.
+  const std::optional<Invitation>& invitation = request.invitation;
+  const bool enrols =
+      invitation && (!IsPresent(kit_file) || settings.invitation_sha256() !=
+                                                 Sha256Hex(invitation->secret));
+  std::string role = enrols ? invitation->role : "";
+  if (!enrols) {
+    if (!IsPresent(kit_file)) {
+      return absl::InvalidArgumentError(
+          absl::StrCat("nobody has joined in ", folder,
+                       "; pass the line that `parley invite` printed"));
+    }
+    PARLEY_ASSIGN_OR_RETURN(const Kit kit, ReadKit(kit_file));
+    const auto chain = ParseCertificates(kit.cert);
+    if (chain.empty()) return absl::DataLossError(kit_file + " is damaged");
+    role = SubjectOf(chain[0].get()).role;
+  }
+  // Mistakes in the flags are reported before the invitation is used.
+  std::optional<FellowFlags> client;
+  if (role == "client") {
+    PARLEY_ASSIGN_OR_RETURN(client, ConfigureSite(request, settings));
+  } else if (request.has_site_flags()) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        "--data, --site and -- are for sites, but this member's role is ",
+        role));
+  }
+  if (enrols) {
+    PARLEY_RETURN_IF_ERROR(MakePrivateFolder(folder));
+    PARLEY_RETURN_IF_ERROR(EnrolWith(*invitation, kit_file));
+    absl::PrintF("joined %s as %s\n", invitation->address, invitation->name);
+    settings.set_invitation_sha256(Sha256Hex(invitation->secret));
+    settings.set_checked(false);
+    if (client && settings.site().empty()) {
+      // Only now, since a lost file must not give way to weaker limits.
+      const std::string site = folder + kDefaultSiteFile;
+      if (!IsPresent(site)) {
+        PARLEY_RETURN_IF_ERROR(ReplaceFile(site, kFirstSiteFile));
+      }
+    }
+  }
+  PARLEY_RETURN_IF_ERROR(WriteFolderSettings(folder + kJoinSettings, settings));
+  if (client) return StartSite(request, settings, *std::move(client));
+  PARLEY_ASSIGN_OR_RETURN(const Kit kit, ReadKit(kit_file));
+  return CheckPerson(folder, kit);
+}
+
+}  // namespace
+
+int JoinCommand(int argc, const char* const* argv) {
+  JoinRequest request;
+  Flags flags(
+      {"parley join", "LINE|DIR [-- FLAG...]",
+       "Joins a coordinator with the LINE from `parley invite`. It creates a\n"
+       "key, verifies the coordinator and obtains a certificate, which then\n"
+       "renews itself. A site also runs the checks of `parley-client "
+       "--check`,\n"
+       "prints the link to its administrator's page, and serves runs until it\n"
+       "is stopped.\n",
+       "To keep LINE out of the process table, pass - and write it to "
+       "standard\n"
+       "input, or omit it and set PARLEY_INVITATION.\n"
+       "\n"
+       "Flags after -- go to parley-client, which runs in the member's "
+       "folder.\n"
+       "That folder remembers all flags, so a restart needs only DIR. The\n"
+       "page has a free port unless you add `-- --http 127.0.0.1:PORT`, and\n"
+       "`-- --http=` turns it off.\n"
+       "\n"
+       "Once an analyst has joined, commands such as `parley fit` and\n"
+       "`parley ls` use this coordinator unless they are given another.\n"
+       "\n"
+       "Examples:\n"
+       "  $ parley join LINE --data csv:north.csv\n"
+       "  $ parley join north\n",
+       0, 1});
+  flags.Add("dir", &request.folder, "DIR",
+            "The member's folder. Default: ./NAME for a site. For\n"
+            "others, $PARLEY_HOME or else ~/.config/parley.");
+  flags.Add("data", &request.data, "DATA",
+            "The site's own data, in a form of parley-client's --data,\n"
+            "such as csv:FILE. The value none withdraws it.");
+  flags.Add("site", &request.site, "FILE",
+            "The site's limits and data sets. Default: site.textproto\n"
+            "in its folder, which is created with basic limits.");
+  flags.Add("no-start", &request.no_start, "",
+            "Join and run the checks, but do not start the site.");
+  request.client_flags = TakePassedFlags(argc, argv);
+  if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
+  absl::Status status = flags.CheckNotEmpty({"dir", "data", "site"});
+  status.Update(ReadJoinArgument(
+      flags.arguments().empty() ? "" : flags.arguments()[0], request));
+  if (status.ok()) status = JoinConsortium(request);
+  std::fflush(stdout);
+  if (absl::IsInvalidArgument(status)) return flags.UsageError(status);
+  return status.ok() ? kExitOk : Complain(status);
+}
+
+}  // namespace parley

@@ -1,0 +1,357 @@
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstdint>
+#include <cstdio>
+#include <cstdlib>
+#include <filesystem>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "absl/strings/str_split.h"
+#include "common/base/flags.h"
+#include "common/base/status_macros.h"
+#include "common/base/visible_text.h"
+#include "common/features/client_state.h"
+#include "common/features/personal.h"
+#include "common/features/rules/fault_rules.h"
+#include "common/features/rules/ineffective_settings.h"
+#include "common/report/direction_facts.h"
+#include "common/report/html_report.h"
+#include "common/report/metrics_log.h"
+#include "common/setup/load.h"
+#include "common/setup/sources.h"
+#include "common/statistics/description_counts.h"
+#include "common/survey/data_warnings.h"
+#include "server/host/run_names.h"
+#include "server/observers/best_model.h"
+#include "server/store/resumed_run.h"
+#include "server/store/run_store.h"
+#include "tools/cli/command.h"
+#include "tools/cli/local/fellow.h"
+#include "tools/cli/local/flower_app.h"
+#include "tools/cli/local/local_run.h"
+#include "tools/cli/local/pipes.h"
+#include "tools/cli/local/progress.h"
+#include "tools/cli/local/run_folder.h"
+#include "tools/cli/local/run_to_resume.h"
+#include "tools/sim/client_name.h"
+
+namespace parley {
+namespace {
+
+constexpr int64_t kMaxClients = 10000;  // processes on one machine
+constexpr int kMaxClientWords = 1000;
+
+void PrintResult(const RunSummary& run) {
+  absl::PrintF("run %s %s after %d of %d rounds%s%s\n", run.run, run.state,
+               run.rounds, run.planned, run.reason.empty() ? "" : ": ",
+               VisibleText(run.reason));
+  const std::string quality =
+      FormatQuality(run.loss, run.accuracy, run.measures);
+  absl::PrintF("  result   %s%sin %s, ↑%s ↓%s\n", quality,
+               quality.empty() ? "" : "  ",
+               FormatSpan(absl::Seconds(run.seconds)), FormatSize(run.bytes_up),
+               FormatSize(run.bytes_down));
+  if (!run.chosen.empty()) {
+    absl::PrintF("  chosen   %s; the line above is about the last round\n",
+                 VisibleText(run.chosen));
+  }
+  if (const std::string personal = FormatPersonal(run.held_out);
+      !personal.empty()) {
+    absl::PrintF("  held out %s; shared model %s\n", personal,
+                 FormatQuality(run.held_out.loss, run.held_out.accuracy,
+                               run.held_out.measures));
+  }
+  if (run.epsilon) absl::PrintF("  privacy  %s\n", FormatEpsilon(run.epsilon));
+  // Of diagnostics.direction_gap; a damaged file is the report's to tell.
+  const auto words = ReadDirectionWords(run.folder);
+  for (size_t i = 0; words.ok() && i < words->size(); ++i) {
+    absl::PrintF("  %-8s %s\n", i == 0 ? "limit" : "", (*words)[i]);
+  }
+  for (const auto& [what, file] :
+       {std::pair("report", kReportFile),
+        std::pair("table 1", kDescriptionFile), std::pair("model", kModelFile),
+        std::pair("best", kBestFile), std::pair("personal", kPersonalFolder),
+        std::pair("metrics", kMetricsFile), std::pair("run file", kRunFile),
+        std::pair("logs", "*.log")}) {
+    const std::string path = absl::StrCat(run.folder, "/", file);
+    if (file[0] == '*' || access(path.c_str(), F_OK) == 0) {
+      absl::PrintF("  %-8s %s\n", what, path);
+    }
+  }
+  for (const std::string& warning : run.warnings) {
+    absl::PrintF("  warning  %s\n", warning);
+  }
+}
+
+// How the run in `folder` ended, once nothing runs any more.
+int Report(const std::string& folder, const absl::Status& ran, bool json) {
+  const auto run = ReadRunSummary(folder);
+  if (run.ok() && json) {
+    absl::PrintF("%s\n", ToJson(*run).ToString());
+  } else if (run.ok()) {
+    PrintResult(*run);
+  }
+  if (!ran.ok()) return Complain(ran);
+  if (!run.ok()) {
+    const std::string log = absl::StrCat(folder, "/", kServerLog);
+    return Complain(absl::InternalError(absl::StrCat(
+        "the coordinator exited, but the run's results cannot be read: ",
+        run.status().message(), "\n", LastLines(log, 8))));
+  }
+  if (run->state == "finished") return kExitOk;
+  return run->state == "stopped" ? kExitStopped : kExitFailed;
+}
+
+absl::StatusOr<std::string> ChooseFolder(std::string folder,
+                                         const v1::RunConfig& config,
+                                         bool resume) {
+  if (folder.empty()) {
+    if (!resume) return MakeNextRunFolder(kRunsFolder, config.name());
+    PARLEY_ASSIGN_OR_RETURN(folder,
+                            LatestRunFolder(kRunsFolder, config.name()));
+  }
+  PARLEY_RETURN_IF_ERROR(resume ? CheckResumable(folder, config)
+                                : MakeEmptyFolder(folder));
+  return folder;
+}
+
+// Splits the arguments, of which `after_dashes` follow "--", into the run file
+// and the client's command. With --resume, a run folder may stand for the file.
+absl::Status TakeArguments(std::vector<std::string> arguments,
+                           size_t after_dashes, std::string* folder,
+                           LocalRun::Options* options) {
+  std::string file;
+  if (arguments.size() > (options->resume ? after_dashes : 0)) {
+    file = arguments.front();
+    arguments.erase(arguments.begin());
+  }
+  options->client = std::move(arguments);
+  std::error_code error;
+  if (options->resume && folder->empty() &&
+      std::filesystem::is_directory(file, error)) {
+    *folder = std::exchange(file, "");
+  }
+  if (file.empty()) {
+    if (!options->resume || folder->empty()) {
+      return absl::InvalidArgumentError(
+          options->resume ? "missing argument: FILE or RUN_FOLDER"
+                          : "missing argument: FILE [-- CLIENT [ARG...]]");
+    }
+    file = absl::StrCat(*folder, "/", kRunFile);
+    if (!std::filesystem::exists(file, error)) {
+      return absl::InvalidArgumentError(
+          absl::StrCat("there is no run to resume in ", *folder));
+    }
+  }
+  options->run_file = std::move(file);
+  return absl::OkStatus();
+}
+
+// A coordinator need not have the rows that the first peer measures on, and
+// would go on without that peer.
+absl::Status CheckProbe(const v1::RunConfig& config) {
+  if (!config.diagnostics().has_average_direction()) return absl::OkStatus();
+  const v1::AverageDirection& asked = config.diagnostics().average_direction();
+  const v1::Source& rows =
+      asked.has_probe() ? asked.probe() : config.data().test();
+  return LoadTargets(SourceOf(config, rows, "test")).status();
+}
+
+// Reads the run file and settles how many clients there are. Errors are wrong
+// usage.
+absl::StatusOr<v1::RunConfig> Configure(std::optional<int64_t> clients,
+                                        LocalRun::Options* options) {
+  const std::string& file = options->run_file;
+  const auto load = [&] { return LoadRunFile(file, options->sets); };
+  PARLEY_ASSIGN_OR_RETURN(v1::RunConfig config, load());
+  PARLEY_RETURN_IF_ERROR(CheckHasNoFaults(config));
+  PARLEY_RETURN_IF_ERROR(CheckClientsReadNoPipe(config));
+  options->parts = config.data().has_train();
+  options->gossip = config.has_gossip();
+  if ((options->parts || options->gossip) && clients.has_value()) {
+    options->sets.push_back(absl::StrCat("data.partition.parts=", *clients));
+    PARLEY_ASSIGN_OR_RETURN(config, load());
+  }
+  if (!options->parts && options->client.empty()) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        file,
+        " has no data.train to split among clients; start parley-server and "
+        "the clients yourself, or specify your own client program after --"));
+  }
+  if (!options->parts && !clients.has_value()) {
+    return absl::InvalidArgumentError(
+        absl::StrCat(file,
+                     " has no data.train from which to take the number of "
+                     "clients; specify it with --clients"));
+  }
+  const int64_t count =
+      options->parts ? config.data().partition().parts() : *clients;
+  if (count < 1 || count > kMaxClients) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("the number of clients must be from 1 to ", kMaxClients,
+                     ", got ", count));
+  }
+  PARLEY_RETURN_IF_ERROR(AskedHere(config, count).status());
+  PARLEY_RETURN_IF_ERROR(CheckProbe(config));
+  options->clients = static_cast<int>(count);
+  // Another client program may not know --state.
+  options->client_state = ClientsKeepState(config) && options->client.empty();
+  options->save_personal = HasPersonalModels(config) && options->client.empty();
+  if (options->resume && ClientsKeepState(config) && !options->client_state) {
+    absl::FPrintF(
+        stderr,
+        "warning: the clients' state, such as LOCAL tensors or SCAFFOLD's "
+        "control variates, starts afresh unless your client program has saved "
+        "it\n");
+  }
+  for (const std::string& warning : IneffectiveSettings(config)) {
+    absl::FPrintF(stderr, "%s\n", warning);
+  }
+  // The coordinator finds these too, but writes them only to its log.
+  for (const std::string& warning : TrainWarnings(config)) {
+    absl::FPrintF(stderr, "warning: %s\n", warning);
+    options->warned.insert(warning);
+  }
+  return config;
+}
+
+// The path of a program as a shell would find it.
+absl::StatusOr<std::string> FindProgram(const std::string& name) {
+  const char* const path = std::getenv("PATH");
+  std::vector<std::string> folders = absl::StrSplit(path ? path : "", ':');
+  if (absl::StrContains(name, '/')) folders = {""};
+  for (const std::string& folder : folders) {
+    const std::string file =
+        folder.empty() ? name : absl::StrCat(folder, "/", name);
+    if (access(file.c_str(), X_OK) == 0) return file;
+  }
+  return absl::InvalidArgumentError(
+      absl::StrCat(name, " was not found or is not executable"));
+}
+
+// Those not given are Parley's own, beside this program. InvalidArgument: one
+// that was given is none.
+absl::Status FindPrograms(LocalRun::Options* options) {
+  if (options->server.empty()) {
+    PARLEY_ASSIGN_OR_RETURN(options->server, Fellow("parley-server"));
+  }
+  if (options->client.empty()) {
+    PARLEY_ASSIGN_OR_RETURN(std::string client, Fellow("parley-client"));
+    options->client = {std::move(client)};
+  }
+  PARLEY_ASSIGN_OR_RETURN(options->server, FindProgram(options->server));
+  absl::StatusOr<std::string> client = FindProgram(options->client[0]);
+  if (!client.ok()) {
+    return absl::InvalidArgumentError(absl::StrCat(
+        client.status().message(),
+        "; arguments after the run file are treated as the client command"));
+  }
+  options->client[0] = *std::move(client);
+  return absl::OkStatus();
+}
+
+}  // namespace
+
+int RunCommand(int argc, const char* const* argv) {
+  if (const absl::Status app = MaybeRunFlowerApp(argc, argv); !app.ok()) {
+    return Complain(app);
+  }
+  LocalRun::Options options;
+  std::string folder;
+  std::optional<int64_t> clients;
+  int64_t port = 0;
+  bool live = false;
+  bool json = false;
+  Flags flags(
+      {"parley run", "FILE [-- CLIENT [ARG...]]",
+       "Trains on this machine as the run file FILE specifies. Starts a\n"
+       "coordinator and its clients as separate processes, shows their\n"
+       "progress, and stops them all at the end.\n"
+       "CLIENT is your own client program, to run instead of parley-client;\n"
+       "see examples/custom_trainer.\n"
+       "If FILE is the folder of a Flower app, runs that app instead;\n"
+       "`parley run APP --help` lists the flags for that.\n",
+       "Examples:\n"
+       "  $ parley run examples/fashion_fedavg.textproto\n"
+       "  $ parley run mine.textproto --clients 20 --set stop.rounds=5\n"
+       "  $ parley run mine.textproto --clients 4 -- ./my_trainer\n"
+       "  $ parley run --resume runs/mine-1\n"
+       "  $ parley run ./my-flower-app --clients 10\n"
+       "\n"
+       "Exit codes:\n"
+       "  0  the run finished\n"
+       "  1  the run failed\n"
+       "  2  invalid command line or run file\n"
+       "  3  the run was stopped (Ctrl-C or parley stop)\n",
+       0, 1 + kMaxClientWords});
+  flags.Add("set", &options.sets, "FIELD=VALUE",
+            "Override a field of the run file; may be repeated.");
+  flags.Add("dir", &folder, "FOLDER",
+            "Folder for the run's files; must be new or empty,\n"
+            "except with --resume.\n"
+            "Default: runs/NAME-N, with the first unused N.");
+  flags.Add("resume", &options.resume, "",
+            "Continue a stopped or interrupted run from its last\n"
+            "checkpoint: the one in --dir, or else the last\n"
+            "runs/NAME-N. FILE may be the run's folder instead.");
+  flags.Add("clients", &clients, "N",
+            "Split the data among N clients; same as\n"
+            "--set data.partition.parts=N.\n"
+            "Default: the number in the run file.");
+  flags.Add("coordinator", &options.server, "PROGRAM",
+            "Your own coordinator program, to run instead of\n"
+            "parley-server; see examples/custom_strategy.");
+  flags.Add("port", &port, "PORT",
+            "Port on which the coordinator listens (localhost only).\n"
+            "Default: any free port.");
+  flags.Add("live", &live, "",
+            "Serve a live progress page on a free localhost port,\n"
+            "and print its URL.");
+  flags.Add("json", &json, "",
+            "Print the result as one JSON object. Progress goes to\n"
+            "standard error.");
+  if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
+  if (port < 0 || port > 65535) {
+    return Complain(
+        absl::InvalidArgumentError("--port must be between 0 and 65535"),
+        kExitUsage);
+  }
+  const char* const* const end = argv + argc;
+  const char* const* const dashes =
+      std::find(argv, end, absl::string_view("--"));
+  if (const absl::Status taken =
+          TakeArguments(flags.arguments(), dashes == end ? 0 : end - dashes - 1,
+                        &folder, &options);
+      !taken.ok()) {
+    return flags.UsageError(taken);
+  }
+  const absl::StatusOr<v1::RunConfig> config = Configure(clients, &options);
+  if (!config.ok()) return Complain(config.status(), kExitUsage);
+  options.port = static_cast<int>(port);
+  if (live) options.live_run = config->name();
+  if (absl::Status status = FindPrograms(&options); !status.ok()) {
+    return Complain(status,
+                    absl::IsInvalidArgument(status) ? kExitUsage : kExitFailed);
+  }
+  const auto made = ChooseFolder(folder, *config, options.resume);
+  if (!made.ok()) return Complain(made.status());
+  options.folder = *made;
+
+  absl::Status ran;
+  {
+    ProgressPrinter printer(json ? stderr : stdout);
+    const bool resumes = options.resume && HasBegun(*made);
+    printer.Say(absl::StrCat(resumes ? "resuming run " : "run ", config->name(),
+                             " with ", options.clients, " clients in ", *made));
+    ran = LocalRun(std::move(options), &printer).Run();
+  }
+  return Report(*made, ran, json);
+}
+
+}  // namespace parley

@@ -1,0 +1,142 @@
+#include <cerrno>
+#include <chrono>
+#include <cstdint>
+#include <cstdio>
+#include <optional>
+#include <string>
+#include <thread>
+#include <utility>
+
+#include "absl/status/status.h"
+#include "absl/strings/string_view.h"
+#include "common/base/flags.h"
+#include "common/base/mutex.h"
+#include "common/base/status_macros.h"
+#include "common/report/run_status.h"
+#include "tools/cli/command.h"
+#include "tools/cli/queue/admin_target.h"
+#include "tools/cli/queue/run_files.h"
+
+namespace parley {
+namespace {
+
+constexpr std::chrono::seconds kReadEvery(1);
+
+// Prints a file that grows, each time what is new.
+class Printer {
+ public:
+  Printer(RunFiles files, v1::RunFile file)
+      : files_(std::move(files)), file_(file) {}
+
+  absl::Status Print() {
+    absl::Status read = PrintFrom(offset_);
+    // A full log begins anew, and so do the metrics of a run taken up again.
+    if (absl::IsOutOfRange(read)) read = PrintFrom(offset_ = 0);
+    std::fflush(stdout);
+    return read;
+  }
+
+ private:
+  absl::Status PrintFrom(uint64_t offset) {
+    return files_.Read(file_, offset, [this](absl::string_view bytes) {
+      if (std::fwrite(bytes.data(), 1, bytes.size(), stdout) < bytes.size()) {
+        return absl::ErrnoToStatus(errno, "cannot write to standard output");
+      }
+      offset_ += bytes.size();
+      return absl::OkStatus();
+    });
+  }
+
+  RunFiles files_;
+  const v1::RunFile file_;
+  uint64_t offset_ = 0;
+};
+
+// Prints what comes until the run is over.
+absl::Status Follow(Printer& printer, AdminClient& client,
+                    const std::string& run) {
+  Mutex mu;
+  CondVar changed;
+  bool over = false;
+  absl::Status printed;
+  std::thread looks([&] {
+    for (bool last = false; !last;) {
+      const auto next = std::chrono::steady_clock::now() + kReadEvery;
+      {
+        MutexLock lock(mu);
+        while (!over && changed.WaitUntil(mu, next)) {
+        }
+        last = over;
+      }
+      const absl::Status now = printer.Print();
+      if (now.ok() || absl::IsNotFound(now)) continue;  // a queued one has none
+      MutexLock lock(mu);
+      printed = now;
+      last = true;
+    }
+  });
+  const absl::Status watched =
+      client.Watch(run, [&](const v1::RunStatus& status) {
+        MutexLock lock(mu);
+        return printed.ok() && !HasEnded(status.state());
+      });
+  {
+    MutexLock lock(mu);
+    over = true;
+    changed.SignalAll();
+  }
+  looks.join();
+  PARLEY_RETURN_IF_ERROR(watched);
+  // The coordinator of a single run leaves with it.
+  return absl::IsUnavailable(printed) ? absl::OkStatus() : printed;
+}
+
+absl::Status PrintLog(const std::string& target, const Security& security,
+                      std::string run, v1::RunFile file, bool follow) {
+  PARLEY_ASSIGN_OR_RETURN(RunFiles files, RunFiles::Of(target, security, run));
+  Printer printer(std::move(files), file);
+  const absl::Status printed = printer.Print();
+  if (!follow) return printed;
+  if (!printed.ok() && !absl::IsNotFound(printed)) return printed;
+  const auto client = ConnectTo(target, security, &run);
+  if (client.ok()) return Follow(printer, **client, run);
+  PARLEY_ASSIGN_OR_RETURN(const auto ended, FinalStatusOf(target));
+  return ended ? printer.Print() : client.status();
+}
+
+}  // namespace
+
+int LogsCommand(int argc, const char* const* argv) {
+  Security security;
+  std::string run;
+  bool follow = false, metrics = false;
+  Flags flags(
+      {"parley logs", "RUN_FOLDER|HOST:PORT",
+       "Prints the coordinator's log for a run. Each line has a time and a\n"
+       "level: I (info), W (warning) or E (error).\n",
+       "Examples:\n"
+       "  $ parley logs runs/fashion_fedavg-1\n"
+       "  $ parley logs localhost:7070 --run fashion_fedavg-2 --follow\n"
+       "  $ parley logs localhost:7070 --metrics | tail -n 1\n"
+       "\n"
+       "Exit codes:\n"
+       "  0  success\n"
+       "  1  the run was not found or has not started\n",
+       0, 1});
+  AddRunFlag(flags, &run);
+  flags.Add("follow", &follow, "",
+            "Keep printing new lines until the run ends.");
+  flags.Add("metrics", &metrics, "",
+            "Print metrics.jsonl (one JSON object per round) instead of\n"
+            "the log.");
+  AddSecurityFlags(flags, &security);
+  if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
+  const auto target = TargetArgument(flags, security);
+  if (!target.ok()) return flags.UsageError(target.status());
+  const absl::Status printed =
+      PrintLog(*target, security, run,
+               metrics ? v1::RUN_FILE_METRICS : v1::RUN_FILE_LOG, follow);
+  return printed.ok() ? kExitOk : Complain(printed);
+}
+
+}  // namespace parley

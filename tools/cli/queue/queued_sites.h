@@ -1,0 +1,20 @@
+// Submits the runs of a cross-site study to a coordinator's queue.
+#ifndef PARLEY_TOOLS_CLI_QUEUE_QUEUED_SITES_H_
+#define PARLEY_TOOLS_CLI_QUEUE_QUEUED_SITES_H_
+
+#include <memory>
+
+#include "client/rpc/admin_client.h"
+#include "tools/study/cross_site/site_runner.h"
+
+namespace parley {
+
+// The runner tags each run with its key, and so finds it again after an
+// interruption. It waits for absent sites and says so on standard error. It
+// stops a run of named sites that is blocked, as by a site's refusal.
+std::unique_ptr<SiteRunner> MakeQueuedSites(
+    std::unique_ptr<AdminClient> client);
+
+}  // namespace parley
+
+#endif  // PARLEY_TOOLS_CLI_QUEUE_QUEUED_SITES_H_

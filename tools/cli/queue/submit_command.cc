@@ -1,0 +1,118 @@
+#include <cstdio>
+#include <filesystem>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "common/base/flags.h"
+#include "common/base/json.h"
+#include "common/base/status_macros.h"
+#include "common/data/encoding.h"
+#include "common/files/file_io.h"
+#include "tools/cli/command.h"
+#include "tools/cli/queue/admin_target.h"
+
+namespace parley {
+namespace {
+
+absl::StatusOr<v1::SubmitRequest> MakeRequest(
+    const std::string& path, const std::vector<std::string>& sets,
+    const std::string& name, const std::vector<std::string>& tags) {
+  PARLEY_ASSIGN_OR_RETURN(const auto file, FileReader::Open(path));
+  v1::SubmitRequest request;
+  PARLEY_ASSIGN_OR_RETURN(const std::string bytes, file->Read(0, file->size()));
+  request.set_text(DecodeMarkedText(bytes));
+  std::error_code error;
+  const std::filesystem::path here = std::filesystem::current_path(error);
+  if (error) {
+    return absl::ErrnoToStatus(error.value(),
+                               "cannot determine the current folder");
+  }
+  request.set_path((here / path).lexically_normal().string());
+  request.set_folder(here.string());
+  for (const std::string& set : sets) request.add_sets(set);
+  if (!name.empty()) request.add_sets(absl::StrCat("name=", name));
+  for (const std::string& tag : tags) request.add_tags(tag);
+  return request;
+}
+
+void Print(const v1::SubmitReply& reply, bool json) {
+  if (json) {
+    Json object = Json::Object();
+    object.Set("run", reply.run())
+        .Set("folder", reply.folder())
+        .Set("position", int64_t{reply.position()});
+    absl::PrintF("%s\n", object.ToString());
+  } else {
+    absl::PrintF("%s\n", reply.run());
+  }
+  std::fflush(stdout);
+}
+
+}  // namespace
+
+int SubmitCommand(int argc, const char* const* argv) {
+  std::string to, name;
+  std::vector<std::string> sets, tags;
+  Security security;
+  bool watch = false, json = false;
+  Flags flags(
+      {"parley submit", "FILE --to HOST:PORT",
+       "Submits a run file to a coordinator's queue (parley-server --queue)\n"
+       "and prints the name assigned to the run, NAME-N. The coordinator\n"
+       "reads the data, so paths must be valid on its machine. Relative\n"
+       "paths are resolved against the run file's folder.\n",
+       "Examples:\n"
+       "  $ parley submit mine.textproto --to localhost:7070 --watch\n"
+       "  $ parley submit mine.textproto --to localhost:7070 --tag sweep \\\n"
+       "  >   --set local.step_size.initial=0.1\n"
+       "\n"
+       "Exit codes:\n"
+       "  0  the run was queued; with --watch, it finished\n"
+       "  1  the submission failed; with --watch, the run failed\n"
+       "  2  invalid command line or run file\n"
+       "  3  with --watch, the run was stopped\n",
+       1, 1});
+  flags.Add("to", &to, "HOST:PORT",
+            "Coordinator's address, or its queue folder. Required,\n"
+            "except with --kit or after `parley join`.");
+  flags.Add("set", &sets, "FIELD=VALUE",
+            "Override a field of the run file; may be repeated.");
+  flags.Add("name", &name, "NAME",
+            "Name of the run; a sequence number is appended, as in\n"
+            "NAME-1. Same as --set name=NAME.");
+  flags.Add("tag", &tags, "TAG",
+            "Add a tag to the run, for parley ls --tag; may be\n"
+            "repeated.");
+  flags.Add("watch", &watch, "", "Show the run's progress until it ends.");
+  flags.Add("json", &json, "",
+            "Print the run's name, folder and queue position as JSON.\n"
+            "With --watch, also print one line per status change.");
+  AddSecurityFlags(flags, &security);
+  if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
+  const auto target = TargetOrKit(to, security);
+  if (!target.ok()) return flags.UsageError(target.status());
+  if (target->empty()) {
+    return flags.UsageError(
+        absl::InvalidArgumentError("--to HOST:PORT is missing"));
+  }
+  const auto request = MakeRequest(flags.arguments()[0], sets, name, tags);
+  if (!request.ok()) return Complain(request.status(), kExitUsage);
+  std::string run;
+  const auto client = ConnectTo(*target, security, &run);
+  if (!client.ok()) return Complain(client.status());
+  const auto reply = (*client)->Submit(*request);
+  if (!reply.ok()) {
+    return Complain(reply.status(), absl::IsInvalidArgument(reply.status())
+                                        ? kExitUsage
+                                        : kExitFailed);
+  }
+  Print(*reply, json);
+  if (!watch) return kExitOk;
+  return ReportEnd(ShowRun(**client, reply->run(), json), json);
+}
+
+}  // namespace parley

@@ -1,0 +1,34 @@
+#include "tools/cli/study/study_command.h"
+
+#include "tools/cli/command.h"
+
+namespace parley {
+namespace {
+
+constexpr Command kStudyCommands[] = {
+    {"compare", "Tune and compare methods, and write the best run file.",
+     CompareCommand},
+    {"implicit-bias", "Measure which solution Local-GD converges to.",
+     ImplicitBiasCommand},
+    {"decentralization", "Measure how gossip training changes the solution.",
+     DecentralizationCommand},
+    {"cross-site", "Compare each site's own model with the federated one.",
+     CrossSiteCommand},
+};
+
+}  // namespace
+
+int StudyCommand(int argc, const char* const* argv) {
+  return Dispatch(
+      "parley study", kStudyCommands,
+      "Answers a question with a sweep of runs: which method suits your data,\n"
+      "whether a paper's claims hold, or whether sites gain from training\n"
+      "together.\n",
+      "Examples:\n"
+      "  $ parley study compare examples/compare_quick.textproto\n"
+      "  $ parley study implicit-bias "
+      "examples/implicit_bias.textproto\n",
+      argc, argv);
+}
+
+}  // namespace parley
