@@ -7,7 +7,8 @@
 
 # Each line has a capability, and a quick test that represents it.
 set(PARLEY_QUICK_TESTS
-  "style: includes workloads"
+  "style: includes"
+  "style: workloads"
   "style: clang_format"
   "style: flake8"
   "links and flags in the manual: docs.pages"

@@ -22,7 +22,7 @@ constexpr double kMost = 1e120;
 
 constexpr char kUnclearDate[] =
     "is a date, but the order of day and month is unknown: set dates to "
-    "day_first or month_first";
+    "day_first or month_first, or convert it to the form 2020-12-31";
 
 bool MayBeNumber(absl::string_view field) {
   return !field.empty() && field.find_first_of("0123456789") != field.npos;

@@ -263,7 +263,8 @@ void Describer::NoteColumns(v1::Provenance& provenance,
       provenance.add_warnings(absl::StrCat(
           "column ", name, " has text instead of a number in ", texts,
           texts == 1 ? " row" : " rows",
-          ", which its statistics leave out. A site can read its file as "
+          ", which its statistics leave out. A site can correct them, or read "
+          "its file as "
           "csv:FILE,replace=COLUMN:OLD=NEW; if the numbers are codes, use "
           "--categorical"));
     }

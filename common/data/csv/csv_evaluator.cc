@@ -387,9 +387,10 @@ CsvEvaluator::Value CsvEvaluator::Quantity(Value value) const {
   Timestamp timestamp;
   const DateKind date = ReadTimestamp(value.text, form_.dates, timestamp);
   if (date == DateKind::kUnclear) {
-    return Bad(value,
-               "is a date whose order is unknown; set the dates option to "
-               "day_first or month_first");
+    return Bad(
+        value,
+        "is a date whose order is unknown; set the dates option to "
+        "day_first or month_first, or convert it to the form 2020-12-31");
   }
   if (date == DateKind::kDate) return Dated(value, timestamp);
   value.kind = Value::kNumber;
