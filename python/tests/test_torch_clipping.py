@@ -142,6 +142,12 @@ def hooked(register):
     return model
 
 
+def with_step_hook(parameters):
+    optimizer = optim.SGD(parameters, 0.1)
+    optimizer.register_step_pre_hook(lambda *_: None)
+    return optimizer
+
+
 def clamping(x):
     if x.requires_grad:
         x.register_hook(lambda gradient: gradient.clamp(-0.1, 0.1))
@@ -405,6 +411,7 @@ def groups(parameters):
     ({"optimizer": lambda p: optim.SGD(p, 0.1, 0.9)}, "needs local.momentum: 0.9"),
     ({"optimizer": lambda p: optim.SGD(list(p)[1:], 0.1)}, "freeze"),
     ({"optimizer": groups}, "groups"),
+    ({"optimizer": with_step_hook}, "step hooks"),
 ])
 def test_refusals(options, text):
     options = {"model": mlp(), **options}

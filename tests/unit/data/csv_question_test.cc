@@ -287,6 +287,16 @@ TEST_F(CsvQuestionTest, WarnsIfATimeOfDayMayBeUnexpected) {
   EXPECT_THAT(warnings("as.Date(x) <= '2020-01-31'"), IsEmpty());
 }
 
+TEST_F(CsvQuestionTest, WarnsIfACodeMatchesSeveralSpellings) {
+  CsvOptions csv = File("x,z,y\n250,1,0\n250.0,1,0\n401,1,0\n");
+  csv.columns = {"z"};
+  csv.where = *ParseSyntax("x == '250'");
+  EXPECT_THAT(LoadCsvTargets(csv)->doubts,
+              ElementsAre(HasSubstr("several spellings")));
+  csv.where = *ParseSyntax("x == '401'");
+  EXPECT_THAT(LoadCsvTargets(csv)->doubts, IsEmpty());
+}
+
 TEST_F(CsvQuestionTest, QuotesABadValueAsPrintableText) {
   EXPECT_THAT(Kept({"\x1B[2J"}, "x > 0"),
               AllOf(HasSubstr("[2J' is not a number"), Not(HasSubstr("\x1B"))));
