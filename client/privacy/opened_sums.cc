@@ -47,11 +47,15 @@ bool IsTornWrite(absl::string_view rest) {
 absl::Status ConflictingSum(v1::Cause::Code cause, int64_t round) {
   const absl::Status error = absl::FailedPreconditionError(absl::StrCat(
       "this client has already taken part in a secure sum of the same model ",
-      round != 0 ? absl::StrCat("in round ", std::abs(round)) : "or survey",
+      round != 0 ? absl::StrCat("in round ", std::abs(round)) : "or question",
       cause == v1::Cause::SUM_OVER_OTHER_CLIENTS
           ? ", over other clients"
           : ", to which it contributed another result",
-      "; a second sum would reveal the difference"));
+      "; a second sum would reveal the difference",
+      cause == v1::Cause::SUM_WITH_OTHER_RESULT
+          ? " (if the site's rows have changed, restore them or start a new "
+            "run)"
+          : ""));
   return Marked(WithCause(error, cause, std::abs(round)), kPublicMark);
 }
 

@@ -71,9 +71,11 @@ absl::string_view ReasonToReport(const v1::RunConfig& config,
 
 v1::Cause CauseToReport(const v1::RunConfig& config,
                         const absl::Status& error) {
-  return ReasonToReport(config, error) == error.message()
-             ? CauseOf(error)
-             : MakeCause(v1::Cause::OTHER);
+  if (ReasonToReport(config, error) != error.message()) {
+    return MakeCause(v1::Cause::OTHER);
+  }
+  // A cause that is recognized in the text must not depend on quoted values.
+  return CauseOf(StatedCauseOf(error), WithoutValues(error.message()));
 }
 
 bool ReportsProgress(const v1::RunConfig& config) {

@@ -23,6 +23,7 @@
 #include "common/features/rules/validate.h"
 #include "common/model/local_solver.h"
 #include "common/setup/question.h"
+#include "common/setup/workloads/workload_model.h"
 #include "common/wire/encoding.h"
 #include "common/wire/protocol.h"
 #include "common/wire/spec.h"
@@ -297,10 +298,8 @@ absl::Status AllowsRun(const v1::Site& site, const v1::RunConfig& config,
         absl::StrCat("the run's model has ", spec.elements(), " parameters"),
         "max_parameters", absl::StrCat(site.max_parameters()));
   }
-  if (WorkloadOf(config).answers == Workload::Answers::kSums &&
-      !config.has_gossip()) {
-    return absl::OkStatus();  // See AllowsFit.
-  }
+  // The size of such a model says nothing about its sums; see AllowsSums.
+  if (WorkloadModelOf(config).make_model != nullptr) return absl::OkStatus();
   if (const auto codec = UploadCodec(config, spec)) {
     return AllowsUpdate(site, static_cast<int64_t>(codec->max_bytes()));
   }
@@ -335,7 +334,7 @@ absl::Status AllowsSteps(const v1::Site& site, int64_t local_steps) {
       kStepsMark);
 }
 
-absl::Status AllowsFit(const v1::Site& site, Trainer& trainer) {
+absl::Status AllowsSums(const v1::Site& site, Trainer& trainer) {
   for (const Workload& workload : AllWorkloads()) {
     if (const auto allows = SiteWorkloadOf(workload).allows_trainer) {
       PARLEY_RETURN_IF_ERROR(allows(site, trainer));

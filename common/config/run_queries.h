@@ -8,9 +8,6 @@
 
 namespace parley {
 
-// Returns whether the run has `describe`, with or without a model.
-bool Describes(const v1::RunConfig& config);
-
 // Returns whether the run has `describe` and no model.
 bool DescribesOnly(const v1::RunConfig& config);
 

@@ -10,6 +10,7 @@
 #include "common/config/privacy_text.h"
 #include "common/config/run_queries.h"
 #include "common/config/run_text.h"
+#include "common/config/workloads/workload.h"
 #include "common/features/tree_summary.h"
 #include "common/files/file_io.h"
 #include "common/measures/class_measures.h"

@@ -101,8 +101,10 @@ bool SameSites::LacksResult() const {
     for (const auto& [name, site] : latest_.sites) {
       const auto visit = visits_.find(name);
       const auto then = reference_.sites.find(name);
+      // A sampled client may be new, but every client has a loss.
       if (!HasResult(site, measure) &&
-          ((visit != visits_.end() &&
+          ((samples_ && measure == "loss") ||
+           (visit != visits_.end() &&
             visit->second.reported.contains(measure)) ||
            (then != reference_.sites.end() &&
             HasResult(then->second, measure)))) {

@@ -34,12 +34,13 @@ v1::Cause CauseInText(absl::string_view text) {
   if (absl::StrContains(text, "this client has sent all the updates")) {
     return MakeCause(v1::Cause::NO_UPDATES_LEFT);
   }
-  if (absl::StrContains(text, " diverged")) {
+  if (absl::StrContains(text, "training diverged") ||
+      absl::StrContains(text, "probably diverged")) {
     return MakeCause(v1::Cause::DIVERGED);
   }
   text = absl::StripPrefix(text, "the client ");
-  const bool gone =
-      absl::StartsWith(text, "is lost") || absl::StartsWith(text, "left");
+  const bool gone = absl::StartsWith(text, "is lost") || text == "left" ||
+                    absl::StartsWith(text, "left: ");
   return MakeCause(gone ? v1::Cause::CLIENT_GONE : v1::Cause::OTHER);
 }
 
@@ -81,11 +82,15 @@ v1::Cause CauseOf(const v1::Cause& stated, absl::string_view text) {
              : MakeCause(v1::Cause::OTHER);
 }
 
-v1::Cause CauseOf(const absl::Status& error) {
+v1::Cause StatedCauseOf(const absl::Status& error) {
   v1::Cause stated;
   const auto payload = error.GetPayload(kCausePayload);
   if (payload && !stated.ParseFromString(std::string(*payload))) stated.Clear();
-  return CauseOf(stated, error.message());
+  return stated;
+}
+
+v1::Cause CauseOf(const absl::Status& error) {
+  return CauseOf(StatedCauseOf(error), error.message());
 }
 
 }  // namespace parley

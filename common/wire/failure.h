@@ -24,6 +24,9 @@ v1::Cause CauseNamed(const std::string& name);
 absl::Status WithCause(absl::Status error, v1::Cause::Code code,
                        int64_t round = 0);
 
+// Returns the cause that WithCause has attached, or one without a code.
+v1::Cause StatedCauseOf(const absl::Status& error);
+
 // Returns the error "training diverged: DETAILS", with its cause.
 absl::Status DivergedError(absl::string_view details);
 

@@ -120,7 +120,12 @@ class SumProgram final : public TrainingProgram, private SumHost {
       return step::End{v1::FAILED, absl::StrCat("round ", round.number, ": ",
                                                 taken.message())};
     }
-    if (protocol_->done()) return TrainingProgram::AfterPhase(round, outcome);
+    if (protocol_->done()) {
+      ProgramStep step = TrainingProgram::AfterPhase(round, outcome);
+      // The update's measurements must know whether the round is the last.
+      if (round.finished.empty()) round.finished = protocol_->finished();
+      return step;
+    }
     if (recorded() == nullptr && !Attending().suffices()) return Begin(round);
     step::RunPhase phase = training_;
     phase.members = sites_;
@@ -134,7 +139,6 @@ class SumProgram final : public TrainingProgram, private SumHost {
   }
 
   ProgramStep AfterUpdate(Round& round) override {
-    if (round.finished.empty()) round.finished = protocol_->finished();
     ProgramStep step = TrainingProgram::AfterUpdate(round);
     auto* const phase = std::get_if<step::RunPhase>(&step);
     if (phase == nullptr || history_ == nullptr || config_.privacy().has_dp())

@@ -7,6 +7,7 @@
 #include "common/base/status_macros.h"
 #include "common/config/run_queries.h"
 #include "common/config/run_text.h"
+#include "common/config/workloads/workload.h"
 #include "common/statistics/description_counts.h"
 #include "common/wire/checksum.h"
 #include "server/algorithms/description.h"

@@ -179,6 +179,7 @@ void RendezvousMachine::Impl::OnRegister(SessionId id, Session& session,
   }
   const auto admission = reception_.Admit(id, session, request, fits);
   if (!admission) return;
+  diverged_.erase(admission->client->name);
   const Client& client = *admission->client;
   if (admission->kind == Admission::Kind::kNew) {
     out_.Say(absl::StrCat(client.name, " joined, ", registry_.size(), " of ",

@@ -27,7 +27,8 @@ absl::Span<const Workload> AllWorkloads() {
 }
 
 const Workload& WorkloadOf(const v1::RunConfig& config) {
-  return *std::ranges::find_if(AllWorkloads(), [&config](const Workload& one) {
+  const absl::Span<const Workload> all = AllWorkloads();
+  return *std::ranges::find_if(all, [&config](const Workload& one) {
     return one.is_selected(config);
   });
 }

@@ -60,6 +60,10 @@ absl::Span<const Workload> AllWorkloads();
 
 const Workload& WorkloadOf(const v1::RunConfig& config);
 
+// Returns whether the run has `describe`. A description can precede any other
+// workload, and is the workload itself only if the run has no model.
+bool Describes(const v1::RunConfig& config);
+
 }  // namespace parley
 
 #endif  // PARLEY_COMMON_CONFIG_WORKLOADS_WORKLOAD_H_

@@ -34,7 +34,8 @@ time_unit <- function(x, units) {
   name <- r_text(x[[1]])
   if (name %in% c("as.Date", "as.POSIXct")) return("days")
   if (name == "difftime") return(Find(is.character, as.list(x)[-(1:3)]))
-  keeps_unit <- name %in% c("(", "I", "+", "-", "*", "/", "abs", "pmin", "pmax", "ifelse")
+  keeps_unit <- name %in% c("(", "I", "+", "-", "*", "/", "abs", "round", "floor", "ceiling",
+                            "pmin", "pmax", "ifelse")
   if (length(found) > 1 &&
       (keeps_unit || name %in% c("<", "<=", ">", ">=", "==", "!=", "Surv"))) {
     stop(r_text(x), " combines times in ", paste(found, collapse = " and "),

@@ -102,7 +102,7 @@ same_numbers(parley_fit(y ~ I(icd == "250") + start + stay, two),
              lm(y ~ I(icd == "250") + start + stay, stays))
 same(coef(parley_fit(state ~ y, two, binomial)), coef(glm(state ~ y, binomial, stays)))
 stopifnot(grepl("days and weeks", error_of(parley_fit(y ~ end, two,
-                                                      derive = list(end = ~ start + 2 * stay)))))
+                                                      derive = list(end = ~ start + round(stay))))))
 two[[2]]$state <- as.integer(two[[2]]$state)
 stopifnot(grepl("only some sites", error_of(parley_fit(y ~ as.numeric(state), two))))
 two[[1]]$state <- structure(draw(1:2)[1:120], labels = c(low = 1, high = 2))

@@ -388,9 +388,11 @@ SecureSum::Step SecureSum::AfterPhase(Round& round,
       // Clients remember more of the earlier models than `bindings_` does.
       converged_ = round.number > 0 && conflict.round() != round.number &&
                    conflict.code() == v1::Cause::SUM_OVER_OTHER_CLIENTS;
-      return GiveUp(round,
-                    absl::StrCat("because ", name, " refuses it: ", reason),
-                    /*may_resume=*/false);
+      step::End end =
+          GiveUp(round, absl::StrCat("because ", name, " refuses it: ", reason),
+                 /*may_resume=*/false);
+      end.cause = conflict.code();
+      return end;
     }
     const bool retry = wanted.wait && !outcome.hopeless;
     if (retry && !wanted.optional && !converged_ && outcome.refusals.empty()) {

@@ -145,6 +145,13 @@ TEST(SameSitesTest, ARoundWithoutAFiniteLossAtASiteIsWorse) {
   EXPECT_THAT(run.ranking.Caveat(), HasSubstr("were left out (20)"));
 }
 
+TEST(SameSitesTest, SoIsASampleWithANewClientWithoutAFiniteLoss) {
+  Rounds run(/*secure=*/false, /*fraction=*/0.5);
+  run.Add({{"a", {2}}, {"b", {2}}});
+  run.Add({{"a", {1}}, {"c", {NAN}}});
+  EXPECT_EQ(run.best(), 1);
+}
+
 TEST(SameSitesTest, StartsAgainIfASiteJoins) {
   for (const bool secure : {false, true}) {
     Rounds run(secure);

@@ -40,7 +40,7 @@ TEST(FailureTest, RecognizesTheTextsOfReleasedClients) {
            std::tuple("the client is lost: no heartbeat",
                       v1::Cause::CLIENT_GONE, 0),
            std::tuple("left", v1::Cause::CLIENT_GONE, 0),
-           std::tuple("no space left on device", v1::Cause::OTHER, 0),
+           std::tuple("left.csv: no such file", v1::Cause::OTHER, 0),
        }) {
     EXPECT_EQ(CauseOf({}, text).code(), code) << text;
     EXPECT_EQ(CauseOf({}, text).round(), round) << text;

@@ -19,6 +19,7 @@
 #include "common/config/overrides.h"
 #include "common/config/run_queries.h"
 #include "common/config/run_text.h"
+#include "common/config/workloads/workload.h"
 #include "common/features/rules/wanted_clients.h"
 #include "common/report/run_status.h"
 #include "common/report/site_status.h"

@@ -17,6 +17,7 @@
 #include "common/base/status_macros.h"
 #include "common/config/run_queries.h"
 #include "common/config/run_text.h"
+#include "common/config/workloads/workload.h"
 #include "common/features/rules/ineffective_settings.h"
 #include "common/files/file_io.h"
 #include "common/report/gossip_facts.h"
