@@ -79,6 +79,8 @@ class RunStatus:
             if that is not known.
         fleet: With cohort.check_in_seconds, the numbers of "known" and "waiting" devices, and of
             their "check_ins".
+        cause: Why the run has failed, as a code such as "DIVERGED" or "OTHER". It is "" for other
+            runs, and with a coordinator before 0.5.
     """
 
     run: str
@@ -117,12 +119,15 @@ class RunStatus:
     submit_time: int = 0
     end_time: int = 0
     fleet: Mapping[str, int] | None = None
+    cause: str = ""
 
 
 def _status(m: Any) -> RunStatus:
     def known(name: str) -> float | None:
         return getattr(m, name) if m.HasField(name) else None
 
+    causes = {code.number: code.name
+              for code in m.cause.DESCRIPTOR.enum_types_by_name["Code"].values}
     return RunStatus(
         run=m.run, state=RunState(m.state), detail=m.detail, round=m.round, rounds=m.rounds,
         phase=m.phase, asked=m.asked, done=m.done, loss=known("loss"), accuracy=known("accuracy"),
@@ -139,6 +144,7 @@ def _status(m: Any) -> RunStatus:
         certificate_end=m.certificate_end, measures=dict(m.measures),
         epsilon=known("epsilon"), delta=m.delta or None, lost=m.lost,
         submit_time=m.submit_time, end_time=m.end_time,
+        cause=causes.get(m.cause.code, "OTHER") if m.cause.code else "",
         fleet={name: getattr(m.fleet, name) for name in ("known", "waiting", "check_ins")}
         if m.HasField("fleet") else None)
 

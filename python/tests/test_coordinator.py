@@ -103,6 +103,7 @@ def test_a_status_has_every_field_of_the_protocol():
     assert ours == {field.name for field in _proto.RunStatus.DESCRIPTOR.fields}
     assert _coordinator._status(_proto.RunStatus(measures={"auc": 0.75})).measures == {"auc": 0.75}
     assert _coordinator._status(_proto.RunStatus(fleet={"known": 7})).fleet["known"] == 7
+    assert _coordinator._status(_proto.RunStatus(cause={"code": "DIVERGED"})).cause == "DIVERGED"
 
 
 def test_load_run_reads_what_is_there(tmp_path):

@@ -37,7 +37,9 @@ def torch_client():
 
 def sklearn_client():
     networks = pytest.importorskip("sklearn.neural_network", reason="scikit-learn is not installed")
-    return parley.sklearn.client(networks.MLPClassifier(3, batch_size=4), X, Y)
+    # With so many rows, each client holds some out.
+    return parley.sklearn.client(networks.MLPClassifier(3, batch_size=4), np.tile(X, (5, 1)),
+                                 np.tile(Y, 5))
 
 
 KINDS = {"function": function_client, "torch": torch_client, "sklearn": sklearn_client}

@@ -126,7 +126,7 @@ class TreesTest(SiteCase):
         for source in (copy, self.folder / "chosen.safetensors"):
             shown = json.loads(self.parley("model", "show", str(source), "--best", "--json"))
             self.assertEqual((shown["hash"], shown["round"]), (best["model_hash"], best["round"]))
-            refusal = self.parley("model", "show", str(source), "--latest", code=2)
+            refusal = self.parley("model", "show", str(source), "--latest", code=1)
             self.assertIn("omit --latest", refusal)
         for source in (run, run / "model.safetensors", self.folder / "last.safetensors"):
             self.assertEqual(self.hash_of(source), lines[-1]["model_hash"])
