@@ -165,21 +165,21 @@ absl::StatusOr<RunCosts> ComputeCosts(const v1::RunConfig& given) {
   costs.bytes_down_per_client = Times(payloads, model_down);
   costs.bytes_up_per_client =
       Times(count.travelling, payloads * EncodedSize(config.wire().up()));
-  SumTraffic sums;
+  SumTraffic summed;
   if (const auto traffic = WorkloadModelOf(config).traffic;
       traffic != nullptr && !config.evaluation().only()) {
-    sums = traffic(config, model_down);
-    costs.bytes_down_per_client = sums.bytes_down;
-    costs.bytes_up_per_client = sums.bytes_up;
+    summed = traffic(config, model_down);
+    costs.bytes_down_per_client = summed.bytes_down;
+    costs.bytes_up_per_client = summed.bytes_up;
   }
-  costs.sums_per_round = sums.sums;
-  costs.training_has_model = sums.training_has_model;
+  costs.sums_per_round = summed.sums;
+  costs.training_has_model = summed.training_has_model;
   costs.bytes_down_per_round = Times(costs.asked, costs.bytes_down_per_client);
   costs.bytes_up_per_round = Times(costs.asked, costs.bytes_up_per_client);
   const int64_t rounds = config.stop().rounds();
   costs.bytes_in_all =
       Times(rounds, Plus(costs.bytes_down_per_round, costs.bytes_up_per_round));
-  if (config.evaluation().federated() && sums.evaluation_has_model) {
+  if (config.evaluation().federated() && summed.evaluation_has_model) {
     costs.evaluation_bytes_down = Times(costs.asked, model_down);
     costs.bytes_in_all =
         Plus(costs.bytes_in_all,
