@@ -31,7 +31,7 @@ time_unit <- function(x, units) {
   if (is.name(x)) return(if (nzchar(as.character(x))) units[[as.character(x)]])
   if (!is.call(x)) return(NULL)
   found <- unique(unlist(lapply(as.list(x)[-1], time_unit, units)))
-  name <- r_text(x[[1]])
+  name <- as.character(x[[1]])[1]
   if (name %in% c("as.Date", "as.POSIXct")) return("days")
   if (name == "difftime") return(Find(is.character, as.list(x)[-(1:3)]))
   keeps_unit <- name %in% c("(", "I", "+", "-", "*", "/", "abs", "round", "floor", "ceiling",
