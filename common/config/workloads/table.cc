@@ -28,9 +28,8 @@ absl::Span<const Workload> AllWorkloads() {
 
 const Workload& WorkloadOf(const v1::RunConfig& config) {
   const absl::Span<const Workload> all = AllWorkloads();
-  return *std::ranges::find_if(all, [&config](const Workload& one) {
-    return one.is_selected(config);
-  });
+  return *std::ranges::find_if(
+      all, [&config](const Workload& one) { return one.is_selected(config); });
 }
 
 bool Describes(const v1::RunConfig& config) { return config.has_describe(); }
