@@ -86,7 +86,8 @@ class Cursor:
             not self._by_index and task.round > self._at.round)
         with self._own_random_numbers():
             if self._items is None or (self._at.taken > wanted and not goes_on):
-                self._at = saved if saved.epoch_start <= wanted else _Position(saved.secret)
+                self._at = (dataclasses.replace(saved) if saved.epoch_start <= wanted
+                            else _Position(saved.secret))
                 self._open(self._at.epoch, self._at.epoch_start)
             while self._at.taken < wanted:
                 task.check()

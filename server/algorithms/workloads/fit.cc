@@ -102,7 +102,7 @@ class FitProtocol final : public SumProtocol {
     }
     double mean_intercept = state.progress().mean_intercept();
     if (state.has_progress()) {
-      PARLEY_RETURN_IF_ERROR(analyses_.Take(sums, std::move(by_site), state));
+      PARLEY_RETURN_IF_ERROR(analyses_.Take(sums, by_site, state));
     } else {
       const Derivatives& at = sums[0];
       PARLEY_RETURN_IF_ERROR(Step(sum.round, at, state));
