@@ -146,7 +146,8 @@ TEST(ChecksumTest, IsXxh3AndDoesNotDependOnTheCuts) {
   // Of the reference implementation, for no data.
   EXPECT_EQ(Checksum(absl::string_view()), 0x2d06800538d394c2u);
   std::string data;
-  for (int i = 0; i < 100000; ++i) data.push_back(static_cast<char>(i * i));
+  for (uint32_t i = 0; i < 100000; ++i)
+    data.push_back(static_cast<char>(i * i));
   const absl::string_view view(data);
   EXPECT_EQ(
       Checksum({view.substr(0, 1), view.substr(1, 70000), view.substr(70001)}),
