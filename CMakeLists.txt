@@ -113,6 +113,12 @@ pkg_check_modules(PROMETHEUS REQUIRED IMPORTED_TARGET prometheus-cpp-core)
 
 include_directories(${PROJECT_SOURCE_DIR})
 
+# Adds the sources in the current folder's `workloads`, so that a new workload edits no list of files.
+function(parley_add_workloads target)
+  file(GLOB sources CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} workloads/*.cc)
+  target_sources(${target} PRIVATE ${sources})
+endfunction()
+
 add_subdirectory(proto)
 add_subdirectory(common)
 add_subdirectory(server)

@@ -227,7 +227,7 @@ absl::StatusOr<TaskOutput> DpClient::Run(TaskInput& input, Earlier earlier) {
   if (result == TaskHandler::Result::kEvaluation && plan_.evaluations > 0 &&
       !plan_.per_client) {
     output = Evaluate(input, input.sharing);
-  } else if (input.bench.trainer->AsTrees() != nullptr) {
+  } else if (input.bench.trainer->AsSums() != nullptr) {
     if (result == TaskHandler::Result::kSums && !plan_.per_client) {
       output = NoiseSums(input, earlier, shared);
     }

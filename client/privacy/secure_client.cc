@@ -72,12 +72,18 @@ TaskDigests DigestsOf(const v1::Task& task,
 // Returns what a result with TaskOutput::same_clients reveals apart from its
 // task. One entry stands for all such sums of the run. The other is for the
 // answer to the question, which tasks of any kind and round may ask.
-std::vector<OpenedSum> SumsOfQuestion(const v1::Task& task,
-                                      const TaskOutput& output) {
+std::vector<OpenedSum> SumsOfQuestion(
+    const v1::Task& task, absl::Span<const ParameterVector> payloads,
+    const TaskOutput& output) {
   if (!output.same_clients) return {};
+  Transcript question("parley question");
+  question.Add(task.question());
+  for (const ParameterVector& payload : payloads) {
+    question.Add(BytesIn(payload, payload.elements()));
+  }
   return {{Transcript("parley same clients").Digest(), "", /*round=*/1},
-          {Transcript("parley question").Add(task.question()).Digest(), "",
-           /*round=*/0, Checksum(output.answer.tally().SerializeAsString())}};
+          {question.Digest(), "", /*round=*/0,
+           Checksum(output.answer.tally().SerializeAsString())}};
 }
 
 TaskOutput CopyOf(const TaskOutput& output) {
@@ -225,7 +231,7 @@ absl::StatusOr<TaskOutput> SecureClient::Mask(
     kept.reset();
     PARLEY_ASSIGN_OR_RETURN(output, compute(SharingOf(member)));
   }
-  std::vector<OpenedSum> revealed = SumsOfQuestion(task, output);
+  std::vector<OpenedSum> revealed = SumsOfQuestion(task, payloads, output);
   TaskOutput masked;
   if (output.answer.has_privacy_use()) {
     *masked.answer.mutable_privacy_use() = output.answer.privacy_use();

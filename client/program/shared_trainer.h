@@ -31,13 +31,9 @@ class SharedTrainer final : public Trainer {
     MutexLock lock(mu_);
     return trainer_->AsPrivate();
   }
-  LikelihoodTrainer* AsLikelihood() override {
+  SumTrainer* AsSums() override {
     MutexLock lock(mu_);
-    return trainer_->AsLikelihood();
-  }
-  TreeTrainer* AsTrees() override {
-    MutexLock lock(mu_);
-    return trainer_->AsTrees();
+    return trainer_->AsSums();
   }
 
  private:

@@ -4,10 +4,10 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "client/sdk/boosting_trainer.h"
 #include "client/sdk/dp_sgd.h"
 #include "client/sdk/local_method.h"
 #include "client/sdk/start_loss_method.h"
+#include "client/sdk/sum_trainer.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/measures/model_measures.h"
@@ -43,7 +43,6 @@ class BuiltinTrainer final : public Trainer {
   }
 
   int64_t PlannedSteps() const override { return method_->PlannedSteps(); }
-  LikelihoodTrainer* AsLikelihood() override { return method_->AsLikelihood(); }
 
   absl::StatusOr<TrainResult> Train(const TrainTask& task,
                                     ParameterVector& parameters) override {
@@ -96,7 +95,7 @@ class BuiltinTrainer final : public Trainer {
   const std::optional<ParameterSpec> spec_;
   const Dataset<T> held_out_;
   const bool measures_;
-  const std::unique_ptr<LocalMethod<T>> method_;
+  const std::unique_ptr<LocalMethod<T>> method_;  // Null if it only evaluates.
   const std::unique_ptr<LocalMethod<T>> personal_method_;  // Only with Ditto.
 };
 
@@ -131,6 +130,47 @@ class PrivateOnlyTrainer final : public Trainer {
   const std::unique_ptr<PrivateTrainer> trainer_;
 };
 
+// Trains only through AsSums, and leaves the evaluation of a whole model to
+// another trainer.
+class SummingTrainer final : public Trainer {
+ public:
+  SummingTrainer(std::unique_ptr<SumTrainer> sums,
+                 std::unique_ptr<Trainer> evaluator)
+      : sums_(std::move(sums)), evaluator_(std::move(evaluator)) {}
+
+  absl::Status Accepts(const ParameterSpec& spec) const override {
+    return evaluator_->Accepts(spec);
+  }
+  absl::StatusOr<TrainResult> Train(const TrainTask&,
+                                    ParameterVector&) override {
+    return absl::FailedPreconditionError(
+        "the run computes its model from sums, so this client does not train a "
+        "model by itself");
+  }
+  absl::StatusOr<TrainResult> Evaluate(
+      const TrainTask& task, const ParameterVector& parameters) override {
+    return evaluator_->Evaluate(task, parameters);
+  }
+  PrivateTrainer* AsPrivate() override { return evaluator_->AsPrivate(); }
+  LikelihoodTrainer* AsLikelihood() override { return sums_.get(); }
+  TreeTrainer* AsTrees() override { return sums_.get(); }
+
+ private:
+  const std::unique_ptr<SumTrainer> sums_;
+  const std::unique_ptr<Trainer> evaluator_;
+};
+
+template <typename T>
+absl::StatusOr<std::unique_ptr<Trainer>> WithSums(
+    const BuiltinTrainerOptions<T>& options,
+    std::unique_ptr<Trainer> evaluator) {
+  if (!options.make_sums) return evaluator;
+  PARLEY_ASSIGN_OR_RETURN(std::unique_ptr<SumTrainer> sums,
+                          options.make_sums(options.train, options.held_out));
+  return std::make_unique<SummingTrainer>(std::move(sums),
+                                          std::move(evaluator));
+}
+
 }  // namespace
 
 template <typename T>
@@ -140,7 +180,7 @@ absl::StatusOr<std::unique_ptr<Trainer>> MakeBuiltinTrainer(
     return absl::InvalidArgumentError("this client has no rows to train on");
   }
   if (options.evaluate_on_train) options.held_out = options.train;
-  const int64_t auxiliary = options.newton ? options.newton->auxiliary() : 0;
+  const int64_t auxiliary = options.auxiliary;
   for (const Dataset<T>* data : {&options.train, &options.held_out}) {
     if (data->rows() == 0) continue;
     if (auxiliary > 0 && data == &options.train &&
@@ -163,14 +203,18 @@ absl::StatusOr<std::unique_ptr<Trainer>> MakeBuiltinTrainer(
   if (options.private_steps > 0) {
     PARLEY_ASSIGN_OR_RETURN(std::unique_ptr<PrivateTrainer> trainer,
                             MakeDpSgd(options));
-    return WithTrees(options, std::make_unique<PrivateOnlyTrainer>(
-                                  options.model->spec(), options.private_steps,
-                                  std::move(trainer)));
+    return WithSums(options, std::make_unique<PrivateOnlyTrainer>(
+                                 options.model->spec(), options.private_steps,
+                                 std::move(trainer)));
   }
   if (!options.model->HasLoss(options.train.All())) {
     return absl::InvalidArgumentError(
         "cannot train: the loss function ignores every target in this client's "
         "training rows; check their labels");
+  }
+  if (options.make_sums) {
+    return WithSums(options, std::make_unique<BuiltinTrainer<T>>(
+                                 options, nullptr, nullptr));
   }
   PARLEY_ASSIGN_OR_RETURN(std::unique_ptr<LocalMethod<T>> method,
                           MakeLocalMethod(options));
@@ -183,9 +227,8 @@ absl::StatusOr<std::unique_ptr<Trainer>> MakeBuiltinTrainer(
     options.margin_loss.reset();
     PARLEY_ASSIGN_OR_RETURN(personal_method, MakeLocalMethod(options));
   }
-  return WithTrees(options,
-                   std::make_unique<BuiltinTrainer<T>>(
-                       options, std::move(method), std::move(personal_method)));
+  return std::make_unique<BuiltinTrainer<T>>(
+      std::move(options), std::move(method), std::move(personal_method));
 }
 
 template absl::StatusOr<std::unique_ptr<Trainer>> MakeBuiltinTrainer(

@@ -14,11 +14,13 @@
 #include "common/data/dataset.h"
 #include "common/model/local_solver.h"
 #include "common/model/model.h"
-#include "common/statistics/derivatives.h"
 
 namespace parley {
 
-struct TreeSettings;
+template <typename T>
+using SumTrainerFactory =
+    std::function<absl::StatusOr<std::unique_ptr<SumTrainer>>(
+        Dataset<T> train, Dataset<T> held_out)>;
 
 // T is float or double.
 template <typename T>
@@ -48,11 +50,10 @@ struct BuiltinTrainerOptions {
   // it is set, the trainer works only through AsPrivate, and needs no rows.
   int64_t private_steps = 0;
   double private_max_loss = 4;  // See UnitEvaluation::loss.
-  // If it is set, the trainer trains only through AsLikelihood; T must be
-  // double.
-  std::optional<FitShape> newton = {};
-  // If it is set, the trainer trains only through AsTrees; T must be float.
-  std::shared_ptr<const TreeSettings> trees = {};
+  // If it is set, the trainer takes no steps, and trains only through AsSums.
+  SumTrainerFactory<T> make_sums = {};
+  // The columns of `train` that follow the features, and are only for the sums.
+  int64_t auxiliary = 0;
   // The run's spec, if it differs from the model's by marking personal layers.
   std::optional<ParameterSpec> spec = {};
   bool ditto = false;  // Some tasks have TrainTask::pull_towards.

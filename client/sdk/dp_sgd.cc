@@ -67,7 +67,7 @@ class BuiltinDpSgd final : public DpSgd<T> {
     UnitEvaluation total = {.units = units.size() * kCountScale};
     for (int64_t unit = 0; unit < units.size(); ++unit) {
       const absl::Span<const int64_t> rows = units.RowsOf(unit);
-      if (!options().trees && !TakesUnit(model, source.All(), rows)) {
+      if (!options().make_sums && !TakesUnit(model, source.All(), rows)) {
         total.loss += kCountScale;
         continue;
       }
@@ -170,8 +170,8 @@ int64_t FractionToCount(double fraction) {
 template <typename T>
 absl::StatusOr<std::unique_ptr<PrivateTrainer>> MakeDpSgd(
     const BuiltinTrainerOptions<T>& options) {
-  // With trees, the result only evaluates.
-  if (options.model->clipping() == nullptr && !options.trees) {
+  // With sums, the result only evaluates.
+  if (options.model->clipping() == nullptr && !options.make_sums) {
     return absl::InvalidArgumentError(
         "privacy.dp cannot protect rows with this model, because it cannot "
         "clip each row's gradient; use a built-in model, or unit: CLIENT");

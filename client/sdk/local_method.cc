@@ -9,7 +9,6 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "client/sdk/exact_derivatives.h"
 #include "common/analysis/direction.h"
 #include "common/analysis/margin_descent.h"
 #include "common/analysis/signed_rows.h"
@@ -243,18 +242,11 @@ absl::StatusOr<std::unique_ptr<LocalMethod<float>>> MakeLocalMethod(
         "exact_prox, loss_normalised and margin_loss require double "
         "precision; set precision: FLOAT64");
   }
-  if (options.newton) {
-    return absl::InvalidArgumentError(
-        "local.newton requires precision: FLOAT64");
-  }
   return std::make_unique<Steps<float>>(options, std::nullopt);
 }
 
 absl::StatusOr<std::unique_ptr<LocalMethod<double>>> MakeLocalMethod(
     const BuiltinTrainerOptions<double>& options) {
-  if (options.newton) {
-    return MakeExactDerivatives(*options.newton, options.train);
-  }
   std::optional<SignedRows> rows;
   if (options.exact_prox || options.margin_loss) {
     PARLEY_ASSIGN_OR_RETURN(rows, SignedRows::Create(options.train));

@@ -24,8 +24,6 @@ class LocalMethod {
 
   // As Trainer::PlannedSteps.
   virtual int64_t PlannedSteps() const { return 0; }
-  // As Trainer::AsLikelihood.
-  virtual LikelihoodTrainer* AsLikelihood() { return nullptr; }
 
   // `w`, of all the model's parameters, in place. InvalidArgument: what the
   // task says cannot be done. Cancelled: it is wanted no more. Internal: the

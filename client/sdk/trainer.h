@@ -67,10 +67,11 @@ struct TrainerStart {
   ParameterVector* initial = nullptr;
 };
 
-class LikelihoodTrainer;
 class MessageResponder;
 class PrivateTrainer;
-class TreeTrainer;
+class SumTrainer;
+using LikelihoodTrainer = SumTrainer;
+using TreeTrainer = SumTrainer;
 
 // One call at a time. Results must depend on the arguments and the client's
 // data only, where runs are to be repeatable.
@@ -108,11 +109,15 @@ class Trainer {
   // Returns the trainer's row-level differential privacy, or null if it has
   // none. Only Parley's own trainers have it; a wrapper passes the call on.
   virtual PrivateTrainer* AsPrivate() { return nullptr; }
-  // The same for the exact derivatives that local.newton needs.
-  virtual LikelihoodTrainer* AsLikelihood() { return nullptr; }
   // The same for the replies in a run with `messages`.
   virtual MessageResponder* AsResponder() { return nullptr; }
-  // The same for the sums from which model.trees is grown.
+  // The same for the sums of exact fits and trees.
+  virtual SumTrainer* AsSums() {
+    SumTrainer* const sums = AsLikelihood();
+    return sums != nullptr ? sums : AsTrees();
+  }
+  // A wrapper may pass these on instead of AsSums, as in Parley 0.3 and 0.4.
+  virtual LikelihoodTrainer* AsLikelihood() { return nullptr; }
   virtual TreeTrainer* AsTrees() { return nullptr; }
 };
 

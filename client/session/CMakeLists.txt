@@ -35,11 +35,9 @@ add_library(parley_client_session STATIC
   site.cc
   site_hours.cc
   survey_job.cc
-  workloads/fit.cc
-  workloads/table.cc
-  workloads/trees.cc
   task_job.cc
 )
 target_link_libraries(parley_client_session PUBLIC
   absl::cleanup parley_client_sdk parley_client_stages parley_costs parley_wire parley_model parley_base parley_proto)
 target_precompile_headers(parley_client_session REUSE_FROM parley_precompiled_messages)
+parley_add_workloads(parley_client_session)

@@ -1,5 +1,6 @@
 #include "client/session/config_trainer.h"
 
+#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -170,11 +171,15 @@ absl::StatusOr<BuiltinTrainerOptions<T>> BuiltinOptionsOf(
   options.ditto = config.personal().has_ditto();
   if (const auto settings = SiteWorkloadOf(WorkloadOf(config)).sum_settings) {
     SumSettings sums = settings(config);
-    options.newton = std::move(sums.newton);
-    options.trees = std::move(sums.trees);
+    if constexpr (std::is_same_v<T, float>) {
+      options.make_sums = std::move(sums.from_float32);
+    } else {
+      options.make_sums = std::move(sums.from_float64);
+    }
+    options.auxiliary = sums.auxiliary;
   }
   options.exact_prox = ExactProxOptionsOf(config.local());
-  if (!options.newton) PARLEY_RETURN_IF_ERROR(CheckEvaluable(config));
+  if (!options.make_sums) PARLEY_RETURN_IF_ERROR(CheckEvaluable(config));
   options.margin_loss = MarginLossOf(config);
   options.loss_normalised = config.local().step_size().has_loss_normalised();
   options.solver = SolverOptionsOf(config.local());

@@ -223,7 +223,7 @@ absl::StatusOr<std::shared_ptr<Workbench>> MakeBench(
     const int64_t models = 1 + features::CostOf(config).trained_models;
     PARLEY_RETURN_IF_ERROR(
         AllowsSteps(options.site, models * bench->trainer->PlannedSteps()));
-    PARLEY_RETURN_IF_ERROR(AllowsSums(options.site, *bench->trainer));
+    PARLEY_RETURN_IF_ERROR(AllowsSums(options.site, config, *bench->trainer));
   }
   PARLEY_ASSIGN_OR_RETURN(
       const PrivacyStages stages,

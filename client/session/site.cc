@@ -8,6 +8,7 @@
 #include "absl/strings/cord.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_join.h"
+#include "client/sdk/sum_trainer.h"
 #include "client/session/workloads/site_workload.h"
 #include "client/tasks/failure_marks.h"
 #include "common/base/name_pattern.h"
@@ -134,10 +135,7 @@ class LimitedTrainer final : public Trainer {
     return trainer_->Evaluate(task, parameters);
   }
   PrivateTrainer* AsPrivate() override { return trainer_->AsPrivate(); }
-  LikelihoodTrainer* AsLikelihood() override {
-    return trainer_->AsLikelihood();
-  }
-  TreeTrainer* AsTrees() override { return trainer_->AsTrees(); }
+  SumTrainer* AsSums() override { return trainer_->AsSums(); }
 
  private:
   const v1::Site site_;
@@ -334,13 +332,20 @@ absl::Status AllowsSteps(const v1::Site& site, int64_t local_steps) {
       kStepsMark);
 }
 
-absl::Status AllowsSums(const v1::Site& site, Trainer& trainer) {
-  for (const Workload& workload : AllWorkloads()) {
-    if (const auto allows = SiteWorkloadOf(workload).allows_trainer) {
-      PARLEY_RETURN_IF_ERROR(allows(site, trainer));
-    }
+absl::Status AllowsSums(const v1::Site& site, const v1::RunConfig& config,
+                        Trainer& trainer) {
+  const SumTrainer* const sums = trainer.AsSums();
+  if (sums == nullptr || config.evaluation().only()) return absl::OkStatus();
+  PARLEY_RETURN_IF_ERROR(sums->CheckLimits(site));
+  if (!config.privacy().has_dp() &&
+      sums->rows() < static_cast<double>(site.min_rows())) {
+    return RefusedBySite(absl::StrCat("the run leaves this site fewer than ",
+                                      site.min_rows(), " training rows"),
+                         "min_rows");
   }
-  return absl::OkStatus();
+  return AllowsUpdate(
+      site,
+      WorkloadModelOf(config).traffic(config, /*model_bytes=*/0).bytes_up);
 }
 
 absl::StatusOr<v1::UpdateReady> WorkWithin(const v1::Site& site, Clock* clock,

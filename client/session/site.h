@@ -61,7 +61,8 @@ inline int64_t MinRowsOf(const v1::Site& site) {
   return site.has_min_rows() ? site.min_rows() : 10;
 }
 // Checks the rows and the answers of a trainer that computes sums.
-absl::Status AllowsSums(const v1::Site& site, Trainer& trainer);
+absl::Status AllowsSums(const v1::Site& site, const v1::RunConfig& config,
+                        Trainer& trainer);
 // Checks the size of what the site uploads in a round.
 absl::Status AllowsUpdate(const v1::Site& site, int64_t bytes);
 // Returns the error of an Allows function. `field` is the limit in the site

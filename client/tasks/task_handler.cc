@@ -54,7 +54,7 @@ absl::StatusOr<TaskHandler> FindTaskHandler(const v1::Task& task) {
       {v1::TRAIN, {kModelPayload}, {Result::kUpdate, HandleTraining}},
       {v1::TRAIN,
        {kModelPayload},
-       {Result::kOther, HandleNewton},
+       {Result::kSums, HandleSums},
        /*question=*/true},
       {v1::TRAIN,
        {kModelPayload, kControlPayload},
@@ -63,8 +63,8 @@ absl::StatusOr<TaskHandler> FindTaskHandler(const v1::Task& task) {
        {kMessagePayload},
        {Result::kOther, HandleMessage},
        /*question=*/true},
-      {v1::TRAIN, {}, {Result::kSums, HandleTrees}, /*question=*/true},
-      {v1::EVALUATE, {}, {Result::kOther, HandleTrees}, /*question=*/true},
+      {v1::TRAIN, {}, {Result::kSums, HandleSums}, /*question=*/true},
+      {v1::EVALUATE, {}, {Result::kOther, HandleSums}, /*question=*/true},
       {v1::EVALUATE, {kModelPayload}, {Result::kEvaluation, HandleEvaluation}}};
   std::vector<std::string> names;
   for (const v1::Payload& payload : task.payloads()) {

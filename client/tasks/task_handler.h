@@ -61,7 +61,7 @@ struct TaskHandler {
   enum class Result {
     kUpdate,      // The trainer's change of the model, as the only payload.
     kEvaluation,  // The trainer's evaluation of the model.
-    kSums,        // Counts in the tally; see TaskOutput::sensitivity.
+    kSums,        // A tally; see TaskOutput::sensitivity.
     kOther,
   };
 
@@ -111,9 +111,8 @@ absl::StatusOr<TaskOutput> HandleTraining(TaskInput& input);
 absl::StatusOr<TaskOutput> HandleEvaluation(TaskInput& input);
 
 absl::StatusOr<TaskOutput> HandleScaffold(TaskInput& input);
-absl::StatusOr<TaskOutput> HandleNewton(TaskInput& input);
 absl::StatusOr<TaskOutput> HandleMessage(TaskInput& input);
-absl::StatusOr<TaskOutput> HandleTrees(TaskInput& input);
+absl::StatusOr<TaskOutput> HandleSums(TaskInput& input);
 
 // Returns all parameters, given the LOCAL tensors and the others.
 ParameterVector AssembleParameters(const ParameterSpec& spec,

@@ -36,7 +36,8 @@ struct TaskOutput {
   double sensitivity = 0;
   // If it is set, all such results of the run must be in secure sums over the
   // same clients, because their differences would reveal one client's part.
-  // The tally must then depend only on the task's question and on the rows.
+  // The tally must then depend only on the task's question and payloads, and on
+  // the rows.
   bool same_clients = false;
 };
 

@@ -16,12 +16,10 @@ add_library(parley_config STATIC
   run_text.cc
   suggest.cc
   survey_needs.cc
-  workloads/fit.cc
-  workloads/table.cc
-  workloads/trees.cc
 )
 target_link_libraries(parley_config
   PUBLIC parley_base parley_model parley_proto
          absl::span absl::status absl::statusor absl::str_format absl::strings
   PRIVATE parley_data parley_prepare)
 target_precompile_headers(parley_config REUSE_FROM parley_precompiled_messages)
+parley_add_workloads(parley_config)

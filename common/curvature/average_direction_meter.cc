@@ -29,14 +29,9 @@ bool IsSmooth(const v1::Model& model) {
       return has_no_relu(model.mlp());
     case v1::Model::kEmbeddingMlp:
       return has_no_relu(model.embedding_mlp());
-    case v1::Model::kTrees:
-    case v1::Model::kCnn:
-    case v1::Model::kCustom:
-    case v1::Model::kExported:
-    case v1::Model::KIND_NOT_SET:
-      break;
+    default:
+      return false;
   }
-  return false;
 }
 
 template <typename T>

@@ -1,3 +1,4 @@
+file(GLOB descriptors CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} descriptors/*.cc)
 add_library(parley_features STATIC
   aggregation_traits.cc
   client_features.cc
@@ -12,19 +13,7 @@ add_library(parley_features STATIC
   run_topology.cc
   tree_options.cc
   tree_summary.cc
-  descriptors/aggregation_features.cc
-  descriptors/data_features.cc
-  descriptors/describe_features.cc
-  descriptors/feature.cc
-  descriptors/fit_features.cc
-  descriptors/gossip_features.cc
-  descriptors/local_features.cc
-  descriptors/message_features.cc
-  descriptors/privacy_features.cc
-  descriptors/question_features.cc
-  descriptors/round_features.cc
-  descriptors/tree_features.cc
-  descriptors/wire_features.cc
+  ${descriptors}
   rules/data_rules.cc
   rules/describe_rules.cc
   rules/diagnostics_rules.cc

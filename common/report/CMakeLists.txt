@@ -5,17 +5,13 @@ find_file(CHART_JS_LICENCE copyright PATHS ${PARLEY_DEBIAN_FILES}/usr/share/doc/
           NO_DEFAULT_PATH REQUIRED)
 set(page ${CMAKE_CURRENT_SOURCE_DIR}/page)
 set(page_source ${CMAKE_CURRENT_BINARY_DIR}/report_page.cc)
+file(GLOB_RECURSE page_files CONFIGURE_DEPENDS ${page}/*)
 add_custom_command(
   OUTPUT ${page_source}
   COMMAND ${CMAKE_COMMAND} -DPAGE=${page} -DCHART_JS=${CHART_JS}
           -DCHART_JS_LICENCE=${CHART_JS_LICENCE} -DOUT=${page_source}
           -P ${CMAKE_CURRENT_SOURCE_DIR}/embed.cmake
-  DEPENDS embed.cmake ${CHART_JS} ${CHART_JS_LICENCE} ${page}/report.html
-          ${page}/live.html ${page}/body.html ${page}/report.css ${page}/data.js
-          ${page}/charts.js ${page}/direction.js ${page}/gossip.js ${page}/matrix.js
-          ${page}/disagreement.js ${page}/measures.js ${page}/frame.js ${page}/fit.js
-          ${page}/description.js ${page}/page.js ${page}/report.js ${page}/live.js
-          ${page}/sites.js ${page}/trees.js
+  DEPENDS embed.cmake ${CHART_JS} ${CHART_JS_LICENCE} ${page_files}
   VERBATIM)
 
 # metrics.jsonl: all that writes and reads it; the audit, and what is made of
@@ -52,3 +48,4 @@ target_link_libraries(parley_report PUBLIC
   parley_files parley_topology parley_proto parley_base)
 set_source_files_properties(${page_source} PROPERTIES SKIP_PRECOMPILE_HEADERS ON)
 target_precompile_headers(parley_report REUSE_FROM parley_precompiled_messages)
+parley_add_workloads(parley_report)

@@ -8,6 +8,7 @@
 #include "common/files/file_io.h"
 #include "common/report/direction_facts.h"
 #include "common/report/page.h"
+#include "common/report/workloads/workload_report.h"
 #include "common/statistics/provenance.h"
 
 namespace parley {
@@ -34,6 +35,18 @@ Json LabelsOf(const ReportRun& run) {
   return json;
 }
 
+// Returns a member for each workload's result. All but the run's own are null.
+std::string ResultMembers(const ReportRun& run) {
+  std::string members;
+  for (const Workload& workload : AllWorkloads()) {
+    const char* const name = WorkloadReportOf(workload).name;
+    if (name == nullptr) continue;
+    absl::StrAppend(&members, ",\"", name, "\":",
+                    name == run.result_name ? run.result.ToString() : "null");
+  }
+  return members;
+}
+
 }  // namespace
 
 std::string ReportJson(absl::Span<const ReportRun> runs) {
@@ -52,8 +65,7 @@ std::string ReportJson(absl::Span<const ReportRun> runs) {
         ",\"direction\":", Json::Array(run.direction).ToString(),
         ",\"privacy\":", Json::Array(run.privacy).ToString(),
         ",\"warnings\":", Json::Array(run.warnings).ToString(),
-        ",\"description\":", run.description.ToString(),
-        ",\"trees\":", run.trees.ToString(), ",\"fit\":", run.fit.ToString(),
+        ",\"description\":", run.description.ToString(), ResultMembers(run),
         ",\"chosen\":", run.chosen.ToString(), ",\"provenance\":",
         run.provenance ? ProvenanceToJson(*run.provenance).ToString() : "null",
         ",\"gossip\":", run.gossip ? ToJsonText(*run.gossip) : "null", ",",

@@ -11,19 +11,15 @@
 #include "common/config/run_queries.h"
 #include "common/config/run_text.h"
 #include "common/config/workloads/workload.h"
-#include "common/features/tree_summary.h"
-#include "common/files/file_io.h"
 #include "common/measures/class_measures.h"
 #include "common/report/chosen_round.h"
 #include "common/report/description_file.h"
 #include "common/report/direction_facts.h"
-#include "common/report/fit_report.h"
 #include "common/report/metrics_log.h"
 #include "common/report/provenance_file.h"
 #include "common/report/run_warnings.h"
+#include "common/report/workloads/workload_report.h"
 #include "common/setup/build.h"
-#include "common/statistics/fit_file.h"
-#include "common/statistics/fit_summary.h"
 #include "common/statistics/provenance.h"
 #include "common/wire/checksum.h"
 
@@ -76,16 +72,11 @@ std::vector<std::string> ClassTitles(const v1::Model& model) {
   return titles;
 }
 
-// Reads the provenance and any fit of a run whose rounds used `counted`.
-absl::Status ReadFitAndProvenance(const std::string& folder,
-                                  const v1::RunConfig& config,
-                                  const CountedClients& counted,
-                                  ReportRun* run) {
-  const auto fit = ReadFitFile(absl::StrCat(folder, "/", kFitFile));
-  if (fit.ok()) {
-    run->fit = SummarizeFit(*fit, kUsualLevel).json;
-    run->provenance = ProvenanceOfFit(fit->provenance, fit->fit);
-  } else if (absl::IsNotFound(fit.status())) {
+// Completes the provenance of a run whose rounds used `counted`.
+absl::Status AddProvenance(const std::string& folder,
+                           const v1::RunConfig& config,
+                           const CountedClients& counted, ReportRun* run) {
+  if (!run->provenance) {
     PARLEY_ASSIGN_OR_RETURN(const v1::Provenance found, ReadProvenance(folder));
     run->provenance = ProvenanceOfSites(found, counted.sites(),
                                         config.data().partition().parts());
@@ -95,8 +86,6 @@ absl::Status ReadFitAndProvenance(const std::string& folder,
           absl::StrCat("the model is from a sample of a fleet: the updates of ",
                        counted.devices(), " devices"));
     }
-  } else {
-    return fit.status();
   }
   const v1::Provenance& provenance = *run->provenance;
   if (std::string warning = DifferentOutcomes(provenance); !warning.empty()) {
@@ -108,22 +97,6 @@ absl::Status ReadFitAndProvenance(const std::string& folder,
     run->classes = {provenance.labels(0), provenance.labels(1)};
   }
   return absl::OkStatus();
-}
-
-// Returns null if the run has not saved any trees.
-absl::StatusOr<Json> ReadTreeSummary(const std::string& folder) {
-  const std::string path = absl::StrCat(folder, "/", kTreeSummaryFile);
-  const absl::StatusOr<std::string> text = ReadWhole(path);
-  if (absl::IsNotFound(text.status())) return Json();
-  PARLEY_RETURN_IF_ERROR(text.status());
-  absl::StatusOr<Json> json = Json::Parse(*text);
-  const auto lists = [&json](const char* name) {
-    const Json* const list = json.ok() ? json->Find(name) : nullptr;
-    return list != nullptr && list->is_array() && !list->items().empty();
-  };
-  if (lists("importance") && lists("sites")) return json;
-  return absl::InvalidArgumentError(
-      absl::StrCat(path, " is damaged; remove it for a report without it"));
 }
 
 }  // namespace
@@ -157,15 +130,20 @@ void CountedClients::Add(const v1::RunConfig& config,
 
 absl::Status ReadResults(const std::string& folder, const v1::RunConfig& config,
                          const CountedClients& counted, ReportRun* run) {
-  PARLEY_ASSIGN_OR_RETURN(run->trees, ReadTreeSummary(folder));
   PARLEY_RETURN_IF_ERROR(ReadChosenRound(folder, config, run));
+  const WorkloadReport workload = WorkloadReportOf(WorkloadOf(config));
+  run->provenance.reset();
+  if (workload.read != nullptr) {
+    run->result_name = workload.name;
+    PARLEY_RETURN_IF_ERROR(workload.read(folder, config, run));
+  }
   if (Describes(config)) {
     absl::StatusOr<Json> found = ReadDescription(folder);
     if (!found.ok() && !absl::IsNotFound(found.status())) return found.status();
     if (found.ok()) run->description = *std::move(found);
   }
   if (DescribesOnly(config)) return absl::OkStatus();
-  return ReadFitAndProvenance(folder, config, counted, run);
+  return AddProvenance(folder, config, counted, run);
 }
 
 absl::StatusOr<ReportRun> ReadReportRun(const std::string& folder,

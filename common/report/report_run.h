@@ -32,9 +32,9 @@ struct ReportRun {
   std::vector<std::string> warnings;  // of RunWarnings
   std::optional<GossipFacts> gossip;  // of a gossip run
   Json description;                   // description.json, or null
-  Json fit;                           // FitSummary::json, or null
-  Json trees;                         // trees.json, or null
   Json chosen;                        // As ReadChosenRound sets it, or null.
+  Json result;                        // The workload's, or null.
+  std::string result_name;            // As WorkloadReport::name.
   // Unless the run only describes, as the description has its own.
   std::optional<v1::Provenance> provenance;
   // What the model's classes are called; empty: it has none, or they are not
@@ -68,9 +68,9 @@ class CountedClients {
   absl::flat_hash_set<uint64_t> devices_;
 };
 
-// Reads the description, fit, provenance and chosen round that `folder` has so
-// far, for a run whose rounds used `counted`. Adds their warnings to those of
-// `run`.
+// Reads the description, result, provenance and chosen round that `folder` has
+// so far, for a run whose rounds used `counted`. Adds their warnings to those
+// of `run`.
 absl::Status ReadResults(const std::string& folder, const v1::RunConfig& config,
                          const CountedClients& counted, ReportRun* run);
 

@@ -16,9 +16,8 @@ add_library(parley_setup STATIC
   question.cc
   sources.cc
   start.cc
-  workloads/table.cc
-  workloads/trees.cc
 )
 target_link_libraries(parley_setup
   PUBLIC parley_features parley_analysis parley_files)
 target_precompile_headers(parley_setup REUSE_FROM parley_precompiled_messages)
+parley_add_workloads(parley_setup)

@@ -8,7 +8,7 @@ add_library(parley_trees STATIC
   objective.cc
   random_grower.cc
   settings.cc
-  tree_trainer.cc
+  tree_site.cc
   xgboost_json.cc
 )
 target_link_libraries(parley_trees PUBLIC

@@ -3,7 +3,6 @@ add_library(parley_server_algorithms STATIC
   attendance.cc
   client_states.cc
   cohort_selector.cc
-  description.cc
   evaluation.cc
   fed_buff.cc
   next_values.cc
@@ -15,15 +14,14 @@ add_library(parley_server_algorithms STATIC
   secure/opening.cc
   secure/secure_program.cc
   secure/secure_sum.cc
-  sum_program.cc
+  sums/inquiry.cc
+  sums/roll_call.cc
+  sums/sum_program.cc
+  sums/sum_series.cc
   survey.cc
-  survey_questions.cc
   training.cc
-  workloads/fit.cc
-  workloads/messages.cc
-  workloads/table.cc
-  workloads/trees.cc
 )
 target_link_libraries(parley_server_algorithms PUBLIC
   parley_analysis parley_server_aggregators parley_server_round_machine)
 target_precompile_headers(parley_server_algorithms REUSE_FROM parley_precompiled_messages)
+parley_add_workloads(parley_server_algorithms)

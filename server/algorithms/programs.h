@@ -23,7 +23,6 @@ std::vector<std::string> StateTensorsOf(const v1::RunConfig& config);
 std::unique_ptr<RoundProgram> MakeEvaluationProgram(RoundContext* context);
 std::unique_ptr<RoundProgram> MakeFedBuffProgram(RoundContext* context);
 std::unique_ptr<RoundProgram> MakeScaffoldProgram(RoundContext* context);
-std::unique_ptr<RoundProgram> MakeMessagesProgram(RoundContext* context);
 
 }  // namespace parley
 

@@ -9,9 +9,9 @@
 
 namespace parley {
 
-// The program asks every client that registers and can train. Once all have
-// answered and they are enough, it hands over `config`, completed from their
-// answers. It borrows both arguments.
+// The program has the clients describe their data, if the run asks for that,
+// and then completes `config` from a survey of their columns, if it needs one.
+// It borrows both arguments.
 std::unique_ptr<RoundProgram> MakeSurveyProgram(const v1::RunConfig& config,
                                                 RoundContext* context);
 

@@ -10,7 +10,6 @@
 #include "common/config/workloads/workload.h"
 #include "common/statistics/description_counts.h"
 #include "common/wire/checksum.h"
-#include "server/algorithms/description.h"
 #include "server/algorithms/secure/secure_program.h"
 #include "server/algorithms/survey.h"
 #include "server/assembly/masked_sum_store.h"
@@ -43,9 +42,7 @@ absl::StatusOr<std::unique_ptr<SurveyDriver>> AssembleSurvey(
     }
   }
   parts.make_program = [](const v1::RunConfig& config, RoundContext* context) {
-    return WithSecureSums(
-        WithDescription(MakeSurveyProgram(config, context), config, context),
-        context);
+    return WithSecureSums(MakeSurveyProgram(config, context), context);
   };
   parts.sums =
       std::make_unique<MaskedSumStore>(options.folder, store.durable());

@@ -7,6 +7,7 @@
 #include "common/base/status_macros.h"
 #include "common/report/direction_facts.h"
 #include "common/report/html_report.h"
+#include "common/report/workloads/workload_report.h"
 #include "common/setup/load.h"
 #include "common/statistics/description_counts.h"
 #include "common/statistics/provenance.h"
@@ -73,7 +74,9 @@ absl::Status RunFeed::RefreshResults() {
   PARLEY_RETURN_IF_ERROR(ReadResults(folder_, config_, counted_, &run_));
   if (!ended_) {  // Which sites and rows count is not known yet.
     run_.provenance.reset();
-    run_.fit = run_.chosen = Json();
+    run_.chosen = Json();
+    if (!WorkloadReportOf(WorkloadOf(config_)).shows_early)
+      run_.result = Json();
   }
   result_times_ = std::move(times);
   ++edition_;

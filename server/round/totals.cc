@@ -51,10 +51,13 @@ std::optional<double> LogLossOf(const v1::RoundCommitted& round, bool uniform) {
   return LogLoss(MarginLoss::kExponential, negated, weights);
 }
 
-std::vector<std::string> CountedClients(const v1::RoundCommitted& round) {
+std::vector<std::string> CountedClients(const v1::RoundCommitted& round,
+                                        v1::TaskKind kind) {
   std::vector<std::string> clients;
   for (const v1::TaskOutcome& outcome : round.outcomes()) {
-    if (outcome.counted()) clients.push_back(outcome.client());
+    if (outcome.counted() && outcome.kind() == kind) {
+      clients.push_back(outcome.client());
+    }
   }
   std::ranges::sort(clients);
   return clients;

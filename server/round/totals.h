@@ -27,8 +27,10 @@ inline constexpr char kLogLoss[] = "log_loss";
 // reported kLogLoss. The p_i are the normalized weights, or equal if `uniform`.
 std::optional<double> LogLossOf(const v1::RoundCommitted& round, bool uniform);
 
-// Returns the names of the clients whose answers have counted, sorted.
-std::vector<std::string> CountedClients(const v1::RoundCommitted& round);
+// Returns the sorted names of the clients whose tasks of that kind have
+// counted.
+std::vector<std::string> CountedClients(const v1::RoundCommitted& round,
+                                        v1::TaskKind kind);
 
 }  // namespace parley
 

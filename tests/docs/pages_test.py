@@ -57,7 +57,7 @@ USERS = {"[Aa]nchored": {"common/features/rules/diagnostics_rules.cc"},
              "*/privacy/*", "*/*/dp_*", "*/*/clipped_sum.*", "*/*/survey*", "*/*/*_privacy.cc",
              "common/features/rules/privacy_rules.cc", "common/setup/load.cc",
              "common/features/tree_options.cc", "common/trees/settings.h",
-             "common/trees/random_grower.cc", "common/trees/tree_trainer.cc",
+             "common/trees/random_grower.cc", "common/trees/tree_site.cc",
              "client/program/bridge_dp_sgd.cc")
              for path in TOP.glob(pattern)},
          "brier": {"common/report/run_warnings.cc", "common/report/round_ranking.cc"}}

@@ -7,7 +7,7 @@
 #include "common/base/log.h"
 #include "common/trees/booster.h"
 #include "common/trees/steps.h"
-#include "common/trees/tree_trainer.h"
+#include "common/trees/tree_site.h"
 #include "common/trees/xgboost_json.h"
 #include "tests/fuzz/tape.h"
 #include "tests/fuzz/target.h"
@@ -17,7 +17,7 @@ namespace {
 
 // Distorts the booster's last step too, and gives the question its digest.
 absl::StatusOr<Tally> AskDistorted(Tape& tape, const Booster& booster,
-                                   TreeTrainer& site) {
+                                   TreeSite& site) {
   v1::TreeQuestion question;
   v1::TreeHistory history;
   PARLEY_CHECK(question.ParseFromString(booster.question()) &&
@@ -69,7 +69,7 @@ PARLEY_FUZZ(trees) {
       .features = 2,
       .dense = {-1e30F, 1, -1, NAN, -1e-30F, -3, 1e-30F, 0, 1, NAN, 1e30F, 9},
       .target = {0, 0, 1, 0, 1, 1}});
-  TreeTrainer site(settings, rows, rows);
+  TreeSite site(settings, rows, rows);
   Booster booster(settings);
   std::vector<float> forest(Forest::OffsetOf(settings, settings.max_rounds));
   while (booster.rounds() < settings.max_rounds) {

@@ -73,10 +73,7 @@ class TimedTrainer final : public Trainer, private PrivateTrainer {
   PrivateTrainer* AsPrivate() override {
     return trainer_->AsPrivate() != nullptr ? this : nullptr;
   }
-  LikelihoodTrainer* AsLikelihood() override {
-    return trainer_->AsLikelihood();
-  }
-  TreeTrainer* AsTrees() override { return trainer_->AsTrees(); }
+  SumTrainer* AsSums() override { return trainer_->AsSums(); }
 
  private:
   const std::string& RowsDigest() override {

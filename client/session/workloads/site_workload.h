@@ -3,43 +3,39 @@
 #ifndef PARLEY_CLIENT_SESSION_WORKLOADS_SITE_WORKLOAD_H_
 #define PARLEY_CLIENT_SESSION_WORKLOADS_SITE_WORKLOAD_H_
 
-#include <memory>
-#include <optional>
+#include <cstdint>
 
 #include "absl/status/status.h"
-#include "client/sdk/trainer.h"
+#include "client/sdk/builtin_trainer.h"
 #include "common/config/workloads/workload.h"
-#include "common/statistics/derivatives.h"
-#include "common/trees/settings.h"
 #include "parley/v1/run.pb.h"
 #include "parley/v1/site.pb.h"
 
 namespace parley {
 
-// Which sums the built-in trainer computes; see BuiltinTrainerOptions.
+// Makes the trainer of a workload's sums; see BuiltinTrainerOptions. Only the
+// factory for the workload's precision is set.
 struct SumSettings {
-  std::optional<FitShape> newton = {};
-  std::shared_ptr<const TreeSettings> trees = {};
+  SumTrainerFactory<float> from_float32 = {};
+  SumTrainerFactory<double> from_float64 = {};
+  int64_t auxiliary = 0;
 };
 
 // A member is null if the workload needs nothing that training does not. The
-// checks fail as the Allows functions of site.h do.
+// check fails as the Allows functions of site.h do.
 struct SiteWorkload {
   // Checks what is known before a survey.
   absl::Status (*allows_settings)(const v1::Site&,
                                   const v1::RunConfig&) = nullptr;
-  // Checks the rows and the size of the answers. Returns OK for a trainer that
-  // is of another workload.
-  absl::Status (*allows_trainer)(const v1::Site&, Trainer&) = nullptr;
   SumSettings (*sum_settings)(const v1::RunConfig&) = nullptr;
   const char* work = nullptr;  // It replaces "up to N rounds of ...".
 };
 
 SiteWorkload SiteWorkloadOf(const Workload& workload);
 
-// The rows that have files of their own.
-SiteWorkload FitAtSite();
-SiteWorkload TreesAtSite();
+#define PARLEY_ROW(name) SiteWorkload name##AtSite();
+PARLEY_WORKLOADS(PARLEY_ROW)
+#undef PARLEY_ROW
 
 }  // namespace parley
 

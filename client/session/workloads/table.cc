@@ -1,3 +1,4 @@
+#include <array>
 #include <utility>
 
 #include "client/session/site.h"
@@ -25,21 +26,22 @@ absl::Status AllowsOpaqueMessages(const v1::Site& site, const v1::RunConfig&) {
 
 }  // namespace
 
+SiteWorkload MessagesAtSite() {
+  return {.allows_settings = AllowsOpaqueMessages,
+          .work = "replies to any number of opaque messages"};
+}
+
+SiteWorkload DescriptionAtSite() {
+  return {.work = "only a description of the data"};
+}
+
+SiteWorkload TrainingAtSite() { return {}; }
+
 SiteWorkload SiteWorkloadOf(const Workload& workload) {
-  switch (workload.kind) {
-    case WorkloadKind::kMessages:
-      return {.allows_settings = AllowsOpaqueMessages,
-              .work = "replies to any number of opaque messages"};
-    case WorkloadKind::kTrees:
-      return TreesAtSite();
-    case WorkloadKind::kFit:
-      return FitAtSite();
-    case WorkloadKind::kDescription:
-      return {.work = "only a description of the data"};
-    case WorkloadKind::kTraining:
-      break;
-  }
-  return {};
+#define PARLEY_ROW(name) name##AtSite,
+  static constexpr std::array kRows = {PARLEY_WORKLOADS(PARLEY_ROW)};
+#undef PARLEY_ROW
+  return kRows[workload.index()]();
 }
 
 }  // namespace parley

@@ -1,13 +1,21 @@
 // model.trees at a site.
 #include <cstdint>
 #include <memory>
+#include <optional>
+#include <utility>
 
 #include "absl/strings/str_cat.h"
+#include "client/sdk/sum_trainer.h"
 #include "client/session/site.h"
 #include "client/session/workloads/site_workload.h"
+#include "client/tasks/failure_marks.h"
+#include "common/base/status_macros.h"
+#include "common/config/run_queries.h"
 #include "common/config/workloads/kinds.h"
 #include "common/features/tree_options.h"
-#include "common/trees/tree_trainer.h"
+#include "common/measures/model_measures.h"
+#include "common/trees/grower.h"
+#include "common/trees/tree_site.h"
 
 namespace parley {
 namespace {
@@ -26,27 +34,86 @@ absl::Status AllowsTreeSettings(const v1::Site& site,
       "min_rows");
 }
 
-absl::Status AllowsTreeTrainer(const v1::Site& site, Trainer& trainer) {
-  const TreeTrainer* const trees = trainer.AsTrees();
-  if (trees == nullptr || trees->settings().evaluates_only)
-    return absl::OkStatus();
-  if (!trees->settings().privacy && trees->rows() < site.min_rows()) {
-    return RefusedBySite(absl::StrCat("the run leaves this site fewer than ",
-                                      site.min_rows(), " training rows"),
-                         "min_rows");
-  }
-  return AllowsUpdate(site, TreeBytesPerRound(trees->settings()));
+absl::Status OfTreeRequest(const absl::Status& status) {
+  if (absl::IsNotFound(status)) return Marked(status, kPublicMark);
+  return InvalidRequest(absl::StrCat(
+      "protocol error (a bug or a Parley version mismatch): the request of "
+      "model.trees is invalid: ",
+      status.message()));
 }
 
+// Answers with the sums that a question asks for, and with the evaluation of
+// the trees that it has followed.
+class TreeSumTrainer final : public SumTrainer {
+ public:
+  explicit TreeSumTrainer(TreeSite site) : site_(std::move(site)) {}
+
+  bool takes_model() const override { return false; }
+  double rows() const override { return static_cast<double>(site_.rows()); }
+
+  absl::StatusOr<SumAnswer> Answer(const SumRequest& request) override {
+    v1::TreeQuestion question;
+    v1::TreeHistory history;
+    if (!question.ParseFromString(request.task.question()) ||
+        !history.ParseFromString(request.task.history())) {
+      return OfTreeRequest(
+          absl::InvalidArgumentError("it does not fit the run"));
+    }
+    const absl::Status followed = site_.Follow(history, question.digest());
+    if (!followed.ok()) return OfTreeRequest(followed);
+    SumAnswer answer;
+    const bool trains = request.task.kind() == v1::TRAIN;
+    if (!trains) {
+      PARLEY_ASSIGN_OR_RETURN(answer.result, Evaluate());
+      if (!question.has_round()) return answer;
+    }
+    absl::StatusOr<Tally> sums = site_.Sum(question);
+    if (!sums.ok()) return OfTreeRequest(sums.status());
+    answer.sums = *std::move(sums);
+    if (site_.settings().privacy)
+      answer.sensitivity = kClippedUnits / kCountScale;
+    if (!trains) return answer;
+    answer.result.examples = rows();
+    if (const std::optional<double> loss = site_.loss()) {
+      answer.result.metrics["loss"] = *loss;
+    }
+    return answer;
+  }
+
+ private:
+  absl::StatusOr<TrainResult> Evaluate() const {
+    MeasureSink<float> sink;
+    const EvalSums sums = site_.Evaluate(site_.measures() ? &sink : nullptr);
+    if (sums.examples == 0) {
+      return absl::UnimplementedError(
+          "this client has no held-out rows to evaluate on (data.held_out)");
+    }
+    TrainResult result = {.examples = sums.examples};
+    result.metrics = LossAndAccuracy(sums, site_.settings().classes == 0
+                                               ? TargetKind::kReal
+                                               : TargetKind::kClass);
+    if (site_.measures() && sums.measurable) {
+      result.blobs[kMeasuresBlob] = sink.measures.ToBytes();
+    }
+    return result;
+  }
+
+  TreeSite site_;
+};
+
 SumSettings TreeSumSettings(const v1::RunConfig& config) {
-  return {.trees = std::make_shared<TreeSettings>(TreeSettingsOf(config))};
+  const auto settings = std::make_shared<TreeSettings>(TreeSettingsOf(config));
+  return {.from_float32 = [settings, measures = Measures(config)](
+                              Dataset<float> train, Dataset<float> held_out) {
+    return std::make_unique<TreeSumTrainer>(
+        TreeSite(*settings, std::move(train), std::move(held_out), measures));
+  }};
 }
 
 }  // namespace
 
 SiteWorkload TreesAtSite() {
   return {.allows_settings = AllowsTreeSettings,
-          .allows_trainer = AllowsTreeTrainer,
           .sum_settings = TreeSumSettings};
 }
 

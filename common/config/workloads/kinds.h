@@ -8,8 +8,9 @@
 
 namespace parley {
 
-Workload FitWorkload();
-Workload TreesWorkload();
+#define PARLEY_ROW(name) Workload name##Workload();
+PARLEY_WORKLOADS(PARLEY_ROW)
+#undef PARLEY_ROW
 
 // Returns whether the run trains, and does so with local.newton.
 bool FitsExactly(const v1::RunConfig& config);

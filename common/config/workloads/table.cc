@@ -6,23 +6,33 @@
 
 namespace parley {
 
+Workload MessagesWorkload() {
+  return {.kind = WorkloadKind::kMessages,
+          .setting = "messages",
+          .is_selected =
+              [](const v1::RunConfig& run) { return run.has_messages(); },
+          .answers = Workload::Answers::kOpaque,
+          .ends_itself = true,
+          .has_app = true};
+}
+
+Workload DescriptionWorkload() {
+  return {.kind = WorkloadKind::kDescription,
+          .setting = "describe",
+          .is_selected = DescribesOnly,
+          .has_model = false,
+          .is_exact_analysis = true};
+}
+
+Workload TrainingWorkload() {
+  return {.kind = WorkloadKind::kTraining,
+          .is_selected = [](const v1::RunConfig&) { return true; }};
+}
+
 absl::Span<const Workload> AllWorkloads() {
-  using Run = const v1::RunConfig&;
-  static const Workload kTable[] = {
-      {.kind = WorkloadKind::kMessages,
-       .setting = "messages",
-       .is_selected = [](Run run) { return run.has_messages(); },
-       .answers = Workload::Answers::kOpaque,
-       .ends_itself = true,
-       .has_app = true},
-      TreesWorkload(),
-      {.kind = WorkloadKind::kDescription,
-       .setting = "describe",
-       .is_selected = DescribesOnly,
-       .is_exact_analysis = true},
-      FitWorkload(),
-      {.kind = WorkloadKind::kTraining,
-       .is_selected = [](Run) { return true; }}};
+#define PARLEY_ROW(name) name##Workload(),
+  static const Workload kTable[] = {PARLEY_WORKLOADS(PARLEY_ROW)};
+#undef PARLEY_ROW
   return kTable;
 }
 

@@ -4,14 +4,17 @@
 #ifndef PARLEY_COMMON_CONFIG_WORKLOADS_WORKLOAD_H_
 #define PARLEY_COMMON_CONFIG_WORKLOADS_WORKLOAD_H_
 
+#include <cstddef>
+
 #include "absl/types/span.h"
+#include "common/config/workloads/list.h"
 #include "parley/v1/run.pb.h"
 
 namespace parley {
 
-// The tables switch on this, so they do not compile without a row for each
-// kind.
-enum class WorkloadKind { kMessages, kTrees, kFit, kDescription, kTraining };
+#define PARLEY_ROW(name) k##name,
+enum class WorkloadKind { PARLEY_WORKLOADS(PARLEY_ROW) };
+#undef PARLEY_ROW
 
 // The members' defaults are those of training. A function may be null.
 struct Workload {
@@ -28,6 +31,9 @@ struct Workload {
     kKeepMissing,  // A missing number stays missing.
   };
 
+  // Returns the position of its row in each table.
+  size_t index() const { return static_cast<size_t>(kind); }
+
   WorkloadKind kind;
   const char* setting = "";  // The field that selects it, for messages.
   bool (*is_selected)(const v1::RunConfig&);
@@ -40,6 +46,7 @@ struct Workload {
 
   Answers answers = Answers::kUpdates;
   Coding coding = Coding::kStandard;
+  bool has_model = true;  // Otherwise the run ends before its first round.
   bool prepares_columns = false;  // It has data.prepare by default.
   // With privacy.dp, the sites take steps on samples of their rows, whose rate
   // depends on privacy.dp.rows.
@@ -54,8 +61,7 @@ struct Workload {
   bool is_exact_analysis = false;
 };
 
-// Returns all workloads. Of several that an invalid run selects, the first
-// applies. Thread-safe.
+// Returns all workloads, in the order of their list. Thread-safe.
 absl::Span<const Workload> AllWorkloads();
 
 const Workload& WorkloadOf(const v1::RunConfig& config);

@@ -9,10 +9,7 @@ namespace parley::features {
 const std::vector<Feature>& AllFeatures() {
   static const auto& all = *[] {
     auto* const features = new std::vector<Feature>;
-    for (const auto table :
-         {PrivacyFeatures, GossipFeatures, LocalFeatures, FitFeatures,
-          TreeFeatures, AggregationFeatures, WireFeatures, RoundFeatures,
-          DescribeFeatures, MessageFeatures, DataFeatures, QuestionFeatures}) {
+    for (const auto table : kTables) {
       for (Feature& feature : table()) features->push_back(std::move(feature));
     }
     return features;

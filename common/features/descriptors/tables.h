@@ -4,6 +4,7 @@
 
 #include <google/protobuf/descriptor.h>
 
+#include <array>
 #include <string>
 #include <utility>
 #include <vector>
@@ -26,6 +27,12 @@ std::vector<Feature> RoundFeatures();
 std::vector<Feature> DescribeFeatures();
 std::vector<Feature> DataFeatures();
 std::vector<Feature> QuestionFeatures();
+
+// In the order of AllFeatures.
+inline constexpr std::array kTables = {
+    PrivacyFeatures,  GossipFeatures,      LocalFeatures, FitFeatures,
+    TreeFeatures,     AggregationFeatures, WireFeatures,  RoundFeatures,
+    DescribeFeatures, MessageFeatures,     DataFeatures,  QuestionFeatures};
 
 // Returns the fields of a oneof of `Message`.
 template <typename Message>

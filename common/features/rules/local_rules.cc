@@ -5,6 +5,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/config/local_options.h"
 #include "common/config/model_options.h"
+#include "common/config/workloads/workload.h"
 
 namespace parley {
 namespace {
@@ -95,8 +96,11 @@ void CheckLocalRules(const v1::RunConfig& config, Complaints& complaints) {
   if (config.aggregation().has_schedule()) {
     CheckServerSchedule(config.aggregation(), complaints);
   }
-  // See tree_rules.cc.
-  if (config.model().has_trees()) return CheckClassWeights(config, complaints);
+  // Such a model has its own way to train, and its own rules.
+  if (WorkloadOf(config).answers == Workload::Answers::kSums &&
+      WorkloadOf(config).kind != WorkloadKind::kFit) {
+    return CheckClassWeights(config, complaints);
+  }
   if (!config.has_local()) {
     if (!config.model().has_custom() && !config.evaluation().only()) {
       complaints.Missing("local", config.model().has_cox()

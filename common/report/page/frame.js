@@ -75,3 +75,6 @@ function start(data) {
 }
 
 matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => view.redraw());
+
+// Each script in workloads/ adds a function that returns the elements for a run's result.
+const workloadViews = [];

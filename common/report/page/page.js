@@ -345,7 +345,7 @@ function draw(data) {
   if (run.labels.why !== "") byId("run-charts").append(...noteLines([run.labels.why]));
   charts.push(...showDescription(run.description));
   showFit(run);
-  showTrees(run);
+  byId("workload").replaceChildren(...workloadViews.flatMap((show) => show(run)));
 }
 
 // Shows what has come to `data` since it was drawn. Charts stay where they are,

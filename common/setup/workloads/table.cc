@@ -1,3 +1,5 @@
+#include <array>
+
 #include "common/config/workloads/workload.h"
 #include "common/setup/workloads/workload_model.h"
 #include "common/statistics/fit_design.h"
@@ -12,18 +14,16 @@ SumTraffic FitTraffic(const v1::RunConfig& config, int64_t model_bytes) {
 
 }  // namespace
 
+WorkloadModel FitModel() { return {.traffic = FitTraffic}; }
+WorkloadModel MessagesModel() { return {}; }
+WorkloadModel DescriptionModel() { return {}; }
+WorkloadModel TrainingModel() { return {}; }
+
 WorkloadModel WorkloadModelOf(const v1::RunConfig& config) {
-  switch (WorkloadOf(config).kind) {
-    case WorkloadKind::kTrees:
-      return TreesModel();
-    case WorkloadKind::kFit:
-      return {.traffic = FitTraffic};
-    case WorkloadKind::kMessages:
-    case WorkloadKind::kDescription:
-    case WorkloadKind::kTraining:
-      break;
-  }
-  return {};
+#define PARLEY_ROW(name) name##Model,
+  static constexpr std::array kRows = {PARLEY_WORKLOADS(PARLEY_ROW)};
+#undef PARLEY_ROW
+  return kRows[WorkloadOf(config).index()]();
 }
 
 }  // namespace parley

@@ -10,6 +10,7 @@
 #include "absl/status/statusor.h"
 #include "absl/types/span.h"
 #include "common/config/model_options.h"
+#include "common/config/workloads/list.h"
 #include "common/data/dataset.h"
 #include "common/files/safetensors.h"
 #include "common/model/model.h"
@@ -50,8 +51,9 @@ struct WorkloadModel {
 
 WorkloadModel WorkloadModelOf(const v1::RunConfig& config);
 
-// The rows that have files of their own.
-WorkloadModel TreesModel();
+#define PARLEY_ROW(name) WorkloadModel name##Model();
+PARLEY_WORKLOADS(PARLEY_ROW)
+#undef PARLEY_ROW
 
 }  // namespace parley
 

@@ -13,12 +13,13 @@
 #include "common/statistics/fit_file.h"
 #include "common/statistics/fit_result.h"
 #include "common/statistics/newton.h"
+#include "server/algorithms/sums/sum_program.h"
 #include "server/algorithms/workloads/protocols.h"
 
 namespace parley {
 namespace {
 
-class FitProtocol final : public SumProtocol {
+class FitProtocol final : public ModelProtocol {
  public:
   FitProtocol(const v1::RunConfig& config, SumHost* host)
       : config_(config),
@@ -54,6 +55,7 @@ class FitProtocol final : public SumProtocol {
     SumQuestion question = {
         analyses_.Question(state_, /*site=*/0).SerializeAsString(), "train"};
     if (!state_.progress().fit().by_site()) return question;
+    question.keeps_answers = true;
     for (int i = 0; i < state_.sites_size(); ++i) {
       question.by_site[state_.sites(i)] =
           analyses_.Question(state_, i).SerializeAsString();
@@ -61,9 +63,8 @@ class FitProtocol final : public SumProtocol {
     return question;
   }
 
-  absl::Status Check(const v1::Tally& answer) const override {
-    PARLEY_ASSIGN_OR_RETURN(const Tally tally, Tally::FromProto(answer));
-    return PartsOf(tally).status();
+  absl::Status Check(const v1::UpdateReady& answer) const override {
+    return PartsOf(answer).status();
   }
 
   absl::Status Take(SiteSum sum) override {
@@ -89,6 +90,13 @@ class FitProtocol final : public SumProtocol {
     return parts;
   }
 
+  absl::StatusOr<std::vector<Derivatives>> PartsOf(
+      const v1::UpdateReady& answer) const {
+    PARLEY_ASSIGN_OR_RETURN(const Tally tally,
+                            Tally::FromProto(answer.tally()));
+    return PartsOf(tally);
+  }
+
   // Takes the round's sum into `state`, and returns the next model.
   absl::StatusOr<std::vector<double>> Iterate(const SiteSum& sum,
                                               v1::NewtonState& state) {
@@ -96,8 +104,8 @@ class FitProtocol final : public SumProtocol {
     PARLEY_ASSIGN_OR_RETURN(const std::vector<Derivatives> sums,
                             PartsOf(sum.tally));
     std::vector<Derivatives> by_site;  // The answers to the first request.
-    for (const auto& [site, tally] : sum.by_site) {
-      PARLEY_ASSIGN_OR_RETURN(std::vector<Derivatives> parts, PartsOf(tally));
+    for (const auto& [site, answer] : sum.answers) {
+      PARLEY_ASSIGN_OR_RETURN(std::vector<Derivatives> parts, PartsOf(answer));
       by_site.push_back(std::move(parts[0]));
     }
     double mean_intercept = state.progress().mean_intercept();
@@ -187,9 +195,8 @@ class FitProtocol final : public SumProtocol {
 
 }  // namespace
 
-std::unique_ptr<SumProtocol> MakeFitProtocol(const v1::RunConfig& config,
-                                             SumHost* host) {
-  return std::make_unique<FitProtocol>(config, host);
+std::unique_ptr<RoundProgram> MakeFitProgram(RoundContext* context) {
+  return MakeSumProgram<FitProtocol>(context);
 }
 
 }  // namespace parley

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "server/algorithms/cohort_selector.h"
-#include "server/algorithms/programs.h"
+#include "server/algorithms/workloads/protocols.h"
 #include "server/round/message_phase.h"
 #include "server/round/totals.h"
 

@@ -1,8 +1,9 @@
+#include <array>
+
 #include "common/config/workloads/workload.h"
 #include "common/wire/protocol.h"
 #include "server/algorithms/programs.h"
 #include "server/algorithms/secure/secure_program.h"
-#include "server/algorithms/sum_program.h"
 #include "server/algorithms/training.h"
 #include "server/algorithms/workloads/protocols.h"
 
@@ -15,23 +16,25 @@ std::unique_ptr<RoundProgram> MakeNamedProgram(RoundContext* context) {
     if (context->options.script.empty()) return MakeEvaluationProgram(context);
     return std::make_unique<TrainingProgram>(context);
   }
-  switch (WorkloadOf(config).kind) {
-    case WorkloadKind::kMessages:
-      return MakeMessagesProgram(context);
-    case WorkloadKind::kTrees:
-      return MakeSumProgram(context, MakeTreesProtocol);
-    case WorkloadKind::kFit:
-      return MakeSumProgram(context, MakeFitProtocol);
-    case WorkloadKind::kDescription:  // It ends before the first round.
-    case WorkloadKind::kTraining:
-      break;
-  }
-  if (config.aggregation().has_scaffold()) return MakeScaffoldProgram(context);
-  if (config.aggregation().has_fed_buff()) return MakeFedBuffProgram(context);
-  return std::make_unique<TrainingProgram>(context);
+#define PARLEY_ROW(name) Make##name##Program,
+  static constexpr std::array kRows = {PARLEY_WORKLOADS(PARLEY_ROW)};
+#undef PARLEY_ROW
+  return kRows[WorkloadOf(config).index()](context);
 }
 
 }  // namespace
+
+std::unique_ptr<RoundProgram> MakeTrainingProgram(RoundContext* context) {
+  const v1::Aggregation& aggregation = context->options.config.aggregation();
+  if (aggregation.has_scaffold()) return MakeScaffoldProgram(context);
+  if (aggregation.has_fed_buff()) return MakeFedBuffProgram(context);
+  return std::make_unique<TrainingProgram>(context);
+}
+
+// Such a run ends before its first round.
+std::unique_ptr<RoundProgram> MakeDescriptionProgram(RoundContext* context) {
+  return MakeTrainingProgram(context);
+}
 
 std::unique_ptr<RoundProgram> MakeProgram(RoundContext* context) {
   context->requirements = RequirementsOf(context->options.config);

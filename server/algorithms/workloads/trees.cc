@@ -9,12 +9,13 @@
 #include "common/features/tree_options.h"
 #include "common/features/tree_summary.h"
 #include "common/trees/booster.h"
+#include "server/algorithms/sums/sum_program.h"
 #include "server/algorithms/workloads/protocols.h"
 
 namespace parley {
 namespace {
 
-class TreesProtocol final : public SumProtocol, private SumHistory {
+class TreesProtocol final : public ModelProtocol, private SumHistory {
  public:
   TreesProtocol(const v1::RunConfig& config, SumHost* host)
       : config_(config), host_(*host), booster_(TreeSettingsOf(config)) {}
@@ -52,8 +53,8 @@ class TreesProtocol final : public SumProtocol, private SumHistory {
     return {booster_.question(), absl::StrCat("trees", booster_.sums_taken())};
   }
 
-  absl::Status Check(const v1::Tally& answer) const override {
-    return booster_.CheckAnswer(answer);
+  absl::Status Check(const v1::UpdateReady& answer) const override {
+    return booster_.CheckAnswer(answer.tally());
   }
 
   absl::Status Take(SiteSum sum) override {
@@ -82,9 +83,8 @@ class TreesProtocol final : public SumProtocol, private SumHistory {
 
 }  // namespace
 
-std::unique_ptr<SumProtocol> MakeTreesProtocol(const v1::RunConfig& config,
-                                               SumHost* host) {
-  return std::make_unique<TreesProtocol>(config, host);
+std::unique_ptr<RoundProgram> MakeTreesProgram(RoundContext* context) {
+  return MakeSumProgram<TreesProtocol>(context);
 }
 
 }  // namespace parley

@@ -1,77 +1,137 @@
-// A site answers only the requests of a fit that the run's settings announce.
+// The handler of sums, and the trainers of fits and trees behind it.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include <memory>
+#include <string>
+#include <utility>
 #include <vector>
 
-#include "client/sdk/likelihood_trainer.h"
+#include "absl/strings/str_cat.h"
+#include "client/sdk/sum_trainer.h"
+#include "client/session/config_trainer.h"
+#include "client/session/site.h"
 #include "client/tasks/task_handler.h"
+#include "common/base/status_macros.h"
+#include "common/setup/load.h"
 #include "parley/v1/fit.pb.h"
 #include "tests/support/status_matchers.h"
 
 namespace parley {
 namespace {
 
-class EmptyLikelihood final : public Trainer, public LikelihoodTrainer {
- public:
-  explicit EmptyLikelihood(const FitShape& shape) : shape_(shape) {}
+using Request = v1::FitRequest;
 
-  absl::StatusOr<TrainResult> Train(const TrainTask&,
-                                    ParameterVector&) override {
-    return absl::UnimplementedError("a fit takes no local steps");
-  }
-  absl::StatusOr<TrainResult> Evaluate(const TrainTask&,
-                                       const ParameterVector&) override {
-    return absl::UnimplementedError("there are no rows");
-  }
-  LikelihoodTrainer* AsLikelihood() override { return this; }
-  const FitShape& shape() const override { return shape_; }
-  double rows() const override { return 0; }
-  Derivatives Differentiate(absl::Span<const double>,
-                            v1::FitRequest::Kind) override {
-    return {};
-  }
-  Derivatives ValueAt(absl::Span<const double>) override { return {}; }
+constexpr char kTrees[] =
+    "model { trees {} features: 1 classes: 2 } stop { rounds: 1 }";
 
- private:
-  const FitShape shape_;
-};
+std::string FitWith(const std::string& options) {
+  return absl::StrCat(
+      "model { logistic { bias: false } features: 1 } local { newton { ",
+      options, " } }");
+}
 
-absl::Status AskOfFit(const FitShape& shape, v1::FitRequest::Kind kind) {
+v1::RunConfig RunOf(const std::string& text) {
+  return LoadRunText("name: 'run' cohort { min: 1 } " + text, "run.textproto")
+      .value();
+}
+
+std::unique_ptr<Trainer> TrainerOf(const std::string& run) {
+  RowsInMemory rows = {.features = 1};
+  for (int row = 0; row < 12; ++row) {
+    rows.values.push_back(static_cast<float>(row));
+    rows.targets.push_back(static_cast<float>(row % 2));
+  }
+  return MakeRowsTrainer(RunOf(run), rows).value();
+}
+
+// An empty `kinds` asks for the derivatives at the model.
+absl::StatusOr<TaskOutput> Ask(std::unique_ptr<Trainer> trainer,
+                               const std::vector<Request::Kind>& kinds) {
   v1::FitQuestion question;
   question.set_terms(1);
-  v1::FitRequest& request = *question.add_requests();
-  request.set_kind(kind);
-  request.add_coefficients(0);
+  for (const Request::Kind kind : kinds) {
+    Request& request = *question.add_requests();
+    request.set_kind(kind);
+    request.add_coefficients(0);
+  }
   v1::Task task;
+  task.set_kind(v1::TRAIN);
   task.set_question(question.SerializeAsString());
   std::vector<ParameterVector> payloads;
   payloads.emplace_back(DType::kFloat64, 1).As<double>()[0] = 0;
   Workbench bench;
-  bench.trainer = std::make_unique<EmptyLikelihood>(shape);
+  bench.trainer = std::move(trainer);
   SpareVectors spares;
   TaskInput input = {task, payloads, {}, bench, spares};
-  return HandleNewton(input).status();
+  return HandleSums(input);
 }
 
 TEST(FitRequestsTest, AreAnsweredOnlyIfTheRunAnnouncesThem) {
-  using Request = v1::FitRequest;
+  const auto ask = [](const char* options, Request::Kind kind) {
+    return Ask(TrainerOf(FitWith(options)), {kind}).status();
+  };
   const auto refused =
       StatusIs(absl::StatusCode::kInvalidArgument, "does not match the run");
-  EXPECT_THAT(AskOfFit({.features = 1}, Request::DERIVATIVES), refused);
-  const FitShape plain = {.features = 1, .requests = 1};
-  FitShape robust = plain, timed = plain;
-  robust.robust = true;
-  timed.hazards_test = FitShape::TimeScale::kLog;
-  EXPECT_OK(AskOfFit(plain, Request::DERIVATIVES));
-  EXPECT_OK(AskOfFit(robust, Request::GRADIENT_PRODUCTS));
-  EXPECT_THAT(AskOfFit(timed, Request::GRADIENT_PRODUCTS), refused);
-  for (const auto kind : {Request::TIMES, Request::SQUARED_TIMES}) {
-    EXPECT_OK(AskOfFit(timed, kind));
-    EXPECT_THAT(AskOfFit(robust, kind), refused);
+  EXPECT_THAT(ask("", Request::DERIVATIVES), refused);
+  EXPECT_OK(ask("term_tests: true", Request::DERIVATIVES));
+  EXPECT_OK(ask("robust: true", Request::GRADIENT_PRODUCTS));
+  EXPECT_THAT(ask("term_tests: true", Request::GRADIENT_PRODUCTS), refused);
+  for (const auto kind : {Request::TIMES, Request::SQUARED_TIMES,
+                          static_cast<Request::Kind>(99)}) {
+    EXPECT_THAT(ask("robust: true", kind), refused);
   }
-  EXPECT_THAT(AskOfFit(robust, static_cast<Request::Kind>(99)), refused);
+}
+
+TEST(SumsTest, FitNeedsTheSameClientsInEverySecureSum) {
+  ASSERT_OK_AND_ASSIGN(const TaskOutput output,
+                       Ask(TrainerOf(FitWith("")), {}));
+  EXPECT_TRUE(output.same_clients);
+  EXPECT_EQ(output.answer.weight(), 12);
+}
+
+TEST(SumsTest, TreesRefuseAModel) {
+  EXPECT_THAT(Ask(TrainerOf(kTrees), {}).status(),
+              StatusIs(absl::StatusCode::kInvalidArgument,
+                       "the request for sums does not fit"));
+}
+
+TEST(SumsTest, MinRowsAppliesToFitsAndTrees) {
+  for (const std::string& run : {FitWith(""), std::string(kTrees)}) {
+    v1::Site site;
+    site.set_min_rows(12);
+    EXPECT_OK(AllowsSums(site, RunOf(run), *TrainerOf(run)));
+    site.set_min_rows(13);
+    EXPECT_THAT(AllowsSums(site, RunOf(run), *TrainerOf(run)),
+                StatusIs(absl::StatusCode::kFailedPrecondition,
+                         "fewer than 13 training rows"));
+  }
+}
+
+// A user's wrapper, as it was written for Parley 0.4.
+class ReleasedWrapper final : public Trainer {
+ public:
+  explicit ReleasedWrapper(std::unique_ptr<Trainer> inner)
+      : inner_(std::move(inner)) {}
+  absl::StatusOr<TrainResult> Train(const TrainTask& task,
+                                    ParameterVector& w) override {
+    return inner_->Train(task, w);
+  }
+  absl::StatusOr<TrainResult> Evaluate(const TrainTask& task,
+                                       const ParameterVector& w) override {
+    return inner_->Evaluate(task, w);
+  }
+  LikelihoodTrainer* AsLikelihood() override { return inner_->AsLikelihood(); }
+  TreeTrainer* AsTrees() override { return inner_->AsTrees(); }
+
+ private:
+  const std::unique_ptr<Trainer> inner_;
+};
+
+TEST(SumsTest, ReleasedHooksReachTheSums) {
+  EXPECT_OK(Ask(std::make_unique<ReleasedWrapper>(TrainerOf(FitWith(""))), {})
+                .status());
+  EXPECT_NE(ReleasedWrapper(TrainerOf(kTrees)).AsSums(), nullptr);
 }
 
 }  // namespace

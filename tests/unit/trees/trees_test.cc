@@ -1,4 +1,4 @@
-// A Booster with its sites' TreeTrainers. tests/integration/xgboost_test.py
+// A Booster with its sites' TreeSites. tests/integration/xgboost_test.py
 // compares the same code with XGBoost.
 #include <algorithm>
 #include <cmath>
@@ -8,7 +8,7 @@
 #include "common/base/random.h"
 #include "common/trees/booster.h"
 #include "common/trees/steps.h"
-#include "common/trees/tree_trainer.h"
+#include "common/trees/tree_site.h"
 #include "common/trees/xgboost_json.h"
 #include "gmock/gmock.h"
 #include "tests/support/status_matchers.h"
@@ -39,7 +39,7 @@ Examples<float> DrawRows(int64_t rows, int classes, double scale = 1) {
   return all;
 }
 
-absl::StatusOr<Tally> AnswerOf(TreeTrainer& site, const Booster& booster) {
+absl::StatusOr<Tally> AnswerOf(TreeSite& site, const Booster& booster) {
   v1::TreeQuestion question;
   v1::TreeHistory history;
   question.ParseFromString(booster.question());
@@ -59,7 +59,7 @@ struct TreeSites {
     for (const int64_t end : ends) {
       parts.push_back(all.Slice(std::exchange(begin, end), end));
       sites.push_back(
-          std::make_unique<TreeTrainer>(settings, parts.back(), parts.back()));
+          std::make_unique<TreeSite>(settings, parts.back(), parts.back()));
     }
   }
 
@@ -89,7 +89,7 @@ struct TreeSites {
   Booster booster;
   std::vector<float> forest;
   std::vector<Dataset<float>> parts;
-  std::vector<std::unique_ptr<TreeTrainer>> sites;
+  std::vector<std::unique_ptr<TreeSite>> sites;
 };
 
 TreeSettings SettingsFor(int classes) {
@@ -128,8 +128,8 @@ TEST(TreesTest, NoBitDependsOnTheDivisionOfRowsOrOnRestarts) {
     EXPECT_OK(Forest(settings, pooled).Check());
     TreeSites run(settings, rows, {1, 170, 171, 500});
     EXPECT_EQ(pooled, run.Grow([&run] {
-      run.sites[1] = std::make_unique<TreeTrainer>(run.settings, run.parts[1],
-                                                   Dataset<float>());
+      run.sites[1] = std::make_unique<TreeSite>(run.settings, run.parts[1],
+                                                Dataset<float>());
     }));
   }
 }
@@ -248,7 +248,7 @@ TEST(TreesTest, OnePersonChangesThePrivateSumsByAtMostTheClippingNorm) {
       if (row >= 100 && classes == 0) rows.target[row] = row % 2 ? 3e38F : 1e4F;
     }
     TreeSites run(PrivateSettings(classes), rows, {107});
-    TreeTrainer without(run.settings, run.parts[0].Slice(0, 100), {});
+    TreeSite without(run.settings, run.parts[0].Slice(0, 100), {});
     run.Grow([&] {
       const auto all = run.Sum().Counts(kTreeSumsEntry);
       const auto others =
@@ -265,7 +265,7 @@ TEST(TreesTest, OnePersonChangesThePrivateSumsByAtMostTheClippingNorm) {
 
 TEST(TreesTest, APrivateSiteAnswersOnlyWithTheLeavesOfCompleteTrees) {
   TreeSites exact(SettingsFor(2), DrawRows(100, 2), {100});
-  TreeTrainer site(PrivateSettings(2), exact.parts[0], exact.parts[0]);
+  TreeSite site(PrivateSettings(2), exact.parts[0], exact.parts[0]);
   exact.Grow([&] { EXPECT_FALSE(AnswerOf(site, exact.booster).ok()); });
   EXPECT_EQ(site.Evaluate(nullptr).examples, 0);
 }

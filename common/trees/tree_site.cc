@@ -1,4 +1,4 @@
-#include "common/trees/tree_trainer.h"
+#include "common/trees/tree_site.h"
 
 #include <algorithm>
 #include <cmath>
@@ -27,8 +27,8 @@ Tally TallyOfSums(std::vector<uint64_t> words) {
 
 }  // namespace
 
-TreeTrainer::TreeTrainer(TreeSettings settings, Dataset<float> train,
-                         Dataset<float> held_out, bool measures)
+TreeSite::TreeSite(TreeSettings settings, Dataset<float> train,
+                   Dataset<float> held_out, bool measures)
     : settings_(std::move(settings)),
       measures_(measures),
       train_{settings_.evaluates_only ? Dataset<float>() : std::move(train)},
@@ -40,8 +40,8 @@ TreeTrainer::TreeTrainer(TreeSettings settings, Dataset<float> train,
   }
 }
 
-absl::Status TreeTrainer::Follow(const v1::TreeHistory& history,
-                                 const std::string& digest) {
+absl::Status TreeSite::Follow(const v1::TreeHistory& history,
+                              const std::string& digest) {
   if (digest == digests_.back()) return absl::OkStatus();
   const int64_t first = history.first();
   std::vector<std::string> wanted = digests_;
@@ -70,7 +70,7 @@ absl::Status TreeTrainer::Follow(const v1::TreeHistory& history,
   return absl::OkStatus();
 }
 
-bool TreeTrainer::Divide(const v1::TreeRound& round, Rows& rows) const {
+bool TreeSite::Divide(const v1::TreeRound& round, Rows& rows) const {
   bool valid = round.trees_size() == settings_.outputs();
   for (int output = 0; valid && output < round.trees_size(); ++output) {
     const v1::TreeOutline& tree = round.trees(output);
@@ -83,7 +83,7 @@ bool TreeTrainer::Divide(const v1::TreeRound& round, Rows& rows) const {
   return valid;
 }
 
-bool TreeTrainer::Apply(const std::string& step) {
+bool TreeSite::Apply(const std::string& step) {
   const size_t outputs = settings_.outputs();
   if (digests_.size() == 1) {
     if (!ParseTreeStart(step, settings_, start_)) return false;
@@ -117,7 +117,7 @@ bool TreeTrainer::Apply(const std::string& step) {
   return true;
 }
 
-absl::StatusOr<Tally> TreeTrainer::Sum(const v1::TreeQuestion& question) {
+absl::StatusOr<Tally> TreeSite::Sum(const v1::TreeQuestion& question) {
   const bool has_bins = digests_.size() > 1;
   if (settings_.evaluates_only) {
     return absl::InvalidArgumentError("this client only evaluates");
@@ -132,7 +132,7 @@ absl::StatusOr<Tally> TreeTrainer::Sum(const v1::TreeQuestion& question) {
   return settings_.privacy ? SumLeaves() : SumHistograms(question.round());
 }
 
-absl::StatusOr<Tally> TreeTrainer::CountRanges(
+absl::StatusOr<Tally> TreeSite::CountRanges(
     const v1::TreeQuestion::Ranges& ranges) {
   loss_.reset();
   if (!sorted_) sorted_.emplace(train_.data.All());
@@ -154,7 +154,7 @@ absl::StatusOr<Tally> TreeTrainer::CountRanges(
   return tally;
 }
 
-void TreeTrainer::ComputePairs() {
+void TreeSite::ComputePairs() {
   const size_t count = rows();
   pairs_.resize(train_.margins.size());
   const double to_gradient = std::exp2(-start_.gradient_exponent());
@@ -174,7 +174,7 @@ void TreeTrainer::ComputePairs() {
   loss_ = total < kMaxLoss ? total / static_cast<double>(count) : kMaxLoss;
 }
 
-absl::StatusOr<Tally> TreeTrainer::SumHistograms(const v1::TreeRound& round) {
+absl::StatusOr<Tally> TreeSite::SumHistograms(const v1::TreeRound& round) {
   const int64_t size = int64_t{2} * train_.binned->slots();
   int64_t nodes = 0;
   for (const v1::TreeOutline& tree : round.trees()) nodes += tree.nodes_size();
@@ -194,7 +194,7 @@ absl::StatusOr<Tally> TreeTrainer::SumHistograms(const v1::TreeRound& round) {
   return TallyOfSums(std::move(words));
 }
 
-absl::StatusOr<Tally> TreeTrainer::SumLeaves() {
+absl::StatusOr<Tally> TreeSite::SumLeaves() {
   const size_t count = rows();
   pairs_.resize(train_.margins.size());
   const PrivateScales scales = PrivateScalesOf(settings_, start_);
@@ -236,7 +236,7 @@ absl::StatusOr<Tally> TreeTrainer::SumLeaves() {
   return TallyOfSums(std::move(words));
 }
 
-EvalSums TreeTrainer::Evaluate(PredictionSink<float>* sink) const {
+EvalSums TreeSite::Evaluate(PredictionSink<float>* sink) const {
   if (digests_.size() == 1 || held_out_.data.rows() == 0) return {};
   return ScoreMargins(settings_, held_out_.margins,
                       held_out_.data.targets().data(), sink);

@@ -1,38 +1,15 @@
-// The coordinator's side of a workload that computes its model from sums over
-// the sites' rows.
-#ifndef PARLEY_SERVER_ALGORITHMS_SUM_PROTOCOL_H_
-#define PARLEY_SERVER_ALGORITHMS_SUM_PROTOCOL_H_
+// A sum protocol that computes a model, round by round.
+#ifndef PARLEY_SERVER_ALGORITHMS_SUMS_MODEL_PROTOCOL_H_
+#define PARLEY_SERVER_ALGORITHMS_SUMS_MODEL_PROTOCOL_H_
 
 #include <cstdint>
-#include <map>
 #include <string>
 #include <vector>
 
-#include "absl/status/status.h"
-#include "common/privacy/tally.h"
 #include "parley/v1/journal.pb.h"
+#include "server/algorithms/sums/sum_protocol.h"
 
 namespace parley {
-
-struct SumQuestion {
-  std::string bytes;  // For Task.question.
-  // The name of its secure sum, which must be unique within the round.
-  std::string purpose;
-  // For each site that gets other bytes. If there is any, the sum also has each
-  // site's own answer, so the run must not have a secure sum.
-  std::map<std::string, std::string> by_site = {};
-};
-
-// The answers to a question.
-struct SiteSum {
-  int64_t round = 0;
-  Tally tally;
-  std::map<std::string, Tally> by_site = {};  // See SumQuestion::by_site.
-  std::vector<std::string> sites = {};        // Sorted.
-  int64_t rows = 0;                           // 0 with privacy.dp.
-  double loss = 0;                            // The mean over those rows.
-  double noise = 0;  // Its deviation, as a multiple of the clipping norm.
-};
 
 // The parameters that a round has changed.
 struct ModelChange {
@@ -63,14 +40,11 @@ class SumHistory {
   virtual int64_t FirstAnswerWords() const = 0;
 };
 
-// Knows which sums it needs and what to make of them, but nothing about lost
-// sites, repeats or masks, which are SumProgram's. For each round, that calls
-// Restart, then Take for each question until done(), and then Finish. It may
-// call Restart again at any point. Pure and thread-compatible.
-class SumProtocol {
+// Each round calls Restart, asks the questions, and calls Finish. It may call
+// Restart again at any point. If Take fails, it must not change what Save
+// writes. Once done(), Question only names the model for an evaluation.
+class ModelProtocol : public SumProtocol {
  public:
-  virtual ~SumProtocol() = default;
-
   // Continues after the checkpoint's round. Returns false if that is damaged.
   virtual bool Restore(const v1::Checkpoint& head) = 0;
   // Saves the rounds that have finished.
@@ -84,13 +58,6 @@ class SumProtocol {
 
   // Begins the next round, and forgets the sums that it has taken so far.
   virtual void Restart() = 0;
-  virtual bool done() const = 0;
-  // If done(), the question only names the model for an evaluation.
-  virtual SumQuestion Question() const = 0;
-  // Returns an error unless an answer, or a sum of them, fits the question.
-  virtual absl::Status Check(const v1::Tally& answer) const = 0;
-  // An error ends the run, and must not change what Save writes.
-  virtual absl::Status Take(SiteSum sum) = 0;
   // `sites` and `rows` are those of each of the round's sums.
   virtual ModelChange Finish(const std::vector<std::string>& sites,
                              int64_t rows) = 0;
@@ -98,4 +65,4 @@ class SumProtocol {
 
 }  // namespace parley
 
-#endif  // PARLEY_SERVER_ALGORITHMS_SUM_PROTOCOL_H_
+#endif  // PARLEY_SERVER_ALGORITHMS_SUMS_MODEL_PROTOCOL_H_

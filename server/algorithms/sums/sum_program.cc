@@ -1,4 +1,4 @@
-#include "server/algorithms/sum_program.h"
+#include "server/algorithms/sums/sum_program.h"
 
 #include <algorithm>
 #include <cmath>
@@ -14,8 +14,8 @@
 #include "common/config/run_queries.h"
 #include "common/config/workloads/workload.h"
 #include "common/privacy/sum_graph.h"
-#include "server/aggregators/tally_sum.h"
 #include "server/algorithms/attendance.h"
+#include "server/algorithms/sums/sum_series.h"
 #include "server/algorithms/training.h"
 #include "server/round/totals.h"
 
@@ -24,16 +24,6 @@ namespace {
 
 // An evaluation has room for this many words besides its measures.
 constexpr int64_t kMaxWordsInEvaluation = 1 << 17;
-
-// Returns the sorted names of the clients whose tasks of that kind counted.
-std::vector<std::string> SitesThatDid(v1::TaskKind kind, const Round& round) {
-  std::vector<std::string> sites;
-  for (const v1::TaskOutcome& task : round.record.outcomes()) {
-    if (task.counted() && task.kind() == kind) sites.push_back(task.client());
-  }
-  std::ranges::sort(sites);
-  return sites;
-}
 
 int64_t TrainingRowsIn(const Round& round) {
   const v1::TaskOutcome* const total = TotalOf(round.record, v1::TRAIN);
@@ -44,36 +34,26 @@ int64_t TrainingRowsIn(const Round& round) {
   return std::llround(std::min(rows, 1e18));
 }
 
-// Adds up the answers to a question, and may also keep each of them.
-struct SumAnswers final : Accumulator {
-  absl::Status Accumulate(const v1::UpdateReady& answer) override {
-    PARLEY_ASSIGN_OR_RETURN(Tally tally, Tally::FromProto(answer.tally()));
-    if (keeps) by_site[answer.task().client()] = tally;
-    sum.Add(std::move(tally));
-    return absl::OkStatus();
-  }
-
-  bool keeps = false;
-  TallySum sum;
-  std::map<std::string, Tally> by_site;
-};
+std::vector<std::string> Sorted(std::vector<std::string> names) {
+  std::ranges::sort(names);
+  return names;
+}
 
 class SumProgram final : public TrainingProgram, private SumHost {
  public:
-  SumProgram(RoundContext* context, SumProtocolFactory make_protocol)
+  SumProgram(RoundContext* context, ProtocolFactory make_protocol)
       : TrainingProgram(context),
         config_(context->options.config),
         setting_(WorkloadOf(config_).setting),
         protocol_(make_protocol(config_, this)),
-        history_(protocol_->history()) {
+        history_(protocol_->history()),
+        damaged_(context->options.committed_rounds > 0 &&
+                 !protocol_->Restore(context->options.checkpoint)),
+        series_(protocol_.get(), Sorted(protocol_->sites())),
+        has_model_(!sites().empty()) {
     if (config_.privacy().has_dp()) {
       noise_multiplier_ = PlanDp(config_).value_or(DpPlan()).noise_multiplier;
     }
-    if (context->options.committed_rounds == 0) return;
-    damaged_ = !protocol_->Restore(context->options.checkpoint);
-    sites_ = protocol_->sites();
-    std::ranges::sort(sites_);
-    has_model_ = !sites_.empty();
   }
 
   ProgramStep Begin(Round& round) override {
@@ -86,11 +66,11 @@ class SumProgram final : public TrainingProgram, private SumHost {
     if (std::string reason = protocol_->finished(); !reason.empty()) {
       return step::End{v1::FINISHED, std::move(reason)};
     }
-    if (const Attendance sites = Attending(); IsBound() && !sites.suffices()) {
-      return sites.Wait(
-          absl::StrCat("round ", round.number, ": waiting for ",
-                       NameSome(sites.missing()), ", because ", SameSitesRule(),
-                       "; to do without a site, start a new run"));
+    if (const Attendance here = Attending(); IsBound() && !here.suffices()) {
+      return here.Wait(absl::StrCat("round ", round.number, ": waiting for ",
+                                    NameSome(here.missing()), ", because ",
+                                    SameSitesRule(),
+                                    "; to do without a site, start a new run"));
     }
     ProgramStep step = TrainingProgram::Begin(round);
     auto* const phase = std::get_if<step::RunPhase>(&step);
@@ -101,9 +81,9 @@ class SumProgram final : public TrainingProgram, private SumHost {
     training_.check = nullptr;
     if (IsBound()) {
       WarnOfLateSites();
-      RequireAllSites(training_);
+      series_.RequireAllSites(training_);
     }
-    const bool same = std::ranges::is_permutation(training_.members, sites_);
+    const bool same = std::ranges::is_permutation(training_.members, sites());
     if (!std::exchange(ahead_, false) || !same || protocol_->done()) Restart();
     return NextSum(round, training_);
   }
@@ -128,10 +108,10 @@ class SumProgram final : public TrainingProgram, private SumHost {
     }
     if (recorded() == nullptr && !Attending().suffices()) return Begin(round);
     step::RunPhase phase = training_;
-    phase.members = sites_;
+    phase.members = sites();
     PhasePolicy& policy = phase.policy;
     for (int32_t* count : {&policy.needed, &policy.quorum, &policy.enough}) {
-      *count = std::min(*count, static_cast<int32_t>(sites_.size()));
+      *count = std::min(*count, static_cast<int32_t>(sites().size()));
     }
     policy.replace = false;
     policy.deadline = context().out.now + policy.time_limit;
@@ -146,14 +126,15 @@ class SumProgram final : public TrainingProgram, private SumHost {
     // The first sum of the next round needs no round trip of its own.
     // Sites may have no held-out rows, which only an evaluation tells.
     ahead_ = round.number < config_.stop().rounds() && round.finished.empty() &&
-             evaluated_ == sites_ &&
-             context().pool.size() == std::ssize(sites_) &&
-             std::ranges::is_permutation(phase->members, sites_) &&
+             evaluated_ == sites() &&
+             context().pool.size() == std::ssize(sites()) &&
+             std::ranges::is_permutation(phase->members, sites()) &&
              history_->FirstAnswerWords() <= kMaxWordsInEvaluation;
     if (ahead_) Restart();
-    if (ahead_ && IsBound()) RequireAllSites(*phase);
+    if (ahead_ && IsBound()) series_.RequireAllSites(*phase);
     phase->task.clear_payloads();
-    AddQuestion(protocol_->Question(), *phase);
+    series_.AddQuestion(*phase);
+    AddHistory(*phase);
     return step;
   }
 
@@ -175,10 +156,12 @@ class SumProgram final : public TrainingProgram, private SumHost {
   }
   std::vector<std::string> LateSites() const override {
     std::vector<std::string> late;
-    std::ranges::set_difference(context().pool.Sorted(), sites_,
+    std::ranges::set_difference(context().pool.Sorted(), sites(),
                                 std::back_inserter(late));
     return late;
   }
+
+  const std::vector<std::string>& sites() const { return series_.sites(); }
 
   std::string SameSitesRule() const {
     return absl::StrCat(
@@ -188,22 +171,15 @@ class SumProgram final : public TrainingProgram, private SumHost {
   }
 
   bool IsBound() const {
-    return NeedsSameClients(config_) && !sites_.empty() &&
+    return NeedsSameClients(config_) && !sites().empty() &&
            context().options.script.empty();
   }
 
   Attendance Attending() const {
-    return {sites_, static_cast<int32_t>(sites_.size()),
+    return {sites(), static_cast<int32_t>(sites().size()),
             [this](const std::string& site) {
               return context().pool.Contains(site);
             }};
-  }
-
-  void RequireAllSites(step::RunPhase& phase) const {
-    phase.members = sites_;
-    PhasePolicy& policy = phase.policy;
-    policy.needed = policy.quorum = static_cast<int32_t>(sites_.size());
-    policy.replace = policy.optional = false;
   }
 
   void WarnOfLateSites() {
@@ -248,25 +224,6 @@ class SumProgram final : public TrainingProgram, private SumHost {
     };
   }
 
-  // Makes the phase ask the protocol's question, and collect the answers.
-  void AddQuestion(SumQuestion question, step::RunPhase& phase) {
-    phase.task.set_question(std::move(question.bytes));
-    answers_ = {};
-    answers_.keeps = !question.by_site.empty();
-    phase.customize = [own = std::move(question.by_site)](
-                          const std::string& site, v1::Task& task) {
-      if (own.contains(site)) task.set_question(own.at(site));
-    };
-    if (history_ != nullptr) AddHistory(phase);
-    if (protocol_->done()) return;
-    phase.check = [this,
-                   next = std::move(phase.check)](v1::UpdateReady& answer) {
-      PARLEY_RETURN_IF_ERROR(protocol_->Check(answer.tally()));
-      return next ? next(answer) : absl::OkStatus();
-    };
-    phase.accumulator = &answers_;
-  }
-
   step::RunPhase NextSum(Round& round, step::RunPhase phase) {
     // The record has one counted task for each site, which took all their time.
     auto& tasks = *round.record.mutable_outcomes();
@@ -277,20 +234,19 @@ class SumProgram final : public TrainingProgram, private SumHost {
                                [](const auto& task) { return task.counted(); }),
                 tasks.end());
     round.record.clear_totals();
-    SumQuestion question = protocol_->Question();
-    phase.purpose = question.purpose;
-    AddQuestion(std::move(question), phase);
+    phase.purpose = series_.AddQuestion(phase);
+    if (history_ != nullptr) AddHistory(phase);
     summing_ = true;
     return phase;
   }
 
   // Returns the noise in a sum, as a multiple of the clipping norm.
   double NoiseInSum() const {
-    const auto sites = static_cast<int32_t>(sites_.size());
+    const auto count = static_cast<int32_t>(sites().size());
     // A secure sum has the whole noise even if only its fewest members count.
     const int32_t sharers =
-        SharesNoise(config_) ? SumGraph::Of(sites).survivors - 1 : 1;
-    return noise_multiplier_ * std::sqrt(static_cast<double>(sites) / sharers);
+        SharesNoise(config_) ? SumGraph::Of(count).survivors - 1 : 1;
+    return noise_multiplier_ * std::sqrt(static_cast<double>(count) / sharers);
   }
 
   absl::Status TakeSum(Round& round) {
@@ -300,16 +256,14 @@ class SumProgram final : public TrainingProgram, private SumHost {
                          std::exchange(seconds_[task.client()], 0));
       }
     }
-    const std::vector<std::string> sites = SitesThatDid(v1::TRAIN, round);
     const int64_t rows = config_.privacy().has_dp() ? 0 : TrainingRowsIn(round);
-    if (NeedsSameClients(config_) && !sites_.empty() && sites != sites_) {
-      return absl::FailedPreconditionError(
-          absl::StrCat(SameSitesRule(), ", but ", sites.size(), " of ",
-                       sites_.size(), " responded"));
-    }
-    const bool changed = sites != sites_ || rows != rows_;
-    sites_ = sites;
-    rows_ = rows;
+    const std::vector<std::string> before = sites();
+    PARLEY_ASSIGN_OR_RETURN(
+        SiteSum sum,
+        series_.Close(round, v1::TRAIN,
+                      NeedsSameClients(config_) ? SameSitesRule() : ""));
+    const bool changed =
+        std::exchange(rows_, rows) != rows || sum.sites != before;
     if (changed && sums_ > 0) {
       Warn(absl::StrCat(
           "round ", round.number,
@@ -317,60 +271,61 @@ class SumProgram final : public TrainingProgram, private SumHost {
       Restart();
       return absl::OkStatus();
     }
-    return HandOverSum(round.number,
-                       WeightedMeans(round.record, v1::TRAIN)["loss"]);
+    sum.loss = WeightedMeans(round.record, v1::TRAIN)["loss"];
+    return HandOverSum(std::move(sum));
   }
 
-  absl::Status HandOverSum(int64_t round, double loss) {
+  absl::Status HandOverSum(SiteSum sum) {
     ++sums_;
-    return protocol_->Take({.round = round,
-                            .tally = answers_.sum.Take(),
-                            .by_site = std::move(answers_.by_site),
-                            .sites = sites_,
-                            .rows = rows_,
-                            .loss = loss,
-                            .noise = NoiseInSum()});
+    sum.rows = rows_;
+    sum.noise = NoiseInSum();
+    return protocol_->Take(std::move(sum));
   }
 
   step::UpdateModel PlanUpdate(const Round&) override {
-    ModelChange change = protocol_->Finish(sites_, rows_);
+    ModelChange change = protocol_->Finish(sites(), rows_);
     has_model_ = true;
     return {.rules = {},
             .values = std::move(change.values),
             .first_value = change.first};
   }
 
+  absl::Status TakeSumAhead(const Round& round) {
+    PARLEY_ASSIGN_OR_RETURN(SiteSum sum,
+                            series_.Close(round, v1::EVALUATE, ""));
+    ++sum.round;
+    return HandOverSum(std::move(sum));
+  }
+
   ProgramStep AfterEvaluation(Round& round, const PhaseOutcome& outcome) {
-    evaluated_ = SitesThatDid(v1::EVALUATE, round);
-    ahead_ = ahead_ && evaluated_ == sites_ &&
-             HandOverSum(round.number + 1, /*loss=*/0).ok();
+    evaluated_ = CountedClients(round.record, v1::EVALUATE);
+    ahead_ = ahead_ && evaluated_ == sites() && TakeSumAhead(round).ok();
     return TrainingProgram::AfterPhase(round, outcome);
   }
 
   const v1::RunConfig& config_;
   const char* const setting_;
-  const std::unique_ptr<SumProtocol> protocol_;
+  const std::unique_ptr<ModelProtocol> protocol_;
   const SumHistory* const history_;  // It may be null.
+  const bool damaged_;               // The checkpoint.
+  SumSeries series_;
+  bool has_model_;  // A round has finished.
   double noise_multiplier_ = 0;
-  bool damaged_ = false;
-  bool has_model_ = false;  // A round has finished.
-  int sums_ = 0;  // Those that the protocol has taken since its Restart.
-  std::vector<std::string> sites_;      // Of the latest sum, sorted.
-  int64_t rows_ = 0;                    // Theirs, or 0 with privacy.dp.
+  int sums_ = 0;      // Those that the protocol has taken since its Restart.
+  int64_t rows_ = 0;  // Of the latest sum, or 0 with privacy.dp.
   std::vector<std::string> evaluated_;  // The sites of the latest evaluation.
   std::map<std::string, Held> held_;
   std::map<std::string, double> seconds_;  // Of the round's earlier sums.
   step::RunPhase training_;  // The round's phase, without a question.
-  SumAnswers answers_;
-  bool summing_ = false;  // The current phase is not an evaluation.
-  bool ahead_ = false;    // The evaluation has the next round's first sum.
+  bool summing_ = false;     // The current phase is not an evaluation.
+  bool ahead_ = false;       // The evaluation has the next round's first sum.
   bool warned_of_late_sites_ = false;
 };
 
 }  // namespace
 
 std::unique_ptr<RoundProgram> MakeSumProgram(RoundContext* context,
-                                             SumProtocolFactory make_protocol) {
+                                             ProtocolFactory make_protocol) {
   return std::make_unique<SumProgram>(context, make_protocol);
 }
 

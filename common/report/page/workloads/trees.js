@@ -31,8 +31,8 @@ function treesOrigin({rounds, trees_per_round: perRound, rows, sites}) {
           `${named.join(", ")}${partly.length > named.length ? " and others" : ""}.`);
 }
 
-function showTrees({trees}) {
-  if (!trees) return byId("trees").replaceChildren();
+workloadViews.push(({trees}) => {
+  if (!trees) return [];
   const columns = trees.importance;
   const total = columns.reduce((sum, {gain}) => sum + Math.max(gain, 0), 0) || 1;
   const table = (some) => importanceTable(some, total, columns[0].gain > 0 ? columns[0].gain : 1);
@@ -40,10 +40,10 @@ function showTrees({trees}) {
   const note = "A column's gain is the sum of the gains of its splits in all trees, as in XGBoost's " +
       "total_gain. It shows what the trees use, not what causes the outcome." +
       (trees.random_splits ? " With differential privacy, the splits are random and the gains noisy." : "");
-  byId("trees").replaceChildren(element("article", {className: "card"},
+  return [element("article", {className: "card"},
       element("h2", {textContent: "Importance of the columns"}),
       element("p", {textContent: treesOrigin(trees)}), table(columns.slice(0, kShownColumns)),
       ...rest.length > 0 ?
           [element("details", {}, element("summary", {textContent: `${rest.length} more`}), table(rest))] : [],
-      element("p", {textContent: note, className: "quiet"})));
-}
+      element("p", {textContent: note, className: "quiet"}))];
+});

@@ -1,6 +1,6 @@
 // A site's side of model.trees: it follows the forest, and sums its rows.
-#ifndef PARLEY_COMMON_TREES_TREE_TRAINER_H_
-#define PARLEY_COMMON_TREES_TREE_TRAINER_H_
+#ifndef PARLEY_COMMON_TREES_TREE_SITE_H_
+#define PARLEY_COMMON_TREES_TREE_SITE_H_
 
 #include <cstdint>
 #include <optional>
@@ -19,13 +19,13 @@
 namespace parley {
 
 // Its answers depend only on the rows and on the question. What it keeps in
-// between only saves time, so a new trainer can take over at any point.
+// between only saves time, so a new instance can take over at any point.
 // Thread-compatible.
-class TreeTrainer {
+class TreeSite {
  public:
   // Both sets have the settings' features, and class indices or real targets.
-  TreeTrainer(TreeSettings settings, Dataset<float> train,
-              Dataset<float> held_out, bool measures = true);
+  TreeSite(TreeSettings settings, Dataset<float> train, Dataset<float> held_out,
+           bool measures = true);
 
   const TreeSettings& settings() const { return settings_; }
   int64_t rows() const { return train_.data.rows(); }
@@ -78,4 +78,4 @@ class TreeTrainer {
 
 }  // namespace parley
 
-#endif  // PARLEY_COMMON_TREES_TREE_TRAINER_H_
+#endif  // PARLEY_COMMON_TREES_TREE_SITE_H_
