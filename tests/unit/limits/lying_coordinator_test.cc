@@ -237,9 +237,7 @@ class LyingCoordinatorTest : public testing::TestWithParam<const char*> {
   const std::string data_ = folder_.path() + "/mine.csv";
   const v1::RunConfig config_;
   ParameterSpec spec_;
-  Rng rng_{
-      static_cast<uint64_t>(testing::UnitTest::GetInstance()->random_seed()),
-      "lies"};
+  Rng rng_{static_cast<uint64_t>(GTEST_FLAG_GET(random_seed)), "lies"};
   const SessionListener* heard_ = nullptr;
   int next_ = 0;
   uint64_t term_ = 1;

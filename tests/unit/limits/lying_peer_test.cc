@@ -37,8 +37,7 @@ class LyingPeerTest : public testing::TestWithParam<const char*> {};
 
 TEST_P(LyingPeerTest, TheOthersGoOn) {
   int told = 0;
-  const auto first =
-      static_cast<uint64_t>(testing::UnitTest::GetInstance()->random_seed());
+  const auto first = static_cast<uint64_t>(GTEST_FLAG_GET(random_seed));
   for (uint64_t seed = 60 * first; seed < 60 * (first + 1); ++seed) {
     SCOPED_TRACE(seed);
     ThreadPool pool(1);
