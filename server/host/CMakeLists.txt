@@ -2,20 +2,24 @@
 add_library(parley_server_host STATIC
   endpoint.cc
   final_model_gate.cc
-  hosted_run.cc
-  lobby.cc
+  parts/host_sequences.cc
+  parts/hosted_run.cc
+  parts/lobby.cc
+  parts/run_queue.cc
+  parts/run_scheduler.cc
+  parts/run_supervisor.cc
+  parts/run_table.cc
+  parts/session_router.cc
+  parts/status_publisher.cc
   queue_folder.cc
   run_file_reader.cc
   run_host.cc
-  run_host_queue.cc
-  run_host_removal.cc
-  run_host_status.cc
-  site_directory.cc
-  site_file.cc
-  site_notices.cc
   run_names.cc
   run_removal.cc
   run_times.cc
+  site_directory.cc
+  site_file.cc
+  site_notices.cc
 )
 target_link_libraries(parley_server_host PUBLIC
   absl::any_invocable absl::status absl::statusor absl::strings absl::time

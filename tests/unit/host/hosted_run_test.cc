@@ -1,4 +1,4 @@
-#include "server/host/hosted_run.h"
+#include "server/host/parts/hosted_run.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "server/host/lobby.h"
+#include "server/host/parts/lobby.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

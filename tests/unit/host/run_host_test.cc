@@ -279,6 +279,18 @@ TEST_F(RunHostTest, WithoutAQueueAllAreTheOneRuns) {
   EXPECT_THAT(States(), ElementsAre("one FINISHED"));
 }
 
+// The coordinator accepts requests before it starts its run.
+TEST_F(RunHostTest, StopBeforeStartWithoutAQueue) {
+  ASSERT_OK_AND_ASSIGN(host_, RunHost::Create(Options()));
+  ASSERT_OK_AND_ASSIGN(v1::RunConfig config,
+                       LoadRunText(RunText(2, 3), "/one.textproto"));
+  ASSERT_OK(host_->Host(std::move(config), folder_, /*resume=*/false));
+  ASSERT_OK(host_->Stop("", "not needed"));
+  ASSERT_OK(host_->Start("somewhere:1"));
+  EXPECT_THAT(Await("one", v1::STOPPED).detail(), HasSubstr("not needed"));
+  EXPECT_TRUE(Exists("status.json"));
+}
+
 TEST_F(RunHostTest, SaysWhyThereIsNoSuchRun) {
   Serve();
   Client client = Join(Hello("a", "other-1"));

@@ -33,7 +33,7 @@
 #include "common/wire/parameter_sink.h"
 #include "common/wire/protocol.h"
 #include "common/wire/spec.h"
-#include "server/host/lobby.h"
+#include "server/host/parts/lobby.h"
 #include "server/host/run_host.h"
 #include "server/registry/registry.h"
 #include "server/rendezvous/peer_report_check.h"

@@ -1,13 +1,12 @@
 // One run of a host, from its submission to its end, and what its driver is
 // given of a client: the way back, and numbers that keep the driver alive.
-#ifndef PARLEY_SERVER_HOST_HOSTED_RUN_H_
-#define PARLEY_SERVER_HOST_HOSTED_RUN_H_
+#ifndef PARLEY_SERVER_HOST_PARTS_HOSTED_RUN_H_
+#define PARLEY_SERVER_HOST_PARTS_HOSTED_RUN_H_
 
 #include <atomic>
 #include <functional>
 #include <memory>
 #include <optional>
-#include <set>
 #include <string>
 #include <utility>
 
@@ -15,62 +14,72 @@
 #include "parley/v1/admin.pb.h"
 #include "parley/v1/run.pb.h"
 #include "server/host/address_file.h"
-#include "server/host/lobby.h"
+#include "server/host/parts/lobby.h"
 #include "server/run/run_driver.h"
 #include "server/run/status_board.h"
 
 namespace parley {
 
-// While one lives, the run's driver does; the last one says so.
+// Keeps a run's driver alive. Dropping the last one has the driver destroyed.
 using DriverRef = std::shared_ptr<const void>;
 
-// Shared by those who tell of it. What is not constant is guarded by the host.
+enum class RunStage {
+  kQueued,
+  kStarting,  // Its driver is being made.
+  kActive,    // It accepts clients.
+  kEnding,    // It accepts no more clients, and writes its files.
+  kEnded,
+};
+
+// The record of one run. RunTable owns it, and shares it with the sessions,
+// watchers and closures that refer to the run. The host's mutex guards all
+// fields that change, unless they are thread-safe themselves.
 struct HostedRun : std::enable_shared_from_this<HostedRun> {
-  enum class Stage {
-    kQueued,
-    kBeginning,  // its driver is being made
-    kActive,     // takes clients
-    kEnding,     // takes none any more, writes its files
-    kOver,
-  };
+  // Both read the run's times from its folder.
+  static std::shared_ptr<HostedRun> Queued(v1::RunConfig config,
+                                           std::string folder, bool resume,
+                                           const std::string& submitted_by);
+  static std::shared_ptr<HostedRun> Ended(v1::RunStatus status);
 
-  // Whether it lacks clients, so that other runs do not wait for it.
-  static bool IsStuck(const v1::RunStatus& status) {
-    return status.no_client_fits() || status.blocked();
-  }
+  // Returns whether the run lacks clients, so that others do not wait for it.
+  bool IsStuck() const { return status.no_client_fits() || status.blocked(); }
+  bool IsStuckInSurvey() const { return surveying && IsStuck(); }
+  // Returns the final status of a run that ends before it has started.
+  v1::RunStatus FinalStatus(v1::RunState state, std::string detail) const;
+  void ShowWaitForDiskSpace();
 
+  // These do not change.
   std::string name;
   std::string folder;
   bool resume = false;
-  std::string submitted_by;  // as RunStatus has it
-  v1::RunConfig config;      // until it begins
-  v1::Cohort cohort;         // whom it asks for
-  std::string dataset;       // Its data.dataset.
+  std::string submitted_by;  // As in RunStatus.
+  v1::Cohort cohort;
+  std::string dataset;  // Its data.dataset.
 
-  std::atomic<bool> takes_clients = false;  // kActive
-  Stage stage = Stage::kQueued;
-  std::string stop_reason;  // of a Stop while it begins
-  std::string awaits;       // in the queue, beside its turn; for people
-  v1::RunStatus status;     // the latest; final once kOver
-  absl::Time told_at;       // when that was
-  // Clients that it does not ask for: its driver knows that they are there,
-  // while it has no others.
-  std::set<std::string> misfits;
-  // A client that offers `dataset` was connected at the last look. The others
-  // then must not make the run look blocked until that client has joined.
-  bool has_offer = false;
+  v1::RunConfig config;  // Until its driver takes it. On the setup sequence.
+  RunStage stage = RunStage::kQueued;
+  std::atomic<bool> takes_clients = false;  // The stage is kActive.
+  std::string stop_reason;  // Of a request to stop during kStarting.
+
+  v1::RunStatus status;     // The latest, which is final in kEnded.
+  absl::Time status_time;   // When the driver reported it.
+  std::string wait_reason;  // If set, it is shown as the status's detail.
+  StatusBoard watchers;
+
+  // Only RunSupervisor changes the rest.
   std::unique_ptr<RunDriver> driver;
   // The driver of its survey, after `driver` has replaced it. Transports may
   // still be calling it.
   std::unique_ptr<RunDriver> retired;
-  std::atomic<bool> surveying = false;  // `driver` is that of a survey
+  std::atomic<bool> surveying = false;  // `driver` is that of a survey.
   // While the survey's driver is being replaced, a request to stop waits here.
   bool handing_over = false;
   std::function<void(RunDriver&)> deferred_stop;
-  std::unique_ptr<AddressFile> address;  // as long as the driver
-  DriverRef ref;                         // until it is over
-  StatusBoard board;                     // told on the host's sequence
+  std::unique_ptr<AddressFile> address;  // Lives as long as the driver.
+  DriverRef ref;  // In a queue, it is dropped when the run has ended.
 };
+
+using RunPtr = std::shared_ptr<HostedRun>;
 
 // A client's session at one run. Says in what passes that the host has further
 // runs, and gives the client back where the run ended before it let it in.
@@ -113,4 +122,4 @@ std::unique_ptr<ChunkSink> Hold(std::unique_ptr<ChunkSink> sink, DriverRef ref);
 
 }  // namespace parley
 
-#endif  // PARLEY_SERVER_HOST_HOSTED_RUN_H_
+#endif  // PARLEY_SERVER_HOST_PARTS_HOSTED_RUN_H_

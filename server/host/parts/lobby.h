@@ -1,7 +1,7 @@
 // Sessions that are of no run yet: those that have not said who they are, and
 // those that wait for a run.
-#ifndef PARLEY_SERVER_HOST_LOBBY_H_
-#define PARLEY_SERVER_HOST_LOBBY_H_
+#ifndef PARLEY_SERVER_HOST_PARTS_LOBBY_H_
+#define PARLEY_SERVER_HOST_PARTS_LOBBY_H_
 
 #include <map>
 #include <memory>
@@ -24,6 +24,9 @@ struct Guest {
   std::shared_ptr<SessionSink> sink;
   v1::ClientMessage hello;  // the Register
 };
+
+// Returns a Goodbye. If `retry` is true, it asks the client to reconnect.
+v1::Goodbye Farewell(absl::string_view reason, bool retry);
 
 // What sessions are to be told, once no lock is held.
 class Answers {
@@ -102,4 +105,4 @@ class Lobby {
 
 }  // namespace parley
 
-#endif  // PARLEY_SERVER_HOST_LOBBY_H_
+#endif  // PARLEY_SERVER_HOST_PARTS_LOBBY_H_

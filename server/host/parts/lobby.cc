@@ -1,4 +1,4 @@
-#include "server/host/lobby.h"
+#include "server/host/parts/lobby.h"
 
 #include <algorithm>
 
@@ -9,19 +9,19 @@
 namespace parley {
 namespace {
 
-v1::Goodbye Farewell(absl::string_view reason, bool retry) {
-  v1::Goodbye goodbye;
-  goodbye.set_reason(std::string(reason));
-  goodbye.set_retry(retry);
-  return goodbye;
-}
-
 // A client may wait for one run that it took part in, and for any other.
 std::string PlaceOf(const v1::ClientMessage& hello) {
   return absl::StrCat(hello.register_().name(), " ", hello.run());
 }
 
 }  // namespace
+
+v1::Goodbye Farewell(absl::string_view reason, bool retry) {
+  v1::Goodbye goodbye;
+  goodbye.set_reason(std::string(reason));
+  goodbye.set_retry(retry);
+  return goodbye;
+}
 
 void Answers::SendAway(std::shared_ptr<SessionSink> sink, v1::Goodbye goodbye,
                        absl::Status why) {

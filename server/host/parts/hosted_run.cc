@@ -1,4 +1,7 @@
-#include "server/host/hosted_run.h"
+#include "server/host/parts/hosted_run.h"
+
+#include "absl/strings/str_cat.h"
+#include "server/host/run_times.h"
 
 namespace parley {
 namespace {
@@ -31,6 +34,50 @@ class HeldSink final : public ChunkSink {
 };
 
 }  // namespace
+
+RunPtr HostedRun::Queued(v1::RunConfig config, std::string folder, bool resume,
+                         const std::string& submitted_by) {
+  auto run = std::make_shared<HostedRun>();
+  run->name = config.name();
+  run->folder = std::move(folder);
+  run->resume = resume;
+  run->submitted_by = submitted_by;
+  run->status.set_run(run->name);
+  run->status.set_state(v1::QUEUED);
+  run->status.set_rounds(config.stop().rounds());
+  run->status.set_folder(run->folder);
+  *run->status.mutable_tags() = config.tags();
+  run->status.set_submitted_by(submitted_by);
+  run->status.set_submit_time(ReadSubmitTime(run->folder));
+  run->cohort = config.cohort();
+  run->dataset = config.data().dataset();
+  run->config = std::move(config);
+  return run;
+}
+
+RunPtr HostedRun::Ended(v1::RunStatus status) {
+  auto run = std::make_shared<HostedRun>();
+  run->name = status.run();
+  run->folder = status.folder();
+  run->stage = RunStage::kEnded;
+  run->status = std::move(status);
+  run->status.set_submit_time(ReadSubmitTime(run->folder));
+  run->status.set_end_time(ReadEndTime(run->folder));
+  run->status.clear_eta_seconds();
+  return run;
+}
+
+v1::RunStatus HostedRun::FinalStatus(v1::RunState state,
+                                     std::string detail) const {
+  v1::RunStatus ended = status;
+  ended.set_state(state);
+  ended.set_detail(std::move(detail));
+  return ended;
+}
+
+void HostedRun::ShowWaitForDiskSpace() {
+  wait_reason = absl::StrCat("waiting for disk space in ", folder);
+}
 
 void HostedSink::Send(v1::ServerMessage message) {
   if (!more_runs_ || !(message.has_registered() || message.has_goodbye())) {

@@ -1,0 +1,220 @@
+#include "server/host/parts/run_queue.h"
+
+#include <algorithm>
+#include <filesystem>
+#include <vector>
+
+#include "absl/strings/str_cat.h"
+#include "common/base/log.h"
+#include "common/base/status_macros.h"
+#include "common/config/run_queries.h"
+#include "common/features/rules/fault_rules.h"
+#include "common/features/rules/validate.h"
+#include "common/setup/facts.h"
+#include "common/setup/load.h"
+#include "common/survey/probe_data.h"
+#include "server/aggregators/script_functions.h"
+#include "server/round/run_model.h"
+
+namespace parley {
+namespace {
+
+bool IsAbsolute(const std::string& path) {
+  return std::filesystem::path(path).is_absolute();
+}
+
+// Returns the submitted run, or all that is wrong with its file and its data.
+absl::StatusOr<WrittenRun> ReadRun(
+    const v1::SubmitRequest& request,
+    absl::Span<const CustomStrategy> strategies) {
+  const std::vector<std::string> sets(request.sets().begin(),
+                                      request.sets().end());
+  PARLEY_ASSIGN_OR_RETURN(
+      WrittenRun run,
+      LoadWrittenText(request.text(), request.path(), sets, request.folder()));
+  for (v1::RunConfig* config : {&run.written, &run.config}) {
+    config->mutable_tags()->MergeFrom(request.tags());
+  }
+  PARLEY_RETURN_IF_ERROR(CheckRun(run.config));
+  PARLEY_RETURN_IF_ERROR(CheckHasNoFaults(run.config));
+  PARLEY_RETURN_IF_ERROR(CheckNeedsNoScript(run.config, strategies));
+  PARLEY_RETURN_IF_ERROR(MatchStartModel(&run.config));
+  PARLEY_ASSIGN_OR_RETURN(const DataFacts facts, ProbeData(run.config));
+  StateFacts(facts, &run.config);
+  return run;
+}
+
+}  // namespace
+
+absl::Status RunQueue::Restore() {
+  PARLEY_ASSIGN_OR_RETURN(auto unfinished, folder_->Unfinished());
+  absl::Status saved = folder_->CompleteEnds();
+  PARLEY_ASSIGN_OR_RETURN(auto ended,
+                          EndedRuns(folder_->path(), RunTable::kMaxEnded));
+  {
+    MutexLock lock(*mu_);  // No other thread uses the host yet.
+    for (v1::RunStatus& status : ended) {
+      runs_->Add(HostedRun::Ended(std::move(status)));
+    }
+    for (v1::RunConfig& config : unfinished) {
+      const std::string name = config.name();
+      runs_->Add(HostedRun::Queued(std::move(config), FolderOf(name),
+                                   /*resume=*/true,
+                                   folder_->SubmitterOf(name)));
+    }
+  }
+  if (saved.ok()) saved = Save();
+  if (!IsDiskFull(saved)) return saved;
+  // The old file serves meanwhile, because the folders show which runs ended.
+  sequences_->RetryLater([this] { Compact(); });
+  return absl::OkStatus();
+}
+
+absl::StatusOr<v1::SubmitReply> RunQueue::Submit(
+    const v1::SubmitRequest& request) {
+  PARLEY_RETURN_IF_ERROR(CheckCanSubmit());
+  if (!IsAbsolute(request.path()) || !IsAbsolute(request.folder())) {
+    return absl::InvalidArgumentError(
+        "protocol error (a bug or a Parley version mismatch): the path and "
+        "folder of a submitted run must be absolute");
+  }
+  v1::SubmitReply reply;
+  absl::StatusOr<WrittenRun> submitted = ReadRun(request, options_->strategies);
+  absl::Status added = submitted.status();
+  if (added.ok()) {
+    ExpectSitesWithDataset(submitted->config);
+    added = folder_->Add(&*submitted, request.submitted_by());
+  }
+  if (absl::IsInvalidArgument(added) || !submitted.ok()) {
+    reply.set_errors(std::string(added.message()));
+    return reply;
+  }
+  PARLEY_RETURN_IF_ERROR(added);
+  const std::string name = submitted->config.name();
+  const RunPtr run =
+      HostedRun::Queued(std::move(submitted->config), FolderOf(name),
+                        /*resume=*/true, request.submitted_by());
+  if (absl::Status saved = Save(name); !saved.ok()) {
+    folder_->Drop(name);
+    return saved;
+  }
+  MutexLock lock(*mu_);
+  reply.set_run(name);
+  reply.set_folder(run->folder);
+  reply.set_position(static_cast<int32_t>(runs_->all().size()) -
+                     runs_->Count(RunStage::kEnded));
+  runs_->Add(run);
+  publisher_->NotifyPollers();
+  LogInfo("run ", name, " is queued");
+  return reply;
+}
+
+absl::StatusOr<RemovedRun> RunQueue::Remove(const std::string& name) {
+  RunPtr run;
+  {
+    MutexLock lock(*mu_);
+    run = runs_->Find(name);
+    const RunStage stage = run == nullptr ? RunStage::kEnded : run->stage;
+    if (stage != RunStage::kEnded && stage != RunStage::kEnding) {
+      return absl::FailedPreconditionError(absl::StrCat(
+          "run ", name, " has not ended; stop it first with parley stop"));
+    }
+    if (stage == RunStage::kEnding ||
+        (run != nullptr && run->driver != nullptr)) {
+      return absl::AbortedError(absl::StrCat(
+          "run ", name, " is still closing its files; try again later"));
+    }
+  }
+  absl::StatusOr<RemovedRun> removed = RemoveRun(folder_->path(), name);
+  if (run != nullptr && absl::IsNotFound(removed.status())) {
+    removed = RemovedRun{.summary = "its folder was already gone"};
+  }
+  if (!removed.ok()) return removed;
+  LogInfo("removed run ", name, " (", removed->summary, ")");
+  {
+    MutexLock lock(*mu_);
+    runs_->Erase(run);
+    publisher_->NotifyPollers();
+  }
+  Compact();
+  return removed;
+}
+
+void RunQueue::RemoveExpired() {
+  if (!options_->keep_runs) return;
+  const auto expired = ExpiredRuns(folder_->path(), *options_->keep_runs);
+  if (!expired.ok()) {
+    LogWarning("--keep-runs: ", expired.status().message());
+    return;
+  }
+  for (const std::string& name : *expired) {
+    const absl::StatusOr<RemovedRun> removed = Remove(name);
+    if (removed.ok()) {
+      if (options_->on_expired) options_->on_expired(name, *removed);
+    } else if (!absl::IsFailedPrecondition(removed.status()) &&
+               !absl::IsAborted(removed.status())) {  // These are still in use.
+      LogWarning("--keep-runs: ", removed.status().message());
+    }
+  }
+}
+
+void RunQueue::Compact() {
+  absl::Status saved = folder_->CompleteEnds();
+  if (saved.ok()) saved = Save();
+  if (IsDiskFull(saved)) {
+    sequences_->RetryLater([this] { Compact(); });
+  } else if (!saved.ok()) {
+    LogError("cannot save the queue: ", saved.message());
+  }
+}
+
+void RunQueue::WriteEnd(const v1::RunStatus& status) {
+  const absl::Status written = folder_->WriteEnd(status);
+  if (IsDiskFull(written)) {
+    sequences_->RetryLater([this, status] { WriteEnd(status); });
+  } else if (!written.ok()) {
+    LogError(written.message());
+  }
+}
+
+absl::Status RunQueue::CheckCanSubmit() {
+  MutexLock lock(*mu_);
+  if (runs_->closed()) {
+    return absl::UnavailableError("the coordinator is shutting down");
+  }
+  if (runs_->Count(RunStage::kQueued) < kMaxQueued) return absl::OkStatus();
+  return absl::ResourceExhaustedError(
+      absl::StrCat("the queue is full: ", kMaxQueued, " runs are waiting"));
+}
+
+void RunQueue::ExpectSitesWithDataset(v1::RunConfig& config) {
+  const std::string& dataset = config.data().dataset();
+  const v1::Cohort& cohort = config.cohort();
+  if (dataset.empty() || cohort.expected() > 0 || config.has_gossip() ||
+      ChecksIn(config)) {
+    return;
+  }
+  MutexLock lock(*mu_);
+  const int32_t expected = std::min(router_->CountEligible(cohort, dataset),
+                                    config.limits().clients());
+  if (expected > cohort.min()) config.mutable_cohort()->set_expected(expected);
+}
+
+absl::Status RunQueue::Save(const std::string& added) {
+  std::vector<std::string> names, ended;
+  {
+    MutexLock lock(*mu_);
+    for (const RunPtr& run : runs_->all()) {
+      names.push_back(run->name);
+      if (run->stage == RunStage::kEnded) ended.push_back(run->name);
+    }
+  }
+  // A run whose end could not be written stays, for the next coordinator.
+  for (const std::string& name : ended) {
+    if (folder_->IsOver(name)) std::erase(names, name);
+  }
+  if (!added.empty()) names.push_back(added);
+  return folder_->Save(names);
+}
+
+}  // namespace parley
