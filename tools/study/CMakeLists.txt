@@ -1,9 +1,9 @@
 add_library(parley_study STATIC
-  cell_folder.cc
-  cells.cc
-  figure.cc
-  figure_scale.cc
-  figure_surface.cc
+  pipeline/cell_folder.cc
+  implicit_bias/plan.cc
+  report/figure.cc
+  report/figure_scale.cc
+  report/figure_surface.cc
   implicit_bias/arms.cc
   implicit_bias/figures.cc
   implicit_bias/findings.cc
@@ -12,18 +12,18 @@ add_library(parley_study STATIC
   implicit_bias/paper_parts.cc
   implicit_bias/paper_report.cc
   implicit_bias/sections.cc
-  implicit_bias/study_report.cc
-  implicit_bias/study_results.cc
-  implicit_bias/study_verdict.cc
+  implicit_bias/report.cc
+  implicit_bias/results.cc
+  implicit_bias/verdict.cc
   implicit_bias/tables.cc
   implicit_bias/variants.cc
-  report_page.cc
-  sentence_table.cc
-  slurm_job.cc
-  slurm_study.cc
-  study_file.cc
-  study_progress.cc
-  study_runner.cc
+  report/report_page.cc
+  report/sentence_table.cc
+  pipeline/slurm_job.cc
+  pipeline/slurm_study.cc
+  pipeline/study_file.cc
+  pipeline/study_progress.cc
+  pipeline/study_runner.cc
 )
 target_link_libraries(parley_study PUBLIC
   parley_sim parley_server_round parley_server_store parley_survey parley_report parley_analysis parley_statistics parley_proto)

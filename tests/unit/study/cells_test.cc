@@ -1,4 +1,4 @@
-#include "tools/study/cells.h"
+#include "tools/study/implicit_bias/plan.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -13,7 +13,7 @@
 #include "common/config/run_text.h"
 #include "common/setup/load.h"
 #include "tests/support/status_matchers.h"
-#include "tools/study/study_file.h"
+#include "tools/study/pipeline/study_file.h"
 
 namespace parley {
 namespace {

@@ -1,4 +1,4 @@
-#include "tools/study/report_page.h"
+#include "tools/study/report/report_page.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -10,8 +10,8 @@
 
 #include "common/files/file_io.h"
 #include "tests/support/status_matchers.h"
-#include "tools/study/figure_scale.h"
-#include "tools/study/sentence_table.h"
+#include "tools/study/report/figure_scale.h"
+#include "tools/study/report/sentence_table.h"
 
 namespace parley {
 namespace {

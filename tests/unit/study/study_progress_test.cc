@@ -1,4 +1,4 @@
-#include "tools/study/study_progress.h"
+#include "tools/study/pipeline/study_progress.h"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // What a study finds, against what is known of its data.
-#include "tools/study/implicit_bias/study_results.h"
+#include "tools/study/implicit_bias/results.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -16,10 +16,10 @@
 #include "common/base/random.h"
 #include "common/files/file_io.h"
 #include "tests/support/status_matchers.h"
-#include "tools/study/cell_folder.h"
+#include "tools/study/pipeline/cell_folder.h"
 #include "tools/study/implicit_bias/findings.h"
-#include "tools/study/implicit_bias/study_report.h"
-#include "tools/study/study_runner.h"
+#include "tools/study/implicit_bias/report.h"
+#include "tools/study/pipeline/study_runner.h"
 
 namespace parley {
 namespace {

@@ -1,4 +1,4 @@
-#include "tools/study/study_runner.h"
+#include "tools/study/pipeline/study_runner.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -12,10 +12,10 @@
 #include "common/files/file_io.h"
 #include "server/run/run_files.h"
 #include "tests/support/status_matchers.h"
-#include "tools/study/cell_folder.h"
-#include "tools/study/implicit_bias/study_report.h"
-#include "tools/study/implicit_bias/study_results.h"
-#include "tools/study/study_file.h"
+#include "tools/study/pipeline/cell_folder.h"
+#include "tools/study/implicit_bias/report.h"
+#include "tools/study/implicit_bias/results.h"
+#include "tools/study/pipeline/study_file.h"
 
 namespace parley {
 namespace {

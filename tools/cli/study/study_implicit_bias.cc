@@ -11,7 +11,7 @@
 #include "tools/cli/study/study_command.h"
 #include "tools/cli/study/study_session.h"
 #include "tools/study/implicit_bias/paper_report.h"
-#include "tools/study/implicit_bias/study_report.h"
+#include "tools/study/implicit_bias/report.h"
 
 namespace parley {
 namespace {

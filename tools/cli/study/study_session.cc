@@ -29,11 +29,11 @@
 #include "tools/cli/local/local_run.h"
 #include "tools/cli/local/pipes.h"
 #include "tools/cli/local/run_folder.h"
-#include "tools/study/cell_folder.h"
-#include "tools/study/report_page.h"
-#include "tools/study/slurm_study.h"
-#include "tools/study/study_file.h"
-#include "tools/study/study_progress.h"
+#include "tools/study/pipeline/cell_folder.h"
+#include "tools/study/report/report_page.h"
+#include "tools/study/pipeline/slurm_study.h"
+#include "tools/study/pipeline/study_file.h"
+#include "tools/study/pipeline/study_progress.h"
 
 namespace parley {
 namespace {

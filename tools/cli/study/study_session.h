@@ -16,7 +16,7 @@
 #include "common/base/json.h"
 #include "common/base/machine.h"
 #include "parley/v1/study.pb.h"
-#include "tools/study/study_runner.h"
+#include "tools/study/pipeline/study_runner.h"
 
 namespace parley {
 

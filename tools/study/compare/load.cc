@@ -20,7 +20,7 @@
 #include "common/config/ranges.h"
 #include "common/config/run_queries.h"
 #include "common/setup/load.h"
-#include "tools/study/study_file.h"
+#include "tools/study/pipeline/study_file.h"
 
 namespace parley::compare {
 namespace {

@@ -15,7 +15,7 @@
 #include "common/config/run_text.h"
 #include "common/costs/explain.h"
 #include "common/files/file_io.h"
-#include "tools/study/study_file.h"
+#include "tools/study/pipeline/study_file.h"
 
 namespace parley::compare {
 namespace {

@@ -9,7 +9,7 @@
 #include "common/base/json.h"
 #include "tools/study/compare/plan.h"
 #include "tools/study/compare/stages.h"
-#include "tools/study/report_page.h"
+#include "tools/study/report/report_page.h"
 
 namespace parley::compare {
 

@@ -8,7 +8,7 @@
 #include "common/base/status_macros.h"
 #include "common/costs/explain.h"
 #include "common/report/metrics_log.h"
-#include "tools/study/stage_runner.h"
+#include "tools/study/pipeline/stage_runner.h"
 
 namespace parley::compare {
 namespace {

@@ -11,7 +11,7 @@
 #include "absl/status/status.h"
 #include "common/statistics/interval.h"
 #include "tools/study/compare/plan.h"
-#include "tools/study/study_runner.h"
+#include "tools/study/pipeline/study_runner.h"
 
 namespace parley::compare {
 

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "tools/study/decentralization/results.h"
-#include "tools/study/sentence_table.h"
+#include "tools/study/report/sentence_table.h"
 
 namespace parley::decentralization {
 

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "tools/study/decentralization/results.h"
-#include "tools/study/report_page.h"
+#include "tools/study/report/report_page.h"
 
 namespace parley::decentralization {
 

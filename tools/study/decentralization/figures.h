@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "tools/study/decentralization/results.h"
-#include "tools/study/figure.h"
+#include "tools/study/report/figure.h"
 
 namespace parley::decentralization {
 

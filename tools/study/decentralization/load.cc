@@ -20,7 +20,7 @@
 #include "common/setup/load.h"
 #include "common/survey/probe_data.h"
 #include "tools/study/decentralization/plan.h"
-#include "tools/study/study_file.h"
+#include "tools/study/pipeline/study_file.h"
 
 namespace parley::decentralization {
 namespace {

@@ -4,7 +4,7 @@
 
 #include "absl/status/status.h"
 #include "tools/sim/simulator.h"
-#include "tools/study/study_runner.h"
+#include "tools/study/pipeline/study_runner.h"
 
 namespace parley::decentralization {
 

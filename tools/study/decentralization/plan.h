@@ -9,7 +9,7 @@
 
 #include "parley/v1/decentralization.pb.h"
 #include "parley/v1/study.pb.h"
-#include "tools/study/cells.h"
+#include "tools/study/implicit_bias/plan.h"
 
 namespace parley::decentralization {
 

@@ -10,8 +10,8 @@
 #include "tools/study/decentralization/answers.h"
 #include "tools/study/decentralization/claims.h"
 #include "tools/study/decentralization/figures.h"
-#include "tools/study/report_page.h"
-#include "tools/study/study_file.h"
+#include "tools/study/report/report_page.h"
+#include "tools/study/pipeline/study_file.h"
 
 namespace parley::decentralization {
 namespace {

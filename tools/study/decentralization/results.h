@@ -10,7 +10,7 @@
 
 #include "common/statistics/interval.h"
 #include "tools/study/decentralization/plan.h"
-#include "tools/study/figure.h"
+#include "tools/study/report/figure.h"
 
 namespace parley::decentralization {
 

@@ -12,7 +12,7 @@
 #include "common/setup/start.h"
 #include "server/round/run_model.h"
 #include "tools/sim/part_trainers.h"
-#include "tools/study/stage_runner.h"
+#include "tools/study/pipeline/stage_runner.h"
 
 namespace parley::decentralization {
 namespace {

@@ -7,7 +7,7 @@
 
 #include "absl/status/status.h"
 #include "tools/study/decentralization/results.h"
-#include "tools/study/study_runner.h"
+#include "tools/study/pipeline/study_runner.h"
 
 namespace parley::decentralization {
 

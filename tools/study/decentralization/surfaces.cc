@@ -11,7 +11,7 @@
 #include "common/curvature/loss_surface.h"
 #include "common/setup/build.h"
 #include "server/round/run_model.h"
-#include "tools/study/cell_folder.h"
+#include "tools/study/pipeline/cell_folder.h"
 
 namespace parley::decentralization {
 namespace {

@@ -10,8 +10,8 @@
 #include "absl/strings/str_replace.h"
 #include "absl/strings/strip.h"
 #include "common/config/ranges.h"
-#include "tools/study/implicit_bias/study_results.h"
-#include "tools/study/sentence_table.h"
+#include "tools/study/implicit_bias/results.h"
+#include "tools/study/report/sentence_table.h"
 
 namespace parley::implicit_bias {
 namespace {

@@ -9,7 +9,7 @@
 #include "absl/types/span.h"
 #include "common/config/ranges.h"
 #include "common/statistics/interval.h"
-#include "tools/study/cells.h"
+#include "tools/study/implicit_bias/plan.h"
 
 namespace parley {
 struct StudyResults;

@@ -4,8 +4,8 @@
 
 #include <string>
 
-#include "tools/study/figure.h"
-#include "tools/study/implicit_bias/study_results.h"
+#include "tools/study/report/figure.h"
+#include "tools/study/implicit_bias/results.h"
 
 namespace parley::implicit_bias {
 

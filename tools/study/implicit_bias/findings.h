@@ -8,7 +8,7 @@
 #include "absl/strings/string_view.h"
 #include "absl/types/span.h"
 #include "tools/study/implicit_bias/arms.h"
-#include "tools/study/sentence_table.h"
+#include "tools/study/report/sentence_table.h"
 
 namespace parley::implicit_bias {
 

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "tools/study/sentence_table.h"
+#include "tools/study/report/sentence_table.h"
 
 namespace parley::implicit_bias {
 namespace {

@@ -6,8 +6,8 @@
 #include <string>
 #include <vector>
 
-#include "tools/study/implicit_bias/study_results.h"
-#include "tools/study/report_page.h"
+#include "tools/study/implicit_bias/results.h"
+#include "tools/study/report/report_page.h"
 
 namespace parley::implicit_bias {
 

@@ -7,7 +7,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/types/span.h"
-#include "tools/study/study_file.h"
+#include "tools/study/pipeline/study_file.h"
 
 namespace parley::implicit_bias {
 

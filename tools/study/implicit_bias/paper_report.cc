@@ -10,8 +10,8 @@
 #include "tools/study/implicit_bias/findings.h"
 #include "tools/study/implicit_bias/paper_claims.h"
 #include "tools/study/implicit_bias/sections.h"
-#include "tools/study/implicit_bias/study_report.h"
-#include "tools/study/implicit_bias/study_verdict.h"
+#include "tools/study/implicit_bias/report.h"
+#include "tools/study/implicit_bias/verdict.h"
 #include "tools/study/implicit_bias/tables.h"
 
 namespace parley::implicit_bias {

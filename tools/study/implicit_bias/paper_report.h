@@ -8,8 +8,8 @@
 #include "absl/types/span.h"
 #include "common/base/json.h"
 #include "tools/study/implicit_bias/paper_parts.h"
-#include "tools/study/implicit_bias/study_results.h"
-#include "tools/study/report_page.h"
+#include "tools/study/implicit_bias/results.h"
+#include "tools/study/report/report_page.h"
 
 namespace parley::implicit_bias {
 

@@ -2,8 +2,8 @@
 #ifndef PARLEY_TOOLS_STUDY_IMPLICIT_BIAS_SECTIONS_H_
 #define PARLEY_TOOLS_STUDY_IMPLICIT_BIAS_SECTIONS_H_
 
-#include "tools/study/implicit_bias/study_results.h"
-#include "tools/study/report_page.h"
+#include "tools/study/implicit_bias/results.h"
+#include "tools/study/report/report_page.h"
 
 namespace parley::implicit_bias {
 

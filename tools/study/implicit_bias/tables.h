@@ -4,8 +4,8 @@
 #define PARLEY_TOOLS_STUDY_IMPLICIT_BIAS_TABLES_H_
 
 #include "absl/types/span.h"
-#include "tools/study/implicit_bias/study_results.h"
-#include "tools/study/report_page.h"
+#include "tools/study/implicit_bias/results.h"
+#include "tools/study/report/report_page.h"
 
 namespace parley::implicit_bias {
 

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "absl/strings/string_view.h"
-#include "tools/study/cells.h"
+#include "tools/study/implicit_bias/plan.h"
 
 namespace parley {
 
