@@ -60,7 +60,8 @@ parley_compile_together(parley_server_program parley_server_http)
 parley_compile_together(parley_client_stages parley_client_sdk parley_client_state
   parley_client_tasks parley_client_privacy)
 parley_compile_together(parley_client_program parley_client_page)
-parley_compile_together(parley_study_compare parley_study_cross_site parley_study_decentralization)
+parley_compile_together(parley_study_compare parley_study_cross_site parley_study_decentralization
+  parley_study_implicit_bias)
 
 if(PARLEY_SANITIZE)  # These builds set one level for everything.
   return()
@@ -69,7 +70,8 @@ endif()
 # No round spends its time in these libraries, but they do some work in each round or for each
 # row. They get -O1.
 foreach(library parley_report parley_survey parley_server_host parley_client_program parley_cli
-    parley_study parley_study_compare parley_study_cross_site parley_study_decentralization)
+    parley_study parley_study_compare parley_study_cross_site parley_study_decentralization
+    parley_study_implicit_bias)
   target_compile_options(${library} PRIVATE ${PARLEY_WARM_OPTIONS})
 endforeach()
 

@@ -132,6 +132,17 @@ class StudyTest(unittest.TestCase):
         self.assertIn("no.svm", study("s.textproto", cwd=self.cwd, code=1))
         self.assertFalse(pathlib.Path(self.cwd, "studies").exists())
 
+    def test_processes_refuse_faults_and_pipes(self):
+        self.write(SMALL)
+        faults = ("--processes", "--set", "run.faults={ clients: 1 flip_signs {} }")
+        for source in ("s.textproto", "--paper"):
+            self.assertIn("--processes cannot be used with faults",
+                          study(source, *faults, cwd=self.cwd, code=2))
+        os.mkfifo(f"{self.cwd}/rows")
+        said = study("s.textproto", "--processes", "--cells", "local_gd-L1-fixed0.2",
+                     "--set", "run.data.train={ libsvm { path: 'rows' } }", cwd=self.cwd, code=1)
+        self.assertIn("rows is a pipe", said)
+
     def test_a_report_of_nothing_but_failures(self):
         self.write(SMALL)
         study("s.textproto", "--set", "run.cohort.deadline_seconds=0.000001", cwd=self.cwd, code=1)

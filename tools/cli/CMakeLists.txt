@@ -75,6 +75,7 @@ add_library(parley_cli STATIC
   study/study_compare.cc
   study/study_decentralization.cc
   study/study_implicit_bias.cc
+  study/study_pipeline.cc
   study/study_session.cc
   queue/submit_command.cc
   planning/topology_command.cc
@@ -103,6 +104,7 @@ target_sources(parley_cli PRIVATE
 )
 set_source_files_properties(planning/topology_command.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 target_link_libraries(parley_cli PUBLIC
+  parley_study_implicit_bias
   parley_cli_run parley_study parley_study_compare parley_study_cross_site parley_study_decentralization parley_sim parley_server_host parley_server_store parley_client_rpc parley_client_session parley_client_state parley_certs parley_costs parley_measures parley_prepare parley_report parley_files parley_topology
   parley_rpc parley_wire parley_model parley_proto parley_base)
 

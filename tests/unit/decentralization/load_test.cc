@@ -47,7 +47,8 @@ TEST(PlanTest, TheGridKnowsNoTestSet) {
   const v1::StudyConfig study = SmallStudy().value();
   const Setting setting = SettingsOf(study)[0];
   for (const Arm& arm : setting.arms) {
-    const v1::RunConfig run = CellOf(RunOf(study, setting, arm, 0.4, 0)).config;
+    const v1::RunConfig run =
+        MakeCell(RunOf(study, setting, arm, 0.4, 0)).config;
     EXPECT_OK(CheckRun(run));
     EXPECT_FALSE(run.data().has_test());
     EXPECT_EQ(run.data().held_out(), 0.1);

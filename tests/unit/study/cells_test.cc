@@ -1,5 +1,3 @@
-#include "tools/study/implicit_bias/plan.h"
-
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -13,9 +11,10 @@
 #include "common/config/run_text.h"
 #include "common/setup/load.h"
 #include "tests/support/status_matchers.h"
+#include "tools/study/implicit_bias/plan.h"
 #include "tools/study/pipeline/study_file.h"
 
-namespace parley {
+namespace parley::implicit_bias {
 namespace {
 
 using ::testing::HasSubstr;
@@ -25,29 +24,29 @@ constexpr char kRun[] =
     "run { data { train { separable { rows: 20 features: 5 } } } "
     "stop { rounds: 10 } }\n";
 
-Study Load(const std::string& sweep, std::vector<std::string> sets = {}) {
-  auto study = LoadStudyText(
-      absl::StrCat(kRun, "implicit_bias { ", sweep, " }"), "x.textproto", sets);
+Plan Load(const std::string& sweep, std::vector<std::string> sets = {}) {
+  auto study = LoadPlan(absl::StrCat(kRun, "implicit_bias { ", sweep, " }"),
+                        "x.textproto", sets);
   EXPECT_OK(study);
   return *std::move(study);
 }
 
-std::vector<std::string> NamesOf(const Study& study) {
+std::vector<std::string> NamesOf(const Plan& study) {
   std::vector<std::string> names;
-  for (const Cell& cell : study.cells.cells) names.push_back(cell.name);
+  for (const Cell& cell : study.cells) names.push_back(cell.name);
   return names;
 }
 
-const v1::RunConfig& CellOf(const Study& study, std::string_view name) {
-  for (const Cell& cell : study.cells.cells) {
+const v1::RunConfig& CellOf(const Plan& study, std::string_view name) {
+  for (const Cell& cell : study.cells) {
     if (cell.name == name) return cell.config;
   }
   ADD_FAILURE() << "no cell " << name;
-  return study.cells.cells[0].config;
+  return study.cells[0].config;
 }
 
 TEST(StudyCellsTest, EverythingThatDiffersIsACellWithANameOfItsOwn) {
-  const Study study = Load(
+  const Plan study = Load(
       "algorithm { local_gd {} } algorithm { ppm {} } local_steps: [1, 8] "
       "step_size { fixed: 0.1 } step_size { over_steps: 2 } "
       "partition { partition { parts: 2 dirichlet { alpha: 0.3 } } } "
@@ -76,20 +75,20 @@ TEST(StudyCellsTest, EverythingThatDiffersIsACellWithANameOfItsOwn) {
 
 TEST(StudyCellsTest, CellsThatDoNotDifferAreOne) {
   // With one local step c/L is c.
-  const Study study = Load(
+  const Plan study = Load(
       "algorithm { local_gd {} } local_steps: [1, 4] "
       "step_size { fixed: 0.5 } step_size { over_steps: 0.5 }");
   EXPECT_THAT(
       NamesOf(study),
       UnorderedElementsAre("local_gd-L1-fixed0.5", "local_gd-L4-fixed0.5",
                            "local_gd-L4-over_steps0.5"));
-  ASSERT_EQ(study.cells.points.size(), 4);
-  EXPECT_EQ(study.cells.points[0].cell, study.cells.points[1].cell);
-  EXPECT_EQ(study.cells.points[1].rule, "over_steps0.5");
+  ASSERT_EQ(study.points.size(), 4);
+  EXPECT_EQ(study.points[0].cell, study.points[1].cell);
+  EXPECT_EQ(study.points[1].rule, "over_steps0.5");
 }
 
 TEST(StudyCellsTest, EachAlgorithmIsTheRunThatItNames) {
-  const Study study = Load(
+  const Plan study = Load(
       "algorithm { local_sgd { batch_size: 4 } } "
       "algorithm { modified_local_gd { log_lambda: [-50, -10] power: 0.5 } } "
       "algorithm { loss_normalised { step_size: 0.25 } } "
@@ -121,7 +120,7 @@ TEST(StudyCellsTest, EachAlgorithmIsTheRunThatItNames) {
 
 TEST(StudyCellsTest, DefaultsAreThoseOfTheProtoAndMayBeChanged) {
   const char* const sweep = "algorithm { local_gd {} } step_size { fixed: 1 }";
-  const v1::RunConfig config = Load(sweep).cells.cells[0].config;
+  const v1::RunConfig config = Load(sweep).cells[0].config;
   EXPECT_TRUE(config.model().has_logistic());
   EXPECT_FALSE(config.model().logistic().bias());
   EXPECT_EQ(config.precision(), v1::FLOAT64);
@@ -135,7 +134,7 @@ TEST(StudyCellsTest, DefaultsAreThoseOfTheProtoAndMayBeChanged) {
   const v1::RunConfig changed =
       Load(sweep, {"run.aggregation={fed_avg {}}", "run.checkpoints.every=7",
                    "run.start.random={}"})
-          .cells.cells[0]
+          .cells[0]
           .config;
   EXPECT_TRUE(changed.aggregation().has_fed_avg());
   EXPECT_EQ(changed.checkpoints().every(), 7);
@@ -143,15 +142,15 @@ TEST(StudyCellsTest, DefaultsAreThoseOfTheProtoAndMayBeChanged) {
 }
 
 TEST(StudyCellsTest, ACellAndAStudyReadBackAsTheyWere) {
-  const Study study = Load(
+  const Plan study = Load(
       "algorithm { local_gd {} } step_size { fixed: 0.1 } local_steps: [1, 2]");
-  for (const Cell& cell : study.cells.cells) {
+  for (const Cell& cell : study.cells) {
     ASSERT_OK_AND_ASSIGN(const v1::RunConfig again,
                          LoadRunText(PrintRun(cell.config), "y.textproto"));
     EXPECT_EQ(PrintRun(again), PrintRun(cell.config));
   }
-  ASSERT_OK_AND_ASSIGN(const Study again,
-                       LoadStudyText(PrintStudy(study.config), "y.textproto"));
+  ASSERT_OK_AND_ASSIGN(const Plan again,
+                       LoadPlan(PrintStudy(study.config), "y.textproto"));
   EXPECT_EQ(PrintStudy(again.config), PrintStudy(study.config));
   EXPECT_EQ(NamesOf(again), NamesOf(study));
 }
@@ -173,7 +172,7 @@ implicit_bias {
   step_size { fixed: -1 }
 }
 )";
-  const auto study = LoadStudyText(kText, "s.textproto", {"run.seed=x"});
+  const auto study = LoadPlan(kText, "s.textproto", {"run.seed=x"});
   EXPECT_EQ(study.status().code(), absl::StatusCode::kInvalidArgument);
   const std::string errors(study.status().message());
   for (const char* const line : {
@@ -194,14 +193,13 @@ implicit_bias {
        }) {
     EXPECT_THAT(errors, HasSubstr(line));
   }
-  EXPECT_THAT(LoadStudyText("stepsize: 1", "s.textproto").status().message(),
+  EXPECT_THAT(LoadPlan("stepsize: 1", "s.textproto").status().message(),
               HasSubstr("s.textproto:1: StudyConfig has no field stepsize"));
-  EXPECT_THAT(LoadStudyText("", "s.textproto").status().message(),
+  EXPECT_THAT(LoadPlan("", "s.textproto").status().message(),
               HasSubstr("implicit_bias is missing"));
-  EXPECT_THAT(LoadStudyText("run { stop { rounds: 0 } }", "s.textproto")
-                  .status()
-                  .message(),
-              HasSubstr("s.textproto:1: run.stop.rounds is 0"));
+  EXPECT_THAT(
+      LoadPlan("run { stop { rounds: 0 } }", "s.textproto").status().message(),
+      HasSubstr("s.textproto:1: run.stop.rounds is 0"));
 }
 
 // All numbers that a sweep has of its own.
@@ -227,7 +225,7 @@ TEST(StudyCellsTest, RepeatsAreSeedsFromThatOfTheRun) {
   EXPECT_THAT(
       NamesOf(Load("algorithm { ppm {} } repeats: 2", {"run.seed=7"})),
       UnorderedElementsAre("ppm-lnlambda-100-seed7", "ppm-lnlambda-100-seed8"));
-  const auto both = LoadStudyText(
+  const auto both = LoadPlan(
       absl::StrCat(kRun,
                    "implicit_bias { algorithm { ppm {} } repeats: 2 seed: 1 }"),
       "x");
@@ -235,19 +233,28 @@ TEST(StudyCellsTest, RepeatsAreSeedsFromThatOfTheRun) {
 }
 
 TEST(StudyCellsTest, ARegressionThatIsNotMeasuredKeepsItsBias) {
-  const Study study =
+  const Plan study =
       Load("algorithm { local_gd {} } step_size { fixed: 1 }",
            {"run.model.linear_regression={}", "run.diagnostics={}"});
-  EXPECT_TRUE(study.cells.cells[0].config.model().linear_regression().bias());
+  EXPECT_TRUE(study.cells[0].config.model().linear_regression().bias());
+}
+
+TEST(StudyCellsTest, DefaultsDoNotConflictWithAsynchronousRounds) {
+  const Plan study =
+      Load("algorithm { local_gd {} } step_size { fixed: 1 }",
+           {"run.aggregation.fed_buff.size=2", "run.diagnostics={}"});
+  EXPECT_NE(study.cells[0].config.cohort().too_few(), v1::Cohort::FAIL);
 }
 
 TEST(StudyCellsTest, TheExamplesLoad) {
   for (const char* const name : {"implicit_bias", "implicit_bias_plane"}) {
-    const auto study =
-        LoadStudyFile(absl::StrCat(PARLEY_EXAMPLES, "/", name, ".textproto"));
+    const std::string path =
+        absl::StrCat(PARLEY_EXAMPLES, "/", name, ".textproto");
+    ASSERT_OK_AND_ASSIGN(const std::string text, ReadConfigFile(path));
+    const auto study = LoadPlan(text, path);
     ASSERT_OK(study);
     EXPECT_EQ(study->config.name(), name);
-    EXPECT_GT(study->cells.cells.size(), 5);
+    EXPECT_GT(study->cells.size(), 5);
   }
 }
 
@@ -267,7 +274,7 @@ TEST(StudyCellsTest, DamagedTextsNeverCrash) {
         damaged.erase(at, rng.Below(20));
       }
     }
-    const auto study = LoadStudyText(damaged, path);
+    const auto study = LoadPlan(damaged, path);
     if (study.ok()) continue;
     ++refused;
     EXPECT_EQ(study.status().code(), absl::StatusCode::kInvalidArgument);
@@ -277,23 +284,22 @@ TEST(StudyCellsTest, DamagedTextsNeverCrash) {
 }
 
 TEST(StudyCellsTest, WhatTheRunCannotDoIsSaidOfTheCellThatWouldDoIt) {
-  const auto study = LoadStudyText(
-      absl::StrCat(kRun, "implicit_bias { algorithm { ppm {} } }"),
-      "s.textproto", {"run.precision=FLOAT32"});
+  const auto study =
+      LoadPlan(absl::StrCat(kRun, "implicit_bias { algorithm { ppm {} } }"),
+               "s.textproto", {"run.precision=FLOAT32"});
   EXPECT_THAT(
       study.status().message(),
       HasSubstr(
           "implicit_bias.algorithm[0] produces the invalid run "
           "ppm-lnlambda-100: local.exact_prox requires precision: FLOAT64"));
-  EXPECT_THAT(
-      LoadStudyText(absl::StrCat(kRun,
-                                 "implicit_bias { algorithm { ppm {} } "
-                                 "algorithm { ppm { log_lambda: -100 } } }"),
-                    "s.textproto")
-          .status()
-          .message(),
-      HasSubstr("duplicate run ppm-lnlambda-100"));
+  EXPECT_THAT(LoadPlan(absl::StrCat(kRun,
+                                    "implicit_bias { algorithm { ppm {} } "
+                                    "algorithm { ppm { log_lambda: -100 } } }"),
+                       "s.textproto")
+                  .status()
+                  .message(),
+              HasSubstr("duplicate run ppm-lnlambda-100"));
 }
 
 }  // namespace
-}  // namespace parley
+}  // namespace parley::implicit_bias

@@ -1,6 +1,4 @@
 // What a study finds, against what is known of its data.
-#include "tools/study/implicit_bias/results.h"
-
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -16,12 +14,13 @@
 #include "common/base/random.h"
 #include "common/files/file_io.h"
 #include "tests/support/status_matchers.h"
-#include "tools/study/pipeline/cell_folder.h"
 #include "tools/study/implicit_bias/findings.h"
 #include "tools/study/implicit_bias/report.h"
+#include "tools/study/implicit_bias/results.h"
+#include "tools/study/pipeline/cell_folder.h"
 #include "tools/study/pipeline/study_runner.h"
 
-namespace parley {
+namespace parley::implicit_bias {
 namespace {
 
 using ::testing::HasSubstr;
@@ -37,7 +36,7 @@ class Ran {
     std::filesystem::create_directories(folder);
     EXPECT_OK(ReplaceFile(folder + "/data.svm", data));
     EXPECT_OK(ReplaceFile(folder + "/parts", parts));
-    auto loaded = LoadStudyText(
+    auto loaded = LoadPlan(
         absl::StrCat("run { data { train { libsvm { path: 'data.svm' dense: "
                      "true } } partition { index_file { path: 'parts' } } } "
                      "stop { rounds: ",
@@ -45,7 +44,7 @@ class Ran {
         folder + "/s.textproto");
     EXPECT_OK(loaded);
     study_ = *std::move(loaded);
-    EXPECT_OK(StateDataFacts(absl::MakeSpan(study_.cells.cells)));
+    EXPECT_OK(StateDataFacts(absl::MakeSpan(study_.cells)));
     folder_ = folder + "/out";
     Read();
   }
@@ -56,19 +55,19 @@ class Ran {
     StudyRunner::Options options;
     options.folder = folder_;
     options.threads = 2;
-    StudyRunner runner(study_.cells.cells, options);
+    StudyRunner runner(study_.cells, options);
     runner.Run();
     auto read = ReadStudyResults(study_, options.folder, runner.states());
     EXPECT_OK(read);
     results_ = *std::move(read);
-    EXPECT_OK(WriteStudyReport(results_, options.folder));
+    EXPECT_OK(WriteStudyReport(ReportOf(results_), options.folder));
   }
   const std::string& folder() const { return folder_; }
 
   const StudyResults* operator->() const { return &results_; }
   const CellResult& Of(const std::string& name) const {
     for (size_t i = 0; i < results_.cells.size(); ++i) {
-      if (study_.cells.cells[i].name == name) return results_.cells[i];
+      if (study_.cells[i].name == name) return results_.cells[i];
     }
     ADD_FAILURE() << "no cell " << name;
     return results_.cells[0];
@@ -77,7 +76,7 @@ class Ran {
   std::string verdict() const {
     EXPECT_LE(results_.verdict.size(), 5);
     std::string text = absl::StrJoin(results_.verdict, "\n");
-    for (const implicit_bias::Arm& arm : results_.arms) {
+    for (const Arm& arm : results_.arms) {
       for (const Sentence& found : FindingsOf(arm, results_.arms)) {
         absl::StrAppend(&text, "\n", found.words);
       }
@@ -87,7 +86,7 @@ class Ran {
 
  private:
   std::string folder_;
-  Study study_;
+  Plan study_;
   StudyResults results_;
 };
 
@@ -140,7 +139,7 @@ TEST(StudyResultsTest, AnAlgorithmIsHeldAgainstItsOwnClock) {
                 "algorithm { fed_prox { mu: [0.2, 1] } } algorithm { local_sgd "
                 "{ batch_size: 1 } } local_steps: 64 step_size { fixed: 0.4 }");
   ASSERT_EQ(ran->arms.size(), 3);
-  for (const implicit_bias::Arm& arm : ran->arms) {
+  for (const Arm& arm : ran->arms) {
     EXPECT_NEAR(arm.Least("loss_product"), 1, 0.05) << arm.name();
   }
   EXPECT_THAT(ran.verdict(), HasSubstr("For centralized SGD"));
@@ -153,7 +152,7 @@ TEST(StudyResultsTest, AnchoredStepsOfOneSizeGoToTheSameLimit) {
                 "algorithm { anchored_local_gd {} } local_steps: [64, 4096] "
                 "step_size { fixed: 0.4 }");
   ASSERT_EQ(ran->arms.size(), 2);
-  for (const implicit_bias::Arm& arm : ran->arms) {
+  for (const Arm& arm : ran->arms) {
     const double norm = arm.Least("norm");
     EXPECT_NEAR(
         arm.Least("gap") * norm * ran->sets[0].offset->inverse_gap_slope, 1,
@@ -312,4 +311,4 @@ TEST(StudyResultsTest, TellsStepsThatAreTooLargeFromTooFew) {
 }
 
 }  // namespace
-}  // namespace parley
+}  // namespace parley::implicit_bias

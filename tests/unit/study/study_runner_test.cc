@@ -12,12 +12,12 @@
 #include "common/files/file_io.h"
 #include "server/run/run_files.h"
 #include "tests/support/status_matchers.h"
-#include "tools/study/pipeline/cell_folder.h"
+#include "tools/study/implicit_bias/plan.h"
 #include "tools/study/implicit_bias/report.h"
 #include "tools/study/implicit_bias/results.h"
-#include "tools/study/pipeline/study_file.h"
+#include "tools/study/pipeline/cell_folder.h"
 
-namespace parley {
+namespace parley::implicit_bias {
 namespace {
 
 using ::testing::ElementsAre;
@@ -47,10 +47,10 @@ class StudyRunnerTest : public ::testing::Test {
         testing::TempDir(), "/study-",
         testing::UnitTest::GetInstance()->current_test_info()->name());
     std::filesystem::remove_all(folder_);
-    auto study = LoadStudyText(kStudy, "s.textproto");
+    auto study = LoadPlan(kStudy, "s.textproto");
     ASSERT_OK(study);
     study_ = *std::move(study);
-    ASSERT_OK(StateDataFacts(absl::MakeSpan(study_.cells.cells)));
+    ASSERT_OK(StateDataFacts(absl::MakeSpan(study_.cells)));
   }
 
   StudyRunner::Options OptionsOf(int threads = 1) {
@@ -66,17 +66,17 @@ class StudyRunnerTest : public ::testing::Test {
   std::string Numbers(const std::vector<CellState>& states) {
     auto results = ReadStudyResults(study_, folder_, states);
     EXPECT_OK(results);
-    return StudyCsv(*results);
+    return ReportOf(*results).csv;
   }
 
   std::string folder_;
-  Study study_;
+  Plan study_;
   std::vector<size_t> ran_;
 };
 
 TEST_F(StudyRunnerTest, RunsEveryCellOnceAndAgainOnlyWhatHasChanged) {
   {
-    StudyRunner runner(study_.cells.cells, OptionsOf());
+    StudyRunner runner(study_.cells, OptionsOf());
     runner.Run();
     EXPECT_EQ(ran_.size(), 4);
     for (const CellState& state : runner.states()) {
@@ -87,13 +87,13 @@ TEST_F(StudyRunnerTest, RunsEveryCellOnceAndAgainOnlyWhatHasChanged) {
   }
   ran_.clear();
   {
-    StudyRunner runner(study_.cells.cells, OptionsOf());
+    StudyRunner runner(study_.cells, OptionsOf());
     runner.Run();
     EXPECT_THAT(ran_, IsEmpty());
     EXPECT_TRUE(runner.states()[0].reused);
   }
-  study_.cells.cells[1].config.mutable_stop()->set_rounds(25);
-  StudyRunner runner(study_.cells.cells, OptionsOf());
+  study_.cells[1].config.mutable_stop()->set_rounds(25);
+  StudyRunner runner(study_.cells, OptionsOf());
   runner.Run();
   EXPECT_THAT(ran_, ElementsAre(1));
   EXPECT_EQ(runner.states()[1].rounds, 25);
@@ -102,7 +102,7 @@ TEST_F(StudyRunnerTest, RunsEveryCellOnceAndAgainOnlyWhatHasChanged) {
 TEST_F(StudyRunnerTest, AnInterruptedStudyGoesOnAndEndsWithTheSameNumbers) {
   std::string whole;
   {
-    StudyRunner runner(study_.cells.cells, OptionsOf(2));
+    StudyRunner runner(study_.cells, OptionsOf(2));
     runner.Run();
     whole = Numbers(runner.states());
   }
@@ -114,7 +114,7 @@ TEST_F(StudyRunnerTest, AnInterruptedStudyGoesOnAndEndsWithTheSameNumbers) {
     options.on_change = [&](size_t cell, const CellState& state) {
       if (cell == 1 && state.kind == CellState::kRunning) self->Stop();
     };
-    StudyRunner runner(study_.cells.cells, std::move(options));
+    StudyRunner runner(study_.cells, std::move(options));
     self = &runner;
     runner.Run();
     EXPECT_TRUE(runner.stopping());
@@ -127,7 +127,7 @@ TEST_F(StudyRunnerTest, AnInterruptedStudyGoesOnAndEndsWithTheSameNumbers) {
     ASSERT_OK(results);
     EXPECT_THAT(results->notes[0], HasSubstr("3 of 4 runs have not finished"));
   }
-  StudyRunner runner(study_.cells.cells, OptionsOf());
+  StudyRunner runner(study_.cells, OptionsOf());
   runner.Run();
   EXPECT_THAT(ran_, ElementsAre(1, 2, 3));
   EXPECT_EQ(Numbers(runner.states()), whole);
@@ -135,13 +135,13 @@ TEST_F(StudyRunnerTest, AnInterruptedStudyGoesOnAndEndsWithTheSameNumbers) {
 
 TEST_F(StudyRunnerTest, AnInterruptedCellGoesOnFromItsCheckpoint) {
   ASSERT_OK_AND_ASSIGN(
-      study_, LoadStudyText(kStudy, "s.textproto",
-                            {"implicit_bias.local_steps=[3]",
-                             "implicit_bias.algorithm=[{local_sgd {batch_size: "
-                             "3}}, {anchored_local_gd {}}, {modified_local_gd "
-                             "{}}, {loss_normalised {step_size: 0.1}}]"}));
-  ASSERT_OK(StateDataFacts(absl::MakeSpan(study_.cells.cells)));
-  StudyRunner at_once(study_.cells.cells, OptionsOf());
+      study_, LoadPlan(kStudy, "s.textproto",
+                       {"implicit_bias.local_steps=[3]",
+                        "implicit_bias.algorithm=[{local_sgd {batch_size: "
+                        "3}}, {anchored_local_gd {}}, {modified_local_gd "
+                        "{}}, {loss_normalised {step_size: 0.1}}]"}));
+  ASSERT_OK(StateDataFacts(absl::MakeSpan(study_.cells)));
+  StudyRunner at_once(study_.cells, OptionsOf());
   at_once.Run();
   const std::string whole = Numbers(at_once.states());
   std::filesystem::remove_all(folder_);
@@ -158,7 +158,7 @@ TEST_F(StudyRunnerTest, AnInterruptedCellGoesOnFromItsCheckpoint) {
       };
       return Simulate(std::move(run)).status();
     };
-    StudyRunner runner(study_.cells.cells, std::move(options));
+    StudyRunner runner(study_.cells, std::move(options));
     runner.Run();
     EXPECT_EQ(runner.stopping(), turn < 4);
     states = runner.states();
@@ -169,12 +169,12 @@ TEST_F(StudyRunnerTest, AnInterruptedCellGoesOnFromItsCheckpoint) {
 
 // Of a first round that would take hours there is a guess, and an end.
 TEST_F(StudyRunnerTest, ALongRoundIsBrokenOff) {
-  study_.cells.cells[0].config.mutable_local()->mutable_gd()->set_steps(
+  study_.cells[0].config.mutable_local()->mutable_gd()->set_steps(
       1'000'000'000'000);
   StudyRunner::Options options = OptionsOf();
   std::vector<std::string> said;
   options.say = [&said](const std::string& text) { said.push_back(text); };
-  StudyRunner runner(study_.cells.cells, std::move(options));
+  StudyRunner runner(study_.cells, std::move(options));
   std::thread running([&runner] { runner.Run(); });
   while (runner.Remaining() == absl::ZeroDuration()) std::this_thread::yield();
   EXPECT_EQ(runner.states()[0].rounds, 0);
@@ -190,13 +190,16 @@ TEST_F(StudyRunnerTest, ALongRoundIsBrokenOff) {
 
 TEST_F(StudyRunnerTest, ACellThatFailsIsToldAndRunAgain) {
   // No client can answer in so short a time.
-  study_.cells.cells[2].config.mutable_cohort()->set_deadline_seconds(1e-6);
+  study_.cells[2].config.mutable_cohort()->set_deadline_seconds(1e-6);
   for (int turn = 0; turn < 2; ++turn) {
     ran_.clear();
-    StudyRunner runner(study_.cells.cells, OptionsOf());
+    StudyRunner runner(study_.cells, OptionsOf());
     runner.Run();
     EXPECT_EQ(ran_.size(), turn == 0 ? 4 : 1);
     EXPECT_EQ(runner.states()[2].kind, CellState::kFailed);
+    // The coordinator's advice on resuming does not apply to a study.
+    EXPECT_THAT(runner.states()[2].reason,
+                testing::Not(HasSubstr("parley-server")));
     EXPECT_EQ(runner.states()[3].kind, CellState::kFinished);
     const auto results = ReadStudyResults(study_, folder_, runner.states());
     ASSERT_OK(results);
@@ -206,23 +209,22 @@ TEST_F(StudyRunnerTest, ACellThatFailsIsToldAndRunAgain) {
   // A study can accept divergence as a result, but no other failure.
   StudyRunner::Options options = OptionsOf();
   options.rules.accepts_divergence = true;
-  EXPECT_FALSE(StudyRunner(study_.cells.cells, options).states()[2].reused);
-  const Cell& cell = study_.cells.cells[2];
+  EXPECT_FALSE(StudyRunner(study_.cells, options).states()[2].reused);
+  const Cell& cell = study_.cells[2];
   const std::string folder = CellFolder(folder_, cell);
   ASSERT_OK_AND_ASSIGN(v1::RunStatus status, EndOfCell(folder, cell));
   status.set_detail("training diverged");
   ASSERT_OK(ReplaceFile(folder + "/status.json", StatusJson(status)));
-  EXPECT_TRUE(StudyRunner(study_.cells.cells, options).states()[2].reused);
-  EXPECT_FALSE(StudyRunner(study_.cells.cells, OptionsOf()).states()[2].reused);
+  EXPECT_TRUE(StudyRunner(study_.cells, options).states()[2].reused);
+  EXPECT_FALSE(StudyRunner(study_.cells, OptionsOf()).states()[2].reused);
 }
 
 TEST_F(StudyRunnerTest, CostGrowsWithStepsAndRounds) {
-  EXPECT_LT(CostOf(study_.cells.cells[0].config),
-            CostOf(study_.cells.cells[2].config));
-  v1::RunConfig more = study_.cells.cells[0].config;
+  EXPECT_LT(CostOf(study_.cells[0].config), CostOf(study_.cells[2].config));
+  v1::RunConfig more = study_.cells[0].config;
   more.mutable_stop()->set_rounds(40);
-  EXPECT_EQ(CostOf(more), 2 * CostOf(study_.cells.cells[0].config));
+  EXPECT_EQ(CostOf(more), 2 * CostOf(study_.cells[0].config));
 }
 
 }  // namespace
-}  // namespace parley
+}  // namespace parley::implicit_bias

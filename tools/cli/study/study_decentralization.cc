@@ -1,15 +1,11 @@
-#include <optional>
 #include <string>
-#include <utility>
 #include <vector>
 
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
-#include "common/config/config_errors.h"
-#include "tools/cli/command.h"
+#include "tools/cli/models/csv_writer.h"
 #include "tools/cli/study/study_command.h"
-#include "tools/cli/study/study_session.h"
-#include "tools/study/decentralization/answers.h"
+#include "tools/cli/study/study_pipeline.h"
 #include "tools/study/decentralization/load.h"
 #include "tools/study/decentralization/lockstep_run.h"
 #include "tools/study/decentralization/report.h"
@@ -17,39 +13,49 @@
 #include "tools/study/decentralization/surfaces.h"
 
 namespace parley {
-namespace decentralization {
 namespace {
 
-absl::StatusOr<Results> LoadAsked(const std::string& path,
-                                  const StudyFlags& asked, bool quick) {
-  PARLEY_RETURN_IF_ERROR(asked.Check());
-  PARLEY_ASSIGN_OR_RETURN(const std::string text, ReadConfigFile(path));
-  PARLEY_ASSIGN_OR_RETURN(v1::StudyConfig study, Load(text, path, asked.sets));
-  if (quick) MakeQuick(&study);
-  PARLEY_RETURN_IF_ERROR(CheckExportedModel(study, asked.processes));
-  if (asked.cells.empty()) PARLEY_RETURN_IF_ERROR(CheckBatchesFit(study));
-  return Results{std::move(study), quick};
-}
+class DecentralizationStudy final : public Study {
+ public:
+  explicit DecentralizationStudy(bool quick) { results_.quick = quick; }
 
-absl::StatusOr<StudySummary> RunAndReport(Results& results,
-                                          StudySession& session) {
-  const std::string& folder = session.folder();
-  const auto run = [&](std::vector<Cell>* cells) { return session.Run(cells); };
-  PARLEY_RETURN_IF_ERROR(RunStages(folder, run, &results));
-  if (!session.interrupted()) {
-    PARLEY_RETURN_IF_ERROR(MeasureSurfaces(folder, &results));
+  absl::StatusOr<v1::StudyConfig> Load(const std::string& text,
+                                       const std::string& path,
+                                       const StudyFlags& flags) override {
+    v1::StudyConfig& config = results_.study;
+    PARLEY_ASSIGN_OR_RETURN(config,
+                            decentralization::Load(text, path, flags.sets));
+    if (results_.quick) decentralization::MakeQuick(&config);
+    PARLEY_RETURN_IF_ERROR(
+        decentralization::CheckExportedModel(config, flags.processes));
+    if (flags.cells.empty()) {
+      PARLEY_RETURN_IF_ERROR(decentralization::CheckBatchesFit(config));
+    }
+    return config;
   }
-  PARLEY_RETURN_IF_ERROR(WriteResults(results, folder));
-  std::string text;
-  for (const Answer& answer : AnswersOf(results)) {
-    if (answer.leads) absl::StrAppend(&text, answer.sentence.words, "\n");
+
+  CellRules Rules() const override { return decentralization::Rules(); }
+
+  std::vector<Cell> CellsNamed(
+      const std::vector<std::string>& names) const override {
+    return decentralization::CellsNamed(results_.study, names);
   }
-  for (const std::string& caveat : CaveatsOf(results)) text += caveat + "\n";
-  return StudySummary{SummaryOf(results), std::move(text)};
-}
+
+  absl::StatusOr<StudyReport> Run(CellExecutor& executor) override {
+    PARLEY_RETURN_IF_ERROR(RunStages(executor, &results_));
+    if (!executor.interrupted()) {
+      PARLEY_RETURN_IF_ERROR(MeasureSurfaces(executor.folder(), &results_));
+    }
+    StudyReport report = ReportOf(results_);
+    report.csv = CsvOfRecords(RunsJson(results_, /*curves=*/false));
+    return report;
+  }
+
+ private:
+  decentralization::Results results_;
+};
 
 }  // namespace
-}  // namespace decentralization
 
 int DecentralizationCommand(int argc, const char* const* argv) {
   Flags flags(
@@ -76,17 +82,9 @@ int DecentralizationCommand(int argc, const char* const* argv) {
             "sizes and three seeds. The default folder becomes\n"
             "studies/NAME-quick.");
   StudyFlags asked;
-  asked.AddTo(&flags);
-  if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
-  auto loaded = decentralization::LoadAsked(flags.arguments()[0], asked, quick);
-  if (!loaded.ok()) return Complain(loaded.status(), kExitUsage);
-  StudySession session(
-      {"decentralization", loaded->study, asked, decentralization::Rules()});
-  return session.Conduct(
-      [&](const auto& names) {
-        return decentralization::CellsNamed(loaded->study, names);
-      },
-      [&] { return decentralization::RunAndReport(*loaded, session); });
+  if (const auto code = asked.Parse(&flags, argc, argv)) return *code;
+  DecentralizationStudy study(quick);
+  return RunStudyFile(flags.arguments()[0], asked, study);
 }
 
 }  // namespace parley

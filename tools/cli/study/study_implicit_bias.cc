@@ -1,5 +1,4 @@
 #include <map>
-#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -9,47 +8,51 @@
 #include "common/base/status_macros.h"
 #include "tools/cli/command.h"
 #include "tools/cli/study/study_command.h"
-#include "tools/cli/study/study_session.h"
+#include "tools/cli/study/study_pipeline.h"
 #include "tools/study/implicit_bias/paper_report.h"
 #include "tools/study/implicit_bias/report.h"
 
 namespace parley {
 namespace {
 
-constexpr char kImplicitBias[] = "implicit-bias";
-
-// Runs the unfinished cells and writes the report.
-absl::StatusOr<StudyResults> RunImplicitBias(Study* study,
-                                             StudySession& session) {
-  PARLEY_ASSIGN_OR_RETURN(const CellsEnd end, session.Run(&study->cells.cells));
+absl::StatusOr<implicit_bias::StudyResults> RunSweep(implicit_bias::Plan* plan,
+                                                     CellExecutor& executor) {
+  PARLEY_ASSIGN_OR_RETURN(const std::vector<CellState> states,
+                          executor.Run(&plan->cells));
   // The slow theoretical analysis is skipped after Ctrl-C.
-  PARLEY_ASSIGN_OR_RETURN(
-      StudyResults results,
-      ReadStudyResults(*study, session.folder(), end.states, !end.interrupted));
-  PARLEY_RETURN_IF_ERROR(WriteStudyReport(results, session.folder()));
-  return results;
+  return ReadStudyResults(*plan, executor.folder(), states,
+                          !executor.interrupted());
 }
 
-int StudyOfFile(const std::string& path, const StudyFlags& asked) {
-  absl::StatusOr<Study> study = LoadStudyFile(path, asked.sets);
-  if (!study.ok()) return Complain(study.status(), kExitUsage);
-  StudySession session({kImplicitBias, study->config, asked});
-  return session.Conduct(
-      [&](const auto&) { return study->cells.cells; },
-      [&]() -> absl::StatusOr<StudySummary> {
-        PARLEY_ASSIGN_OR_RETURN(const StudyResults results,
-                                RunImplicitBias(&*study, session));
-        std::string text;
-        for (const std::string& line : results.verdict) text += line + "\n";
-        return StudySummary{StudySummaryJson(results), std::move(text)};
-      });
-}
+class ImplicitBiasStudy final : public Study {
+ public:
+  absl::StatusOr<v1::StudyConfig> Load(const std::string& text,
+                                       const std::string& path,
+                                       const StudyFlags& flags) override {
+    PARLEY_ASSIGN_OR_RETURN(plan_,
+                            implicit_bias::LoadPlan(text, path, flags.sets));
+    return plan_.config;
+  }
 
+  std::vector<Cell> CellsNamed(const std::vector<std::string>&) const override {
+    return plan_.cells;
+  }
+
+  absl::StatusOr<StudyReport> Run(CellExecutor& executor) override {
+    PARLEY_ASSIGN_OR_RETURN(const auto results, RunSweep(&plan_, executor));
+    return ReportOf(results);
+  }
+
+ private:
+  implicit_bias::Plan plan_;
+};
+
+// Runs each part of --paper in a subfolder, and publishes the combined report.
 int StudiesOfPaper(const std::string& data, StudyFlags asked) {
   asked.folder = asked.FolderOf("local_gd_paper");
   auto parts = implicit_bias::LoadPaperParts(data, asked.folder, asked.sets);
   if (!parts.ok()) return Complain(parts.status(), kExitUsage);
-  std::map<std::string, StudyResults> results;
+  std::map<std::string, implicit_bias::StudyResults> results;
   int exit_code = kExitOk;
   for (implicit_bias::PaperPart& part : *parts) {
     if (!part.missing.empty()) {
@@ -59,29 +62,24 @@ int StudiesOfPaper(const std::string& data, StudyFlags asked) {
           part.name, part.missing);
       continue;
     }
+    const absl::Status allowed = asked.CheckCanRun(part.plan.config.run());
+    if (!allowed.ok()) return Complain(allowed, kExitUsage);
     StudyFlags own = asked;
     own.folder = absl::StrCat(asked.folder, "/", part.name);
     const absl::Status ready = PreparePaperPart(part, own.folder);
     if (!ready.ok()) return Complain(ready);
-    StudySession session({kImplicitBias, part.study.config, own});
-    absl::StatusOr<StudyResults> ran = RunImplicitBias(&part.study, session);
-    if (!ran.ok()) return Complain(ran.status());
+    StudySession session(part.plan.config, own);
+    auto ran = RunSweep(&part.plan, session);
+    const absl::Status written =
+        ran.ok() ? WriteStudyReport(ReportOf(*ran), own.folder) : ran.status();
+    if (!written.ok()) return Complain(written);
     results.emplace(part.name, *std::move(ran));
     if (session.ExitCode() != kExitOk) exit_code = session.ExitCode();
     if (exit_code == kExitStopped) break;
   }
-  const auto report = implicit_bias::PaperReportOf(*parts, results);
-  const absl::Status written =
-      WriteReportFiles(report.page, report.json, report.csv, asked.folder);
-  if (!written.ok()) return Complain(written);
-  std::string text;
-  for (const Claim& claim : report.page.claims) {
-    absl::StrAppendFormat(&text, "%-13s %s\n", NameOf(claim.verdict),
-                          claim.claim);
-  }
-  for (const std::string& line : report.page.lead) text += line + "\n";
-  StudySummary{report.json, text}.Print(asked.folder, asked.json);
-  return exit_code;
+  const absl::Status published =
+      PublishReport(PaperReportOf(*parts, results), asked.folder, asked.json);
+  return published.ok() ? exit_code : Complain(published);
 }
 
 }  // namespace
@@ -120,11 +118,7 @@ int ImplicitBiasCommand(int argc, const char* const* argv) {
             "Folder with the MNIST, leukemia, colon, rcv1 and mushrooms\n"
             "data sets for --paper (see docs/local-gd.md). Studies\n"
             "whose data is missing are skipped.");
-  asked.AddTo(&flags);
-  if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
-  if (const absl::Status s = asked.Check(); !s.ok()) {
-    return Complain(s, kExitUsage);
-  }
+  if (const auto code = asked.Parse(&flags, argc, argv)) return *code;
   const char* wrong = nullptr;
   if (paper != flags.arguments().empty()) {
     wrong = "specify either FILE or --paper";
@@ -136,8 +130,9 @@ int ImplicitBiasCommand(int argc, const char* const* argv) {
   if (wrong != nullptr) {
     return flags.UsageError(absl::InvalidArgumentError(wrong));
   }
-  return paper ? StudiesOfPaper(data, asked)
-               : StudyOfFile(flags.arguments()[0], asked);
+  if (paper) return StudiesOfPaper(data, asked);
+  ImplicitBiasStudy study;
+  return RunStudyFile(flags.arguments()[0], asked, study);
 }
 
 }  // namespace parley

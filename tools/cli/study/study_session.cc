@@ -4,7 +4,6 @@
 #include <sys/file.h>
 #include <unistd.h>
 
-#include <algorithm>
 #include <cstdint>
 #include <cstdio>
 #include <filesystem>
@@ -14,8 +13,6 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_format.h"
-#include "absl/strings/str_split.h"
 #include "common/base/executor.h"
 #include "common/base/status_macros.h"
 #include "common/base/stop_signals.h"
@@ -30,7 +27,6 @@
 #include "tools/cli/local/pipes.h"
 #include "tools/cli/local/run_folder.h"
 #include "tools/study/pipeline/cell_folder.h"
-#include "tools/study/report/report_page.h"
 #include "tools/study/pipeline/slurm_study.h"
 #include "tools/study/pipeline/study_file.h"
 #include "tools/study/pipeline/study_progress.h"
@@ -67,15 +63,13 @@ absl::Status RunInProcesses(const Cell& cell, const std::string& folder) {
 
 // Runs what is open, on this machine.
 CellsEnd RunCellsHere(const std::vector<Cell>& cells,
-                      const std::string& study_folder,
-                      const StudySession::Options& session,
-                      StudyProgress* progress) {
-  const StudyFlags& asked = session.flags;
+                      const std::string& study_folder, const StudyFlags& asked,
+                      const CellRules& rules, StudyProgress* progress) {
   StopSignals signals;
   StudyRunner::Options options;
   options.folder = study_folder;
   options.threads = asked.processes ? 1 : static_cast<int>(asked.threads);
-  options.rules = session.rules;
+  options.rules = rules;
   StudyRunner* running = nullptr;
   options.on_change = [&](size_t cell, const CellState& state) {
     if (state.kind == CellState::kRunning) return;
@@ -86,8 +80,7 @@ CellsEnd RunCellsHere(const std::vector<Cell>& cells,
     options.interrupted = [&signals] {
       return signals.Wait(absl::ZeroDuration()) != 0;
     };
-    options.run = [&](const Cell& cell, const std::string& folder,
-                      const std::function<void(int64_t)>&) {
+    options.run = [&](const Cell& cell, const std::string& folder) {
       // What came between two cells.
       if (signals.Wait(absl::ZeroDuration()) != 0) {
         running->Stop();
@@ -132,9 +125,24 @@ CellsEnd RunCellsHere(const std::vector<Cell>& cells,
   return {runner.states(), runner.stopping()};
 }
 
+absl::Status CheckStudyFlags(const StudyFlags& flags) {
+  if (flags.threads < 1) {
+    return absl::InvalidArgumentError("--threads must be at least 1");
+  }
+  if (!flags.sbatch.empty() && !flags.slurm) {
+    return absl::InvalidArgumentError("--sbatch requires --slurm");
+  }
+  if (!flags.cells.empty() && (flags.slurm || flags.json)) {
+    return absl::InvalidArgumentError(
+        "--cells cannot be used with --slurm or --json");
+  }
+  return absl::OkStatus();
+}
+
 }  // namespace
 
-void StudyFlags::AddTo(Flags* flags) {
+std::optional<int> StudyFlags::Parse(Flags* flags, int argc,
+                                     const char* const* argv) {
   flags->Add("set", &sets, "FIELD=VALUE",
              "Override a field of the study file; may be repeated.");
   flags->Add("dir", &folder, "FOLDER",
@@ -161,40 +169,29 @@ void StudyFlags::AddTo(Flags* flags) {
   flags->Add("json", &json, "",
              "Print a summary as one JSON object. Progress goes to\n"
              "standard error.");
+  if (const std::optional<int> code = flags->ParseMain(argc, argv)) return code;
+  const absl::Status valid = CheckStudyFlags(*this);
+  if (!valid.ok()) return Complain(valid, kExitUsage);
+  return std::nullopt;
 }
 
-absl::Status StudyFlags::Check() const {
-  if (threads < 1) {
-    return absl::InvalidArgumentError("--threads must be at least 1");
-  }
-  if (!sbatch.empty() && !slurm) {
-    return absl::InvalidArgumentError("--sbatch requires --slurm");
-  }
-  if (!cells.empty() && (slurm || json)) {
-    return absl::InvalidArgumentError(
-        "--cells cannot be used with --slurm or --json");
-  }
-  return absl::OkStatus();
+absl::Status StudyFlags::CheckCanRun(const v1::RunConfig& run) const {
+  if (!processes || !run.has_faults()) return absl::OkStatus();
+  return absl::InvalidArgumentError(
+      "--processes cannot be used with faults, which only the simulator can "
+      "play");
 }
 
 std::string StudyFlags::FolderOf(const std::string& name) const {
   return folder.empty() ? absl::StrCat("studies/", name) : folder;
 }
 
-void StudySummary::Print(const std::string& folder, bool as_json) const {
-  if (as_json) {
-    absl::PrintF("%s\n", json.ToString());
-    return;
-  }
-  absl::PrintF("%s  report  %s/%s\n", text, folder, kStudyReportFile);
-  absl::PrintF("  figures %s/%s\n", folder, kStudyFiguresFolder);
-  absl::PrintF("  numbers %s/%s, %s%s%s\n", folder, kStudyJsonFile,
-               kStudyCsvFile, extra_file.empty() ? "" : ", ", extra_file);
-}
-
-StudySession::StudySession(Options options)
-    : options_(std::move(options)),
-      folder_(options_.flags.FolderOf(options_.config.name())) {}
+StudySession::StudySession(v1::StudyConfig config, StudyFlags flags,
+                           CellRules rules)
+    : config_(std::move(config)),
+      flags_(std::move(flags)),
+      rules_(std::move(rules)),
+      folder_(flags_.FolderOf(config_.name())) {}
 
 StudySession::~StudySession() {
   if (lock_ >= 0) close(lock_);
@@ -212,86 +209,42 @@ absl::Status StudySession::TakeFolder() {
     return absl::FailedPreconditionError(
         absl::StrCat("another study is running in ", folder_));
   }
-  if (!options_.flags.slurm) PARLEY_RETURN_IF_ERROR(CheckNoSlurmJob(folder_));
+  if (!flags_.slurm) PARLEY_RETURN_IF_ERROR(CheckNoSlurmJob(folder_));
   return ReplaceFile(absl::StrCat(folder_, "/", kStudyFile),
-                     PrintStudy(options_.config));
+                     PrintStudy(config_));
 }
 
-absl::StatusOr<CellsEnd> StudySession::Run(std::vector<Cell>* cells) {
+absl::StatusOr<std::vector<CellState>> StudySession::Run(
+    std::vector<Cell>* cells) {
   PARLEY_RETURN_IF_ERROR(CheckOutputFolder(folder_));
-  if (options_.flags.processes || options_.flags.slurm) {
+  if (flags_.processes || flags_.slurm) {
     for (const Cell& cell : *cells) {
       PARLEY_RETURN_IF_ERROR(CheckClientsReadNoPipe(cell.config));
     }
   }
   PARLEY_RETURN_IF_ERROR(StateDataFacts(absl::MakeSpan(*cells)));
-  PARLEY_RETURN_IF_ERROR(TakeFolder());
+  if (flags_.cells.empty()) PARLEY_RETURN_IF_ERROR(TakeFolder());
   PARLEY_ASSIGN_OR_RETURN(CellsEnd end, RunHereOrOnSlurm(*cells));
-  Record(end);
-  return end;
+  interrupted_ |= end.interrupted;
+  for (const CellState& state : end.states) failed_ |= !rules_.IsDone(state);
+  return std::move(end.states);
 }
 
 absl::StatusOr<CellsEnd> StudySession::RunHereOrOnSlurm(
     const std::vector<Cell>& cells) {
-  const StudyFlags& flags = options_.flags;
-  StudyProgress progress(flags.json ? stderr : stdout);
-  if (!flags.slurm) return RunCellsHere(cells, folder_, options_, &progress);
+  StudyProgress progress(flags_.json ? stderr : stdout);
+  if (!flags_.slurm)
+    return RunCellsHere(cells, folder_, flags_, rules_, &progress);
   SlurmStudyOptions slurm;
   std::error_code error;
   slurm.folder = std::filesystem::absolute(folder_, error).string();
   PARLEY_ASSIGN_OR_RETURN(slurm.program, Fellow("parley"));
-  slurm.command = options_.command;
-  slurm.config = options_.config;
-  slurm.rules = options_.rules;
-  slurm.processes = flags.processes;
-  slurm.sbatch = flags.sbatch;
+  slurm.config = config_;
+  slurm.rules = rules_;
+  slurm.processes = flags_.processes;
+  slurm.sbatch = flags_.sbatch;
   StopSignals signals;
   return RunOnSlurm(cells, slurm, &signals, &progress);
-}
-
-int StudySession::Conduct(
-    absl::FunctionRef<std::vector<Cell>(const std::vector<std::string>&)>
-        find_cells,
-    absl::FunctionRef<absl::StatusOr<StudySummary>()> study) {
-  const StudyFlags& flags = options_.flags;
-  if (!flags.cells.empty()) {
-    const std::vector<std::string> names = absl::StrSplit(flags.cells, ',');
-    return RunNamed(names, find_cells(names));
-  }
-  const absl::StatusOr<StudySummary> summary = study();
-  if (!summary.ok()) return Complain(summary.status());
-  summary->Print(folder_, flags.json);
-  return ExitCode();
-}
-
-int StudySession::RunNamed(const std::vector<std::string>& names,
-                           const std::vector<Cell>& all) {
-  std::vector<Cell> cells;
-  for (const std::string& name : names) {
-    const auto it = std::find_if(all.begin(), all.end(), [&](const Cell& cell) {
-      return cell.name == name;
-    });
-    if (it == all.end()) {
-      return Complain(
-          absl::InvalidArgumentError(absl::StrCat(
-              "--cells: the study has no run named \"", name, "\"")),
-          kExitUsage);
-    }
-    cells.push_back(*it);
-  }
-  absl::Status ready = CheckOutputFolder(folder_);
-  if (ready.ok()) ready = StateDataFacts(absl::MakeSpan(cells));
-  if (!ready.ok()) return Complain(ready);
-  StudyProgress progress(stdout);
-  Record(RunCellsHere(cells, folder_, options_, &progress));
-  return ExitCode();
-}
-
-void StudySession::Record(const CellsEnd& end) {
-  interrupted_ |= end.interrupted;
-  for (const CellState& state : end.states) {
-    failed_ |= !options_.rules.IsDone(state);
-  }
 }
 
 int StudySession::ExitCode() const {

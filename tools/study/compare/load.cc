@@ -17,7 +17,6 @@
 #include "common/config/field_path.h"
 #include "common/config/model_options.h"
 #include "common/config/overrides.h"
-#include "common/config/ranges.h"
 #include "common/config/run_queries.h"
 #include "common/setup/load.h"
 #include "tools/study/pipeline/study_file.h"
@@ -64,8 +63,6 @@ class Planner {
         complaints_(problems) {}
 
   void Expand() {
-    CheckStudyName("name", study_.name(), kLongestStudyName, complaints_);
-    CheckRanges(compare_, "compare.", &problems_);
     CheckAscending("compare.step_size", compare_.step_size());
     if (!compare_.tune_step_size() && !compare_.step_size().empty()) {
       complaints_.Conflict("compare.step_size",
@@ -108,11 +105,7 @@ class Planner {
 
   bool CountRuns(double more) {
     runs_ += more;
-    if (runs_ <= kMaxCells) return true;
-    complaints_.Conflict("compare",
-                         absl::StrCat("expands to more than the maximum of ",
-                                      kMaxCells, " runs"));
-    return false;
+    return CheckRunCount("compare", runs_, complaints_);
   }
 
   void AddMethods(
@@ -294,10 +287,9 @@ class Planner {
       }
       bool valid = true;
       for (const int repeat : {1, 0}) {
-        const v1::RunConfig written = RunOfRepeat(*run, repeat);
-        v1::RunConfig config = written;
-        std::vector<Problem> found = CompleteRun(&config);
-        if (found.empty()) CheckComparable(written, config, candidate, &found);
+        std::vector<Problem> found;
+        const Cell cell = MakeCell(RunOfRepeat(*run, repeat), &found);
+        if (found.empty()) CheckComparable(cell, candidate, &found);
         valid &= found.empty();
         for (Problem& problem : found)
           Attribute(std::move(problem), &candidate);
@@ -313,9 +305,9 @@ class Planner {
   }
 
   // Adds what keeps a valid run from being compared with the others.
-  void CheckComparable(const v1::RunConfig& written, const v1::RunConfig& run,
-                       const Candidate& candidate,
+  void CheckComparable(const Cell& cell, const Candidate& candidate,
                        std::vector<Problem>* found) {
+    const v1::RunConfig& run = cell.config;
     const auto refuse = [found](bool wrong, const char* path, std::string text,
                                 Problem::Kind kind = Problem::Kind::kValue) {
       if (wrong) found->push_back({kind, path, std::move(text)});
@@ -327,7 +319,7 @@ class Planner {
                run.evaluation().custom() || !run.evaluation().federated(),
            "evaluation",
            "must evaluate a trained model on the clients' held-out rows");
-    v1::Stop others = written.stop();
+    v1::Stop others = cell.written.stop();
     others.clear_rounds();
     refuse(others.ByteSizeLong() > 0, "stop",
            "must have only rounds: methods are compared at equal rounds");
@@ -417,12 +409,11 @@ class Planner {
 absl::StatusOr<Plan> LoadPlan(absl::string_view text, const std::string& path,
                               absl::Span<const std::string> overrides) {
   Plan plan;
-  const auto complete = [&](v1::StudyConfig* study) {
-    std::vector<Problem> problems;
+  const auto complete = [&](v1::StudyConfig* study,
+                            std::vector<Problem>* problems) {
     if (!study->has_compare()) {
-      Complaints(&problems).Missing("compare",
-                                    "see examples/compare_quick.textproto");
-      return problems;
+      return Complaints(problems).Missing(
+          "compare", "see examples/compare_quick.textproto");
     }
     v1::Compare& compare = *study->mutable_compare();
     FillNotedDefaults(&compare);
@@ -430,8 +421,7 @@ absl::StatusOr<Plan> LoadPlan(absl::string_view text, const std::string& path,
       std::error_code ignored;
       compare.set_path(std::filesystem::absolute(path, ignored).parent_path());
     }
-    Planner(*study, &plan, &problems).Expand();
-    return problems;
+    Planner(*study, &plan, problems).Expand();
   };
   PARLEY_ASSIGN_OR_RETURN(plan.config,
                           LoadStudyConfig(text, path, overrides, complete));

@@ -12,7 +12,6 @@
 #include "absl/strings/strip.h"
 #include "common/base/status_macros.h"
 #include "common/config/overrides.h"
-#include "common/setup/load.h"
 
 namespace parley::compare {
 
@@ -38,17 +37,7 @@ std::vector<Point> PointsOf(const std::vector<Grid>& grids) {
 
 v1::RunConfig RunOfRepeat(v1::RunConfig run, int repeat) {
   run.set_seed(run.seed() + repeat);
-  if (!run.evaluation().has_every()) run.mutable_evaluation()->set_every(0);
-  if (!run.has_gossip()) {
-    if (!run.checkpoints().has_every() && !run.has_privacy()) {
-      run.mutable_checkpoints()->set_every(0);
-    }
-    // Otherwise a run would wait forever for clients that have diverged.
-    if (run.cohort().too_few() == v1::Cohort::TOO_FEW_UNSPECIFIED &&
-        !run.aggregation().has_fed_buff()) {
-      run.mutable_cohort()->set_too_few(v1::Cohort::FAIL);
-    }
-  }
+  FillCellDefaults(&run);
   if (repeat == 0) {
     run.mutable_data()->clear_test();
     run.mutable_evaluation()->clear_test_set();
@@ -73,9 +62,9 @@ std::optional<Cell> CellAt(const Candidate& candidate, const Point& point,
                            int repeat) {
   const absl::StatusOr<v1::RunConfig> run = RunAt(candidate, point);
   if (!run.ok()) return std::nullopt;
-  Cell cell;
-  cell.config = cell.written = RunOfRepeat(*run, repeat);
-  if (!CompleteRun(&cell.config).empty()) return std::nullopt;
+  std::vector<Problem> problems;
+  Cell cell = MakeCell(RunOfRepeat(*run, repeat), &problems);
+  if (!problems.empty()) return std::nullopt;
   cell.name = absl::StrCat(candidate.id, "-seed", cell.written.seed());
   for (const double value : point) cell.name += "_" + ValueText(value);
   return cell;

@@ -10,7 +10,7 @@
 #include "absl/strings/string_view.h"
 #include "common/config/goals.h"
 #include "parley/v1/study.pb.h"
-#include "tools/study/implicit_bias/plan.h"
+#include "tools/study/pipeline/cell.h"
 
 namespace parley::compare {
 

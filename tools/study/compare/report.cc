@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cmath>
 #include <filesystem>
+#include <iterator>
 #include <system_error>
 #include <utility>
 
@@ -354,19 +355,6 @@ class PageBuilder {
   ReportPage page_;
 };
 
-}  // namespace
-
-std::string RefusalOf(const Candidate& candidate) {
-  return absl::StrCat(candidate.scenario,
-                      candidate.scenario.empty() ? "" : ": ", candidate.label,
-                      " is left out: ", candidate.refusal);
-}
-
-ReportPage PageOf(const Plan& plan, const std::vector<Comparison>& comparisons,
-                  bool interrupted) {
-  return PageBuilder(plan, comparisons, interrupted).Build();
-}
-
 Json RecordsOf(const Plan& plan, const std::vector<Comparison>& comparisons,
                bool interrupted) {
   Json records = Json::Array();
@@ -408,6 +396,34 @@ Json RecordsOf(const Plan& plan, const std::vector<Comparison>& comparisons,
     }
   }
   return records;
+}
+
+}  // namespace
+
+std::string RefusalOf(const Candidate& candidate) {
+  return absl::StrCat(candidate.scenario,
+                      candidate.scenario.empty() ? "" : ": ", candidate.label,
+                      " is left out: ", candidate.refusal);
+}
+
+StudyReport ReportOf(const Plan& plan,
+                     const std::vector<Comparison>& comparisons,
+                     bool interrupted) {
+  StudyReport report;
+  report.page = PageBuilder(plan, comparisons, interrupted).Build();
+  report.json = report.summary =
+      Json::Object()
+          .Set("name", plan.config.name())
+          .Set("interrupted", interrupted)
+          .Set("methods", RecordsOf(plan, comparisons, interrupted));
+  for (const ReportPage::Section& section : report.page.sections) {
+    if (section.folded) continue;
+    ReportPage::Table& table = report.tables.emplace_back(section.tables[0]);
+    table.title = absl::StrCat(section.title, ". ", table.title);
+  }
+  report.conclusions = report.page.notes;
+  absl::c_copy(report.page.lead, std::back_inserter(report.conclusions));
+  return report;
 }
 
 absl::Status WriteWinners(const Plan& plan,

@@ -6,7 +6,6 @@
 #include <vector>
 
 #include "absl/status/status.h"
-#include "common/base/json.h"
 #include "tools/study/compare/plan.h"
 #include "tools/study/compare/stages.h"
 #include "tools/study/report/report_page.h"
@@ -16,14 +15,11 @@ namespace parley::compare {
 // Returns a sentence that says why a candidate is refused.
 std::string RefusalOf(const Candidate& candidate);
 
-// Returns the report. Its lead names the winners, its notes are the warnings,
-// and the sections that are not folded hold the results.
-ReportPage PageOf(const Plan& plan, const std::vector<Comparison>& comparisons,
-                  bool interrupted);
-
-// Returns one flat object for each candidate, all with the same keys.
-Json RecordsOf(const Plan& plan, const std::vector<Comparison>& comparisons,
-               bool interrupted);
+// Returns the report, without its CSV. Its JSON is {name, interrupted,
+// methods}, with one flat object for each candidate, all with the same keys.
+StudyReport ReportOf(const Plan& plan,
+                     const std::vector<Comparison>& comparisons,
+                     bool interrupted);
 
 // Writes each scenario's winning run file to `folder`, or removes an earlier
 // one if there is no winner. Returns any file system error.

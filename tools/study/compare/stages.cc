@@ -97,11 +97,11 @@ void ExtendGrids(const Point& best, Result* result) {
 // Runs the stages of one study. Borrows its arguments; call Run once.
 class Stages {
  public:
-  Stages(const Plan& plan, const std::string& folder, RunCells run,
+  Stages(const Plan& plan, CellExecutor& executor,
          std::vector<Comparison>* comparisons)
       : plan_(plan),
         compare_(plan.config.compare()),
-        runner_(folder, run),
+        runner_(executor),
         comparisons_(*comparisons) {}
 
   absl::Status Run() {
@@ -270,8 +270,8 @@ const Result* Comparison::Leader(const MeasureKind& measure,
   return leader;
 }
 
-absl::Status RunStages(const Plan& plan, const std::string& folder,
-                       RunCells run, std::vector<Comparison>* comparisons) {
+absl::Status RunStages(const Plan& plan, CellExecutor& executor,
+                       std::vector<Comparison>* comparisons) {
   for (const Candidate& candidate : plan.candidates) {
     if (comparisons->empty() ||
         comparisons->back().scenario != candidate.scenario) {
@@ -279,7 +279,7 @@ absl::Status RunStages(const Plan& plan, const std::string& folder,
     }
     comparisons->back().results.push_back({&candidate, candidate.grids});
   }
-  return Stages(plan, folder, run, comparisons).Run();
+  return Stages(plan, executor, comparisons).Run();
 }
 
 }  // namespace parley::compare

@@ -62,11 +62,10 @@ struct Comparison {
                        int seeds) const;
 };
 
-// Runs the plan's cells in `folder`, and stores the available results, which
-// point into `plan`. Fails if `run` fails or a finished cell's output cannot be
-// used.
-absl::Status RunStages(const Plan& plan, const std::string& folder,
-                       RunCells run, std::vector<Comparison>* comparisons);
+// Runs the plan's cells and stores the available results, which point into
+// `plan`. Fails if `executor` fails or a finished cell's output cannot be used.
+absl::Status RunStages(const Plan& plan, CellExecutor& executor,
+                       std::vector<Comparison>* comparisons);
 
 }  // namespace parley::compare
 

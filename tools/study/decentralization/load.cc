@@ -11,6 +11,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/config/complaints.h"
+#include "common/config/field_notes.h"
 #include "common/config/field_path.h"
 #include "common/config/model_options.h"
 #include "common/config/ranges.h"
@@ -50,17 +51,15 @@ void Fill(v1::StudyConfig* study) {
   if (sweep.total_batch().empty()) {
     for (const int batch : {1024, 8192}) sweep.add_total_batch(batch);
   }
-  if (!sweep.has_tune()) sweep.set_tune(true);
+  FillNotedDefaults(
+      &sweep, /*skip=*/{"Decentralization.arm", "Decentralization.validation"});
   if (sweep.tune() && sweep.step_size().empty()) {
     for (const double eta : {0.1, 0.2, 0.4, 0.8, 1.6}) sweep.add_step_size(eta);
   }
   if (sweep.decay_at().empty()) {
     for (const double share : {0.4, 0.8}) sweep.add_decay_at(share);
   }
-  if (!sweep.has_equal_epochs()) sweep.set_equal_epochs(true);
   if (sweep.tune() && !sweep.has_validation()) sweep.set_validation(0.1);
-  if (!sweep.has_repeats()) sweep.set_repeats(10);
-  if (!sweep.has_warmup()) sweep.set_warmup(0.05);
   for (Arm& arm : *sweep.mutable_arm()) {
     if (arm.label().empty() && HasGraph(arm)) arm.set_label(DefaultLabel(arm));
   }
@@ -121,12 +120,8 @@ void CheckArms(const v1::Decentralization& sweep, Complaints& complaints) {
     const std::string path = ArmPath(i);
     if (!HasGraph(arm)) {
       complaints.MissingKind(path + ".topology", *v1::Topology::descriptor());
-    } else if (CheckStudyName(path + ".label", arm.label(), kLongestStudyLabel,
-                              complaints) &&
-               !labels.insert(arm.label()).second) {
-      complaints.Conflict(
-          path, absl::StrCat("has the duplicate label \"", arm.label(),
-                             "\": give each arm a unique label"));
+    } else {
+      CheckLabel(path, arm.label(), "arm", &labels, complaints);
     }
     if (arm.d_sgd().momentum() != 0) {
       complaints.Conflict(
@@ -217,24 +212,20 @@ void CheckRunsOf(const v1::StudyConfig& study, int index,
   }
 }
 
-std::vector<Problem> Complete(v1::StudyConfig* study) {
-  std::vector<Problem> problems;
+void Complete(v1::StudyConfig* study, std::vector<Problem>* problems) {
+  Complaints complaints(problems);
   if (!study->has_decentralization()) {
-    Complaints(&problems).Missing("decentralization",
-                                  "see examples/decentralization.textproto");
-    return problems;
+    return complaints.Missing("decentralization",
+                              "see examples/decentralization.textproto");
   }
   Fill(study);
-  CheckRanges(*study, "", &problems);
-  Complaints complaints(&problems);
-  CheckStudyName("name", study->name(), kLongestStudyName, complaints);
+  CheckRanges(study->run(), "run.", problems);
   const v1::Decentralization& sweep = study->decentralization();
   CheckShared(study->run(), complaints);
   CheckArms(sweep, complaints);
   CheckSweep(sweep, study->run().data().partition().parts(), complaints);
-  if (!problems.empty()) return problems;
-  for (int i = 0; i < sweep.arm_size(); ++i) CheckRunsOf(*study, i, &problems);
-  return problems;
+  if (!problems->empty()) return;
+  for (int i = 0; i < sweep.arm_size(); ++i) CheckRunsOf(*study, i, problems);
 }
 
 }  // namespace
@@ -291,7 +282,7 @@ absl::Status CheckBatchesFit(const v1::StudyConfig& study) {
   const Setting largest = SettingsOf(study).back();
   const int repeat = study.decentralization().tune() ? 0 : 1;
   v1::RunConfig run =
-      CellOf(RunOf(study, largest, largest.arms[0], 1, repeat)).config;
+      MakeCell(RunOf(study, largest, largest.arms[0], 1, repeat)).config;
   PARLEY_ASSIGN_OR_RETURN(const DataFacts facts, ProbeData(run));
   StateFacts(facts, &run);
   run.set_precision(v1::FLOAT32);

@@ -11,7 +11,6 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_cat.h"
 #include "common/config/defaults.h"
-#include "common/setup/load.h"
 
 namespace parley::decentralization {
 namespace {
@@ -143,12 +142,6 @@ v1::RunConfig RunOf(const v1::StudyConfig& study, const Setting& setting,
   run.mutable_data()->set_held_out(study.decentralization().validation());
   run.mutable_data()->clear_test();
   return run;
-}
-
-Cell CellOf(v1::RunConfig run) {
-  Cell cell = {run.name(), run, std::move(run)};
-  CompleteRun(&cell.config);  // what is wrong was said of the study
-  return cell;
 }
 
 Arm::Noise NoiseOf(const v1::RunConfig& run) {

@@ -9,7 +9,7 @@
 
 #include "parley/v1/decentralization.pb.h"
 #include "parley/v1/study.pb.h"
-#include "tools/study/implicit_bias/plan.h"
+#include "tools/study/pipeline/cell.h"
 
 namespace parley::decentralization {
 
@@ -49,7 +49,6 @@ bool IsTwinOf(const Arm& arm, const Arm& control);
 // look like "ring-B1024-T6000-eta0.4-seed2" or "...-grid".
 v1::RunConfig RunOf(const v1::StudyConfig& study, const Setting& setting,
                     const Arm& arm, double step_size, int repeat);
-Cell CellOf(v1::RunConfig run);
 // Returns the kind of noise with which RunOf tagged `run`.
 Arm::Noise NoiseOf(const v1::RunConfig& run);
 

@@ -1,8 +1,10 @@
 #include "tools/study/decentralization/report.h"
 
+#include <iterator>
 #include <utility>
 #include <vector>
 
+#include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
@@ -10,7 +12,6 @@
 #include "tools/study/decentralization/answers.h"
 #include "tools/study/decentralization/claims.h"
 #include "tools/study/decentralization/figures.h"
-#include "tools/study/report/report_page.h"
 #include "tools/study/pipeline/study_file.h"
 
 namespace parley::decentralization {
@@ -154,7 +155,7 @@ Json& SetMeasured(const Measured& point, Json& object) {
 
 Json RunJson(const Results& results, const Setting& setting,
              const ArmResult& arm, double step_size, size_t repeat,
-             const RunResult& run) {
+             const RunResult& run, bool curves) {
   constexpr const char* kStates[] = {"open", "finished", "diverged"};
   Json json = Json::Object(), curve = Json::Array(), path = Json::Array();
   json.Set("cell", run.cell)
@@ -172,49 +173,13 @@ Json RunJson(const Results& results, const Setting& setting,
       .Set("mean_consensus", run.consensus);
   SetMeasured(run.path.empty() ? Measured() : run.path.back(), json)
       .Set("protocol", setting.protocol());
+  if (!curves) return json;
   for (const auto& [round, trace] : run.consensus_curve)
     curve.Add(Json::Array().Add(round).Add(trace));
   for (const Measured& point : run.path)
     path.Add(SetMeasured(point, Json::Object().Set("round", point.round)));
   return json.Set("consensus", std::move(curve)).Set("path", std::move(path));
 }
-
-Json RunsJson(const Results& results) {
-  const auto& grid = results.study.decentralization().step_size();
-  Json all = Json::Array();
-  for (const auto& [setting, arms] : results.settings) {
-    for (const ArmResult& arm : arms) {
-      for (int i = 0; i < std::ssize(arm.grid); ++i)
-        all.Add(RunJson(results, setting, arm, grid[i], 0, arm.grid[i]));
-      for (const auto& [step_size, runs] : arm.seeds) {
-        for (size_t i = 0; i < runs.size(); ++i)
-          all.Add(RunJson(results, setting, arm, step_size, i + 1, runs[i]));
-      }
-    }
-  }
-  return all;
-}
-
-// All but the curves. Texts are names of runs, which need no quotes.
-std::string CsvOf(const Json& runs) {
-  std::string csv;
-  for (const Json& run : runs.items()) {
-    std::vector<std::string> names, values;
-    for (const auto& [name, value] : run.members()) {
-      if (value.is_array()) continue;
-      const std::string* const text = value.AsString();
-      names.push_back(name);
-      values.push_back(text != nullptr   ? *text
-                       : value.is_null() ? ""
-                                         : value.ToString());
-    }
-    if (csv.empty()) csv = absl::StrJoin(names, ",") + "\n";
-    absl::StrAppend(&csv, absl::StrJoin(values, ","), "\n");
-  }
-  return csv;
-}
-
-}  // namespace
 
 Json SummaryOf(const Results& results) {
   Json answers = Json::Array();
@@ -233,10 +198,34 @@ Json SummaryOf(const Results& results) {
       .Set("caveats", Json::Array(CaveatsOf(results)));
 }
 
-absl::Status WriteResults(const Results& results, const std::string& folder) {
-  const Json runs = RunsJson(results);
-  return WriteReportFiles(PageOf(results), SummaryOf(results).Set("runs", runs),
-                          CsvOf(runs), folder);
+}  // namespace
+
+Json RunsJson(const Results& results, bool curves) {
+  const auto& grid = results.study.decentralization().step_size();
+  Json all = Json::Array();
+  for (const auto& [setting, arms] : results.settings) {
+    for (const ArmResult& arm : arms) {
+      for (int i = 0; i < std::ssize(arm.grid); ++i)
+        all.Add(
+            RunJson(results, setting, arm, grid[i], 0, arm.grid[i], curves));
+      for (const auto& [step_size, runs] : arm.seeds) {
+        for (size_t i = 0; i < runs.size(); ++i)
+          all.Add(RunJson(results, setting, arm, step_size, i + 1, runs[i],
+                          curves));
+      }
+    }
+  }
+  return all;
+}
+
+StudyReport ReportOf(const Results& results) {
+  StudyReport report;
+  report.page = PageOf(results);
+  report.json = report.summary = SummaryOf(results);
+  report.json.Set("runs", RunsJson(results, /*curves=*/true));
+  report.conclusions = report.page.lead;
+  absl::c_copy(report.page.notes, std::back_inserter(report.conclusions));
+  return report;
 }
 
 }  // namespace parley::decentralization

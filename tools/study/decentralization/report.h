@@ -1,22 +1,20 @@
-// Writes the results of a decentralization study as HTML, SVG, JSON and CSV.
+// Presents the results of a decentralization study as a page and records.
 #ifndef PARLEY_TOOLS_STUDY_DECENTRALIZATION_REPORT_H_
 #define PARLEY_TOOLS_STUDY_DECENTRALIZATION_REPORT_H_
 
-#include <string>
-
-#include "absl/status/status.h"
 #include "common/base/json.h"
 #include "tools/study/decentralization/results.h"
+#include "tools/study/report/report_page.h"
 
 namespace parley::decentralization {
 
-// {name, claims, answers: [{claim, condition, words, leads, evidence}],
-// caveats}.
-Json SummaryOf(const Results& results);
+// Returns the report, without its CSV. Its summary is {name, claims, answers:
+// [{claim, condition, words, leads, evidence}], caveats}, and its JSON also has
+// `runs`, with their curves.
+StudyReport ReportOf(const Results& results);
 
-// Writes report.html, figures/, study.csv (one line per run) and study.json
-// (the summary, and `runs` with curves). Returns any file system error.
-absl::Status WriteResults(const Results& results, const std::string& folder);
+// Returns an object for each run. It is flat unless `curves` is true.
+Json RunsJson(const Results& results, bool curves);
 
 }  // namespace parley::decentralization
 

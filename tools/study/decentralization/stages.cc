@@ -108,7 +108,7 @@ using Runner = StageRunner<RunResult>;
 // Both protocols share a run if they arrive at the same step size.
 void AddRun(v1::RunConfig run, RunResult* result, Runner& runner) {
   result->cell = run.name();
-  runner.Add(CellOf(std::move(run)), result);
+  runner.Add(MakeCell(std::move(run)), result);
 }
 
 absl::Status RunStage(Runner& runner) {
@@ -195,9 +195,8 @@ absl::Status RunSeeds(Runner& runner, Results* results) {
 
 }  // namespace
 
-absl::Status RunStages(const std::string& folder, RunCells run,
-                       Results* results) {
-  Runner runner(folder, run);
+absl::Status RunStages(CellExecutor& executor, Results* results) {
+  Runner runner(executor);
   PARLEY_RETURN_IF_ERROR(RunGrid(runner, results));
   return RunSeeds(runner, results);
 }
@@ -213,7 +212,7 @@ std::vector<Cell> CellsNamed(const v1::StudyConfig& study,
              ++repeat) {
           v1::RunConfig run = RunOf(study, setting, arm, step_size, repeat);
           if (absl::c_linear_search(names, run.name()))
-            cells.push_back(CellOf(std::move(run)));
+            cells.push_back(MakeCell(std::move(run)));
         }
       }
     }

@@ -11,11 +11,9 @@
 
 namespace parley::decentralization {
 
-// Runs results->study in `folder` and stores the available results in
-// results->settings. Fails if `run` fails or a finished cell's output cannot be
-// read.
-absl::Status RunStages(const std::string& folder, RunCells run,
-                       Results* results);
+// Runs results->study and stores the available results in results->settings.
+// Fails if `executor` fails or a finished cell's output cannot be read.
+absl::Status RunStages(CellExecutor& executor, Results* results);
 
 // Returns the cells with these names, among all that either stage could run.
 std::vector<Cell> CellsNamed(const v1::StudyConfig& study,

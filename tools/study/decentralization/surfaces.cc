@@ -39,7 +39,7 @@ absl::StatusOr<Figure::Panel> SurfacePanel(const std::string& folder,
                                            const v1::StudyConfig& study,
                                            const Setting& setting,
                                            const ArmResult& arm) {
-  Cell cell = CellOf(RunOf(study, setting, arm.arm, *arm.best, 1));
+  Cell cell = MakeCell(RunOf(study, setting, arm.arm, *arm.best, 1));
   PARLEY_RETURN_IF_ERROR(StateDataFacts({&cell, 1}));
   const LossSurfaceOptions options = {
       .points = study.decentralization().surface_points(),

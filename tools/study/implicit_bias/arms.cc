@@ -212,7 +212,7 @@ Interval PairedRatio(const Arm& a, const Arm& b) {
 }
 
 std::vector<Arm> ArmsOf(const StudyResults& results) {
-  const std::vector<StudyPoint>& points = results.study->cells.points;
+  const std::vector<StudyPoint>& points = results.plan->points;
   std::map<uint64_t, size_t> seeds;
   std::set<std::string> partitions;
   std::set<Limit> limits;

@@ -11,13 +11,9 @@
 #include "common/statistics/interval.h"
 #include "tools/study/implicit_bias/plan.h"
 
-namespace parley {
-struct StudyResults;
-}  // namespace parley
-
 namespace parley::implicit_bias {
 
-using Algorithm = v1::ImplicitBias::Algorithm;
+struct StudyResults;
 
 // A gap or relative distance up to this value counts as rounding error.
 inline constexpr double kExact = 1e-10;

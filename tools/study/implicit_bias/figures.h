@@ -4,8 +4,8 @@
 
 #include <string>
 
-#include "tools/study/report/figure.h"
 #include "tools/study/implicit_bias/results.h"
+#include "tools/study/report/figure.h"
 
 namespace parley::implicit_bias {
 

@@ -70,9 +70,7 @@ Claim Judge(const PaperClaim& paper, const StudyResults* results) {
                  absl::StrCat("The study ", paper.part,
                               " is incomplete or did not measure this.")};
   if (results == nullptr ||
-      std::ranges::any_of(results->cells, [](const CellResult& cell) {
-        return cell.state.kind != CellState::kFinished;
-      })) {
+      results->Count(CellState::kFinished) < results->cells.size()) {
     return claim;
   }
   const ClaimTest& test = paper.test;

@@ -261,10 +261,10 @@ absl::StatusOr<std::vector<PaperPart>> LoadPaperParts(
     if (!part.missing.empty()) continue;
     data_is_used |= !part.files.empty();
     PARLEY_ASSIGN_OR_RETURN(
-        part.study,
-        LoadStudyText(absl::StrReplaceAll(part.text, places),
-                      absl::StrCat(folder, "/", part.name, "/", part.name),
-                      overrides));
+        part.plan,
+        LoadPlan(absl::StrReplaceAll(part.text, places),
+                 absl::StrCat(folder, "/", part.name, "/", part.name),
+                 overrides));
   }
   if (!data.empty() && !data_is_used) {
     return absl::NotFoundError(absl::StrCat(

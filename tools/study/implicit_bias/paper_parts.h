@@ -7,7 +7,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/types/span.h"
-#include "tools/study/pipeline/study_file.h"
+#include "tools/study/implicit_bias/plan.h"
 
 namespace parley::implicit_bias {
 
@@ -17,7 +17,7 @@ struct PaperPart {
   std::string text;   // its study file, with $0 and $1 for the first files
   std::vector<std::string> files = {};  // their names; their paths once found
   std::string missing = "";  // a file not found; the part is then skipped
-  Study study = {};
+  Plan plan = {};
 };
 
 // Loads all parts with `overrides`, for subfolders of `folder`. Searches

@@ -6,13 +6,14 @@
 #include <vector>
 
 #include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
 #include "common/base/flags.h"
 #include "tools/study/implicit_bias/findings.h"
 #include "tools/study/implicit_bias/paper_claims.h"
-#include "tools/study/implicit_bias/sections.h"
 #include "tools/study/implicit_bias/report.h"
-#include "tools/study/implicit_bias/verdict.h"
+#include "tools/study/implicit_bias/sections.h"
 #include "tools/study/implicit_bias/tables.h"
+#include "tools/study/implicit_bias/verdict.h"
 
 namespace parley::implicit_bias {
 namespace {
@@ -105,10 +106,8 @@ std::string WhatIsLacking(const PaperPart& part, const StudyResults* results) {
   }
   if (results == nullptr)
     return "This study has not been run yet: " + part.name + ".";
-  const auto lacking = std::count_if(
-      results->cells.begin(), results->cells.end(), [](const CellResult& cell) {
-        return cell.state.kind != CellState::kFinished;
-      });
+  const size_t lacking =
+      results->cells.size() - results->Count(CellState::kFinished);
   if (lacking == 0) return "";
   return absl::StrCat("Unfinished and excluded from all results: ", lacking,
                       " of ", results->cells.size(), " runs of the study ",
@@ -117,7 +116,7 @@ std::string WhatIsLacking(const PaperPart& part, const StudyResults* results) {
 
 }  // namespace
 
-PaperReport PaperReportOf(absl::Span<const PaperPart> parts,
+StudyReport PaperReportOf(absl::Span<const PaperPart> parts,
                           const std::map<std::string, StudyResults>& results) {
   ReportPage page = {
       "Where does Local-GD converge?",
@@ -184,7 +183,17 @@ PaperReport PaperReportOf(absl::Span<const PaperPart> parts,
       .Set("verdict", Json::Array(page.lead))
       .Set("notes", Json::Array(page.notes))
       .Set("parts", std::move(of_parts));
-  return {std::move(page), std::move(json), std::move(csv)};
+  std::vector<std::string> lines;
+  for (const Claim& claim : page.claims) {
+    lines.push_back(
+        absl::StrFormat("%-13s %s", NameOf(claim.verdict), claim.claim));
+  }
+  lines.insert(lines.end(), page.lead.begin(), page.lead.end());
+  return {.page = std::move(page),
+          .json = json,
+          .csv = std::move(csv),
+          .summary = json,
+          .conclusions = std::move(lines)};
 }
 
 }  // namespace parley::implicit_bias

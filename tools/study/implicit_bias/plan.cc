@@ -5,51 +5,37 @@
 #include <utility>
 
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_join.h"
+#include "common/base/status_macros.h"
 #include "common/config/complaints.h"
+#include "common/config/field_notes.h"
 #include "common/config/field_path.h"
-#include "common/config/ranges.h"
-#include "common/features/rules/rules.h"
 #include "common/setup/load.h"
 #include "tools/study/implicit_bias/variants.h"
+#include "tools/study/pipeline/study_file.h"
 
-namespace parley {
+namespace parley::implicit_bias {
 namespace {
 
-using Algorithm = v1::ImplicitBias::Algorithm;
 using StepRule = v1::ImplicitBias::StepRule;
 using Split = v1::ImplicitBias::Split;
 
 std::string LabelOf(const Split& split) {
   if (!split.label().empty()) return split.label();
-  const v1::Partition& partition = split.partition();
+  v1::Partition partition = split.partition();
+  FillNotedDefaults(&partition);
+  const std::string kind = KindOf(partition);
   switch (partition.kind_case()) {
-    case v1::Partition::kIid:
-    case v1::Partition::KIND_NOT_SET:
-      return "iid";
     case v1::Partition::kDirichlet:
-      return Numbered("dirichlet", partition.dirichlet().alpha());
+      return Numbered(kind, partition.dirichlet().alpha());
     case v1::Partition::kShards:
-      return absl::StrCat("shards", partition.shards().has_per_part()
-                                        ? partition.shards().per_part()
-                                        : 2);
+      return absl::StrCat(kind, partition.shards().per_part());
     case v1::Partition::kPowerLaw:
-      return Numbered("power_law", partition.power_law().has_exponent()
-                                       ? partition.power_law().exponent()
-                                       : 1);
-    case v1::Partition::kConsecutive:
-      return "consecutive";
-    case v1::Partition::kIndexFile:
-      return "index_file";
-    case v1::Partition::kByColumn:
-      return "by_column";
+      return Numbered(kind, partition.power_law().exponent());
     case v1::Partition::kFeatureShift:
-      return Numbered("feature_shift",
-                      partition.feature_shift().has_strength()
-                          ? partition.feature_shift().strength()
-                          : 1);
+      return Numbered(kind, partition.feature_shift().strength());
+    default:
+      return kind;
   }
-  return "";
 }
 
 void SetSteps(int64_t steps, v1::LocalAlgorithm* local) {
@@ -89,7 +75,7 @@ class Expansion {
         problems_(*problems),
         complaints_(problems) {}
 
-  StudyCells Expand() {
+  Plan Expand() {
     CheckStudy();
     sweep_is_wrong_ = !problems_.empty();
     if (!config_.has_implicit_bias()) {
@@ -102,18 +88,13 @@ class Expansion {
       }
     }
     if (result_.cells.empty()) CheckRunAlone();
-    if (result_.cells.size() > kMaxCells) {
-      complaints_.Conflict("implicit_bias",
-                           absl::StrCat("expands to more than the maximum of ",
-                                        kMaxCells, " runs"));
-    }
+    CheckRunCount("implicit_bias", static_cast<double>(result_.cells.size()),
+                  complaints_);
     return std::move(result_);
   }
 
  private:
   void CheckStudy() {
-    CheckStudyName("name", config_.name(), kLongestStudyName, complaints_);
-    CheckRanges(sweep_, "implicit_bias.", &problems_);
     if (!config_.has_implicit_bias()) {
       complaints_.Missing("implicit_bias",
                           "it lists the algorithms and settings that the study "
@@ -160,14 +141,9 @@ class Expansion {
     }
     std::set<std::string> labels;
     for (int i = 0; i < sweep_.partition_size(); ++i) {
-      const std::string path = absl::StrCat("implicit_bias.partition[", i, "]");
-      const std::string label = LabelOf(sweep_.partition(i));
-      CheckStudyName(path + ".label", label, kLongestStudyLabel, complaints_);
-      if (!labels.insert(label).second) {
-        complaints_.Conflict(
-            path, absl::StrCat("has the duplicate label \"", label,
-                               "\": give each partition a unique label"));
-      }
+      CheckLabel(absl::StrCat("implicit_bias.partition[", i, "]"),
+                 LabelOf(sweep_.partition(i)), "partition", &labels,
+                 complaints_);
     }
   }
 
@@ -315,12 +291,12 @@ class Expansion {
       return;
     }
     run.set_name(name);
-    Cell cell = {name, run, std::move(run)};
-    for (const Problem& problem : CompleteRun(&cell.config)) {
+    std::vector<Problem> problems;
+    result_.cells.push_back(MakeCell(std::move(run), &problems));
+    for (const Problem& problem : problems) {
       AddOfCell(algorithm, split, name, problem);
     }
     result_.points.push_back(std::move(point));
-    result_.cells.push_back(std::move(cell));
   }
 
   // Puts a cell's problem down to the field of the study that it comes from.
@@ -351,21 +327,8 @@ class Expansion {
   bool sweep_is_wrong_ = false;
   std::set<std::pair<int, std::string>> told_;  // algorithm, path and text
   std::map<std::string, int> by_name_;
-  StudyCells result_;
+  Plan result_;
 };
-
-}  // namespace
-
-bool CheckStudyName(const std::string& path, const std::string& name,
-                    size_t longest, Complaints& complaints) {
-  if (IsRunName(name) && name.size() <= longest) return true;
-  complaints.Value(
-      path,
-      absl::StrCat(
-          "is \"", name, "\": must be 1 to ", longest,
-          " characters from A-Z a-z 0-9 . _ - and must not start with a dot"));
-  return false;
-}
 
 void FillStudyDefaults(v1::StudyConfig* config) {
   v1::RunConfig* run = config->mutable_run();
@@ -384,13 +347,7 @@ void FillStudyDefaults(v1::StudyConfig* config) {
   if (run->start().kind_case() == v1::Start::KIND_NOT_SET) {
     run->mutable_start()->mutable_zeros();
   }
-  if (!run->evaluation().has_every()) run->mutable_evaluation()->set_every(0);
-  if (!run->checkpoints().has_every()) {
-    run->mutable_checkpoints()->set_every(0);
-  }
-  if (run->cohort().too_few() == v1::Cohort::TOO_FEW_UNSPECIFIED) {
-    run->mutable_cohort()->set_too_few(v1::Cohort::FAIL);
-  }
+  FillCellDefaults(run);
   if (!run->has_diagnostics()) {
     run->mutable_diagnostics()->mutable_direction_gap();
   }
@@ -401,28 +358,32 @@ void FillStudyDefaults(v1::StudyConfig* config) {
   }
   if (!config->has_implicit_bias()) return;
   v1::ImplicitBias* sweep = config->mutable_implicit_bias();
+  FillNotedDefaults(sweep, /*skip=*/{"ImplicitBias.partition"});
   if (sweep->local_steps().empty()) sweep->add_local_steps(1);
   for (Algorithm& algorithm : *sweep->mutable_algorithm()) {
     if (algorithm.has_ppm() && algorithm.ppm().log_lambda().empty()) {
       algorithm.mutable_ppm()->add_log_lambda(-100);
     }
-    if (algorithm.has_local_sgd() && !algorithm.local_sgd().has_batch_size()) {
-      algorithm.mutable_local_sgd()->set_batch_size(32);
-    }
-    if (algorithm.has_modified_local_gd()) {
-      auto* modified = algorithm.mutable_modified_local_gd();
-      if (modified->log_lambda().empty()) modified->add_log_lambda(-100);
-      if (!modified->has_power()) modified->set_power(1);
-    }
-    if (algorithm.has_one_shot() && !algorithm.one_shot().has_log_lambda()) {
-      algorithm.mutable_one_shot()->set_log_lambda(-1000);
+    if (algorithm.has_modified_local_gd() &&
+        algorithm.modified_local_gd().log_lambda().empty()) {
+      algorithm.mutable_modified_local_gd()->add_log_lambda(-100);
     }
   }
 }
 
-StudyCells ExpandStudy(const v1::StudyConfig& config,
-                       std::vector<Problem>* problems) {
-  return Expansion(config, problems).Expand();
+}  // namespace
+
+absl::StatusOr<Plan> LoadPlan(absl::string_view text, const std::string& path,
+                              absl::Span<const std::string> overrides) {
+  Plan plan;
+  const auto complete = [&plan](v1::StudyConfig* config,
+                                std::vector<Problem>* problems) {
+    FillStudyDefaults(config);
+    plan = Expansion(*config, problems).Expand();
+  };
+  PARLEY_ASSIGN_OR_RETURN(plan.config,
+                          LoadStudyConfig(text, path, overrides, complete));
+  return plan;
 }
 
-}  // namespace parley
+}  // namespace parley::implicit_bias

@@ -9,8 +9,9 @@
 #include "common/base/flags.h"
 #include "tools/study/implicit_bias/findings.h"
 #include "tools/study/implicit_bias/sections.h"
+#include "tools/study/pipeline/study_file.h"
 
-namespace parley {
+namespace parley::implicit_bias {
 namespace {
 
 Json JsonOf(const DecadeSlope& slope) {
@@ -107,13 +108,13 @@ Json PointJson(const StudyPoint& point) {
   return json;
 }
 
-Json ToJson(const StudyResults& results, bool curves) {
-  const Study& study = *results.study;
+Json StudyJson(const StudyResults& results, bool curves) {
+  const Plan& plan = *results.plan;
   Json cells = Json::Array(), points = Json::Array(), sets = Json::Array();
   for (size_t i = 0; i < results.cells.size(); ++i) {
-    cells.Add(CellJson(study.cells.cells[i], results.cells[i], curves));
+    cells.Add(CellJson(plan.cells[i], results.cells[i], curves));
   }
-  for (const StudyPoint& point : study.cells.points) {
+  for (const StudyPoint& point : plan.points) {
     points.Add(PointJson(point));
   }
   Json floors = Json::Array();
@@ -126,7 +127,7 @@ Json ToJson(const StudyResults& results, bool curves) {
   }
   Json json = Json::Object();
   json.Set("version", kVersion)
-      .Set("name", study.config.name())
+      .Set("name", plan.config.name())
       .Set("verdict", Json::Array(results.verdict))
       .Set("notes", Json::Array(results.notes))
       .Set("cells", std::move(cells))
@@ -135,15 +136,48 @@ Json ToJson(const StudyResults& results, bool curves) {
       .Set("floors", std::move(floors));
   if (!curves) return json;
   for (const StudySet& set : results.sets) sets.Add(SetJson(set));
-  json.Set("sets", std::move(sets)).Set("study_file", PrintStudy(study.config));
+  json.Set("sets", std::move(sets)).Set("study_file", PrintStudy(plan.config));
   return json;
+}
+
+std::string StudyCsv(const StudyResults& results) {
+  std::set<std::string> names;
+  for (const CellResult& cell : results.cells) {
+    for (const auto& [name, column] : cell.columns) names.insert(name);
+  }
+  // First what says where a number belongs.
+  const std::vector<std::string> first = {"round", "steps", "t", "bytes"};
+  std::vector<std::string> order = first;
+  for (const std::string& name : first) names.erase(name);
+  order.insert(order.end(), names.begin(), names.end());
+  std::string csv = "cell,algorithm,local_steps,rule,partition,seed";
+  for (const std::string& name : order) absl::StrAppend(&csv, ",", name);
+  csv += "\n";
+  for (const StudyPoint& point : results.plan->points) {
+    const CellResult& cell = results.cells[point.cell];
+    const std::vector<double>* const rounds = cell.Find("round");
+    for (size_t i = 0; rounds != nullptr && i < rounds->size(); ++i) {
+      // Names have no comma in them.
+      absl::StrAppend(&csv, results.plan->cells[point.cell].name, ",",
+                      point.algorithm, ",", point.local_steps, ",", point.rule,
+                      ",", point.partition, ",", point.seed);
+      for (const std::string& name : order) {
+        const std::vector<double>* const column = cell.Find(name);
+        csv += ",";
+        if (column == nullptr || std::isnan((*column)[i])) continue;
+        absl::StrAppend(&csv, Json((*column)[i]).ToString());
+      }
+      csv += "\n";
+    }
+  }
+  return csv;
 }
 
 }  // namespace
 
-Json ArmsJson(absl::Span<const implicit_bias::Arm> arms) {
+Json ArmsJson(absl::Span<const Arm> arms) {
   Json all = Json::Array();
-  for (const implicit_bias::Arm& arm : arms) {
+  for (const Arm& arm : arms) {
     Json findings = Json::Array();
     Json numbers = Json::Object();
     for (const auto& [name, values] : arm.numbers) {
@@ -161,49 +195,12 @@ Json ArmsJson(absl::Span<const implicit_bias::Arm> arms) {
   return all;
 }
 
-Json StudyJson(const StudyResults& results) { return ToJson(results, true); }
-
-Json StudySummaryJson(const StudyResults& results) {
-  return ToJson(results, false);
+StudyReport ReportOf(const StudyResults& results) {
+  return {.page = PageOf(results),
+          .json = StudyJson(results, /*curves=*/true),
+          .csv = StudyCsv(results),
+          .summary = StudyJson(results, /*curves=*/false),
+          .conclusions = results.verdict};
 }
 
-std::string StudyCsv(const StudyResults& results) {
-  std::set<std::string> names;
-  for (const CellResult& cell : results.cells) {
-    for (const auto& [name, column] : cell.columns) names.insert(name);
-  }
-  // First what says where a number belongs.
-  const std::vector<std::string> first = {"round", "steps", "t", "bytes"};
-  std::vector<std::string> order = first;
-  for (const std::string& name : first) names.erase(name);
-  order.insert(order.end(), names.begin(), names.end());
-  std::string csv = "cell,algorithm,local_steps,rule,partition,seed";
-  for (const std::string& name : order) absl::StrAppend(&csv, ",", name);
-  csv += "\n";
-  for (const StudyPoint& point : results.study->cells.points) {
-    const CellResult& cell = results.cells[point.cell];
-    const std::vector<double>* const rounds = cell.Find("round");
-    for (size_t i = 0; rounds != nullptr && i < rounds->size(); ++i) {
-      // Names have no comma in them.
-      absl::StrAppend(&csv, results.study->cells.cells[point.cell].name, ",",
-                      point.algorithm, ",", point.local_steps, ",", point.rule,
-                      ",", point.partition, ",", point.seed);
-      for (const std::string& name : order) {
-        const std::vector<double>* const column = cell.Find(name);
-        csv += ",";
-        if (column == nullptr || std::isnan((*column)[i])) continue;
-        absl::StrAppend(&csv, Json((*column)[i]).ToString());
-      }
-      csv += "\n";
-    }
-  }
-  return csv;
-}
-
-absl::Status WriteStudyReport(const StudyResults& results,
-                              const std::string& folder) {
-  return WriteReportFiles(implicit_bias::PageOf(results), StudyJson(results),
-                          StudyCsv(results), folder);
-}
-
-}  // namespace parley
+}  // namespace parley::implicit_bias

@@ -1,21 +1,15 @@
-// Writes a study's results as HTML, JSON and CSV.
+// Presents the results of a Local-GD study as a page, JSON and CSV.
 #ifndef PARLEY_TOOLS_STUDY_IMPLICIT_BIAS_REPORT_H_
 #define PARLEY_TOOLS_STUDY_IMPLICIT_BIAS_REPORT_H_
 
-#include <string>
-
-#include "absl/status/status.h"
 #include "common/base/json.h"
 #include "tools/study/implicit_bias/results.h"
 #include "tools/study/report/report_page.h"
 
-namespace parley {
+namespace parley::implicit_bias {
 
-// Writes report.html, study.json (the page's data) and study.csv (one line per
-// point and measured round) to `folder`.
-absl::Status WriteStudyReport(const StudyResults& results,
-                              const std::string& folder);
-
+// Returns the report. Its CSV has a line for each point and measured round. Its
+// summary is its JSON without the curves, and that JSON is
 // {version, name, study_file, verdict: [text], notes: [text], cells, points,
 // sets, arms, floors}; unknown numbers are null.
 //   cells: {name, state, reason, reused, rounds, planned, seconds, bytes, hash,
@@ -26,13 +20,11 @@ absl::Status WriteStudyReport(const StudyResults& results,
 //   sets: {words: [text], rows, limit (StudySet's plane and limit),
 //     inverse_gap_slope, spans_rows, next_margin, heterogeneity}
 //   floors: as LambdaFloor
-Json StudyJson(const StudyResults& results);
-// Returns the same without the curves, as `parley study --json` prints it.
-Json StudySummaryJson(const StudyResults& results);
-// [{name, cells: [index], numbers: {NAME: Interval}, findings: [Sentence]}].
-Json ArmsJson(absl::Span<const implicit_bias::Arm> arms);
-std::string StudyCsv(const StudyResults& results);
+StudyReport ReportOf(const StudyResults& results);
 
-}  // namespace parley
+// [{name, cells: [index], numbers: {NAME: Interval}, findings: [Sentence]}].
+Json ArmsJson(absl::Span<const Arm> arms);
+
+}  // namespace parley::implicit_bias
 
 #endif  // PARLEY_TOOLS_STUDY_IMPLICIT_BIAS_REPORT_H_

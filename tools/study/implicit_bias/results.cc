@@ -14,10 +14,10 @@
 #include "common/report/metrics_log.h"
 #include "common/setup/build.h"
 #include "server/store/run_store.h"
-#include "tools/study/pipeline/cell_folder.h"
 #include "tools/study/implicit_bias/verdict.h"
+#include "tools/study/pipeline/cell_folder.h"
 
-namespace parley {
+namespace parley::implicit_bias {
 namespace {
 
 // Of the picture of two features.
@@ -231,11 +231,11 @@ void MeasureBias(const std::string& folder, const v1::RunConfig& config,
 std::optional<ExactComparison> CompareWithExact(const StudyResults& results,
                                                 const std::string& folder,
                                                 const StudyPoint& point) {
-  const StudyCells& all = results.study->cells;
+  const Plan& all = *results.plan;
   const CellResult& own = results.cells[point.cell];
   for (const StudyPoint& other : all.points) {
     const CellResult& exact = results.cells[other.cell];
-    if (other.kind != v1::ImplicitBias::Algorithm::kModifiedLocalGd ||
+    if (other.kind != Algorithm::kModifiedLocalGd ||
         other.log_lambda != point.log_lambda || exact.set != own.set ||
         all.cells[other.cell].config.aggregation().anchored().power() != 1 ||
         own.Find("gap") == nullptr || exact.Find("gap") == nullptr ||
@@ -278,15 +278,14 @@ void FitCell(CellResult* result) {
 
 std::vector<LambdaFloor> FloorsOf(const StudyResults& results) {
   std::map<std::string, std::vector<std::pair<double, double>>> found;
-  for (const StudyPoint& point : results.study->cells.points) {
+  for (const StudyPoint& point : results.plan->points) {
     const double gap = results.cells[point.cell].Last("gap");
-    if (point.kind != v1::ImplicitBias::Algorithm::kModifiedLocalGd ||
-        !(gap > 0)) {
+    if (point.kind != Algorithm::kModifiedLocalGd || !(gap > 0)) {
       continue;
     }
     const std::string name =
         point.algorithm.substr(0, point.algorithm.find("-lnlambda"));
-    const v1::ImplicitBias& sweep = results.study->config.implicit_bias();
+    const v1::ImplicitBias& sweep = results.plan->config.implicit_bias();
     found[absl::StrCat(name, sweep.partition_size() > 1 ? ", " : "",
                        sweep.partition_size() > 1 ? point.partition : "",
                        sweep.seed_size() > 1 || sweep.repeats() > 1
@@ -320,14 +319,19 @@ const std::vector<double>* CellResult::Find(const std::string& name) const {
   return it == columns.end() ? nullptr : &it->second;
 }
 
+size_t StudyResults::Count(CellState::Kind kind) const {
+  return std::ranges::count(
+      cells, kind, [](const CellResult& cell) { return cell.state.kind; });
+}
+
 absl::StatusOr<StudyResults> ReadStudyResults(
-    const Study& study, const std::string& folder,
+    const Plan& plan, const std::string& folder,
     const std::vector<CellState>& states, bool in_full) {
   StudyResults results;
-  results.study = &study;
+  results.plan = &plan;
   std::map<std::string, int> sets;
   for (size_t i = 0; i < states.size(); ++i) {
-    const Cell& cell = study.cells.cells[i];
+    const Cell& cell = plan.cells[i];
     CellResult& result = results.cells.emplace_back();
     result.state = states[i];
     v1::RunConfig key;
@@ -364,20 +368,20 @@ absl::StatusOr<StudyResults> ReadStudyResults(
       continue;
     }
     result.margin = set.facts->margin;
-    if (!FormulasApply(study.cells.cells[i].config)) continue;
+    if (!FormulasApply(plan.cells[i].config)) continue;
     FitCell(&result);
-    MeasureBias(CellFolder(folder, study.cells.cells[i]),
-                study.cells.cells[i].config, set, &result);
+    MeasureBias(CellFolder(folder, plan.cells[i]), plan.cells[i].config, set,
+                &result);
   }
-  for (const StudyPoint& point : study.cells.points) {
-    if (point.kind != v1::ImplicitBias::Algorithm::kModifiedSteps) continue;
+  for (const StudyPoint& point : plan.points) {
+    if (point.kind != Algorithm::kModifiedSteps) continue;
     results.cells[point.cell].exact = CompareWithExact(results, folder, point);
   }
   results.floors = FloorsOf(results);
-  results.arms = implicit_bias::ArmsOf(results);
-  results.verdict = implicit_bias::VerdictOf(results);
-  results.notes = implicit_bias::NotesOf(results);
+  results.arms = ArmsOf(results);
+  results.verdict = VerdictOf(results);
+  results.notes = NotesOf(results);
   return results;
 }
 
-}  // namespace parley
+}  // namespace parley::implicit_bias

@@ -12,10 +12,9 @@
 #include "common/analysis/implicit_bias_theory.h"
 #include "common/report/direction_facts.h"
 #include "tools/study/implicit_bias/arms.h"
-#include "tools/study/pipeline/study_file.h"
 #include "tools/study/pipeline/study_runner.h"
 
-namespace parley {
+namespace parley::implicit_bias {
 
 // The partitioned data and client weights that are shared by cells that differ
 // only in their algorithm.
@@ -78,22 +77,25 @@ struct LambdaFloor {
 };
 
 struct StudyResults {
-  const Study* study = nullptr;        // borrowed
-  std::vector<CellResult> cells = {};  // as study->cells.cells
+  const Plan* plan = nullptr;          // borrowed
+  std::vector<CellResult> cells = {};  // as plan->cells
   std::vector<StudySet> sets = {};
-  std::vector<implicit_bias::Arm> arms = {};
+  std::vector<Arm> arms = {};
   std::vector<LambdaFloor> floors = {};
-  std::vector<std::string> verdict = {};  // for people, see study_verdict.h
+  std::vector<std::string> verdict = {};  // for people, see verdict.h
   std::vector<std::string> notes = {};
+
+  // Returns the number of cells in this state.
+  size_t Count(CellState::Kind kind) const;
 };
 
 // Fails if the data cannot be loaded; a cell with damaged files is reported as
 // failed instead. If `in_full` is false, skips the slow theoretical analysis of
 // the data.
 absl::StatusOr<StudyResults> ReadStudyResults(
-    const Study& study, const std::string& folder,
+    const Plan& plan, const std::string& folder,
     const std::vector<CellState>& states, bool in_full = true);
 
-}  // namespace parley
+}  // namespace parley::implicit_bias
 
 #endif  // PARLEY_TOOLS_STUDY_IMPLICIT_BIAS_RESULTS_H_

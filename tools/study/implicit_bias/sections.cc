@@ -9,6 +9,7 @@
 #include "tools/study/implicit_bias/figures.h"
 #include "tools/study/implicit_bias/findings.h"
 #include "tools/study/implicit_bias/tables.h"
+#include "tools/study/pipeline/study_file.h"
 
 namespace parley::implicit_bias {
 namespace {
@@ -343,7 +344,7 @@ Section SourceSection(absl::Span<const Arm> arms) {
 }
 
 ReportPage PageOf(const StudyResults& results) {
-  return {.title = results.study->config.name(),
+  return {.title = results.plan->config.name(),
           .subtitle =
               "Where does Local-GD converge? A study based on Zhu, Vardhan and "
               "Mazumdar, arXiv 2412.07971.",
@@ -361,7 +362,7 @@ ReportPage PageOf(const StudyResults& results) {
                         .tables = {DataTable(results), CellTable(results)},
                         .folded = true},
                        {.title = "Study file, with its defaults filled in",
-                        .listing = PrintStudy(results.study->config),
+                        .listing = PrintStudy(results.plan->config),
                         .folded = true}},
           .notes = results.notes};
 }

@@ -184,7 +184,7 @@ ReportPage::Table DataTable(const StudyResults& results) {
           "long-run convergence rate predicted by our own derivation",
           "why values in this row are missing"}};
   std::set<int> told;
-  for (const StudyPoint& point : results.study->cells.points) {
+  for (const StudyPoint& point : results.plan->points) {
     const int index = results.cells[point.cell].set;
     const StudySet& set = results.sets[index];
     if (!set.facts.has_value() || !told.insert(index).second) continue;
@@ -209,7 +209,7 @@ ReportPage::Table CellTable(const StudyResults& results) {
   for (size_t i = 0; i < results.cells.size(); ++i) {
     const CellResult& cell = results.cells[i];
     table.rows.push_back(
-        {results.study->cells.cells[i].name,
+        {results.plan->cells[i].name,
          absl::StrCat(NameOf(cell.state.kind),
                       cell.state.reason.empty() ? "" : ": ", cell.state.reason),
          absl::StrCat(cell.state.rounds), InWords(cell.Last("gap")),

@@ -6,10 +6,8 @@
 #include "absl/strings/str_cat.h"
 #include "common/config/ranges.h"
 
-namespace parley {
+namespace parley::implicit_bias {
 namespace {
-
-using Algorithm = v1::ImplicitBias::Algorithm;
 
 Variant ExactVariant(absl::string_view name, double log_lambda) {
   Variant variant;
@@ -106,4 +104,4 @@ std::vector<Variant> VariantsOf(const Algorithm& algorithm) {
   return variants;
 }
 
-}  // namespace parley
+}  // namespace parley::implicit_bias

@@ -10,7 +10,7 @@
 #include "absl/strings/string_view.h"
 #include "tools/study/implicit_bias/plan.h"
 
-namespace parley {
+namespace parley::implicit_bias {
 
 // An algorithm whose own parameters are fixed, but not yet L and η.
 struct Variant {
@@ -23,11 +23,11 @@ struct Variant {
 };
 
 // Returns the variants to which one entry of the study file expands.
-std::vector<Variant> VariantsOf(const v1::ImplicitBias::Algorithm& algorithm);
+std::vector<Variant> VariantsOf(const Algorithm& algorithm);
 
 // Returns a part of a cell's name, such as "fixed0.1".
 std::string Numbered(absl::string_view name, double x);
 
-}  // namespace parley
+}  // namespace parley::implicit_bias
 
 #endif  // PARLEY_TOOLS_STUDY_IMPLICIT_BIAS_VARIANTS_H_

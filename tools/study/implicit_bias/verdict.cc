@@ -22,7 +22,7 @@ std::string FailureSentence(const StudyResults& results) {
     if (state.kind != CellState::kFailed) continue;
     if (names.empty()) reason = state.reason;
     if (state.reason == reason && names.size() < kMostFailedNames) {
-      names.push_back(results.study->cells.cells[i].name);
+      names.push_back(results.plan->cells[i].name);
     } else {
       ++others;
     }
@@ -85,11 +85,9 @@ std::vector<std::string> VerdictOf(const StudyResults& results) {
 
 std::vector<std::string> NotesOf(const StudyResults& results) {
   std::vector<std::string> notes = HowToRead();
-  const auto open = std::count_if(
-      results.cells.begin(), results.cells.end(), [](const CellResult& cell) {
-        return cell.state.kind != CellState::kFinished &&
-               cell.state.kind != CellState::kFailed;
-      });
+  const size_t open = results.cells.size() -
+                      results.Count(CellState::kFinished) -
+                      results.Count(CellState::kFailed);
   if (open > 0) {
     notes.insert(notes.begin(), absl::StrCat(open, " of ", results.cells.size(),
                                              " runs have not finished yet."));

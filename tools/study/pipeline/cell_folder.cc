@@ -1,10 +1,11 @@
 #include "tools/study/pipeline/cell_folder.h"
 
 #include <google/protobuf/util/message_differencer.h>
+#include <unistd.h>
 
+#include <cerrno>
 #include <filesystem>
 #include <map>
-#include <memory>
 #include <system_error>
 
 #include "absl/strings/str_cat.h"
@@ -94,15 +95,17 @@ absl::StatusOr<v1::RunStatus> EndOfCell(const std::string& folder,
   return ReadStatusJson(status);
 }
 
-absl::Status PrepareCellFolder(const std::string& folder, const Cell& cell) {
-  std::error_code error;
-  if (CanGoOn(folder, cell)) {
-    // How it ended before is not how it ends now.
-    std::filesystem::remove(absl::StrCat(folder, "/", kStatusFile), error);
-    return absl::ErrnoToStatus(
-        error.value(),
-        absl::StrCat("cannot remove ", folder, "/", kStatusFile));
+absl::Status RemoveCellStatus(const std::string& folder) {
+  const std::string path = absl::StrCat(folder, "/", kStatusFile);
+  if (unlink(path.c_str()) == 0 || errno == ENOENT || errno == ENOTDIR) {
+    return absl::OkStatus();
   }
+  return absl::ErrnoToStatus(errno, "cannot remove " + path);
+}
+
+absl::Status PrepareCellFolder(const std::string& folder, const Cell& cell) {
+  if (CanGoOn(folder, cell)) return RemoveCellStatus(folder);
+  std::error_code error;
   std::filesystem::remove_all(folder, error);
   if (!error) std::filesystem::create_directories(folder, error);
   if (error) {

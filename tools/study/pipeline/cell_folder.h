@@ -8,7 +8,7 @@
 #include "absl/status/statusor.h"
 #include "absl/types/span.h"
 #include "parley/v1/admin.pb.h"
-#include "tools/study/implicit_bias/plan.h"
+#include "tools/study/pipeline/cell.h"
 
 namespace parley {
 
@@ -24,6 +24,10 @@ absl::Status StateDataFacts(absl::Span<Cell> cells);
 // another run file than the cell's.
 absl::StatusOr<v1::RunStatus> EndOfCell(const std::string& folder,
                                         const Cell& cell);
+
+// Removes the status of an earlier attempt, if `folder` has one, so that it is
+// not taken for the result of the next.
+absl::Status RemoveCellStatus(const std::string& folder);
 
 // Leaves the cell's own run there where that was interrupted and can go on from
 // a checkpoint. Else empties the folder, of whatever run, and puts the run file

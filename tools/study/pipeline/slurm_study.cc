@@ -5,7 +5,6 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <cerrno>
 #include <filesystem>
 #include <system_error>
 #include <utility>
@@ -18,7 +17,6 @@
 #include "common/base/shell_word.h"
 #include "common/base/status_macros.h"
 #include "common/files/file_io.h"
-#include "server/store/run_store.h"
 #include "tools/study/pipeline/cell_folder.h"
 #include "tools/study/pipeline/slurm_job.h"
 
@@ -82,16 +80,14 @@ absl::StatusOr<SlurmJob> SubmitCells(const std::vector<Cell>& cells,
                                   }),
                     "\n");
     for (const size_t cell : task) {
-      // How it ended before is not how it ends now.
-      const std::string end =
-          absl::StrCat(CellFolder(folder, cells[cell]), "/", kStatusFile);
-      if (unlink(end.c_str()) != 0 && errno != ENOENT && errno != ENOTDIR) {
-        return absl::ErrnoToStatus(errno, "cannot remove " + end);
-      }
+      PARLEY_RETURN_IF_ERROR(RemoveCellStatus(CellFolder(folder, cells[cell])));
     }
   }
+  // Each study's subcommand is named after its section of the study file.
+  const std::string command =
+      absl::StrReplaceAll(KindOf(options.config), {{"_", "-"}});
   const std::string words =
-      absl::StrCat(ShellWord(options.program), " study ", options.command, " ",
+      absl::StrCat(ShellWord(options.program), " study ", command, " ",
                    ShellWord(absl::StrCat(folder, "/", kJobStudy)), " --dir ",
                    ShellWord(folder), " --threads 1",
                    options.processes ? " --processes" : "");

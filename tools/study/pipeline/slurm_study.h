@@ -18,7 +18,6 @@ namespace parley {
 struct SlurmStudyOptions {
   std::string folder;   // the study's folder; the same path on all nodes
   std::string program;  // the parley program; the same path on all nodes
-  std::string command;  // the subcommand of `parley study`
   v1::StudyConfig config;
   CellRules rules;
   bool processes = false;

@@ -24,9 +24,8 @@ class StageRunner {
   using Reader = absl::FunctionRef<absl::Status(
       const std::string& folder, const v1::RunConfig& config, Result* result)>;
 
-  // `folder` is the study's folder. `run` is borrowed.
-  StageRunner(std::string folder, RunCells run)
-      : folder_(std::move(folder)), run_(run) {}
+  // `executor` is borrowed.
+  explicit StageRunner(CellExecutor& executor) : executor_(executor) {}
 
   // Adds a cell to the next stage. `result` must stay valid until that stage
   // has run. Cells with the same name share one run.
@@ -38,20 +37,20 @@ class StageRunner {
 
   // Runs the cells added since the last call, unless the study was interrupted,
   // and stores the results of those that have ended. Returns the first error of
-  // `run` or `read`.
+  // the executor or of `read`.
   absl::Status RunStage(Reader read) {
     std::vector<Cell> cells = std::exchange(cells_, {});
     const auto results = std::exchange(results_, {});
-    if (cells.empty() || interrupted_) return absl::OkStatus();
-    PARLEY_ASSIGN_OR_RETURN(const CellsEnd end, run_(&cells));
-    interrupted_ = end.interrupted;
+    if (cells.empty() || interrupted()) return absl::OkStatus();
+    PARLEY_ASSIGN_OR_RETURN(const std::vector<CellState> states,
+                            executor_.Run(&cells));
     for (size_t i = 0; i < cells.size(); ++i) {
-      const CellState& state = end.states[i];
+      const CellState& state = states[i];
       const std::vector<Result*>& shared = results.at(cells[i].name);
       Result* const result = shared.front();
       if (state.kind == CellState::kFinished) {
-        PARLEY_RETURN_IF_ERROR(
-            read(CellFolder(folder_, cells[i]), cells[i].config, result));
+        PARLEY_RETURN_IF_ERROR(read(CellFolder(executor_.folder(), cells[i]),
+                                    cells[i].config, result));
       } else if (state.kind == CellState::kFailed) {
         result->state = state.diverged ? Result::kDiverged : Result::kFailed;
       }
@@ -60,14 +59,12 @@ class StageRunner {
     return absl::OkStatus();
   }
 
-  bool interrupted() const { return interrupted_; }
+  bool interrupted() const { return executor_.interrupted(); }
 
  private:
-  const std::string folder_;
-  const RunCells run_;
+  CellExecutor& executor_;
   std::vector<Cell> cells_;
   std::map<std::string, std::vector<Result*>> results_;  // By cell name.
-  bool interrupted_ = false;
 };
 
 }  // namespace parley

@@ -6,17 +6,48 @@
 #include <system_error>
 #include <vector>
 
+#include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 #include "common/config/config_errors.h"
 #include "common/config/config_text.h"
+#include "common/config/ranges.h"
+#include "common/features/rules/rules.h"
 #include "common/setup/load.h"
 
 namespace parley {
+namespace {
+
+constexpr size_t kLongestStudyName = 64;
+
+bool CheckStudyName(const std::string& path, const std::string& name,
+                    size_t longest, Complaints& complaints) {
+  if (IsRunName(name) && name.size() <= longest) return true;
+  complaints.Value(
+      path,
+      absl::StrCat(
+          "is \"", name, "\": must be 1 to ", longest,
+          " characters from A-Z a-z 0-9 . _ - and must not start with a dot"));
+  return false;
+}
+
+std::vector<Problem> CheckNameAndRanges(const v1::StudyConfig& config) {
+  std::vector<Problem> problems;
+  Complaints complaints(&problems);
+  CheckStudyName("name", config.name(), kLongestStudyName, complaints);
+  if (const auto* section =
+          config.GetDescriptor()->FindFieldByNumber(config.kind_case())) {
+    CheckRanges(config.GetReflection()->GetMessage(config, section),
+                KindOf(config) + ".", &problems);
+  }
+  return problems;
+}
+
+}  // namespace
 
 absl::StatusOr<v1::StudyConfig> LoadStudyConfig(
     absl::string_view text, const std::string& path,
     absl::Span<const std::string> overrides,
-    absl::FunctionRef<std::vector<Problem>(v1::StudyConfig*)> complete) {
+    absl::FunctionRef<void(v1::StudyConfig*, std::vector<Problem>*)> complete) {
   PARLEY_RETURN_IF_ERROR(CheckConfigText(text, path));
   const ConfigText parsed =
       ConfigText::Parse(text, v1::StudyConfig::default_instance());
@@ -29,30 +60,11 @@ absl::StatusOr<v1::StudyConfig> LoadStudyConfig(
   errors.Apply(overrides, &config);
   MakePathsAbsolute(here, &config);
   if (config.name().empty()) config.set_name(NameOfFile(path));
-  for (const Problem& problem : complete(&config)) errors.AddProblem(problem);
+  std::vector<Problem> problems = CheckNameAndRanges(config);
+  complete(&config, &problems);
+  for (const Problem& problem : problems) errors.AddProblem(problem);
   PARLEY_RETURN_IF_ERROR(errors.ToStatus());
   return config;
-}
-
-absl::StatusOr<Study> LoadStudyFile(const std::string& path,
-                                    absl::Span<const std::string> overrides) {
-  PARLEY_ASSIGN_OR_RETURN(const std::string text, ReadConfigFile(path));
-  return LoadStudyText(text, path, overrides);
-}
-
-absl::StatusOr<Study> LoadStudyText(absl::string_view text,
-                                    const std::string& path,
-                                    absl::Span<const std::string> overrides) {
-  Study study;
-  const auto complete = [&study](v1::StudyConfig* config) {
-    FillStudyDefaults(config);
-    std::vector<Problem> problems;
-    study.cells = ExpandStudy(*config, &problems);
-    return problems;
-  };
-  PARLEY_ASSIGN_OR_RETURN(study.config,
-                          LoadStudyConfig(text, path, overrides, complete));
-  return study;
 }
 
 std::string PrintStudy(const v1::StudyConfig& config) {
@@ -61,6 +73,26 @@ std::string PrintStudy(const v1::StudyConfig& config) {
   std::string text;
   (void)printer.PrintToString(config, &text);
   return text;
+}
+
+void CheckLabel(const std::string& path, const std::string& label,
+                absl::string_view element, std::set<std::string>* labels,
+                Complaints& complaints) {
+  if (CheckStudyName(path + ".label", label, kLongestStudyLabel, complaints) &&
+      !labels->insert(label).second) {
+    complaints.Conflict(
+        path, absl::StrCat("has the duplicate label \"", label,
+                           "\": give each ", element, " a unique label"));
+  }
+}
+
+bool CheckRunCount(const std::string& section, double count,
+                   Complaints& complaints) {
+  if (count <= kMaxCells) return true;
+  complaints.Conflict(
+      section,
+      absl::StrCat("expands to more than the maximum of ", kMaxCells, " runs"));
+  return false;
 }
 
 }  // namespace parley

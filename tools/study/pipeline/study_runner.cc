@@ -7,7 +7,6 @@
 #include <utility>
 
 #include "absl/algorithm/container.h"
-#include "absl/strings/match.h"
 #include "absl/strings/numbers.h"
 #include "absl/strings/str_cat.h"
 #include "absl/time/clock.h"
@@ -63,7 +62,8 @@ CellState EndState(const v1::RunStatus& status) {
   state.diverged =
       state.kind == CellState::kFailed &&
       CauseOf(status.cause(), status.detail()).code() == v1::Cause::DIVERGED;
-  // The study resumes its cells itself, and groups those with equal reasons.
+  // Removes the advice of HowToResume, for which a status has no field of its
+  // own. The study resumes its cells itself, and groups equal reasons.
   for (const char* advice : {". The run folder has", ". To continue once"}) {
     state.reason = state.reason.substr(0, state.reason.find(advice));
   }
@@ -209,18 +209,13 @@ void StudyRunner::RunCell(size_t index) {
   CellState running;
   running.kind = CellState::kRunning;
   Change(index, std::move(running));
-  const auto on_round = [this, index](int64_t round) {
-    MutexLock lock(mu_);
-    states_[index].rounds = round;
-    states_[index].share = 0;
-  };
   std::string warning;  // a failed run's own reason may only say what it led to
   absl::Status ran = PrepareCellFolder(folder, cell);
   if (ran.ok()) {
     const auto& only_simulated = options_.rules.only_simulated;
     ran = !options_.run || (only_simulated && only_simulated(cell))
-              ? SimulateCell(index, folder, on_round, &warning)
-              : options_.run(cell, folder, on_round);
+              ? SimulateCell(index, folder, &warning)
+              : options_.run(cell, folder);
     if (options_.rules.records_cpu_time) {
       const absl::Status saved = SaveCpuTime(index, folder);
       if (!saved.ok() && options_.say) {
@@ -254,16 +249,17 @@ void StudyRunner::TakeShare(size_t index, double share) {
   state.share = share;
 }
 
-absl::Status StudyRunner::SimulateCell(
-    size_t index, const std::string& folder,
-    const std::function<void(int64_t)>& on_round, std::string* first_warning) {
+absl::Status StudyRunner::SimulateCell(size_t index, const std::string& folder,
+                                       std::string* first_warning) {
   const Cell& cell = cells_[index];
   SimulatorOptions options;
   options.config = cell.config;
   options.folder = folder;
   options.resume = HasBegun(folder);
-  options.on_round = [&on_round](const RoundReport& report) {
-    on_round(report.round);
+  options.on_round = [this, index](const RoundReport& report) {
+    MutexLock lock(mu_);
+    states_[index].rounds = report.round;
+    states_[index].share = 0;
   };
   options.on_share = [this, index](double share) { TakeShare(index, share); };
   options.keep_going = [this] {

@@ -7,14 +7,12 @@
 #include <string>
 #include <vector>
 
-#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "common/base/mutex.h"
 #include "tools/sim/simulator.h"
-#include "tools/study/implicit_bias/plan.h"
+#include "tools/study/pipeline/cell.h"
 
 namespace parley {
 
@@ -27,12 +25,12 @@ struct CellState {
     kStopped,  // or broken off
   };
   Kind kind = kWaiting;
-  bool reused = false;  // was done already
-  std::string reason;   // why it failed or was stopped
+  bool reused = false;    // was done already
+  std::string reason;     // why it failed or was stopped
   bool diverged = false;  // That is why it failed.
-  int64_t rounds = 0;   // committed
-  double share = 0;     // done of the round after them, where it is known
-  double seconds = 0;   // that it took; 0 where it was reused
+  int64_t rounds = 0;     // committed
+  double share = 0;       // done of the round after them, where it is known
+  double seconds = 0;     // that it took; 0 where it was reused
 };
 
 // For reports: "finished", "interrupted", ...
@@ -44,9 +42,20 @@ struct CellsEnd {
   bool interrupted = false;
 };
 
-// Fills in the cells' data facts and runs them, as StudySession::Run does.
-using RunCells =
-    absl::FunctionRef<absl::StatusOr<CellsEnd>(std::vector<Cell>*)>;
+// Runs the cells of one study: in this process, in other processes or on Slurm.
+class CellExecutor {
+ public:
+  virtual ~CellExecutor() = default;
+
+  // Returns the study's folder.
+  virtual const std::string& folder() const = 0;
+  // Fills in the cells' data facts, runs the unfinished cells and returns the
+  // state of each. May be called again with other cells.
+  virtual absl::StatusOr<std::vector<CellState>> Run(
+      std::vector<Cell>* cells) = 0;
+  // Returns true if any call of Run was interrupted.
+  virtual bool interrupted() const = 0;
+};
 
 // Returns true if a round has lost a gossip peer because it diverged. Real
 // peers continue without it, so the run itself does not fail.
@@ -95,11 +104,10 @@ class StudyRunner {
   struct Options {
     std::string folder;  // of the study
     int threads = 1;     // cells at once
-    // Runs the cell in its folder, as PrepareCellFolder has left it,
-    // and returns when the run is over. `on_round` may be called as it goes on.
-    // Returns what kept it from leaving a status behind. Null: simulates it.
-    std::function<absl::Status(const Cell& cell, const std::string& folder,
-                               const std::function<void(int64_t)>& on_round)>
+    // Runs the cell in its folder, as PrepareCellFolder has left it, and
+    // returns when the run is over. Returns any error that kept the run from
+    // writing its status. If it is null, cells are simulated.
+    std::function<absl::Status(const Cell& cell, const std::string& folder)>
         run;
     CellRules rules;
     // Asked now and then while a cell is simulated, by the thread that does it;
@@ -129,7 +137,6 @@ class StudyRunner {
  private:
   void RunCell(size_t index);
   absl::Status SimulateCell(size_t index, const std::string& folder,
-                            const std::function<void(int64_t)>& on_round,
                             std::string* first_warning);
   void TakeShare(size_t index, double share);
   void Change(size_t index, CellState state);

@@ -10,7 +10,6 @@
 #include "common/base/flags.h"
 #include "common/base/status_macros.h"
 #include "common/files/file_io.h"
-#include "tools/study/pipeline/cell_folder.h"
 
 namespace parley {
 namespace {
@@ -122,6 +121,29 @@ std::string SectionHtml(const ReportPage::Section& section) {
                             "</section>\n");
 }
 
+// Returns the table and its caption, without its title.
+std::string TableMarkdown(const ReportPage::Table& table) {
+  const auto line = [](std::vector<std::string> cells) {
+    for (std::string& cell : cells) {
+      absl::StrReplaceAll({{"\\", "\\\\"},
+                           {"|", "\\|"},
+                           {"*", "\\*"},
+                           {"`", "\\`"},
+                           {"](", "]\\("},
+                           {"<", "&lt;"},
+                           {"\n", " "}},
+                          &cell);
+    }
+    return absl::StrCat("| ", absl::StrJoin(cells, " | "), " |\n");
+  };
+  std::string text = line(table.head);
+  for (size_t i = 0; i < table.head.size(); ++i) text += "|---";
+  text += "|\n";
+  for (const std::vector<std::string>& row : table.rows) text += line(row);
+  if (table.caption.empty()) return text;
+  return absl::StrCat(text, "\n", table.caption, "\n");
+}
+
 // What else is in the folder is the user's.
 absl::Status RemoveFiguresOf(const std::string& html,
                              const std::string& folder) {
@@ -181,28 +203,6 @@ std::string ClaimsMarkdown(const std::vector<Claim>& claims) {
   return TableMarkdown(ClaimsTable(claims));
 }
 
-std::string TableMarkdown(const ReportPage::Table& table) {
-  const auto line = [](std::vector<std::string> cells) {
-    for (std::string& cell : cells) {
-      absl::StrReplaceAll({{"\\", "\\\\"},
-                           {"|", "\\|"},
-                           {"*", "\\*"},
-                           {"`", "\\`"},
-                           {"](", "]\\("},
-                           {"<", "&lt;"},
-                           {"\n", " "}},
-                          &cell);
-    }
-    return absl::StrCat("| ", absl::StrJoin(cells, " | "), " |\n");
-  };
-  std::string text = line(table.head);
-  for (size_t i = 0; i < table.head.size(); ++i) text += "|---";
-  text += "|\n";
-  for (const std::vector<std::string>& row : table.rows) text += line(row);
-  if (table.caption.empty()) return text;
-  return absl::StrCat(text, "\n", table.caption, "\n");
-}
-
 std::string ReportHtml(const ReportPage& page) {
   std::string html = absl::StrCat(
       "<!DOCTYPE html>\n<html lang=\"en\"><head><meta charset=\"utf-8\">\n"
@@ -246,14 +246,20 @@ absl::Status WriteReportPage(const ReportPage& page,
   return ReplaceFile(path, ReportHtml(page));
 }
 
-absl::Status WriteReportFiles(const ReportPage& page, const Json& json,
-                              const std::string& csv,
+absl::Status WriteStudyReport(const StudyReport& report,
                               const std::string& folder) {
-  PARLEY_RETURN_IF_ERROR(ReplaceFile(absl::StrCat(folder, "/", kStudyJsonFile),
-                                     absl::StrCat(json.ToString(), "\n")));
-  PARLEY_RETURN_IF_ERROR(
-      ReplaceFile(absl::StrCat(folder, "/", kStudyCsvFile), csv));
-  return WriteReportPage(page, folder);
+  const auto write = [&folder](const char* name, const std::string& text) {
+    return ReplaceFile(absl::StrCat(folder, "/", name), text);
+  };
+  PARLEY_RETURN_IF_ERROR(write(kStudyJsonFile, report.json.ToString() + "\n"));
+  PARLEY_RETURN_IF_ERROR(write(kStudyCsvFile, report.csv));
+  std::string tables;
+  for (const ReportPage::Table& table : report.tables) {
+    absl::StrAppend(&tables, tables.empty() ? "" : "\n", "## ", table.title,
+                    "\n\n", TableMarkdown(table));
+  }
+  if (!tables.empty()) PARLEY_RETURN_IF_ERROR(write(kStudyTablesFile, tables));
+  return WriteReportPage(report.page, folder);
 }
 
 }  // namespace parley

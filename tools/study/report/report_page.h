@@ -19,6 +19,7 @@ inline constexpr char kStudyJsonFile[] = "study.json";
 inline constexpr char kStudyCsvFile[] = "study.csv";
 inline constexpr char kStudyFiguresFolder[] = "figures";
 inline constexpr char kStudyClaimsFile[] = "claims.md";
+inline constexpr char kStudyTablesFile[] = "table.md";
 
 // A row of the table that compares a paper's claims with a study's results.
 struct Claim {
@@ -64,9 +65,6 @@ struct ReportPage {
   std::vector<Claim> claims = {};       // shown above the lead
 };
 
-// Returns the table and its caption, without its title.
-std::string TableMarkdown(const ReportPage::Table& table);
-
 std::string ReportHtml(const ReportPage& page);
 
 // Writes report.html, figures/NAME.svg for each figure and, if there are
@@ -74,9 +72,19 @@ std::string ReportHtml(const ReportPage& page);
 // file system error.
 absl::Status WriteReportPage(const ReportPage& page, const std::string& folder);
 
-// Like WriteReportPage, but also writes study.json and study.csv.
-absl::Status WriteReportFiles(const ReportPage& page, const Json& json,
-                              const std::string& csv,
+// All that a study writes and prints at its end.
+struct StudyReport {
+  ReportPage page;
+  Json json;        // The content of study.json.
+  std::string csv;  // The content of study.csv.
+  Json summary;     // Printed if the command has --json.
+  // Printed otherwise. The tables are also written to table.md.
+  std::vector<ReportPage::Table> tables = {};
+  std::vector<std::string> conclusions = {};
+};
+
+// Like WriteReportPage, but also writes the report's other files.
+absl::Status WriteStudyReport(const StudyReport& report,
                               const std::string& folder);
 
 }  // namespace parley
