@@ -197,9 +197,6 @@ TEST_F(StudyRunnerTest, ACellThatFailsIsToldAndRunAgain) {
     runner.Run();
     EXPECT_EQ(ran_.size(), turn == 0 ? 4 : 1);
     EXPECT_EQ(runner.states()[2].kind, CellState::kFailed);
-    // The coordinator's advice on resuming does not apply to a study.
-    EXPECT_THAT(runner.states()[2].reason,
-                testing::Not(HasSubstr("parley-server")));
     EXPECT_EQ(runner.states()[3].kind, CellState::kFinished);
     const auto results = ReadStudyResults(study_, folder_, runner.states());
     ASSERT_OK(results);
@@ -213,6 +210,10 @@ TEST_F(StudyRunnerTest, ACellThatFailsIsToldAndRunAgain) {
   const Cell& cell = study_.cells[2];
   const std::string folder = CellFolder(folder_, cell);
   ASSERT_OK_AND_ASSIGN(v1::RunStatus status, EndOfCell(folder, cell));
+  // The coordinator's advice on resuming does not apply to a study.
+  EXPECT_THAT(status.detail(), HasSubstr("parley-server"));
+  EXPECT_THAT(StateOfCell(folder, cell).reason,
+              testing::Not(HasSubstr("parley-server")));
   status.set_detail("training diverged");
   ASSERT_OK(ReplaceFile(folder + "/status.json", StatusJson(status)));
   EXPECT_TRUE(StudyRunner(study_.cells, options).states()[2].reused);
