@@ -10,8 +10,8 @@
 #include "absl/strings/str_replace.h"
 #include "absl/strings/strip.h"
 #include "common/config/ranges.h"
-#include "tools/study/implicit_bias/study_results.h"
-#include "tools/study/sentence_table.h"
+#include "tools/study/implicit_bias/results.h"
+#include "tools/study/report/sentence_table.h"
 
 namespace parley::implicit_bias {
 namespace {
@@ -212,7 +212,7 @@ Interval PairedRatio(const Arm& a, const Arm& b) {
 }
 
 std::vector<Arm> ArmsOf(const StudyResults& results) {
-  const std::vector<StudyPoint>& points = results.study->cells.points;
+  const std::vector<StudyPoint>& points = results.plan->points;
   std::map<uint64_t, size_t> seeds;
   std::set<std::string> partitions;
   std::set<Limit> limits;
