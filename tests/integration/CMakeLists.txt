@@ -3,6 +3,7 @@
 # Federated runs and queues.
 parley_process_tests(cohort divergence expected_clients faulty fleet folder memory_limit programs queue
   recovery remote run run_resume service slow_links standby status strategies upkeep usage vanished)
+parley_process_tests(reconnect)
 parley_process_tests(direction WITH ${PROJECT_SOURCE_DIR}/examples)
 # Gossip.
 parley_process_tests(direct gossip gossip_diagnostics gossip_end gossip_nat gossip_outage pairwise

@@ -12,6 +12,9 @@ add_custom_command(
 
 # `parley run`, and what it shares with the other commands.
 add_library(parley_cli_run STATIC
+  consortium/consortium_folder.cc
+  coordinator/await_run.cc
+  coordinator/coordinator_connection.cc
   local/fellow.cc
   local/flower_app.cc
   local/local_run.cc
@@ -30,7 +33,8 @@ target_link_libraries(parley-run PRIVATE parley_cli_run)
 
 # All but main, so that tests can call it.
 add_library(parley_cli STATIC
-  queue/admin_target.cc
+  coordinator/admin_target.cc
+  coordinator/event_printer.cc
   site/approve_command.cc
   analysis/ask_sites.cc
   consortium/certs_command.cc
@@ -69,6 +73,7 @@ add_library(parley_cli STATIC
   planning/round_time.cc
   queue/run_files.cc
   local/simulate_command.cc
+  queue/show_run.cc
   queue/sites_command.cc
   queue/stop_command.cc
   study/study_command.cc
@@ -94,7 +99,6 @@ add_library(parley_cli STATIC
   site/record_command.cc
 )
 target_sources(parley_cli PRIVATE
-  consortium/consortium_folder.cc
   consortium/enrol_member.cc
   consortium/invite_command.cc
   consortium/join_command.cc

@@ -16,7 +16,7 @@
 #include "common/base/utf8.h"
 #include "tests/support/status_matchers.h"
 #include "tests/unit/cli/temp_folder.h"
-#include "tools/cli/queue/admin_target.h"
+#include "tools/cli/coordinator/coordinator_connection.h"
 
 namespace parley {
 namespace {
@@ -282,19 +282,19 @@ TEST(CommandTest, LogsOfAFolderNeedNoCoordinator) {
   EXPECT_EQ(followed.out, "one\ntwo\n");
 }
 
-TEST(AdminTargetTest, AFolderSaysItsAddressWhileItsCoordinatorLives) {
+TEST(LocateCoordinatorTest, AFolderSaysItsAddressWhileItsCoordinatorLives) {
   TempFolder temp;
-  EXPECT_EQ(TargetOf("host:1")->address, "host:1");
-  EXPECT_THAT(TargetOf(temp.path()),
+  EXPECT_EQ(LocateCoordinator("host:1")->address, "host:1");
+  EXPECT_THAT(LocateCoordinator(temp.path()),
               StatusIs(absl::StatusCode::kNotFound, "no run"));
   temp.Write("journal", "");
   temp.Write("address", "127.0.0.1:4711\n");
   // Left by one that was killed.
-  EXPECT_THAT(TargetOf(temp.path()),
-              StatusIs(absl::StatusCode::kFailedPrecondition, "--resume"));
+  EXPECT_THAT(LocateCoordinator(temp.path()),
+              StatusIs(absl::StatusCode::kUnavailable, "--resume"));
   const int fd = open(temp.path().c_str(), O_RDONLY | O_CLOEXEC);
   ASSERT_EQ(flock(fd, LOCK_EX | LOCK_NB), 0);
-  EXPECT_EQ(TargetOf(temp.path())->address, "127.0.0.1:4711");
+  EXPECT_EQ(LocateCoordinator(temp.path())->address, "127.0.0.1:4711");
   close(fd);
 }
 

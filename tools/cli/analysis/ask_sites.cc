@@ -1,21 +1,18 @@
 #include "tools/cli/analysis/ask_sites.h"
 
 #include <algorithm>
-#include <cstdio>
 #include <map>
 #include <set>
 #include <utility>
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_format.h"
 #include "absl/strings/str_join.h"
 #include "absl/strings/str_replace.h"
 #include "absl/strings/str_split.h"
 #include "absl/time/clock.h"
 #include "common/base/flags.h"
 #include "common/base/status_macros.h"
-#include "common/base/visible_text.h"
 #include "common/config/overrides.h"
 #include "common/config/run_queries.h"
 #include "common/config/run_text.h"
@@ -24,13 +21,17 @@
 #include "common/report/run_status.h"
 #include "common/report/site_status.h"
 #include "tools/cli/command.h"
-#include "tools/cli/queue/admin_target.h"
+#include "tools/cli/coordinator/await_run.h"
+#include "tools/cli/coordinator/coordinator_connection.h"
 
 namespace parley {
 namespace {
 
 constexpr size_t kMaxNamedSites = 100;  // The limit of cohort.clients.
 constexpr int64_t kSecondsToReconnect = 15;
+constexpr absl::Duration kSlowRun = absl::Seconds(5);
+// After an outage of the coordinator, its sites retry only now and then.
+constexpr absl::Duration kSitesReturnWithin = absl::Seconds(60);
 
 // A site may be disconnected for a moment between two runs.
 bool IsAvailable(const v1::SiteStatus& site) {
@@ -79,9 +80,10 @@ bool IsHeld(const v1::RunStatus& status) {
 }
 
 // Returns a message if a site that the run names is gone, or else "".
-std::string WhoIsGone(AdminClient& client, const v1::Cohort& cohort) {
-  const absl::StatusOr<v1::ListSitesReply> known = client.ListSites();
-  if (!known.ok()) return "";  // Watch reports a coordinator that is gone.
+std::string WhoIsGone(CoordinatorConnection& coordinator,
+                      const v1::Cohort& cohort) {
+  const auto known = coordinator.Call(&AdminClient::ListSites);
+  if (!known.ok()) return "";  // AwaitRun reports a coordinator that is gone.
   for (const v1::SiteStatus& site : known->site()) {
     if (!IsAvailable(site) &&
         known->now() - site.last_contact() >= kSecondsToReconnect &&
@@ -92,8 +94,11 @@ std::string WhoIsGone(AdminClient& client, const v1::Cohort& cohort) {
   return "";
 }
 
-void PrintNotice(absl::string_view label, absl::string_view text) {
-  absl::FPrintF(stderr, "%s: %s\n", label, VisibleText(text));
+// Coordinators report an invalid run file only as text, and released ones
+// cannot be given a code for this error.
+bool RejectsUnknownField(const absl::Status& error) {
+  return absl::IsInvalidArgument(error) &&
+         absl::StrContains(error.message(), "has no field");
 }
 
 // The user has never seen the run file, so its errors should name the flags.
@@ -113,38 +118,43 @@ std::string InTermsOfFlags(absl::string_view errors) {
 }
 
 // Follows the run until it ends, and stops it if it is hopeless.
-absl::Status AwaitRun(AdminClient& client, const v1::SubmitReply& submitted,
-                      const v1::Cohort& cohort, int64_t spare) {
-  const absl::Time slow = absl::Now() + absl::Seconds(5);
-  v1::RunStatus last;
+absl::Status AwaitAnswer(CoordinatorConnection& coordinator,
+                         const v1::SubmitReply& submitted,
+                         const v1::Cohort& cohort, int64_t spare,
+                         const EventPrinter& events) {
+  const absl::Time slow = absl::Now() + kSlowRun;
+  absl::Time sites_due = slow;
+  // AwaitRun's connection must not be replaced while it is in use.
+  CoordinatorConnection for_sites(coordinator.target());
   std::string obstacle, shown;
-  const absl::Status watched =
-      client.Watch(submitted.run(), [&](const v1::RunStatus& status) {
-        last = status;
-        if (HasEnded(status.state())) return false;
-        obstacle = WhyHopeless(status, cohort.min(), spare);
-        const bool is_slow = absl::Now() >= slow;
-        if (obstacle.empty() && is_slow && status.awaited() > spare) {
-          obstacle = WhoIsGone(client, cohort);
-        }
-        if (!obstacle.empty()) return false;
-        const bool is_queued =
-            status.state() == v1::QUEUED && submitted.position() > 0;
-        if ((is_slow || is_queued || IsHeld(status)) &&
-            !status.detail().empty() && status.detail() != shown) {
-          shown = status.detail();
-          PrintNotice("waiting", absl::StrCat(submitted.run(), ": ", shown));
-        }
-        return true;
-      });
+  const auto on_event = [&](const RunEvent& event) {
+    events.ConnectionChange(event);
+    if (event.kind == RunEvent::kReconnected) {
+      sites_due = absl::Now() + kSitesReturnWithin;
+    }
+    const v1::RunStatus& status = event.status;
+    if (event.kind != RunEvent::kStatus || HasEnded(status.state()))
+      return true;
+    obstacle = WhyHopeless(status, cohort.min(), spare);
+    if (obstacle.empty() && absl::Now() >= sites_due &&
+        status.awaited() > spare) {
+      obstacle = WhoIsGone(for_sites, cohort);
+    }
+    if (!obstacle.empty()) return false;
+    const bool is_queued =
+        status.state() == v1::QUEUED && submitted.position() > 0;
+    if ((absl::Now() >= slow || is_queued || IsHeld(status)) &&
+        !status.detail().empty() && status.detail() != shown) {
+      shown = status.detail();
+      events.Waiting(submitted.run(), shown);
+    }
+    return true;
+  };
+  PARLEY_ASSIGN_OR_RETURN(const v1::RunStatus last,
+                          AwaitRun(coordinator, submitted.run(), on_event));
   if (HasEnded(last.state())) return OutcomeOf(last);
-  if (obstacle.empty()) {
-    if (!absl::IsUnavailable(watched)) PARLEY_RETURN_IF_ERROR(watched);
-    return absl::UnavailableError(absl::StrCat(
-        "the coordinator disconnected before run ", submitted.run(),
-        " ended; check that it is still running"));
-  }
-  const auto stopped = client.Stop(submitted.run(), obstacle);
+  const auto stopped =
+      coordinator.Call(&AdminClient::Stop, submitted.run(), obstacle);
   return absl::FailedPreconditionError(
       absl::StrCat("run ", submitted.run(), " cannot finish: ", obstacle,
                    stopped.ok() ? "" : "\nit could not be stopped: ",
@@ -226,18 +236,16 @@ absl::Status OutcomeOf(const v1::RunStatus& end) {
                                     : absl::AbortedError(FormatEnd(end));
 }
 
-absl::StatusOr<std::string> AskSites(const std::string& target,
-                                     const Security& security,
+absl::StatusOr<std::string> AskSites(const AdminTarget& target,
                                      v1::RunConfig config,
-                                     const std::vector<std::string>& sets) {
-  std::string unused;
-  PARLEY_ASSIGN_OR_RETURN(const auto client,
-                          ConnectTo(target, security, &unused));
+                                     const std::vector<std::string>& sets,
+                                     const EventPrinter& events) {
+  CoordinatorConnection coordinator(target);
   // The overrides may choose sites. The coordinator reports the invalid ones.
   for (const std::string& set : sets) ApplyOverride(set, &config).IgnoreError();
   const v1::Cohort& cohort = *config.mutable_cohort();
   const bool had_min = cohort.has_min();
-  const absl::StatusOr<v1::ListSitesReply> known = client->ListSites();
+  const auto known = coordinator.Call(&AdminClient::ListSites);
   int64_t spare = 0;
   if (absl::IsUnimplemented(known.status()) || !cohort.label().empty() ||
       !std::ranges::all_of(cohort.clients(), IsClientName)) {
@@ -251,14 +259,15 @@ absl::StatusOr<std::string> AskSites(const std::string& target,
     PARLEY_RETURN_IF_ERROR(known.status());
     std::vector<std::string> warnings;
     PARLEY_ASSIGN_OR_RETURN(spare, ChooseSites(*known, config, warnings));
-    for (const std::string& line : warnings) PrintNotice("warning", line);
+    for (const std::string& line : warnings) events.Warning(line);
   }
   v1::SubmitRequest request;
   request.set_text(PrintRun(config));
   request.set_path(Describes(config) ? "/describe" : "/fit");
   request.set_folder("/");
   request.mutable_sets()->Assign(sets.begin(), sets.end());
-  absl::StatusOr<v1::SubmitReply> submitted = client->Submit(request);
+  absl::StatusOr<v1::SubmitReply> submitted =
+      coordinator.Call(&AdminClient::Submit, request);
   if (absl::IsInvalidArgument(submitted.status()) && cohort.expected() > 0) {
     // A coordinator of Parley 0.3 does not know that field.
     if (!had_min) {
@@ -267,18 +276,18 @@ absl::StatusOr<std::string> AskSites(const std::string& target,
     }
     config.mutable_cohort()->clear_expected();
     request.set_text(PrintRun(config));
-    submitted = client->Submit(request);
+    submitted = coordinator.Call(&AdminClient::Submit, request);
   }
   // A coordinator of this version knows every field that the flags can set.
-  if (sets.empty() && absl::IsInvalidArgument(submitted.status()) &&
-      absl::StrContains(submitted.status().message(), "has no field")) {
+  if (sets.empty() && RejectsUnknownField(submitted.status())) {
     return absl::FailedPreconditionError(absl::StrCat(
         "the coordinator is too old for this request; upgrade parley-server (",
         submitted.status().message(), ")"));
   }
   PARLEY_ASSIGN_OR_RETURN(const v1::SubmitReply reply, std::move(submitted));
-  absl::FPrintF(stderr, "submitted run %s\n", VisibleText(reply.run()));
-  PARLEY_RETURN_IF_ERROR(AwaitRun(*client, reply, cohort, spare));
+  events.Submitted(reply.run());
+  PARLEY_RETURN_IF_ERROR(
+      AwaitAnswer(coordinator, reply, cohort, spare, events));
   return reply.run();
 }
 

@@ -8,15 +8,16 @@
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
-#include "common/rpc/tls/credentials.h"
 #include "parley/v1/admin.pb.h"
 #include "parley/v1/run.pb.h"
+#include "tools/cli/coordinator/admin_target.h"
+#include "tools/cli/coordinator/event_printer.h"
 
 namespace parley {
 
 // Submits `config`, a run file without defaults, with the overrides `sets` to
 // the queue at `target`. Returns the name of the run once it has finished.
-// Warnings and the reasons for waiting go to standard error.
+// Warnings and the reasons for waiting go to `events`.
 //
 // The run needs all sites in cohort.clients, or if there are none, all
 // connected sites that offer its data. With cohort.min, it waits for at least
@@ -25,10 +26,10 @@ namespace parley {
 //
 // Returns InvalidArgument if the run file is invalid, Cancelled if somebody
 // else has stopped the run, and otherwise the reason for its failure.
-absl::StatusOr<std::string> AskSites(const std::string& target,
-                                     const Security& security,
+absl::StatusOr<std::string> AskSites(const AdminTarget& target,
                                      v1::RunConfig config,
-                                     const std::vector<std::string>& sets);
+                                     const std::vector<std::string>& sets,
+                                     const EventPrinter& events = {});
 
 // Prints an error of AskSites, and returns the exit code for it.
 int ComplainOfRun(const absl::Status& status);

@@ -25,8 +25,8 @@
 #include "tools/cli/analysis/file_sites.h"
 #include "tools/cli/analysis/question_flags.h"
 #include "tools/cli/command.h"
+#include "tools/cli/coordinator/admin_target.h"
 #include "tools/cli/data/csv_argument.h"
-#include "tools/cli/queue/admin_target.h"
 #include "tools/cli/queue/run_files.h"
 
 namespace parley {
@@ -105,11 +105,9 @@ absl::StatusOr<Json> DescribeCsvFiles(const std::vector<std::string>& files,
 }
 
 // A coordinator serves the description as a part of the run's report.
-absl::StatusOr<Json> FetchDescription(const std::string& target,
-                                      const Security& security,
+absl::StatusOr<Json> FetchDescription(const AdminTarget& target,
                                       const std::string& run) {
-  PARLEY_ASSIGN_OR_RETURN(const std::string page,
-                          FetchReportPage(target, security, run));
+  PARLEY_ASSIGN_OR_RETURN(const std::string page, FetchReportPage(target, run));
   return DescriptionInReport(page);
 }
 
@@ -226,7 +224,7 @@ int DescribeCommand(int argc, const char* const* argv) {
   const std::vector<std::string>& arguments = flags.arguments();
   const auto found = TargetArgument(flags, security, kArguments);
   if (!found.ok()) return flags.UsageError(found.status());
-  const std::string& first = *found;
+  const std::string& first = found->name;
   std::error_code ignored;
   const bool files = arguments.size() > 1 || absl::StartsWith(first, "csv:") ||
                      absl::EndsWithIgnoreCase(first, ".csv") ||
@@ -269,15 +267,15 @@ int DescribeCommand(int argc, const char* const* argv) {
           "--json apply to it");
     }
     return print(here ? ReadDescription(folder)
-                      : FetchDescription(first, security, run));
+                      : FetchDescription(*found, run));
   }
   if (!what.folder.empty()) {
     return misuse(
         "--dir needs files; a queue keeps its runs in its own folder");
   }
-  const auto name = AskSites(first, security, *written, what.sets);
+  const auto name = AskSites(*found, *written, what.sets);
   if (!name.ok()) return ComplainOfRun(name.status());
-  return print(FetchDescription(first, security, *name));
+  return print(FetchDescription(*found, *name));
 }
 
 }  // namespace parley

@@ -16,7 +16,6 @@
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "absl/time/time.h"
-#include "client/rpc/admin_client.h"
 #include "common/base/status_macros.h"
 #include "common/config/run_text.h"
 #include "common/data/input/spooled_pipe.h"
@@ -25,6 +24,7 @@
 #include "common/report/run_status.h"
 #include "common/setup/load.h"
 #include "tools/cli/analysis/ask_sites.h"
+#include "tools/cli/coordinator/coordinator_connection.h"
 #include "tools/cli/data/csv_argument.h"
 #include "tools/cli/local/fellow.h"
 #include "tools/cli/local/run_folder.h"
@@ -157,9 +157,7 @@ class FileFederation {
 
   // An idle connection would delay the coordinator's exit, so none is kept.
   absl::StatusOr<v1::RunStatus> GetStatus() const {
-    PARLEY_ASSIGN_OR_RETURN(const auto admin,
-                            AdminClient::Create(address_, {}));
-    return admin->GetStatus();
+    return CoordinatorConnection({address_}).Call(&AdminClient::GetStatus, "");
   }
 
   absl::Status Supervise(int64_t sites) {

@@ -1,5 +1,4 @@
 #include <cstdint>
-#include <cstdio>
 #include <filesystem>
 #include <optional>
 #include <string>
@@ -8,11 +7,9 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
-#include "absl/strings/str_format.h"
 #include "absl/strings/strip.h"
 #include "common/base/flags.h"
 #include "common/base/status_macros.h"
-#include "common/base/visible_text.h"
 #include "common/expressions/formula.h"
 #include "common/statistics/provenance.h"
 #include "tools/cli/analysis/ask_sites.h"
@@ -20,7 +17,8 @@
 #include "tools/cli/analysis/fit_output.h"
 #include "tools/cli/analysis/question_flags.h"
 #include "tools/cli/command.h"
-#include "tools/cli/queue/admin_target.h"
+#include "tools/cli/coordinator/admin_target.h"
+#include "tools/cli/coordinator/event_printer.h"
 
 namespace parley {
 namespace {
@@ -141,7 +139,7 @@ absl::StatusOr<AnsweredFit> FitFiles(const std::vector<std::string>& files,
   PARLEY_RETURN_IF_ERROR(RunOnFiles(
       {.files = files, .sets = what.sets, .folder = what.folder}, "fit",
       std::move(config), [&fit](const std::string& folder) -> absl::Status {
-        PARLEY_ASSIGN_OR_RETURN(fit, FindFit(folder, {}, ""));
+        PARLEY_ASSIGN_OR_RETURN(fit, FindFit({folder}, ""));
         return absl::OkStatus();
       }));
   return fit;
@@ -164,6 +162,7 @@ int FitCommand(int argc, const char* const* argv) {
   FitFlags what;
   Security security;
   FitOutput output;
+  EventPrinter events;
   Flags flags(
       {"parley fit", "FORMULA FILE... | FORMULA HOST:PORT",
        "Fits a regression to the rows of several sites, and prints its\n"
@@ -190,6 +189,9 @@ int FitCommand(int argc, const char* const* argv) {
        "  3  the run was stopped\n",
        1, 1 + kMaxFitFiles});
   output.AddTo(flags);
+  flags.Add("events", &events.json, "",
+            "Print warnings and progress to standard error as lines\n"
+            "of JSON.");
   what.AddTo(flags);
   flags.Section("TLS");
   AddSecurityFlags(flags, &security);
@@ -202,16 +204,14 @@ int FitCommand(int argc, const char* const* argv) {
   if (const absl::Status s = output.Check(); !s.ok()) {
     return flags.UsageError(s);
   }
-  const auto print = [&output](const absl::StatusOr<AnsweredFit>& fit) {
+  const auto print = [&](const absl::StatusOr<AnsweredFit>& fit) {
     if (!fit.ok()) return ComplainOfRun(fit.status());
     PrintFit(*fit, output);
     // Python and R pass these on, since their users may never see the summary.
     for (const std::string& line :
          ProvenanceCautions(ProvenanceOfFit(fit->provenance, fit->fit))) {
       if (!output.json && !line.starts_with("Merged")) continue;
-      std::fflush(stdout);
-      absl::FPrintF(stderr, "warning: %s\n",
-                    VisibleText(absl::StripPrefix(line, "Warning: ")));
+      events.Warning(absl::StripPrefix(line, "Warning: "));
     }
     return kExitOk;
   };
@@ -228,11 +228,14 @@ int FitCommand(int argc, const char* const* argv) {
     return misuse(
         "--dir needs files; a queue keeps its runs in its own folder");
   }
-  const auto target = TargetOrKit(places.empty() ? "" : places[0], security);
+  const auto target =
+      TargetOrKit(places.empty() ? "" : places[0], security, events);
   if (!target.ok()) return flags.UsageError(target.status());
-  if (target->empty()) return misuse("missing argument: FILE... or HOST:PORT");
-  const auto run = AskSites(*target, security, *config, what.sets);
-  return print(run.ok() ? FindFit(*target, security, *run) : run.status());
+  if (target->name.empty()) {
+    return misuse("missing argument: FILE... or HOST:PORT");
+  }
+  const auto run = AskSites(*target, *config, what.sets, events);
+  return print(run.ok() ? FindFit(*target, *run) : run.status());
 }
 
 }  // namespace parley

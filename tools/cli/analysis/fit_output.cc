@@ -26,9 +26,9 @@ absl::Status NoExactFit(const std::string& run, const std::string& state) {
 
 }  // namespace
 
-absl::StatusOr<AnsweredFit> FindFit(const std::string& source,
-                                    const Security& security,
+absl::StatusOr<AnsweredFit> FindFit(const AdminTarget& target,
                                     const std::string& run) {
+  const std::string& source = target.name;
   std::error_code ignored;
   if (std::filesystem::is_regular_file(source, ignored)) {
     absl::StatusOr<AnsweredFit> fit = ReadFitFile(source);
@@ -46,8 +46,7 @@ absl::StatusOr<AnsweredFit> FindFit(const std::string& source,
                              end->reason, ")"));
   }
   // A coordinator serves the fit as a part of the run's report.
-  PARLEY_ASSIGN_OR_RETURN(const std::string page,
-                          FetchReportPage(source, security, run));
+  PARLEY_ASSIGN_OR_RETURN(const std::string page, FetchReportPage(target, run));
   absl::StatusOr<AnsweredFit> fit = FitInReport(page);
   if (!absl::IsNotFound(fit.status())) return fit;
   return NoExactFit(run.empty() ? "the coordinator's run" : run, "");

@@ -7,16 +7,15 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "common/base/flags.h"
-#include "common/rpc/tls/credentials.h"
 #include "common/statistics/fit_summary.h"
+#include "tools/cli/coordinator/admin_target.h"
 
 namespace parley {
 
-// `source` is a run folder, a file as for ReadFitFile, a queue folder or
+// `target` is a run folder, a file as for ReadFitFile, a queue folder or
 // HOST:PORT, and `run` selects one of several runs. Returns NotFound, with the
 // reason, if the run has no fit. Other errors are as for FetchReportPage.
-absl::StatusOr<AnsweredFit> FindFit(const std::string& source,
-                                    const Security& security,
+absl::StatusOr<AnsweredFit> FindFit(const AdminTarget& target,
                                     const std::string& run);
 
 // The flags --level, --csv and --json.

@@ -4,7 +4,7 @@
 #include "common/base/flags.h"
 #include "tools/cli/analysis/fit_output.h"
 #include "tools/cli/command.h"
-#include "tools/cli/queue/admin_target.h"
+#include "tools/cli/coordinator/admin_target.h"
 
 namespace parley {
 
@@ -44,7 +44,7 @@ int SummaryCommand(int argc, const char* const* argv) {
   }
   const auto source = TargetArgument(flags, security, "RUN");
   if (!source.ok()) return flags.UsageError(source.status());
-  const auto fit = FindFit(*source, security, run);
+  const auto fit = FindFit(*source, run);
   if (!fit.ok()) return Complain(fit.status());
   PrintFit(*fit, output);
   return kExitOk;

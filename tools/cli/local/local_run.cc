@@ -6,7 +6,6 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <chrono>
 #include <fstream>
 #include <utility>
 
@@ -16,7 +15,6 @@
 #include "absl/strings/str_format.h"
 #include "absl/strings/strip.h"
 #include "absl/time/clock.h"
-#include "client/rpc/admin_client.h"
 #include "common/base/executor.h"
 #include "common/base/flags.h"
 #include "common/base/status_macros.h"
@@ -26,6 +24,8 @@
 #include "common/setup/load.h"
 #include "server/http/http_server.h"
 #include "server/store/run_store.h"
+#include "tools/cli/coordinator/await_run.h"
+#include "tools/cli/coordinator/coordinator_connection.h"
 #include "tools/cli/local/run_folder.h"
 #include "tools/sim/client_name.h"
 
@@ -39,8 +39,6 @@ constexpr int kTailLines = 8;
 constexpr absl::Duration kAnswerTimeout = absl::Seconds(3);
 constexpr absl::Duration kSayEvery = absl::Seconds(10);
 constexpr absl::Duration kLookEvery = absl::Seconds(1);
-// Where the coordinator cannot be asked how the run goes.
-constexpr std::chrono::seconds kFollowAgain{1};
 constexpr absl::Duration kSayFailure = absl::Seconds(5);
 // For clients to leave that hear of the end.
 constexpr absl::Duration kLeaveAtOnce = absl::Seconds(1);
@@ -79,11 +77,7 @@ absl::Status LocalRun::Run() {
     ThreadPool watcher(1);
     watcher.Post([&] { Follow(); });
     ended = Supervise(&server_status);
-    {
-      MutexLock lock(mu_);
-      server_gone_ = true;
-      gone_changed_.SignalAll();
-    }
+    server_gone_ = true;
     // Clients of a coordinator that was killed would look for it for long.
     if (ended && !WIFSIGNALED(server_status)) WaitForClients();
     children_->StopAll(ended ? absl::Seconds(3) : absl::ZeroDuration());
@@ -256,39 +250,34 @@ absl::Status LocalRun::StartClient(size_t client) {
   return absl::OkStatus();
 }
 
-// gRPC looks at a connection without a call every 5 s only, and so long a
-// coordinator that ends would wait for it: each question has its own.
-absl::Status LocalRun::Ask(
-    absl::FunctionRef<absl::Status(AdminClient& admin)> question) const {
-  PARLEY_ASSIGN_OR_RETURN(const auto admin,
-                          AdminClient::Create(address_, {}, kAnswerTimeout));
-  return question(*admin);
-}
-
 void LocalRun::Follow() {
-  const auto show = [&](const v1::RunStatus& status) {
-    printer_->Update(status);
-    run_ended_ = HasEnded(status.state());
-    MutexLock lock(mu_);
-    status_ = status;
-    return !run_ended_;
-  };
-  absl::Time say_at = absl::Now() + kSayFailure;
-  while (true) {
-    const absl::Status watched =
-        Ask([&](AdminClient& admin) { return admin.Watch("", show); });
-    if (run_ended_) return;
-    const auto again = std::chrono::steady_clock::now() + kFollowAgain;
-    MutexLock lock(mu_);
-    while (!server_gone_ && gone_changed_.WaitUntil(mu_, again)) {
-    }
-    if (server_gone_) return;  // which Supervise has seen
-    if (absl::Now() < say_at) continue;
-    say_at = absl::Now() + kSayEvery;
+  const auto warn = [&](absl::string_view error) {
     printer_->Say(absl::StrCat(
-        "cannot get the run's status from the coordinator: ", watched.message(),
-        "; see ", LogOf(kServerName)));
-  }
+        "cannot get the run's status from the coordinator: ", error, "; see ",
+        LogOf(kServerName)));
+  };
+  absl::Time warn_at = absl::Now() + kSayFailure;
+  const auto on_event = [&](const RunEvent& event) {
+    if (event.kind == RunEvent::kStatus) {
+      printer_->Update(event.status);
+      run_ended_ = HasEnded(event.status.state());
+      MutexLock lock(mu_);
+      status_ = event.status;
+      return true;
+    }
+    if (event.kind == RunEvent::kReconnected) return true;
+    if (server_gone_) return false;  // Run reports that.
+    if (event.kind == RunEvent::kRetryFailed && absl::Now() >= warn_at) {
+      warn_at = absl::Now() + kSayEvery;
+      warn(event.message);
+    }
+    return true;
+  };
+  CoordinatorConnection coordinator({address_}, kAnswerTimeout);
+  const auto last = AwaitRun(
+      coordinator, "", on_event,
+      {.patience = absl::InfiniteDuration(), .await_first_response = true});
+  if (!last.ok()) warn(last.status().message());
 }
 
 bool LocalRun::Supervise(int* server_status) {
@@ -359,9 +348,11 @@ bool LocalRun::Supervise(int* server_status) {
   }
 }
 
+// An idle connection would delay the coordinator's exit by up to 5 s, so none
+// is kept.
 absl::Status LocalRun::AskToStop(const std::string& reason) const {
-  return Ask(
-      [&](AdminClient& admin) { return admin.Stop("", reason).status(); });
+  CoordinatorConnection coordinator({address_}, kAnswerTimeout);
+  return coordinator.Call(&AdminClient::Stop, "", reason).status();
 }
 
 void LocalRun::NoteClient(const Supervisor::Event& event) {

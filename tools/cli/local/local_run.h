@@ -10,12 +10,11 @@
 #include <string>
 #include <vector>
 
-#include "absl/functional/function_ref.h"
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/time/time.h"
-#include "client/rpc/admin_client.h"
 #include "common/base/mutex.h"
+#include "parley/v1/admin.pb.h"
 #include "tools/cli/local/progress.h"
 #include "tools/cli/local/supervisor.h"
 
@@ -90,8 +89,6 @@ class LocalRun {
   void Follow();
   // Until the coordinator has exited; false where it had to be given up.
   bool Supervise(int* server_status);
-  absl::Status Ask(
-      absl::FunctionRef<absl::Status(AdminClient& admin)> question) const;
   absl::Status AskToStop(const std::string& reason) const;
   void NoteClient(const Supervisor::Event& event);
   void TellOfLostClients(bool start_again);
@@ -111,6 +108,7 @@ class LocalRun {
   std::vector<size_t> client_of_;  // by the children's numbers; the server's
                                    // stands for none
   std::atomic<bool> run_ended_ = false;  // says the coordinator
+  std::atomic<bool> server_gone_ = false;
   bool expects_all_ = false;  // The first round waits for all of `asked_`.
   bool client_failed_ = false;
   bool stopped_ = false;   // by us
@@ -122,8 +120,6 @@ class LocalRun {
 
   Mutex mu_;
   v1::RunStatus status_ GUARDED_BY(mu_);  // the latest
-  bool server_gone_ GUARDED_BY(mu_) = false;
-  CondVar gone_changed_;
 };
 
 }  // namespace parley

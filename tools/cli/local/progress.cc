@@ -317,9 +317,12 @@ ProgressPrinter::ProgressPrinter(std::FILE* out)
 ProgressPrinter::ProgressPrinter(std::FILE* out, bool terminal, int width)
     : out_(out), terminal_(terminal), fixed_width_(width) {}
 
-ProgressPrinter::~ProgressPrinter() {
+ProgressPrinter::~ProgressPrinter() { EndLine(); }
+
+void ProgressPrinter::EndLine() {
   MutexLock lock(mu_);
   if (live_.empty()) return;
+  live_.clear();
   std::fputs("\n", out_);
   std::fflush(out_);
 }

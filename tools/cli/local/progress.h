@@ -83,6 +83,8 @@ class ProgressPrinter {
   void Update(const v1::RunStatus& status);
   // A line of its own, above the live one.
   void Say(absl::string_view line);
+  // Ends the live line, so that other output can follow it.
+  void EndLine();
 
  private:
   void SayLocked(absl::string_view line) REQUIRES(mu_);

@@ -21,8 +21,8 @@
 #include "server/store/recorded_run.h"
 #include "server/store/run_store.h"
 #include "tools/cli/command.h"
+#include "tools/cli/coordinator/admin_target.h"
 #include "tools/cli/local/run_folder.h"
-#include "tools/cli/queue/admin_target.h"
 #include "tools/cli/queue/run_files.h"
 
 namespace parley {
@@ -58,11 +58,10 @@ absl::Status WriteReport(const std::vector<std::string>& folders,
 }
 
 // Copies the report that a coordinator wrote when the run ended.
-absl::Status FetchReport(const std::string& target, const Security& security,
-                         const std::string& run, const std::string& out) {
+absl::Status FetchReport(const AdminTarget& target, const std::string& run,
+                         const std::string& out) {
   PARLEY_RETURN_IF_ERROR(CheckOutputFile(out));
-  PARLEY_ASSIGN_OR_RETURN(const std::string page,
-                          FetchReportPage(target, security, run));
+  PARLEY_ASSIGN_OR_RETURN(const std::string page, FetchReportPage(target, run));
   return ReplaceFile(out, page);
 }
 
@@ -130,15 +129,15 @@ int ReportCommand(int argc, const char* const* argv) {
   if (!first.ok()) return flags.UsageError(first.status());
   std::vector<std::string> folders = flags.arguments();
   std::error_code error;
-  if (!run.empty() || (!std::filesystem::exists(*first, error) &&
-                       absl::StrContains(*first, ':'))) {
+  if (!run.empty() || (!std::filesystem::exists(first->name, error) &&
+                       absl::StrContains(first->name, ':'))) {
     if (folders.size() > 1 || !events.empty()) {
       return flags.UsageError(absl::InvalidArgumentError(
           "comparing runs and --tensorboard need run folders, not a "
           "coordinator or --run"));
     }
     if (out.empty()) out = kReportFile;
-    const absl::Status fetched = FetchReport(*first, security, run, out);
+    const absl::Status fetched = FetchReport(*first, run, out);
     if (!fetched.ok()) return Complain(fetched);
     absl::PrintF("%s\n", out);
     return kExitOk;

@@ -10,10 +10,10 @@
 #include "common/base/printable.h"
 #include "common/setup/positive_class.h"
 #include "tools/cli/command.h"
+#include "tools/cli/coordinator/admin_target.h"
 #include "tools/cli/models/ensemble_source.h"
 #include "tools/cli/models/model_source.h"
 #include "tools/cli/models/predictor.h"
-#include "tools/cli/queue/admin_target.h"
 
 namespace parley {
 namespace {
@@ -165,7 +165,7 @@ int EvaluateCommand(int argc, const char* const* argv) {
   if (!source.ok()) return flags.UsageError(source.status());
   data.data = flags.arguments().back();
   if (!moment.empty()) {
-    const auto ensemble = ReadEnsemble(*source, moment);
+    const auto ensemble = ReadEnsemble(source->name, moment);
     if (!ensemble.ok()) return Complain(ensemble.status());
     const auto result = Evaluate(*ensemble, posterior, data, unfamiliar);
     if (!result.ok()) return Complain(result.status());

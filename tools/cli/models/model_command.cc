@@ -27,8 +27,8 @@
 #include "common/setup/workloads/workload_model.h"
 #include "common/topology/topology.h"
 #include "tools/cli/command.h"
+#include "tools/cli/coordinator/admin_target.h"
 #include "tools/cli/models/model_source.h"
-#include "tools/cli/queue/admin_target.h"
 
 namespace parley {
 namespace {

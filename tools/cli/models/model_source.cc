@@ -29,7 +29,7 @@
 #include "server/observers/best_model.h"
 #include "server/store/checkpoint.h"
 #include "server/store/run_store.h"
-#include "tools/cli/queue/admin_target.h"
+#include "tools/cli/coordinator/admin_target.h"
 #include "tools/cli/queue/run_files.h"
 
 namespace parley {
@@ -256,8 +256,9 @@ void AddModelFlags(Flags& flags, ModelChoice* choice) {
   AddSecurityFlags(flags, &choice->security);
 }
 
-absl::StatusOr<SourcedModel> ReadModel(const std::string& source,
+absl::StatusOr<SourcedModel> ReadModel(const AdminTarget& target,
                                        const ModelChoice& choice) {
+  const std::string& source = target.name;
   std::error_code error;
   const bool here =
       std::filesystem::exists(source, error) || !absl::StrContains(source, ':');
@@ -273,7 +274,7 @@ absl::StatusOr<SourcedModel> ReadModel(const std::string& source,
       !std::filesystem::exists(absl::StrCat(source, "/", kRunFile), error)) {
     return ReadModel(source);
   }
-  auto files = RunFiles::Of(source, choice.security, choice.run);
+  auto files = RunFiles::Of(target, choice.run);
   const bool chosen =
       !choice.best && !choice.latest && files.ok() && HasChosenBest(*files);
   const auto read = [&](bool best) -> absl::StatusOr<SourcedModel> {

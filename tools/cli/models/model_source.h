@@ -14,6 +14,7 @@
 #include "common/model/parameters.h"
 #include "common/rpc/tls/credentials.h"
 #include "parley/v1/run.pb.h"
+#include "tools/cli/coordinator/admin_target.h"
 
 namespace parley {
 
@@ -54,9 +55,9 @@ struct ModelChoice {
 // --best, --latest, --run, and how to reach a coordinator.
 void AddModelFlags(Flags& flags, ModelChoice* choice);
 
-// As above, where nothing is chosen; `source` may also be the HOST:PORT of the
+// As above, where nothing is chosen; `target` may also be the HOST:PORT of the
 // run's coordinator, or the folder of its queue. Errors also as RunFiles.
-absl::StatusOr<SourcedModel> ReadModel(const std::string& source,
+absl::StatusOr<SourcedModel> ReadModel(const AdminTarget& target,
                                        const ModelChoice& choice);
 
 // What the parameters of a run must look like: `run` is a run's folder or a run

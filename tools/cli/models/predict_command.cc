@@ -9,10 +9,10 @@
 #include "common/base/flags.h"
 #include "common/base/visible_text.h"
 #include "tools/cli/command.h"
+#include "tools/cli/coordinator/admin_target.h"
 #include "tools/cli/models/ensemble_source.h"
 #include "tools/cli/models/model_source.h"
 #include "tools/cli/models/predictor.h"
-#include "tools/cli/queue/admin_target.h"
 
 namespace parley {
 namespace {
@@ -90,7 +90,7 @@ int PredictCommand(int argc, const char* const* argv) {
     status = features ? WriteFeatures(*model, data, PrintPredictions)
                       : Predict(*model, data, PrintPredictions);
   } else {
-    const auto ensemble = ReadEnsemble(*source, moment);
+    const auto ensemble = ReadEnsemble(source->name, moment);
     if (!ensemble.ok()) return Complain(ensemble.status());
     std::fprintf(stderr, "Using %s.\n", ensemble->Describe().c_str());
     status = Predict(*ensemble, posterior, data, PrintPredictions);

@@ -12,9 +12,11 @@
 #include "common/base/flags.h"
 #include "common/base/mutex.h"
 #include "common/base/status_macros.h"
-#include "common/report/run_status.h"
 #include "tools/cli/command.h"
-#include "tools/cli/queue/admin_target.h"
+#include "tools/cli/coordinator/admin_target.h"
+#include "tools/cli/coordinator/await_run.h"
+#include "tools/cli/coordinator/coordinator_connection.h"
+#include "tools/cli/coordinator/event_printer.h"
 #include "tools/cli/queue/run_files.h"
 
 namespace parley {
@@ -53,7 +55,7 @@ class Printer {
 };
 
 // Prints what comes until the run is over.
-absl::Status Follow(Printer& printer, AdminClient& client,
+absl::Status Follow(Printer& printer, CoordinatorConnection& coordinator,
                     const std::string& run) {
   Mutex mu;
   CondVar changed;
@@ -69,39 +71,41 @@ absl::Status Follow(Printer& printer, AdminClient& client,
         last = over;
       }
       const absl::Status now = printer.Print();
-      if (now.ok() || absl::IsNotFound(now)) continue;  // a queued one has none
+      // A queued run has no log, and AwaitRun reports a lost coordinator.
+      if (now.ok() || absl::IsNotFound(now) || IsUnreachable(now)) continue;
       MutexLock lock(mu);
       printed = now;
       last = true;
     }
   });
-  const absl::Status watched =
-      client.Watch(run, [&](const v1::RunStatus& status) {
-        MutexLock lock(mu);
-        return printed.ok() && !HasEnded(status.state());
-      });
+  const auto watched = AwaitRun(coordinator, run, [&](const RunEvent& event) {
+    EventPrinter().ConnectionChange(event);
+    MutexLock lock(mu);
+    return printed.ok();
+  });
   {
     MutexLock lock(mu);
     over = true;
     changed.SignalAll();
   }
   looks.join();
-  PARLEY_RETURN_IF_ERROR(watched);
-  // The coordinator of a single run leaves with it.
-  return absl::IsUnavailable(printed) ? absl::OkStatus() : printed;
+  return watched.ok() ? printed : watched.status();
 }
 
-absl::Status PrintLog(const std::string& target, const Security& security,
-                      std::string run, v1::RunFile file, bool follow) {
-  PARLEY_ASSIGN_OR_RETURN(RunFiles files, RunFiles::Of(target, security, run));
+absl::Status PrintLog(const AdminTarget& target, const std::string& run,
+                      v1::RunFile file, bool follow) {
+  PARLEY_ASSIGN_OR_RETURN(RunFiles files, RunFiles::Of(target, run));
   Printer printer(std::move(files), file);
+  if (!follow) return printer.Print();
+  PARLEY_ASSIGN_OR_RETURN(const auto ended, FinalStatusOf(target.name));
+  if (ended) return printer.Print();
+  // AwaitRun waits only for a coordinator that has responded, and printing the
+  // log so far may take long.
+  CoordinatorConnection coordinator(target);
+  coordinator.Call(&AdminClient::GetStatus, run).IgnoreError();
   const absl::Status printed = printer.Print();
-  if (!follow) return printed;
   if (!printed.ok() && !absl::IsNotFound(printed)) return printed;
-  const auto client = ConnectTo(target, security, &run);
-  if (client.ok()) return Follow(printer, **client, run);
-  PARLEY_ASSIGN_OR_RETURN(const auto ended, FinalStatusOf(target));
-  return ended ? printer.Print() : client.status();
+  return Follow(printer, coordinator, run);
 }
 
 }  // namespace
@@ -133,9 +137,8 @@ int LogsCommand(int argc, const char* const* argv) {
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   const auto target = TargetArgument(flags, security);
   if (!target.ok()) return flags.UsageError(target.status());
-  const absl::Status printed =
-      PrintLog(*target, security, run,
-               metrics ? v1::RUN_FILE_METRICS : v1::RUN_FILE_LOG, follow);
+  const absl::Status printed = PrintLog(
+      *target, run, metrics ? v1::RUN_FILE_METRICS : v1::RUN_FILE_LOG, follow);
   return printed.ok() ? kExitOk : Complain(printed);
 }
 

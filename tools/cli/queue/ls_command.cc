@@ -16,9 +16,10 @@
 #include "common/report/run_status.h"
 #include "server/host/queue_folder.h"
 #include "tools/cli/command.h"
+#include "tools/cli/coordinator/admin_target.h"
+#include "tools/cli/coordinator/coordinator_connection.h"
 #include "tools/cli/local/progress.h"
 #include "tools/cli/local/run_folder.h"
-#include "tools/cli/queue/admin_target.h"
 
 namespace parley {
 namespace {
@@ -95,12 +96,9 @@ Row RowOf(const v1::RunStatus& run, bool submitters) {
 }
 
 // What a coordinator has, whatever its address is.
-int ListCoordinator(const std::string& target, const Security& security,
+int ListCoordinator(const AdminTarget& target,
                     const std::vector<std::string>& tags, bool json) {
-  std::string run;
-  const auto client = ConnectTo(target, security, &run);
-  if (!client.ok()) return Complain(client.status());
-  const auto runs = (*client)->ListRuns();
+  const auto runs = CoordinatorConnection(target).Call(&AdminClient::ListRuns);
   if (!runs.ok()) return Complain(runs.status());
   const bool submitters = std::any_of(
       runs->begin(), runs->end(),
@@ -119,7 +117,7 @@ int ListCoordinator(const std::string& target, const Security& security,
                                             : std::nullopt);
   }
   AddEpsilons(epsilons, rows);
-  if (!json) PrintRuns(std::move(rows), "at " + target);
+  if (!json) PrintRuns(std::move(rows), "at " + target.name);
   return kExitOk;
 }
 
@@ -127,11 +125,10 @@ int ListCoordinator(const std::string& target, const Security& security,
 // and we may ask it. The runs' files do not say this.
 std::map<std::string, std::string> QueueDetails(const std::string& folder) {
   std::map<std::string, std::string> details;
-  const absl::StatusOr<AdminTarget> queue = TargetOf(folder);
-  if (!queue.ok() || queue->socket.empty()) return details;
-  const auto client = AdminClient::Create(queue->socket, {});
-  if (!client.ok()) return details;
-  const auto runs = (*client)->ListRuns();
+  const auto queue = LocateCoordinator(folder);
+  if (!queue.ok() || queue->socket_folder.empty()) return details;
+  const auto runs =
+      CoordinatorConnection({folder}).Call(&AdminClient::ListRuns);
   if (!runs.ok()) return details;
   for (const v1::RunStatus& run : *runs) details[run.run()] = run.detail();
   return details;
@@ -145,7 +142,7 @@ int ListFolder(const std::string& parent, bool given,
   if (!runs.ok()) return Complain(runs.status());
   for (RunSummary& run : *runs) {
     // Its queue is running, and is about to start or resume it.
-    if (run.state == "interrupted" && TargetOf(run.folder).ok()) {
+    if (run.state == "interrupted" && LocateCoordinator(run.folder).ok()) {
       run.state = "queued";
     }
   }
@@ -217,12 +214,12 @@ int LsCommand(int argc, const char* const* argv) {
   const auto named = TargetOrKit(
       flags.arguments().empty() ? "" : flags.arguments()[0], security);
   if (!named.ok()) return flags.UsageError(named.status());
-  const bool given = !named->empty();
-  const std::string target = given ? *named : kRunsFolder;
+  const bool given = !named->name.empty();
+  const std::string target = given ? named->name : kRunsFolder;
   std::error_code error;
   if (!std::filesystem::is_directory(target, error) &&
       absl::StrContains(target, ':')) {
-    return ListCoordinator(target, security, tags, json);
+    return ListCoordinator(*named, tags, json);
   }
   return ListFolder(target, given, tags, json);
 }

@@ -15,15 +15,16 @@
 #include "common/config/run_text.h"
 #include "common/report/metrics_log.h"
 #include "common/report/run_status.h"
-#include "tools/cli/queue/admin_target.h"
+#include "tools/cli/coordinator/await_run.h"
+#include "tools/cli/coordinator/coordinator_connection.h"
+#include "tools/cli/coordinator/event_printer.h"
 
 namespace parley {
 namespace {
 
 class QueuedSites final : public SiteRunner {
  public:
-  explicit QueuedSites(std::unique_ptr<AdminClient> client)
-      : client_(std::move(client)) {}
+  explicit QueuedSites(AdminTarget target) : coordinator_(std::move(target)) {}
 
   std::string DataVersion() const override { return "queue"; }
 
@@ -39,44 +40,40 @@ class QueuedSites final : public SiteRunner {
              (status.blocked() || (status.no_client_fits() &&
                                    status.clients() >= std::ssize(run.sites)));
     };
-    v1::RunStatus last;
     std::string told;
-    PARLEY_RETURN_IF_ERROR(client_->Watch(*name, [&](const auto& status) {
-      if (is_impossible(status) || HasEnded(status.state())) {
-        last = status;
-        return false;
-      }
+    const auto on_event = [&](const RunEvent& event) {
+      EventPrinter().ConnectionChange(event);
+      if (event.kind != RunEvent::kStatus) return true;
+      const v1::RunStatus& status = event.status;
+      if (is_impossible(status) || HasEnded(status.state())) return false;
       const bool waits = status.state() == v1::QUEUED || status.awaited() > 0 ||
                          status.blocked() || status.no_client_fits();
       if (waits && !status.detail().empty() && status.detail() != told) {
         told = status.detail();
         absl::FPrintF(stderr, "  %s\n", VisibleText(*name + ": " + told));
       }
-      last = status;
       return true;
-    }));
+    };
+    PARLEY_ASSIGN_OR_RETURN(const v1::RunStatus last,
+                            AwaitRun(coordinator_, *name, on_event));
     if (is_impossible(last)) {
-      PARLEY_RETURN_IF_ERROR(client_->Stop(*name, last.detail()).status());
+      PARLEY_RETURN_IF_ERROR(
+          coordinator_.Call(&AdminClient::Stop, *name, last.detail()).status());
       return SiteRunResult{.failure = last.detail()};
     }
-    switch (last.state()) {
-      case v1::FINISHED:
-        return Collect(last);
-      case v1::FAILED:
-        return SiteRunResult{.failure = last.detail()};
-      case v1::STOPPED:
-        return absl::CancelledError(FormatEnd(last));
-      default:
-        return absl::UnavailableError(
-            "the coordinator disconnected; repeat this command to continue");
+    if (last.state() == v1::FINISHED) return Collect(last);
+    if (last.state() == v1::STOPPED) {
+      return absl::CancelledError(FormatEnd(last));
     }
+    return SiteRunResult{.failure = last.detail()};
   }
 
  private:
   // Returns the run's name in the queue.
   absl::StatusOr<std::string> FindOrSubmit(const SiteRun& run) {
     const std::string tag = "cross-site-" + run.key;
-    PARLEY_ASSIGN_OR_RETURN(const auto known, client_->ListRuns());
+    PARLEY_ASSIGN_OR_RETURN(const auto known,
+                            coordinator_.Call(&AdminClient::ListRuns));
     for (const v1::RunStatus& status : known) {
       if (std::ranges::count(status.tags(), tag) > 0 &&
           status.state() != v1::FAILED && status.state() != v1::STOPPED) {
@@ -92,14 +89,15 @@ class QueuedSites final : public SiteRunner {
     request.set_path("/" + written.name());
     request.set_folder("/");
     request.add_tags(tag);
-    PARLEY_ASSIGN_OR_RETURN(const auto reply, client_->Submit(request));
+    PARLEY_ASSIGN_OR_RETURN(const auto reply,
+                            coordinator_.Call(&AdminClient::Submit, request));
     return reply.run();
   }
 
   absl::StatusOr<std::string> Fetch(const std::string& run, v1::RunFile file) {
     std::string text;
-    PARLEY_RETURN_IF_ERROR(
-        client_->ReadFile(run, file, 0, [&text](absl::string_view piece) {
+    PARLEY_RETURN_IF_ERROR(coordinator_.Call(
+        &AdminClient::ReadFile, run, file, 0, [&text](absl::string_view piece) {
           absl::StrAppend(&text, piece);
           return absl::OkStatus();
         }));
@@ -133,14 +131,13 @@ class QueuedSites final : public SiteRunner {
     return result;
   }
 
-  const std::unique_ptr<AdminClient> client_;
+  CoordinatorConnection coordinator_;
 };
 
 }  // namespace
 
-std::unique_ptr<SiteRunner> MakeQueuedSites(
-    std::unique_ptr<AdminClient> client) {
-  return std::make_unique<QueuedSites>(std::move(client));
+std::unique_ptr<SiteRunner> MakeQueuedSites(AdminTarget target) {
+  return std::make_unique<QueuedSites>(std::move(target));
 }
 
 }  // namespace parley

@@ -4,7 +4,7 @@
 
 #include <memory>
 
-#include "client/rpc/admin_client.h"
+#include "tools/cli/coordinator/admin_target.h"
 #include "tools/study/cross_site/site_runner.h"
 
 namespace parley {
@@ -12,8 +12,7 @@ namespace parley {
 // The runner tags each run with its key, and so finds it again after an
 // interruption. It waits for absent sites and says so on standard error. It
 // stops a run of named sites that is blocked, as by a site's refusal.
-std::unique_ptr<SiteRunner> MakeQueuedSites(
-    std::unique_ptr<AdminClient> client);
+std::unique_ptr<SiteRunner> MakeQueuedSites(AdminTarget target);
 
 }  // namespace parley
 

@@ -17,9 +17,10 @@
 #include "server/host/run_removal.h"
 #include "server/store/recorded_run.h"
 #include "tools/cli/command.h"
+#include "tools/cli/coordinator/admin_target.h"
+#include "tools/cli/coordinator/coordinator_connection.h"
 #include "tools/cli/local/progress.h"
 #include "tools/cli/local/run_folder.h"
-#include "tools/cli/queue/admin_target.h"
 
 namespace parley {
 namespace {
@@ -27,14 +28,14 @@ namespace {
 // A run that has just ended may need a moment to close its files.
 constexpr absl::Duration kRemovalPatience = absl::Seconds(30);
 
-absl::StatusOr<uint64_t> AskToRemove(const std::string& target,
-                                     const Security& security,
-                                     std::string run) {
-  PARLEY_ASSIGN_OR_RETURN(const auto client, ConnectTo(target, security, &run));
+absl::StatusOr<uint64_t> AskToRemove(const AdminTarget& target,
+                                     const std::string& run) {
+  CoordinatorConnection coordinator(target);
   const absl::Time deadline = absl::Now() + kRemovalPatience;
   absl::Duration pause = absl::Milliseconds(50);
   while (true) {
-    absl::StatusOr<uint64_t> bytes = client->Remove(run);
+    absl::StatusOr<uint64_t> bytes =
+        coordinator.Call(&AdminClient::Remove, run);
     if (!absl::IsAborted(bytes.status()) || absl::Now() + pause > deadline) {
       return bytes;
     }
@@ -69,24 +70,24 @@ absl::Status CheckMadeForRun(const std::filesystem::path& folder) {
 }
 
 // Deletes the run `name` of a coordinator, a queue or another folder of runs.
-absl::StatusOr<uint64_t> RemoveFrom(const std::string& target,
-                                    const Security& security,
+absl::StatusOr<uint64_t> RemoveFrom(const AdminTarget& target,
                                     const std::string& name) {
-  const std::filesystem::path parent(target);
+  const std::filesystem::path parent(target.name);
   std::error_code error;
   if (!std::filesystem::is_directory(parent, error)) {
-    return AskToRemove(target, security, name);
+    return AskToRemove(target, name);
   }
   std::unique_ptr<QueueFolder> queue;  // Keeps a coordinator from starting.
   if (!std::filesystem::is_regular_file(parent / kQueueFile, error)) {
     PARLEY_RETURN_IF_ERROR(CheckMadeForRun(parent / name));
-  } else if (IsRunning(target)) {
-    return AskToRemove(target, security, name);
+  } else if (IsRunning(target.name)) {
+    return AskToRemove(target, name);
   } else {
-    PARLEY_ASSIGN_OR_RETURN(queue, QueueFolder::Open(target));
+    PARLEY_ASSIGN_OR_RETURN(queue, QueueFolder::Open(target.name));
   }
-  PARLEY_RETURN_IF_ERROR(FinishRemovals(target));
-  PARLEY_ASSIGN_OR_RETURN(const RemovedRun removed, RemoveRun(target, name));
+  PARLEY_RETURN_IF_ERROR(FinishRemovals(target.name));
+  PARLEY_ASSIGN_OR_RETURN(const RemovedRun removed,
+                          RemoveRun(target.name, name));
   return removed.bytes;
 }
 
@@ -100,8 +101,9 @@ absl::StatusOr<uint64_t> RemoveFolder(const std::string& path,
   }
   std::filesystem::path folder(path);
   if (!folder.has_filename()) folder = folder.parent_path();  // "runs/x/"
-  return RemoveFrom(folder.has_parent_path() ? folder.parent_path() : ".",
-                    security, folder.filename());
+  return RemoveFrom(
+      {folder.has_parent_path() ? folder.parent_path() : ".", security},
+      folder.filename());
 }
 
 }  // namespace
@@ -143,8 +145,8 @@ int RmCommand(int argc, const char* const* argv) {
   int code = kExitOk;
   for (const std::string& run : runs.empty() ? folders : runs) {
     const absl::StatusOr<uint64_t> bytes =
-        runs.empty() ? RemoveFolder(run, security)
-                     : RemoveFrom(*target, security, run);
+        runs.empty() ? RemoveFolder(run, target->security)
+                     : RemoveFrom(*target, run);
     if (bytes.ok()) {
       absl::PrintF("removed %s (%s)\n", VisibleText(run), FormatSize(*bytes));
     } else {

@@ -7,7 +7,6 @@
 #include "common/base/status_macros.h"
 #include "server/host/run_file_reader.h"
 #include "server/store/run_store.h"
-#include "tools/cli/queue/admin_target.h"
 
 namespace parley {
 namespace {
@@ -19,19 +18,17 @@ bool HasRun(const std::string& folder) {
 
 }  // namespace
 
-absl::StatusOr<RunFiles> RunFiles::Of(const std::string& target,
-                                      const Security& security,
+absl::StatusOr<RunFiles> RunFiles::Of(const AdminTarget& target,
                                       const std::string& run) {
   RunFiles files;
-  const std::string queued = absl::StrCat(target, "/", run);
-  if (HasRun(target)) {
-    files.folder_ = target;
+  const std::string queued = absl::StrCat(target.name, "/", run);
+  if (HasRun(target.name)) {
+    files.folder_ = target.name;
   } else if (!run.empty() && HasRun(queued)) {
     files.folder_ = queued;
   } else {
-    files.run_ = run;
-    PARLEY_ASSIGN_OR_RETURN(files.client_,
-                            ConnectTo(target, security, &files.run_));
+    files.coordinator_ = std::make_unique<CoordinatorConnection>(target);
+    PARLEY_ASSIGN_OR_RETURN(files.run_, files.coordinator_->ResolveRun(run));
   }
   return files;
 }
@@ -39,7 +36,9 @@ absl::StatusOr<RunFiles> RunFiles::Of(const std::string& target,
 absl::Status RunFiles::Read(
     v1::RunFile file, uint64_t offset,
     absl::FunctionRef<absl::Status(absl::string_view)> take) {
-  if (client_ != nullptr) return client_->ReadFile(run_, file, offset, take);
+  if (coordinator_ != nullptr) {
+    return coordinator_->Call(&AdminClient::ReadFile, run_, file, offset, take);
+  }
   PARLEY_ASSIGN_OR_RETURN(const auto reader,
                           RunFileReader::Open(folder_, file, offset));
   while (true) {
@@ -49,10 +48,9 @@ absl::Status RunFiles::Read(
   }
 }
 
-absl::StatusOr<std::string> FetchReportPage(const std::string& target,
-                                            const Security& security,
+absl::StatusOr<std::string> FetchReportPage(const AdminTarget& target,
                                             const std::string& run) {
-  PARLEY_ASSIGN_OR_RETURN(RunFiles files, RunFiles::Of(target, security, run));
+  PARLEY_ASSIGN_OR_RETURN(RunFiles files, RunFiles::Of(target, run));
   std::string page;
   PARLEY_RETURN_IF_ERROR(
       files.Read(v1::RUN_FILE_REPORT, 0, [&page](absl::string_view piece) {

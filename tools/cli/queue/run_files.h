@@ -10,18 +10,16 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "absl/strings/string_view.h"
-#include "client/rpc/admin_client.h"
-#include "common/rpc/tls/credentials.h"
 #include "parley/v1/admin.pb.h"
+#include "tools/cli/coordinator/coordinator_connection.h"
 
 namespace parley {
 
 class RunFiles {
  public:
   // `target` is a run folder (read without a coordinator), a queue folder or
-  // HOST:PORT. `run` selects one of several runs. Fails as ConnectTo does.
-  static absl::StatusOr<RunFiles> Of(const std::string& target,
-                                     const Security& security,
+  // HOST:PORT. `run` selects one of several runs. Fails as ResolveRun does.
+  static absl::StatusOr<RunFiles> Of(const AdminTarget& target,
                                      const std::string& run);
 
   // Has the same contract as AdminClient::ReadFile.
@@ -30,14 +28,13 @@ class RunFiles {
 
  private:
   std::string folder_;  // empty if the files come from the coordinator
-  std::unique_ptr<AdminClient> client_;
+  std::unique_ptr<CoordinatorConnection> coordinator_;
   std::string run_;  // the run's name on the coordinator
 };
 
 // Returns the report page of a run, which also holds its description and exact
 // fit. Takes the arguments of RunFiles::Of, and fails as it and Read do.
-absl::StatusOr<std::string> FetchReportPage(const std::string& target,
-                                            const Security& security,
+absl::StatusOr<std::string> FetchReportPage(const AdminTarget& target,
                                             const std::string& run);
 
 }  // namespace parley

@@ -17,8 +17,9 @@
 #include "common/base/visible_text.h"
 #include "common/report/run_status.h"
 #include "tools/cli/command.h"
+#include "tools/cli/coordinator/admin_target.h"
+#include "tools/cli/coordinator/coordinator_connection.h"
 #include "tools/cli/local/progress.h"
-#include "tools/cli/queue/admin_target.h"
 
 namespace parley {
 namespace {
@@ -94,10 +95,13 @@ void PrintDatasets(const v1::ListSitesReply& reply) {
   absl::PrintF("\n%s", FormatTable(rows));
 }
 
-int ForgetSites(AdminClient& client, const std::vector<std::string>& names) {
+int ForgetSites(CoordinatorConnection& coordinator,
+                const std::vector<std::string>& names) {
   int code = kExitOk;
   for (const std::string& name : names) {
-    if (const absl::Status status = client.ForgetSite(name); status.ok()) {
+    const absl::Status status =
+        coordinator.Call(&AdminClient::ForgetSite, name);
+    if (status.ok()) {
       absl::PrintF("forgot site %s\n", VisibleText(name));
     } else {
       code = Complain(status);
@@ -143,18 +147,16 @@ int SitesCommand(int argc, const char* const* argv) {
   }
   const auto target = TargetArgument(flags, security, "FOLDER|HOST:PORT");
   if (!target.ok()) return flags.UsageError(target.status());
-  std::string run;
-  const auto client = ConnectTo(*target, security, &run);
-  if (!client.ok()) return Complain(client.status());
-  if (!forget.empty()) return ForgetSites(**client, forget);
-  const absl::StatusOr<v1::ListSitesReply> reply = (*client)->ListSites();
+  CoordinatorConnection coordinator(*target);
+  if (!forget.empty()) return ForgetSites(coordinator, forget);
+  const auto reply = coordinator.Call(&AdminClient::ListSites);
   if (!reply.ok()) return Complain(reply.status());
   if (json) {
     for (const v1::SiteStatus& site : reply->site()) {
       absl::PrintF("%s\n", StatusLine(site));
     }
   } else if (reply->site().empty()) {
-    absl::PrintF("no site has connected to %s\n", *target);
+    absl::PrintF("no site has connected to %s\n", target->name);
   } else {
     PrintSites(*reply);
     PrintDatasets(*reply);

@@ -7,18 +7,21 @@
 #include "common/base/status_macros.h"
 #include "common/report/run_status.h"
 #include "tools/cli/command.h"
-#include "tools/cli/queue/admin_target.h"
+#include "tools/cli/coordinator/admin_target.h"
+#include "tools/cli/coordinator/await_run.h"
+#include "tools/cli/coordinator/coordinator_connection.h"
 
 namespace parley {
 namespace {
 
 // Returns what became of the run, for people.
-absl::StatusOr<std::string> Stop(const std::string& target,
-                                 const Security& security, std::string run,
+absl::StatusOr<std::string> Stop(const AdminTarget& target, std::string run,
                                  const std::string& reason) {
-  PARLEY_ASSIGN_OR_RETURN(const auto client, ConnectTo(target, security, &run));
-  PARLEY_ASSIGN_OR_RETURN(run, client->Stop(run, reason));
-  const absl::StatusOr<v1::RunStatus> status = client->GetStatus(run);
+  CoordinatorConnection coordinator(target);
+  PARLEY_ASSIGN_OR_RETURN(run, coordinator.ResolveRun(run));
+  PARLEY_ASSIGN_OR_RETURN(run,
+                          coordinator.Call(&AdminClient::Stop, run, reason));
+  const auto status = coordinator.Call(&AdminClient::GetStatus, run);
   if (status.ok() && HasEnded(status->state()) && status->detail() != reason) {
     return absl::StrCat("nothing to stop: ", FormatEnd(*status));
   }
@@ -49,15 +52,14 @@ int StopCommand(int argc, const char* const* argv) {
             "Reason for stopping, recorded in the run's files.");
   AddSecurityFlags(flags, &security);
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
-  const auto found = TargetArgument(flags, security);
-  if (!found.ok()) return flags.UsageError(found.status());
-  const std::string& target = *found;
-  auto ended = FinalStatusOf(target);
+  const auto target = TargetArgument(flags, security);
+  if (!target.ok()) return flags.UsageError(target.status());
+  auto ended = FinalStatusOf(target->name);
   absl::StatusOr<std::string> stopped;
   if (ended.ok() && !ended->has_value()) {
-    stopped = Stop(target, security, run, reason);
+    stopped = Stop(*target, run, reason);
     // It may have ended before anybody could stop it.
-    if (!stopped.ok()) ended = FinalStatusOf(target);
+    if (!stopped.ok()) ended = FinalStatusOf(target->name);
   }
   if (!ended.ok()) return Complain(ended.status());
   if (ended->has_value()) {

@@ -13,7 +13,9 @@
 #include "common/data/encoding.h"
 #include "common/files/file_io.h"
 #include "tools/cli/command.h"
-#include "tools/cli/queue/admin_target.h"
+#include "tools/cli/coordinator/admin_target.h"
+#include "tools/cli/coordinator/coordinator_connection.h"
+#include "tools/cli/queue/show_run.h"
 
 namespace parley {
 namespace {
@@ -95,16 +97,14 @@ int SubmitCommand(int argc, const char* const* argv) {
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
   const auto target = TargetOrKit(to, security);
   if (!target.ok()) return flags.UsageError(target.status());
-  if (target->empty()) {
+  if (target->name.empty()) {
     return flags.UsageError(
         absl::InvalidArgumentError("--to HOST:PORT is missing"));
   }
   const auto request = MakeRequest(flags.arguments()[0], sets, name, tags);
   if (!request.ok()) return Complain(request.status(), kExitUsage);
-  std::string run;
-  const auto client = ConnectTo(*target, security, &run);
-  if (!client.ok()) return Complain(client.status());
-  const auto reply = (*client)->Submit(*request);
+  CoordinatorConnection coordinator(*target);
+  const auto reply = coordinator.Call(&AdminClient::Submit, *request);
   if (!reply.ok()) {
     return Complain(reply.status(), absl::IsInvalidArgument(reply.status())
                                         ? kExitUsage
@@ -112,7 +112,7 @@ int SubmitCommand(int argc, const char* const* argv) {
   }
   Print(*reply, json);
   if (!watch) return kExitOk;
-  return ReportEnd(ShowRun(**client, reply->run(), json), json);
+  return ShowRun(coordinator, reply->run(), json);
 }
 
 }  // namespace parley

@@ -1,35 +1,12 @@
 #include <optional>
 #include <string>
 
-#include "absl/strings/str_format.h"
 #include "common/base/flags.h"
-#include "common/base/status_macros.h"
-#include "common/report/run_status.h"
 #include "tools/cli/command.h"
-#include "tools/cli/local/progress.h"
-#include "tools/cli/queue/admin_target.h"
+#include "tools/cli/coordinator/admin_target.h"
+#include "tools/cli/queue/show_run.h"
 
 namespace parley {
-namespace {
-
-absl::StatusOr<v1::RunStatus> Watch(const std::string& target,
-                                    const Security& security, std::string run,
-                                    bool json) {
-  PARLEY_ASSIGN_OR_RETURN(const auto client, ConnectTo(target, security, &run));
-  return ShowRun(*client, run, json);
-}
-
-// How the run in the folder ended, shown as its last change.
-v1::RunStatus ShowEnd(const v1::RunStatus& status, bool json) {
-  if (json) {
-    absl::PrintF("%s\n", StatusLine(status));
-  } else {
-    ProgressPrinter(stdout).Update(status);
-  }
-  return status;
-}
-
-}  // namespace
 
 int WatchCommand(int argc, const char* const* argv) {
   Security security;
@@ -38,7 +15,9 @@ int WatchCommand(int argc, const char* const* argv) {
   Flags flags(
       {"parley watch", "RUN_FOLDER|HOST:PORT",
        "Shows a run's progress until it ends, or its outcome if it has\n"
-       "already ended. Ctrl-C stops watching but does not stop the run.\n",
+       "already ended. Ctrl-C stops watching but does not stop the run.\n"
+       "If the coordinator is lost, it waits up to two minutes for a restart\n"
+       "or a takeover.\n",
        "Examples:\n"
        "  $ parley watch runs/fashion_fedavg-1\n"
        "  $ parley watch --kit alice.kit\n"
@@ -53,19 +32,10 @@ int WatchCommand(int argc, const char* const* argv) {
   flags.Add("json", &json, "", "Print one line of JSON per status change.");
   AddSecurityFlags(flags, &security);
   if (const std::optional<int> code = flags.ParseMain(argc, argv)) return *code;
-  const auto found = TargetArgument(flags, security);
-  if (!found.ok()) return flags.UsageError(found.status());
-  const std::string& target = *found;
-  auto ended = FinalStatusOf(target);
-  absl::StatusOr<v1::RunStatus> last;
-  if (ended.ok() && !ended->has_value()) {
-    last = Watch(target, security, run, json);
-    // It may have ended before anybody could tell.
-    if (!last.ok()) ended = FinalStatusOf(target);
-  }
-  if (!ended.ok()) return Complain(ended.status());
-  if (ended->has_value()) last = ShowEnd(**ended, json);
-  return ReportEnd(last, json);
+  const auto target = TargetArgument(flags, security);
+  if (!target.ok()) return flags.UsageError(target.status());
+  CoordinatorConnection coordinator(*target);
+  return ShowRun(coordinator, run, json);
 }
 
 }  // namespace parley

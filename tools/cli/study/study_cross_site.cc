@@ -13,9 +13,9 @@
 #include "common/base/status_macros.h"
 #include "common/setup/load.h"
 #include "tools/cli/command.h"
+#include "tools/cli/coordinator/admin_target.h"
 #include "tools/cli/data/csv_argument.h"
 #include "tools/cli/models/csv_writer.h"
-#include "tools/cli/queue/admin_target.h"
 #include "tools/cli/queue/queued_sites.h"
 #include "tools/cli/study/study_command.h"
 #include "tools/cli/text_table.h"
@@ -139,10 +139,10 @@ int CrossSiteCommand(int argc, const char* const* argv) {
   }
   // The study runs on this machine unless a flag names a coordinator.
   const auto queue = to.empty() && security.tls.kit.empty()
-                         ? absl::StatusOr<std::string>("")
+                         ? absl::StatusOr<AdminTarget>(AdminTarget())
                          : TargetOrKit(to, security);
   if (!queue.ok()) return flags.UsageError(queue.status());
-  to = *queue;
+  to = queue->name;
   const auto run =
       LoadCrossSiteRun(flags.arguments()[0], sets, files.size(), !to.empty());
   if (!run.ok()) return Complain(run.status(), kExitUsage);
@@ -159,10 +159,7 @@ int CrossSiteCommand(int argc, const char* const* argv) {
   if (to.empty()) {
     runner = MakeSimulatedSites(run->config, *data, options.folder);
   } else {
-    std::string unused;
-    auto client = ConnectTo(to, security, &unused);
-    if (!client.ok()) return Complain(client.status());
-    runner = MakeQueuedSites(*std::move(client));
+    runner = MakeQueuedSites(*queue);
   }
   if (!runner.ok()) return Complain(runner.status());
   absl::FPrintF(stderr, "finished runs are kept in %s\n", options.folder);

@@ -1,0 +1,95 @@
+// The connection through which every command reaches a coordinator.
+#ifndef PARLEY_TOOLS_CLI_COORDINATOR_COORDINATOR_CONNECTION_H_
+#define PARLEY_TOOLS_CLI_COORDINATOR_COORDINATOR_CONNECTION_H_
+
+#include <cstddef>
+#include <functional>
+#include <memory>
+#include <string>
+#include <type_traits>
+#include <utility>
+
+#include "absl/status/status.h"
+#include "absl/status/statusor.h"
+#include "absl/time/time.h"
+#include "client/rpc/admin_client.h"
+#include "common/base/status_macros.h"
+#include "tools/cli/coordinator/admin_target.h"
+
+namespace parley {
+
+// Returns whether an error means that no coordinator has responded.
+bool IsUnreachable(const absl::Status& error);
+
+struct CoordinatorLocation {
+  std::string address;
+  std::string run;  // The run in the folder, if the target is a run's folder.
+  // A folder with the coordinator's socket, if this user may open one.
+  std::string socket_folder = {};
+};
+
+// Finds the coordinator of a run's folder, a queue's folder or HOST:PORT.
+// Returns Unavailable if the folder has no coordinator at present, and NotFound
+// if `target` is none of these.
+absl::StatusOr<CoordinatorLocation> LocateCoordinator(
+    const std::string& target);
+
+// Looks for the coordinator at the first call, and again after a call that did
+// not reach it, so that it finds one that has restarted or taken over. It uses
+// the first of a kit's addresses that responds, and a folder's socket if no
+// certificates are given. Thread-compatible.
+class CoordinatorConnection {
+ public:
+  // `timeout` is as for AdminClient.
+  explicit CoordinatorConnection(AdminTarget target,
+                                 absl::Duration timeout = absl::Seconds(10))
+      : target_(std::move(target)), timeout_(timeout) {}
+  CoordinatorConnection(const CoordinatorConnection&) = delete;
+  CoordinatorConnection& operator=(const CoordinatorConnection&) = delete;
+  ~CoordinatorConnection() { Disconnect(); }
+
+  // Invokes `method` with an AdminClient and `arguments`, as in
+  // Call(&AdminClient::Stop, run, reason). It is never repeated, since it may
+  // have had its effect. Also fails as LocateCoordinator and Dial do.
+  template <typename Method, typename... Arguments>
+  std::invoke_result_t<Method, AdminClient&, Arguments...> Call(
+      Method method, Arguments&&... arguments) {
+    PARLEY_RETURN_IF_ERROR(Connect());
+    auto result =
+        std::invoke(method, *client_, std::forward<Arguments>(arguments)...);
+    if constexpr (std::is_same_v<decltype(result), absl::Status>) {
+      NoteOutcome(result);
+    } else {
+      NoteOutcome(result.status());
+    }
+    return result;
+  }
+
+  // Returns `run`, or if that is empty, the run in the target's folder. An
+  // empty result leaves the choice to the coordinator. Fails as Call does.
+  absl::StatusOr<std::string> ResolveRun(const std::string& run);
+
+  // Makes the next call look for the coordinator again.
+  void Disconnect();
+
+  const AdminTarget& target() const { return target_; }
+  bool has_responded() const { return has_responded_; }
+
+ private:
+  absl::Status Connect();
+  absl::Status ConnectToKit();
+  absl::Status ConnectTo(const std::string& address, const Security& security);
+  void NoteOutcome(const absl::Status& outcome);
+
+  const AdminTarget target_;
+  const absl::Duration timeout_;
+  std::unique_ptr<AdminClient> client_;  // Null while disconnected.
+  int socket_folder_ = -1;               // The descriptor that client_ uses.
+  std::string folder_run_;
+  size_t next_address_ = 0;  // The kit's address to try first.
+  bool has_responded_ = false;
+};
+
+}  // namespace parley
+
+#endif  // PARLEY_TOOLS_CLI_COORDINATOR_COORDINATOR_CONNECTION_H_

@@ -1,0 +1,48 @@
+#include "tools/cli/coordinator/event_printer.h"
+
+#include <cstdio>
+#include <string>
+
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "common/base/json.h"
+#include "common/base/visible_text.h"
+
+namespace parley {
+namespace {
+
+void PrintEvent(bool json, absl::string_view name, absl::string_view run,
+                absl::string_view message, absl::string_view separator = ": ") {
+  const std::string text = VisibleText(message);
+  Json object = Json::Object();
+  object.Set("event", name).Set("message", text);
+  if (!run.empty()) object.Set("run", run);
+  std::fflush(stdout);  // Keeps the order if both go to one file.
+  absl::FPrintF(stderr, "%s\n",
+                json ? object.ToString() : absl::StrCat(name, separator, text));
+}
+
+}  // namespace
+
+void EventPrinter::Submitted(absl::string_view run) const {
+  PrintEvent(json, "submitted", run, absl::StrCat("run ", run), " ");
+}
+
+void EventPrinter::Waiting(absl::string_view run,
+                           absl::string_view reason) const {
+  PrintEvent(json, "waiting", run, absl::StrCat(run, ": ", reason));
+}
+
+void EventPrinter::Warning(absl::string_view message) const {
+  PrintEvent(json, "warning", "", message);
+}
+
+void EventPrinter::ConnectionChange(const RunEvent& event) const {
+  if (event.kind == RunEvent::kDisconnected) {
+    PrintEvent(json, "disconnected", event.status.run(), event.message);
+  } else if (event.kind == RunEvent::kReconnected) {
+    PrintEvent(json, "reconnected", event.status.run(), event.message);
+  }
+}
+
+}  // namespace parley

@@ -1,0 +1,24 @@
+// Reports a command's progress on standard error, to people or to programs.
+#ifndef PARLEY_TOOLS_CLI_COORDINATOR_EVENT_PRINTER_H_
+#define PARLEY_TOOLS_CLI_COORDINATOR_EVENT_PRINTER_H_
+
+#include "absl/strings/string_view.h"
+#include "tools/cli/coordinator/run_event.h"
+
+namespace parley {
+
+// Prints one line for each event. The Python and R packages read the JSON form,
+// which docs/fits.md specifies.
+struct EventPrinter {
+  void Submitted(absl::string_view run) const;
+  void Waiting(absl::string_view run, absl::string_view reason) const;
+  void Warning(absl::string_view message) const;
+  // Prints the loss and the return of the coordinator, and no other event.
+  void ConnectionChange(const RunEvent& event) const;
+
+  bool json = false;
+};
+
+}  // namespace parley
+
+#endif  // PARLEY_TOOLS_CLI_COORDINATOR_EVENT_PRINTER_H_

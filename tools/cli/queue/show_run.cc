@@ -1,0 +1,43 @@
+#include "tools/cli/queue/show_run.h"
+
+#include <cstdio>
+
+#include "absl/strings/str_format.h"
+#include "common/report/run_status.h"
+#include "tools/cli/command.h"
+#include "tools/cli/coordinator/await_run.h"
+#include "tools/cli/coordinator/event_printer.h"
+#include "tools/cli/local/progress.h"
+
+namespace parley {
+namespace {
+
+absl::StatusOr<v1::RunStatus> ShowProgress(CoordinatorConnection& coordinator,
+                                           const std::string& run, bool json) {
+  ProgressPrinter printer(stdout);
+  return AwaitRun(coordinator, run, [&](const RunEvent& event) {
+    if (event.kind != RunEvent::kStatus) {
+      if (event.kind == RunEvent::kDisconnected) printer.EndLine();
+      EventPrinter().ConnectionChange(event);
+    } else if (json) {
+      absl::PrintF("%s\n", StatusLine(event.status));
+      std::fflush(stdout);
+    } else {
+      printer.Update(event.status);
+    }
+    return true;
+  });
+}
+
+}  // namespace
+
+int ShowRun(CoordinatorConnection& coordinator, const std::string& run,
+            bool json) {
+  const auto last = ShowProgress(coordinator, run, json);
+  if (!last.ok()) return Complain(last.status());
+  if (!json) absl::PrintF("%s\n", FormatEnd(*last));
+  if (last->state() == v1::FINISHED) return kExitOk;
+  return last->state() == v1::STOPPED ? kExitStopped : kExitFailed;
+}
+
+}  // namespace parley
