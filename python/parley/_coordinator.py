@@ -11,7 +11,8 @@ from typing import Any
 import grpc
 
 from . import _files, _proto
-from ._dial import Calls, Path, Tls, Unreachable, check_address, connection_hint, dial
+from ._connection import Connection
+from ._dial import Path, Tls, check_address
 from ._kit import Kit, joined_kit
 from ._run_file import RunFile, run_text
 from ._run_state import RunState
@@ -159,11 +160,10 @@ class Coordinator:
     run of that name, and PermissionError if the caller is not authorized.
     """
 
-    def __init__(self, address: str, credentials: Any, timeout: float) -> None:
-        self._address = address
+    def __init__(self, address: str | Sequence[str], credentials: Any, timeout: float) -> None:
         self._timeout = timeout
-        self._channel = dial(address, credentials)
-        self._calls = Calls(self._channel)
+        self._connection = Connection([address] if isinstance(address, str) else address,
+                                      credentials, timeout)
 
     def submit(self, run: RunFile, *, sets: Mapping[str, object] | None = None,
                name: str | None = None, tags: Sequence[str] = ()) -> str:
@@ -201,8 +201,8 @@ class Coordinator:
         request.sets.extend(as_sets(sets))
         if name is not None:
             request.sets.append(f"name={name}")
-        # However long it reads the data.
-        reply = self._ask(self._calls.submit, request, timeout=None)
+        with self._connection.calls() as calls:
+            reply = calls.submit(request)  # However long it reads the data.
         if reply.errors:
             raise ValueError(reply.errors)
         return str(reply.run)
@@ -213,28 +213,27 @@ class Coordinator:
         If `tags` is given, only runs that have all of these tags are returned. The `clients`
         attribute of each status is empty.
         """
-        reply = self._ask(self._calls.list_runs, _proto.ListRunsRequest())
+        with self._connection.calls() as calls:
+            reply = calls.list_runs(_proto.ListRunsRequest(), timeout=self._timeout)
         return [_status(run) for run in reply.run if set(tags) <= set(run.tags)]
 
     def status(self, run: str = "") -> RunStatus:
         """Return the current status of a run."""
-        return _status(self._ask(self._calls.get_status, _proto.StatusRequest(run=run)))
+        with self._connection.calls() as calls:
+            return _status(calls.get_status(_proto.StatusRequest(run=run), timeout=self._timeout))
 
     def watch(self, run: str = "") -> Iterator[RunStatus]:
         """Yield a run's current status, then each change, until the run ends.
+
+        If the coordinator is lost, this waits up to two minutes for a restart or a takeover. The
+        resumed run may repeat some rounds.
 
         Example:
             for status in parley.connect("localhost:7070").watch():
                 print(status.round, status.loss)
         """
-        call = self._calls.watch(_proto.StatusRequest(run=run))
-        try:
-            for message in call:
-                yield _status(message)
-        except grpc.RpcError:
-            raise self._error(call) from None
-        finally:
-            call.cancel()
+        for message in self._connection.watch(run):
+            yield _status(message)
 
     def run(self, run: str = "") -> Run:
         """Return a run's results so far, as load_run() does for a local folder.
@@ -249,13 +248,12 @@ class Coordinator:
 
         def fetch(kind: int) -> bytes:
             # However large the file is.
-            call = self._calls.read_file(_proto.ReadFileRequest(run=name, file=kind))
-            try:
-                return b"".join(piece.data for piece in call)
-            except grpc.RpcError:
-                raise self._error(call) from None
-            finally:
-                call.cancel()
+            with self._connection.calls() as calls:
+                call = calls.read_file(_proto.ReadFileRequest(run=name, file=kind))
+                try:
+                    return b"".join(piece.data for piece in call)
+                finally:
+                    call.cancel()
 
         try:
             metrics = fetch(_proto.RUN_FILE_METRICS).decode(errors="replace")
@@ -266,7 +264,9 @@ class Coordinator:
 
     def stop(self, run: str = "", reason: str = "stopped from Python") -> str:
         """Stop a run after its current work, or cancel a queued run. Return the run's name."""
-        return str(self._ask(self._calls.stop, _proto.StopRequest(run=run, reason=reason)).run)
+        with self._connection.calls() as calls:
+            reply = calls.stop(_proto.StopRequest(run=run, reason=reason), timeout=self._timeout)
+        return str(reply.run)
 
     def remove(self, run: str) -> None:
         """Delete a run that has ended, with all its files, as `parley rm` does.
@@ -274,43 +274,26 @@ class Coordinator:
         Raises:
             RuntimeError: If the run has not ended, or an unfinished run starts from its model.
         """
-        for pause in (0.05, 0.25, 1, 5, 20, None):
-            try:
-                self._calls.remove(_proto.RemoveRequest(run=run))
-                return
-            except grpc.RpcError as error:
-                # A run that has just ended may still be closing its files.
-                if error.code() != grpc.StatusCode.ABORTED or pause is None:
-                    raise self._error(error) from None
-                time.sleep(pause)
+        with self._connection.calls() as calls:
+            for pause in (0.05, 0.25, 1, 5, 20, None):
+                try:
+                    calls.remove(_proto.RemoveRequest(run=run))
+                    return
+                except grpc.RpcError as error:
+                    # A run that has just ended may still be closing its files.
+                    if error.code() != grpc.StatusCode.ABORTED or pause is None:
+                        raise
+                    time.sleep(pause)
 
     def close(self) -> None:
         """Close the connection."""
-        self._channel.close()
+        self._connection.close()
 
     def __enter__(self) -> Coordinator:
         return self
 
     def __exit__(self, *_: object) -> None:
         self.close()
-
-    def _ask(self, call: Any, request: Any, **options: Any) -> Any:
-        try:
-            return call(request, **{"timeout": self._timeout, **options})
-        except grpc.RpcError as error:
-            raise self._error(error) from None
-
-    def _error(self, error: Any) -> Exception:
-        code, text = error.code(), (f"the coordinator at {self._address}: {error.details()}"
-                                    f"{connection_hint(self._address, error.details())}")
-        if code in (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED):
-            return Unreachable(text)
-        if code in (grpc.StatusCode.PERMISSION_DENIED, grpc.StatusCode.UNAUTHENTICATED):
-            return PermissionError(text)
-        if code is grpc.StatusCode.UNIMPLEMENTED:
-            return RuntimeError(f"the coordinator at {self._address} is an older version that "
-                                "does not support this request")
-        return LookupError(text) if code is grpc.StatusCode.NOT_FOUND else RuntimeError(text)
 
 
 def connect(address: str = "", *, tls: Tls | None = None, kit: Path | None = None,
@@ -321,7 +304,8 @@ def connect(address: str = "", *, tls: Tls | None = None, kit: Path | None = Non
     certificate is renewed if that is due. Otherwise nothing is sent until a method is called.
 
     Args:
-        address: Coordinator address as "host:port". Default: the first address in `kit`.
+        address: Coordinator address as "host:port". Default: whichever address in `kit`
+            responds.
         tls: TLS files. Required for other machines, unless `insecure` is true.
         kit: Credentials file from `parley certs kit`, in place of `tls`. If NAME.kit has no
             private key, NAME.key beside it provides one.
@@ -339,10 +323,9 @@ def connect(address: str = "", *, tls: Tls | None = None, kit: Path | None = Non
         kit = joined_kit(address, timeout)
     keys = tls if kit is None else Kit(kit)
     credentials = keys and keys.credentials()
-    if not address and isinstance(keys, Kit):
-        address = next(iter(keys.servers), "")
-    if not address:
+    addresses = [address] if address else keys.servers if isinstance(keys, Kit) else []
+    if not addresses:
         raise ValueError("the coordinator's address is missing; pass it, or a kit that has one")
     if kit is None:
         check_address(address, tls, insecure)
-    return Coordinator(address, credentials, timeout)
+    return Coordinator(addresses, credentials, timeout)

@@ -27,6 +27,10 @@ class Refused(RuntimeError):
     """The client is incompatible with the run, or the coordinator rejected it."""
 
 
+class Dismissed(Refused):
+    """The coordinator ended the session, and the client only repeats its reason."""
+
+
 class Unreachable(ConnectionError):
     """No coordinator responds at the given address."""
 
@@ -168,6 +172,7 @@ class Calls:
             return getattr(channel, kind)(f"/parley.v1.{path}", request.SerializeToString,
                                           reply.FromString)
 
+        self.channel = channel
         self.session = call("stream_stream", "Coordinator/Session", p.ClientMessage,
                             p.ServerMessage)
         self.download = call("unary_stream", "Coordinator/Download", p.DownloadRequest, p.Chunk)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import logging
 import os
 import pathlib
@@ -83,7 +84,7 @@ def fit(formula: str, sites: Path | Iterable[Any] | Mapping[str, Any] | None = N
     if tls is not None:
         flags += [("tls-ca", tls.ca), ("tls-cert", tls.cert), ("tls-key", tls.key)]
     switches = {"robust": robust, "by-site": by_site, "term-tests": term_tests,
-                "secure-sum": secure_sum, "insecure": insecure, "json": True}
+                "secure-sum": secure_sum, "insecure": insecure, "json": True, "events": True}
     with tempfile.TemporaryDirectory(prefix="parley-") as temporary:
         scratch = pathlib.Path(temporary)
         places = _write(frames, scratch) if frames else [os.fspath(site) for site in sites]
@@ -174,20 +175,29 @@ def _write(frames: Mapping[Any, Any], scratch: pathlib.Path) -> list[str]:
 
 
 def _run(words: list[str], output: pathlib.Path) -> None:
-    """Run the command, and log its warnings as they come."""
+    """Run the command, and log its events as they come. Its other messages are the error."""
     errors = []
     with output.open("wb") as file, Program(words, stdin=subprocess.DEVNULL, stdout=file,
                                             stderr=subprocess.PIPE, encoding="utf-8") as program:
         assert program.process.stderr is not None
         with program.process.stderr as lines:
             for line in lines:
-                if line.startswith(("warning: ", "waiting: ")):
-                    _log.warning("%s", line.rstrip())
-                elif line.startswith("submitted run "):
-                    _log.info("%s", line.rstrip())
-                else:
+                if (event := _event(line)) is None:
                     errors.append(line)
+                elif event["event"] == "submitted":
+                    _log.info("submitted run %s", event["run"])
+                else:
+                    _log.warning("%s: %s", event["event"], event["message"])
         code = program.process.wait()
     if code != 0:
         message = "".join(errors).strip() or f"parley fit ended with exit code {code}"
         raise ValueError(message) if code == 2 else RuntimeError(message)
+
+
+def _event(line: str) -> dict[str, str] | None:
+    """Return the event in a line of `parley fit --events`, or None if the line is plain text."""
+    try:
+        event = json.loads(line)
+    except ValueError:
+        return None
+    return event if isinstance(event, dict) and {"event", "message"} <= event.keys() else None

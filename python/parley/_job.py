@@ -31,6 +31,10 @@ class Cancelled(Exception):
     """Raised by task.check() if the task's result is no longer needed."""
 
 
+class DivergenceError(ValueError):
+    """Training has produced numbers that are not finite."""
+
+
 class NoRows(Exception):
     """This client has nothing to evaluate on."""
 
@@ -306,8 +310,8 @@ class Workbench:
             with np.errstate(all="ignore"):  # The sum is the faster test, but may overflow.
                 finite = np.isfinite(values.sum()) or np.isfinite(values).all()
             if not finite:
-                raise ValueError(f"training diverged: {name} contains NaN or infinite values; "
-                                 "try a smaller step size")
+                raise DivergenceError(f"training diverged: {name} contains NaN or infinite "
+                                      "values; try a smaller step size")
         return new
 
 

@@ -13,7 +13,7 @@ import math
 from typing import Any
 
 from . import _proto
-from ._dial import Refused, Unreachable
+from ._dial import Dismissed, Refused, Unreachable
 from ._driver import Ended
 from ._machine_job import JobMachine
 from ._machine_state import FIRST_DELAY, MAX_DELAY
@@ -65,14 +65,14 @@ class Machine(JobMachine):
         self._after()
 
     def on_worked(self, number: int, result: Any, why: str, now: float,
-                  unable: bool = False) -> None:
+                  unable: bool = False, cause: Any = None) -> None:
         """`result`: an UpdateReady without task and version; None: it failed, or is
-        `unable` to evaluate for want of rows."""
+        `unable` to evaluate for want of rows. `cause` is the failure's Cause, if it is known."""
         self._now = now
         job = self._job
         if job and job.number == number and job.stage is Stage.WORKING:
             if result is None:
-                job.unable = unable
+                job.unable, job.cause = unable, cause
                 self._fail(job, why)
             else:
                 result.task.CopyFrom(job.task)
@@ -251,7 +251,7 @@ class Machine(JobMachine):
                 self._retry_for, self._farewell = goodbye.retry_for_ms / 1000, text
             self._lose_link(text, try_next=True)
         else:
-            self._exit(Refused(text))
+            self._exit(Dismissed(text))
 
     # ---------------------------------------------------------------- the link
 

@@ -176,7 +176,7 @@ class JobMachine(MachineState):
         job.retry_at = math.inf
         if job.stage is Stage.FAILED:
             self._send(task_failed=_proto.TaskFailed(task=job.task, reason=job.reason,
-                                                     unable=job.unable))
+                                                     unable=job.unable, cause=job.cause))
         else:
             self._send(update_ready=job.result)
 

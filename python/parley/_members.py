@@ -15,7 +15,7 @@ from typing import Any, Union
 from ._adapter import Adapter
 from ._client import Client
 from ._coordinator_process import CoordinatorProcess
-from ._dial import Refused, Unreachable
+from ._dial import Dismissed, Refused, Unreachable
 from ._job import Cancelled, Evaluate, Task, Train
 from ._seeds import Stream, adds_noise, derive, seeded, streams_in
 from ._wire import Parameters
@@ -145,7 +145,7 @@ def run_members(members: Sequence[Member], coordinator: CoordinatorProcess, fold
                 coordinator.interrupt()  # It would wait for further clients to tell of the end.
     except Refused as refused:
         # If the client only repeats that the run has ended, status.json has the full reason.
-        if not ((folder / "status.json").exists() and " says: " in str(refused)):
+        if not ((folder / "status.json").exists() and isinstance(refused, Dismissed)):
             refusal = refused
     finally:
         coordinator.interrupt()  # First, so that the run ends as a stopped one.

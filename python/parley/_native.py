@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from ._bridge import Bridge, Call, describe
-from ._dial import Refused, Unreachable
+from ._dial import Dismissed, Refused, Unreachable
 from ._job import NoRows, Request, Workbench
 from ._patience import Patience
 from ._private import count_units, work_on_units
@@ -89,7 +89,7 @@ class NativeSession:
             raise Unreachable(bridge.status.message)
         if self._refusal and bridge.status.message.endswith(_WITHHELD):  # The coordinator's echo.
             raise Refused(self._refusal)
-        refused = Refused(bridge.status.message.replace("--max-model-bytes", "max_model_bytes"))
+        refused = _refusal_of(bridge.status.message)
         if self._patience.failure is not None:  # the cause, which the user can fix
             raise self._patience.failure from refused
         raise refused
@@ -158,6 +158,16 @@ class NativeSession:
         else:
             call.result(**ready)
         self._patience.ended(call.kind, failure)
+
+
+def _refusal_of(message: str) -> Refused:
+    """Returns the error for the message with which parley-client has exited.
+
+    Its status has the same code for its own refusals and the coordinator's, so the text of
+    SessionMachine::OnGoodbye tells them apart.
+    """
+    kind = Dismissed if " says: " in message else Refused
+    return kind(message.replace("--max-model-bytes", "max_model_bytes"))
 
 
 def _evaluate(bench: Workbench, request: Request, memory: Sequence[int]) -> dict[str, Any]:

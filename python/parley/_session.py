@@ -22,7 +22,7 @@ import numpy as np
 from . import _proto
 from ._dial import Calls, KeyFiles, Keys, Refused, connection_hint, dial
 from ._driver import Ended
-from ._job import Job, NoRows, Workbench
+from ._job import DivergenceError, Job, NoRows, Workbench
 from ._machine import Machine
 from ._patience import Patience
 from ._queues import take
@@ -247,8 +247,10 @@ class Session:
                 why = f"{type(error).__name__}: {error}"
                 if not job.cancelled.is_set():
                     failure = error
+            # Without a cause, the coordinator looks for one in the text of a user's error.
+            cause = _proto.Cause(code="DIVERGED") if isinstance(failure, DivergenceError) else None
             self._post(lambda: self._machine.on_worked(number, result, why, time.monotonic(),
-                                                       unable))
+                                                       unable, cause))
             if not job.cancelled.is_set() or result is not None:
                 self._patience.ended(job.task.kind, failure)
 

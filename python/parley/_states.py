@@ -45,6 +45,7 @@ class Job:
     result: Any = None
     reason: str = ""
     unable: bool = False  # FAILED: there are no rows to evaluate on
+    cause: Any = None  # FAILED: the failure's Cause, if it is known
     open: bool = False  # the driver holds numbers of it
 
     @property

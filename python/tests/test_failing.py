@@ -3,6 +3,9 @@
 import numpy as np
 import parley
 import pytest
+from parley import _proto
+from parley._dial import Dismissed
+from parley._machine import Machine
 from test_client import CUSTOM, NEVER_LOST, probe
 
 
@@ -71,3 +74,29 @@ def test_a_run_that_fails_by_a_function_ends_with_what_that_raises(serve):
         parley.Client(train, name="p1").run(server.address)
     assert isinstance(raised.value.__cause__, parley.Refused)
     assert server.wait() == 1
+
+
+def test_a_dismissal_is_told_apart_from_the_clients_own_refusal(serve, clients):
+    server = serve(CUSTOM, "--set", "cohort.min=1", *NEVER_LOST)
+    with parley.connect(server.address) as coordinator:
+        clients.start(probe("p0"), server.address, max_model_bytes=1)
+        assert type(clients.join()["p0"]) is parley.Refused
+        clients.start(probe("p1", before=coordinator.stop), server.address)
+        assert type(clients.join()["p1"]) is Dismissed
+
+
+def test_the_pure_client_states_the_cause_of_a_divergence(serve, monkeypatch):
+    causes = []
+    send = Machine._send
+
+    def note(self, **message):
+        if "task_failed" in message:
+            causes.append(message["task_failed"].cause)
+        send(self, **message)
+
+    monkeypatch.setattr(Machine, "_send", note)
+    server = serve(CUSTOM, "--set", "cohort.min=1", *NEVER_LOST)
+    client = probe("p0", fail=lambda p: parley.Update({**p, "w": p["w"] + np.inf}, 1))
+    with pytest.raises(ValueError, match="diverged"):
+        client.run(server.address, native=False)
+    assert causes[0] == _proto.Cause(code="DIVERGED")

@@ -20,7 +20,7 @@ from collections.abc import Callable, Mapping, Sequence
 from concurrent import futures
 from typing import Any
 
-from .._dial import Refused
+from .._dial import Dismissed, Refused
 from .node import Node
 from .project import Project
 
@@ -128,10 +128,11 @@ def _serve(node: Node, address: str, folder: str) -> None:
     try:
         node.run(address, native=True, state=pathlib.Path(folder, "clients", node.name),
                  flags=["--no-results"])
+    except Dismissed:
+        pass  # The coordinator reports it.
     except Refused as refused:
-        if " says: " not in str(refused):  # Otherwise the coordinator reports it.
-            print(f"{node.name}: {refused}", file=sys.stderr)
-            _exit(1)
+        print(f"{node.name}: {refused}", file=sys.stderr)
+        _exit(1)
     except Exception:
         traceback.print_exc()
         _exit(1)

@@ -38,7 +38,7 @@ parley_fit <- function(formula, sites = NULL, family = NULL, dataset = NULL, whe
 
   json <- file.path(scratch, "summary.json")
   text <- file.path(scratch, "summary.txt")
-  run_parley(c("fit", "--json", words, "--", formula_text, arguments), json)
+  run_parley(c("fit", "--json", "--events", words, "--", formula_text, arguments), json)
   run_parley(c("summary", json), text)
   result <- jsonlite::read_json(json, simplifyVector = TRUE)
   terms <- result$terms$r_name
@@ -73,7 +73,8 @@ family_name <- function(family) {
   family$family
 }
 
-# Runs the program with its output in the file `output`, and passes on its messages as they come.
+# Runs the program with its output in the file `output`, and passes on its events as they come.
+# Its other messages are the error.
 run_parley <- function(words, output) {
   folder <- Sys.getenv("PARLEY_BIN")
   program <- if (nzchar(folder)) file.path(folder, "parley") else Sys.which("parley")
@@ -86,12 +87,13 @@ run_parley <- function(words, output) {
   on.exit(close(messages))
   errors <- character()
   while (length(line <- readLines(messages, 1, encoding = "UTF-8")) > 0) {
-    if (startsWith(line, "warning: ")) {
-      warning(substring(line, nchar("warning: ") + 1), call. = FALSE)
-    } else if (startsWith(line, "waiting: ")) {
-      message(line)
-    } else if (!startsWith(line, "submitted run ")) {
+    event <- parse_event(line)
+    if (is.null(event)) {
       errors <- c(errors, line)
+    } else if (event$event == "warning") {
+      warning(event$message, call. = FALSE)
+    } else if (event$event != "submitted") {
+      message(event$event, ": ", event$message)
     }
   }
   on.exit()
@@ -99,4 +101,10 @@ run_parley <- function(words, output) {
     stop(if (length(errors) > 0) paste(errors, collapse = "\n") else "parley was killed",
          call. = FALSE, domain = NA)
   }
+}
+
+# Returns the event in a line of `parley fit --events`, or NULL if the line is plain text.
+parse_event <- function(line) {
+  event <- tryCatch(jsonlite::parse_json(line), error = function(error) NULL)
+  if (all(c("event", "message") %in% names(event))) event
 }
