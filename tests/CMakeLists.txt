@@ -164,7 +164,8 @@ function(parley_needs_pypi)
     PYTHONDONTWRITEBYTECODE=unset: PYTHONPYCACHEPREFIX=set:${PARLEY_TEST_VENV}/pycache)
 endfunction()
 
-foreach(folder style support unit conformance python integration docs browser faults fuzz package bench)
+foreach(folder style support unit conformance python integration docs browser faults rules fuzz package
+    bench)
   if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${folder}/CMakeLists.txt)
     add_subdirectory(${folder})
   endif()

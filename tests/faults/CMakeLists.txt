@@ -5,14 +5,17 @@ parley_test(federation_test TSAN MACHINES
   LIBS parley_sim parley_test_support
   TIMEOUT 300)
 
+# Processes and their network in virtual time, which tests/rules uses too.
+add_library(parley_virtual_time STATIC eavesdropper.cc virtual_network.cc virtual_process.cc)
+target_link_libraries(parley_virtual_time PUBLIC GTest::gmock parley_sim)
+
 add_executable(play-schedules
-  play_schedules.cc charges.cc eavesdropper.cc farm.cc farm_runs.cc
-  farm_trainer.cc plain_rounds.cc schedule.cc virtual_network.cc
-  virtual_process.cc)
+  play_schedules.cc charges.cc farm.cc farm_runs.cc farm_trainer.cc plain_rounds.cc schedule.cc)
 if(NOT PARLEY_SANITIZE)  # It computes for minutes, so sanitizer builds optimize it too.
+  parley_compile_as_test(parley_virtual_time OPTIMIZED)
   parley_compile_as_test(play-schedules OPTIMIZED)
 endif()
-target_link_libraries(play-schedules PRIVATE GTest::gmock parley_sim parley_server_host)
+target_link_libraries(play-schedules PRIVATE parley_virtual_time parley_server_host)
 # ./check plays the first seeds, and ./check --long continues from there.
 set(plain 200)
 set(private 150)

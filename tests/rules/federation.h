@@ -1,0 +1,149 @@
+// One run with its coordinator and its sites, in virtual time.
+#ifndef PARLEY_TESTS_RULES_FEDERATION_H_
+#define PARLEY_TESTS_RULES_FEDERATION_H_
+
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "absl/functional/function_ref.h"
+#include "absl/status/status.h"
+#include "client/session/client_runs.h"
+#include "common/files/fence.h"
+#include "server/host/run_host.h"
+#include "tests/faults/eavesdropper.h"
+#include "tests/faults/virtual_network.h"
+#include "tests/faults/virtual_process.h"
+#include "tests/rules/virtual_app.h"
+#include "tests/support/faulty_disk.h"
+#include "tests/support/inline_executor.h"
+
+namespace parley::rules {
+
+inline constexpr int kSiteRows = 60;
+
+// How a site's client is started.
+struct SiteOptions {
+  // The rows of its CSV file, whose columns are `id` (from 0), `age`, `ward`
+  // and the outcome `ill`. A longer file begins with the rows of a shorter one.
+  int rows = kSiteRows;
+  std::string site_file = "";
+  // If it is set, the client announces these features instead of its own.
+  std::optional<std::vector<std::string>> features = std::nullopt;
+};
+
+// What has been observed of a site, over all starts of its client.
+struct SiteTrace {
+  std::string state_folder;
+  std::string model_file;  // As in --save-model.
+  int questions = 0;       // The tasks and surveys that it has received.
+  int answers = 0;         // Refusals and failures do not count.
+  std::string log;
+  std::optional<absl::Status> exit;  // Of its latest client.
+};
+
+// The coordinator is set up as parley-server sets up a single run, and the
+// sites as parley-client with --data, --state and --save-model. Time passes
+// only in the Run methods. Only one object may exist at a time.
+class Federation final : private NetworkTap {
+ public:
+  // `overrides` are as in --set. The run file's folder is root(). With
+  // `has_standby`, the coordinator leads as it does with --standby.
+  Federation(std::string run_file, std::vector<std::string> overrides,
+             bool has_standby = false);
+  ~Federation() override;
+
+  // Starts or resumes the run, or returns the reason for refusing to do so.
+  absl::Status StartCoordinator();
+  // The coordinator loses power, and with it all that it has not synced.
+  void CrashCoordinator();
+  // The coordinator falls silent, and a standby begins the next term with the
+  // files as they are. Fails as StartCoordinator does.
+  absl::Status TakeOver();
+
+  void StartSite(const std::string& name, const SiteOptions& options = {});
+  void KillSite(const std::string& name);
+
+  // Returns false if the run ends first, or takes an hour.
+  bool RunUntil(absl::FunctionRef<bool()> done);
+  void RunFor(absl::Duration duration);
+  // Returns the final status, or the current one if the run takes an hour.
+  v1::RunStatus RunToEnd();
+
+  const std::string& root() const { return root_; }
+  const std::string& run_folder() const { return run_folder_; }
+  v1::RunStatus status() { return coordinator().host->Runs().front(); }
+  const SiteTrace& site(const std::string& name) const {
+    return sites_.at(name).trace;
+  }
+  // Returns null unless the workload has an app.
+  const VirtualApp* app() const { return coordinators_.back()->app.get(); }
+
+  // With privacy.secure_sum, returns an error if a site has sent a number
+  // without a mask, or has helped to open one sum with two results.
+  absl::Status CheckSecureSums() const;
+
+ private:
+  struct CoordinatorProcess {
+    explicit CoordinatorProcess(World* world) : process(world) {}
+    VirtualProcess process;
+    std::unique_ptr<VirtualApp> app;
+    std::unique_ptr<RunHost> host;
+    std::optional<v1::RunStatus> end;
+  };
+  struct ClientProcess {
+    explicit ClientProcess(World* world) : process(world) {}
+    VirtualProcess process;
+    std::shared_ptr<VirtualPort> port;
+    std::unique_ptr<ClientRuns> runs;
+    bool done = false;
+  };
+  struct Site {
+    std::unique_ptr<VirtualMachine> machine;
+    ClientProcess* client = nullptr;
+    SiteTrace trace;
+  };
+
+  CoordinatorProcess& coordinator() { return *coordinators_.back(); }
+  absl::Status BeginTerm();
+  // Continues with the copy of the run's folder, so that whatever the
+  // coordinator does until it is destroyed has no effect.
+  void AbandonCoordinator();
+  void DestroyCoordinator();
+  void Advance(absl::Time until, absl::FunctionRef<bool()> done);
+  void AwaitClients();
+
+  void OnReceive(const VirtualPort& port,
+                 const v1::ServerMessage& message) override;
+  void OnSend(const VirtualPort& port,
+              const v1::ClientMessage& message) override;
+  void OnChunk(const VirtualPort& port, const v1::TaskId& task,
+               const ChunkView& chunk) override;
+  void OnUpload(const VirtualPort&) override {}
+  void OnArrival(const VirtualPort&, const v1::ClientMessage&) override {}
+
+  const std::string run_file_;
+  const std::vector<std::string> overrides_;
+  const std::string root_;
+  std::string run_folder_;
+  FaultyDisk disk_;
+  std::unique_ptr<Fence> fence_;
+  InlineExecutor pool_;
+  World world_{&pool_};
+  const absl::Time horizon_ = world_.Now() + absl::Hours(1);
+  VirtualNetwork network_{&world_, this};
+
+  bool secure_ = false;
+  Eavesdropper eavesdropper_{/*state_folders=*/true};
+  absl::Status leak_;
+
+  std::map<std::string, Site> sites_;
+  std::vector<std::unique_ptr<ClientProcess>> clients_;
+  std::vector<std::unique_ptr<CoordinatorProcess>> coordinators_;
+};
+
+}  // namespace parley::rules
+
+#endif  // PARLEY_TESTS_RULES_FEDERATION_H_
