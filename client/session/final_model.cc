@@ -124,10 +124,10 @@ FinalModelOutcome ReceiveFinalModel(CoordinatorTransport& transport,
     return {level,
             missing + "the run withholds its final model from the sites"};
   }
-  if (offer != v1::Goodbye::OFFERED || DescribesOnly(config)) {
+  if (offer != v1::Goodbye::OFFERED || !HasModel(config)) {
     if (asked.empty()) return {};
     return {level,
-            missing + (DescribesOnly(config)
+            missing + (!HasModel(config)
                            ? "the run only describes the data"
                            : "this client did not see the run finish, or "
                              "its coordinator is an older version")};

@@ -126,7 +126,7 @@ void ReadLike(RowReader reader, const v1::RunConfig& config, CsvOptions& csv) {
   csv.unit = config.privacy().dp().unit_column();
   ReadOutcomes(config, csv);
   csv.without_target =
-      DescribesOnly(config) && csv.target.empty() && csv.outcome_column.empty();
+      !HasModel(config) && csv.target.empty() && csv.outcome_column.empty();
   const v1::Describe& describe = config.describe();
   for (const std::string& name :
        {describe.by(), describe.survival().by(), describe.survival().time()}) {
@@ -182,7 +182,7 @@ absl::StatusOr<bool> UpdateCensus(const std::string& spec,
   const bool own_target =
       layout.target && *layout.target < layout.file_columns &&
       (csv.outcome_column.empty() || csv.outcome_column == csv.target);
-  const bool sends_labels = !own_target && !DescribesOnly(config) &&
+  const bool sends_labels = !own_target && HasModel(config) &&
                             !config.privacy().has_dp() &&
                             TargetKindOf(config.model()) != TargetKind::kReal;
   RareValues rare(layout, min_rows, sends_labels);

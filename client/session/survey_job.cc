@@ -139,7 +139,7 @@ absl::StatusOr<v1::Surveyed> AnswerSurvey(const v1::Survey& survey,
   const bool describes =
       asked.ParseFromString(survey.task().question()) && asked.has_describe();
   // Leaving out the model must not get a survey past the site's `models`.
-  if (DescribesOnly(config) && !describes &&
+  if (!HasModel(config) && !describes &&
       !(stages.secure && survey.task().kind() == v1::SECURE_SUM)) {
     return InvalidSurveyQuestion();
   }

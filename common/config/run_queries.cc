@@ -7,12 +7,12 @@
 
 namespace parley {
 
-bool DescribesOnly(const v1::RunConfig& config) {
-  return Describes(config) && !config.has_model();
+bool HasModel(const v1::RunConfig& config) {
+  return WorkloadOf(config).has_model;
 }
 
 bool KeepsNone(const v1::RunConfig& config) {
-  return DescribesOnly(config) || !config.data().formula().empty();
+  return !HasModel(config) || !config.data().formula().empty();
 }
 
 bool ClientsDescribe(const v1::RunConfig& config) {

@@ -8,8 +8,8 @@
 
 namespace parley {
 
-// Returns whether the run has `describe` and no model.
-bool DescribesOnly(const v1::RunConfig& config);
+// Returns whether the run has a model, and so rounds.
+bool HasModel(const v1::RunConfig& config);
 
 // Returns whether None and nil among words are categories, as they are in R.
 bool KeepsNone(const v1::RunConfig& config);

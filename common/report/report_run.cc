@@ -113,7 +113,7 @@ ReportRun DescribeRun(const v1::RunConfig& config) {
   }
   run.privacy = PrivacySentences(config);
   run.classes = ClassTitles(config.model());
-  if (!DescribesOnly(config)) CountLabelsInto(config, &run);
+  if (HasModel(config)) CountLabelsInto(config, &run);
   return run;
 }
 
@@ -142,7 +142,7 @@ absl::Status ReadResults(const std::string& folder, const v1::RunConfig& config,
     if (!found.ok() && !absl::IsNotFound(found.status())) return found.status();
     if (found.ok()) run->description = *std::move(found);
   }
-  if (DescribesOnly(config)) return absl::OkStatus();
+  if (!HasModel(config)) return absl::OkStatus();
   return AddProvenance(folder, config, counted, run);
 }
 

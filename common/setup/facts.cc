@@ -43,7 +43,7 @@ void StateSplit(bool by_content, v1::RunConfig* config) {
 
 void StateFacts(const DataFacts& facts, v1::RunConfig* config) {
   StateSplit(/*by_content=*/true, config);
-  if (config->model().has_custom() || DescribesOnly(*config)) return;
+  if (config->model().has_custom() || !HasModel(*config)) return;
   if (facts.surveyed_dp) {
     *config->mutable_privacy()->mutable_dp() = *facts.surveyed_dp;
   }

@@ -48,11 +48,11 @@ absl::Status ApplyQuestion(const v1::RunConfig& config, CsvOptions& csv) {
     csv.required = RequiredColumnsOf(formula);
   }
   // A description counts the rows that lack the outcome.
-  if (!data.outcome().empty() && !DescribesOnly(config)) {
+  if (!data.outcome().empty() && HasModel(config)) {
     csv.required.push_back(data.outcome());
   }
   // It also counts missing values, so a site's skip_missing is for models only.
-  if (DescribesOnly(config) && !data.has_train()) csv.skip_missing = false;
+  if (!HasModel(config) && !data.has_train()) csv.skip_missing = false;
   if (config.privacy().has_dp() && csv.HasQuestion()) {
     csv.lenient = LeniencyOf(config);
   }

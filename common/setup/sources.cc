@@ -33,7 +33,7 @@ std::optional<char> SeparatorOf(v1::Csv::Separator separator) {
 
 std::shared_ptr<const FeatureMaker> MakerOf(const v1::RunConfig& config) {
   const v1::Data& data = config.data();
-  if (DescribesOnly(config)) return NoFeatures();
+  if (!HasModel(config)) return NoFeatures();
   if (!data.has_prepare()) return nullptr;
   if (data.prepare().prepared().empty()) return NoFeatures();
   if (!data.formula().empty()) {

@@ -97,7 +97,7 @@ absl::Status CheckPositiveClass(const DataFacts& facts,
 }  // namespace
 
 absl::StatusOr<DataFacts> ProbeData(const v1::RunConfig& given) {
-  if (DescribesOnly(given)) return DataFacts();
+  if (!HasModel(given)) return DataFacts();
   const v1::Data& stated = given.data();
   if (stated.has_train() && stated.has_prepare() &&
       stated.prepare().prepared().empty()) {

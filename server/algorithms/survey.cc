@@ -182,7 +182,7 @@ std::unique_ptr<RoundProgram> MakeSurveyProgram(const v1::RunConfig& config,
   std::vector<std::unique_ptr<Inquiry>> inquiries;
   const bool describes = ClientsDescribe(config);
   if (describes) inquiries.push_back(MakeDescription(config, &context->out));
-  if (!DescribesOnly(config) &&
+  if (HasModel(config) &&
       (!describes || NeedsSurvey(config) || ComparesColumns(config))) {
     inquiries.push_back(std::make_unique<Survey>(config, &context->out));
   }

@@ -26,7 +26,7 @@ absl::StatusOr<std::unique_ptr<SurveyDriver>> AssembleSurvey(
                                           .resume = options.resume}));
   RunStore& store = *parts.store;
   RoundMachineOptions& machine = parts.machine;
-  if (DescribesOnly(options.config)) machine.finished = store.finished();
+  if (!HasModel(options.config)) machine.finished = store.finished();
   // An earlier attempt may have left a description.
   if (Describes(options.config) && machine.finished.empty()) {
     RemoveFile(store.Path(kDescriptionFile)).IgnoreError();

@@ -11,7 +11,7 @@ import sys
 TOP = pathlib.Path(__file__).resolve().parents[2]
 # A survey's question, `asked`, has a field `describe` too.
 KIND = re.compile(r"(?<!asked\.)\bhas_(trees|newton|describe|messages)\(\)"
-                  r"|\b(FitsExactly|GrowsTrees|WorkloadKind)\b")
+                  r"|\b(DescribesOnly|FitsExactly|GrowsTrees|WorkloadKind)\b")
 EXEMPT = re.compile(r"/workloads/|^common/features/(descriptors|rules)/")
 
 

@@ -365,7 +365,7 @@ absl::Status KeepWritten(const SimulatorOptions& options) {
 }
 
 absl::StatusOr<SimulatorResult> Simulate(SimulatorOptions options) {
-  if (DescribesOnly(options.config)) {
+  if (!HasModel(options.config)) {
     return absl::InvalidArgumentError(
         "the run has no model and only describes, so it has no rounds");
   }

@@ -12,6 +12,9 @@ namespace parley {
 PARLEY_WORKLOADS(PARLEY_ROW)
 #undef PARLEY_ROW
 
+// Returns whether the run has `describe` and no model.
+bool DescribesOnly(const v1::RunConfig& config);
+
 // Returns whether the run trains, and does so with local.newton.
 bool FitsExactly(const v1::RunConfig& config);
 

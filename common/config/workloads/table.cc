@@ -1,6 +1,5 @@
 #include <algorithm>
 
-#include "common/config/run_queries.h"
 #include "common/config/workloads/kinds.h"
 #include "common/config/workloads/workload.h"
 
@@ -43,5 +42,9 @@ const Workload& WorkloadOf(const v1::RunConfig& config) {
 }
 
 bool Describes(const v1::RunConfig& config) { return config.has_describe(); }
+
+bool DescribesOnly(const v1::RunConfig& config) {
+  return Describes(config) && !config.has_model();
+}
 
 }  // namespace parley

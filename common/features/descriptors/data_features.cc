@@ -4,6 +4,7 @@
 #include "absl/algorithm/container.h"
 #include "absl/strings/str_cat.h"
 #include "common/config/run_queries.h"
+#include "common/config/workloads/kinds.h"
 #include "common/features/descriptors/tables.h"
 #include "common/wire/protocol.h"
 

@@ -5,6 +5,7 @@
 
 #include "absl/strings/str_cat.h"
 #include "common/config/run_queries.h"
+#include "common/config/workloads/kinds.h"
 #include "common/data/spelling.h"
 #include "common/expressions/formula.h"
 #include "common/prepare/formula_columns.h"

@@ -13,6 +13,7 @@
 #include "common/config/model_options.h"
 #include "common/config/run_queries.h"
 #include "common/config/survey_needs.h"
+#include "common/config/workloads/kinds.h"
 #include "common/data/csv/csv_evaluator.h"
 #include "common/data/spelling.h"
 #include "common/expressions/expression.h"

@@ -13,6 +13,7 @@
 #include "common/config/model_options.h"
 #include "common/config/renamed.h"
 #include "common/config/run_queries.h"
+#include "common/config/workloads/kinds.h"
 #include "common/features/combinations.h"
 #include "common/features/rules/data_rules.h"
 #include "common/features/rules/describe_rules.h"

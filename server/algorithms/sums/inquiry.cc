@@ -85,7 +85,7 @@ class InquiryProgram final : public RoundProgram {
   }
 
   static ProgramStep Leave(v1::RunConfig config, bool started) {
-    if (DescribesOnly(config)) {
+    if (!HasModel(config)) {
       return step::End{v1::FINISHED, "the data is described"};
     }
     return step::HandOver{std::move(config), started};

@@ -11,6 +11,7 @@
 #include "absl/strings/str_join.h"
 #include "common/base/status_macros.h"
 #include "common/config/run_queries.h"
+#include "common/config/workloads/kinds.h"
 #include "common/setup/describe_data.h"
 #include "common/statistics/describer.h"
 #include "parley/v1/survey.pb.h"

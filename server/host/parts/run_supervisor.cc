@@ -35,7 +35,7 @@ struct Preliminaries {
 
 // A run is `fresh` if it has had neither a survey nor a round.
 Preliminaries PreliminariesOf(const v1::RunConfig& config, bool fresh) {
-  if (DescribesOnly(config)) return {.description = true};
+  if (!HasModel(config)) return {.description = true};
   return {.description = fresh && ClientsDescribe(config),
           .survey = NeedsSurvey(config),
           .column_comparison = fresh && ComparesColumns(config)};

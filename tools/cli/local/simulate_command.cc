@@ -162,7 +162,7 @@ int SimulateCommand(int argc, const char* const* argv) {
   }
 
   // With a model and a folder, the run's driver writes the description.
-  const bool trains = !DescribesOnly(run->config);
+  const bool trains = HasModel(run->config);
   if (!trains || (Describes(run->config) && folder.empty() && !json)) {
     const absl::Status shown = ShowTrainDescription(run->config, folder, json);
     if (!shown.ok()) return Complain(shown);

@@ -71,13 +71,13 @@ int ExplainCommand(int argc, const char* const* argv) {
     return Complain(absl::FailedPreconditionError(
         "the costs of a run with messages depend on its app, and are unknown"));
   }
-  if (link && (DescribesOnly(*config) || NeedsSurvey(*config))) {
+  if (link && (!HasModel(*config) || NeedsSurvey(*config))) {
     return Complain(absl::FailedPreconditionError(
         "--link needs the size of the run's model, which is not known before "
         "the clients report their data; for a run that has started, explain "
         "the run.textproto in its folder"));
   }
-  if (DescribesOnly(*config)) {
+  if (!HasModel(*config)) {
     absl::PrintF("%s", json ? "{}\n"
                             : PrintRun(*config) +
                                   "\n# The run only describes the data, so it "

@@ -208,8 +208,7 @@ absl::Status CheckCrossSite(const v1::RunConfig& config) {
        "privacy.secure_sum: a site's own model and its scores are what a "
        "secure sum hides from the coordinator"},
       {config.has_gossip(), "gossip: it has no runs of a single site"},
-      {DescribesOnly(config) || evaluation.only(),
-       "a run that trains no model"},
+      {!HasModel(config) || evaluation.only(), "a run that trains no model"},
       {config.model().has_custom(),
        "model.custom: Parley does not know which rows its trainers hold out"},
       {config.start().has_run(),
