@@ -468,8 +468,6 @@ void BasicDriver::RecordEnd() {
 absl::Status BasicDriver::WriteEnd(const v1::RunStatus& status) {
   if (store_ == nullptr) return absl::OkStatus();
   PARLEY_RETURN_IF_ERROR(store_->SyncAll());
-  PARLEY_RETURN_IF_ERROR(
-      ReplaceFile(store_->Path(kStatusFile), StatusJson(status)));
   // It only shows what the other files say: the run is good without it.
   if (const absl::Status report =
           WriteReport(options_.config, status, options_.folder);
@@ -477,7 +475,8 @@ absl::Status BasicDriver::WriteEnd(const v1::RunStatus& status) {
     if (IsDiskFull(report)) return report;
     LogWarning("cannot write ", kReportFile, ": ", report.message());
   }
-  return absl::OkStatus();
+  // This comes last, so that a run that has it also has its report.
+  return ReplaceFile(store_->Path(kStatusFile), StatusJson(status));
 }
 
 void BasicDriver::TellEnd() {
