@@ -69,12 +69,16 @@ TaskDigests DigestsOf(const v1::Task& task,
   return digests;
 }
 
-// Returns what a result with TaskOutput::same_clients reveals apart from its
-// task. One entry stands for all such sums of the run. The other is for the
-// answer to the question, which tasks of any kind and round may ask.
+// Returns what a result reveals apart from its task. With same_clients, one
+// entry stands for all such sums of the run. The other is for the answer to the
+// question, which tasks of any kind and round may ask.
 std::vector<OpenedSum> SumsOfQuestion(
     const v1::Task& task, absl::Span<const ParameterVector> payloads,
     const TaskOutput& output) {
+  if (!output.series.empty()) {
+    return {{Transcript("parley same rows").Add(output.series).Digest(), "",
+             /*round=*/0, output.rows_hash}};
+  }
   if (!output.same_clients) return {};
   Transcript question("parley question");
   question.Add(task.question());

@@ -104,8 +104,8 @@ struct SessionDriverOptions {
       count;
   // Answers a question of a run's `describe`, as DescribeOwn does. If null, the
   // client leaves a run that asks one. Called on `work`.
-  std::function<absl::StatusOr<v1::UpdateReady>(const v1::RunConfig&,
-                                                const v1::DescribeQuestion&)>
+  std::function<absl::StatusOr<v1::UpdateReady>(
+      const v1::RunConfig&, const v1::DescribeQuestion&, uint64_t* rows_hash)>
       describe;
 
   // The session fails if no coordinator is reachable for this long.

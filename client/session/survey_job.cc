@@ -13,6 +13,7 @@
 #include "common/setup/describe_data.h"
 #include "common/survey/secure_survey.h"
 #include "common/survey/survey.h"
+#include "common/wire/checksum.h"
 #include "common/wire/failure.h"
 
 namespace parley {
@@ -34,7 +35,8 @@ absl::StatusOr<v1::DataSummary> SummaryOf(const v1::RunConfig& config,
 
 absl::StatusOr<Tally> TallyQuestion(const v1::Survey& survey,
                                     const SessionDriverOptions& options,
-                                    DpClient* dp, const NoiseSharing& sharing) {
+                                    DpClient* dp, const NoiseSharing& sharing,
+                                    TaskOutput& output) {
   const v1::RunConfig& config = survey.config();
   const std::string& asked = survey.task().question();
   v1::SurveyQuestion question;
@@ -45,6 +47,8 @@ absl::StatusOr<Tally> TallyQuestion(const v1::Survey& survey,
     if (!config.privacy().has_secure_sum()) return InvalidSurveyQuestion();
     PARLEY_ASSIGN_OR_RETURN(const v1::DataSummary summary,
                             SummaryOf(config, options));
+    output.series = "survey";
+    output.rows_hash = Checksum(summary.SerializeAsString());
     return TallySummary(question, summary);
   }
   if (options.count == nullptr) {
@@ -64,9 +68,9 @@ absl::StatusOr<TaskOutput> AnswerQuestion(const v1::Survey& survey,
                                           const SessionDriverOptions& options,
                                           DpClient* dp,
                                           const NoiseSharing& sharing) {
-  PARLEY_ASSIGN_OR_RETURN(const Tally tally,
-                          TallyQuestion(survey, options, dp, sharing));
   TaskOutput output;
+  PARLEY_ASSIGN_OR_RETURN(const Tally tally,
+                          TallyQuestion(survey, options, dp, sharing, output));
   output.answer.set_weight(1);
   *output.answer.mutable_tally() = tally.ToProto();
   return output;
@@ -80,7 +84,17 @@ absl::StatusOr<TaskOutput> AnswerDescribe(const v1::RunConfig& config,
         "the run uses describe, which needs a client that reads a CSV file");
   }
   TaskOutput output;
-  PARLEY_ASSIGN_OR_RETURN(output.answer, options.describe(config, question));
+  // These only plan the table, and sites may still leave after them.
+  const bool plans = question.step() == v1::DescribeQuestion::KINDS ||
+                     question.step() == v1::DescribeQuestion::LEVELS ||
+                     question.step() == v1::DescribeQuestion::SIZE;
+  if (config.privacy().has_secure_sum() && !plans) {
+    output.series = "description";
+  }
+  PARLEY_ASSIGN_OR_RETURN(
+      output.answer,
+      options.describe(config, question,
+                       output.series.empty() ? nullptr : &output.rows_hash));
   return output;
 }
 
@@ -110,11 +124,13 @@ void AnswerSurveysFrom(const std::string& spec, SessionDriverOptions& options) {
     PARLEY_ASSIGN_OR_RETURN(const RunData data, data_of(config));
     return CountOwn(data.spec, config, question);
   };
-  options.describe = [data_of](const v1::RunConfig& config,
-                               const v1::DescribeQuestion& question)
-      -> absl::StatusOr<v1::UpdateReady> {
+  options.describe =
+      [data_of](const v1::RunConfig& config,
+                const v1::DescribeQuestion& question,
+                uint64_t* rows_hash) -> absl::StatusOr<v1::UpdateReady> {
     PARLEY_ASSIGN_OR_RETURN(const RunData data, data_of(config));
-    return DescribeOwn(data.spec, config, data.site.min_rows(), question);
+    return DescribeOwn(data.spec, config, data.site.min_rows(), question,
+                       rows_hash);
   };
 }
 

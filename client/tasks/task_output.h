@@ -39,6 +39,10 @@ struct TaskOutput {
   // The tally must then depend only on the task's question and payloads, and on
   // the rows.
   bool same_clients = false;
+  // If it is not empty, all secure sums with this name must be over the same
+  // clients, and have the same hash of this client's rows.
+  std::string series = {};
+  uint64_t rows_hash = 0;
 };
 
 // Lists the output's payloads in its answer. `spec` is the run's.

@@ -1,6 +1,7 @@
 #include "common/setup/describe_data.h"
 
 #include <algorithm>
+#include <bit>
 #include <iterator>
 #include <map>
 #include <set>
@@ -26,6 +27,7 @@
 #include "common/statistics/describer.h"
 #include "common/statistics/provenance.h"
 #include "common/statistics/site_description.h"
+#include "common/wire/checksum.h"
 
 namespace parley {
 namespace {
@@ -147,6 +149,27 @@ absl::StatusOr<PlannedData> PlanWithoutModel(const DataPlan& plan) {
       plan, targets.labels.empty() ? TargetKind::kReal : TargetKind::kClass);
 }
 
+// The order of the rows does not matter.
+uint64_t HashOfRows(const SiteTable& table) {
+  uint64_t sum = 0;
+  std::string bytes;
+  for (int64_t row = 0; row < table.rows; ++row) {
+    bytes.clear();
+    const auto add = [&bytes, row](const SiteColumn& column) {
+      if (const std::string* const text = column.text(row)) {
+        absl::StrAppend(&bytes, text->size(), ":", *text);
+      } else if (!column.missing(row)) {
+        absl::StrAppend(&bytes, std::bit_cast<uint64_t>(column.number(row)));
+      }
+      bytes += ',';
+    };
+    for (const auto& [name, column] : table.columns) add(column);
+    if (!table.target_name.empty()) add(table.target);
+    sum += Checksum(bytes);
+  }
+  return sum;
+}
+
 }  // namespace
 
 DescriptionOptions DescriptionOptionsOf(const v1::RunConfig& config) {
@@ -207,7 +230,7 @@ absl::StatusOr<SiteTable> ReadOwnTable(const std::string& spec,
 
 absl::StatusOr<v1::UpdateReady> DescribeOwn(
     const std::string& spec, const v1::RunConfig& config, int64_t min_rows,
-    const v1::DescribeQuestion& question) {
+    const v1::DescribeQuestion& question, uint64_t* rows_hash) {
   PARLEY_RETURN_IF_ERROR(CheckRun(config));
   if (!ClientsDescribe(config)) {
     return absl::InvalidArgumentError(
@@ -217,6 +240,7 @@ absl::StatusOr<v1::UpdateReady> DescribeOwn(
   DescriptionOptions options = DescriptionOptionsOf(config);
   options.site_min_rows = min_rows;
   PARLEY_ASSIGN_OR_RETURN(const SiteTable table, ReadOwnTable(spec, config));
+  if (rows_hash != nullptr) *rows_hash = HashOfRows(table);
   v1::UpdateReady answer;
   if (question.step() == v1::DescribeQuestion::NAMES) {
     PARLEY_ASSIGN_OR_RETURN(const v1::DescribeAnswer names,
