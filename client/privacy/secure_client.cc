@@ -69,25 +69,12 @@ TaskDigests DigestsOf(const v1::Task& task,
   return digests;
 }
 
-// Returns what a result reveals apart from its task. With same_clients, one
-// entry stands for all such sums of the run. The other is for the answer to the
-// question, which tasks of any kind and round may ask.
-std::vector<OpenedSum> SumsOfQuestion(
-    const v1::Task& task, absl::Span<const ParameterVector> payloads,
-    const TaskOutput& output) {
-  if (!output.series.empty()) {
-    return {{Transcript("parley same rows").Add(output.series).Digest(), "",
-             /*round=*/0, output.rows_hash}};
-  }
-  if (!output.same_clients) return {};
-  Transcript question("parley question");
-  question.Add(task.question());
-  for (const ParameterVector& payload : payloads) {
-    question.Add(BytesIn(payload, payload.elements()));
-  }
-  return {{Transcript("parley same clients").Digest(), "", /*round=*/1},
-          {question.Digest(), "", /*round=*/0,
-           Checksum(output.answer.tally().SerializeAsString())}};
+// Returns the record that ties a series of sums to this client's rows. It holds
+// for any set of clients.
+OpenedSum RecordOfRows(const TaskOutput& output) {
+  const std::string subject =
+      Transcript("parley same rows").Add(output.series).Digest();
+  return {subject, subject, /*round=*/0, output.rows_hash};
 }
 
 TaskOutput CopyOf(const TaskOutput& output) {
@@ -235,7 +222,13 @@ absl::StatusOr<TaskOutput> SecureClient::Mask(
     kept.reset();
     PARLEY_ASSIGN_OR_RETURN(output, compute(SharingOf(member)));
   }
-  std::vector<OpenedSum> revealed = SumsOfQuestion(task, payloads, output);
+  std::vector<OpenedSum> rows;
+  if (!output.series.empty()) rows.push_back(RecordOfRows(output));
+  std::vector<OpenedSum> revealed;
+  if (output.same_clients) {  // One entry stands for all such sums of the run.
+    revealed.push_back(
+        {Transcript("parley same clients").Digest(), "", /*round=*/1});
+  }
   TaskOutput masked;
   if (output.answer.has_privacy_use()) {
     *masked.answer.mutable_privacy_use() = output.answer.privacy_use();
@@ -277,6 +270,8 @@ absl::StatusOr<TaskOutput> SecureClient::Mask(
     if (member.graph().complete()) one.survivors = member.DealersDigest();
     PARLEY_RETURN_IF_ERROR(opened_.Allows(one));
   }
+  // The sum may be opened after this client has stopped, so this cannot wait.
+  if (!rows.empty()) PARLEY_RETURN_IF_ERROR(opened_.Record(rows));
   sum->opened = std::move(revealed);
 
   Transcript context("parley context");

@@ -3,6 +3,7 @@
 #define PARLEY_CLIENT_SDK_SUM_TRAINER_H_
 
 #include <atomic>
+#include <cstdint>
 #include <optional>
 
 #include "absl/status/statusor.h"
@@ -15,7 +16,7 @@ namespace parley {
 
 struct SumRequest {
   const v1::Task& task;  // It trains or evaluates, and has a question.
-  // It is null unless the trainer takes the model.
+  // It is null if the sites follow the model through Task.history.
   const ParameterVector* model = nullptr;
   const std::atomic<bool>* cancelled = nullptr;
 };
@@ -36,9 +37,6 @@ class SumTrainer {
  public:
   virtual ~SumTrainer() = default;
 
-  // Returns whether each request has the model. Otherwise the trainer follows
-  // the model through Task.history.
-  virtual bool takes_model() const = 0;
   // Returns the number of training rows. With weights w, this is their
   // effective number (Σw)²/Σw² (Kish 1965), to which a tiny weight adds little.
   virtual double rows() const = 0;
@@ -49,6 +47,9 @@ class SumTrainer {
   }
   // Returns InvalidArgument if the request does not fit the run.
   virtual absl::StatusOr<SumAnswer> Answer(const SumRequest& request) = 0;
+
+  // A hash of the training rows, which MakeBuiltinTrainer sets.
+  uint64_t rows_hash = 0;
 };
 
 }  // namespace parley

@@ -335,7 +335,10 @@ absl::Status AllowsSteps(const v1::Site& site, int64_t local_steps) {
 absl::Status AllowsSums(const v1::Site& site, const v1::RunConfig& config,
                         Trainer& trainer) {
   const SumTrainer* const sums = trainer.AsSums();
-  if (sums == nullptr || config.evaluation().only()) return absl::OkStatus();
+  if (sums == nullptr || config.evaluation().only() ||
+      WorkloadOf(config).answers != Workload::Answers::kSums) {
+    return absl::OkStatus();
+  }
   PARLEY_RETURN_IF_ERROR(sums->CheckLimits(site));
   if (!config.privacy().has_dp() &&
       sums->rows() < static_cast<double>(site.min_rows())) {

@@ -13,7 +13,6 @@
 #include "common/setup/describe_data.h"
 #include "common/survey/secure_survey.h"
 #include "common/survey/survey.h"
-#include "common/wire/checksum.h"
 #include "common/wire/failure.h"
 
 namespace parley {
@@ -35,8 +34,7 @@ absl::StatusOr<v1::DataSummary> SummaryOf(const v1::RunConfig& config,
 
 absl::StatusOr<Tally> TallyQuestion(const v1::Survey& survey,
                                     const SessionDriverOptions& options,
-                                    DpClient* dp, const NoiseSharing& sharing,
-                                    TaskOutput& output) {
+                                    DpClient* dp, const NoiseSharing& sharing) {
   const v1::RunConfig& config = survey.config();
   const std::string& asked = survey.task().question();
   v1::SurveyQuestion question;
@@ -47,8 +45,6 @@ absl::StatusOr<Tally> TallyQuestion(const v1::Survey& survey,
     if (!config.privacy().has_secure_sum()) return InvalidSurveyQuestion();
     PARLEY_ASSIGN_OR_RETURN(const v1::DataSummary summary,
                             SummaryOf(config, options));
-    output.series = "survey";
-    output.rows_hash = Checksum(summary.SerializeAsString());
     return TallySummary(question, summary);
   }
   if (options.count == nullptr) {
@@ -68,9 +64,9 @@ absl::StatusOr<TaskOutput> AnswerQuestion(const v1::Survey& survey,
                                           const SessionDriverOptions& options,
                                           DpClient* dp,
                                           const NoiseSharing& sharing) {
-  TaskOutput output;
   PARLEY_ASSIGN_OR_RETURN(const Tally tally,
-                          TallyQuestion(survey, options, dp, sharing, output));
+                          TallyQuestion(survey, options, dp, sharing));
+  TaskOutput output;
   output.answer.set_weight(1);
   *output.answer.mutable_tally() = tally.ToProto();
   return output;
@@ -84,7 +80,7 @@ absl::StatusOr<TaskOutput> AnswerDescribe(const v1::RunConfig& config,
         "the run uses describe, which needs a client that reads a CSV file");
   }
   TaskOutput output;
-  // These only plan the table, and sites may still leave after them.
+  // These only plan the table.
   const bool plans = question.step() == v1::DescribeQuestion::KINDS ||
                      question.step() == v1::DescribeQuestion::LEVELS ||
                      question.step() == v1::DescribeQuestion::SIZE;

@@ -11,17 +11,10 @@ namespace parley {
 absl::StatusOr<TaskOutput> HandleSums(TaskInput& input) {
   SumTrainer* const trainer = input.bench.trainer->AsSums();
   if (trainer == nullptr) {
-    return Marked(absl::FailedPreconditionError(
-                      "the coordinator asks for sums over the rows, which only "
-                      "the built-in "
-                      "trainer computes, in a run that announces them"),
-                  kPublicMark);
-  }
-  // A needless model would disguise a question that has been answered before.
-  if (trainer->takes_model() == input.payloads.empty()) {
-    return InvalidRequest(
-        "protocol error (a bug or a Parley version mismatch): the request for "
-        "sums does not fit the run");
+    constexpr char kNoSums[] =
+        "the coordinator asks for sums over the rows, which only the built-in "
+        "trainer computes, in a run that announces them";
+    return Marked(absl::FailedPreconditionError(kNoSums), kPublicMark);
   }
   PARLEY_ASSIGN_OR_RETURN(
       SumAnswer answer,
@@ -36,10 +29,14 @@ absl::StatusOr<TaskOutput> HandleSums(TaskInput& input) {
   output.answer.mutable_blobs()->insert(result.blobs.begin(),
                                         result.blobs.end());
   if (input.task.kind() == v1::TRAIN) output.answer.set_local_steps(1);
-  if (answer.sums) {
-    *output.answer.mutable_tally() = answer.sums->ToProto();
-    output.sensitivity = answer.sensitivity;
-    output.same_clients = answer.sensitivity == 0;
+  if (!answer.sums) return output;
+  *output.answer.mutable_tally() = answer.sums->ToProto();
+  output.sensitivity = answer.sensitivity;
+  // The difference of two exact sums would reveal a lost site or a new row.
+  if (answer.sensitivity == 0) {
+    output.same_clients = true;
+    output.series = "rounds";
+    output.rows_hash = trainer->rows_hash;
   }
   return output;
 }

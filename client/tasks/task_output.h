@@ -36,11 +36,9 @@ struct TaskOutput {
   double sensitivity = 0;
   // If it is set, all such results of the run must be in secure sums over the
   // same clients, because their differences would reveal one client's part.
-  // The tally must then depend only on the task's question and payloads, and on
-  // the rows.
   bool same_clients = false;
-  // If it is not empty, all secure sums with this name must be over the same
-  // clients, and have the same hash of this client's rows.
+  // If it is not empty, all secure sums with this name must have the same hash
+  // of this client's rows.
   std::string series = {};
   uint64_t rows_hash = 0;
 };

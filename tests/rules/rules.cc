@@ -384,8 +384,9 @@ void CheckMinRowsOfFile(const Case& c) {
       Launch(*c.row, false,
              {.overrides = {"cohort.min=4", "cohort.expected=5"},
               .west = SiteOptions{.rows = 24, .site_file = "min_rows: 25"}}));
-  ASSERT_OK_AND_ASSIGN(const Result result, Complete(*c.row, *run));
-  EXPECT_EQ(result.rows, without.rows);
+  const absl::StatusOr<Result> result = Complete(*c.row, *run);
+  if (Refusals(c).Note(result.status())) return;
+  EXPECT_EQ(result->rows, without.rows);
 }
 
 // The result.

@@ -48,7 +48,6 @@ class FitSumTrainer final : public SumTrainer {
         effective_rows_(effective_rows),
         likelihood_(shape, rows_.All()) {}
 
-  bool takes_model() const override { return true; }
   double rows() const override { return effective_rows_; }
 
   absl::Status CheckLimits(const v1::Site& site) const override {
@@ -75,17 +74,18 @@ class FitSumTrainer final : public SumTrainer {
 
   absl::StatusOr<SumAnswer> Answer(const SumRequest& request) override {
     const int64_t terms = shape_.terms();
-    const ParameterVector& model = *request.model;
+    const ParameterVector* const model = request.model;
     v1::FitQuestion question;
-    if (!question.ParseFromString(request.task.question()) ||
-        question.terms() != terms || model.dtype() != DType::kFloat64 ||
-        model.elements() < terms || !model.AllFinite() ||
+    if (model == nullptr ||
+        !question.ParseFromString(request.task.question()) ||
+        question.terms() != terms || model->dtype() != DType::kFloat64 ||
+        model->elements() < terms || !model->AllFinite() ||
         !AreAnnounced(question, shape_)) {
       return absl::InvalidArgumentError(
           "protocol error (a bug or a Parley version mismatch): the request of "
           "local.newton does not match the run's model");
     }
-    const auto coefficients = model.As<double>().first(terms);
+    const auto coefficients = model->As<double>().first(terms);
     const bool fitting = question.requests().empty();
     const Derivatives derivatives =
         fitting ? Differentiate(coefficients, v1::FitRequest::DERIVATIVES)

@@ -48,7 +48,6 @@ class TreeSumTrainer final : public SumTrainer {
  public:
   explicit TreeSumTrainer(TreeSite site) : site_(std::move(site)) {}
 
-  bool takes_model() const override { return false; }
   double rows() const override { return static_cast<double>(site_.rows()); }
 
   absl::StatusOr<SumAnswer> Answer(const SumRequest& request) override {

@@ -90,10 +90,20 @@ TEST(SumsTest, FitNeedsTheSameClientsInEverySecureSum) {
   EXPECT_EQ(output.answer.weight(), 12);
 }
 
-TEST(SumsTest, TreesRefuseAModel) {
-  EXPECT_THAT(Ask(TrainerOf(kTrees), {}).status(),
-              StatusIs(absl::StatusCode::kInvalidArgument,
-                       "the request for sums does not fit"));
+TEST(SumsTest, RowsHashIgnoresOnlyTheOrder) {
+  const auto hash = [](const std::vector<float>& values) {
+    RowsInMemory rows = {.features = 1};
+    for (const float value : values) {
+      rows.values.push_back(value);
+      rows.targets.push_back(value < 2 ? 0 : 1);
+    }
+    return Ask(MakeRowsTrainer(RunOf(FitWith("")), rows).value(), {})
+        .value()
+        .rows_hash;
+  };
+  EXPECT_EQ(hash({1, 2, 3}), hash({3, 1, 2}));
+  EXPECT_NE(hash({1, 2, 3}), hash({1, 2, 4}));
+  EXPECT_NE(hash({1, 2, 3}), hash({1, 2, 3, 3}));
 }
 
 TEST(SumsTest, MinRowsAppliesToFitsAndTrees) {
