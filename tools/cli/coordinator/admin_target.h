@@ -2,6 +2,9 @@
 #ifndef PARLEY_TOOLS_CLI_COORDINATOR_ADMIN_TARGET_H_
 #define PARLEY_TOOLS_CLI_COORDINATOR_ADMIN_TARGET_H_
 
+#include <atomic>
+#include <cstddef>
+#include <memory>
 #include <string>
 #include <vector>
 
@@ -13,12 +16,22 @@
 namespace parley {
 
 struct AdminTarget {
+  // Returns `name`, or the kit's address that is in use.
+  const std::string& current() const {
+    return kit_addresses.empty()
+               ? name
+               : kit_addresses[*failovers % kit_addresses.size()];
+  }
+
   // A run's folder, a queue's folder or HOST:PORT. Some commands also accept a
   // file.
   std::string name;
   Security security = {};
   // All of a kit's addresses, if `name` was taken from it. It is the first.
   std::vector<std::string> kit_addresses = {};
+  // Copies share this count, so that a command passes a dead address only once.
+  std::shared_ptr<std::atomic<size_t>> failovers =
+      std::make_shared<std::atomic<size_t>>(0);
 };
 
 // Adds --run, for coordinators with several.

@@ -144,13 +144,18 @@ absl::StatusOr<std::string> CoordinatorConnection::ResolveRun(
 }
 
 void CoordinatorConnection::Disconnect() {
+  if (client_ != nullptr) ++*target_.failovers;
+  Close();
+}
+
+void CoordinatorConnection::Close() {
   client_.reset();
   if (socket_folder_ >= 0) close(std::exchange(socket_folder_, -1));
 }
 
 absl::Status CoordinatorConnection::Connect() {
   if (client_ != nullptr) return absl::OkStatus();
-  Disconnect();
+  Close();
   if (target_.kit_addresses.size() > 1) return ConnectToKit();
   PARLEY_ASSIGN_OR_RETURN(const CoordinatorLocation found,
                           LocateCoordinator(target_.name));
@@ -169,22 +174,19 @@ absl::Status CoordinatorConnection::Connect() {
       {});
 }
 
-// It starts after the address that it used last, because a coordinator that
-// hangs takes the whole timeout to fail.
 absl::Status CoordinatorConnection::ConnectToKit() {
-  const std::vector<std::string>& addresses = target_.kit_addresses;
   std::vector<std::string> errors;
-  while (errors.size() < addresses.size()) {
-    const std::string& address = addresses[next_address_++ % addresses.size()];
-    absl::Status status = ConnectTo(address, target_.security);
+  while (errors.size() < target_.kit_addresses.size()) {
+    absl::Status status = ConnectTo(target_.current(), target_.security);
     if (status.ok()) {
       status = client_->GetStatus().status();
       // A refusal is a response too.
       if (!IsUnreachable(status)) return absl::OkStatus();
     }
     errors.emplace_back(status.message());
+    ++*target_.failovers;
   }
-  Disconnect();
+  Close();
   return absl::UnavailableError(absl::StrJoin(errors, "; "));
 }
 

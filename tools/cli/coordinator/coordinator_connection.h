@@ -2,7 +2,6 @@
 #ifndef PARLEY_TOOLS_CLI_COORDINATOR_COORDINATOR_CONNECTION_H_
 #define PARLEY_TOOLS_CLI_COORDINATOR_COORDINATOR_CONNECTION_H_
 
-#include <cstddef>
 #include <functional>
 #include <memory>
 #include <string>
@@ -46,7 +45,7 @@ class CoordinatorConnection {
       : target_(std::move(target)), timeout_(timeout) {}
   CoordinatorConnection(const CoordinatorConnection&) = delete;
   CoordinatorConnection& operator=(const CoordinatorConnection&) = delete;
-  ~CoordinatorConnection() { Disconnect(); }
+  ~CoordinatorConnection() { Close(); }
 
   // Invokes `method` with an AdminClient and `arguments`, as in
   // Call(&AdminClient::Stop, run, reason). It is never repeated, since it may
@@ -69,13 +68,16 @@ class CoordinatorConnection {
   // empty result leaves the choice to the coordinator. Fails as Call does.
   absl::StatusOr<std::string> ResolveRun(const std::string& run);
 
-  // Makes the next call look for the coordinator again.
+  // Makes the next call look for the coordinator again. It starts at the kit's
+  // next address, because a coordinator that hangs takes the whole timeout to
+  // fail.
   void Disconnect();
 
   const AdminTarget& target() const { return target_; }
   bool has_responded() const { return has_responded_; }
 
  private:
+  void Close();
   absl::Status Connect();
   absl::Status ConnectToKit();
   absl::Status ConnectTo(const std::string& address, const Security& security);
@@ -86,7 +88,6 @@ class CoordinatorConnection {
   std::unique_ptr<AdminClient> client_;  // Null while disconnected.
   int socket_folder_ = -1;               // The descriptor that client_ uses.
   std::string folder_run_;
-  size_t next_address_ = 0;  // The kit's address to try first.
   bool has_responded_ = false;
 };
 

@@ -117,7 +117,7 @@ int ListCoordinator(const AdminTarget& target,
                                             : std::nullopt);
   }
   AddEpsilons(epsilons, rows);
-  if (!json) PrintRuns(std::move(rows), "at " + target.name);
+  if (!json) PrintRuns(std::move(rows), "at " + target.current());
   return kExitOk;
 }
 

@@ -156,7 +156,7 @@ int SitesCommand(int argc, const char* const* argv) {
       absl::PrintF("%s\n", StatusLine(site));
     }
   } else if (reply->site().empty()) {
-    absl::PrintF("no site has connected to %s\n", target->name);
+    absl::PrintF("no site has connected to %s\n", target->current());
   } else {
     PrintSites(*reply);
     PrintDatasets(*reply);
