@@ -63,8 +63,8 @@ void Lobby::Return(SessionId id, Guest guest, absl::Time now, Answers* out) {
   Admit(id, returned, now, out);
 }
 
-const Guest* Lobby::Hear(SessionId id, v1::ClientMessage message,
-                         absl::Time now, Answers* out) {
+const Guest* Lobby::Receive(SessionId id, v1::ClientMessage message,
+                            absl::Time now, Answers* out) {
   Session* const session = table_.Find(id);
   if (session == nullptr) return nullptr;  // crossed its end
   Guest& guest = sessions_[id];
@@ -185,7 +185,7 @@ void Lobby::SendAway(SessionId id, v1::Goodbye goodbye, absl::Status why,
   Erase(id);
 }
 
-void Lobby::Tell(SessionId id, absl::string_view text, Answers* out) const {
+void Lobby::Notify(SessionId id, absl::string_view text, Answers* out) const {
   const Guest* const guest = Find(id);
   if (guest == nullptr) return;
   v1::ServerMessage message;

@@ -70,8 +70,8 @@ class Lobby {
   // Of a session that was a guest before: it waits again.
   void Return(SessionId id, Guest guest, absl::Time now, Answers* out);
   // Returns the guest that the session has become by this message, else null.
-  const Guest* Hear(SessionId id, v1::ClientMessage message, absl::Time now,
-                    Answers* out);
+  const Guest* Receive(SessionId id, v1::ClientMessage message, absl::Time now,
+                       Answers* out);
   void Close(SessionId id) { Erase(id); }
   void CloseAll(const v1::Goodbye& goodbye, Answers* out);
 
@@ -85,7 +85,7 @@ class Lobby {
                 Answers* out);
 
   // Tells the guest what it waits for.
-  void Tell(SessionId id, absl::string_view text, Answers* out) const;
+  void Notify(SessionId id, absl::string_view text, Answers* out) const;
   // Sends those away that have not registered for too long.
   void Tick(absl::Time now, Answers* out);
   // True where it is time to tell all guests what they wait for.

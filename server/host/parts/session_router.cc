@@ -66,7 +66,7 @@ bool SessionRouter::Receive(SessionId id, v1::ClientMessage message,
   const auto it = routes_.find(id);
   if (it == routes_.end()) {
     const Guest* const guest =
-        lobby_.Hear(id, std::move(message), options_->clock->Now(), out);
+        lobby_.Receive(id, std::move(message), options_->clock->Now(), out);
     if (guest != nullptr && !Place(id, out)) SendNotice(id, out);
     return true;
   }
@@ -221,7 +221,7 @@ void SessionRouter::Enter(SessionId id, Guest guest, const RunPtr& run) {
 void SessionRouter::SendNotice(SessionId id, Answers* out) const {
   const v1::ClientMessage& hello = lobby_.Find(id)->hello;
   if (!hello.run().empty()) {
-    return lobby_.Tell(
+    return lobby_.Notify(
         id, absl::StrCat("waiting for run ", hello.run(), " to resume"), out);
   }
   int active = 0, others = 0, excepted = 0;
@@ -242,7 +242,7 @@ void SessionRouter::SendNotice(SessionId id, Answers* out) const {
     absl::StrAppend(&text, ", ", excepted,
                     " that this client has joined or left");
   }
-  lobby_.Tell(id, text, out);
+  lobby_.Notify(id, text, out);
 }
 
 RunPtr SessionRouter::RunFor(const Guest& guest) {

@@ -27,9 +27,9 @@ class LobbyTest : public ::testing::Test {
     std::move(out).Deliver();
     return sink;
   }
-  const Guest* Hear(SessionId id, Lobby& lobby, v1::ClientMessage message) {
+  const Guest* Receive(SessionId id, Lobby& lobby, v1::ClientMessage message) {
     Answers out;
-    const Guest* guest = lobby.Hear(id, std::move(message), now_, &out);
+    const Guest* guest = lobby.Receive(id, std::move(message), now_, &out);
     std::move(out).Deliver();
     return guest;
   }
@@ -47,17 +47,17 @@ TEST_F(LobbyTest, AGuestIsWhoRegisters) {
   const auto sink = Open(1, lobby_);
   EXPECT_EQ(lobby_.Find(1), nullptr);
   EXPECT_THAT(lobby_.guests(), IsEmpty());
-  const Guest* guest = Hear(1, lobby_, Hello("a", "run-1"));
+  const Guest* guest = Receive(1, lobby_, Hello("a", "run-1"));
   ASSERT_NE(guest, nullptr);
   EXPECT_EQ(guest->hello.run(), "run-1");
   EXPECT_THAT(lobby_.guests(), ElementsAre(1));
   v1::ClientMessage beat;
   beat.mutable_heartbeat();
-  EXPECT_EQ(Hear(1, lobby_, beat), nullptr);  // no news
+  EXPECT_EQ(Receive(1, lobby_, beat), nullptr);  // no news
   EXPECT_FALSE(sink->closed());
 
   Answers out;
-  lobby_.Tell(1, "waits", &out);
+  lobby_.Notify(1, "waits", &out);
   std::move(out).Deliver();
   ASSERT_EQ(sink->messages().size(), 1);
   EXPECT_EQ(sink->messages()[0].notice().text(), "waits");
@@ -76,13 +76,13 @@ TEST_F(LobbyTest, SendsAwayWhoIsNotInOrder) {
        {std::pair(beat, "must be Register"), std::pair(version, "version 99"),
         std::pair(large, "65536")}) {
     const auto sink = Open(++id, lobby_);
-    EXPECT_EQ(Hear(id, lobby_, message), nullptr);
+    EXPECT_EQ(Receive(id, lobby_, message), nullptr);
     EXPECT_THAT(sink->AwaitGoodbye().reason(), HasSubstr(why));
     EXPECT_FALSE(sink->AwaitGoodbye().retry());
     EXPECT_FALSE(sink->AwaitClosed().ok());
   }
   const auto sink = Open(++id, lobby_, {.certificate_name = "other"});
-  EXPECT_EQ(Hear(id, lobby_, Hello("d")), nullptr);
+  EXPECT_EQ(Receive(id, lobby_, Hello("d")), nullptr);
   EXPECT_THAT(sink->AwaitGoodbye().reason(), HasSubstr("certificate"));
 }
 
@@ -102,7 +102,7 @@ TEST_F(LobbyTest, WhoStaysSilentGoes) {
 TEST_F(LobbyTest, GuestsAreToHearEveryTenSeconds) {
   EXPECT_FALSE(lobby_.TakeNotice(now_ + absl::Hours(1)));
   Open(1, lobby_);
-  Hear(1, lobby_, Hello("a"));
+  Receive(1, lobby_, Hello("a"));
   EXPECT_EQ(lobby_.NextTimer(), now_ + absl::Seconds(10));
   EXPECT_FALSE(lobby_.TakeNotice(now_ + absl::Seconds(9)));
   EXPECT_TRUE(lobby_.TakeNotice(now_ + absl::Seconds(10)));
@@ -116,39 +116,40 @@ TEST_F(LobbyTest, GuestsAreToHearEveryTenSeconds) {
 TEST_F(LobbyTest, ALaterSessionTakesThePlaceOfTheEarlier) {
   const auto first = Open(1, lobby_), second = Open(2, lobby_),
              other = Open(3, lobby_), named = Open(4, lobby_);
-  Hear(1, lobby_, Hello("a"));
-  Hear(2, lobby_, Hello("a"));
+  Receive(1, lobby_, Hello("a"));
+  Receive(2, lobby_, Hello("a"));
   EXPECT_TRUE(first->AwaitGoodbye().retry());
   // Another process waits until this one is gone.
   v1::ClientMessage restarted = Hello("a");
   restarted.mutable_register_()->set_incarnation(8);
-  Hear(3, lobby_, restarted);
+  Receive(3, lobby_, restarted);
   EXPECT_TRUE(other->AwaitGoodbye().retry());
   EXPECT_THAT(other->AwaitGoodbye().reason(), HasSubstr("another process"));
   // To wait for a run that it was in is another matter.
-  Hear(4, lobby_, Hello("a", "run-1"));
+  Receive(4, lobby_, Hello("a", "run-1"));
   EXPECT_THAT(lobby_.guests(), ElementsAre(2, 4));
   EXPECT_FALSE(second->closed());
   lobby_.Close(2);
   Open(5, lobby_);
-  Hear(5, lobby_, restarted);
+  Receive(5, lobby_, restarted);
   EXPECT_THAT(lobby_.guests(), ElementsAre(4, 5));
 }
 
 TEST_F(LobbyTest, BoundsItsGuests) {
   for (SessionId id = 1; id <= 3; ++id) {
     Open(id, lobby_);
-    Hear(id, lobby_, Hello(absl::StrCat("client-", id)));
+    Receive(id, lobby_, Hello(absl::StrCat("client-", id)));
   }
   const auto sink = Open(4, lobby_);
-  EXPECT_EQ(Hear(4, lobby_, Hello("late")), nullptr);
+  EXPECT_EQ(Receive(4, lobby_, Hello("late")), nullptr);
   EXPECT_THAT(sink->AwaitGoodbye().reason(), HasSubstr("--max-clients"));
   EXPECT_TRUE(sink->AwaitGoodbye().retry());
   Open(5, lobby_);
-  EXPECT_NE(Hear(5, lobby_, Hello("client-2")), nullptr);  // in its own place
+  EXPECT_NE(Receive(5, lobby_, Hello("client-2")),
+            nullptr);  // in its own place
   lobby_.Close(1);
   Open(6, lobby_);
-  EXPECT_NE(Hear(6, lobby_, Hello("late")), nullptr);
+  EXPECT_NE(Receive(6, lobby_, Hello("late")), nullptr);
 }
 
 TEST_F(LobbyTest, BoundsThoseWhoHaveNotRegistered) {
@@ -164,23 +165,23 @@ TEST_F(LobbyTest, BoundsThoseWhoHaveNotRegistered) {
 
 TEST_F(LobbyTest, BoundsWhatAGuestMaySend) {
   const auto sink = Open(1, lobby_);
-  Hear(1, lobby_, Hello("a"));
+  Receive(1, lobby_, Hello("a"));
   v1::ClientMessage beat;
   beat.mutable_heartbeat();
-  for (int i = 1; i < SessionTable::kBurst; ++i) Hear(1, lobby_, beat);
+  for (int i = 1; i < SessionTable::kBurst; ++i) Receive(1, lobby_, beat);
   EXPECT_FALSE(sink->closed());
-  Hear(1, lobby_, beat);
+  Receive(1, lobby_, beat);
   EXPECT_THAT(sink->AwaitGoodbye().reason(), HasSubstr("rate limit"));
 }
 
 TEST_F(LobbyTest, LeavesAndIsClosed) {
   const auto leaver = Open(1, lobby_), stayer = Open(2, lobby_),
              silent = Open(3, lobby_);
-  Hear(1, lobby_, Hello("a"));
-  Hear(2, lobby_, Hello("b"));
+  Receive(1, lobby_, Hello("a"));
+  Receive(2, lobby_, Hello("b"));
   v1::ClientMessage leave;
   leave.mutable_leave();
-  Hear(1, lobby_, leave);
+  Receive(1, lobby_, leave);
   EXPECT_OK(leaver->AwaitClosed());
   v1::Goodbye goodbye;
   goodbye.set_reason("later");
@@ -194,7 +195,7 @@ TEST_F(LobbyTest, LeavesAndIsClosed) {
 
 TEST_F(LobbyTest, AGuestMayComeBack) {
   const auto sink = Open(1, lobby_);
-  Hear(1, lobby_, Hello("a"));
+  Receive(1, lobby_, Hello("a"));
   Guest guest = lobby_.Take(1);
   Answers out;
   lobby_.Return(1, std::move(guest), now_, &out);

@@ -117,7 +117,7 @@ absl::Status WaitWith(int64_t bytes) {
   // Its own length takes two bytes more.
   const int64_t others = static_cast<int64_t>(hello.ByteSizeLong()) - 1 + 4;
   hello.mutable_register_()->set_software(std::string(bytes - others, 'x'));
-  lobby.Hear(1, std::move(hello), kStart, &out);
+  lobby.Receive(1, std::move(hello), kStart, &out);
   std::move(out).Deliver();
   return sink->closed().value_or(absl::OkStatus());
 }
