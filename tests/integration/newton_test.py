@@ -261,18 +261,6 @@ class NewtonTest(unittest.TestCase):
         self.assertEqual(self.fit()["sites"], SITES)
         self.assertIn("does not use other", (self.folder / "server.log").read_text())
 
-    def test_a_fit_whose_site_never_returns_ends_with_the_command_to_resume(self):
-        server = self.serve("stop { rounds: 3 }")
-        clients = [self.client(server, site) for site in SITES]
-        self.assertNotEqual(server.wait(), 0)
-        for client in clients:
-            client.kill()
-        server = self.serve("stop { rounds: 50 } limits { unfit_seconds: 1 }", "--resume")
-        self.client(server, "north")
-        self.assertNotEqual(server.wait(), 0)
-        self.assertRegex((self.folder / "server.log").read_text(),
-                         "waiting for east.*parley-server --resume --dir")
-
     def test_a_resumed_fit_waits_for_its_own_sites(self):
         self.check_resuming_with_a_lost_site("")
 

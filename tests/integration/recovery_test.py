@@ -115,41 +115,6 @@ class RecoveryTest(unittest.TestCase):
     def finish(self, server, clients):
         self.assertEqual([p.wait(PATIENCE) for p in [server, *clients]], [0] * 4)
 
-    def test_a_killed_coordinator_and_a_killed_client_do_not_change_the_model(self):
-        server = self.server("plain")
-        self.finish(server, [self.client("plain", part) for part in range(3)])
-        want = self.hashes("plain")
-        self.assertEqual(len(want), 200)
-
-        with self.subTest("coordinator"):
-            server = self.server("served_twice")
-            clients = [self.client("served_twice", part) for part in range(3)]
-            self.stop_in_mid_round("served_twice", server, clients[1])
-            server.kill()
-            server.wait()
-            clients[1].send_signal(signal.SIGCONT)
-            self.finish(self.server("served_twice", "--resume"), clients)
-            self.assertEqual(self.hashes("served_twice"), want)
-            log = (self.folder / "served_twice-client-0.log").read_text()
-            self.assertIn("term 1", log)
-            self.assertIn("term 2", log)  # the same process in both
-
-        with self.subTest("client"):
-            server = self.server("client_twice")
-            clients = [self.client("client_twice", part) for part in range(3)]
-            self.stop_in_mid_round("client_twice", server, clients[1])
-            clients[1].kill()
-            clients[1].wait()
-            clients[1] = self.client("client_twice", 1)
-            self.finish(server, clients)
-            self.assertEqual(self.hashes("client_twice"), want)
-            self.assertIn("client-1 reconnected after a restart",
-                          (self.folder / "client_twice.log").read_text())
-
-        models = {run: (self.folder / run / "model.safetensors").read_bytes()
-                  for run in ("plain", "served_twice", "client_twice")}
-        self.assertEqual(len(set(models.values())), 1)
-
     def test_clients_come_back_to_a_coordinator_that_is_restarted(self):
         server = self.server("plain")
         self.finish(server, [self.client("plain", part) for part in range(3)])
@@ -184,6 +149,7 @@ class RecoveryTest(unittest.TestCase):
         clients[1] = twin
         self.finish(server, clients)
         self.assertEqual(self.hashes("twins"), self.hashes("plain"))
+        self.await_log("twins", "client-1 reconnected after a restart")
 
     def test_a_resumed_coordinator_gives_the_clients_their_parts_back(self):
         server, clients = self.server("parts"), []

@@ -174,12 +174,6 @@ class SecureSumTest(unittest.TestCase):
         self.wait_for_log("run", "includes south with the key sha256:")
         self.assertEqual(server.rounds(), [])
 
-    def test_site_refuses_a_plain_run(self):
-        server = self.serve(MIXTURE % 3)
-        site = self.client(server.address, "east", "--site", self.write("site", "secure_sum {}"))
-        self.assertEqual(site.wait(PATIENCE), 1)
-        self.wait_for_log("run", "privacy.secure_sum")
-
     def test_site_requires_enough_other_sites(self):
         for others, code in ((3, 0), (4, 1)):
             server = self.serve(MIXTURE % 4 + SECURE + "cohort { quorum: 0.75 min_to_continue: 3 }",
@@ -202,36 +196,6 @@ class SecureSumTest(unittest.TestCase):
         server.wait()
         self.assertEqual([len(server.rounds()[i]["counted"]) for i in (0, -1)], [4, 3])
         self.assertIn("bit for bit", self.parley("replay", "run"))
-
-    def test_restarted_client_does_not_change_the_model(self):
-        server = self.serve(MIXTURE % 3 + SECURE, *ENDLESS)
-        self.clients(server, 2)
-        for _ in range(4):
-            client = self.client(server.address, "client-0003", "--data", "part:2", "--state", "s")
-            self.wait_for_rounds(2)
-            client.kill()
-            client.wait()
-        server.__exit__()
-        self.assert_same_models()
-
-    def test_resumed_coordinator_does_not_change_the_model(self):
-        listen = f"unix:{self.folder}/socket"
-        server = self.serve(MIXTURE % 3 + SECURE, *ENDLESS, listen=listen)
-        self.clients(server, 3)
-        for _ in range(3):
-            self.wait_for_rounds(2)
-            server.__exit__()
-            server = self.serve(None, "--resume", listen=listen)
-        self.wait_for_rounds(2)
-        server.__exit__()
-        self.assert_same_models()
-
-    def assert_same_models(self):
-        """Compares the models alone, because a crash may cost a round its evaluation."""
-        hashes = {(r["round"], r["model_hash"]) for r in rounds_of("run")}
-        self.parley("simulate", "run.textproto", "--dir", "simulated", "--set",
-                    f"stop.rounds={max(hashes)[0]}")
-        self.assertEqual(hashes, {(r["round"], r["model_hash"]) for r in rounds_of("simulated")})
 
     def test_cut_upload_resumes(self):
         server = self.serve(LINEAR % (3_000_000, 1) + SECURE + "wire { inline_bytes: 0 }")

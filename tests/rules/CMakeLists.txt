@@ -1,7 +1,8 @@
 # Every workload against every shared rule, in virtual time.
 parley_test(rules_test
   SOURCES federation.cc rules.cc rules_test.cc table.cc virtual_app.cc
-  LIBS parley_virtual_time parley_server_host parley_bridge)
+  LIBS parley_virtual_time parley_server_host parley_bridge
+  MORE *.secure_*_site *.secure_changed_file *.secure_resume *.secure_takeover)
 target_compile_definitions(rules_test PRIVATE RELEASED="${PROJECT_SOURCE_DIR}/tests/released")
 # rules_test disturbs each run at a few of its questions, and this at all of them.
 add_test(NAME rules_test.every_question COMMAND rules_test)

@@ -128,7 +128,7 @@ absl::StatusOr<Result> ReadReplies(const Federation& run) {
 }
 
 // The run waits for a site that it cannot do without, and then fails.
-constexpr Cell kNeedsTheSite = Refused("limits.unfit_seconds");
+constexpr Cell kNeedsTheSite = Refused("run: parley-server --resume");
 // A share of noise is never used twice, so a repeated sum is charged again.
 constexpr Cell kChargedAgain = Refused("privacy budget");
 // docs/privacy.md lists this under "What remains possible".
