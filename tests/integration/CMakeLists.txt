@@ -51,8 +51,9 @@ parley_script_test(uncertainty_test)
 parley_script_test(fit_command_test)
 parley_script_test(r_package_test)
 
-# Random combinations of features: a few seeds here, and many among the slow tests.
-parley_script_test(combinations_test WITH 0 3 PROPERTIES TIMEOUT 900)
+# Random combinations of features: a few seeds here, which include gossip, trees, a formula and a
+# fleet, and many among the slow tests.
+parley_script_test(combinations_test WITH 10 14 PROPERTIES TIMEOUT 900)
 
 # What TensorBoard gets, as read by the test and by TensorBoard itself.
 parley_script_test(event_file_test)
@@ -109,7 +110,7 @@ set_tests_properties(
 set_tests_properties(integration.renewal.test_a_year_that_takes_two_minutes
   PROPERTIES LABELS slow TIMEOUT 1200)
 set(slow PROPERTIES LABELS slow)
-parley_script_test(many_combinations_test FILE combinations_test.py WITH 4 299 ${slow} TIMEOUT 7200)
+parley_script_test(many_combinations_test FILE combinations_test.py WITH 15 309 ${slow} TIMEOUT 7200)
 parley_script_test(soak_test ${slow} TIMEOUT 1800)
 # These run alone: one starts 64 processes, and the other takes 12 GiB.
 parley_script_test(gossip_many_test FILE gossip_run_test.py WITH ManyPeersTest ${slow} RUN_SERIAL TRUE)

@@ -26,7 +26,7 @@ from processes import Server, rounds_of  # noqa: E402
 from waiting import wait_until  # noqa: E402
 
 BIN = pathlib.Path(sys.argv.pop(1)).resolve()
-SEEDS = range(int(sys.argv.pop(1)), int(sys.argv.pop(1)) + 1) if sys.argv[1:] else range(4)
+SEEDS = range(int(sys.argv.pop(1)), int(sys.argv.pop(1)) + 1) if sys.argv[1:] else range(10, 15)
 ROUNDS, CLIENTS = 24, 7
 COLUMNS = [f"x{i:02}" for i in range(16)]
 PATIENCE = 300  # seconds
@@ -40,12 +40,14 @@ MODELS = {
     "linear_regression {}": "real",
     "mlp { hidden: 24 loss: SQUARED activation: TANH }": "real",
     "poisson {}": "count",
+    "trees { depth: 2 bins: 8 }": "three",
+    "trees { depth: 2 bins: 8 loss: SQUARED }": "real",
 }
 
 
 @dataclasses.dataclass(frozen=True)
 class Feature:
-    """`sets` has values for --set, separated by semicolons."""
+    """`sets` has values for --set, separated by semicolons. TARGET is the model's column."""
 
     sets: str
     changes_model: bool | None = True  # None if that depends on the other features or the data.
@@ -98,15 +100,22 @@ GROUPS = {
     "cohort": each("cohort.?", "fraction=0.7", "max=5")
     + [Feature("cohort.deadline_seconds=600;cohort.quorum=0.8", changes_model=False)]
     + [Feature("cohort.fraction=0.7;cohort.over_selection=0.2", repeatable=False)],
+    "fleet": each("cohort.check_in_seconds=1?", "", ";cohort.max=4", changes_model=None,
+                  repeatable=False),
     "minimum": [Feature("cohort.min=5", changes_model=False)],
     "held out": each("data.held_out=0.2?", "", ";data.held_out_by_class=true"),
     "preparation": [Feature("data.prepare.auto={}")],
+    "formula": each('data.columns=[];data.formula="TARGET ~ ?"', "x00 * x01 + x02 + I(x03 > 0)",
+                    "ns(x00, df = 2) + x01 + cut(x02, c(-Inf, 0, Inf))"),
+    "filter": [Feature('data.where="x15 > -1"')],
+    "data set": [Feature('data.dataset="table"')],  # It needs the sites' own data.
     "precision": [Feature("precision=FLOAT64", changes_model=None)],  # A fit has it anyway.
     "end": each("?", "stop.patience=3", "evaluation.every=5", changes_model=None),
     "faults": each("faults={clients: 1 ? {}}", "flip_signs", "flip_labels", changes_model=None),
 }
 # Few of the other features allow these, so some runs begin with one of them.
-LEADING_GROUPS = ("gossip", "gossip", "secure sum", "noise", "compression", "strategy", "steps")
+LEADING_GROUPS = ("gossip", "gossip", "secure sum", "noise", "compression", "strategy", "steps",
+                  "formula", "fleet")
 
 
 def write_tables(folder: pathlib.Path) -> None:
@@ -142,7 +151,8 @@ class Combination(unittest.TestCase):
         super().__init__()
         self.seed, self.tables, self.draw = seed, tables, random.Random(seed)
         self.model = self.draw.choice(list(MODELS))
-        self.own_data = self.draw.random() < 0.15
+        self.grows_trees = self.model.startswith("trees")
+        self.own_data = self.draw.random() < 0.2
         self.features: dict[str, Feature] = {}
 
     def __str__(self) -> str:
@@ -163,13 +173,16 @@ class Combination(unittest.TestCase):
         (self.folder / "run.textproto").write_text(f"""
             model {{ {self.model} }}
             data {{ {partitions} test {{ {self.source("test")} }} columns: {json.dumps(COLUMNS)} }}
-            local {{ sgd {{}} step_size {{ initial: 0.05 }} }}
+            {"" if self.grows_trees else "local { sgd {} step_size { initial: 0.05 } }"}
             {f"cohort {{ min: {CLIENTS} }}" if self.own_data else ""}
             stop {{ rounds: {ROUNDS} }}""")
-        others = [group for group in GROUPS if group != "gossip"]
-        for group in dict.fromkeys([self.draw.choice(LEADING_GROUPS),
+        others = [group for group in GROUPS if group not in ("gossip", "data set")]
+        for group in dict.fromkeys([*["data set"] * (self.own_data and self.draw.random() < 0.5),
+                                    self.draw.choice(LEADING_GROUPS),
                                     *self.draw.sample(others, self.draw.randint(4, 12))]):
-            more = {**self.features, group: self.draw.choice(GROUPS[group])}
+            feature = self.draw.choice(GROUPS[group])
+            more = {**self.features, group: dataclasses.replace(
+                feature, sets=feature.sets.replace("TARGET", MODELS[self.model]))}
             if self.parley("explain", "run.textproto", *flags_of(more), may_refuse=True):
                 self.features = more
         self.repeatable = all(feature.repeatable for feature in self.features.values())
@@ -212,6 +225,8 @@ class Combination(unittest.TestCase):
 
     def check_each_feature(self, said: str) -> None:
         for group, feature in self.features.items():
+            if group == "preparation" and self.grows_trees:  # They have it by default.
+                continue
             if feature.changes_model is None or not (feature.changes_model or self.repeatable):
                 continue
             others = {key: value for key, value in self.features.items() if key != group}
@@ -237,8 +252,9 @@ class Combination(unittest.TestCase):
         """Half of the runs that allow it end early, and are then continued."""
         pauses = self.draw.random() < 0.5 and not self.has(
             "gossip", "privacy.dp", "newton", "patience", "evaluation.every")
+        room = ["--set", f"model.trees.max_rounds={ROUNDS}"] * self.grows_trees
         self.parley("run", "run.textproto", "--dir", "run", *flags_of(self.features),
-                    *["--set", "stop.rounds=7"] * pauses)
+                    *["--set", "stop.rounds=7", *room] * pauses)
         if pauses:
             self.parley("run", "--resume", "run", "--set", f"stop.rounds={ROUNDS}")
         self.check_same_result("run")
@@ -268,9 +284,13 @@ class Combination(unittest.TestCase):
                 return
             data = (f"csv:{self.tables}/site{who}.csv,target={MODELS[self.model]}"
                     if self.own_data else f"part:{who}")
+            source = ["--data", data]
+            if self.has("data.dataset"):
+                source = ["--site", f"{run}-{who}.site"]
+                (self.folder / source[1]).write_text(f'dataset {{ name: "table" data: "{data}" }}')
             processes[who] = subprocess.Popen(
                 [BIN / "parley-client", "--server", address, "--name", f"client-{who + 1:04}",
-                 "--data", data, "--state", f"{run}-{who}", "--log", f"{run}-{who}.log"],
+                 *source, "--state", f"{run}-{who}", "--log", f"{run}-{who}.log"],
                 cwd=self.folder)
             stack.callback(processes[who].wait)
             stack.callback(processes[who].kill)
