@@ -1,4 +1,4 @@
-parley_test(data_test OPTIMIZED
+parley_test(data_test
   SOURCES arrays_test.cc cifar10_test.cc csv_layout_test.cc csv_number_test.cc csv_question_test.cc
           csv_test.cc data_root_test.cc dataset_test.cc fashion_mnist_test.cc generators_test.cc
           held_out_test.cc idx_test.cc image_folder_test.cc input_file_test.cc libsvm_test.cc
