@@ -31,7 +31,6 @@ add_library(parley_features STATIC
   rules/question_rules.cc
   rules/rules.cc
   rules/strategy_rules.cc
-  rules/tree_rules.cc
   rules/validate.cc
   rules/wanted_clients.cc
 )

@@ -12,6 +12,8 @@
 
 namespace parley {
 
+class Complaints;
+
 #define PARLEY_ROW(name) k##name,
 enum class WorkloadKind { PARLEY_WORKLOADS(PARLEY_ROW) };
 #undef PARLEY_ROW
@@ -39,6 +41,9 @@ struct Workload {
   bool (*is_selected)(const v1::RunConfig&);
   // Sets the defaults that take the place of those in run.proto.
   void (*fill_defaults)(v1::RunConfig*) = nullptr;
+  // Reports the values of other fields that it cannot work with. Conflicts with
+  // whole features belong in its descriptor.
+  void (*check)(const v1::RunConfig&, Complaints&) = nullptr;
   // Takes over the settings of the model that the run starts from.
   void (*inherit)(const v1::RunConfig& earlier, v1::RunConfig*) = nullptr;
   // Returns whether training cannot continue without any site of round 1.

@@ -29,7 +29,6 @@
 #include "common/features/rules/program_rules.h"
 #include "common/features/rules/question_rules.h"
 #include "common/features/rules/strategy_rules.h"
-#include "common/features/rules/tree_rules.h"
 #include "common/features/rules/wanted_clients.h"
 #include "common/features/run_gossip.h"
 #include "common/features/run_topology.h"
@@ -75,7 +74,7 @@ class Rules : private Complaints {
     if (trains) CheckLocalRules(config_, *this);
     CheckCombinations(config_, *this);
     CheckNewtonRules(config_, *this);
-    CheckTreeRules(config_, *this);
+    CheckWorkloads();
     CheckAggregation();
     CheckStrategyRules(config_, *this);
     CheckProgramRules(config_, *this);
@@ -106,6 +105,15 @@ class Rules : private Complaints {
     Value("name", absl::StrCat("is \"", config_.name(),
                                "\": must be 1 to 64 characters from A-Z a-z "
                                "0-9 . _ - and not start with a dot"));
+  }
+
+  // An invalid run may select several.
+  void CheckWorkloads() {
+    for (const Workload& workload : AllWorkloads()) {
+      if (workload.check != nullptr && workload.is_selected(config_)) {
+        workload.check(config_, *this);
+      }
+    }
   }
 
   void CheckTags() {
