@@ -13,6 +13,11 @@ namespace {
 // reason or, in a run that only evaluates, never read.
 bool WithoutNewton(Run r) { return !r.local().has_newton(); }
 
+bool TrainsFromSums(Run r) {
+  return WorkloadOf(r).answers == Workload::Answers::kSums &&
+         !r.evaluation().only();
+}
+
 constexpr Claim kChangesSteps = {kGradientSteps, "it modifies gradient steps"};
 
 std::string Derivatives(const Request& request) {
@@ -216,7 +221,7 @@ std::vector<Feature> LocalFeatures() {
                 "its own intercept",
                 FitsExactly},
                {kGradientSteps, "clients train their personal models", "",
-                GrowsTrees},
+                TrainsFromSums},
                {kRawRows, "it trains personal models without noise"}},
        .removes = kNone,
        .capability = kNone,
