@@ -38,6 +38,19 @@ v1::RowFlow FlowOfTable(const DescriptionCounts& counts) {
   return flow;
 }
 
+// Each row that the table has followed is in one cell of the curves, unless its
+// time lies beyond the longest grid.
+bool CoversFollowedRows(const v1::DescribeQuestion& question,
+                        const DescriptionCounts& table,
+                        const DescriptionCounts& curves) {
+  int64_t uncovered = 0;
+  for (int group = 0; group < question.groups_size(); ++group) {
+    uncovered += table.Get(Counted::kFollowed, 0, group);
+  }
+  for (const auto& [cell, rows] : curves.counts) uncovered -= rows;
+  return uncovered == 0 || (uncovered > 0 && question.decade() == kMaxDecade);
+}
+
 }  // namespace
 
 absl::StatusOr<Describer> Describer::Create(
@@ -120,6 +133,12 @@ absl::Status Describer::Take(
     default:
       // The table and the curves must be of the same sites.
       done_ = sites.size() == sites_.size();
+      if (done_ && !CoversFollowedRows(question_, sum_, sum)) {
+        return absl::FailedPreconditionError(
+            "a site's rows have changed during the description, so its "
+            "survival curves would not match its table; describe the data "
+            "again");
+      }
       if (done_) sum_.counts.merge(sum.counts);
       question_.set_step(v1::DescribeQuestion::TABLE);
       question_.set_chunks(0);

@@ -66,6 +66,28 @@ TEST(DescriberTest, SecureSumWithholdsSmallTotalsAndTheirGroups) {
   }
 }
 
+TEST(DescriberTest, RefusesCurvesFromOtherRowsThanTheTable) {
+  TestSite site;
+  site.Add(30, {{"days", "9"}}, /*died=*/true);
+  DescriptionOptions curves = {.min_rows = 10};
+  curves.curves = true;
+  curves.time = "days";
+  Describer describer =
+      Describer::Create(curves,
+                        {{"a", NameSiteColumns(curves, site.table).value()}})
+          .value();
+  absl::Status taken;
+  while (taken.ok() && !describer.done()) {
+    if (describer.question().step() == v1::DescribeQuestion::CURVES) {
+      site.Add(1, {{"days", "9"}});
+    }
+    taken = describer.Take(
+        {{"a", DescribeSite(curves, describer.question(), site.table).value()}},
+        {"a"});
+  }
+  EXPECT_THAT(taken.ToString(), HasSubstr("rows have changed"));
+}
+
 TEST(DescriberTest, IdentifiersStayAtTheSiteInASecureSum) {
   std::map<std::string, TestSite> sites;
   for (const char* name : {"a", "b", "c"}) {
