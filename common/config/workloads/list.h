@@ -8,6 +8,7 @@
 #define PARLEY_WORKLOADS(ROW) \
   ROW(Messages)               \
   ROW(Trees)                  \
+  ROW(KMeans)                 \
   ROW(Description)            \
   ROW(Fit)                    \
   ROW(Training)
