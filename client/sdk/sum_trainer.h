@@ -3,7 +3,6 @@
 #define PARLEY_CLIENT_SDK_SUM_TRAINER_H_
 
 #include <atomic>
-#include <cstdint>
 #include <optional>
 
 #include "absl/status/statusor.h"
@@ -26,10 +25,6 @@ struct SumAnswer {
   std::optional<Tally> sums = {};
   // With privacy.dp, as TaskOutput::sensitivity.
   double sensitivity = 0;
-  // A hash of the training rows. If it is set, the site refuses a secure sum
-  // from other rows than those of the run's earlier sums. Otherwise it refuses
-  // only another answer to the same question and model.
-  std::optional<uint64_t> rows_hash = {};
   // The rows and the metrics: of the held-out rows in an evaluation, and
   // otherwise of the training rows.
   TrainResult result = {};

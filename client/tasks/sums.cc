@@ -40,10 +40,6 @@ absl::StatusOr<TaskOutput> HandleSums(TaskInput& input) {
     *output.answer.mutable_tally() = answer.sums->ToProto();
     output.sensitivity = answer.sensitivity;
     output.same_clients = answer.sensitivity == 0;
-    if (output.same_clients && answer.rows_hash) {
-      output.series = "sums";
-      output.rows_hash = *answer.rows_hash;
-    }
   }
   return output;
 }

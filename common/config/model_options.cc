@@ -39,7 +39,6 @@ TargetKind TargetKindOf(const v1::Model& model) {
     case v1::Model::kTrees:
       return model.trees().loss() == v1::Mlp::SQUARED ? TargetKind::kReal
                                                       : TargetKind::kClass;
-    case v1::Model::kKMeans:    // It ignores its target.
     case v1::Model::kExported:  // the file tells them
       return model.has_classes() ? TargetKind::kClass : TargetKind::kReal;
     case v1::Model::kLinearRegression:
@@ -150,10 +149,6 @@ absl::StatusOr<ModelOptions> ModelOptionsOf(const v1::RunConfig& config,
     }
     case v1::Model::kTrees:  // TreeSettingsOf has its other options.
       options.kind = "trees";
-      options.classes = facts.classes;
-      break;
-    case v1::Model::kKMeans:
-      options.kind = "k_means";
       options.classes = facts.classes;
       break;
     case v1::Model::kExported:

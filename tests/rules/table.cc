@@ -256,28 +256,6 @@ const std::vector<Row>& AllRows() {
        .delivery = kHolds,
        .older_client = kHolds},
 
-      {.name = "k_means",
-       .run_file = R"(
-         model { k_means { clusters: 3 } class_names: ["no", "yes"] }
-         data { prepare { auto {} } columns: ["age", "ward"] })",
-       .read_result = ReadModel,
-       .discloses = "nearest to each centroid",
-       .first_release = nullptr,
-       .plain = All(kHolds),
-       .secure_sum = kHolds,
-       .secure = {.lost_site = kNeedsTheSite,
-                  .returning_site = kHolds,
-                  .changed_file = Refused("a second sum would reveal"),
-                  .resume = kHolds,
-                  .takeover = kHolds},
-       .approval = kHolds,
-       .record = kHolds,
-       .min_rows_of_filter = kHolds,
-       .min_rows_of_file = kHolds,
-       .provenance = kHolds,
-       .delivery = kHolds,
-       .older_client = kHolds},
-
       {.name = "description",
        .run_file = R"(describe {} data { columns: ["age", "ward"] })",
        .read_result = ReadDescription,

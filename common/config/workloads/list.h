@@ -8,7 +8,6 @@
 #define PARLEY_WORKLOADS(ROW) \
   ROW(Messages)               \
   ROW(Trees)                  \
-  ROW(KMeans)                 \
   ROW(Description)            \
   ROW(Fit)                    \
   ROW(Training)

@@ -21,7 +21,6 @@ std::vector<Feature> GossipFeatures();
 std::vector<Feature> LocalFeatures();
 std::vector<Feature> FitFeatures();
 std::vector<Feature> TreeFeatures();
-std::vector<Feature> KMeansFeatures();
 std::vector<Feature> AggregationFeatures();
 std::vector<Feature> WireFeatures();
 std::vector<Feature> RoundFeatures();
@@ -31,10 +30,9 @@ std::vector<Feature> QuestionFeatures();
 
 // In the order of AllFeatures.
 inline constexpr std::array kTables = {
-    PrivacyFeatures, GossipFeatures,   LocalFeatures,       FitFeatures,
-    TreeFeatures,    KMeansFeatures,   AggregationFeatures, WireFeatures,
-    RoundFeatures,   DescribeFeatures, MessageFeatures,     DataFeatures,
-    QuestionFeatures};
+    PrivacyFeatures,  GossipFeatures,      LocalFeatures, FitFeatures,
+    TreeFeatures,     AggregationFeatures, WireFeatures,  RoundFeatures,
+    DescribeFeatures, MessageFeatures,     DataFeatures,  QuestionFeatures};
 
 // Returns the fields of a oneof of `Message`.
 template <typename Message>
