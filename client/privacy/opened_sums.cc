@@ -33,7 +33,7 @@ static_assert(sizeof(OpenedRecord) == 88);
 // A crash may tear the records of the last sum, whose answer was then never
 // sent. Returns whether the file's `rest` can be that.
 bool IsTornWrite(absl::string_view rest) {
-  constexpr size_t kMostRecordsOfSum = 3;
+  constexpr size_t kMostRecordsOfSum = 2;
   OpenedRecord record;
   if (rest.size() > kMostRecordsOfSum * sizeof record) return false;
   for (; rest.size() >= sizeof record; rest.remove_prefix(sizeof record)) {

@@ -18,7 +18,9 @@ from folders import TestFolder  # noqa: E402
 
 BIN = pathlib.Path(sys.argv[1]).resolve()
 PICTURES = pathlib.Path(sys.argv[3]) if sys.argv[2:3] == ["--pictures"] else None
-QUICK = pathlib.Path(__file__).resolve().parents[2] / "examples" / "mixture_quick.textproto"
+FIT = """model { logistic {} } local { newton {} }
+data { train { mixture { rows: 400 features: 2 classes: 2 separation: 1 } } partition { parts: 2 } }
+"""
 TERMS = [("(intercept)", -40, 3), ("</script><b>bold</b>", 0.7, 0.2), ("long_name_" * 20, -1, 0.3),
          ("nearly separated", 25, 4000), ("far off", -9, 0.5), ("per euro", 2e-6, 3e-7),
          *((f"gene {i}", (i % 9 - 4) / 5, 0.1 + i % 4 / 10) for i in range(94))]
@@ -40,7 +42,9 @@ class FitTest(unittest.TestCase):
         temp = TestFolder()
         self.addCleanup(temp.cleanup)
         run = pathlib.Path(temp.name) / "run"
-        subprocess.run([BIN / "parley", "simulate", QUICK, "--set", "stop.rounds=1", "--dir", run],
+        run_file = run.with_name("fit.textproto")
+        run_file.write_text(FIT)
+        subprocess.run([BIN / "parley", "simulate", run_file, "--dir", run],
                        check=True, capture_output=True)
         (run / "fit.json").write_text(json.dumps({
             "format": 1, "model": "logistic", "rows": 900, "ridge": 1, "sites": ["a", "b"],

@@ -97,6 +97,8 @@ class ScriptedSum {
         sums.SetCounts("rows", {rows});
         *output.answer.mutable_tally() = sums.ToProto();
         output.same_clients = true;
+        output.series = "rounds";
+        output.rows_hash = static_cast<uint64_t>(rows);
       }
       if (!evaluates) output.payloads.push_back({"model", std::move(update)});
       return output;

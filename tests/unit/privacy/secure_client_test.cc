@@ -182,10 +182,10 @@ TEST(OpenedSumsTest, DropsOnlyAsManyTornRecordsAsOneSumWrites) {
   const OpenedSum first = {Sha256("model"), Sha256("a b c")};
   ASSERT_OK(OpenedSums::Open(path).value().Record({first}));
   const auto record_bytes = std::filesystem::file_size(path);
-  std::filesystem::resize_file(path, 4 * record_bytes);
+  std::filesystem::resize_file(path, 3 * record_bytes);
   ASSERT_OK_AND_ASSIGN(const OpenedSums torn, OpenedSums::Open(path));
   EXPECT_FALSE(torn.Allows({first.subject, Sha256("a b")}).ok());
-  std::filesystem::resize_file(path, 5 * record_bytes);
+  std::filesystem::resize_file(path, 4 * record_bytes);
   EXPECT_TRUE(absl::IsDataLoss(OpenedSums::Open(path).status()));
   std::filesystem::remove(path);
 }
