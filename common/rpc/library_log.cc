@@ -79,9 +79,11 @@ void LogGrpc(const std::string& text, bool is_error) {
   } else if (!is_error) {
     return;
   }
-  // This only means that we have closed a channel during its TLS handshake.
+  // This only means that a channel was closed or timed out during its TLS
+  // handshake, which the call itself reports.
   if (absl::StrContains(text, "cancel_check_peer") &&
-      absl::StrContains(text, "Subchannel disconnected")) {
+      (absl::StrContains(text, "Subchannel disconnected") ||
+       absl::StrContains(text, "Handshake timed out"))) {
     return;
   }
   static auto* const log = new LibraryLog("gRPC");

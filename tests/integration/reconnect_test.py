@@ -101,6 +101,8 @@ class ReconnectTest(SiteCase):
         changes = [(one["event"], one["run"]) for one in events if one["event"] != "waiting"]
         self.assertEqual(changes,
                          [(name, "fit-1") for name in ("submitted", "disconnected", "reconnected")])
+        self.assertIn(f"no runs at localhost:{ports[1]}",
+                      self.parley("ls", "--kit=certs/ann.kit", "--tag=unused"))
         undisturbed = json.loads(self.parley(*question, "north.csv", "south.csv"))
         for found, expected in zip(json.loads(self.read("fit.out"))["terms"], undisturbed["terms"],
                                    strict=True):

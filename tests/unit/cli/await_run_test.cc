@@ -44,6 +44,12 @@ TEST_F(AwaitRunTest, FailsAtOnceIfNoAddressHasEverResponded) {
   EXPECT_THAT(events_, testing::IsEmpty());
 }
 
+TEST_F(AwaitRunTest, NamesTheOtherRunThatAFolderHas) {
+  temp_.Write("status.json", R"({"run": "theirs", "state": "finished"})");
+  EXPECT_THAT(Await({temp_.Path("")}),
+              StatusIs(absl::StatusCode::kNotFound, "is theirs, not ours"));
+}
+
 TEST_F(AwaitRunTest, GivesUpOnAnAbsentCoordinator) {
   EXPECT_THAT(Await({Address("none")}, {.patience = absl::Milliseconds(1),
                                         .await_first_response = true}),

@@ -63,11 +63,15 @@ class RunFollower {
   absl::Status CheckFolder() {
     PARLEY_ASSIGN_OR_RETURN(const std::optional<v1::RunStatus> end,
                             FinalStatusOf(coordinator_->target().name));
-    if (end && (last_.run().empty() || last_.run() == end->run())) {
-      last_ = *end;
-      Emit(RunEvent::kStatus);
-      done_ = true;
+    if (!end) return absl::OkStatus();
+    if (!last_.run().empty() && last_.run() != end->run()) {
+      return absl::NotFoundError(
+          absl::StrCat("the run in ", coordinator_->target().name, " is ",
+                       end->run(), ", not ", last_.run()));
     }
+    last_ = *end;
+    Emit(RunEvent::kStatus);
+    done_ = true;
     return absl::OkStatus();
   }
 
