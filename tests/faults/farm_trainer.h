@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "client/sdk/trainer.h"
+#include "parley/v1/run.pb.h"
 #include "tools/sim/world.h"
 
 namespace parley {
