@@ -107,6 +107,7 @@ set_tests_properties(
 set_tests_properties(
   integration.machines.test_gossip_goes_on_after_a_minute
   integration.machines.test_training_goes_on_after_a_minute
+  integration.standby.test_a_leader_is_killed_in_every_phase  # CI has this in rules_test.
   PROPERTIES LABELS slow)
 set_tests_properties(integration.renewal.test_a_year_that_takes_two_minutes
   PROPERTIES LABELS slow TIMEOUT 1200)
