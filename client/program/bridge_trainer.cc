@@ -70,6 +70,7 @@ class BridgeTrainer final : public Trainer, private MessageResponder {
     return Call(task, *shared, *request.mutable_evaluate(), request);
   }
 
+  bool KeepsOptimizerState() const override { return true; }
   MessageResponder* AsResponder() override { return this; }
 
  private:
@@ -98,6 +99,9 @@ class BridgeTrainer final : public Trainer, private MessageResponder {
                                    const v1::BridgeRequest& request) {
     message.set_run(run_);
     message.set_round(task.round);
+    message.set_state_round(task.state_round);
+    message.mutable_keep_state_rounds()->Assign(task.keep_state_rounds.begin(),
+                                                task.keep_state_rounds.end());
     message.set_client(task.client);
     message.mutable_values()->insert(task.values.begin(), task.values.end());
     std::vector<const ParameterVector*> memory = {&parameters};
@@ -119,7 +123,8 @@ class BridgeTrainer final : public Trainer, private MessageResponder {
         .examples = result->examples(),
         .local_steps = result->local_steps(),
         .metrics = {result->metrics().begin(), result->metrics().end()},
-        .step_size = result->step_size()};
+        .step_size = result->step_size(),
+        .state_lost = result->state_lost()};
   }
 
   Bridge* const bridge_;

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <map>
 #include <string>
+#include <vector>
 
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
@@ -42,6 +43,11 @@ struct TrainTask {
   // If it is not null (local.keep_optimizer_state), the optimizer continues
   // from this state, and leaves its new state in it.
   OptimizerState* optimizer_state = nullptr;
+  // A trainer that KeepsOptimizerState continues from the state that it left in
+  // this round, or from none if it is 0. Later tasks may ask for that state,
+  // for this task's and for those of `keep_state_rounds`.
+  int64_t state_round = 0;
+  std::vector<int64_t> keep_state_rounds = {};
 };
 
 struct TrainResult {
@@ -54,6 +60,7 @@ struct TrainResult {
   std::map<std::string, std::string> blobs = {};
   // The size of each local step, if TrainTask::gradient_correction was applied.
   double step_size = 0;
+  bool state_lost = false;  // That of TrainTask::state_round is missing.
 };
 
 // What a trainer learns about a run before its first task.
@@ -67,6 +74,7 @@ struct TrainerStart {
   ParameterVector* initial = nullptr;
 };
 
+class LoopTrainer;
 class MessageResponder;
 class PrivateTrainer;
 class SumTrainer;
@@ -96,6 +104,10 @@ class Trainer {
   // not. A site may refuse a run for them.
   virtual int64_t PlannedSteps() const { return 0; }
 
+  // Returns whether the trainer stores the state of local.keep_optimizer_state
+  // itself, instead of using TrainTask::optimizer_state.
+  virtual bool KeepsOptimizerState() const { return false; }
+
   // Trains `parameters` in place.
   virtual absl::StatusOr<TrainResult> Train(const TrainTask& task,
                                             ParameterVector& parameters) = 0;
@@ -111,6 +123,8 @@ class Trainer {
   virtual PrivateTrainer* AsPrivate() { return nullptr; }
   // The same for the replies in a run with `messages`.
   virtual MessageResponder* AsResponder() { return nullptr; }
+  // The same for the fragments of a run with `loop`.
+  virtual LoopTrainer* AsLoop() { return nullptr; }
   // The same for the sums of exact fits and trees.
   virtual SumTrainer* AsSums() {
     SumTrainer* const sums = AsLikelihood();

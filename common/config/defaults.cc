@@ -118,6 +118,27 @@ void OverrideForRounds(v1::RunConfig* config) {
   }
 }
 
+void OverrideForLoop(v1::RunConfig* config) {
+  if (config->model().kind_case() == v1::Model::KIND_NOT_SET ||
+      (config->model().has_custom() &&
+       config->model().custom().name().empty())) {
+    config->mutable_model()->mutable_custom()->set_name("loop");
+  }
+  if (config->has_gossip()) return;
+  // A site's loop cannot go back, and keeps only its latest update.
+  DEFAULT(config->mutable_checkpoints(), every, 1);
+  DEFAULT(config->mutable_limits(), staging_disk_bytes, int64_t{1} << 60);
+  DEFAULT(config->mutable_limits(), max_weight, 1e15);
+}
+
+void OverrideForOuterStep(v1::RunConfig* config) {
+  v1::Gossip* const gossip = config->mutable_gossip();
+  if (gossip->has_d_sgd() ||
+      gossip->algorithm_case() == v1::Gossip::ALGORITHM_NOT_SET) {
+    DEFAULT_ENUM(gossip->mutable_d_sgd(), order, v1::DSgd::ADAPT_THEN_COMBINE);
+  }
+}
+
 // Other texts have the context of data.train.
 void OverrideTextContext(v1::RunConfig* config) {
   const v1::Text& train = config->data().train().text();
@@ -261,6 +282,8 @@ void FillDefaults(v1::RunConfig* config) {
       workload.fill_defaults(config);
     }
   }
+  if (config->has_loop()) OverrideForLoop(config);
+  if (config->gossip().has_outer()) OverrideForOuterStep(config);
   OverrideForRounds(config);
   OverrideTextContext(config);
 

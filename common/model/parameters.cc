@@ -181,7 +181,18 @@ ParameterVector ParameterVector::Uninitialized(DType dtype, int64_t elements) {
   return vector;
 }
 
+ParameterVector ParameterVector::Slice(std::shared_ptr<ParameterVector> whole,
+                                       int64_t begin, int64_t end) {
+  PARLEY_CHECK(0 <= begin && begin <= end && end <= whole->elements());
+  ParameterVector slice(whole->dtype(), 0);
+  slice.elements_ = end - begin;
+  slice.data_.reset(whole->data() + begin * SizeOf(whole->dtype()));
+  slice.data_.get_deleter().whole = std::move(whole);
+  return slice;
+}
+
 void ParameterVector::Free::operator()(char* p) const {
+  if (whole != nullptr) return;
   if (descriptor < 0) return Release(p);
   munmap(p, bytes);
   close(descriptor);

@@ -78,6 +78,10 @@ class ParameterVector {
   ParameterVector(DType dtype, int64_t elements);
   // Its numbers are whatever they are: for whoever writes all of them.
   static ParameterVector Uninitialized(DType dtype, int64_t elements);
+  // Returns a vector that refers to elements [begin, end) of `whole`, and keeps
+  // it alive. It is aligned only for its dtype, and has no descriptor.
+  static ParameterVector Slice(std::shared_ptr<ParameterVector> whole,
+                               int64_t begin, int64_t end);
 
   DType dtype() const { return dtype_; }
   int64_t elements() const { return elements_; }
@@ -107,6 +111,8 @@ class ParameterVector {
   // Returns the file descriptor of that memory, which this vector owns, or -1.
   int descriptor() const { return data_ ? data_.get_deleter().descriptor : -1; }
 
+  bool is_slice() const { return data_.get_deleter().whole != nullptr; }
+
   ParameterVector Clone() const;
   bool AllFinite() const;
   // XXH3-64 of the bytes.
@@ -119,6 +125,7 @@ class ParameterVector {
     void operator()(char* p) const;
     int descriptor;  // of shared memory, or -1
     size_t bytes;    // of shared memory
+    std::shared_ptr<ParameterVector> whole;  // Set for a slice.
   };
   void Expect(DType dtype) const;
 
