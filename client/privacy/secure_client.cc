@@ -110,7 +110,8 @@ void SecureClient::Configure(const v1::RunConfig& config,
                              const ParameterSpec& spec,
                              absl::string_view model_file) {
   config_ = config;
-  layout_ = SumLayoutOf(config, spec);
+  whole_ = SumLayoutOf(config, spec);
+  fragments_ = FragmentsOf(config, spec);
   v1::RunConfig common = config;  // Older clients are not sent this field.
   if (common.has_data()) common.mutable_data()->clear_held_out_by_content();
   std::string bytes;
@@ -202,11 +203,12 @@ absl::StatusOr<TaskOutput> SecureClient::Mask(
   const v1::SecureTask::Mask& request = task.secure().mask();
   // Masks cover only the layout, and the rest would be sent as it is.
   for (const ParameterVector& payload : payloads) {
-    if (payload.elements() != layout_.elements) {
+    if (payload.elements() != whole_.elements) {
       return InvalidSumTask("is for another model");
     }
   }
   if (task.task().round() < 0) return InvalidSumTask("has a negative round");
+  layout_ = ForRound(fragments_, task.task().round()).Restrict(whole_);
   PARLEY_ASSIGN_OR_RETURN(Sum* const sum,
                           Find(request.roster(), /*masked=*/false));
   SumMember& member = sum->member;
@@ -242,11 +244,12 @@ absl::StatusOr<TaskOutput> SecureClient::Mask(
   // An invalid weight must not set the range for the other clients either.
   PARLEY_ASSIGN_OR_RETURN(Tally tally, TallyOfAnswer(config_, output.answer));
   const auto unscaled = static_cast<uint32_t>(HashOf(tally, output));
+  const bool keeps = !config_.has_loop();  // The repeat stage has the update.
   if (measures) {
     tally = MeasureRange(output);
-    kept_.emplace(work, std::move(output));
+    if (keeps) kept_.emplace(work, std::move(output));
   } else {
-    if (may_void) kept_.emplace(work, CopyOf(output));
+    if (may_void && keeps) kept_.emplace(work, CopyOf(output));
     PARLEY_RETURN_IF_ERROR(Encode(request, output, tally));
     masked.payloads = std::move(output.payloads);
   }

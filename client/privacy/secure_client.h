@@ -15,6 +15,7 @@
 #include "client/privacy/opened_sums.h"
 #include "client/privacy/privacy_setup.h"
 #include "client/tasks/task_output.h"
+#include "common/features/fragments.h"
 #include "common/privacy/fixed_point.h"
 #include "common/privacy/noise.h"
 #include "common/privacy/sum_member.h"
@@ -75,7 +76,9 @@ class SecureClient {
   const PrivacySetup setup_;
   OpenedSums opened_;
   v1::RunConfig config_;
-  SumLayout layout_;
+  SumLayout whole_;
+  std::vector<Fragment> fragments_;
+  SumLayout layout_;      // Of the current task's fragment.
   std::string settings_;  // A digest of the configuration.
   std::deque<Sum> sums_;  // The oldest first.
   // An update that another sum may ask for, and the digest of its work.

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "client/program/bridge_dp_sgd.h"
+#include "client/sdk/loop_trainer.h"
 #include "client/sdk/message_responder.h"
 #include "common/base/status_macros.h"
 #include "common/bridge/shared_bytes.h"
@@ -24,7 +25,9 @@ absl::StatusOr<const ParameterVector*> SharedOrCopy(
   return &copy;
 }
 
-class BridgeTrainer final : public Trainer, private MessageResponder {
+class BridgeTrainer final : public Trainer,
+                            private MessageResponder,
+                            private LoopTrainer {
  public:
   BridgeTrainer(Bridge* bridge, uint64_t run, v1::RunConfig config)
       : bridge_(bridge), run_(run), config_(std::move(config)) {}
@@ -58,7 +61,7 @@ class BridgeTrainer final : public Trainer, private MessageResponder {
     }
     PARLEY_RETURN_IF_ERROR(parameters.Share());
     v1::BridgeRequest request;
-    return Call(task, parameters, *request.mutable_train(), request);
+    return Call(task, {&parameters}, *request.mutable_train(), request);
   }
 
   absl::StatusOr<TrainResult> Evaluate(
@@ -67,13 +70,34 @@ class BridgeTrainer final : public Trainer, private MessageResponder {
     PARLEY_ASSIGN_OR_RETURN(const ParameterVector* const shared,
                             SharedOrCopy(parameters, copy));
     v1::BridgeRequest request;
-    return Call(task, *shared, *request.mutable_evaluate(), request);
+    return Call(task, {shared}, *request.mutable_evaluate(), request);
   }
 
   bool KeepsOptimizerState() const override { return true; }
   MessageResponder* AsResponder() override { return this; }
+  LoopTrainer* AsLoop() override { return this; }
 
  private:
+  absl::StatusOr<TrainResult> TrainFragment(const TrainTask& task,
+                                            const Exchange& exchange) override {
+    v1::BridgeRequest request;
+    auto& fragment = *request.mutable_train()->mutable_fragment();
+    fragment.set_begin(exchange.begin);
+    fragment.set_end(exchange.end);
+    fragment.set_model_hash(exchange.model_hash);
+    return Call(task, {&exchange.model, &exchange.trained},
+                *request.mutable_train(), request);
+  }
+
+  void End(const absl::Status& outcome) override {
+    v1::BridgeRequest request;
+    request.mutable_end()->set_run(run_);
+    v1::BridgeExit& exit = *request.mutable_end()->mutable_outcome();
+    exit.set_code(static_cast<int32_t>(outcome.code()));
+    exit.set_message(std::string(outcome.message()));
+    bridge_->Notify(request);
+  }
+
   absl::StatusOr<std::string> Reply(const TrainTask& task,
                                     absl::string_view header,
                                     absl::string_view body) override {
@@ -94,7 +118,7 @@ class BridgeTrainer final : public Trainer, private MessageResponder {
 
   // Fills in `message`, which is a part of `request`, and makes the call.
   absl::StatusOr<TrainResult> Call(const TrainTask& task,
-                                   const ParameterVector& parameters,
+                                   std::vector<const ParameterVector*> memory,
                                    v1::BridgeTask& message,
                                    const v1::BridgeRequest& request) {
     message.set_run(run_);
@@ -104,7 +128,6 @@ class BridgeTrainer final : public Trainer, private MessageResponder {
                                                 task.keep_state_rounds.end());
     message.set_client(task.client);
     message.mutable_values()->insert(task.values.begin(), task.values.end());
-    std::vector<const ParameterVector*> memory = {&parameters};
     ParameterVector copy;
     if (task.gradient_correction != nullptr) {
       message.set_has_correction(true);
@@ -115,7 +138,9 @@ class BridgeTrainer final : public Trainer, private MessageResponder {
         bridge_->Call(request, {.memory = memory,
                                 .cancelled = task.cancelled,
                                 .fraction = task.fraction});
-    if (task.cancelled != nullptr && *task.cancelled) {
+    // A loop cannot compute its result again.
+    const bool keeps = result.ok() && message.has_fragment();
+    if (task.cancelled != nullptr && *task.cancelled && !keeps) {
       return absl::CancelledError("the task was cancelled");
     }
     PARLEY_RETURN_IF_ERROR(result.status());

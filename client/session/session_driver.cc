@@ -7,6 +7,7 @@
 #include <variant>
 
 #include "absl/strings/str_cat.h"
+#include "client/sdk/loop_trainer.h"
 #include "client/session/counted_chunks.h"
 #include "client/session/datasets.h"
 #include "client/session/final_model.h"
@@ -297,6 +298,7 @@ class SessionDriver::Impl {
 
   void Perform(session_effect::MakeTrainer& e) {
     bench_.reset();
+    has_loop_ = e.registered.config().has_loop();
     if (options_.on_joined) options_.on_joined(e.registered);
     const uint64_t trainer = e.trainer;
     v1::RunRequest request = BeginRecord(e.registered);
@@ -340,6 +342,7 @@ class SessionDriver::Impl {
                 const absl::Status status = bench.status();
                 if (bench.ok()) {
                   bench_ = *std::move(bench);
+                  StartDeferredDownload();
                   if (const auto note = LocalTensorsNote(*bench_);
                       note && options_.may_restart) {
                     Say(note->first, note->second);
@@ -592,15 +595,18 @@ class SessionDriver::Impl {
 
   void StartDeferredDownload() {
     if (!deferred_download_ || training_) return;
+    // A loop's downloads write into the model that its work uses.
+    if (has_loop_ && (working_ || bench_ == nullptr)) return;
+    LoopModel* const loop = has_loop_ ? bench_->loop.get() : nullptr;
     const session_effect::StartDownload e =
         *std::exchange(deferred_download_, std::nullopt);
     absl::Status taken =
         CheckMessageSize(job_->task(), options_.max_model_bytes);
-    if (taken.ok()) taken = job_->TakeChunks(spec_);
+    if (taken.ok()) taken = job_->TakeChunks(spec_, loop);
     if (!absl::IsNotFound(taken)) {
       return Post(session_event::TransferEnded{e.transfer, taken});
     }
-    absl::StatusOr<ChunkSink*> sink = job_->Sink(spec_);
+    absl::StatusOr<ChunkSink*> sink = job_->Sink(spec_, loop);
     if (!sink.ok()) {
       return Post(session_event::TransferEnded{e.transfer, sink.status()});
     }
@@ -671,6 +677,7 @@ class SessionDriver::Impl {
 
   void FinishIfQuiet() {
     if (!exit_ || working_ || peer_ != Peer::kNone || !done_) return;
+    if (has_loop_ && bench_) bench_->trainer->AsLoop()->End(*exit_);
     bench_.reset();
     spares_.reset();
     Done done = std::exchange(done_, nullptr);
@@ -699,6 +706,7 @@ class SessionDriver::Impl {
   RunRecorder recorder_{&options_};
   bool may_upload_ = true;  // The last announced result is in the record.
   ParameterSpec spec_;
+  bool has_loop_ = false;                 // The joined run has `loop`.
   std::shared_ptr<const v1::Site> site_;  // The limits of the joined run.
   std::shared_ptr<SpareVectors> spares_;  // from the first task on
   std::shared_ptr<Workbench> bench_;      // shared with the work under way

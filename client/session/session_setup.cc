@@ -13,6 +13,7 @@
 #include "client/stages/stage_table.h"
 #include "client/state/local_tensors.h"
 #include "client/tasks/held_model.h"
+#include "client/tasks/loop_model.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
 #include "common/config/run_queries.h"
@@ -190,6 +191,12 @@ absl::StatusOr<std::shared_ptr<Workbench>> MakeBench(
   }
   PARLEY_ASSIGN_OR_RETURN(bench->trainer, factory(config, part));
   PARLEY_RETURN_IF_ERROR(bench->trainer->Accepts(spec));
+  if (config.has_loop() && bench->trainer->AsLoop() == nullptr) {
+    return absl::FailedPreconditionError(
+        "the run has `loop`, so it needs a training script with "
+        "parley.torch.Site");
+  }
+  PARLEY_RETURN_IF_ERROR(AllowsSteps(options.site, config.loop().steps()));
   const auto state_path = [&](const char* kind) -> std::string {
     if (!IsKept(registered, options)) return "";
     return absl::StrCat(options.state_folder, "/", kind, "-", options.name, "-",
@@ -209,9 +216,11 @@ absl::StatusOr<std::shared_ptr<Workbench>> MakeBench(
   PARLEY_ASSIGN_OR_RETURN(
       bench->local, LocalTensors::Open(std::move(keep), spec.dtype(), local));
   bench->spec = spec;
-  if (auto codec = DownloadCodec(config, spec)) {
+  if (config.has_loop() && !config.has_gossip()) {
+    PARLEY_ASSIGN_OR_RETURN(bench->loop, LoopModel::Create(config, spec));
+  } else if (auto codecs = DownloadCodecs(config, spec); !codecs.empty()) {
     bench->held_model = std::make_shared<HeldModel>(
-        *std::move(codec), StartDeriver(config, *bench));
+        std::move(codecs[0]), StartDeriver(config, *bench));
   }
   std::string personal_file = options.save_model;
   if (personal_file.empty() && IsKept(registered, options)) {

@@ -11,6 +11,7 @@
 #include "client/sdk/sum_trainer.h"
 #include "client/session/workloads/site_workload.h"
 #include "client/tasks/failure_marks.h"
+#include "client/tasks/loop_model.h"
 #include "common/base/name_pattern.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
@@ -20,6 +21,7 @@
 #include "common/costs/gossip_costs.h"
 #include "common/features/aggregation_traits.h"
 #include "common/features/compression.h"
+#include "common/features/fragments.h"
 #include "common/features/gossip_algorithm.h"
 #include "common/features/rules/validate.h"
 #include "common/model/local_solver.h"
@@ -117,6 +119,7 @@ class LimitedTrainer final : public Trainer {
     return trainer_->Begin(start);
   }
   int64_t PlannedSteps() const override { return trainer_->PlannedSteps(); }
+  LoopTrainer* AsLoop() override { return trainer_->AsLoop(); }
   absl::StatusOr<TrainResult> Train(const TrainTask& task,
                                     ParameterVector& parameters) override {
     std::atomic<bool> late = false;
@@ -298,16 +301,17 @@ absl::Status AllowsRun(const v1::Site& site, const v1::RunConfig& config,
   }
   // The size of such a model says nothing about its sums; see AllowsSums.
   if (WorkloadModelOf(config).make_model != nullptr) return absl::OkStatus();
-  if (const auto codec = UploadCodec(config, spec)) {
-    return AllowsUpdate(site, static_cast<int64_t>(codec->max_bytes()));
+  if (const int64_t coded = MaxCodedBytes(UploadCodecs(config, spec))) {
+    return AllowsUpdate(site, coded);
   }
   if (!config.has_gossip()) {
     const v1::Encoding up = config.wire().up();
     return AllowsUpdate(
-        site, TraitsOf(config.aggregation()).payloads *
-                  UpdateBytes(spec, CheckEncoding(up).ok()
-                                        ? up
-                                        : NativeEncoding(spec.dtype())));
+        site,
+        TraitsOf(config.aggregation()).payloads *
+            LargestFragment(FragmentsOf(config, spec)) *
+            EncodedSize(CheckEncoding(up).ok() ? up
+                                               : NativeEncoding(spec.dtype())));
   }
   // As it is in the exact average at the end, whatever shortens it before.
   return AllowsUpdate(
@@ -358,8 +362,11 @@ absl::StatusOr<v1::UpdateReady> WorkWithin(const v1::Site& site, Clock* clock,
   if (task.kind() == v1::TRAIN && !bench.compresses_uploads &&
       CheckEncoding(task.update_encoding()).ok()) {
     PARLEY_RETURN_IF_ERROR(AllowsUpdate(
-        site, task.payloads_size() *
-                  UpdateBytes(bench.spec, task.update_encoding())));
+        site, bench.loop
+                  ? LargestFragment(bench.loop->fragments()) *
+                        EncodedSize(task.update_encoding())
+                  : task.payloads_size() *
+                        UpdateBytes(bench.spec, task.update_encoding())));
   }
   const TimeLimit time(site, clock, [&job] { job.Cancel(); });
   absl::StatusOr<v1::UpdateReady> result = job.Work(bench);

@@ -4,6 +4,8 @@
 #include <cmath>
 #include <utility>
 
+#include "client/tasks/failure_marks.h"
+#include "client/tasks/loop_model.h"
 #include "client/tasks/task_stage.h"
 #include "common/base/log.h"
 #include "common/base/status_macros.h"
@@ -23,18 +25,27 @@ TaskJob::~TaskJob() {
     spares_->Keep(std::move(sent.values));
 }
 
-absl::StatusOr<ChunkSink*> TaskJob::Sink(const ParameterSpec& spec) {
-  PARLEY_ASSIGN_OR_RETURN(handler_, FindTaskHandler(task_));
-  return download_.Sink(spec);
+absl::StatusOr<ChunkSink*> TaskJob::Sink(const ParameterSpec& spec,
+                                         LoopModel* loop) {
+  if (loop == nullptr) {
+    PARLEY_ASSIGN_OR_RETURN(handler_, FindTaskHandler(task_));
+  } else if ((task_.kind() == v1::TRAIN || task_.kind() == v1::CATCH_UP) &&
+             !task_.payloads().empty() && task_.question().empty()) {
+    handler_ = {TaskHandler::Result::kUpdate, HandleLoop};
+  } else {
+    return InvalidRequest(
+        "the coordinator requests work that a run with `loop` does not have");
+  }
+  return download_.Sink(spec, loop);
 }
 
-absl::Status TaskJob::TakeChunks(const ParameterSpec& spec) {
+absl::Status TaskJob::TakeChunks(const ParameterSpec& spec, LoopModel* loop) {
   if (chunks_.empty() && !download_.IsEmpty()) {
     return absl::NotFoundError("the task carries no inline data");
   }
   InlineChunks chunks;
   chunks.Swap(&chunks_);
-  PARLEY_ASSIGN_OR_RETURN(ChunkSink* const sink, Sink(spec));
+  PARLEY_ASSIGN_OR_RETURN(ChunkSink* const sink, Sink(spec, loop));
   return WriteAll(chunks, *sink);
 }
 
@@ -50,6 +61,11 @@ SharedChunks TaskJob::ChunksFor(const v1::UpdateReady& announcement) {
 }
 
 absl::StatusOr<TaskOutput> TaskJob::Compute(Workbench& bench) {
+  if (task_.kind() == v1::CATCH_UP) {
+    TaskOutput empty;
+    empty.answer.set_weight(1);
+    return empty;
+  }
   discreet_ = HasPrivateStage(bench.stages);
   TaskInput input{task_,    download_.payloads(), ForTrainer(), bench, *spares_,
                   handler_, download_.message()};
@@ -68,7 +84,14 @@ absl::StatusOr<v1::UpdateReady> TaskJob::Work(Workbench& bench) {
   fraction_ = -1;
   if (!output.ok()) return output.status();
   output_ = *std::move(output);
-  DescribePayloads(bench.spec, task_.update_encoding(), output_);
+  DescribePayloads(
+      bench.loop ? ForRound(bench.loop->fragments(), task_.task().round()).spec
+                 : bench.spec,
+      task_.update_encoding(), output_);
+  if (!output_.answer.payloads().empty()) {
+    update_elements_ =
+        static_cast<int64_t>(output_.answer.payloads(0).elements());
+  }
   return std::move(output_.answer);
 }
 
@@ -92,7 +115,7 @@ TrainTask TaskJob::ForTrainer() {
 
 absl::StatusOr<std::unique_ptr<ChunkSource>> TaskJob::Source(
     uint64_t offset) const {
-  return UploadSource(output_, task_.update_encoding(), download_.elements(),
+  return UploadSource(output_, task_.update_encoding(), update_elements_,
                       offset);
 }
 

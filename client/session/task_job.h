@@ -31,14 +31,15 @@ class TaskJob {
 
   // Takes in the task's payloads; the same one again when a download is gone
   // on with. `spec` is the run's. InvalidArgument: payloads that it does not
-  // know or that do not fit the spec.
-  absl::StatusOr<ChunkSink*> Sink(const ParameterSpec& spec);
+  // know or that do not fit the spec. `loop` is the Workbench's.
+  absl::StatusOr<ChunkSink*> Sink(const ParameterSpec& spec,
+                                  LoopModel* loop = nullptr);
   // Returns the offset at which a download continues. Call Sink first.
   uint64_t received() const { return download_.received(); }
 
   // Takes in the chunks that came with the task, once. NotFound: a download
   // is needed; else errors as Sink's and the sink's own.
-  absl::Status TakeChunks(const ParameterSpec& spec);
+  absl::Status TakeChunks(const ParameterSpec& spec, LoopModel* loop = nullptr);
 
   // Runs the bench's stages, and passes on their errors. The result lacks the
   // fields that are not known here: task, base_version, contributors and
@@ -76,6 +77,7 @@ class TaskJob {
   std::atomic<double> fraction_ = -1;  // below 0: not known
   std::atomic<bool> discreet_ = false;  // The run has a private stage.
   int64_t local_steps_ = 0;
+  int64_t update_elements_ = 0;  // In each payload of the result.
 
   TaskHandler handler_;  // Set by Sink.
   TaskDownload download_{&task_, spares_.get()};

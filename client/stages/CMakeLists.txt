@@ -3,6 +3,7 @@ add_library(parley_client_stages STATIC
   compression_stage.cc
   masking_stage.cc
   overlap.cc
+  repeat_stage.cc
   stage_table.cc
 )
 target_link_libraries(parley_client_stages PUBLIC parley_client_privacy)

@@ -21,6 +21,7 @@ std::shared_ptr<TaskStage> MakeHandlerStage(const StageSetup& setup);
 std::shared_ptr<TaskStage> MakeOverlapStage(const StageSetup& setup);
 std::shared_ptr<TaskStage> MakeNoiseStage(const StageSetup& setup);
 std::shared_ptr<TaskStage> MakeCompressionStage(const StageSetup& setup);
+std::shared_ptr<TaskStage> MakeRepeatStage(const StageSetup& setup);
 std::shared_ptr<TaskStage> MakeMaskingStage(const StageSetup& setup);
 
 // The order in which a result passes through the stages.
@@ -32,6 +33,8 @@ inline constexpr decltype(&MakeHandlerStage) kStageTable[] = {
     // trains by itself and does not run them.
     MakeNoiseStage,
     MakeCompressionStage,
+    // It follows compression, so that a repeat leaves the residual alone.
+    MakeRepeatStage,
     // It is last, because masks cancel only if the numbers arrive unchanged.
     MakeMaskingStage,
 };

@@ -9,14 +9,11 @@
 #include "common/wire/coded_payload.h"
 
 namespace parley {
-namespace {
 
 absl::Status ModelMissing(absl::string_view why) {
   return Marked(Marked(absl::FailedPreconditionError(why), kModelMissingMark),
                 kPublicMark);
 }
-
-}  // namespace
 
 void HeldModel::Replace(const v1::Task& task, const ParameterVector& model) {
   model_ = model.Clone();

@@ -16,6 +16,9 @@
 
 namespace parley {
 
+// Returns the error with which a client asks for the whole model.
+absl::Status ModelMissing(absl::string_view why);
+
 // The latest model that a client has received, which the coordinator's coded
 // steps advance. It is kept only in memory, and belongs to the Workbench.
 // Thread-compatible.

@@ -28,7 +28,7 @@ ParameterVector SpareVectors::Take(DType dtype, int64_t elements) {
 }
 
 void SpareVectors::Keep(ParameterVector vector) {
-  if (vector.data() == nullptr) return;
+  if (vector.data() == nullptr || vector.is_slice()) return;
   MutexLock lock(mu_);
   kept_.push_back(std::move(vector));
 }

@@ -4,6 +4,7 @@
 
 #include "client/tasks/failure_marks.h"
 #include "client/tasks/held_model.h"
+#include "client/tasks/loop_model.h"
 #include "common/base/status_macros.h"
 #include "common/wire/spec.h"
 
@@ -18,7 +19,8 @@ bool TaskDownload::IsEmpty() const {
          (IsCoded() && task_.payloads(0).bytes() == 0);
 }
 
-absl::StatusOr<ChunkSink*> TaskDownload::Sink(const ParameterSpec& spec) {
+absl::StatusOr<ChunkSink*> TaskDownload::Sink(const ParameterSpec& spec,
+                                              LoopModel* loop) {
   if (sink_) return &*sink_;
   if (chain_) return &*chain_;
   if (task_.kind() == v1::MESSAGE) {
@@ -32,13 +34,15 @@ absl::StatusOr<ChunkSink*> TaskDownload::Sink(const ParameterSpec& spec) {
         CheckCodedPayload(payload, spec, elements_ * SizeOf(spec.dtype())));
     return &chain_.emplace(payload.bytes());
   }
-  for (const v1::Payload& payload : task_.payloads()) {
-    PARLEY_RETURN_IF_ERROR(CheckPayload(payload, spec));
-  }
   payloads_.resize(task_.payloads_size());
   std::vector<PayloadTarget> targets;
   for (int i = 0; i < task_.payloads_size(); ++i) {
-    payloads_[i] = spares_.Take(spec.dtype(), elements_);
+    if (loop != nullptr) {
+      PARLEY_ASSIGN_OR_RETURN(payloads_[i], loop->TargetOf(task_.payloads(i)));
+    } else {
+      PARLEY_RETURN_IF_ERROR(CheckPayload(task_.payloads(i), spec));
+      payloads_[i] = spares_.Take(spec.dtype(), elements_);
+    }
     targets.push_back({task_.payloads(i).encoding(), &payloads_[i]});
   }
   return &sink_.emplace(std::move(targets));
@@ -56,6 +60,14 @@ absl::string_view TaskDownload::message() const {
 
 absl::Status TaskDownload::Finish(Workbench& bench) {
   if (task_.kind() == v1::MESSAGE) return absl::OkStatus();
+  if (bench.loop != nullptr && (sink_ || chain_)) {
+    PARLEY_RETURN_IF_ERROR(bench.loop->Advance(
+        task_, chain_ ? absl::string_view(chain_->bytes()) : ""));
+    Release();
+    payloads_.push_back(
+        ParameterVector::Slice(bench.loop->model(), 0, elements_));
+    return absl::OkStatus();
+  }
   if (!chain_) {
     if (bench.held_model && !payloads_.empty()) {
       bench.held_model->Replace(task_, payloads_[0]);

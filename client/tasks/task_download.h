@@ -26,10 +26,11 @@ class TaskDownload {
   bool IsEmpty() const;
 
   // Returns the same sink on every call, so that a download can resume. Returns
-  // InvalidArgument if a payload does not fit the run's `spec`.
-  absl::StatusOr<ChunkSink*> Sink(const ParameterSpec& spec);
-  uint64_t received() const;                      // In bytes.
-  int64_t elements() const { return elements_; }  // Of each payload.
+  // InvalidArgument if a payload does not fit the run's `spec`. If there is a
+  // `loop`, the sink writes into its model.
+  absl::StatusOr<ChunkSink*> Sink(const ParameterSpec& spec,
+                                  LoopModel* loop = nullptr);
+  uint64_t received() const;  // In bytes.
 
   // Brings the bench's held model up to date, and decodes a compressed model.
   // Returns the errors of HeldModel::Advance.

@@ -22,6 +22,7 @@
 namespace parley {
 
 class HeldModel;
+class LoopModel;
 class ModelFile;
 class Overlap;
 class TaskStage;
@@ -53,6 +54,8 @@ struct Workbench {
   std::shared_ptr<Overlap> overlap =
       {};  // The stage that trains ahead, if any.
   PersonalSettings personal = {};
+  // Takes the place of `held_model` in a federated run with `loop`.
+  std::shared_ptr<LoopModel> loop = {};
 };
 
 struct TaskHandler {
@@ -110,6 +113,8 @@ absl::StatusOr<TaskHandler> FindTaskHandler(const v1::Task& task);
 absl::StatusOr<TaskOutput> HandleTraining(TaskInput& input);
 absl::StatusOr<TaskOutput> HandleEvaluation(TaskInput& input);
 
+// Returns the update of a LoopTrainer, as a slice of LoopModel::update.
+absl::StatusOr<TaskOutput> HandleLoop(TaskInput& input);
 absl::StatusOr<TaskOutput> HandleScaffold(TaskInput& input);
 absl::StatusOr<TaskOutput> HandleMessage(TaskInput& input);
 absl::StatusOr<TaskOutput> HandleSums(TaskInput& input);

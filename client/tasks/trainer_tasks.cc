@@ -7,6 +7,8 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_cat.h"
+#include "client/sdk/loop_trainer.h"
+#include "client/tasks/loop_model.h"
 #include "client/tasks/personal_state.h"
 #include "client/tasks/task_handler.h"
 #include "common/base/status_macros.h"
@@ -17,6 +19,9 @@
 
 namespace parley {
 namespace {
+
+constexpr char kNotFiniteParameters[] =
+    "the parameters contain NaN or infinity; a smaller step size may help";
 
 // Turns trained parameters into the update, in place at the front: changes of
 // MEAN tensors, values of COPY tensors. LOCAL ones go to `local`. Returns the
@@ -129,13 +134,33 @@ absl::StatusOr<TaskOutput> HandleTraining(TaskInput& input) {
   ParameterVector local(bench.spec.dtype(), bench.local.latest().elements());
   if (local.elements() > 0) SavePersonalModel(input, trained);
   if (!MakeUpdate(bench.spec, base, trained, local)) {
-    return DivergedError(
-        "the parameters contain NaN or infinity; a smaller step size may help");
+    return DivergedError(kNotFiniteParameters);
   }
   if (local.elements() > 0) {
     PARLEY_RETURN_IF_ERROR(KeepLocalTensors(input, std::move(local)));
   }
   output.payloads.push_back({kModelPayload, std::move(trained)});
+  return output;
+}
+
+absl::StatusOr<TaskOutput> HandleLoop(TaskInput& input) {
+  PARLEY_RETURN_IF_ERROR(CheckEncoding(input.task.update_encoding()));
+  const LoopModel& loop = *input.bench.loop;
+  const auto& [begin, end, spec, name] =
+      ForRound(loop.fragments(), input.task.task().round());
+  PARLEY_ASSIGN_OR_RETURN(const TrainResult result,
+                          input.bench.trainer->AsLoop()->TrainFragment(
+                              input.for_trainer, {*loop.model(), loop.hash(),
+                                                  begin, end, *loop.update()}));
+  TaskOutput output;
+  PARLEY_ASSIGN_OR_RETURN(output.answer, ToMessage(result));
+  auto update = ParameterVector::Slice(loop.update(), 0, end - begin);
+  ParameterVector no_local;
+  if (!MakeUpdate(spec, ParameterVector::Slice(loop.model(), begin, end),
+                  update, no_local)) {
+    return DivergedError(kNotFiniteParameters);
+  }
+  output.payloads.push_back({kModelPayload, std::move(update)});
   return output;
 }
 

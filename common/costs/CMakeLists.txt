@@ -3,6 +3,7 @@ add_library(parley_costs STATIC
   explain.cc
   explain_privacy.cc
   gossip_costs.cc
+  loop_costs.cc
 )
 target_link_libraries(parley_costs
   PUBLIC parley_survey)

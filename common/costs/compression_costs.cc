@@ -17,9 +17,8 @@ absl::Status CountCompression(const v1::RunConfig& config, int64_t evaluations,
   const int64_t whole = costs.uncompressed_bytes = TravellingSpec(spec).bytes();
   const int64_t rounds = config.stop().rounds();
   int64_t extra = 0;  // Traffic besides that of the training tasks.
-  if (const auto codec = DownloadCodec(config, spec)) {
-    const auto step =
-        static_cast<int64_t>(codec->max_bytes() + kStepHeaderBytes);
+  if (const int64_t coded = MaxCodedBytes(DownloadCodecs(config, spec))) {
+    const auto step = static_cast<int64_t>(coded + kStepHeaderBytes);
     // A client gets a step for each round since it was last selected.
     costs.bytes_down_per_client =
         std::min(whole, Times(step, costs.clients) / costs.asked);
@@ -32,8 +31,8 @@ absl::Status CountCompression(const v1::RunConfig& config, int64_t evaluations,
   } else {
     extra = Times(evaluations, costs.evaluation_bytes_down);
   }
-  if (const auto codec = UploadCodec(config, spec)) {
-    costs.bytes_up_per_client = static_cast<int64_t>(codec->max_bytes());
+  if (const int64_t coded = MaxCodedBytes(UploadCodecs(config, spec))) {
+    costs.bytes_up_per_client = coded;
   }
   costs.bytes_down_per_round = Times(costs.asked, costs.bytes_down_per_client);
   costs.bytes_up_per_round = Times(costs.asked, costs.bytes_up_per_client);

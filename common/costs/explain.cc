@@ -16,6 +16,7 @@
 #include "common/config/saturating.h"
 #include "common/costs/compression_costs.h"
 #include "common/costs/gossip_costs.h"
+#include "common/costs/loop_costs.h"
 #include "common/features/aggregation_traits.h"
 #include "common/features/client_state.h"
 #include "common/features/compression.h"
@@ -157,6 +158,10 @@ absl::StatusOr<RunCosts> ComputeCosts(const v1::RunConfig& given) {
     return costs;
   }
   CountClients(config, &costs);
+  if (config.has_loop()) {
+    PARLEY_RETURN_IF_ERROR(CountLoop(config, costs));
+    return costs;
+  }
 
   const features::Cost cost = features::CostOf(config);
   const int64_t payloads = config.evaluation().only() ? 0 : 1 + cost.payloads;
@@ -395,7 +400,7 @@ std::string Explain(const v1::RunConfig& config, const RunCosts& costs) {
                                                least)
                                 : ""));
   }
-  if (CompressesDownloads(config)) {
+  if (CompressesDownloads(config) || config.loop().fragments() > 1) {
     line(ClientsDeriveStart(config) ? "download after a restart"
                                     : "first download per client",
          FormatBytes(costs.uncompressed_bytes));
@@ -412,6 +417,24 @@ std::string Explain(const v1::RunConfig& config, const RunCosts& costs) {
     line("traffic per evaluation", FormatBytes(costs.evaluation_bytes_down));
   }
   line("total traffic, all rounds", FormatBytes(costs.bytes_in_all));
+  if (config.has_loop()) {
+    const auto each = [&costs](int64_t bytes) {
+      return absl::StrFormat(
+          "%s, %.1f bytes per parameter", FormatBytes(bytes),
+          static_cast<double>(bytes) / static_cast<double>(costs.parameters));
+    };
+    line("optimizer steps per site",
+         absl::StrCat(Times(config.loop().steps(), config.stop().rounds())));
+    line("memory per site",
+         each(costs.client_memory) + ", beyond its own training");
+    line("coordinator memory", each(costs.coordinator_memory));
+    line("extra memory if sites join",
+         FormatBytes(costs.copy_memory) + " at the coordinator");
+    line("updates kept in a round",
+         FormatBytes(costs.staged_bytes) +
+             ", on disk beyond limits.staging_bytes");
+    return text;
+  }
   line("coordinator memory", FormatBytes(costs.coordinator_memory));
   const int64_t memory = config.limits().staging_bytes();
   const int64_t disk = config.limits().staging_disk_bytes();

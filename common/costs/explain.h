@@ -41,6 +41,8 @@ struct RunCosts {
   // Parameters, the update kept until the round is over, what the local steps
   // hold (SolverVectors), and an average part of data.train.
   int64_t client_memory = 0;
+  // With `loop`, the updates of a round, most of which wait on disk.
+  int64_t staged_bytes = 0;
 
   // Of gossip: `clients` are its peers, and `bytes_in_all` what all send.
   double payloads_per_peer = 0;  // that one sends in a round, on average

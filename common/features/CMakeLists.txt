@@ -6,6 +6,7 @@ add_library(parley_features STATIC
   combinations.cc
   compression.cc
   dp_plan.cc
+  fragments.cc
   gossip_algorithm.cc
   personal.cc
   pooled_answer.cc
@@ -22,6 +23,7 @@ add_library(parley_features STATIC
   rules/image_rules.cc
   rules/ineffective_settings.cc
   rules/local_rules.cc
+  rules/loop_rules.cc
   rules/message_rules.cc
   rules/newton_rules.cc
   rules/offered_datasets.cc

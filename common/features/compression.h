@@ -2,7 +2,8 @@
 #ifndef PARLEY_COMMON_FEATURES_COMPRESSION_H_
 #define PARLEY_COMMON_FEATURES_COMPRESSION_H_
 
-#include <optional>
+#include <cstdint>
+#include <vector>
 
 #include "common/model/parameters.h"
 #include "common/wire/codec.h"
@@ -10,12 +11,15 @@
 
 namespace parley {
 
-// Each returns the codec for the tensors of `spec` that are not LOCAL, or
-// nothing if the run does not compress in that direction.
-std::optional<Codec> UploadCodec(const v1::RunConfig& config,
-                                 const ParameterSpec& spec);
-std::optional<Codec> DownloadCodec(const v1::RunConfig& config,
-                                   const ParameterSpec& spec);
+// Each returns a codec for each of the run's fragments, or none if the run does
+// not compress in that direction.
+std::vector<Codec> UploadCodecs(const v1::RunConfig& config,
+                                const ParameterSpec& spec);
+std::vector<Codec> DownloadCodecs(const v1::RunConfig& config,
+                                  const ParameterSpec& spec);
+
+// Returns the largest max_bytes(), or 0 for an empty list.
+int64_t MaxCodedBytes(const std::vector<Codec>& codecs);
 
 // Returns whether clients compute the initial model from the run file, instead
 // of downloading it.

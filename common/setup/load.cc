@@ -31,6 +31,7 @@
 #include "common/features/rules/validate.h"
 #include "common/files/file_io.h"
 #include "common/files/parameter_file.h"
+#include "common/files/safetensors.h"
 #include "common/onnx/exported_file.h"
 #include "common/setup/earlier_model.h"
 #include "common/setup/exported_rules.h"
@@ -176,13 +177,21 @@ absl::Status TakeSpec(v1::RunConfig* config) {
   const ReadingStartModel reading;
   const std::string& file = config->start().file();
   PARLEY_RETURN_IF_ERROR(RefusePyTorchFile(file));
-  if (!config->model().has_custom() || !IsParameterFile(file) ||
+  const bool is_custom = config->model().has_custom() ||
+                         (config->has_loop() && config->model().kind_case() ==
+                                                    v1::Model::KIND_NOT_SET);
+  if (!is_custom || !IsParameterFile(file) ||
       config->model().custom().spec().tensors_size() > 0) {
     return absl::OkStatus();
   }
   PARLEY_ASSIGN_OR_RETURN(const auto opened, OpenTensorFile(file));
   const std::vector<FileTensor>& tensors = opened->tensors();
   v1::Custom* const custom = config->mutable_model()->mutable_custom();
+  // parley.torch.save notes the fingerprint of the weights that do not travel.
+  const FileNotes notes = ReadFileNotes(file).value_or(FileNotes());
+  if (const auto frozen = notes.find("frozen_weights"); frozen != notes.end()) {
+    custom->mutable_params()->insert({frozen->first, frozen->second});
+  }
   const bool takes_precision = config->precision() == v1::DTYPE_UNSPECIFIED &&
                                custom->spec().dtype() == v1::DTYPE_UNSPECIFIED;
   const bool wide = std::any_of(

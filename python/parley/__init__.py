@@ -11,6 +11,7 @@
     parley.config.RunConfig(...)                               build a run file in Python
     parley.sklearn.client(model, x, y)                         wrap a scikit-learn estimator
     parley.torch.client(model, loss, loader)                   wrap a PyTorch model
+    parley.torch.Site(model, optimizer)                        synchronize your own training loop
     parley.flower.client(app)                                  wrap a Flower client
     parley.export_model(model, loss, batch, "mine.onnx")       export a PyTorch model to ONNX
 
@@ -40,8 +41,10 @@ from ._wire import Parameters
 
 if TYPE_CHECKING:
     from . import flower as flower  # noqa: F401
+    from . import lightning as lightning  # noqa: F401
     from . import sklearn as sklearn  # noqa: F401
     from . import torch as torch  # noqa: F401
+    from . import transformers as transformers  # noqa: F401
     from ._coordinator import ClientStatus, Coordinator, RunStatus, connect
     from .export import export_model as export_model  # noqa: F401
 
@@ -63,10 +66,10 @@ def __getattr__(name: str) -> Any:
         return importlib.import_module(f"{__name__}.export").export_model
     if name in ("ClientStatus", "Coordinator", "RunStatus", "connect"):
         return getattr(importlib.import_module(f"{__name__}._coordinator"), name)
-    if name in ("flower", "sklearn", "torch"):
+    if name in ("flower", "lightning", "sklearn", "torch", "transformers"):
         return importlib.import_module(f"{__name__}.{name}")
     raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
 
 
 def __dir__() -> list[str]:
-    return [*__all__, "export_model", "flower", "sklearn", "torch"]
+    return [*__all__, "export_model", "flower", "lightning", "sklearn", "torch", "transformers"]

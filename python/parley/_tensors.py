@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import json
+import math
+import mmap
 import zipfile
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 import numpy as np
@@ -12,24 +14,33 @@ import numpy.typing as npt
 
 from ._dial import Path
 from ._types import cast
-from ._wire import Parameters
+from ._wire import Array, Parameters
 
 _DTYPES = {"F32": "<f4", "F64": "<f8"}
 
 
 def read_safetensors(data: bytes, types: Mapping[str, npt.DTypeLike]) -> Parameters:
     """By tensor, those in `types` as that. ValueError: the file is damaged."""
+    return {name: cast(values, np.dtype(types[name])) if name in types else values.copy()
+            for name, values in _views(memoryview(data)).items()}
+
+
+def map_safetensors(path: Path) -> Parameters:
+    """Returns arrays that read the file only when they are used."""
+    with open(path, "rb") as file:
+        return _views(memoryview(mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_COPY)))
+
+
+def _views(data: memoryview) -> Parameters:
     begin = 8 + int.from_bytes(data[:8], "little")
     try:
-        header = json.loads(data[8:begin])
+        header = json.loads(bytes(data[8:begin]))
         header.pop("__metadata__", None)
         parameters = {}
         for name, entry in header.items():
             first, last = entry["data_offsets"]
             numbers = np.frombuffer(data[begin + first:begin + last], _DTYPES[entry["dtype"]])
-            shaped = numbers.reshape(entry["shape"])
-            parameters[name] = (cast(shaped, np.dtype(types[name])) if name in types
-                                else shaped.copy())
+            parameters[name] = numbers.reshape(entry["shape"])
         return parameters
     except (ValueError, KeyError, TypeError, AttributeError) as error:
         raise ValueError(f"is damaged: {error}") from None
@@ -43,18 +54,20 @@ def read_privacy_notes(path: Path) -> dict[str, str]:
             if key.startswith("dp_")}
 
 
-def _write_safetensors(path: Path, arrays: Parameters, notes: Mapping[str, str]) -> None:
+def write_safetensors(path: Path, layout: Mapping[str, tuple[np.dtype[Any], tuple[int, ...]]],
+                      arrays: Iterable[Array], notes: Mapping[str, str]) -> None:
+    """Writes one array at a time. `layout` has the name, dtype and shape of each."""
     header: dict[str, Any] = {"__metadata__": dict(notes)}
     end = 0
-    for name, array in arrays.items():
-        kind = array.dtype.kind.upper()
-        header[name] = {"dtype": "BOOL" if kind == "B" else f"{kind}{8 * array.itemsize}",
-                        "shape": array.shape, "data_offsets": [end, end + array.nbytes]}
-        end += array.nbytes
+    for name, (dtype, shape) in layout.items():
+        kind, size = dtype.kind.upper(), dtype.itemsize * math.prod(shape)
+        header[name] = {"dtype": "BOOL" if kind == "B" else f"{kind}{8 * dtype.itemsize}",
+                        "shape": shape, "data_offsets": [end, end + size]}
+        end += size
     text = json.dumps(header).encode()
     with open(path, "wb") as file:
         file.write(len(text).to_bytes(8, "little") + text)
-        file.writelines(array.tobytes() for array in arrays.values())
+        file.writelines(array.tobytes() for array in arrays)
 
 
 def write_start(path: Path, parameters: Mapping[str, Any],
@@ -72,7 +85,8 @@ def write_start(path: Path, parameters: Mapping[str, Any],
                             "floats, integers or booleans of at most 64 bits")
         arrays[name] = array.astype(array.dtype.newbyteorder("<"))
     if notes:
-        _write_safetensors(path, arrays, notes)
+        write_safetensors(path, {name: (one.dtype, one.shape) for name, one in arrays.items()},
+                          arrays.values(), notes)
         return
     with zipfile.ZipFile(path, "w") as file:
         for name, array in arrays.items():

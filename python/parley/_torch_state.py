@@ -76,7 +76,7 @@ class Tensors:
             if key in self.dense and _is_expanded(own) and state[key].to(own).equal(own):
                 state[key] = own
         for key in sorted(load_state(self._model, self.state, state).intersection(self.dense)):
-            if _digest_of(state[key].to(self.dense[key])) != _digest_of(self.dense[key]):
+            if digest_of(state[key].to(self.dense[key])) != digest_of(self.dense[key]):
                 raise RuntimeError(f"{key} differs from the model's, which cannot load it; create "
                                    "the model from the same frozen weights")
 
@@ -112,8 +112,7 @@ class SharedState:
         """Returns the fingerprint of the frozen parameters, if there are any."""
         if self._overwritten:
             self._digests, self._overwritten = self._digest(Tensors(self._model)), False
-        text = repr(sorted((key, self._digests[key]) for key in self._frozen))
-        return {FINGERPRINT: xxhash.xxh3_64_hexdigest(text.encode())} if self._frozen else {}
+        return fingerprint({key: self._digests[key] for key in self._frozen})
 
     def check(self, config: Any) -> None:
         """Raises ValueError if the run was made for other frozen parameters."""
@@ -194,7 +193,7 @@ class SharedState:
         return {**result, **{key: values for key, values in given.items() if key not in result}}
 
     def _digest(self, tensors: Tensors) -> dict[str, str]:
-        return {key: _digest_of(tensors.state[key]) for key in self._staying
+        return {key: digest_of(tensors.state[key]) for key in self._staying
                 if isinstance(tensors.state.get(key), torch.Tensor)
                 and tensors.first.get(key, key) == key}
 
@@ -206,6 +205,12 @@ class SharedState:
             _log.warning("these tensors have changed since the client was created, but do not "
                          "travel, so each site keeps its own: %s. To average a frozen parameter, "
                          "start the run from parley.torch.read(model)", listed(changed))
+
+
+def fingerprint(digests: Mapping[str, str]) -> dict[str, str]:
+    """Returns the entry of model.custom.params for frozen tensors with these digests, if any."""
+    text = repr(sorted(digests.items()))
+    return {FINGERPRINT: xxhash.xxh3_64_hexdigest(text.encode())} if digests else {}
 
 
 def run_name(key: str) -> str:
@@ -291,9 +296,9 @@ def _can_average(tensor: torch.Tensor) -> bool:
     return bool(values.cpu().double().abs().max() < torch.finfo(values.dtype).max)
 
 
-def _digest_of(tensor: torch.Tensor) -> str:
+def digest_of(tensor: torch.Tensor) -> str:
     if hasattr(tensor, "__tensor_flatten__"):
-        return " ".join(_digest_of(getattr(tensor, name))
+        return " ".join(digest_of(getattr(tensor, name))
                         for name in tensor.__tensor_flatten__()[0])
     tensor = tensor.detach().cpu()
     digest = xxhash.xxh3_64(f"{tensor.dtype}{list(tensor.shape)}".encode())

@@ -6,6 +6,13 @@
 
 namespace parley {
 
+void MaskedSum::SelectRound(int64_t round) {
+  if (fragments_.size() <= 1) return;
+  const Fragment& fragment = ForRound(fragments_, round);
+  if (fragment.spec.elements() != layout_.elements) sums_.clear();
+  layout_ = fragment.Restrict(whole_);
+}
+
 absl::Span<ParameterVector> MaskedSum::payloads(size_t count) {
   while (sums_.size() < count) {
     sums_.emplace_back(layout_.dtype, layout_.elements);

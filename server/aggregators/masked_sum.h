@@ -7,6 +7,7 @@
 
 #include "absl/status/statusor.h"
 #include "absl/types/span.h"
+#include "common/features/fragments.h"
 #include "common/privacy/fixed_point.h"
 #include "common/privacy/shamir.h"
 #include "common/privacy/tally.h"
@@ -18,7 +19,16 @@ namespace parley {
 // clients. MaskedAggregators add to them. Thread-compatible.
 class MaskedSum {
  public:
-  explicit MaskedSum(SumLayout layout = {}) : layout_(std::move(layout)) {}
+  // With `fragments`, it sums one of them at a time.
+  explicit MaskedSum(SumLayout layout = {},
+                     std::vector<Fragment> fragments = {})
+      : whole_(layout),
+        fragments_(std::move(fragments)),
+        layout_(std::move(layout)) {}
+
+  // Turns to the fragment that `round` updates. If that is another one, the
+  // sums are unspecified.
+  void SelectRound(int64_t round);
 
   const SumLayout& layout() const { return layout_; }
 
@@ -31,7 +41,9 @@ class MaskedSum {
                              const std::vector<KeyShares>& shares);
 
  private:
-  const SumLayout layout_;
+  const SumLayout whole_;
+  const std::vector<Fragment> fragments_;
+  SumLayout layout_;
   std::vector<ParameterVector> sums_;
 };
 

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <utility>
 
+#include "absl/strings/str_cat.h"
 #include "common/base/status_macros.h"
 
 namespace parley {
@@ -13,8 +14,10 @@ constexpr char kResidualSection[] = "compress.residual";
 
 }  // namespace
 
-StepCoder::StepCoder(Codec codec)
+StepCoder::StepCoder(Codec codec, size_t fragment)
     : codec_(std::move(codec)),
+      section_(fragment == 0 ? kResidualSection
+                             : absl::StrCat(kResidualSection, ".", fragment)),
       previous_(codec_.spec().dtype(), codec_.spec().elements()),
       residual_(codec_.spec().dtype(), codec_.spec().elements()) {}
 
@@ -49,11 +52,11 @@ absl::StatusOr<std::string> StepCoder::AfterStep(ParameterVector& model) {
 }
 
 void StepCoder::Save(std::vector<CheckpointSection>& sections) const {
-  sections.push_back({kResidualSection, &residual_});
+  sections.push_back({section_, &residual_});
 }
 
 absl::Status StepCoder::Restore(const CheckpointReader& checkpoint) {
-  return checkpoint.Read(kResidualSection, residual_);
+  return checkpoint.Read(section_, residual_);
 }
 
 }  // namespace parley

@@ -18,7 +18,8 @@ namespace parley {
 // It keeps two vectors of the model's size.
 class StepCoder final : public StepFilter {
  public:
-  explicit StepCoder(Codec codec);
+  // It codes the fragment with this index.
+  explicit StepCoder(Codec codec, size_t fragment = 0);
 
   void BeforeStep(const ParameterVector& model) override;
   // Replaces the change since BeforeStep with the decoded step.
@@ -33,6 +34,7 @@ class StepCoder final : public StepFilter {
   void SubtractPrevious(ParameterVector& model) const;
 
   const Codec codec_;
+  const std::string section_;  // Of the residual in a checkpoint.
   ParameterVector previous_;
   ParameterVector residual_;
 };

@@ -108,7 +108,7 @@ std::optional<step::Wait> CohortSelector::Gate(int64_t round) {
   const int32_t min = std::max(1, cohort_.min());
   wait.started = round > 1 || context_.options.started;
   const int32_t floor = wait.started ? Floor() : min;
-  if (cohort_.has_min_to_continue()) {
+  if (cohort_.has_min_to_continue() || context_.options.config.has_loop()) {
     // Only a coordinator that has just started waits for the others.
     const bool first = round == context_.options.committed_rounds + 1;
     wait.until = first ? context_.begun_at + kReturnTime : now;
@@ -178,6 +178,34 @@ bool CohortSelector::SufficesWithout(int64_t retired) const {
                           context_.requirements.min_clients);
 }
 
+void CohortSelector::KeepMembersInStep(int64_t round,
+                                       std::vector<std::string>& members) {
+  constexpr int kMaxDoublings = 6;
+  const auto in_step = [round](const Client& client) {
+    return client.answered_version >= round - 2;
+  };
+  if (std::exchange(previous_round_, round) == round - 1) {
+    for (const std::string& name : previous_members_) {
+      Client* const client = context_.registry.Find(name);
+      if (client == nullptr) continue;
+      client->missed_rounds =
+          in_step(*client) ? 0
+                           : std::min(client->missed_rounds + 1, kMaxDoublings);
+      client->rests_until = round + (1 << client->missed_rounds) - 1;
+    }
+  }
+  std::vector<std::string> ready = members;
+  std::erase_if(ready, [&](const std::string& name) {
+    const Client& client = *context_.registry.Find(name);
+    return !in_step(client) || round < client.rests_until;
+  });
+  if (std::ssize(ready) >=
+      std::max(Floor(), context_.requirements.min_clients)) {
+    members = std::move(ready);
+  }
+  previous_members_ = members;
+}
+
 void CohortSelector::Select(int64_t round, step::RunPhase& phase,
                             int64_t retired) {
   CohortSize size = SizeCohort(cohort_, context_.pool.size() + retired);
@@ -206,6 +234,10 @@ void CohortSelector::Select(int64_t round, step::RunPhase& phase,
   } else {
     phase.members = DrawCohort(context_.pool, size.asked,
                                context_.options.config.seed(), round);
+    if (config.has_loop()) {
+      KeepMembersInStep(round, phase.members);
+      size.needed = static_cast<int32_t>(phase.members.size());
+    }
   }
   phase.policy = PolicyFor(size.needed);
   if (updates == 1) return;
@@ -225,6 +257,8 @@ PhasePolicy CohortSelector::PolicyFor(int32_t needed) const {
   if (cohort_.too_few() == v1::Cohort::TOO_FEW_UNSPECIFIED) {
     const bool stated = cohort_.quorum() < 1 || cohort_.has_min_to_continue();
     policy.enough = stated ? policy.quorum : ShareOf(kEnough, needed);
+    // The other sites' loops stand still while a round waits.
+    if (context_.options.config.has_loop()) policy.quorum = policy.enough;
   }
   if (cohort_.deadline_seconds() > 0) {
     policy.time_limit = absl::Seconds(cohort_.deadline_seconds());

@@ -49,10 +49,15 @@ class CohortSelector {
   // Returns how many clients a started run needs if the others do not return.
   int32_t Floor() const;
   std::optional<step::Wait> AwaitDevices(int64_t round) const;
+  // With `loop`, removes the members that would keep the round waiting, unless
+  // it needs them: those that are behind, or have been late repeatedly.
+  void KeepMembersInStep(int64_t round, std::vector<std::string>& members);
 
   RoundContext& context_;
   const v1::Cohort& cohort_;
   int64_t most_registered_ = 0;
+  int64_t previous_round_ = 0;  // These two are only kept with `loop`.
+  std::vector<std::string> previous_members_;
 };
 
 // Returns a task of this kind that delivers the model of that version.

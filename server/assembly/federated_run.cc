@@ -18,6 +18,7 @@
 #include "common/setup/model_notes.h"
 #include "common/wire/encoding.h"
 #include "common/wire/protocol.h"
+#include "server/aggregators/fragment_aggregator.h"
 #include "server/aggregators/masked_aggregator.h"
 #include "server/aggregators/script_aggregator.h"
 #include "server/aggregators/step_coder.h"
@@ -62,7 +63,8 @@ absl::Status CheckStagingSpace(const FederatedRunOptions& options,
                               ? NativeEncoding(store.spec().dtype())
                               : config.wire().up();
   const uint64_t bytes = TraitsOf(config.aggregation()).payloads *
-                         store.spec().elements() * EncodedSize(up);
+                         LargestFragment(FragmentsOf(config, store.spec())) *
+                         EncodedSize(up);
   const v1::Cohort& cohort = config.cohort();
   int32_t kept = 1;
   if (!store.settles()) {
@@ -94,7 +96,7 @@ absl::Status AddPipeline(const FederatedRunOptions& options, RunModel& model,
   const v1::RunConfig& config = options.config;
   const v1::Aggregation& aggregation = config.aggregation();
   const bool scripted = ScriptAggregates(config, options.strategies);
-  driver.upload_codec = UploadCodec(config, model.shared);
+  driver.upload_codecs = UploadCodecs(config, model.shared);
 
   AggregationPipeline pipeline;
   PARLEY_ASSIGN_OR_RETURN(pipeline.strategy,
@@ -103,6 +105,7 @@ absl::Status AddPipeline(const FederatedRunOptions& options, RunModel& model,
                               : MakeStrategy(aggregation, options.strategies));
   const Strategy* const strategy = pipeline.strategy.get();
   pipeline.buffers = SharedBuffersOf(config, model.spec);
+  pipeline.fragments = FragmentsOf(config, model.spec);
   const std::vector<std::string> states = StateTensorsOf(config);
   auto& aggregators = pipeline.aggregators;
   if (scripted) {
@@ -110,14 +113,33 @@ absl::Status AddPipeline(const FederatedRunOptions& options, RunModel& model,
         script, aggregation, strategy, model.shared, options.parallel);
   } else if (config.privacy().has_secure_sum()) {
     auto sums = std::make_unique<MaskedSumStore>(
-        options.folder, options.durable, SumLayoutOf(config, model.spec));
-    aggregators[kModelPayload] =
-        std::make_unique<MaskedAggregator>(sums->sum(), 0, options.parallel);
+        options.folder, options.durable,
+        MaskedSum(SumLayoutOf(config, model.spec), pipeline.fragments));
+    aggregators[kModelPayload] = std::make_unique<FragmentAggregator>(
+        pipeline.fragments,
+        [sum = sums->sum(), parallel = options.parallel](const Fragment&,
+                                                         int64_t round) {
+          sum->SelectRound(round);
+          return std::make_unique<MaskedAggregator>(sum, 0, parallel);
+        },
+        /*settles=*/true);
     for (size_t i = 0; i < states.size(); ++i) {
       aggregators[states[i]] = std::make_unique<MaskedAggregator>(
           sums->sum(), i + 1, options.parallel);
     }
     driver.sums = std::move(sums);
+  } else if (config.has_loop()) {
+    // A sum in float64 would double the coordinator's memory.
+    aggregators[kModelPayload] = std::make_unique<FragmentAggregator>(
+        pipeline.fragments,
+        [strategy, parallel = options.parallel, buffers = pipeline.buffers,
+         norm = aggregation.max_update_norm()](const Fragment& fragment,
+                                               int64_t) {
+          return std::make_unique<StrategyAggregator>(
+              strategy, fragment.spec, parallel, fragment.Restrict(buffers),
+              norm);
+        },
+        /*settles=*/false);
   } else {
     aggregators[kModelPayload] = std::make_unique<StrategyAggregator>(
         strategy, model.shared, options.parallel, pipeline.buffers,
@@ -133,8 +155,9 @@ absl::Status AddPipeline(const FederatedRunOptions& options, RunModel& model,
     pipeline.filters.push_back(
         std::make_unique<VarianceReflector>(model.shared));
   }
-  if (auto codec = DownloadCodec(config, model.shared)) {
-    pipeline.filters.push_back(std::make_unique<StepCoder>(*std::move(codec)));
+  const std::vector<Codec> codecs = DownloadCodecs(config, model.shared);
+  for (size_t i = 0; i < codecs.size(); ++i) {
+    pipeline.filters.push_back(std::make_unique<StepCoder>(codecs[i], i));
   }
   driver.model = std::make_unique<ModelStore>(
       model.shared, std::move(model.start), std::move(pipeline));

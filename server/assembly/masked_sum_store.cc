@@ -11,6 +11,7 @@ absl::Status MaskedSumStore::Seal(const v1::SealedSum& sum) {
 
 absl::StatusOr<Tally> MaskedSumStore::Open(const effect::OpenSum& request) {
   const v1::SealedSum& sum = request.sum;
+  sum_.SelectRound(sum.round());
   if (request.stored && !sum.payloads().empty()) {
     const auto file = FileReader::Open(SealedSumPath(folder_, sum));
     const absl::Status read =

@@ -13,11 +13,9 @@ namespace parley {
 class MaskedSumStore final : public SumStore {
  public:
   // If `durable` is false, files are not synced. A run whose sums have no
-  // payloads needs no `layout`.
-  MaskedSumStore(std::string folder, bool durable, SumLayout layout = {})
-      : folder_(std::move(folder)),
-        durable_(durable),
-        sum_(std::move(layout)) {}
+  // payloads needs no `sum`.
+  MaskedSumStore(std::string folder, bool durable, MaskedSum sum = MaskedSum())
+      : folder_(std::move(folder)), durable_(durable), sum_(std::move(sum)) {}
 
   // Returns the sum that the run's aggregators add to.
   MaskedSum* sum() { return &sum_; }

@@ -48,6 +48,12 @@ struct Client {
   bool is_device = false;          // It has checked in, and leaves again.
   // Of a device: the latest PrivacyUse.updates since it registered.
   int64_t reported_updates = 0;
+  // The model version of the latest task that this process has completed.
+  std::optional<int64_t> answered_version;
+  // With `loop`: how many of its rounds in a row it has missed, and the first
+  // round for which it may be selected again.
+  int missed_rounds = 0;
+  int64_t rests_until = 0;
   std::string token;
 
   // Refusals and failures in a row, and the back-off that they bring.

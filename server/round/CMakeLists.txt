@@ -1,6 +1,7 @@
 # The pure round machine: no I/O, no threads, no clock.
 add_library(parley_server_round_machine STATIC
   buffered_phase.cc
+  catch_up_phase.cc
   cohort_phase.cc
   fleet/check_in_desk.cc
   fleet/device_table.cc

@@ -1,5 +1,6 @@
 // Decides how a client gets the current model under wire.compress: whole, or as
-// the chain of coded steps since the version that it holds.
+// the chain of coded steps since the version that it holds. A run with
+// `loop` and without compression adds no steps, and only tracks those versions.
 #ifndef PARLEY_SERVER_ROUND_MODEL_HISTORY_H_
 #define PARLEY_SERVER_ROUND_MODEL_HISTORY_H_
 

@@ -27,7 +27,14 @@ ModelStore::ModelStore(ParameterSpec spec, ParameterVector start,
 SharedTensors ModelStore::Tensors(const std::vector<std::string>& names) const {
   SharedTensors tensors;
   for (const std::string& name : names) {
-    tensors.push_back(name == kModelPayload ? model_ : states_.at(name));
+    const auto fragment =
+        std::ranges::find(pipeline_.fragments, name, &Fragment::payload);
+    if (fragment != pipeline_.fragments.end()) {
+      tensors.push_back(std::make_shared<ParameterVector>(
+          ParameterVector::Slice(model_, fragment->begin, fragment->end)));
+    } else {
+      tensors.push_back(name == kModelPayload ? model_ : states_.at(name));
+    }
   }
   return tensors;
 }
@@ -151,12 +158,19 @@ absl::StatusOr<uint64_t> ModelStore::Aggregate(
     int64_t round, const std::vector<StateRule>& rules,
     absl::Span<const double> factors) {
   const bool narrow = spec_.dtype() == DType::kFloat32;
-  for (const auto& filter : pipeline_.filters) filter->BeforeStep(*model_);
+  auto filters = absl::MakeConstSpan(pipeline_.filters);
+  auto stepped = ParameterVector::Slice(model_, 0, spec_.elements());
+  if (pipeline_.fragments.size() > 1 && !filters.empty()) {
+    const Fragment& fragment = ForRound(pipeline_.fragments, round);
+    stepped = ParameterVector::Slice(model_, fragment.begin, fragment.end);
+    filters = {&ForRound(pipeline_.filters, round), 1};
+  }
+  for (const auto& filter : filters) filter->BeforeStep(stepped);
   PARLEY_RETURN_IF_ERROR(narrow ? UpdateModel<float>(round, factors)
                                 : UpdateModel<double>(round, factors));
-  for (const auto& filter : pipeline_.filters) {
+  for (const auto& filter : filters) {
     if (!whole_) break;
-    absl::StatusOr<std::string> step = filter->AfterStep(*model_);
+    absl::StatusOr<std::string> step = filter->AfterStep(stepped);
     whole_ = step.ok();
     step_ = std::move(step).value_or("");
   }

@@ -12,6 +12,7 @@
 #include "absl/status/status.h"
 #include "absl/status/statusor.h"
 #include "common/config/model_options.h"
+#include "common/features/fragments.h"
 #include "common/model/parameters.h"
 #include "server/aggregators/aggregator.h"
 #include "server/aggregators/step_filter.h"
@@ -35,6 +36,9 @@ struct AggregationPipeline {
   std::vector<ElementRange> buffers;
   // Only the last one's encoding of a step is used.
   std::vector<std::unique_ptr<StepFilter>> filters;
+  // If there are several fragments, `filters` is empty or has one for each,
+  // which sees only that fragment.
+  std::vector<Fragment> fragments = {};
 };
 
 // It holds the model, the states and what the pipeline's stages keep.
@@ -49,7 +53,7 @@ class ModelStore {
   const ParameterSpec& spec() const { return spec_; }
   // Downloads share the model, and some of them may be stuck.
   std::shared_ptr<const ParameterVector> model() const { return model_; }
-  // Returns the model, or a state, for each name.
+  // Returns the model, a fragment of it or a state for each name.
   SharedTensors Tensors(const std::vector<std::string>& names) const;
   // Returns false once Aggregate has left a model that is not finite.
   bool whole() const { return whole_; }

@@ -8,6 +8,7 @@
 #include "common/config/run_queries.h"
 #include "common/config/run_text.h"
 #include "common/config/workloads/workload.h"
+#include "common/features/client_state.h"
 #include "common/features/compression.h"
 #include "server/round/round_program.h"
 
@@ -29,17 +30,18 @@ RoundContext::RoundContext(RoundMachineOptions given,
       registry(std::move(registry_options)),
       out(options.run, options.term),
       transfers(std::max(1, options.config.limits().transfers()), &registry,
-                &out, [this](TransferEffect effect) {
+                &out,
+                [this](TransferEffect effect) {
                   std::visit([this](auto& e) { out.Add(std::move(e)); },
                              effect);
-                }) {
-  if (const auto codec = DownloadCodec(options.config, options.spec)) {
-    history.emplace(options.committed_rounds, codec->spec().bytes(),
+                }),
+      fragments(FragmentsOf(options.config, options.spec)) {
+  if (CompressesDownloads(options.config) || options.config.has_loop()) {
+    history.emplace(options.committed_rounds,
+                    fragments.back().end * SizeOf(options.spec.dtype()),
                     ClientsDeriveStart(options.config));
   }
-  if (const auto codec = UploadCodec(options.config, options.spec)) {
-    max_coded_update = codec->max_bytes();
-  }
+  max_coded_update = MaxCodedBytes(UploadCodecs(options.config, options.spec));
 }
 
 bool IsLastRound(const v1::RunConfig& config, int64_t round) {

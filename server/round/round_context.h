@@ -12,6 +12,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "absl/strings/string_view.h"
+#include "common/features/fragments.h"
 #include "server/registry/registry.h"
 #include "server/round/fleet/device_table.h"
 #include "server/round/model_history.h"
@@ -62,7 +63,9 @@ struct RoundContext {
   std::set<std::string> evaluators;
   Outbox out;
   TransferScheduler transfers;
-  std::optional<ModelHistory> history;  // Set if downloads are compressed.
+  const std::vector<Fragment> fragments;
+  // Set if downloads are compressed, or if the run has `loop`.
+  std::optional<ModelHistory> history;
   // If it is set, the flow calls it before each RoundProgram::Begin, and waits
   // for the next event if it returns false.
   std::function<bool()> prepare_round;

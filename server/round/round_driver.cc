@@ -100,8 +100,9 @@ RoundDriver::RoundDriver(RoundDriverOptions& options)
       compute_(sequence(), options.control, options.work),
       patience_timer_(options.clock, sequence()) {
   if (store() != nullptr && !ChecksIn(config())) parts_ = store()->parts();
-  if (options.upload_codec)
-    transfers_.ExpectCoded(*std::move(options.upload_codec));
+  if (!options.upload_codecs.empty()) {
+    transfers_.ExpectCoded(std::move(options.upload_codecs));
+  }
 }
 
 RoundDriver::~RoundDriver() {

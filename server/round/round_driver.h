@@ -36,7 +36,7 @@ struct RoundDriverOptions : BasicDriverOptions {
   // The driver adds what follows from the other options and from the store.
   RoundMachineOptions machine;
   ProgramFactory make_program;
-  std::optional<Codec> upload_codec;  // If it is set, staging decodes updates.
+  std::vector<Codec> upload_codecs;  // By fragment, if updates are coded.
   std::unique_ptr<ModelStore> model;
   std::unique_ptr<SumStore> sums;  // Null if the program seals no sums.
   FileNotes notes;                 // For the model's file.

@@ -8,6 +8,7 @@
 #include "common/config/goals.h"
 #include "common/config/run_queries.h"
 #include "common/config/workloads/workload.h"
+#include "common/features/client_state.h"
 #include "common/wire/failure.h"
 #include "server/round/cohort_phase.h"
 #include "server/round/round_summary.h"
@@ -30,6 +31,7 @@ RoundFlow::RoundFlow(RoundContext* context, RoundProgram* program)
   round_.model_hash = context->options.model_hash;
   wait_.reason = context->options.preparing;
   wait_.expects_return = true;
+  if (config_.has_loop()) catch_up_ = std::make_unique<CatchUpPhase>(context);
   NextRound();
 }
 
@@ -67,7 +69,16 @@ absl::InlinedVector<Phase*, 2> RoundFlow::phases() const {
   if (buffered_ != nullptr && buffered_.get() != phase_) {
     all.push_back(buffered_.get());
   }
+  if (catch_up_ != nullptr) all.push_back(catch_up_.get());
   return all;
+}
+
+void RoundFlow::OnRegistered(Client& client, Admission::Kind kind) {
+  for (Phase* phase : phases()) {
+    // The round may just have taken the client as a replacement.
+    if (phase == catch_up_.get()) catch_up_->Yield(phase_);
+    phase->tasks().OnRegistered(client, kind);
+  }
 }
 
 TaskTable* RoundFlow::TasksOf(const v1::TaskId& task) const {
@@ -140,6 +151,7 @@ void RoundFlow::Take(step::RunPhase& spec) {
   if (!spec.buffering) {
     cohort_phase_ = std::make_unique<CohortPhase>(std::move(spec), &context_);
     phase_ = cohort_phase_.get();
+    if (catch_up_ != nullptr) catch_up_->Yield(phase_);
     return;
   }
   if (buffered_ == nullptr) {
@@ -158,6 +170,7 @@ void RoundFlow::Take(step::ContinuePhase& standing) {
 
 void RoundFlow::OpenRound(const step::RunPhase& first) {
   if (round_.number == 0) return;
+  if (catch_up_ != nullptr) catch_up_->Continue(first, round_.number);
   v1::RoundOpened& opened = progress_.report.opened;
   opened.set_round(round_.number);
   opened.set_needed(first.policy.needed);
@@ -211,9 +224,11 @@ void RoundFlow::AbandonPhase(absl::string_view reason) {
 
 void RoundFlow::Take(step::UpdateModel& update) {
   stage_ = Stage::kAggregating;
+  if (catch_up_ != nullptr) catch_up_->Close(round_.record);
+  const bool in_use = buffered_ != nullptr ||
+                      (catch_up_ != nullptr && catch_up_->tasks().open() > 0);
   context_.out.Add(effect::Aggregate{
-      round_.number, std::move(update.rules),
-      /*in_use=*/buffered_ != nullptr, std::move(update.factors),
+      round_.number, std::move(update.rules), in_use, std::move(update.factors),
       std::move(update.values), update.first_value});
 }
 
@@ -246,7 +261,9 @@ void RoundFlow::On(const event::Aggregated& aggregated) {
     return EndRun(std::move(end), /*checkpoint=*/aggregated.unchanged);
   }
   round_.model_hash = aggregated.model_hash;
-  if (context_.history) context_.history->Add({round_.number, aggregated.step});
+  if (CompressesDownloads(config_)) {
+    context_.history->Add({round_.number, aggregated.step});
+  }
   progress_.changed = true;
   if (progress_.untold) phase_->TellCounted();
   stage_ = Stage::kMeasuring;
@@ -354,6 +371,7 @@ void RoundFlow::Commit() {
 void RoundFlow::NextRound() {
   stage_ = Stage::kWaiting;
   phase_ = nullptr;
+  if (catch_up_ != nullptr) catch_up_->Yield(nullptr);
   cohort_phase_.reset();
   const uint64_t model_hash = round_.model_hash;
   round_ = {};
@@ -430,6 +448,7 @@ void RoundFlow::Stop(step::End end) {
 
 void RoundFlow::EndRun(step::End end, bool checkpoint) {
   if (buffered_ != nullptr) buffered_->Abandon("the run ended", round_.record);
+  if (catch_up_ != nullptr) catch_up_->Abandon("the run ended", round_.record);
   stage_ = Stage::kEnded;
   if (committed_ == round_.number) phase_ = nullptr;
   if (committed_ > 0 && checkpoint) WriteCheckpoint(/*last=*/true);

@@ -12,6 +12,7 @@
 #include "absl/strings/string_view.h"
 #include "absl/time/time.h"
 #include "server/round/buffered_phase.h"
+#include "server/round/catch_up_phase.h"
 #include "server/round/round_context.h"
 #include "server/round/round_program.h"
 
@@ -32,6 +33,7 @@ class RoundFlow {
   void On(const event::CentrallyEvaluated& evaluated);
   void On(const event::Observed& observed);
   void On(const event::SumDone& done);
+  void OnRegistered(Client& client, Admission::Kind kind);
   // Ends the run as soon as the model is consistent.
   void Stop(step::End end);
 
@@ -125,6 +127,7 @@ class RoundFlow {
   std::unique_ptr<Phase> cohort_phase_;      // The round's latest.
   std::unique_ptr<BufferedPhase> buffered_;  // It outlives rounds.
   Phase* phase_ = nullptr;                   // One of the two.
+  std::unique_ptr<CatchUpPhase> catch_up_;   // Null unless the run has `loop`.
 };
 
 }  // namespace parley

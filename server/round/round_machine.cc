@@ -367,12 +367,12 @@ void RoundMachine::Impl::OnRegister(SessionId id, Session& session,
       break;
     case Admission::Kind::kRestarted:
       client.last_over.reset();
+      client.answered_version.reset();
+      client.rests_until = client.missed_rounds = 0;
       out_.Say(absl::StrCat(client.name, " reconnected after a restart"));
       break;
   }
-  for (Phase* phase : flow_.phases()) {
-    phase->tasks().OnRegistered(client, admission->kind);
-  }
+  flow_.OnRegistered(client, admission->kind);
 }
 
 void RoundMachine::Impl::RecordPart(const Client& client) {

@@ -6,6 +6,7 @@
 #include "absl/strings/str_cat.h"
 #include "common/base/printable.h"
 #include "common/base/status_macros.h"
+#include "common/features/client_state.h"
 #include "common/wire/coded_payload.h"
 #include "common/wire/encoding.h"
 #include "common/wire/failure.h"
@@ -30,6 +31,24 @@ bool FitsInline(size_t slot, uint64_t bytes, const RoundContext& context) {
   const uint64_t most = context.options.config.wire().inline_bytes();
   return bytes > 0 && bytes <= most &&
          slot < context.transfers.permits() * kMaxChunkBytes / bytes;
+}
+
+// Returns the fragments of the task's model that have changed since version
+// `base`, or none if all of them have.
+google::protobuf::RepeatedPtrField<v1::Payload> FragmentsSince(
+    int64_t base, const v1::Task& task, const RoundContext& context) {
+  google::protobuf::RepeatedPtrField<v1::Payload> payloads;
+  if (task.model_version() - base >= std::ssize(context.fragments))
+    return payloads;
+  for (int64_t round = base + 1; round <= task.model_version(); ++round) {
+    const Fragment& fragment = ForRound(context.fragments, round);
+    v1::Payload& payload = *payloads.Add();
+    payload = PayloadFor(fragment.payload, fragment.spec,
+                         task.payloads(0).encoding());
+    payload.clear_spec();
+    payload.set_base_version(base);
+  }
+  return payloads;
 }
 
 }  // namespace
@@ -68,6 +87,9 @@ std::optional<size_t> TaskTable::Match(const v1::TaskId& task) const {
 v1::Task TaskTable::TaskFor(size_t i) const {
   v1::Task task = *slots_[i].task;
   *task.mutable_task() = IdOf(i);
+  if (!slots_[i].fragments.empty()) {
+    *task.mutable_payloads() = slots_[i].fragments;
+  }
   if (spec_.customize) spec_.customize(slots_[i].client, task);
   return task;
 }
@@ -151,12 +173,13 @@ void TaskTable::PlanTransfers(size_t i, const Client& client) {
   Slot& slot = slots_[i];
   const v1::Task& task = *slot.task;
   slot.base_version.reset();
+  slot.fragments.Clear();
   slot.with_chunks = slot.downloads = false;
   if (task.payloads().empty()) return;
   const auto fits = [&](uint64_t bytes) {
     return client.reads_inline && FitsInline(i, bytes, context_);
   };
-  const uint64_t whole = BytesOf(task.payloads());
+  uint64_t whole = BytesOf(task.payloads());
   if (slot.message) {  // The size of the reply is not known.
     slot.with_chunks = fits(context_.options.config.wire().inline_bytes());
     slot.downloads = !fits(whole);
@@ -165,9 +188,17 @@ void TaskTable::PlanTransfers(size_t i, const Client& client) {
   const uint64_t answer = context_.max_coded_update > 0
                               ? context_.max_coded_update
                               : task.payloads_size() *
-                                    context_.options.spec.elements() *
+                                    (context_.fragments.size() > 1
+                                         ? LargestFragment(context_.fragments)
+                                         : context_.options.spec.elements()) *
                                     EncodedSize(task.update_encoding());
   if (context_.history) slot.base_version = context_.history->BaseOf(client);
+  if (slot.base_version && *slot.base_version < task.model_version() &&
+      !CompressesDownloads(context_.options.config)) {
+    slot.fragments = FragmentsSince(*slot.base_version, task, context_);
+    slot.base_version.reset();
+    if (!slot.fragments.empty()) whole = BytesOf(slot.fragments);
+  }
   if (slot.base_version) {
     slot.chain_bytes =
         context_.history->ChainSince(*slot.base_version).bytes.size();
@@ -336,11 +367,12 @@ void TaskTable::OnDownloadRequested(TransferId transfer,
     std::optional<SharedBytes> chain;
     if (slot.base_version) {
       chain = context_.history->ChainSince(*slot.base_version);
-    } else {
+    } else if (slot.fragments.empty()) {
       NoteHeld(slot);  // Even a client that is always late gets chains.
     }
-    return transfers_.RequestDownload(slot.lane, transfer, *task_,
-                                      std::move(chain), request.offset());
+    return transfers_.RequestDownload(
+        slot.lane, transfer, slot.fragments.empty() ? *task_ : TaskFor(*i),
+        std::move(chain), request.offset());
   }
   transfers_.Refuse(
       transfer,
@@ -367,7 +399,8 @@ absl::Status TaskTable::Check(const Slot& slot, v1::UpdateReady& update) const {
         "its update as inline chunks instead of uploading it");
   }
   PARLEY_RETURN_IF_ERROR(
-      CheckUpdate(update, *slot.task, context_.options.spec,
+      CheckUpdate(update, *slot.task,
+                  ForRound(context_.fragments, slot.task->task().round()).spec,
                   context_.options.config.limits().max_weight(), spec_.payloads,
                   spec_.max_blob_bytes, context_.max_coded_update));
   if (spec_.check) PARLEY_RETURN_IF_ERROR(spec_.check(update));
@@ -409,6 +442,9 @@ void TaskTable::OnUploaded(size_t i) {
   if (slot.lost_in) TakeBack(slot);
   SetState(slot, State::kComplete);
   if (Client* client = context_.registry.Find(slot.client)) {
+    if (!slot.task->payloads().empty()) {
+      client->answered_version = slot.task->model_version();
+    }
     client->failures = 0;
     client->not_before = absl::InfinitePast();
     SendVerdict(context_.out, *client, IdOf(i), true, "");
@@ -437,7 +473,8 @@ void TaskTable::OnTaskFailed(Client& client, const v1::TaskFailed& failure) {
     context_.history->ForgetHeld(client);
     // The report may be about an earlier attempt whose work was taken over.
     Slot& slot = slots_[*i];
-    if (slot.base_version || !std::exchange(slot.reported_missing, true)) {
+    if (slot.base_version || !slot.fragments.empty() ||
+        !std::exchange(slot.reported_missing, true)) {
       return Restart(*i);
     }
   }

@@ -42,6 +42,8 @@ class TaskTable final : private TransferScheduler::Listener {
     // If the task has a chain of coded steps: where it starts, and its size.
     std::optional<int64_t> base_version;
     uint64_t chain_bytes = 0;
+    // If it is not empty, these fragments are sent in place of the model.
+    google::protobuf::RepeatedPtrField<v1::Payload> fragments;
     bool reported_missing = false;         // See TaskFailed.model_missing.
     std::shared_ptr<const v1::Task> task;  // Shared by the tasks of one round.
     std::optional<SharedBytes> message;    // The body of a MESSAGE task.

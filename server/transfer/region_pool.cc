@@ -99,9 +99,11 @@ absl::StatusOr<Region> RegionPool::Take(uint64_t bytes) {
       memory_.mapped + disk_.mapped, " bytes are in use"));
 }
 
-char* RegionPool::Reuse(Store& store, uint64_t bytes) {
+char* RegionPool::Reuse(Store& store, uint64_t& bytes) {
   for (size_t i = store.kept.size(); i-- > 0;) {
-    if (store.kept[i].bytes != bytes) continue;
+    const uint64_t size = store.kept[i].bytes;
+    if (size < bytes || size > bytes + bytes / 64) continue;
+    bytes = size;
     char* const data = store.kept[i].data;
     store.kept.erase(store.kept.begin() + static_cast<int64_t>(i));
     return data;

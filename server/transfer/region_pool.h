@@ -77,8 +77,9 @@ class RegionPool {
   };
 
   void GiveBack(Region& region);
-  // Returns a kept mapping of that size, or null.
-  static char* Reuse(Store& store, uint64_t bytes);
+  // Returns a kept mapping and sets `bytes` to its size, or returns null. It
+  // may be slightly larger, because a model's fragments are only nearly equal.
+  static char* Reuse(Store& store, uint64_t& bytes);
   // Unmaps kept mappings, oldest first, until `bytes` more are within the
   // limit. Returns false if that is impossible.
   static bool MakeRoom(Store& store, uint64_t bytes, uint64_t limit);

@@ -150,8 +150,8 @@ absl::Status StagedUpdate::Write(uint64_t ticket, const ChunkHeader& chunk,
         v1::Cause::DIVERGED);
   }
   if (p.coded() && decoder_ != nullptr && offset_ + size == p.bytes()) {
-    PARLEY_RETURN_IF_ERROR(
-        decoder_->DecodeInPlace(region_.data() + begins_[payload_], p.bytes()));
+    PARLEY_RETURN_IF_ERROR(decoder_->DecodeInPlace(
+        header_.task().round(), region_.data() + begins_[payload_], p.bytes()));
   }
   // From here on the chunk counts.
   staged_ += size;

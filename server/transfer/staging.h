@@ -80,7 +80,9 @@ class StagingArea {
   explicit StagingArea(RegionPool* pool) : pool_(pool) {}
 
   // From now on, updates are coded.
-  void ExpectCoded(Codec codec) { decoder_.emplace(std::move(codec)); }
+  void ExpectCoded(std::vector<Codec> codecs) {
+    decoder_.emplace(std::move(codecs));
+  }
 
   // Allocates space. Returns ResourceExhausted if the limits are reached.
   absl::Status Open(uint64_t id, const v1::UpdateReady& header);

@@ -44,7 +44,9 @@ class TransferDriver {
                  Host* host);
   void Close() { stall_timer_.Close(); }
   // From now on, updates are coded.
-  void ExpectCoded(Codec codec) { staging_.ExpectCoded(std::move(codec)); }
+  void ExpectCoded(std::vector<Codec> codecs) {
+    staging_.ExpectCoded(std::move(codecs));
+  }
 
   void OpenDownload(v1::DownloadRequest request,
                     Coordinator::DownloadReady ready,

@@ -10,7 +10,7 @@ with open(sys.argv[1], "rb") as file:
 print(*project["dependencies"], *project["optional-dependencies"]["export"], "pytest", "pandas",
       "scikit-learn", "matplotlib", "safetensors", "tensorboard", "kubernetes-validate",
       "xgboost-cpu", "shap", "statsmodels", "pyreadstat",
-      "transformers", "peft", "timm", "flwr", "opacus", sep="\n")
+      "transformers", "peft", "timm", "flwr", "opacus", "lightning", sep="\n")
 PYTHON
 )
 [ "$(cat "$venv/installed.txt" 2>/dev/null)" = "$wanted" ] && exit 0

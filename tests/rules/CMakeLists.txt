@@ -1,6 +1,6 @@
 # Every workload against every shared rule, in virtual time.
 parley_test(rules_test
-  SOURCES federation.cc rules.cc rules_test.cc table.cc virtual_app.cc
+  SOURCES federation.cc loop_test.cc rules.cc rules_test.cc table.cc virtual_app.cc
   LIBS parley_virtual_time parley_server_host parley_bridge
   MORE *.secure_*_site *.secure_changed_file *.secure_resume *.secure_takeover)
 target_compile_definitions(rules_test PRIVATE RELEASED="${PROJECT_SOURCE_DIR}/tests/released")

@@ -266,6 +266,7 @@ void Federation::StartSite(const std::string& name, const SiteOptions& given) {
     if (WorkloadOf(config).has_app) return MakeAppClient(rows);
     return MakeConfigTrainer(config, part, data, /*evaluate_only=*/false, name);
   };
+  if (given.trainer) factory = given.trainer;
   const auto make_transport = [this, name, given, port = client.port] {
     return std::make_unique<SiteTransport>(network_.MakeTransport(port), name,
                                            given, &run_folder_);

@@ -32,6 +32,7 @@ struct SiteOptions {
   std::string site_file = "";
   // If it is set, the client announces these features instead of its own.
   std::optional<std::vector<std::string>> features = std::nullopt;
+  TrainerFactory trainer = nullptr;  // Null for that of the workload.
 };
 
 // What has been observed of a site, over all starts of its client.
@@ -65,6 +66,9 @@ class Federation final : private NetworkTap {
 
   void StartSite(const std::string& name, const SiteOptions& options = {});
   void KillSite(const std::string& name);
+  VirtualMachine& machine(const std::string& name) {
+    return *sites_.at(name).machine;
+  }
 
   // Returns false if the run ends first, or takes an hour.
   bool RunUntil(absl::FunctionRef<bool()> done);
@@ -72,6 +76,7 @@ class Federation final : private NetworkTap {
   // Returns the final status, or the current one if the run takes an hour.
   v1::RunStatus RunToEnd();
 
+  World& world() { return world_; }
   const std::string& root() const { return root_; }
   const std::string& run_folder() const { return run_folder_; }
   v1::RunStatus status() { return coordinator().host->Runs().front(); }

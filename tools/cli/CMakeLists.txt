@@ -20,6 +20,7 @@ add_library(parley_cli_run STATIC
   local/local_run.cc
   local/pipes.cc
   local/progress.cc
+  local/training_script.cc
   local/run_command.cc
   local/run_folder.cc
   local/run_to_resume.cc

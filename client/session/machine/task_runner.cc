@@ -94,7 +94,9 @@ void TaskRunner::StartJob(v1::Task task) {
   }
   if (needs_model) {
     if (!absl::c_linear_search(run_->client().kinds(),
-                               is_message ? v1::TRAIN : task.kind())) {
+                               is_message || task.kind() == v1::CATCH_UP
+                                   ? v1::TRAIN
+                                   : task.kind())) {
       return Fail(PublicFailure(absl::StrCat(
           "this client does not support the requested type of task (kind ",
           task.kind(), "); use the same Parley version as the coordinator")));
@@ -381,6 +383,7 @@ std::string TaskRunner::JobName() const {
   return absl::StrCat(kind == v1::SECURE_SUM ? "secure sum"
                       : kind == v1::EVALUATE ? "evaluation"
                       : kind == v1::MESSAGE  ? "reply"
+                      : kind == v1::CATCH_UP ? "catch-up"
                       : job_->masks_only     ? "masking"
                                              : "training",
                       " of round ", job_->id.round());

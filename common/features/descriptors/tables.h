@@ -19,6 +19,7 @@ std::vector<Feature> MessageFeatures();
 std::vector<Feature> PrivacyFeatures();
 std::vector<Feature> GossipFeatures();
 std::vector<Feature> LocalFeatures();
+std::vector<Feature> LoopFeatures();
 std::vector<Feature> FitFeatures();
 std::vector<Feature> TreeFeatures();
 std::vector<Feature> AggregationFeatures();
@@ -30,9 +31,10 @@ std::vector<Feature> QuestionFeatures();
 
 // In the order of AllFeatures.
 inline constexpr std::array kTables = {
-    PrivacyFeatures,  GossipFeatures,      LocalFeatures, FitFeatures,
-    TreeFeatures,     AggregationFeatures, WireFeatures,  RoundFeatures,
-    DescribeFeatures, MessageFeatures,     DataFeatures,  QuestionFeatures};
+    PrivacyFeatures, GossipFeatures,   LocalFeatures,       LoopFeatures,
+    FitFeatures,     TreeFeatures,     AggregationFeatures, WireFeatures,
+    RoundFeatures,   DescribeFeatures, MessageFeatures,     DataFeatures,
+    QuestionFeatures};
 
 // Returns the fields of a oneof of `Message`.
 template <typename Message>

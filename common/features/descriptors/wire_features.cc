@@ -57,7 +57,7 @@ std::vector<Feature> WireFeatures() {
                    RoundsMostNumbersToZero}},
        .capability = kNone,
        .sends = kNone,
-       .keeps_state = Always,
+       .keeps_state = +[](Run r) { return !r.has_loop(); },
        // Without --state, four versions of the residual may be in memory.
        .cost = Cost{.coordinator_vectors = 1, .client_vectors = 4}},
 

@@ -21,6 +21,7 @@
 #include "common/features/rules/fault_rules.h"
 #include "common/features/rules/formula_rules.h"
 #include "common/features/rules/local_rules.h"
+#include "common/features/rules/loop_rules.h"
 #include "common/features/rules/message_rules.h"
 #include "common/features/rules/newton_rules.h"
 #include "common/features/rules/offered_datasets.h"
@@ -96,6 +97,7 @@ class Rules : private Complaints {
     CheckWire("wire.down", config_.wire().down());
     CheckWire("wire.up", config_.wire().up());
     CheckFaultRules(config_, *this);
+    CheckLoopRules(config_, *this);
     CheckMessageRules(config_, *this);
   }
 

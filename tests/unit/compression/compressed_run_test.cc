@@ -144,8 +144,11 @@ template <typename T>
 void ExpectTheModelOfPlainLoops(const std::vector<std::string>& overrides) {
   const SimulatorOptions options = FormulaRun(overrides);
   ASSERT_OK_AND_ASSIGN(const ParameterSpec spec, ModelSpecOf(options.config));
-  const auto up = UploadCodec(options.config, spec);
-  const auto down = DownloadCodec(options.config, spec);
+  const auto only = [](const std::vector<Codec>& codecs) {
+    return codecs.empty() ? std::nullopt : std::optional(codecs[0]);
+  };
+  const auto up = only(UploadCodecs(options.config, spec));
+  const auto down = only(DownloadCodecs(options.config, spec));
   const std::vector<T> zeros(kShared);
   std::vector<T> x = zeros;
   std::vector<ParameterVector> residuals;  // Two clients, and the coordinator.

@@ -130,7 +130,7 @@ TEST_F(StageTableTest, FailedTrainingIsNoisedAndChargedBeforeCompression) {
   EXPECT_EQ(site_.ChargedUpdates(), 1);
   ParameterVector sent(DType::kFloat32, kElements);
   ASSERT_OK(
-      UploadCodec(config_, site_.bench.spec)->Apply(*output.coded, &sent));
+      UploadCodecs(config_, site_.bench.spec)[0].Apply(*output.coded, &sent));
   EXPECT_THAT(sent.As<float>(), testing::Contains(testing::Ne(0)));
 }
 

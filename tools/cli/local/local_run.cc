@@ -27,6 +27,7 @@
 #include "tools/cli/coordinator/await_run.h"
 #include "tools/cli/coordinator/coordinator_connection.h"
 #include "tools/cli/local/run_folder.h"
+#include "tools/cli/local/training_script.h"
 #include "tools/sim/client_name.h"
 
 namespace parley {
@@ -243,6 +244,9 @@ absl::Status LocalRun::StartClient(size_t client) {
     argv.insert(argv.end(), {"--save-model",
                              absl::StrCat(options_.folder, "/", kModelFile)});
   }
+  if (options_.scripts) {
+    argv = TrainingScriptCommand(options_, client, name, address_);
+  }
   PARLEY_RETURN_IF_ERROR(
       children_->Start({name, std::move(argv), LogOf(name)}).status());
   client_of_.push_back(client);
@@ -320,8 +324,10 @@ bool LocalRun::Supervise(int* server_status) {
           deadline = absl::Now() + options_.stop_grace;
           break;
         }
-        abandoned_ =
-            "all clients exited before it finished; see the errors above";
+        abandoned_ = absl::StrCat("all clients exited before it finished; see ",
+                                  client_failed_ || !options_.scripts
+                                      ? "the errors above"
+                                      : LogOf(NameOf(0)));
         stop("all clients have exited; stopping the run",
              "all clients have exited");
         break;
@@ -365,13 +371,14 @@ void LocalRun::NoteClient(const Supervisor::Event& event) {
 void LocalRun::TellOfLostClients(bool start_again) {
   tell_at_ = absl::InfiniteFuture();
   for (const Supervisor::Event& event : std::exchange(failed_, {})) {
-    if (run_ended_) continue;
+    if (run_ended_ && !options_.scripts) continue;
     const size_t client = client_of_[event.child];
     const std::string name = NameOf(client);
     std::string end = DescribeExit(event.status);
     const bool wrong_use =
         WIFEXITED(event.status) && WEXITSTATUS(event.status) == kExitUsage;
-    if (start_again && !wrong_use && starts_[client] <= options_.restarts) {
+    if (start_again && !run_ended_ && !wrong_use &&
+        starts_[client] <= options_.restarts) {
       // What its log says is most likely the same each time.
       printer_->Say(absl::StrCat(
           name, " ", end, " and is being restarted",
@@ -405,7 +412,10 @@ void LocalRun::WaitForClients() {
   while (children_->running() > 0) {
     const Supervisor::Event event =
         children_->Wait(std::min(deadline, say_at) - absl::Now());
-    if (event.kind == Supervisor::Event::kExited) continue;
+    if (event.kind == Supervisor::Event::kExited) {
+      if (options_.scripts && !stopped_) NoteClient(event);
+      continue;
+    }
     // Those that came too late to a run that was stopped look for a coordinator
     // that is gone.
     if (event.kind == Supervisor::Event::kSignal || stopped_ ||

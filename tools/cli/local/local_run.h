@@ -37,6 +37,7 @@ class LocalRun {
     std::vector<std::string> client;  // the client's, and words it is given
     bool parts = true;    // clients get part:I, I from 0; else I/N of N clients
     bool gossip = false;  // clients are peers; the first writes the model
+    bool scripts = false;  // The clients are those of a run with `loop`.
     std::string run_file;
     std::vector<std::string> sets;  // field=value
     std::string folder;             // of the run; exists

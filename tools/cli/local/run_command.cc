@@ -39,6 +39,7 @@
 #include "tools/cli/local/progress.h"
 #include "tools/cli/local/run_folder.h"
 #include "tools/cli/local/run_to_resume.h"
+#include "tools/cli/local/training_script.h"
 #include "tools/sim/client_name.h"
 
 namespace parley {
@@ -167,6 +168,7 @@ absl::Status CheckProbe(const v1::RunConfig& config) {
 // usage.
 absl::StatusOr<v1::RunConfig> Configure(std::optional<int64_t> clients,
                                         LocalRun::Options* options) {
+  PARLEY_RETURN_IF_ERROR(PrepareTrainingScript(clients, *options));
   const std::string& file = options->run_file;
   const auto load = [&] { return LoadRunFile(file, options->sets); };
   PARLEY_ASSIGN_OR_RETURN(v1::RunConfig config, load());
@@ -274,13 +276,15 @@ int RunCommand(int argc, const char* const* argv) {
        "coordinator and its clients as separate processes, shows their\n"
        "progress, and stops them all at the end.\n"
        "CLIENT is your own client program, to run instead of parley-client;\n"
-       "see examples/custom_trainer.\n"
+       "see examples/custom_trainer. If the run has `loop`, it is your\n"
+       "training script; see docs/language-models.md.\n"
        "If FILE is the folder of a Flower app, runs that app instead;\n"
        "`parley run APP --help` lists the flags for that.\n",
        "Examples:\n"
        "  $ parley run examples/fashion_fedavg.textproto\n"
        "  $ parley run mine.textproto --clients 20 --set stop.rounds=5\n"
        "  $ parley run mine.textproto --clients 4 -- ./my_trainer\n"
+       "  $ parley run diloco.textproto --clients 2 -- python train.py\n"
        "  $ parley run --resume runs/mine-1\n"
        "  $ parley run ./my-flower-app --clients 10\n"
        "\n"

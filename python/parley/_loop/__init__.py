@@ -1,0 +1,1 @@
+"""Synchronizes a user's own training loop: parley.torch.Site."""

@@ -1,0 +1,62 @@
+"""The optimizer state from which a restarted site continues."""
+
+from __future__ import annotations
+
+import logging
+import os
+import pathlib
+import time
+
+import torch
+
+from .ranks import Ranks
+
+_log = logging.getLogger("parley")
+_QUICK = 0.25  # Seconds. A slower snapshot is not taken in every round,
+_SHARE = 0.02  # but takes at most this share of the time.
+
+
+class Snapshot:
+    """One file for each rank in the run's state folder; see client/state/FORMAT.md."""
+
+    def __init__(self, optimizer: torch.optim.Optimizer, ranks: Ranks, folder: str) -> None:
+        self._optimizer, self._ranks = optimizer, ranks
+        self._path = pathlib.Path(folder, f"loop-{ranks.rank}-of-{ranks.size}.pt")
+        self._due = 0.0
+
+    def restore(self) -> None:
+        """Loads the state, unless the optimizer already has one from the user's checkpoint."""
+        if any(state.get("step", 1) for state in self._optimizer.state.values() if state):
+            return
+        saved = {"round": 0}
+        if self._path.exists():
+            try:
+                saved = torch.load(self._path, map_location="cpu", mmap=True, weights_only=True)
+            except Exception as error:
+                _log.warning("the optimizer starts anew, because %s cannot be read: %s",
+                             self._path, error)
+        if len(set(self._ranks.gather(saved["round"]))) > 1:
+            _log.warning("the optimizer starts anew, because the ranks saved different rounds")
+        elif saved["round"]:
+            # The step size is left to the user's scheduler.
+            self._optimizer.load_state_dict(
+                {**self._optimizer.state_dict(), "state": saved["state"]})
+            _log.info("the optimizer continues from round %d", saved["round"])
+
+    def maybe_save(self, round_number: int) -> None:
+        begin = time.monotonic()
+        if self._ranks.first(lambda: begin < self._due):
+            return
+        new = self._path.with_suffix(".new")
+        try:
+            new.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+            with open(new, "wb") as file:  # torch.save writes one tensor at a time.
+                torch.save({"round": round_number,
+                            "state": self._optimizer.state_dict()["state"]}, file)
+                os.fsync(file.fileno())
+            new.replace(self._path)
+        except (OSError, RuntimeError) as error:  # The run does not depend on it.
+            _log.warning("cannot save the optimizer's state to %s: %s", self._path, error)
+            new.unlink(missing_ok=True)
+        took = time.monotonic() - begin
+        self._due = 0 if took < _QUICK else begin + took / _SHARE

@@ -1,0 +1,163 @@
+"""Moves a model's values to and from a run, in pieces that need little memory."""
+
+from __future__ import annotations
+
+import logging
+import os
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import torch
+
+from .._dial import Path
+from .._tensors import map_safetensors, write_safetensors
+from .._torch_state import FINGERPRINT, Tensors, digest_of, fingerprint, listed, run_name, to_array
+from .._wire import Array, Spec
+from .ranks import Ranks, is_sharded, whole
+
+_PIECE = 1 << 20  # elements
+
+
+def _pieces(begin: int, end: int) -> Iterator[tuple[int, int]]:
+    return ((at, min(at + _PIECE, end)) for at in range(begin, end, _PIECE))
+
+
+def _name(key: str) -> str:
+    return run_name(key.replace("_orig_mod.", ""))  # torch.compile adds that
+
+
+def _unwrapped(model: Any) -> torch.nn.Module:
+    model = getattr(model, "_orig_mod", model)
+    if isinstance(model, (torch.nn.parallel.DistributedDataParallel, torch.nn.DataParallel)):
+        model = model.module
+    if any(type(part).__name__ == "FullyShardedDataParallel" for part in model.modules()):
+        raise ValueError("FullyShardedDataParallel hides the model's tensors; shard the model "
+                         "with torch.distributed.fsdp.fully_shard instead")
+    return model
+
+
+class Weights:
+    """The tensors of a model, on any device and possibly sharded. Every rank calls each method,
+    except check(). Arrays are None at all ranks but the first."""
+
+    def __init__(self, model: torch.nn.Module, ranks: Ranks) -> None:
+        """Raises ValueError if the model cannot be synchronized."""
+        self._model, self._ranks = _unwrapped(model), ranks
+        for key, parameter in self._model.named_parameters():
+            if parameter.is_meta or torch.nn.parameter.is_lazy(parameter) or parameter.is_complex():
+                raise ValueError(f"the parameter {key} is complex or has no values yet, so it "
+                                 "cannot be synchronized")
+        tensors = Tensors(self._model)
+        first = dict(tensors.first)
+        sharded: dict[int, str] = {}
+        first |= {key: sharded.setdefault(id(value), key)
+                  for key, value in tensors.state.items() if is_sharded(value)}
+        self._keys = {_name(key): tied for key, tied in first.items()}
+        self._shapes = {key: tuple(tensors.state[key].shape) for key in first}
+        self._trainable = tensors.trainable() | {
+            key for key in sharded.values() if tensors.state[key].requires_grad}
+        if not self._trainable:
+            raise ValueError("the model has no trainable parameter: none has requires_grad=True")
+        travelling = self._trainable.union(tensors.travelling())
+        self._travelling = [key for key in tensors.state if key in travelling]
+        self._frozen = sorted(key for key in tensors.frozen()
+                              if first.get(key, key) == key and tensors.state[key].numel())
+        self._notes = fingerprint({_name(key): digest_of(whole(tensors.state[key]))
+                                   for key in self._frozen})
+        self.elements = sum(tensors.state[key].numel() for key in first)
+
+    def check(self, config: Any, spec: Spec) -> None:
+        """Raises ValueError unless the run is for this model."""
+        names = [tensor.name for tensor in spec.tensors]
+        keys = {self._keys.get(name) for name in names}
+        staying = [key for key in self._frozen if key not in keys]
+        expected = config.model.custom.params.get(FINGERPRINT)
+        if unknown := [name for name in names if name not in self._keys]:
+            fault = f"the run has tensors that this model lacks: {listed(unknown)}"
+        elif missing := sorted(self._trainable - keys):
+            fault = f"the run lacks trainable tensors: {listed(missing)}"
+        elif len(keys) < len(names):
+            fault = "the run has separate tensors that are tied in this model"
+        elif wrong := [tensor.name for tensor in spec.tensors
+                       if tensor.shape != self._shapes[self._keys[tensor.name]]]:
+            fault = f"the run's tensors have other shapes: {listed(wrong)}"
+        elif staying and expected not in (None, self._notes[FINGERPRINT]):
+            fault = f"the frozen weights, such as {staying[0]}, differ from the run's"
+        else:
+            if staying and expected is None:
+                logging.getLogger("parley").warning(
+                    "frozen weights such as %s do not travel, and the run cannot verify that all "
+                    "sites have the same; write start.file with parley.torch.save", staying[0])
+            return
+        raise ValueError(f"{fault}. If this model is the right one, write the run's start.file "
+                         "again with parley.torch.save, or delete it and repeat `parley run`")
+
+    def save(self, path: Path) -> None:
+        """Writes the tensors that travel to a .safetensors file."""
+        state = Tensors(self._model).state
+        layout = {_name(key): (to_array(torch.empty(0, dtype=state[key].dtype)).dtype,
+                               self._shapes[key]) for key in self._travelling}
+        arrays = (to_array(whole(state[key])) for key in self._travelling)
+        new = f"{os.fspath(path)}.new"
+        write_safetensors(new if self._ranks.rank == 0 else os.devnull, layout, arrays, self._notes)
+        self._ranks.first(lambda: os.replace(new, path))
+
+    def load_file(self, spec: Spec, path: Path | None) -> None:
+        """Takes all of the run's tensors from a .safetensors file."""
+        arrays = {} if path is None else map_safetensors(path)
+        self._merge(spec, 0, spec.elements, 0, lambda name, _: arrays[name].reshape(-1))
+
+    def load(self, spec: Spec, model: Array | None, begin: int, end: int, keep: float) -> None:
+        """Takes these elements of the run's model, and keeps the share `keep` of its own."""
+        self._merge(spec, begin, end, keep,
+                    lambda _, offset: None if model is None else model[offset:])
+
+    def store(self, spec: Spec, model: Array | None, begin: int, end: int,
+              out: Array | None) -> None:
+        """Writes its own values of these elements to the front of `out`, which may be `model`."""
+        for _, tensor, offset, first, last in self._parts(spec, begin, end):
+            own = whole(tensor).reshape(-1)
+            if model is None or out is None:
+                continue
+            for a, b in _pieces(first, last):
+                target = torch.from_numpy(out[offset - begin + a:offset - begin + b])
+                if own.is_floating_point() and own.element_size() < out.itemsize:
+                    # The model started from rounded values, and the rounding is not an update.
+                    start = torch.from_numpy(model[offset + a:offset + b])
+                    change = own[a:b].cpu().to(start.dtype).sub_(start.to(own.dtype))
+                    torch.add(start, change, out=target)
+                else:
+                    target.copy_(own[a:b])
+
+    def are_finite(self) -> bool:
+        return all(bool(whole(p).isfinite().all())
+                   for p in self._model.parameters() if p.requires_grad)
+
+    def _merge(self, spec: Spec, begin: int, end: int, keep: float,
+               source: Callable[[str, int], Any]) -> None:
+        for name, tensor, offset, first, last in self._parts(spec, begin, end):
+            with self._ranks.editing(tensor) as own:
+                for a, b in _pieces(first, last) if self._ranks.rank == 0 else ():
+                    values = torch.from_numpy(source(name, offset)[a:b])
+                    if not own.is_floating_point():
+                        values = values.round()
+                    elif keep:
+                        values = values.to(own.device).lerp(own[a:b].to(values.dtype), keep)
+                    own[a:b].copy_(values)
+
+    def _parts(self, spec: Spec, begin: int,
+               end: int) -> Iterator[tuple[str, torch.Tensor, int, int, int]]:
+        """Yields the name, tensor and offset of each tensor among these elements of the run, and
+        the range of its own elements that are among them."""
+        state = Tensors(self._model).state  # A module may have replaced its buffers.
+        keys = {self._keys[tensor.name] for tensor in spec.tensors}
+        if unfrozen := [key for key in self._frozen
+                        if key in state and state[key].requires_grad and key not in keys]:
+            raise ValueError(f"the run lacks trainable tensors: {listed(unfrozen)}. Unfreeze "
+                             "layers before the run starts")
+        offset = 0
+        for tensor in spec.tensors:
+            first, last = max(begin - offset, 0), min(end - offset, tensor.elements)
+            if first < last:
+                yield tensor.name, state[self._keys[tensor.name]], offset, first, last
+            offset += tensor.elements

@@ -1,0 +1,113 @@
+#include "tools/cli/local/training_script.h"
+
+#include <spawn.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstdlib>
+#include <filesystem>
+#include <thread>
+
+#include "absl/strings/match.h"
+#include "absl/strings/str_cat.h"
+#include "absl/strings/str_format.h"
+#include "common/base/status_macros.h"
+#include "common/setup/load.h"
+#include "server/store/run_store.h"
+#include "tools/cli/local/fellow.h"
+#include "tools/cli/local/supervisor.h"
+
+namespace parley {
+namespace {
+
+std::vector<std::string> ScriptWith(const LocalRun::Options& options,
+                                    size_t site,
+                                    std::vector<std::string> words) {
+  words.insert(words.begin(), {"/usr/bin/env", "-u", "PARLEY_KIT",
+                               absl::StrCat("PARLEY_PART=", site),
+                               absl::StrCat("PARLEY_PARTS=", options.clients)});
+  words.insert(words.end(), options.client.begin(), options.client.end());
+  return words;
+}
+
+absl::Status WriteStartWithScript(const LocalRun::Options& options,
+                                  const std::string& file) {
+  absl::FPrintF(stderr, "writing the script's initial model to %s\n", file);
+  std::vector<std::string> words =
+      ScriptWith(options, 0, {"PARLEY_WRITE_START=" + file});
+  std::vector<char*> argv(words.size() + 1);
+  std::ranges::transform(words, argv.begin(),
+                         [](auto& word) { return word.data(); });
+  posix_spawn_file_actions_t actions;
+  posix_spawn_file_actions_init(&actions);
+  posix_spawn_file_actions_adddup2(&actions, STDERR_FILENO, STDOUT_FILENO);
+  pid_t script = 0;
+  const int error =
+      posix_spawn(&script, argv[0], &actions, nullptr, argv.data(), environ);
+  posix_spawn_file_actions_destroy(&actions);
+  if (error != 0) return absl::ErrnoToStatus(error, "cannot start the script");
+  int status = 0;
+  waitpid(script, &status, 0);
+  if (access(file.c_str(), F_OK) == 0) return absl::OkStatus();
+  return absl::InvalidArgumentError(
+      absl::StrCat("the script ", DescribeExit(status),
+                   " before a parley.torch.Site wrote ", file));
+}
+
+}  // namespace
+
+absl::Status PrepareTrainingScript(std::optional<int64_t>& clients,
+                                   LocalRun::Options& options) {
+  const auto read = ReadWrittenRun(options.run_file, options.sets);
+  if (!read.ok() || !read->written.has_loop()) return absl::OkStatus();
+  const v1::RunConfig& run = read->written;
+  const int32_t stated =
+      run.has_gossip() ? run.data().partition().parts() : run.cohort().min();
+  if (!clients && stated > 0)
+    clients = std::max(stated, run.cohort().expected());
+  if (options.client.empty() || clients.value_or(0) < 1) {
+    return absl::InvalidArgumentError(
+        absl::StrCat("a run with `loop` needs the number of sites and their "
+                     "training script, as in: parley run ",
+                     options.run_file, " --clients 2 -- python train.py"));
+  }
+  if (stated == 0) {
+    options.sets.push_back(absl::StrCat(
+        run.has_gossip() ? "data.partition.parts=" : "cohort.min=", *clients));
+  }
+  options.scripts = true;
+  options.clients = static_cast<int>(*clients);
+  // A script may go on to evaluate or save the model.
+  options.leave_grace = absl::InfiniteDuration();
+  PARLEY_ASSIGN_OR_RETURN(const std::string client, Fellow("parley-client"));
+  setenv("PARLEY_BIN", std::filesystem::path(client).parent_path().c_str(),
+         /*replace=*/0);
+  const int64_t threads =
+      std::max<int64_t>(1, std::thread::hardware_concurrency() / *clients);
+  setenv("OMP_NUM_THREADS", absl::StrCat(threads).c_str(), /*replace=*/0);
+
+  const std::string& file = run.start().file();
+  if (options.resume || !absl::EndsWith(file, ".safetensors") ||
+      access(file.c_str(), F_OK) == 0) {
+    return absl::OkStatus();
+  }
+  return WriteStartWithScript(options, file);
+}
+
+std::vector<std::string> TrainingScriptCommand(const LocalRun::Options& options,
+                                               size_t site,
+                                               const std::string& name,
+                                               const std::string& server) {
+  std::error_code error;
+  const std::string folder = std::filesystem::absolute(options.folder, error);
+  return ScriptWith(
+      options, site,
+      {"PARLEY_SERVER=" + server, "PARLEY_NAME=" + name,
+       absl::StrCat("PARLEY_STATE=", folder, "/clients/", name),
+       "PARLEY_MAX_OFFLINE=60",
+       "PARLEY_SAVE_MODEL=" +
+           (options.gossip ? absl::StrCat(folder, "/", kModelFile) : "")});
+}
+
+}  // namespace parley
