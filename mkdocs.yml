@@ -57,6 +57,7 @@ nav:
       - run-files.md
       - choosing.md
       - pytorch-in-python.md
+      - language-models.md
       - exported-models.md
       - python-strategies.md
       - flower.md

@@ -129,6 +129,7 @@ void OverrideForLoop(v1::RunConfig* config) {
   DEFAULT(config->mutable_checkpoints(), every, 1);
   DEFAULT(config->mutable_limits(), staging_disk_bytes, int64_t{1} << 60);
   DEFAULT(config->mutable_limits(), max_weight, 1e15);
+  DEFAULT(config->mutable_limits(), transfers, 16);
 }
 
 void OverrideForOuterStep(v1::RunConfig* config) {

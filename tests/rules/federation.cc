@@ -130,6 +130,9 @@ Federation::Federation(std::string run_file, std::vector<std::string> overrides,
       root_(MakeRootFolder()),
       run_folder_(root_ + "/run"),
       disk_(root_) {
+  if (std::getenv("PARLEY_LOG") == nullptr) {
+    PARLEY_CHECK(LogToFile("/dev/null").ok());
+  }
   if (has_standby) PARLEY_CHECK(BeginTerm().ok());
 }
 

@@ -44,10 +44,7 @@ class CellTest : public ::testing::Test {
  public:
   explicit CellTest(Case c) : case_(std::move(c)) {}
 
-  void TestBody() override {
-    if (std::getenv("PARLEY_LOG") == nullptr) ASSERT_OK(LogToFile("/dev/null"));
-    case_.check(case_);
-  }
+  void TestBody() override { case_.check(case_); }
 
  private:
   const Case case_;

@@ -23,6 +23,7 @@
 #include "common/config/run_queries.h"
 #include "common/config/workloads/workload.h"
 #include "common/features/descriptors/feature.h"
+#include "common/features/fragments.h"
 #include "common/features/rules/validate.h"
 #include "common/setup/build.h"
 #include "common/setup/start.h"
@@ -209,7 +210,8 @@ std::string SecondsText(double seconds) {
 absl::StatusOr<LinkExplanation> ExplainLink(
     const v1::RunConfig& config, const RunCosts& costs, const SiteLink& link,
     std::optional<double> training_seconds) {
-  PARLEY_ASSIGN_OR_RETURN(const ParameterSpec spec, ModelSpecOf(config));
+  PARLEY_ASSIGN_OR_RETURN(ParameterSpec spec, ModelSpecOf(config));
+  if (config.has_loop()) spec = FragmentsOf(config, spec).back().spec;
   PARLEY_ASSIGN_OR_RETURN(RoundWork work,
                           TimeRoundWork(config, training_seconds));
   const auto predict =

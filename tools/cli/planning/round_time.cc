@@ -147,6 +147,11 @@ RoundTime FederatedRoundTime(const v1::RunConfig& config, const RunCosts& costs,
                  (work.training + coding) / sums);
   time.round = training + held_out * evaluation + test_set;
 
+  if (const v1::Loop& loop = config.loop(); loop.delay() > 0) {
+    const double hidden = work.training * static_cast<double>(loop.delay()) /
+                          static_cast<double>(loop.steps());
+    time.round = std::max(time.round - hidden, work.training);
+  }
   if (wire.overlap()) {
     // A client evaluates only when it has finished training ahead, and then the
     // next model still has to arrive.
