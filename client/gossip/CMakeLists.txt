@@ -6,8 +6,8 @@ add_library(parley_client_gossip STATIC
   algorithms/compressor.cc
   algorithms/d2.cc
   algorithms/d_sgd.cc
-  algorithms/decent_lam.cc
   algorithms/gradient_tracking.cc
+  algorithms/outer_step.cc
   byte_chunks.cc
   edge_plan.cc
   ensemble.cc

@@ -231,6 +231,9 @@ absl::Status PeerState::Mix() {
     AddScaled(1, mixed, &x_);
   } else {
     added_.sum += algorithm_->LocalSum(delta_, *sent_, x_);
+    if (const double gain = algorithm_->gain(); gain != 1) {
+      added_.sum += (gain - 1) * SumOf(mixed);
+    }
     algorithm_->Mix(&delta_, *sent_, &mixed, &x_);
   }
   if (!x_.AllFinite()) {
@@ -243,6 +246,11 @@ absl::Status PeerState::Mix() {
 void PeerState::TakeModel() {
   added_.sum -= Sum();
   CopyInto(*staged_, &x_);
+  if (traits_.copied_models > 1) {
+    CopyRange(*staged_, x_.elements(), staged_->elements(),
+              algorithm_->copied_state(), 0);
+    staged_.reset();
+  }
   added_.sum += Sum();
 }
 
@@ -414,7 +422,7 @@ std::shared_ptr<PayloadSink> PeerState::Staging(const gossip_effect::Arm& arm) {
   }
   int64_t elements = sent_ ? sent_->elements() : x_.elements();
   if (step.use() == v1::COPY_MODEL) {
-    elements = x_.elements();
+    elements = x_.elements() * traits_.copied_models;
   } else if (step.use() == v1::AVERAGE) {
     const Range range = SegmentOf(arm.peer, self_, step);
     elements = range.end - range.begin;
@@ -440,8 +448,14 @@ std::shared_ptr<PayloadSink> PeerState::Staging(const gossip_effect::Arm& arm) {
 std::shared_ptr<ChunkSource> PeerState::Source(int peer,
                                                const v1::PeerStep& step) const {
   if (step.use() == v1::COPY_MODEL) {
-    return std::make_shared<NumberSource>(
-        std::make_shared<const ParameterVector>(x_.Clone()), 0, x_.elements());
+    const int64_t n = x_.elements();
+    const auto copy = std::make_shared<ParameterVector>(
+        ParameterVector::Uninitialized(x_.dtype(), n * traits_.copied_models));
+    CopyInto(x_, copy.get());
+    if (traits_.copied_models > 1) {
+      CopyRange(*algorithm_->copied_state(), 0, n, copy.get(), n);
+    }
+    return std::make_shared<NumberSource>(copy, 0, copy->elements());
   }
   if (IsSegment(step)) {
     const Range range = SegmentOf(self_, peer, step);
@@ -474,7 +488,7 @@ double PeerState::OmegaOf(const v1::PeerStep& step) const {
 
 uint64_t PeerState::BytesOf(int peer, const v1::PeerStep& step) const {
   const uint64_t size = SizeOf(x_.dtype());
-  if (step.use() == v1::COPY_MODEL) return x_.bytes();
+  if (step.use() == v1::COPY_MODEL) return x_.bytes() * traits_.copied_models;
   if (IsSegment(step)) {
     const Range range = SegmentOf(self_, peer, step);
     return (range.end - range.begin) * size;

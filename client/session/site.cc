@@ -310,8 +310,9 @@ absl::Status AllowsRun(const v1::Site& site, const v1::RunConfig& config,
                                         : NativeEncoding(spec.dtype())));
   }
   // As it is in the exact average at the end, whatever shortens it before.
+  const AlgorithmTraits traits = TraitsOf(AlgorithmOptionsOf(config));
   return AllowsUpdate(
-      site, spec.bytes() * TraitsOf(AlgorithmOptionsOf(config)).sent_models);
+      site, spec.bytes() * std::max(traits.sent_models, traits.copied_models));
 }
 
 v1::RunConfig AsAsked(const v1::Site& site, v1::RunConfig config) {

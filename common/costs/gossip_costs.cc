@@ -129,7 +129,9 @@ absl::Status CountGossip(const v1::RunConfig& config, int64_t model_bytes,
       CompressionBytes(algorithm, costs->payload_bytes, model_bytes / size));
   costs->doubt_memory = Times(model_bytes, traits.sent_models);
   const bool begins_empty = traits.flows || !schedule->symmetric();
-  costs->copy_memory = begins_empty || traits.pairs ? 0 : model_bytes;
+  costs->copy_memory = begins_empty || traits.pairs
+                           ? 0
+                           : Times(model_bytes, traits.copied_models);
   if (config.diagnostics().has_average_direction()) {
     costs->measuring_memory =
         MeasuringBytes(costs->clients, model_bytes, model_bytes / size);

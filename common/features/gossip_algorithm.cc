@@ -87,6 +87,12 @@ AlgorithmOptions AlgorithmOptionsOf(const v1::RunConfig& config) {
     case v1::Gossip::kExactAverage:
       break;  // without numbers
   }
+  if (gossip.has_outer() &&
+      (gossip.has_d_sgd() || gossip.has_exact_average())) {
+    options.outer = {.step_size = gossip.outer().step_size(),
+                     .momentum = gossip.outer().momentum(),
+                     .nesterov = gossip.outer().nesterov()};
+  }
   return options;
 }
 
@@ -105,6 +111,14 @@ v1::Choco::CompressorCase CompressorOf(const AlgorithmOptions& options) {
 #pragma GCC diagnostic error "-Wmissing-field-initializers"
 
 AlgorithmTraits TraitsOf(const AlgorithmOptions& options) {
+  if (options.outer) {
+    return {.trains_first = true,
+            .symmetric = true,
+            .fixed = false,
+            .averages = AlgorithmOf(options) == v1::Gossip::kExactAverage,
+            .states = 1,  // momentum
+            .copied_models = 2};
+  }
   switch (AlgorithmOf(options)) {
     case v1::Gossip::kDSgd:
       return {.trains_first = options.combine,

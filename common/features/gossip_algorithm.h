@@ -3,6 +3,7 @@
 #define PARLEY_COMMON_FEATURES_GOSSIP_ALGORITHM_H_
 
 #include <cstdint>
+#include <optional>
 #include <vector>
 
 #include "absl/strings/string_view.h"
@@ -10,6 +11,13 @@
 #include "parley/v1/run.pb.h"
 
 namespace parley {
+
+// The parameters of gossip.outer.
+struct OuterStepOptions {
+  double step_size = 1;
+  double momentum = 0;
+  bool nesterov = false;
+};
 
 // An algorithm and its parameters. `kind` is the name of its field in message
 // Gossip and determines which parameters apply. Names must have static storage.
@@ -31,6 +39,7 @@ struct AlgorithmOptions {
   // Without them, it treats the model as one vector.
   double ratio = 0;
   std::vector<TensorSpec> tensors = {};
+  std::optional<OuterStepOptions> outer = {};  // d_sgd, exact_average
 };
 
 // Every algorithm must set each field that has no default.
@@ -50,6 +59,8 @@ struct AlgorithmTraits {
   // True if it also keeps one model-sized vector per neighbour.
   bool edge_states = false;
   int sent_models = 1;  // per exchange
+  // Model-sized vectors that a joining peer copies: x, and any shared state.
+  int copied_models = 1;
   // True if it mixes with (I + W)/2 instead of W.
   bool lazy = false;
   // True if it limits each neighbour's influence. Mixing then does not conserve

@@ -30,14 +30,44 @@ void CheckAlgorithm(const v1::Gossip& gossip, const AlgorithmOptions& algorithm,
   if (traits.symmetric && IsDirected(topology)) {
     complaints.Conflict(
         "gossip.topology",
-        absl::StrCat("is ", topology.directed ? "directed " : "", topology.kind,
-                     ": must be undirected with ", algorithm.kind,
-                     " (for example, an undirected ring)"));
+        absl::StrCat(
+            "is ", topology.directed ? "directed " : "", topology.kind,
+            ": must be undirected with ",
+            algorithm.outer ? "gossip.outer" : algorithm.kind,
+            " (for example, ",
+            algorithm.outer ? "random_matching)" : "an undirected ring)"));
   } else if (traits.fixed && ChangesByRound(topology)) {
     complaints.Conflict("gossip.topology",
                         absl::StrCat("is ", topology.kind,
                                      ": must be the same in all rounds with ",
                                      algorithm.kind, " (for example, ring)"));
+  }
+}
+
+void CheckOuterStep(const v1::Gossip& gossip, Complaints& complaints) {
+  if (!gossip.has_outer()) return;
+  if (gossip.d_sgd().order() == v1::DSgd::ADAPT_WHILE_COMMUNICATING) {
+    complaints.Conflict("gossip.d_sgd.order",
+                        "must be ADAPT_THEN_COMBINE with gossip.outer, which "
+                        "steps towards the mean of the trained models");
+  }
+  if (gossip.d_sgd().momentum() != 0) {
+    complaints.Conflict("gossip.d_sgd.momentum",
+                        "must not be set with gossip.outer, which has its own "
+                        "momentum; use gossip.outer.momentum");
+  }
+  // See "Stability" in client/gossip/README.md.
+  const v1::ServerMomentum& outer = gossip.outer();
+  const double limit = 2 * (1 + outer.momentum()) /
+                       (outer.nesterov() ? 1 + 2 * outer.momentum() : 1);
+  if (outer.step_size() >= limit &&
+      complaints.InRange("gossip.outer.step_size") &&
+      complaints.InRange("gossip.outer.momentum")) {
+    complaints.Conflict(
+        "gossip.outer.step_size",
+        absl::StrCat("is ", outer.step_size(), ": must be below ", limit,
+                     " with this momentum, or differences between the peers' "
+                     "models grow in every round"));
   }
 }
 
@@ -67,6 +97,11 @@ void CheckAdaptiveConsensus(const v1::RunConfig& config,
 
 TopologyOptions GossipTopologyOf(const v1::RunConfig& config) {
   TopologyOptions topology = TopologyOptionsOf(config.gossip().topology());
+  // On the default graph, which is directed, a peer would join with a weight of
+  // 0 instead of copying the model and the momentum.
+  if (config.gossip().has_outer() && config.gossip().has_exact_average()) {
+    topology.kind = "ring";
+  }
   topology.lazy = TraitsOf(AlgorithmOptionsOf(config)).lazy;
   if (const v1::DSgd& d_sgd = config.gossip().d_sgd();
       d_sgd.has_adaptive_consensus()) {
@@ -93,6 +128,7 @@ void CheckGossipRules(const v1::RunConfig& config, Complaints& complaints) {
   const v1::Gossip& gossip = config.gossip();
   CheckAlgorithm(gossip, AlgorithmOptionsOf(config), complaints);
   CheckAdaptiveConsensus(config, complaints);
+  CheckOuterStep(gossip, complaints);
   if (const int32_t peers = config.data().partition().parts();
       peers > config.limits().clients() &&
       complaints.InRange("limits.clients") &&

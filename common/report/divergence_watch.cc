@@ -38,6 +38,8 @@ std::string DivergenceAdvice(const v1::RunConfig& config) {
   if (gossip.has_d_sgd() &&
       gossip.d_sgd().order() != v1::DSgd::ADAPT_THEN_COMBINE) {
     other = ", or gossip { d_sgd { order: ADAPT_THEN_COMBINE } }";
+  } else if (gossip.has_outer()) {
+    other = ", or a lower gossip.outer.step_size or momentum";
   } else if (gossip.has_choco()) {
     other = ", or a lower gossip.choco.consensus_step";
   } else if (config.aggregation().has_fed_buff()) {

@@ -62,6 +62,7 @@ NEEDS = {
     "gossip.d_sgd.adaptive_consensus": "local { step_size { over_rounds {} } }",
     "gossip.choco": RING,
     "gossip.decent_lam": RING,
+    "gossip.outer": RING,
     "gossip.clipped_gossip": RING,
     "faults": "faults { clients: 1 flip_signs {} }",
 }

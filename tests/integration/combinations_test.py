@@ -86,6 +86,8 @@ GROUPS = {
     + each("gossip.?;gossip.topology.ring={}", "gradient_tracking={}", "d2={}", "clipped_gossip={}",
            "choco={top {share: 0.5} consensus_step: 0.5}", "choco={compress {ratio: 8}}")
     + [Feature("gossip.decent_lam={momentum: 0.5};gossip.topology.base={}")]
+    + each("gossip.outer={step_size: 0.7 momentum: 0.5};gossip.?={}", "exact_average",
+           "topology.random_matching")
     + [Feature("gossip.ad_psgd={};gossip.topology.ring={}", repeatable=False)],
     "compression": each("wire.compress={ratio: 8 direction: ?}", "BOTH", "UP", "DOWN"),
     "encoding": each("wire.?=ENCODING_BFLOAT16", "up", "down"),

@@ -24,6 +24,20 @@ EXAMPLES = pathlib.Path(__file__).resolve().parents[2] / "examples"
 class GossipRunTest(PeersTest):
     BIN = BIN
 
+    def test_an_outer_step_on_exact_averages_equals_the_coordinators_momentum(self):
+        step = "{ step_size: 0.7 momentum: 0.9 nesterov: true }"
+        run = pathlib.Path(self.write(3, f"exact_average {{}} outer {step}",
+                                      extra="precision: FLOAT64"))
+        self.parley("run", run, "--dir", "gossip")
+        run.write_text(re.sub("gossip .*", f"aggregation {{ uniform {{}} momentum {step} }}",
+                              run.read_text()))
+        self.parley("simulate", run, "--dir", "federated")
+        models = []
+        for folder in ("gossip", "federated"):
+            data = (self.folder / folder / "model.safetensors").read_bytes()
+            models.append(memoryview(data[8 + int.from_bytes(data[:8], "little"):]).cast("d"))
+        self.assertLess(max(abs(a - b) for a, b in zip(*models, strict=True)), 1e-12)
+
     def test_a_run_makes_the_model_of_its_simulation_bit_for_bit(self):
         for gossip in ("topology { ring {} }",
                        "topology { random_matching {} } decent_lam {}",

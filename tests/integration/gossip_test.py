@@ -26,6 +26,7 @@ AS_SIMULATED = (
     (5, "topology { ring {} } gradient_tracking {}"),
     (4, "topology { random_matching {} } average_every: 3"),
     (3, "exact_average {}"),
+    (3, "topology { random_matching {} } outer { step_size: 0.7 momentum: 0.5 }"),
     (4, "topology { path {} } d_sgd { order: ADAPT_WHILE_COMMUNICATING momentum: 0.5 }"),
     (4, "topology { grid { rows: 2 } } d2 {}"),
     (6, "topology { torus { rows: 2 } } choco { top { share: 0.2 } consensus_step: 0.4 }"),

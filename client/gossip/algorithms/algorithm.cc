@@ -26,11 +26,12 @@ double Algorithm::LocalSum(const ParameterVector& delta, const ParameterVector&,
 std::unique_ptr<Algorithm> MakeAlgorithm(const AlgorithmOptions& options,
                                          int self, DType dtype,
                                          int64_t elements) {
+  if (options.outer) return MakeOuterStep(*options.outer, dtype, elements);
   switch (AlgorithmOf(options)) {
     case v1::Gossip::kDSgd:
       return MakeDSgd(options, dtype, elements);
     case v1::Gossip::kDecentLam:
-      return MakeDecentLam(options, dtype, elements);
+      return MakeOuterStep({.momentum = options.momentum}, dtype, elements);
     case v1::Gossip::kGradientTracking:
       return MakeGradientTracking(options, dtype, elements);
     case v1::Gossip::kD2:

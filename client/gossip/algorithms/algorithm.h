@@ -61,8 +61,15 @@ class Algorithm {
   virtual double LocalSum(const ParameterVector& delta,
                           const ParameterVector& sent,
                           const ParameterVector& x) const;
+  // Returns the factor by which Mix adds `mixed` to x. Only `mixed` itself
+  // counts as moved between peers; the rest counts as added by this one.
+  virtual double gain() const { return 1; }
   // Whether what is mixed in goes on in later rounds.
   virtual bool carries_on() const { return false; }
+
+  // Returns the state that a joining peer copies with x, if
+  // traits.copied_models is 2.
+  virtual ParameterVector* copied_state() { return nullptr; }
 
   // Null, as by default: what travels in an exchange is `sent` itself, and
   // w·(sent_k − sent) is mixed in.

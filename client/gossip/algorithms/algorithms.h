@@ -14,7 +14,8 @@ std::unique_ptr<Algorithm> MakeDSgd(const AlgorithmOptions& options,
                                     DType dtype, int64_t elements);
 std::unique_ptr<Algorithm> MakeAdPsgd(const AlgorithmOptions& options,
                                       DType dtype, int64_t elements);
-std::unique_ptr<Algorithm> MakeDecentLam(const AlgorithmOptions& options,
+// gossip.outer and decent_lam.
+std::unique_ptr<Algorithm> MakeOuterStep(const OuterStepOptions& options,
                                          DType dtype, int64_t elements);
 std::unique_ptr<Algorithm> MakeGradientTracking(const AlgorithmOptions& options,
                                                 DType dtype, int64_t elements);

@@ -18,6 +18,9 @@ std::string ModelsToPeers(const Request& request) {
       request.run.diagnostics().has_average_direction()
           ? " and, in measured rounds, to the first peer"
           : "",
+      request.run.gossip().has_outer()
+          ? ". Its outer momentum, to peers that join"
+          : "",
       ". In exact averages, a part of it to every peer. The number of rows, "
       "losses and sketches of the model, which can reveal a small model, to "
       "the coordinator.");
@@ -83,6 +86,11 @@ Feature AlgorithmFeature(const google::protobuf::FieldDescriptor& field) {
       *descriptor.capability);
   feature.removes = descriptor.removes;
   feature.excludes = descriptor.excludes;
+  if (kind != v1::Gossip::kDSgd && kind != v1::Gossip::kExactAverage) {
+    feature.excludes.push_back({"gossip.outer",
+                                "the outer step needs a plain mean of the "
+                                "trained models; use d_sgd or exact_average"});
+  }
   return feature;
 }
 
@@ -109,6 +117,18 @@ std::vector<Feature> GossipFeatures() {
       Constraint({"gossip.average_every",
                   [](Run r) { return r.gossip().average_every() > 0; }},
                  {{kPeersInStep, kAverages}, {kGlobalAverage, kAverages}}),
+
+      // AlgorithmTraits counts the memory of the momentum.
+      {.setting = {"gossip.outer",
+                   [](Run r) { return r.gossip().has_outer(); }},
+       .needs = kNone,
+       .removes =
+           Claims{{kRunningStatistics, "the outer step would corrupt them",
+                   "remove it, or use a model without them"}},
+       .capability = Capability{By::kProgram},
+       .sends = kNone,
+       .keeps_state = kNone,
+       .cost = kNone},
 
       {.setting = {"gossip.keep_ensemble",
                    [](Run r) { return r.gossip().keep_ensemble(); }},

@@ -234,6 +234,9 @@ class SettingWarnings {
     }
     WarnIf(config_.gossip().average_every() > config_.stop().rounds(),
            "gossip.average_every", "because it exceeds stop.rounds");
+    if (config_.gossip().outer().momentum() == 0) {
+      WarnIfSet({"gossip.outer.nesterov"}, "with a momentum of 0");
+    }
     WarnIfSet({"limits.staging_bytes", "limits.staging_disk_bytes",
                "limits.transfers", "limits.max_weight"},
               "with gossip, because the coordinator receives no updates");

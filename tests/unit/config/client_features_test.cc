@@ -94,6 +94,7 @@ TEST(ClientFeaturesTest, ReleasedClientsAreRefusedForNewerPrograms) {
             "data { train { regression { true_models: 2 } } }"},
            {"data.test.regression.true_models",
             "data { test { regression { true_models: 2 } } } gossip {}"},
+           {"gossip.outer", "gossip { exact_average {} outer {} }"},
            {"start.random.per_peer", "start { random { per_peer: true } }"},
            {"data.train.image_folder", "data { train { image_folder {} } }"},
            {"evaluation.only", "evaluation { only: true }"}}) {

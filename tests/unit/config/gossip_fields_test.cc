@@ -134,6 +134,7 @@ const std::map<std::string, Use>& Uses() {
       {"gossip.clipped_gossip", kHonoured},
       {"faults", kHonoured},  // by the simulator alone
       {"gossip.average_every", kHonoured},
+      {"gossip.outer", kHonoured},
       {"gossip.keep_ensemble", kHonoured},
       {"gossip.edge_seconds", kHonoured}};
   return uses;

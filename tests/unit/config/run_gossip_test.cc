@@ -95,6 +95,21 @@ TEST(RunGossipTest, ConsensusStepFallsWithCompressionRatio) {
   EXPECT_EQ(step("compress {} consensus_step: 0.9"), 0.9);
 }
 
+TEST(RunGossipTest, OuterStepRefusesWhatItCannotDo) {
+  EXPECT_THAT(ErrorsOfGossip("outer {} topology { ring { directed: true } }"),
+              HasSubstr("must be undirected with gossip.outer"));
+  for (const auto& [text, reason] :
+       {std::pair("outer {} push_sum {}", "use d_sgd or exact_average"),
+        {"outer {} d_sgd { momentum: 0.5 }", "gossip.d_sgd.momentum"},
+        {"outer {} d_sgd { order: ADAPT_WHILE_COMMUNICATING }",
+         "gossip.d_sgd.order"},
+        {"outer { step_size: 3 momentum: 0.5 }", "below 3"},
+        {"outer { step_size: 2 momentum: 0.5 nesterov: true }", "below 1.5"}}) {
+    EXPECT_THAT(ErrorsOfGossip(std::string("topology { ring {} } ") + text),
+                HasSubstr(reason));
+  }
+}
+
 TEST(RunGossipTest, CombinationsThatDoNotGo) {
   EXPECT_THAT(ErrorsOfGossip("decent_lam {}"),
               HasSubstr("gossip.topology is one_peer_exponential: must be "

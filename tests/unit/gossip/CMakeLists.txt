@@ -15,7 +15,7 @@ parley_test(gossip_test OPTIMIZED
           death_test.cc epoch_time_test.cc epochs_test.cc exact_average_test.cc fault_modes.cc faults_test.cc finite_time_test.cc
           gossip_run_test.cc
           last_average_test.cc leave_test.cc loss_test.cc matrix_bench.cc mean_test.cc nat_test.cc
-          pairwise_run_test.cc peer_dialer_test.cc
+          outer_step_test.cc pairwise_run_test.cc peer_dialer_test.cc
           peer_state_test.cc round_sums.cc sinks_test.cc start_test.cc timing_test.cc two_deaths_test.cc
           untrusted_test.cc
   LIBS parley_test_gossip parley_test_matrix

@@ -55,7 +55,8 @@ GossipWorldOptions OptionsOf(const FaultMode& mode, Executor* pool,
 
 bool IsAudited(const AlgorithmOptions& algorithm) {
   const absl::string_view kind = algorithm.kind;
-  return kind != "gradient_tracking" && kind != "d2" && kind != "decent_lam";
+  return kind != "gradient_tracking" && kind != "d2" && kind != "decent_lam" &&
+         !algorithm.outer;
 }
 
 }  // namespace parley

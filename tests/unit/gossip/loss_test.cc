@@ -28,6 +28,12 @@ std::vector<FaultMode> Modes() {
   modes.push_back(
       {"float32_push_sum", "ring", {.kind = "push_sum"}, 0, DType::kFloat32});
   modes.push_back({"momentum", "ring", {.combine = true, .momentum = 0.5}});
+  modes.push_back(
+      {"outer", "random_matching", {.outer = OuterStepOptions{0.7, 0.5}}});
+  modes.push_back({"outer_nesterov",
+                   "ring",
+                   {.outer = OuterStepOptions{0.7, 0.5, true}},
+                   2});
   return modes;
 }
 

@@ -41,14 +41,17 @@ void RoundSums::Watch(GossipWorldOptions* options) {
 void RoundSums::Expect(int64_t rounds, const PeerDelta& delta,
                        double tolerance) const {
   const int peers = world_->peers();
+  const OuterStepOptions outer = algorithm_.outer.value_or(
+      OuterStepOptions{.momentum = algorithm_.momentum});
   Vector x(kElements, 0.0), step(kElements, 0.0);
   for (int i = 0; i < peers; ++i) Add(1, RandomVector(7, i, kElements), &x);
   for (int64_t round = 1; round <= rounds; ++round) {
     Vector deltas(kElements, 0.0);
     for (int i = 0; i < peers; ++i) Add(1, delta(i, round, {}), &deltas);
-    Scale(algorithm_.momentum, &step);
+    Scale(outer.momentum, &step);
     Add(1, deltas, &step);
-    Add(1, step, &x);
+    Add(outer.step_size * (outer.nesterov ? outer.momentum : 1), step, &x);
+    if (outer.nesterov) Add(outer.step_size, deltas, &x);
     if (pairs_) continue;
     SCOPED_TRACE(round);
     const Sums found = SumsAfter(round);
@@ -99,6 +102,11 @@ bool RoundSums::Applies(const Doubt& doubt) const {
 double RoundSums::Times(double mixings) const {
   if (algorithm_.kind == "choco") return algorithm_.consensus_step;
   if (algorithm_.kind == "d2") return mixings;
+  if (const auto& outer = algorithm_.outer) {
+    const double terms = mixings + (outer->nesterov ? 1 : 0);
+    return outer->step_size * (1 - std::pow(outer->momentum, terms)) /
+           (1 - outer->momentum);
+  }
   if (algorithm_.kind != "decent_lam") return 1;
   const double momentum = algorithm_.momentum;
   return (1 - std::pow(momentum, mixings)) / (1 - momentum);
