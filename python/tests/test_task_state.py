@@ -1,6 +1,10 @@
 """task.state across failures, repeated rounds and restarts."""
 
+import pickle
+import tracemalloc
+
 import pytest
+import xxhash
 from parley._task_state import TaskState
 
 
@@ -26,6 +30,26 @@ def test_a_failed_task_changes_nothing():
     with pytest.raises(TypeError, match="task.state cannot be pickled"), state.use(2) as get:
         get()["function"] = lambda: None
     assert append(state, 2) == [1, 2]
+
+
+def test_a_file_of_version_1_opens(tmp_path):
+    data = pickle.dumps((2, pickle.dumps({"seen": [1]}), pickle.dumps({"seen": [1, 2]})), 5)
+    for round_, seen in ((2, [1, 2]), (3, [1, 2, 3])):
+        (tmp_path / "state.pickle").write_bytes(b"PARLEYS1" + xxhash.xxh3_64_digest(data) + data)
+        assert append(TaskState(str(tmp_path)), round_) == seen
+        assert append(TaskState(str(tmp_path)), 4) == [*seen, 4]
+
+
+def test_saved_pickles_do_not_stay_in_memory(tmp_path):
+    state, size = TaskState(str(tmp_path)), 1 << 20
+    tracemalloc.start()
+    for round_ in (1, 2, 3):
+        with state.use(round_) as get:
+            get()["large"] = bytes([round_]) * size
+    del get
+    held, peak = tracemalloc.get_traced_memory()
+    tracemalloc.stop()
+    assert held < size / 2 and peak < 3 * size
 
 
 def test_every_damaged_byte_is_noticed(tmp_path):
