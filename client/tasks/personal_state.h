@@ -24,7 +24,8 @@ absl::StatusOr<ParameterVector> WithLocalTensors(TaskInput& input);
 absl::Status KeepLocalTensors(TaskInput& input, ParameterVector local);
 
 // Calls the trainer. With local.keep_optimizer_state, the optimizer continues
-// from the versioned state `name`, and its new state is stored.
+// from the versioned state `name`, and its new state is stored. A trainer that
+// KeepsOptimizerState is told the versions instead.
 absl::StatusOr<TrainResult> TrainWithOptimizerState(
     TaskInput& input, TrainTask task, const std::string& name,
     ParameterVector& parameters);

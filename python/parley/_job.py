@@ -39,6 +39,15 @@ class NoRows(Exception):
     """This client has nothing to evaluate on."""
 
 
+@dataclass
+class StateRounds:
+    """A task's state_round and keep_state_rounds, and its answer's state_lost."""
+
+    start: int = 0
+    keep: Collection[int] = ()
+    lost: bool = False
+
+
 @dataclass(frozen=True)
 class Task:
     """A request to train or evaluate, passed to a client's functions.
@@ -74,6 +83,7 @@ class Task:
     # Whether adapters seed from secret_seed. parley.run decides that; None leaves it to them.
     _secretly: Optional[bool] = field(default=False, repr=False, compare=False)
     _store: TaskState = field(default_factory=TaskState, repr=False, compare=False)
+    _rounds: StateRounds = field(default_factory=StateRounds, repr=False, compare=False)
 
     @property
     def state(self) -> dict[str, Any]:
@@ -194,6 +204,8 @@ class Request(NamedTuple):
     values: Mapping[str, float]
     cancelled: threading.Event
     progress: Callable[[float], None]
+    state_round: int = 0
+    keep_state_rounds: Collection[int] = ()
 
 
 @dataclass(frozen=True)
@@ -268,7 +280,8 @@ class Workbench:
             task.check()
             _expect(update, Update, "train")
             result = _result(update.examples, update.metrics)
-            result.update(local_steps=int(update.local_steps), step_size=float(update.step_size))
+            result.update(local_steps=int(update.local_steps), step_size=float(update.step_size),
+                          state_lost=task._rounds.lost)
             if correction is not None and not (result["local_steps"] > 0 < result["step_size"]):
                 raise ValueError("in a run with aggregation.scaffold, train must apply "
                                  "task.correction, and report local_steps and step_size")
@@ -283,7 +296,7 @@ class Workbench:
                   if self.config.privacy.HasField("secure_sum") else _new_secret())
         task = Task(request.round, request.client, request.values, self.config, request.cancelled,
                     request.progress, *self.part, self.rows, correction, state, secret, None,
-                    self.state)
+                    self.state, StateRounds(request.state_round, request.keep_state_rounds))
         task.check()
         return task
 
@@ -345,7 +358,8 @@ class Job:
         assert self._sink is not None
         base, self._sink = self._sink.values, None
         request = Request(self.task.task.round, self.task.task.client, dict(self.task.values),
-                          self.cancelled, lambda fraction: setattr(self, "fraction", fraction))
+                          self.cancelled, lambda fraction: setattr(self, "fraction", fraction),
+                          self.task.state_round, self.task.keep_state_rounds)
         if self.task.kind == _proto.EVALUATE:
             return _ready(self._bench.run_evaluate(self._parameters(base), request))
         encoding = self.task.update_encoding
@@ -394,7 +408,8 @@ def _expect(given: Any, kind: type, function: str) -> None:
 
 def _ready(result: Mapping[str, Any]) -> Any:
     return _proto.UpdateReady(weight=result["examples"], scalars=result["metrics"],
-                              local_steps=result.get("local_steps", 0))
+                              local_steps=result.get("local_steps", 0),
+                              state_lost=result.get("state_lost", False))
 
 
 def _result(examples: SupportsFloat, metrics: Mapping[str, SupportsFloat]) -> dict[str, Any]:

@@ -138,7 +138,8 @@ class NativeSession:
 
     def _work(self, call: Call, task: Any) -> None:
         bench = self._runs[task.run]
-        request = Request(task.round, task.client, dict(task.values), call.cancelled, call.progress)
+        request = Request(task.round, task.client, dict(task.values), call.cancelled, call.progress,
+                          task.state_round, task.keep_state_rounds)
         work = _train if call.kind == "train" else _evaluate
         self._attempt(call, functools.partial(work, bench, request, call.memory))
 

@@ -117,6 +117,10 @@ def check_opacus(model: torch.nn.Module, make: MakeOptimizer, config: Any) -> No
     if config.local.HasField("gd"):
         raise ValueError("local.gd joins all batches into one, but Opacus accounts for the "
                          "loader's batches; remove the section local from the run file")
+    if config.local.keep_optimizer_state and config.privacy.HasField("secure_sum"):
+        raise ValueError("with local.keep_optimizer_state, the coordinator could repeat a secure "
+                         "sum with another state and the same noise from Opacus; remove that "
+                         "setting from the run file")
     for name in ("proximal", "clip_norm"):
         if getattr(config.local, name):
             raise ValueError(f"local.{name} would have no effect, because Opacus replaces the "
@@ -212,12 +216,12 @@ class Stepper:
                  steps: int | None) -> None:
         """Raises ValueError if the run file contradicts the optimizer."""
         self._local = task.config.local
-        self._optimizer = _optimizer(model, make, task.config)
-        if hasattr(self._optimizer, "_step_skip_queue"):
+        self.optimizer = _optimizer(model, make, task.config)
+        if hasattr(self.optimizer, "_step_skip_queue"):
             # Opacus's BatchMemoryManager notes where batches end whenever its loader is read. Notes
             # from a cancelled task or a measurement would let a row count twice in one step.
-            vars(self._optimizer).update(_step_skip_queue=[], _is_last_step_skipped=False)
-        groups = self._optimizer.param_groups
+            vars(self.optimizer).update(_step_skip_queue=[], _is_last_step_skipped=False)
+        groups = self.optimizer.param_groups
         if (rate := _step_size(task, steps)) is not None:
             # Groups with a step size of their own keep its ratio to the run's.
             _, initial = _settings(task.config).get("lr", ("", 0))
@@ -228,21 +232,21 @@ class Stepper:
         self._start = [p.detach().clone() for p in self._learned if self._local.proximal]
         self._correction = _correction(model, task)
         self.step_size = float(groups[0]["lr"]) if self._correction else 0.0  # for SCAFFOLD
-        closure = inspect.signature(self._optimizer.step).parameters.get("closure")
+        closure = inspect.signature(self.optimizer.step).parameters.get("closure")
         self._needs_closure = closure is not None and closure.default is closure.empty
 
     def step(self, first: Callable[[], torch.Tensor], again: Callable[[], torch.Tensor]) -> None:
         """Both functions compute the batch's loss. Optimizers such as LBFGS call `again`."""
         if self._needs_closure:
             losses = itertools.chain([first], itertools.repeat(again))
-            self._optimizer.step(lambda: self._differentiate(next(losses)()))
+            self.optimizer.step(lambda: self._differentiate(next(losses)()))
         else:
             self._differentiate(first())
-            self._optimizer.step()
+            self.optimizer.step()
 
     def _differentiate(self, loss: torch.Tensor) -> torch.Tensor:
         self._model.zero_grad()
-        self._optimizer.zero_grad()
+        self.optimizer.zero_grad()
         for now, start in zip(self._learned, self._start):
             loss = loss + self._local.proximal / 2 * (now - start).abs().square().sum()
         loss.backward()

@@ -19,6 +19,7 @@ from ._torch_batches import Batches, batch_size_of, divide
 from ._torch_cursor import Cursor
 from ._torch_measures import Meter
 from ._torch_objective import Loss, Objective, map_tensors
+from ._torch_optimizer_state import continuing
 from ._torch_private import PrivateRows
 from ._torch_reach import check_loss_parameters
 from ._torch_state import SharedState, Tensors, listed, to_array
@@ -61,7 +62,8 @@ def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[An
         epochs: Number of passes over the rows per round. Default: from the run file's `local`
             section, or else 1.
         optimizer: An optimizer, or a class or function that creates one from
-            model.parameters(). Its state does not carry over from round to round.
+            model.parameters(). Its state carries over from round to round only if the run file
+            sets local.keep_optimizer_state.
             Default: from `local`, or else SGD with a step size of 0.1.
         device: Where to train, such as "cuda". The model is moved there for its first task.
             Default: where the model is. Batches are moved to the model's device.
@@ -165,6 +167,7 @@ def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[An
                 start = measure(loader, parameters, task, plan.read_ahead()).metrics()
                 prepare(parameters, training=True)
             stepper = Stepper(model, optimizer, task, plan.steps)
+            stack.enter_context(continuing(stepper.optimizer, task))
             for batch in plan:
                 task.check()
                 stepper.step(functools.partial(error_of, batch),
@@ -186,7 +189,7 @@ def client(model: torch.nn.Module, loss: Loss | None = None, loader: Iterable[An
                        epochs=epochs, streams=streams, move=move)
     return Adapter(train, None if test is None else evaluate, options, parameters=shared.initial,
                    features=["local.clip_norm", "local.adam_w", "aggregation.scaffold",
-                             "aggregation.q_fed_avg"],
+                             "aggregation.q_fed_avg", "local.keep_optimizer_state"],
                    check=check, select=shared.select, start=shared.start, complete=shared.complete,
                    model_params=shared.model_params(), adds_noise=private, private=rows,
                    preload=_preload if place is None or place.type == "cpu" else None,

@@ -130,9 +130,9 @@ TABLE = {
     "local.clip_norm": local(f"{STEPS} clip_norm: 0.01", function="local.clip_norm",
                              sklearn="local.clip_norm"),
     "local.adam_w": local(f"{STEPS} adam_w {{}}", function="local.adam_w", sklearn="local.adam_w"),
-    "local.keep_optimizer_state": alike(
-        f"local {{ {STEPS} momentum: 0.5 keep_optimizer_state: true }}",
-        "local.keep_optimizer_state"),
+    "local.keep_optimizer_state": local(
+        f"{STEPS} momentum: 0.5 keep_optimizer_state: true",
+        function="local.keep_optimizer_state", sklearn="local.keep_optimizer_state"),
     "personal.ditto": alike("personal { ditto {} }", "personal.ditto"),
     "personal.tensors": alike('personal { tensors: "*" }', "personal.tensors"),
     "local.newton": alike("local { newton {} }", "local.newton"),

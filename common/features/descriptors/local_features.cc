@@ -199,12 +199,15 @@ std::vector<Feature> LocalFeatures() {
            Claims{{kCoordinator, "a coordinator must name the state to keep",
                    "use the momentum of the gossip algorithm, which lasts "
                    "across rounds"},
-                  {kBuiltinTrainer, "it keeps the state of Parley's optimizer",
-                   "in Python, keep yours in task.state"},
                   {kCarriedState, "a round starts from an earlier state"}},
        .removes = Claims{{kLinearSteps,
                           "a kept state carries gradients into later rounds"}},
-       .capability = Capability{By::kTrainer},
+       .capability =
+           Capability{
+               .by = By::kTrainer,
+               .advice =
+                   "; in Python, use parley.torch.client, or remove the "
+                   "setting and keep your optimizer's state in task.state"},
        .sends = kNone,
        .keeps_state = Always,
        .cost = kNone},

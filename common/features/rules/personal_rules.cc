@@ -25,8 +25,9 @@ void CheckPull(const v1::RunConfig& config, Complaints& complaints) {
 
 void CheckPersonalRules(const v1::RunConfig& config, Complaints& complaints) {
   const v1::LocalAlgorithm& local = config.local();
+  // A custom model's clients may have their own optimizer.
   if (local.keep_optimizer_state() && local.momentum() == 0 &&
-      !local.has_adam_w()) {
+      !local.has_adam_w() && !config.model().has_custom()) {
     complaints.Conflict("local.keep_optimizer_state",
                         "requires local.momentum or local.adam_w: other local "
                         "optimizers have no state");
