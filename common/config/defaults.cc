@@ -137,6 +137,9 @@ void OverrideForOuterStep(v1::RunConfig* config) {
   if (gossip->has_d_sgd() ||
       gossip->algorithm_case() == v1::Gossip::ALGORITHM_NOT_SET) {
     DEFAULT_ENUM(gossip->mutable_d_sgd(), order, v1::DSgd::ADAPT_THEN_COMBINE);
+    if (gossip->topology().kind_case() == v1::Topology::KIND_NOT_SET) {
+      gossip->mutable_topology()->mutable_random_matching();
+    }
   }
 }
 

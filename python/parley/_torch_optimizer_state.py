@@ -57,7 +57,7 @@ class _Versions:
         if start == 0:
             return
         try:
-            state = state or _read(self._path(start))
+            state = state or read_state(self._path(start))
         except (FileNotFoundError, ValueError) as error:
             logging.getLogger("parley").warning(
                 "the optimizer's state of round %d is lost, and starts anew: %s", start,
@@ -87,7 +87,7 @@ class _Versions:
             path.unlink()
 
 
-def _read(path: pathlib.Path) -> dict[str, Any]:
+def read_state(path: pathlib.Path) -> dict[str, Any]:
     """Raises OSError, or ValueError if the file is damaged or needs code to be loaded."""
     with open(path, "rb") as file:
         try:

@@ -121,6 +121,7 @@ SETTINGS = [
     ("privacy.secure_sum={}", None, ALL),  # Two clients are too few.
     ("privacy.dp.epsilon=3", model, ALL[1:]),
     ("describe={}", None, ALL),  # It needs CSV files.
+    ("loop.steps=2", None, ALL),  # It needs a training script.
     ("messages={}", None, ALL),  # It needs an app.
     ("gossip.d_sgd.momentum=0.5", model, ()),
     ("faults={clients: 1 flip_signs {}}", model, ()),

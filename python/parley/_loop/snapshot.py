@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import logging
-import os
 import pathlib
 import time
 
 import torch
 
+from .._task_state import replacing
+from .._torch_optimizer_state import read_state
 from .ranks import Ranks
 
 _log = logging.getLogger("parley")
@@ -31,10 +32,9 @@ class Snapshot:
         saved = {"round": 0}
         if self._path.exists():
             try:
-                saved = torch.load(self._path, map_location="cpu", mmap=True, weights_only=True)
-            except Exception as error:
-                _log.warning("the optimizer starts anew, because %s cannot be read: %s",
-                             self._path, error)
+                saved = read_state(self._path)
+            except (OSError, ValueError) as error:
+                _log.warning("the optimizer starts anew: %s", error)
         if len(set(self._ranks.gather(saved["round"]))) > 1:
             _log.warning("the optimizer starts anew, because the ranks saved different rounds")
         elif saved["round"]:
@@ -47,16 +47,11 @@ class Snapshot:
         begin = time.monotonic()
         if self._ranks.first(lambda: begin < self._due):
             return
-        new = self._path.with_suffix(".new")
         try:
-            new.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-            with open(new, "wb") as file:  # torch.save writes one tensor at a time.
+            with replacing(self._path) as file:  # torch.save writes one tensor at a time.
                 torch.save({"round": round_number,
                             "state": self._optimizer.state_dict()["state"]}, file)
-                os.fsync(file.fileno())
-            new.replace(self._path)
         except (OSError, RuntimeError) as error:  # The run does not depend on it.
             _log.warning("cannot save the optimizer's state to %s: %s", self._path, error)
-            new.unlink(missing_ok=True)
         took = time.monotonic() - begin
         self._due = 0 if took < _QUICK else begin + took / _SHARE

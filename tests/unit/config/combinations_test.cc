@@ -209,6 +209,7 @@ const std::map<std::string, Texts>& Examples() {
       {"wire.compress for uploads",
        {"wire { compress { direction: UP } }",
         "wire { compress { direction: BOTH } }"}},
+      {"loop", {"loop { steps: 2 }"}},
       {"wire.down", {"wire { down: ENCODING_BFLOAT16 }"}},
       {"wire.overlap", {"wire { overlap: true }"}},
       {"wire.up", {"wire { up: ENCODING_BFLOAT16 }"}}};
@@ -222,7 +223,8 @@ bool HasRow(const Feature& feature) {
   if (Examples().contains(name)) return true;
   for (const char* const family :
        {"checkpoints", "cohort.", "evaluation.held_out", "local.newton.",
-        "messages", "personal.batch_norm", "privacy.dp", "stop.", "wire"}) {
+        "loop.", "messages", "personal.batch_norm", "privacy.dp", "stop.",
+        "wire"}) {
     if (absl::StartsWith(name, family)) return false;
   }
   for (const char* const section :
@@ -255,9 +257,14 @@ v1::RunConfig RunOf(const Texts& texts) {
                   test { csv { path: "b" target: "y" } }
                   partition { parts: 9 } }
            stop { rounds: 1 })");
+  if (std::ranges::count(texts, Examples().at("loop")[0]) > 0) {
+    run.mutable_data()->clear_train();
+    run.mutable_data()->clear_test();
+    merge("model { custom { spec { tensors { name: 'x' } } } }");
+  }
   for (const std::string& text : texts) merge(text);
   if (run.local().kind_case() == v1::LocalAlgorithm::KIND_NOT_SET &&
-      !run.model().has_trees()) {
+      !run.model().has_trees() && !run.has_loop()) {
     merge("local { gd {} }");
   }
   if (run.local().has_gd() || run.local().has_sgd()) {
@@ -266,7 +273,7 @@ v1::RunConfig RunOf(const Texts& texts) {
   if (run.has_gossip() && !run.gossip().has_exact_average()) {
     merge("gossip { topology { ring {} } }");
   }
-  if (!run.data().dataset().empty()) {
+  if (!run.data().dataset().empty() || run.has_loop()) {
     run.mutable_data()->clear_train();
     if (run.has_gossip()) {
       run.mutable_data()->clear_test();
@@ -348,6 +355,7 @@ The tables assume default values, and these values change a verdict:
 
 - `wire.compress` with a `ratio` of at most 10 works with `median`, `trimmed_mean` and `bulyan`.
 - `wire.overlap` works with any server optimizer that has no momentum (`momentum` or `beta1` is 0), unless `plain` or `momentum` has a step size above 1.
+- `loop` works with `gossip` only without `fragments`, `delay`, `keep` and `weight: TOKENS`, and with `aggregation.custom` only without `fragments`.
 - `local.newton` works with a deadline if `cohort.too_few` is `FAIL`. With `by_site`, it is refused with `privacy.secure_sum`.
 - `aggregation.fed_nova` works with `local.momentum` or `local.proximal`, but not with both.
 - `model.trees` with `privacy.secure_sum` and without `privacy.dp` needs every client in every round, as `local.newton` does.

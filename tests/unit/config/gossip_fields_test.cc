@@ -118,6 +118,13 @@ const std::map<std::string, Use>& Uses() {
       {"privacy", kRefused},
       {"describe", kRefused},
       {"messages", kRefused},
+      {"loop.steps", kHonoured},
+      {"loop.max_seconds", kHonoured},
+      {"loop.delay", kRefused},
+      // These are refused only for other values than the 1 that is tried here.
+      {"loop.fragments", kHonoured},
+      {"loop.keep", kHonoured},
+      {"loop.weight", kHonoured},
       {"tags", kHonoured},
       {"diagnostics.direction_gap", kRefused},
       {"diagnostics.average_direction", kHonoured},
