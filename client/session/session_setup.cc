@@ -217,7 +217,8 @@ absl::StatusOr<std::shared_ptr<Workbench>> MakeBench(
       bench->local, LocalTensors::Open(std::move(keep), spec.dtype(), local));
   bench->spec = spec;
   if (config.has_loop() && !config.has_gossip()) {
-    PARLEY_ASSIGN_OR_RETURN(bench->loop, LoopModel::Create(config, spec));
+    PARLEY_ASSIGN_OR_RETURN(
+        bench->loop, LoopModel::Create(config, spec, state_path("updates")));
   } else if (auto codecs = DownloadCodecs(config, spec); !codecs.empty()) {
     bench->held_model = std::make_shared<HeldModel>(
         std::move(codecs[0]), StartDeriver(config, *bench));

@@ -15,7 +15,8 @@
 namespace parley {
 
 absl::StatusOr<std::shared_ptr<LoopModel>> LoopModel::Create(
-    const v1::RunConfig& config, const ParameterSpec& spec) {
+    const v1::RunConfig& config, const ParameterSpec& spec,
+    std::string folder) {
   // A valid run has none of these, whose stages expect whole updates.
   if (TravellingSpec(spec) != spec || config.privacy().has_dp() ||
       config.wire().overlap()) {
@@ -25,6 +26,7 @@ absl::StatusOr<std::shared_ptr<LoopModel>> LoopModel::Create(
   }
   auto loop = std::make_shared<LoopModel>();
   loop->spec_ = spec;
+  loop->folder_ = std::move(folder);
   loop->fragments_ = FragmentsOf(config, spec);
   loop->codecs_ = DownloadCodecs(config, spec);
   loop->model_ =

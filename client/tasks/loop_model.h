@@ -4,6 +4,7 @@
 
 #include <memory>
 #include <optional>
+#include <string>
 #include <vector>
 
 #include "absl/status/statusor.h"
@@ -22,7 +23,8 @@ class LoopModel {
   // Returns InvalidArgument if a loop cannot serve the run, or the system's
   // error if there is no shared memory.
   static absl::StatusOr<std::shared_ptr<LoopModel>> Create(
-      const v1::RunConfig& config, const ParameterSpec& spec);
+      const v1::RunConfig& config, const ParameterSpec& spec,
+      std::string folder);
 
   // Returns the part of the model that a plain payload is to be written to, or
   // InvalidArgument.
@@ -35,9 +37,12 @@ class LoopModel {
   const std::shared_ptr<ParameterVector>& model() const { return model_; }
   uint64_t hash() const { return hash_; }  // As of the last Advance.
   const std::shared_ptr<ParameterVector>& update() const { return update_; }
+  // Where earlier updates are kept; empty without --state.
+  const std::string& folder() const { return folder_; }
 
  private:
   ParameterSpec spec_;
+  std::string folder_;
   std::vector<Fragment> fragments_;
   std::vector<Codec> codecs_;
   std::shared_ptr<ParameterVector> model_, update_;

@@ -125,7 +125,7 @@ void OverrideForLoop(v1::RunConfig* config) {
     config->mutable_model()->mutable_custom()->set_name("loop");
   }
   if (config->has_gossip()) return;
-  // A site's loop cannot go back, and keeps only its latest update.
+  // A site's loop cannot go back, and keeps only its latest two updates.
   DEFAULT(config->mutable_checkpoints(), every, 1);
   DEFAULT(config->mutable_limits(), staging_disk_bytes, int64_t{1} << 60);
   DEFAULT(config->mutable_limits(), max_weight, 1e15);

@@ -74,7 +74,7 @@ std::vector<Fragment> FragmentsOf(const v1::RunConfig& config,
     }
     fragments.push_back(
         {begin, at, *ParameterSpec::Create(whole.dtype(), std::move(tensors)),
-         absl::StrCat(kFragmentPayload, index)});
+         absl::StrCat("fragment.", index)});
   }
   return fragments;
 }

@@ -43,9 +43,6 @@ auto& ForRound(List& list, int64_t round) {
 // Returns the number of elements in the largest fragment.
 int64_t LargestFragment(absl::Span<const Fragment> fragments);
 
-// The name of each fragment's payload is this, followed by its index.
-inline constexpr char kFragmentPayload[] = "fragment.";
-
 }  // namespace parley
 
 #endif  // PARLEY_COMMON_FEATURES_FRAGMENTS_H_

@@ -115,11 +115,14 @@ def replacing(path: pathlib.Path) -> Iterator[IO[bytes]]:
     """Yields a private file that durably replaces `path` unless the block raises."""
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     new = path.with_suffix(".new")
-    with open(new, "wb", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
-        yield file
-        file.flush()
-        os.fsync(file.fileno())
-    new.replace(path)
+    try:
+        with open(new, "wb", opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
+            yield file
+            file.flush()
+            os.fsync(file.fileno())
+        new.replace(path)
+    finally:
+        new.unlink(missing_ok=True)  # A partial file would keep a full disk full.
     if os.name == "nt":  # Windows cannot open a folder.
         return
     folder = os.open(path.parent, os.O_RDONLY)

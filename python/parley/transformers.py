@@ -30,6 +30,8 @@ class Callback(TrainerCallback):  # type: ignore[misc]
         if args.load_best_model_at_end:
             raise ValueError("load_best_model_at_end would replace the run's result with one of "
                              "this site's checkpoints; remove it")
+        if hasattr(self, "site"):  # The Trainer does not report an exception to its callbacks.
+            self.site.close()
         self.site = Site(parts["model"], parts["optimizer"], **self._options)
         self._tokens = state.num_input_tokens_seen
         if self.site.counts_tokens and args.include_num_input_tokens_seen in ("no", False):

@@ -80,6 +80,7 @@ def train(index, server, before=lambda site: None, worker=None, **options):
 @pytest.fixture(autouse=True)
 def folder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
+    torch.set_num_threads(1)  # OpenMP's threads do not survive a fork.
     adam(new_model())  # Forked sites then share the modules that it imports.
     parley.torch.save(new_model(), "start.safetensors")
 
@@ -168,8 +169,9 @@ def test_diloco_without_a_coordinator(serve, fork):
     assert_equal([fork(train, i, server.address) for i in range(3)], diloco(plain(3), 4, 3))
 
 
-@pytest.mark.parametrize("more", ["", SECURE, "wire { compress { ratio: 4 } }"])
-def test_a_coordinator_resumes_without_its_latest_checkpoint(serve, fork, more):
+@pytest.mark.parametrize("more, trains_on", [("", False), ("", True), (SECURE, True),
+                                             ("wire { compress { ratio: 4 } }", True)])
+def test_a_coordinator_resumes_without_its_latest_checkpoint(serve, fork, more, trains_on):
     steady = serve(run_file(3, 7, more, **STREAMING), folder="steady")
     expected = [result() for result in [fork(train, i, steady.address) for i in range(3)]][0]
     assert (expected - diloco(plain(3), 7, **STREAMING)).abs().mean() < 1e-3
@@ -177,14 +179,19 @@ def test_a_coordinator_resumes_without_its_latest_checkpoint(serve, fork, more):
 
     def hold(site):
         if site.step == 12:
+            held.wait()  # The coordinator is killed between these two.
             held.wait()
-            wait_until(site._connection.call.cancelled.is_set)
+            wait_until(lambda: trains_on or site._connection.call.cancelled.is_set())
+        elif site.step == 14 and trains_on:  # The next update has replaced that of round 4.
+            held.wait()
 
     with Server(BIN, "steady.textproto", "run", "--log", "log", listen=address):
-        sites = [fork(train, i, address, hold) for i in range(3)]
+        sites = [fork(train, i, address, hold, state=f"s{i}") for i in range(3)]
         held.wait(180)
         wait_until(lambda: list(pathlib.Path("run").glob("**/checkpoint*04")))
     next(pathlib.Path("run").glob("**/checkpoint*04")).unlink()
+    for _ in range(1 + trains_on):
+        held.wait(180)
     with Server(BIN, None, "run", "--resume", "--log", "log", listen=address):
         assert_equal(sites, expected, 0)
 
@@ -259,26 +266,31 @@ def test_steps_after_the_end_change_nothing_and_a_short_loop_completes_the_last_
 
 
 @pytest.mark.parametrize("kind", ["ddp", "fsdp"])
-def test_two_ranks_are_one_site(serve, fork, tmp_path, monkeypatch, kind):
+@pytest.mark.parametrize("restarts", [False, True])
+def test_two_ranks_are_one_site(serve, fork, tmp_path, monkeypatch, kind, restarts):
     from torch.distributed.fsdp import fully_shard
     monkeypatch.setenv("GLOO_SOCKET_IFNAME", "lo")
 
-    def rank(number):
-        torch.distributed.init_process_group("gloo", f"file://{tmp_path}/ranks", rank=number,
+    def rank(number, end):
+        torch.distributed.init_process_group("gloo", f"file://{tmp_path}/ranks{end}", rank=number,
                                              world_size=2)
         wrap = torch.nn.parallel.DistributedDataParallel if kind == "ddp" else fully_shard
         worker = Worker(1, wrap(new_model()), slice(number, number + 1))
         site = parley.torch.Site(worker.model, worker.optimizer, server=server.address, state="s")
-        for t in range(site.total_steps):
+        for t in range(site.step, end):
             site.record(tokens=1)
             worker.step(t)
+        site.close()
         return torch.cat([(p if kind == "ddp" else p.full_tensor()).detach().flatten()
                           for p in worker.model.parameters()])
 
-    server = serve(run_file(2, 4, weight="TOKENS", **STREAMING))
-    sites = [fork(rank, 0), fork(rank, 1),
-             fork(train, 0, server.address, lambda site: site.record(tokens=1))]
-    assert_equal(sites, diloco(plain(2), 4, weights=[1, 2], **STREAMING))
+    loop = {"steps": 3} if restarts else STREAMING
+    server = serve(run_file(2, 4, "cohort { min: 2 too_few: WAIT }", weight="TOKENS", **loop))
+    other = fork(train, 0, server.address, lambda site: site.record(tokens=1))
+    for result in [fork(rank, number, 6) for number in range(2) if restarts]:
+        result()
+    assert_equal([fork(rank, 0, 12), fork(rank, 1, 12), other],
+                 diloco(plain(2), 4, weights=[1, 2], **loop))
 
 
 def test_hugging_face_and_lightning_trainers_with_accumulation(serve, fork):

@@ -178,8 +178,8 @@ bool CohortSelector::SufficesWithout(int64_t retired) const {
                           context_.requirements.min_clients);
 }
 
-void CohortSelector::KeepMembersInStep(int64_t round,
-                                       std::vector<std::string>& members) {
+void CohortSelector::DropLaggingMembers(int64_t round,
+                                        std::vector<std::string>& members) {
   constexpr int kMaxDoublings = 6;
   const auto in_step = [round](const Client& client) {
     return client.answered_version >= round - 2;
@@ -191,13 +191,13 @@ void CohortSelector::KeepMembersInStep(int64_t round,
       client->missed_rounds =
           in_step(*client) ? 0
                            : std::min(client->missed_rounds + 1, kMaxDoublings);
-      client->rests_until = round + (1 << client->missed_rounds) - 1;
+      client->excluded_until_round = round + (1 << client->missed_rounds) - 1;
     }
   }
   std::vector<std::string> ready = members;
   std::erase_if(ready, [&](const std::string& name) {
     const Client& client = *context_.registry.Find(name);
-    return !in_step(client) || round < client.rests_until;
+    return !in_step(client) || round < client.excluded_until_round;
   });
   if (std::ssize(ready) >=
       std::max(Floor(), context_.requirements.min_clients)) {
@@ -235,7 +235,7 @@ void CohortSelector::Select(int64_t round, step::RunPhase& phase,
     phase.members = DrawCohort(context_.pool, size.asked,
                                context_.options.config.seed(), round);
     if (config.has_loop()) {
-      KeepMembersInStep(round, phase.members);
+      DropLaggingMembers(round, phase.members);
       size.needed = static_cast<int32_t>(phase.members.size());
     }
   }

@@ -51,7 +51,7 @@ class CohortSelector {
   std::optional<step::Wait> AwaitDevices(int64_t round) const;
   // With `loop`, removes the members that would keep the round waiting, unless
   // it needs them: those that are behind, or have been late repeatedly.
-  void KeepMembersInStep(int64_t round, std::vector<std::string>& members);
+  void DropLaggingMembers(int64_t round, std::vector<std::string>& members);
 
   RoundContext& context_;
   const v1::Cohort& cohort_;

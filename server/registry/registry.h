@@ -53,7 +53,7 @@ struct Client {
   // With `loop`: how many of its rounds in a row it has missed, and the first
   // round for which it may be selected again.
   int missed_rounds = 0;
-  int64_t rests_until = 0;
+  int64_t excluded_until_round = 0;
   std::string token;
 
   // Refusals and failures in a row, and the back-off that they bring.

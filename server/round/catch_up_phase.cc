@@ -30,7 +30,7 @@ void CatchUpPhase::Continue(const step::RunPhase& training, int64_t round) {
   open_ = true;
 }
 
-void CatchUpPhase::Yield(const Phase* current) {
+void CatchUpPhase::SetCurrentPhase(const Phase* current) {
   current_ = current;
   for (size_t i = 0; current != nullptr && i < tasks().size(); ++i) {
     if (current->tasks().Find(tasks()[i].client)) tasks().Free(i);
@@ -52,7 +52,7 @@ int64_t CatchUpPhase::LagOf(const std::string& name) const {
 }
 
 void CatchUpPhase::Pump() {
-  Yield(current_);
+  SetCurrentPhase(current_);
   tasks().Pump();
   if (!open_ || current_ == nullptr) return;
   for (size_t i = 0; i < tasks().size(); ++i) {

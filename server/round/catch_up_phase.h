@@ -23,7 +23,7 @@ class CatchUpPhase final : public Phase {
   // Leaves the clients of the round's current phase alone, because a client
   // works on one task at a time. Call it with null before that phase is
   // destroyed.
-  void Yield(const Phase* current);
+  void SetCurrentPhase(const Phase* current);
 
   void Pump() override;
   absl::Time NextTimer() const override { return tasks().NextTimer(); }

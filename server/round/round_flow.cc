@@ -76,7 +76,7 @@ absl::InlinedVector<Phase*, 2> RoundFlow::phases() const {
 void RoundFlow::OnRegistered(Client& client, Admission::Kind kind) {
   for (Phase* phase : phases()) {
     // The round may just have taken the client as a replacement.
-    if (phase == catch_up_.get()) catch_up_->Yield(phase_);
+    if (phase == catch_up_.get()) catch_up_->SetCurrentPhase(phase_);
     phase->tasks().OnRegistered(client, kind);
   }
 }
@@ -151,7 +151,7 @@ void RoundFlow::Take(step::RunPhase& spec) {
   if (!spec.buffering) {
     cohort_phase_ = std::make_unique<CohortPhase>(std::move(spec), &context_);
     phase_ = cohort_phase_.get();
-    if (catch_up_ != nullptr) catch_up_->Yield(phase_);
+    if (catch_up_ != nullptr) catch_up_->SetCurrentPhase(phase_);
     return;
   }
   if (buffered_ == nullptr) {
@@ -371,7 +371,7 @@ void RoundFlow::Commit() {
 void RoundFlow::NextRound() {
   stage_ = Stage::kWaiting;
   phase_ = nullptr;
-  if (catch_up_ != nullptr) catch_up_->Yield(nullptr);
+  if (catch_up_ != nullptr) catch_up_->SetCurrentPhase(nullptr);
   cohort_phase_.reset();
   const uint64_t model_hash = round_.model_hash;
   round_ = {};

@@ -368,7 +368,7 @@ void RoundMachine::Impl::OnRegister(SessionId id, Session& session,
     case Admission::Kind::kRestarted:
       client.last_over.reset();
       client.answered_version.reset();
-      client.rests_until = client.missed_rounds = 0;
+      client.excluded_until_round = client.missed_rounds = 0;
       out_.Say(absl::StrCat(client.name, " reconnected after a restart"));
       break;
   }
@@ -470,6 +470,7 @@ void RoundMachine::Impl::On(event::RunWritten& e) {
       desk_ && all_return <= linger.time) {
     linger = {all_return, /*anybody=*/true};
   }
+  linger.model_bytes = context_.options.spec.bytes();
   reception_.Close(std::move(goodbye), linger);
   if (reception_.Delivers()) {
     out_.Say("waiting for the sites to download the final model");

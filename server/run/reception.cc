@@ -16,8 +16,10 @@ namespace {
 
 constexpr int kMaxStrikes = 10;  // messages that make no sense, of one session
 
-// How long a coordinator that is about to exit waits for downloads.
+// How long a coordinator that is about to exit waits for downloads, besides the
+// time that the model takes at this rate.
 constexpr absl::Duration kDeliveryTime = absl::Minutes(30);
+constexpr int64_t kDeliveryBytesPerSecond = 1 << 20;
 
 // For people.
 std::string NameOf(const Session& session) {
@@ -347,7 +349,9 @@ void Reception::Close(v1::Goodbye goodbye, Linger linger) {
   holds_back_ = true;
   closed_ = std::move(goodbye);
   if (linger.time > absl::ZeroDuration()) {
-    deliver_until_ = out_->now + kDeliveryTime;
+    deliver_until_ =
+        out_->now + kDeliveryTime +
+        absl::Seconds(linger.model_bytes / kDeliveryBytesPerSecond);
   }
   DismissAll();
   linger_until_ = out_->now + linger.time;

@@ -26,6 +26,7 @@ namespace parley {
 struct Linger {
   absl::Duration time;
   bool anybody = false;  // Wait even for clients that never registered.
+  int64_t model_bytes = 0;  // Of the final model that they may download.
 };
 
 // What an offer says about a run besides its welcome.

@@ -33,6 +33,7 @@ class Job:
     seed: int = 0
     step_seconds: float = 0  # Faster steps are padded to this.
     aligned: bool = False  # The sites wait for each other before they synchronize.
+    skips_last_round: bool = False
     index: int = 0
     server: str = ""
     folder: str = ""
@@ -120,7 +121,7 @@ def main(job: Job) -> None:
         _ = join_torchft(job, worker)  # The store must stay alive.
     worker.optimizer.register_step_post_hook(lambda *_: after.append(time.monotonic()))
     result: dict[str, Any] = {"before": before, "after": after}
-    for t in range(job.rounds * job.steps):
+    for t in range((job.rounds - job.skips_last_round) * job.steps):
         worker.step(t)
         if job.model == "small" and t + 1 == (job.rounds - 1) * job.steps:
             result["own"] = vector(worker.model)

@@ -179,18 +179,20 @@ def quality(job: Job) -> None:
 
 
 def link(job: Job) -> None:
-    job = replace(job, model="distilgpt2", rounds=3, steps=100)
-    alone = run(replace(job, system="alone", rounds=8, steps=5))
+    # Without padding, the transfers would slow the steps on shared cores, and so hide more easily.
+    job = replace(job, model="distilgpt2", rounds=3, steps=80, step_seconds=1,
+                  skips_last_round=True)
+    alone = run(replace(job, system="alone", rounds=5, steps=5))
     seconds = alone.per_round()[0] * job.steps / 5
     # Both transfers together take as long as the steps. Headers take 4 % of the link.
     megabits = 1.04 * 2 * 32 * alone.parameters / seconds / 1e6
     head(f"distilgpt2 at two sites behind {megabits:.0f} Mb/s; alone, {job.steps} steps take "
          f"{seconds:.0f} s", "method", f"seconds for {job.steps} steps", "training")
-    streaming = replace(job, rounds=6, steps=50, fragments=2, delay=49, keep=0.5)
+    streaming = replace(job, rounds=6, steps=40, fragments=2, delay=39, keep=0.5)
     for name, job, settings in (
-            ("blocking", job, ""), ("2 fragments, delay 49 of 50", streaming, ""),
-            ("10 fragments, delay 7 of 10, bfloat16",
-             replace(streaming, rounds=12, steps=10, fragments=10, delay=7), BFLOAT16)):
+            ("blocking", job, ""), ("2 fragments, delay 39 of 40", streaming, ""),
+            ("8 fragments, delay 7 of 10, bfloat16",
+             replace(streaming, rounds=10, steps=10, fragments=8, delay=7), BFLOAT16)):
         seconds, idle = run(job, DILOCO + settings, megabits).per_round()
         row(name, f"{seconds * job.fragments:.0f}", f"{100 * (1 - idle / seconds):.1f} %")
 

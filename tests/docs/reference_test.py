@@ -62,7 +62,8 @@ NEEDS = {
     "gossip.d_sgd.adaptive_consensus": "local { step_size { over_rounds {} } }",
     "gossip.choco": RING,
     "gossip.decent_lam": RING,
-    "gossip.outer": RING,
+    "loop": '''loop { steps: 1 } cohort { min: 1 }
+               model { custom { spec { tensors { name: "w" } } } }''',
     "gossip.clipped_gossip": RING,
     "faults": "faults { clients: 1 flip_signs {} }",
 }
@@ -195,6 +196,9 @@ class ReferenceTest(unittest.TestCase):
                 if path.startswith(start):
                     text_format.Merge(text, run)
             block_at(run, path)
+            if run.HasField("loop"):
+                run.ClearField("local")
+                run.ClearField("data")
             if run.local.HasField("exact_prox"):
                 run.local.ClearField("step_size")
             if run.model.HasField("trees"):

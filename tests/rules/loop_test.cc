@@ -31,8 +31,9 @@ float ChangeOf(int64_t element) { return static_cast<float>(element % 5 + 1); }
 // All sites make the same change, so the result does not depend on who counts.
 class ConstantLoop final : public Trainer, private LoopTrainer {
  public:
-  ConstantLoop(World* world, absl::Duration time)
-      : world_(*world), time_(time) {}
+  // The first fragment changes `first` times as much as the others.
+  ConstantLoop(World* world, absl::Duration time, float first)
+      : world_(*world), time_(time), first_(first) {}
   absl::StatusOr<TrainResult> Train(const TrainTask&,
                                     ParameterVector&) override {
     return absl::InternalError("unexpected training");
@@ -51,7 +52,8 @@ class ConstantLoop final : public Trainer, private LoopTrainer {
     world_.Spend(time_);
     for (int64_t i = exchange.begin; i < exchange.end; ++i) {
       exchange.trained.As<float>()[i - exchange.begin] =
-          exchange.model.As<float>()[i] + ChangeOf(i);
+          exchange.model.As<float>()[i] +
+          ChangeOf(i) * (exchange.begin == 0 ? first_ : 1);
     }
     return TrainResult{.examples = 2, .local_steps = 2};
   }
@@ -59,14 +61,16 @@ class ConstantLoop final : public Trainer, private LoopTrainer {
 
   World& world_;
   const absl::Duration time_;
+  const float first_;
   int64_t round_ = 0;
 };
 
-SiteOptions Loop(Federation& run, absl::Duration time = absl::Seconds(10)) {
-  return {
-      .trainer = [&run, time](const v1::RunConfig&, std::optional<int32_t>) {
-        return std::make_unique<ConstantLoop>(&run.world(), time);
-      }};
+SiteOptions Loop(Federation& run, absl::Duration time = absl::Seconds(10),
+                 float first = 1) {
+  return {.trainer = [&run, time, first](const v1::RunConfig&,
+                                         std::optional<int32_t>) {
+    return std::make_unique<ConstantLoop>(&run.world(), time, first);
+  }};
 }
 
 void Start(Federation& run, absl::Duration slowest = absl::Seconds(10)) {
@@ -175,6 +179,17 @@ TEST(LoopRules, WorksWithARobustStrategyAndANarrowEncoding) {
   EXPECT_EQ(Finish(run).back().bytes_down, 4 * 126 * 2);
 }
 
+TEST(LoopRules, EachFragmentOfASecureSumHasItsOwnScale) {
+  Federation run(kRun, {"privacy.secure_sum={}"});
+  ASSERT_OK(run.StartCoordinator());
+  for (const char* name : {"a", "b", "c", "d"})
+    run.StartSite(name, Loop(run, absl::Seconds(10), /*first=*/1000));
+  ASSERT_EQ(run.RunToEnd().state(), v1::FINISHED);
+  // A void sum would be uploaded twice.
+  const auto rounds = ReadMetrics(run.run_folder() + "/metrics.jsonl").value();
+  EXPECT_EQ(rounds[6].bytes_up, rounds[7].bytes_up);
+}
+
 TEST(LoopRules, FragmentsEndWithWholeRows) {
   const v1::RunConfig config = *LoadRunText(kRun, "run.textproto");
   const auto fragments = FragmentsOf(config, *ModelSpecOf(config));
@@ -189,6 +204,7 @@ TEST(LoopRules, RefusesWhatALoopCannotDo) {
            {"loop={}", "loop.steps"},
            {"loop.delay=2", "must be below loop.steps"},
            {"loop.fragments=100", "too few rows"},
+           {"stop.rounds=2", "at least loop.fragments"},
            {"local.gd={}", "own optimizers"},
            {"wire.overlap=true", "set loop.delay"},
            {"model.custom.spec.tensors[1].merge=LOCAL", "no LOCAL tensors"},

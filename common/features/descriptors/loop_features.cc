@@ -26,12 +26,12 @@ std::vector<Feature> LoopFeatures() {
       "a site's loop waits for the result of every round";
   static constexpr char kOwnSteps[] =
       "the sites' own optimizers take the steps";
-  static constexpr Claim kWholePeers = {
+  static constexpr Claim kNeedsCoordinator = {
       kCoordinator, "it changes how a site's model follows a coordinator's"};
   Feature fragments =
       Constraint({"loop.fragments",
                   [](Run r) { return r.loop().fragments() > 1; }, "above 1"},
-                 {kWholePeers});
+                 {kNeedsCoordinator});
   fragments.excludes = {
       {"aggregation.custom", "a custom strategy expects whole models"}};
   return {
@@ -60,9 +60,9 @@ std::vector<Feature> LoopFeatures() {
              "it needs each site's loss before its first step"}}},
       std::move(fragments),
       Constraint({"loop.delay", [](Run r) { return r.loop().delay() > 0; }},
-                 {kWholePeers}),
+                 {kNeedsCoordinator}),
       Constraint({"loop.keep", [](Run r) { return r.loop().keep() > 0; }},
-                 {kWholePeers}),
+                 {kNeedsCoordinator}),
       Constraint(
           {"loop.weight",
            [](Run r) { return r.loop().weight() == v1::Loop::TOKENS; },

@@ -72,6 +72,11 @@ class SettingWarnings {
                  "privacy.dp.rows"},
                 "on the random trees of privacy.dp");
     }
+    const v1::Loop& loop = config_.loop();
+    WarnIf(loop.delay() > 0 && loop.fragments() == 1 && loop.keep() == 0,
+           "training during loop.delay",
+           "without loop.fragments or loop.keep, because each round's result "
+           "replaces it");
     CheckEvaluation();
     config_.has_gossip() ? CheckGossip() : CheckRounds();
     return std::move(warnings_);

@@ -16,6 +16,13 @@ void CheckLoopRules(const v1::RunConfig& config, Complaints& complaints) {
         absl::StrCat("is ", loop.delay(),
                      ": must be below loop.steps, which is ", loop.steps()));
   }
+  if (const int64_t rounds = config.stop().rounds();
+      rounds > 0 && rounds < loop.fragments()) {
+    complaints.Conflict("stop.rounds",
+                        absl::StrCat("is ", rounds,
+                                     ": must be at least loop.fragments, or a "
+                                     "part of the model is never updated"));
+  }
   const auto refuse = [&complaints](bool used, const char* path,
                                     const char* why) {
     if (used) complaints.Incompatible(path, "loop", why);

@@ -53,7 +53,7 @@ class Connection(Client):
         self._check = check
         self._events: queue.SimpleQueue[Call | Exception | None] = queue.SimpleQueue()
         self._arrived: float | None = None  # when the unanswered call came
-        self._joined = False
+        self._joined = self._trained = False
         self._blocks: dict[int, tuple[int, Array]] = {}  # the inode and mapping of each block
         # A private file cannot be mistaken for an earlier run's result.
         self._save_as = options.pop("save_model", None)
@@ -144,7 +144,7 @@ class Connection(Client):
 
     def _dispatch(self, call: Call) -> None:
         if call.kind == "train":
-            self._arrived = time.monotonic()
+            self._arrived, self._trained = time.monotonic(), True
             self._events.put(call)
         elif call.kind == "begin":
             try:
@@ -157,7 +157,7 @@ class Connection(Client):
         elif self.begin is not None and call.request.end.run == self.begin.run:
             outcome = call.request.end.outcome
             # A site that has not trained yet waits for the next run of a queue.
-            if not self._blocks and not self.final_model.exists():
+            if not self._trained and not self.final_model.exists():
                 self._joined = False
             elif call.request.end.HasField("outcome"):
                 self._events.put(RuntimeError(outcome.message) if outcome.code else None)

@@ -38,7 +38,7 @@ class Ranks:
         self._group = dist.new_group(
             backend="gloo", timeout=datetime.timedelta(days=365)) if several else None
 
-    def first(self, function: Callable[[], T]) -> T:
+    def on_rank_zero(self, function: Callable[[], T]) -> T:
         """Calls the function at the first rank, and returns its result or raises at all."""
         if self._group is None:
             return function()

@@ -93,16 +93,16 @@ class Site:
         self._taken = 0  # steps in this round
         self._sent_at: int | None = None  # the step after which its update was sent
         self._counts: collections.defaultdict[str, Any] = collections.defaultdict(int)
-        self._earlier: list[float] = []  # the weights of the rounds behind the next update
+        self._round_weights: list[float] = []  # those behind the next update
         self._stepping = self._warned = False
         self._connection: Any = None  # only at the first rank
         self._pid = os.getpid()
         self._hooks = [optimizer.register_step_pre_hook(self._before_step),
                        optimizer.register_step_post_hook(self._after_step)]
-        atexit.register(self._leave)
+        atexit.register(self._at_exit)
         with self._leaving_on_error():
             options.setdefault("max_model_bytes", max(8 * self._weights.elements, 1 << 30))
-            self._ranks.first(
+            self._ranks.on_rank_zero(
                 lambda: setattr(self, "_connection", Connection(self._weights.check, options)))
             self._receive()
             self._snapshot = Snapshot(optimizer, self._ranks, self._folder)
@@ -165,10 +165,18 @@ class Site:
             self._leave()
             raise
 
-    def _leave(self) -> None:
+    def _at_exit(self) -> None:
         if os.getpid() != self._pid:  # a forked process, such as a loader's worker
             return
-        atexit.unregister(self._leave)
+        if self._ranks.size > 1 or hasattr(sys, "last_value"):  # Python sets it after an error.
+            return self._leave()
+        self.close()
+        if self.finished:
+            _log.warning("the loop ended within the last round, so a model that it saved is not "
+                         "the run's result; call site.close() first")
+
+    def _leave(self) -> None:
+        atexit.unregister(self._at_exit)
         while self._hooks:
             self._hooks.pop().remove()
         if self._connection is not None and self._round.number:
@@ -208,7 +216,7 @@ class Site:
 
     def _advance(self) -> None:
         loop = self.config.loop
-        cancelled, overdue = self._ranks.first(self._poll)
+        cancelled, overdue = self._ranks.on_rank_zero(self._poll)
         if cancelled:
             self._receive()
             overdue = False
@@ -242,14 +250,14 @@ class Site:
         if self.counts_tokens and not 0 < tokens < math.inf:
             raise ValueError(f"loop.weight is TOKENS, but this round has {tokens:g} tokens; call "
                              "site.record(tokens=...) for each batch")
-        self._earlier.append(tokens if self.counts_tokens else steps)
-        del self._earlier[:-self.config.loop.fragments]
+        self._round_weights.append(tokens if self.counts_tokens else steps)
+        del self._round_weights[:-self.config.loop.fragments]
         self._weights.store(self._spec, self._block(0), self._round.begin, self._round.end,
                             self._block(0 if self._round.model_hash is None else 1))
         self._sent_at = self._taken
         if self._connection is not None:
             self._connection.answer(
-                examples=sum(self._earlier), local_steps=min(steps, self.config.loop.steps),
+                examples=sum(self._round_weights), local_steps=min(steps, self.config.loop.steps),
                 metrics={"loss": loss / losses} if losses and math.isfinite(loss) else {})
 
     def _next_task(self) -> tuple[bytes | None, bytes]:
@@ -259,14 +267,14 @@ class Site:
 
     def _receive(self) -> None:
         """Waits for the next round or the run's end, and takes its model."""
-        task_bytes, begin_bytes = self._ranks.first(self._next_task)
+        task_bytes, begin_bytes = self._ranks.on_rank_zero(self._next_task)
         begin = _proto.BridgeBegin.FromString(begin_bytes)
         self.config, self._spec = begin.config, Spec.from_proto(begin.spec)
         self._folder: str = begin.state_folder
         if task_bytes is None:
             self._weights.load_file(self._spec, self._connection and self._connection.final_model)
             self.finished = True
-            atexit.unregister(self._leave)
+            atexit.unregister(self._at_exit)
             return self._disconnect()
         task, last, sent = _proto.BridgeTask.FromString(task_bytes), self._round, self._sent_at
         part = task.fragment
@@ -287,7 +295,7 @@ class Site:
                              "round %d", last.number, task.round)
             self._weights.load(self._spec, self._block(0), 0, self._spec.elements, 0)
             self._counts.clear()
-            self._earlier.clear()
+            self._round_weights.clear()
         self._taken, self._sent_at = 0, None
 
 

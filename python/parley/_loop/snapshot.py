@@ -13,8 +13,8 @@ from .._torch_optimizer_state import read_state
 from .ranks import Ranks
 
 _log = logging.getLogger("parley")
-_QUICK = 0.25  # Seconds. A slower snapshot is not taken in every round,
-_SHARE = 0.02  # but takes at most this share of the time.
+_FAST_SAVE_SECONDS = 0.25  # A slower snapshot is not taken in every round,
+_MAX_TIME_FRACTION = 0.02  # but takes at most this share of the time.
 
 
 class Snapshot:
@@ -45,7 +45,7 @@ class Snapshot:
 
     def maybe_save(self, round_number: int) -> None:
         begin = time.monotonic()
-        if self._ranks.first(lambda: begin < self._due):
+        if self._ranks.on_rank_zero(lambda: begin < self._due):
             return
         try:
             with replacing(self._path) as file:  # torch.save writes one tensor at a time.
@@ -54,4 +54,4 @@ class Snapshot:
         except (OSError, RuntimeError) as error:  # The run does not depend on it.
             _log.warning("cannot save the optimizer's state to %s: %s", self._path, error)
         took = time.monotonic() - begin
-        self._due = 0 if took < _QUICK else begin + took / _SHARE
+        self._due = 0 if took < _FAST_SAVE_SECONDS else begin + took / _MAX_TIME_FRACTION

@@ -100,7 +100,7 @@ class Weights:
         arrays = (to_array(whole(state[key])) for key in self._travelling)
         new = f"{os.fspath(path)}.new"
         write_safetensors(new if self._ranks.rank == 0 else os.devnull, layout, arrays, self._notes)
-        self._ranks.first(lambda: os.replace(new, path))
+        self._ranks.on_rank_zero(lambda: os.replace(new, path))
 
     def load_file(self, spec: Spec, path: Path | None) -> None:
         """Takes all of the run's tensors from a .safetensors file."""

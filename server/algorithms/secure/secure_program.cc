@@ -64,13 +64,35 @@ class SecureProgram final : public RoundProgram {
   ProgramStep Plan(Round& round, ProgramStep step, bool begins = false) {
     if (auto* update = std::get_if<step::UpdateModel>(&step)) {
       update->factors = std::move(factors_);
-      saved_limits_ = limits_;
+      SaveLimits(round.number);
     }
     auto* const phase = std::get_if<step::RunPhase>(&step);
     if (phase == nullptr || phase->purpose.empty()) return step;
     phase_ = std::move(*phase);
     begins_ = begins;
+    SelectLimits(round.number);
     return StartSum(round, phase_.members);
+  }
+
+  // The updates of different fragments can differ greatly in size, so
+  // saved_limits_ has the limits of each in turn.
+  int64_t FirstLimit(int64_t round) const {
+    return (round - 1) % std::ssize(context_.fragments) * layout_.groups;
+  }
+  void SelectLimits(int64_t round) {
+    if (context_.fragments.size() == 1 ||
+        std::exchange(selected_, round) == round)
+      return;
+    limits_.clear();
+    if (FirstLimit(round) + layout_.groups > std::ssize(saved_limits_)) return;
+    const auto first = saved_limits_.begin() + FirstLimit(round);
+    limits_.assign(first, first + layout_.groups);
+  }
+  void SaveLimits(int64_t round) {
+    if (context_.fragments.size() == 1) saved_limits_.clear();
+    saved_limits_.resize(
+        std::max(saved_limits_.size(), FirstLimit(round) + limits_.size()));
+    std::ranges::copy(limits_, saved_limits_.begin() + FirstLimit(round));
   }
 
   int Scales() const {
@@ -243,6 +265,7 @@ class SecureProgram final : public RoundProgram {
   std::vector<int32_t> saved_limits_;  // As of the latest update of the model.
   int64_t measured_ = 0;               // The round whose range was measured.
   int64_t voided_ = 0;                 // The latest round with a void sum.
+  int64_t selected_ = 0;  // The round whose fragment limits_ is for.
   std::vector<double> factors_;
   bool warned_of_failure_ = false;
 };
