@@ -125,7 +125,8 @@ FinalModelOutcome ReceiveFinalModel(CoordinatorTransport& transport,
             missing + "the run withholds its final model from the sites"};
   }
   if (offer != v1::Goodbye::OFFERED || !HasModel(config)) {
-    if (asked.empty()) return {};
+    // A loop reports this itself.
+    if (asked.empty() || config.has_loop()) return {};
     return {level,
             missing + (!HasModel(config)
                            ? "the run only describes the data"

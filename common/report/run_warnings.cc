@@ -73,6 +73,7 @@ RunWarnings::RunWarnings(const v1::RunConfig& config)
       divergence_(config),
       has_personal_models_(HasPersonalModels(config)) {
   if (ChoosesBest(config)) ranking_.emplace(config);
+  if (config.has_loop() && !config.has_gossip()) site_rounds_.emplace();
   for (const MeasureKind* const goal : GoalsOf(config.stop())) {
     awaited_[absl::StrCat("stop.", goal->name)] = goal->name;
   }
@@ -89,6 +90,11 @@ RunWarnings::RunWarnings(const v1::RunConfig& config)
 
 std::optional<std::string> RunWarnings::Add(const RoundReport& report) {
   round_ = report.round;
+  if (site_rounds_) {
+    for (const std::string& site : report.asked)
+      site_rounds_->try_emplace(site);
+    for (const std::string& site : report.counted) ++(*site_rounds_)[site];
+  }
   if (report.train_loss) train_loss_ = report.train_loss;
   const bool is_best = ranking_ && ranking_->Add(report);
   if (is_best || (!report.quality().empty() && chosen() == nullptr)) {
@@ -143,6 +149,18 @@ std::string RunWarnings::CompareWithConstant() const {
       *train_loss_, std::log(classes));
 }
 
+std::string RunWarnings::MissedRounds() const {
+  if (!site_rounds_) return "";
+  std::string sites;
+  for (const auto& [site, rounds] : *site_rounds_) {
+    if (rounds == round_) continue;
+    absl::StrAppend(&sites, sites.empty() ? "" : ", ", site, " (", rounds, ")");
+  }
+  if (sites.empty()) return "";
+  return absl::StrCat("these sites counted in only some of the ", round_,
+                      " rounds: ", sites);
+}
+
 std::string RunWarnings::JudgeNoised() const {
   std::string doubt;
   const char* advice =
@@ -178,6 +196,9 @@ std::string RunWarnings::JudgeNoised() const {
 
 std::vector<std::string> RunWarnings::Get() const {
   std::vector<std::string> warnings;
+  if (const std::string missed = MissedRounds(); !missed.empty()) {
+    warnings.push_back(missed);
+  }
   if (round_ == 0) return warnings;
   if (const auto verdict = divergence_.Verdict()) warnings.push_back(*verdict);
   for (const auto& [setting, measure] : awaited_) {

@@ -18,7 +18,8 @@ namespace parley {
 // Takes a run's rounds in order, and warns if training diverges, if the final
 // model is worse than a constant predictor, if `stop` or `checkpoints.best_by`
 // names a measure that no evaluation reported, or if the best round was chosen
-// from evaluations that differ in their sites. Thread-compatible.
+// from evaluations that differ in their sites. With `loop`, it also names the
+// sites that have missed rounds. Thread-compatible.
 class RunWarnings {
  public:
   explicit RunWarnings(const v1::RunConfig& config);
@@ -38,6 +39,9 @@ class RunWarnings {
   // Returns the warning about a last evaluation that has the noise of
   // privacy.dp, or an empty string if it shows that the model has learned.
   std::string JudgeNoised() const;
+  // Returns the warning about sites that have missed rounds, or an empty
+  // string.
+  std::string MissedRounds() const;
 
   int64_t classes_;      // 0 if there are none or they are unknown
   bool weighs_classes_;  // the training loss has class weights
@@ -52,6 +56,8 @@ class RunWarnings {
   bool has_personal_models_;
   EvaluationReport last_;  // Of the best round, if the run ChoosesBest.
   std::optional<double> train_loss_;
+  // With `loop`, in how many rounds each site has counted.
+  std::optional<std::map<std::string, int64_t>> site_rounds_;
 };
 
 }  // namespace parley

@@ -43,7 +43,9 @@ class Callback(TrainerCallback):  # type: ignore[misc]
         self._tokens = state.num_input_tokens_seen
 
     def on_step_end(self, args: Any, state: Any, control: Any, **_: Any) -> None:
-        control.should_training_stop |= self.site.finished
+        if self.site.finished:  # The Trainer does the same after its own last step.
+            control.should_training_stop = True
+            control.should_save |= args.save_strategy == "steps"
 
     def on_log(self, args: Any, state: Any, control: Any, logs: Any, **_: Any) -> None:
         if "loss" in logs:

@@ -213,6 +213,17 @@ def test_a_killed_site_continues_exactly_if_the_run_waits(serve, fork, source):
                  diloco(plain(2), 4, 3))
 
 
+def test_a_site_continues_after_diverging_and_after_the_run_is_extended(serve):
+    server, worker = serve(run_file(1, 2, steps=3)), Worker(0)
+    with pytest.raises(ValueError, match="diverged"):
+        train(0, server.address, at(4, lambda: worker.model.head.weight.data.fill_(torch.nan)),
+              worker, state="state")
+    train(0, server.address, state="state")
+    assert server.wait() == 0
+    server = serve(run_file(1, 3, steps=3), "--resume")
+    assert_equal([lambda: train(0, server.address, state="state")], diloco(plain(1), 3, 3))
+
+
 def test_the_others_continue_without_a_killed_site_and_take_it_back(serve, fork):
     server = serve(run_file(2, 10**6, **STREAMING))
     fork(train, 0, server.address, lambda site: time.sleep(0.05))
@@ -372,6 +383,13 @@ def test_parley_run_starts_the_example():
     assert float(loss) < 4
 
 
+def test_parley_run_shows_why_the_scripts_ended_early():
+    pathlib.Path("run.textproto").write_text(run_file(1, 2, steps=3))
+    done = subprocess.run([f"{BIN}/parley", "run", "run.textproto", "--", "echo", "no site"],
+                          capture_output=True, text=True, timeout=100)
+    assert done.returncode == 1 and "no site" in done.stderr
+
+
 def test_refusals(serve):
     server = serve(run_file(1, 2, steps=3, weight="TOKENS"))
     with pytest.raises(ValueError, match="PARLEY_KIT"):
@@ -391,9 +409,6 @@ def test_refusals(serve):
     server = serve(run_file(1, 2, steps=3), folder="frozen")
     with pytest.raises(parley.Refused, match="lacks trainable tensors: embedding.weight"):
         train(0, server.address)
-    with pytest.raises(ValueError, match="diverged"):
-        train(0, server.address, lambda _: model.head.weight.data.fill_(torch.nan),
-              Worker(0, model))
     model.embedding.weight += 1
     with pytest.raises(parley.Refused, match="frozen weights"):
         train(0, server.address, worker=Worker(0, model))

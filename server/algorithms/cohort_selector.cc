@@ -112,6 +112,11 @@ std::optional<step::Wait> CohortSelector::Gate(int64_t round) {
     // Only a coordinator that has just started waits for the others.
     const bool first = round == context_.options.committed_rounds + 1;
     wait.until = first ? context_.begun_at + kReturnTime : now;
+    if (first && context_.options.config.has_loop()) {
+      // Restarted scripts may need minutes to load their models.
+      if (have > 0) first_registration_ = std::min(first_registration_, now);
+      wait.until = first_registration_ + Phase::kPatience;
+    }
   } else {
     const double deadline = cohort_.deadline_seconds();
     wait.until =
@@ -191,6 +196,10 @@ void CohortSelector::DropLaggingMembers(int64_t round,
       client->missed_rounds =
           in_step(*client) ? 0
                            : std::min(client->missed_rounds + 1, kMaxDoublings);
+      if (client->missed_rounds > 0) {
+        context_.out.Warn(absl::StrCat("round ", round - 1,
+                                       " ended without the update of ", name));
+      }
       client->excluded_until_round = round + (1 << client->missed_rounds) - 1;
     }
   }

@@ -56,6 +56,7 @@ class CohortSelector {
   RoundContext& context_;
   const v1::Cohort& cohort_;
   int64_t most_registered_ = 0;
+  absl::Time first_registration_ = absl::InfiniteFuture();
   int64_t previous_round_ = 0;  // These two are only kept with `loop`.
   std::vector<std::string> previous_members_;
 };

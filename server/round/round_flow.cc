@@ -339,6 +339,11 @@ void RoundFlow::Commit() {
   report.bytes_up = context_.transfers.bytes_up() - report.bytes_up;
   report.bytes_down = context_.transfers.bytes_down() - report.bytes_down;
   report.registered = static_cast<int32_t>(context_.registry.size());
+  if (config_.has_loop() && !EvaluatesCentrally(config_)) {
+    // The training loss is all that such a run knows.
+    if (const auto loss = Summarize(report, 0).train_loss)
+      latest_measures_["loss"] = *loss;
+  }
   if (watch_.needs_rounds()) {
     watch_.Add(Summarize(
         report, absl::ToDoubleSeconds(context_.options.elapsed +

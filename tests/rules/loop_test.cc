@@ -6,9 +6,11 @@
 
 #include "absl/strings/str_cat.h"
 #include "client/sdk/loop_trainer.h"
+#include "common/costs/explain.h"
 #include "common/features/fragments.h"
 #include "common/files/parameter_file.h"
 #include "common/report/metrics_log.h"
+#include "common/report/run_warnings.h"
 #include "common/setup/load.h"
 #include "common/setup/start.h"
 #include "tests/rules/federation.h"
@@ -107,7 +109,9 @@ TEST_P(LoopRun, ANewcomerCostsNoTimeAndAKilledSiteOneLease) {
   run.KillSite("a");
   run.RunFor(absl::Seconds(60));
   EXPECT_GE(run.status().round(), 15);
-  Finish(run);
+  RunWarnings warnings(*LoadRunText(kRun, "run.textproto"));
+  for (const RoundReport& round : Finish(run)) warnings.Add(round);
+  EXPECT_THAT(warnings.Get(), ::testing::Contains(HasSubstr("a (9), e (25)")));
   EXPECT_THAT(run.site("e").log, HasSubstr("catch-up of round 5"));
   EXPECT_THAT(run.site("e").log, ::testing::Not(HasSubstr("whole model")));
 }
@@ -188,6 +192,32 @@ TEST(LoopRules, EachFragmentOfASecureSumHasItsOwnScale) {
   // A void sum would be uploaded twice.
   const auto rounds = ReadMetrics(run.run_folder() + "/metrics.jsonl").value();
   EXPECT_EQ(rounds[6].bytes_up, rounds[7].bytes_up);
+}
+
+TEST(LoopRules, AResumedRunWaitsForScriptsThatStartSlowly) {
+  Federation run(kRun, {});
+  Start(run);
+  run.RunFor(absl::Seconds(25));
+  for (const char* name : {"a", "b", "c", "d"}) run.KillSite(name);
+  run.CrashCoordinator();
+  ASSERT_OK(run.StartCoordinator());
+  run.RunFor(absl::Minutes(5));
+  for (const char* name : {"a", "b", "c", "d"}) {
+    run.StartSite(name, Loop(run));
+    run.RunFor(absl::Seconds(5));
+  }
+  for (const RoundReport& round : Finish(run))
+    EXPECT_EQ(round.counted.size(), 4);
+}
+
+TEST(LoopRules, ExplainStatesTheMemoryPerParameter) {
+  const v1::RunConfig config =
+      *LoadRunText(kRun, "run.textproto",
+                   {"model.custom.spec.tensors[0].shape=[7000000, 1000]",
+                    "loop.fragments=8", "aggregation.momentum={}"});
+  const std::string text = Explain(config, *ComputeCosts(config));
+  EXPECT_THAT(text, HasSubstr("4.5 bytes per parameter, beyond"));
+  EXPECT_THAT(text, HasSubstr("52.2 GiB, 8.0 bytes per parameter"));
 }
 
 TEST(LoopRules, FragmentsEndWithWholeRows) {

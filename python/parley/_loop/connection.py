@@ -76,7 +76,7 @@ class Connection(Client):
             if event is None:
                 if not self.final_model.exists():
                     raise RuntimeError("the run has ended, but this site did not receive its "
-                                       "final model; see the warnings above")
+                                       "final model")
                 return None
             self.call = event
             if not event.cancelled.is_set():
@@ -102,13 +102,14 @@ class Connection(Client):
         call, self.call, self._arrived = self.call, None, None
         call.result(**fields)
 
-    def close(self) -> None:
+    def close(self, reason: str) -> None:
         """Leaves the run, and waits for parley-client to exit."""
         self._blocks.clear()
         while self._thread.is_alive():
-            self.stop()
+            if (session := self._session) is not None:
+                session.stop(reason)
             self._thread.join(0.05)
-            self._drop("the training loop has ended")
+            self._drop(reason)
             if not self._events.empty() and isinstance(event := self._events.get(), Call):
                 self.call = event
         if self._save_as and self.final_model.exists():

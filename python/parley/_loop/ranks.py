@@ -24,6 +24,12 @@ def whole(tensor: torch.Tensor) -> torch.Tensor:
     return values.full_tensor() if is_sharded(values) else values
 
 
+def is_finite(tensor: Any) -> bool:
+    """Checks this rank's part of the tensor, without allocating memory."""
+    own = tensor.detach().to_local() if is_sharded(tensor) else tensor.detach()
+    return not own.numel() or all(bound.isfinite() for bound in own.aminmax())
+
+
 class Ranks:
     """All ranks of the default process group, or this process alone if there is none.
 

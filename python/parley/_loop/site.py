@@ -21,7 +21,7 @@ from .._job import DivergenceError
 from .._wire import Array, Spec
 from .connection import Connection
 from .ranks import Ranks
-from .snapshot import Snapshot
+from .snapshot import Snapshot, has_stepped
 from .weights import Weights
 
 _log = logging.getLogger("parley")
@@ -105,6 +105,9 @@ class Site:
             self._ranks.on_rank_zero(
                 lambda: setattr(self, "_connection", Connection(self._weights.check, options)))
             self._receive()
+            if self.step == 0 and has_stepped(optimizer):
+                _log.warning("the optimizer has taken steps, but the run is at its start, so "
+                             "start.file has replaced the weights of any checkpoint")
             self._snapshot = Snapshot(optimizer, self._ranks, self._folder)
             if self._folder:
                 self._snapshot.restore()
@@ -182,12 +185,13 @@ class Site:
         if self._connection is not None and self._round.number:
             _log.warning("this site leaves the run at step %d of %d, so its model is not the "
                          "run's result", self.step, self.total_steps)
+            self._disconnect(f"its loop ended at step {self.step} of {self.total_steps}")
         self._disconnect()
 
-    def _disconnect(self) -> None:
+    def _disconnect(self, reason: str = "its loop has ended") -> None:
         connection, self._connection = self._connection, None
         if connection is not None:
-            connection.close()
+            connection.close(reason)
 
     def _before_step(self, _: object, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         self._stepping = not self.finished
@@ -226,8 +230,9 @@ class Site:
             self._send()
             overdue = False
         if self._sent_at is not None and (overdue or self._taken >= self._sent_at + loop.delay):
-            if self._folder and self._round.number < self.config.stop.rounds:
-                self._snapshot.maybe_save(self._round.number)
+            if self._folder:
+                self._snapshot.maybe_save(self._round.number,
+                                          last=self._round.number == self.config.stop.rounds)
             self._receive()
 
     def _poll(self) -> tuple[bool, bool]:

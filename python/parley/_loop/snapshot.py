@@ -10,11 +10,15 @@ import torch
 
 from .._task_state import replacing
 from .._torch_optimizer_state import read_state
-from .ranks import Ranks
+from .ranks import Ranks, is_finite
 
 _log = logging.getLogger("parley")
 _FAST_SAVE_SECONDS = 0.25  # A slower snapshot is not taken in every round,
 _MAX_TIME_FRACTION = 0.02  # but takes at most this share of the time.
+
+
+def has_stepped(optimizer: torch.optim.Optimizer) -> bool:
+    return any(state.get("step", 1) for state in optimizer.state.values() if state)
 
 
 class Snapshot:
@@ -27,7 +31,7 @@ class Snapshot:
 
     def restore(self) -> None:
         """Loads the state, unless the optimizer already has one from the user's checkpoint."""
-        if any(state.get("step", 1) for state in self._optimizer.state.values() if state):
+        if has_stepped(self._optimizer):
             return
         saved = {"round": 0}
         if self._path.exists():
@@ -43,9 +47,15 @@ class Snapshot:
                 {**self._optimizer.state_dict(), "state": saved["state"]})
             _log.info("the optimizer continues from round %d", saved["round"])
 
-    def maybe_save(self, round_number: int) -> None:
+    def maybe_save(self, round_number: int, last: bool) -> None:
         begin = time.monotonic()
-        if self._ranks.on_rank_zero(lambda: begin < self._due):
+        if not last and self._ranks.on_rank_zero(lambda: begin < self._due):
+            return
+        # A site that has diverged must restart from the state before.
+        if not all(self._ranks.gather(all(
+                is_finite(value)
+                for state in self._optimizer.state.values() for value in state.values()
+                if torch.is_tensor(value) and not value.is_sparse))):
             return
         try:
             with replacing(self._path) as file:  # torch.save writes one tensor at a time.

@@ -13,7 +13,7 @@ from .._dial import Path
 from .._tensors import map_safetensors, write_safetensors
 from .._torch_state import FINGERPRINT, Tensors, digest_of, fingerprint, listed, run_name, to_array
 from .._wire import Array, Spec
-from .ranks import Ranks, is_sharded, whole
+from .ranks import Ranks, is_finite, is_sharded, whole
 
 _PIECE = 1 << 20  # elements
 
@@ -130,8 +130,8 @@ class Weights:
                     target.copy_(own[a:b])
 
     def are_finite(self) -> bool:
-        return all(bool(whole(p).isfinite().all())
-                   for p in self._model.parameters() if p.requires_grad)
+        return all(self._ranks.gather(
+            all(is_finite(p) for p in self._model.parameters() if p.requires_grad)))
 
     def _merge(self, spec: Spec, begin: int, end: int, keep: float,
                source: Callable[[str, int], Any]) -> None:

@@ -100,6 +100,10 @@ absl::Status LocalRun::Run() {
     return absl::AbortedError(
         absl::StrCat("the run had to be stopped: ", abandoned_));
   }
+  if (options_.scripts && !lost_.empty()) {
+    const auto& [name, end] = *lost_.begin();
+    return absl::AbortedError(absl::StrCat("the script of ", name, " ", end));
+  }
   return absl::OkStatus();
 }
 
@@ -324,10 +328,10 @@ bool LocalRun::Supervise(int* server_status) {
           deadline = absl::Now() + options_.stop_grace;
           break;
         }
-        abandoned_ = absl::StrCat("all clients exited before it finished; see ",
-                                  client_failed_ || !options_.scripts
-                                      ? "the errors above"
-                                      : LogOf(NameOf(0)));
+        abandoned_ =
+            "all clients exited before it finished" +
+            (client_failed_ || !options_.scripts ? "; see the errors above"
+                                                 : Tail(LogOf(NameOf(0))));
         stop("all clients have exited; stopping the run",
              "all clients have exited");
         break;

@@ -143,10 +143,14 @@ int SimulateCommand(int argc, const char* const* argv) {
   const auto run = LoadWrittenRun(flags.arguments()[0], sets);
   if (!run.ok()) return Complain(run.status(), kExitUsage);
   if (!run->config.data().has_train()) {
-    return Complain(absl::InvalidArgumentError(absl::StrCat(
-                        flags.arguments()[0],
-                        " has no data.train to split among simulated clients")),
-                    kExitUsage);
+    return Complain(
+        absl::InvalidArgumentError(absl::StrCat(
+            flags.arguments()[0],
+            run->config.has_loop()
+                ? " has `loop`, whose scripts cannot be simulated; use parley "
+                  "run"
+                : " has no data.train to split among simulated clients")),
+        kExitUsage);
   }
   const bool is_fleet = ChecksIn(run->config);
   if (!is_fleet &&

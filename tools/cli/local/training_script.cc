@@ -80,6 +80,7 @@ absl::Status PrepareTrainingScript(std::optional<int64_t>& clients,
   options.clients = static_cast<int>(*clients);
   // A script may go on to evaluate or save the model.
   options.leave_grace = absl::InfiniteDuration();
+  options.finish_grace = options.orphan_grace;
   PARLEY_ASSIGN_OR_RETURN(const std::string client, Fellow("parley-client"));
   setenv("PARLEY_BIN", std::filesystem::path(client).parent_path().c_str(),
          /*replace=*/0);
@@ -105,7 +106,7 @@ std::vector<std::string> TrainingScriptCommand(const LocalRun::Options& options,
       options, site,
       {"PARLEY_SERVER=" + server, "PARLEY_NAME=" + name,
        absl::StrCat("PARLEY_STATE=", folder, "/clients/", name),
-       "PARLEY_MAX_OFFLINE=60",
+       "PARLEY_MAX_OFFLINE=20",
        "PARLEY_SAVE_MODEL=" +
            (options.gossip ? absl::StrCat(folder, "/", kModelFile) : "")});
 }
