@@ -67,7 +67,7 @@ void CatchUpPhase::Pump() {
   int64_t lag = LagOf(served_);
   if (lag == 0 || lag >= lag_) {
     std::vector<std::string> names = context().pool.Sorted();
-    std::ranges::rotate(names, std::ranges::upper_bound(names, served_));
+    absl::c_rotate(names, absl::c_upper_bound(names, served_));
     const auto next = absl::c_find_if(
         names, [this](const std::string& name) { return LagOf(name) > 0; });
     if (next == names.end()) return;
