@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <atomic>
 #include <cerrno>
 #include <cstdint>
 #include <filesystem>
@@ -101,7 +102,7 @@ class FaultyDisk final : public Disk {
   ssize_t Write(int fd, const char* data, size_t bytes) override {
     const std::string path = PathOf(fd);
     if (Fails(path)) return -1;
-    if (watcher_ && bytes > 1 && !std::exchange(halved_, true)) {
+    if (watcher_ && bytes > 1 && !halved_.exchange(true)) {
       bytes /= 2;  // the caller comes again for the rest
     } else {
       halved_ = false;
@@ -226,7 +227,7 @@ class FaultyDisk final : public Disk {
 
   const std::string folder_;
   std::function<void(const std::string&)> watcher_;
-  bool halved_ = false;  // the last write, for the watcher
+  std::atomic<bool> halved_ = false;  // the last write, for the watcher
   Mutex mu_;
   int64_t room_ GUARDED_BY(mu_) = std::numeric_limits<int64_t>::max();
   std::string limited_ GUARDED_BY(mu_);
