@@ -10,6 +10,7 @@ add_library(parley_config STATIC
   model_options.cc
   overrides.cc
   privacy_text.cc
+  question_text.cc
   ranges.cc
   renamed.cc
   run_queries.cc

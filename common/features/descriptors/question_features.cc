@@ -38,6 +38,10 @@ std::vector<Feature> QuestionFeatures() {
       QuestionOption(
           {"data.formula", [](Run r) { return !r.data().formula().empty(); }},
           {kBuiltinTrainer, "it computes the model's features"}),
+      ClientOption({"study", [](Run r) { return r.has_study(); }},
+                   {.by = By::kProgram, .advice = kNativeClient}),
+      ClientOption({"purpose", [](Run r) { return !r.purpose().empty(); }},
+                   {.by = By::kProgram, .advice = kNativeClient}),
       ClientOption({"data.prepare.knots", HasKnots}, {By::kTrainer}),
       QuestionOption(
           {"data.outcome", [](Run r) { return !r.data().outcome().empty(); }},
